@@ -5,12 +5,12 @@ import { ByteReader, ByteWriter, DecodeError } from "./bytes.ts";
  * and lower levels keep the old behaviour. A group's level is raised by an entry in its own log.
  *
  * 1: locks, semaphores, sessions and fences. 2: membership changes. 3: shard placement. 4: the cache roster.
- * 5: ledger messages. 6: corrections to locks and queues.
+ * 5: ledger messages. 6: corrections to locks and queues. 7: request ids, subscriptions and cache fills.
  *
  * The control group begins at level 1 and shards at level 2. Every release supports at least level 5, so groups rise
  * straight to 5 or higher, and the control group never runs at levels 2–4.
  */
-export const FEATURE_LEVEL = 6;
+export const FEATURE_LEVEL = 7;
 
 /** From this level on, a group's configuration can change and records facts about its nodes. */
 export const MEMBERSHIP_LEVEL = 2;
@@ -32,6 +32,9 @@ export const LEDGER_LEVEL = 5;
  * Below it, the state machines match commit `cc42d79` exactly, because a rolling upgrade runs both on the same log.
  */
 export const CORRECTIONS_LEVEL = 6;
+
+/** From this level on, shards deduplicate request ids and track subscriptions, and the cache issues fill tokens. */
+export const CLIENT_LEVEL = 7;
 
 /** The control group's level until an entry raises it. */
 export const FIRST_FEATURE_LEVEL = 1;

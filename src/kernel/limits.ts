@@ -181,6 +181,21 @@ export const limits = {
   /** Ledger clients whose first request came through one node. */
   maxNodeClients: 65_536,
 
+  /** Clients whose request ids a shard remembers, and for how long after a client's last request, in ms. */
+  maxRequestClients: 100_000,
+  requestClientKeepMs: 600_000,
+  /** Sequence numbers between a client's floor and its newest request, and remembered results per shard. */
+  maxRequestWindow: 16_384,
+  maxRequestResults: 1_000_000,
+  /** How long a client may retry one call, in ms. Must stay well below `requestClientKeepMs`. */
+  maxRetryMs: 300_000,
+  /** Running and prefetched messages of one worker. */
+  maxWorkerMessages: 1_000,
+  /** Messages that one client has accepted for publishing and the cluster has not confirmed. */
+  maxUnconfirmedMessages: 100_000,
+  /** How long one fill token of the cache is valid, in ms. */
+  maxFillMs: 600_000,
+
   /** Operations that one node has proposed and not yet seen applied. */
   maxOutstandingOperations: 16_384,
   /** Requests of one node that wait for a lock to change. */

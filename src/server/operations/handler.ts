@@ -12,6 +12,8 @@ export interface RunContext {
   readonly signal?: AbortSignal | undefined;
   /** Only reserved capacity is left: see `SubmitOptions`. */
   readonly isBusy?: boolean | undefined;
+  /** Tells the client that the request was applied and now waits. Absent if the transport has only final replies. */
+  readonly onWaiting?: (() => void) | undefined;
   /** The HTTP request, for a `run` that forwards it. Its body has been consumed. */
   readonly request?: Request;
 }

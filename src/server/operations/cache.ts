@@ -1,6 +1,6 @@
 import { type CacheStep, runCacheBatch } from "../../api/cache/batch.ts";
 import { Content, isJsonType } from "../../api/cache/content.ts";
-import { deleteEntry, invalidateEntry, writeContent, writeEntry } from "../../api/cache/entries.ts";
+import { deleteEntry, invalidateEntry, readEntry, writeContent, writeEntry } from "../../api/cache/entries.ts";
 import { cacheStatistics } from "../../api/cache/statistics.ts";
 import { cacheStateOf, sourceOf } from "../../api/cache/words.ts";
 import { ApiError } from "../../api/errors.ts";
@@ -12,7 +12,7 @@ import { limits } from "../../kernel/limits.ts";
 import type { CacheApi } from "../cache/cache-api.ts";
 import type { HandlerTools, Register } from "./handler.ts";
 
-/** Registers the cache handlers. Single reads have none: `routes/cache.ts` serves them directly from `CacheApi`. */
+/** Registers the cache handlers. HTTP reads bypass theirs: `routes/cache.ts` serves them from `CacheApi`. */
 export function cacheOperations(register: Register, { cache, group }: HandlerTools): void {
   if (cache === undefined) return;
   cacheEntryOperations(register, cache);
@@ -22,6 +22,11 @@ export function cacheOperations(register: Register, { cache, group }: HandlerToo
 
 function cacheEntryOperations(register: Register, cache: CacheApi): void {
   const { backend } = cache;
+
+  // `context.signal` may be created lazily, so a local hit does not touch it.
+  register(readEntry, async ({ key }, context) =>
+    entryOutput(key, cache.peek(key) ?? (await cache.read(key, context.signal))),
+  );
 
   register(writeEntry, async ({ key, data, ...options }) => {
     const value = keptValue(data.bytes, "application/json");

@@ -9,6 +9,7 @@ import {
   writeContent,
   writeEntry,
 } from "../src/api/cache/entries.ts";
+import { beginFill, cancelFill, completeFill, extendFill } from "../src/api/cache/fills.ts";
 import { cacheStatistics } from "../src/api/cache/statistics.ts";
 import type { CacheApi } from "../src/server/cache/cache-api.ts";
 import { conditionHeaders, isNotModified, readHeaders, runUnderConditions, writeHeaders } from "./cache/conditions.ts";
@@ -37,6 +38,12 @@ export function cacheRoutes(api: Hono<HttpEnv>, tools: EndpointTools, cache: Cac
   const kept = { list: "operations", member: "data" };
   serve(api, tools, "POST", "/cache", runCacheBatch, { body: kept, keepsJson: true });
   serve(api, tools, "GET", "/cache", cacheStatistics);
+  // Not under `/cache/:key`, where `/cache/invalidate/fill` already has a meaning.
+  const fill = "/cache-fill/:key";
+  serve(api, tools, "POST", fill, beginFill, { segment, keepsJson: true, waitMs: ({ wait }) => wait });
+  serve(api, tools, "PUT", fill, completeFill, { segment, body });
+  serve(api, tools, "POST", `${fill}/extend`, extendFill, { segment });
+  serve(api, tools, "DELETE", fill, cancelFill, { segment });
 }
 
 /** Serves the reads that the fast path passes on to the router. */

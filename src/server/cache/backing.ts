@@ -5,6 +5,7 @@ import { CacheError } from "../../engine/cache/cache-backend.ts";
 import type { Backing } from "../../engine/cache/cache-host.ts";
 import type { CacheStore } from "../../engine/cache/cache-store.ts";
 import { keptReply } from "../../engine/cache/origin-replies.ts";
+import { isPlaceholder } from "./placeholders.ts";
 
 /** Shorter than a read's 3 s timeout, so that the reader learns why the load failed. */
 export const LOAD_MS = 2_500;
@@ -46,6 +47,8 @@ async function loadFrom(store: CacheStore, key: string, fence: string, knowsRepl
 }
 
 async function saveTo(store: CacheStore, key: string, version: string, { value, ttlMs }: Change): Promise<SaveEnd> {
+  // A placeholder stays in memory. It is written only while the store has no value, so losing it leaves the key absent.
+  if (isPlaceholder(value)) return "saved";
   try {
     const end = await store.save?.(key, value, version, ttlMs);
     if (end === undefined) return "unsaved";

@@ -2,9 +2,18 @@ import type { Durability } from "../../engine/shards/queue-backend.ts";
 import { ApiError } from "../../api/errors.ts";
 import { type CacheBackend, CacheError, type CacheHit } from "../../engine/cache/cache-backend.ts";
 import { DurationHistogram } from "../../engine/duration-histogram.ts";
+import { Fills } from "./fills.ts";
+import { PlaceholderFilter } from "./placeholders.ts";
 
 /** Finer than the default buckets, because a local hit takes microseconds. */
 const LOCAL_HIT_BOUNDS_MS = [0.002, 0.005, 0.01, 0.02, 0.05, 0.1, 0.2, 0.5, 1, 5] as const;
+
+export interface CacheApiOptions {
+  /** The backend caches a read-only origin, so it never holds a placeholder. */
+  readonly isReadOnly?: boolean;
+  /** Whether all nodes support fills. Defaults to true. */
+  readonly mayFill?: () => boolean;
+}
 
 /**
  * The cache interface for routes and handlers. It translates cache errors to API errors. HTTP reads call it directly,
@@ -13,12 +22,20 @@ const LOCAL_HIT_BOUNDS_MS = [0.002, 0.005, 0.01, 0.02, 0.05, 0.1, 0.2, 0.5, 1, 5
 export class CacheApi {
   /** Measured from the arrival of a request until its reply is built. */
   readonly localHits = new DurationHistogram(LOCAL_HIT_BOUNDS_MS);
+  readonly backend: CacheBackend;
+  readonly fills: Fills;
 
   constructor(
-    readonly backend: CacheBackend,
+    backend: CacheBackend,
     /** The durability of acknowledged writes (rule C7). Absent without a store. */
     private readonly durability?: () => Durability,
-  ) {}
+    { isReadOnly = false, mayFill = () => true }: CacheApiOptions = {},
+  ) {
+    const filter = new PlaceholderFilter(backend);
+    // The filter reads before it deletes, which would send a request to the origin.
+    this.backend = isReadOnly ? backend : filter;
+    this.fills = new Fills(filter, mayFill);
+  }
 
   /** The fields that a store adds to each write's reply. */
   confirmed(): { readonly durability?: Durability } {

@@ -5,7 +5,7 @@ import type { GroupHost } from "../../engine/consensus/group-host.ts";
 import { OriginCache } from "../../engine/cache/origin-cache.ts";
 import { systemClock } from "../../io/clocks.ts";
 import { systemRandom } from "../../io/random.ts";
-import { CORRECTIONS_LEVEL } from "../../kernel/feature-level.ts";
+import { CLIENT_LEVEL, CORRECTIONS_LEVEL } from "../../kernel/feature-level.ts";
 import type { LockMachine } from "../../locks/lock-machine.ts";
 import type { LockCommand, LockResult } from "../../locks/types.ts";
 import type { CacheConfiguration } from "../configuration.ts";
@@ -49,7 +49,10 @@ export class NodeCache {
       opened?.store.servedBy === "origin"
         ? new OriginCache(this.host, { ...bounds, origin: opened.store, nowMs })
         : new EngineCache(this.host, bounds);
-    this.api = new CacheApi(cache, opened?.durability);
+    this.api = new CacheApi(cache, opened?.durability, {
+      isReadOnly: cache instanceof OriginCache,
+      mayFill: () => machine.featureLevel >= CLIENT_LEVEL,
+    });
   }
 
   /** Writes lines back and leaves the roster, so that other nodes need not wait for this node's lease to expire. */

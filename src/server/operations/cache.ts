@@ -1,6 +1,7 @@
 import { type CacheStep, runCacheBatch } from "../../api/cache/batch.ts";
 import { Content, isJsonType } from "../../api/cache/content.ts";
 import { deleteEntry, invalidateEntry, readEntry, writeContent, writeEntry } from "../../api/cache/entries.ts";
+import { beginFill, cancelFill, completeFill, extendFill } from "../../api/cache/fills.ts";
 import { cacheStatistics } from "../../api/cache/statistics.ts";
 import { cacheStateOf, sourceOf } from "../../api/cache/words.ts";
 import { ApiError } from "../../api/errors.ts";
@@ -13,9 +14,10 @@ import type { CacheApi } from "../cache/cache-api.ts";
 import type { HandlerTools, Register } from "./handler.ts";
 
 /** Registers the cache handlers. HTTP reads bypass theirs: `routes/cache.ts` serves them from `CacheApi`. */
-export function cacheOperations(register: Register, { cache, group }: HandlerTools): void {
+export function cacheOperations(register: Register, { cache, group, randomId }: HandlerTools): void {
   if (cache === undefined) return;
   cacheEntryOperations(register, cache);
+  cacheFillOperations(register, cache, randomId);
   cacheBatchOperations(register, cache);
   cacheStatisticsOperations(register, cache, group.nodeId);
 }
@@ -49,6 +51,41 @@ function cacheEntryOperations(register: Register, cache: CacheApi): void {
     const found = await cache.explained(backend.invalidate(key));
     return { status: found ? ("invalidated" as const) : ("absent" as const), key };
   });
+}
+
+function cacheFillOperations(register: Register, cache: CacheApi, newToken: () => string): void {
+  const { fills } = cache;
+
+  register(beginFill, async ({ key, lease: leaseMs, wait: waitMs }, context) => {
+    const hit = cache.peek(key);
+    if (hit !== undefined) return { status: "found" as const, ...entryOutput(key, hit) };
+    const start = await cache.explained(fills.begin(key, { newToken, leaseMs, waitMs, signal: context.signal }));
+    if (start.type === "found") return { status: start.type, ...entryOutput(key, start.hit) };
+    return start.type === "granted"
+      ? { status: start.type, key, fill_token: start.token }
+      : { status: start.type, key };
+  });
+
+  register(completeFill, async ({ key, fill_token: token, data, ttl }) => {
+    const written = await cache.explained(fills.complete(key, token, keptValue(data.bytes, "application/json"), ttl));
+    if (written === undefined) throw voidToken();
+    return { ...writtenOutput(key, written), ...cache.confirmed() };
+  });
+
+  register(extendFill, async ({ key, fill_token: token, lease }) => {
+    if (!(await cache.explained(fills.extend(key, token, lease)))) throw voidToken();
+    return { status: "extended" as const, key };
+  });
+
+  register(cancelFill, async ({ key, fill_token: token }) => {
+    const wasValid = await cache.explained(fills.cancel(key, token));
+    return { status: wasValid ? ("cancelled" as const) : ("absent" as const), key };
+  });
+}
+
+function voidToken(): ApiError {
+  const message = "The fill token is void: the key was written or deleted, or the token expired or was lost.";
+  return new ApiError("stale_token", { message });
 }
 
 function writeOptions(input: {

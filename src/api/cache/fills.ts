@@ -1,0 +1,50 @@
+import { z } from "zod";
+import { limits } from "../../kernel/limits.ts";
+import { duration, Wait } from "../names.ts";
+import { operation } from "../operation.ts";
+import { CacheData, CacheKey, CacheTtl, entryFields, writtenFields } from "./fields.ts";
+
+const tokenError = "must be the fill_token of a reply";
+const FillToken = z.string({ error: tokenError }).regex(/^[\w-]{1,64}$/, { error: tokenError });
+const defaultLeaseMs = 10_000;
+/** How long the token stays valid without an extension. */
+const Lease = duration(limits.minTtlMs, limits.maxFillMs).default(defaultLeaseMs);
+const fillErrors = ["home_unreachable", "store_unavailable", "outcome_unknown"] as const;
+
+export const beginFill = operation({
+  name: "cache.beginFill",
+  summary: "Read a value. On a miss, one client gets a token to load it, and the others wait.",
+  input: z.strictObject({ key: CacheKey, lease: Lease, wait: Wait.default(0) }),
+  output: z.discriminatedUnion("status", [
+    z.strictObject({ status: z.literal("found"), ...entryFields }),
+    z.strictObject({ status: z.literal("granted"), key: z.string(), fill_token: z.string() }),
+    /** Another client still held the token when the wait ended. */
+    z.strictObject({ status: z.literal("loading"), key: z.string() }),
+  ]),
+  errors: ["read_only_origin", "feature_level", ...fillErrors],
+});
+
+export const completeFill = operation({
+  name: "cache.completeFill",
+  summary: "Store a loaded value, unless the key was written or deleted since the token was granted.",
+  input: z.strictObject({ key: CacheKey, fill_token: FillToken, data: CacheData, ttl: CacheTtl.optional() }),
+  output: z.strictObject({ status: z.literal("data updated"), ...writtenFields }),
+  errors: ["stale_token", ...fillErrors],
+});
+
+export const extendFill = operation({
+  name: "cache.extendFill",
+  summary: "Keep a fill token valid for another lease.",
+  input: z.strictObject({ key: CacheKey, fill_token: FillToken, lease: Lease }),
+  output: z.strictObject({ status: z.literal("extended"), key: z.string() }),
+  errors: ["stale_token", ...fillErrors],
+});
+
+export const cancelFill = operation({
+  name: "cache.cancelFill",
+  summary: "Give up a fill token, so that another client can load the value.",
+  input: z.strictObject({ key: CacheKey, fill_token: FillToken }),
+  /** `absent`: the token was already void. */
+  output: z.strictObject({ status: z.enum(["cancelled", "absent"]), key: z.string() }),
+  errors: fillErrors,
+});

@@ -25,12 +25,7 @@ export function createApp(options: ApplicationOptions): Hono<HttpEnv> {
   const guard = createGuard(options.allowedHosts);
   const tools: EndpointTools = { run, guard, statistics, withoutHead: new Set(), served: [] };
   const api = new Hono<HttpEnv>({ getPath: routedPath });
-  nodeRoutes(api, tools);
-  lockRoutes(api, tools);
-  queueRoutes(api, tools);
-  if (options.cache !== undefined) cacheRoutes(api, tools, options.cache);
-  pbftRoutes(api, tools);
-  clusterRoutes(api, tools);
+  operationRoutes(api, tools, options.cache);
   if (backups !== undefined) backupRoutes(api, tools, backups);
   if (metrics !== undefined) metricsRoutes(api, tools, metrics);
   docsRoutes(api, tools, assets);
@@ -63,6 +58,15 @@ export function createApp(options: ApplicationOptions): Hono<HttpEnv> {
     app.fetch = (request, ...rest) => fastPath.answer(request) ?? fetch(request, ...rest);
   }
   return app;
+}
+
+export function operationRoutes(api: Hono<HttpEnv>, tools: EndpointTools, cache: ApplicationOptions["cache"]): void {
+  nodeRoutes(api, tools);
+  lockRoutes(api, tools);
+  queueRoutes(api, tools);
+  if (cache !== undefined) cacheRoutes(api, tools, cache);
+  pbftRoutes(api, tools);
+  clusterRoutes(api, tools);
 }
 
 /** Treats `/v1/` as `/v1`, where Hono mounts the root route. */

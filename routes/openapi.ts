@@ -6,7 +6,7 @@ import { version } from "../src/server/version.ts";
 import type { ServedOperation } from "./endpoint.ts";
 import { shownPattern } from "./input.ts";
 
-type Schema = Readonly<Record<string, unknown>> & {
+export type Schema = Readonly<Record<string, unknown>> & {
   readonly properties?: Readonly<Record<string, Schema>>;
   readonly required?: readonly string[];
 };
@@ -102,7 +102,7 @@ function describedPaths(route: ServedOperation): [path: string, description: obj
 }
 
 /** Converts a pattern to an OpenAPI path: `/queue ack` with a tail → `/queue/ack/{ack_token}`. */
-function pathOf({ pattern, options }: ServedOperation): string {
+export function pathOf({ pattern, options }: ServedOperation): string {
   const fields = [options.segment ?? []].flat();
   let index = 0;
   const path = shownPattern(pattern).replaceAll(/:\w+/g, () => `{${fields[index++] ?? ""}}`);
@@ -212,7 +212,7 @@ function isStructured({ type, items, properties }: Schema): boolean {
 }
 
 /** The JSON Schema of the wire format, before Zod's transforms. */
-function schemaOf(schema: z.ZodType): Schema {
+export function schemaOf(schema: z.ZodType): Schema {
   const { $schema: _, ...rest } = z.toJSONSchema(schema, {
     io: "input",
     unrepresentable: "any",

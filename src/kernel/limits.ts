@@ -196,6 +196,23 @@ export const limits = {
   /** How long one fill token of the cache is valid, in ms. */
   maxFillMs: 600_000,
 
+  /** WebSocket connections per node. */
+  maxConnections: 20_000,
+  /** A connection's first frame, in bytes, and the time allowed for it, in ms. */
+  maxHelloBytes: 4096,
+  helloTimeoutMs: 5_000,
+  /** Any later frame from a client, in bytes. */
+  maxRequestFrameBytes: 2 * 1024 * 1024,
+  /** Unanswered requests per connection. A tenth is reserved for renewals and releases (rule R9). */
+  maxConnectionRequests: 20_000,
+  /** Bytes of requests held back while a client does not read its replies, and how long it may stall, in ms. */
+  maxHeldBackBytes: 16 * 1024 * 1024,
+  maxStallMs: 10_000,
+  /** A connection is closed after this long without a frame or a pong, in ms. */
+  connectionIdleMs: 32_000,
+  /** How long a lock's waiter keeps its place after its connection breaks, in ms. */
+  waiterGraceMs: 2_000,
+
   /** Operations that one node has proposed and not yet seen applied. */
   maxOutstandingOperations: 16_384,
   /** Requests of one node that wait for a lock to change. */

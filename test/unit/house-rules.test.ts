@@ -22,12 +22,47 @@ const allowed: Readonly<Record<string, readonly string[]>> = {
   ledger: ["kernel", "pbft"],
   engine: ["kernel", "raft", "wal", "machine", "locks", "queue", "cache", "ring", "pbft", "ledger"],
   text: ["kernel"],
+  client: ["kernel", "ring", "api"],
   api: ["kernel", "text"],
   io: ["kernel", "text", "raft", "wal", "queue", "pbft", "ledger", "engine"],
-  server: ["kernel", "text", "raft", "wal", "locks", "queue", "cache", "ring", "pbft", "ledger", "engine", "api", "io"],
+  server: [
+    "kernel",
+    "text",
+    "raft",
+    "wal",
+    "locks",
+    "queue",
+    "cache",
+    "ring",
+    "pbft",
+    "ledger",
+    "engine",
+    "api",
+    "io",
+    "client",
+  ],
   sim: ["kernel", "raft", "wal", "locks", "queue", "cache", "ring", "pbft", "ledger", "engine"],
-  cli: ["kernel", "text", "ring", "api", "server", "sim"],
+  cli: ["kernel", "text", "ring", "api", "client", "server", "sim"],
   routes: ["kernel", "text", "api", "server"],
+  testing: [
+    "kernel",
+    "text",
+    "raft",
+    "wal",
+    "machine",
+    "locks",
+    "queue",
+    "cache",
+    "ring",
+    "pbft",
+    "ledger",
+    "engine",
+    "api",
+    "io",
+    "client",
+    "server",
+    "routes",
+  ],
   main: ["cli", "server", "routes"],
 };
 const pureFolders = ["kernel", "raft", "wal", "machine", "locks", "queue", "cache", "ring", "pbft", "ledger"];
@@ -76,9 +111,9 @@ describe("the direction of imports", () => {
     expect(wrongDirections([wrong, right])).toEqual(["src/raft/log.ts → src/engine/ports.ts"]);
   });
 
-  test("allows no package in pure folders", () => {
+  test("allows no package in pure folders or the client", () => {
     const packages = sources
-      .filter((file) => pureFolders.includes(partOf(file.path)))
+      .filter((file) => [...pureFolders, "client"].includes(partOf(file.path)) && file.path !== "src/client/hono.ts")
       .flatMap((file) => importsOf(file).map((target) => `${file.path} → ${target}`))
       .filter((line) => !line.includes("→ ."));
     expect(packages).toEqual([]);

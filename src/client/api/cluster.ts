@@ -1,0 +1,125 @@
+// Generated from src/api/ by `npm run openapi`. Do not edit.
+import type { Route } from "../transport.ts";
+
+export interface ClusterOperations {
+  /** Get this node's role and its view of the leader, without contacting other nodes. */
+  "node.status": {
+    input: Record<string, never>;
+    output: {
+      status: "online";
+      message: string;
+      node_id: string;
+      role: "leader" | "follower" | "candidate" | "learner";
+      raft_state: "leader" | "follower" | "candidate" | "learner";
+      leader: string | null;
+      current_leader: string | null;
+      term: number;
+      version: string;
+      port: number;
+      peers: readonly string[];
+      peers_count: number;
+    };
+  };
+  /** Check that the process is alive. */
+  "node.health": {
+    input: Record<string, never>;
+    output: { status: "ok" };
+  };
+  /** Check that the node is ready: it knows a leader and can propose. */
+  "node.readiness": {
+    input: Record<string, never>;
+    output: { status: "ready" };
+  };
+  /** List the members and consensus groups of the cluster. */
+  "cluster.status": {
+    input: { consistency?: "linearizable" | "local" | undefined };
+    output: {
+      cluster_name: string;
+      cluster_id: string;
+      node_id: string;
+      incarnation: string;
+      version: string;
+      queue_replicas?: number;
+      members: readonly {
+        node_id: string;
+        replica: number;
+        role: "voter" | "learner" | "leaving";
+        peer_address: string;
+        address: string | null;
+        connected: boolean;
+        is_leader: boolean;
+        queue_store?: string;
+        disk: "ok" | "full" | "exhausted" | null;
+        match_index: number | null;
+      }[];
+      groups: readonly {
+        group: number;
+        role: "leader" | "follower" | "candidate" | "learner" | "none";
+        leader: string | null;
+        term: number;
+        commit_index: number;
+        applied_index: number;
+        snapshot_index: number;
+        compacted_index: number;
+        voters?: readonly string[];
+        learners?: readonly string[];
+        replicas_wanted?: number;
+        in_sync?: readonly string[];
+        lost?: readonly { node: string; last_index: number; last_term: number; is_damaged: boolean }[];
+        preferred_leader?: string;
+        ring_order?: readonly string[];
+        ring_offers?: readonly { node: string; verdict: "taken" | "full" | "kept" }[];
+        damaged_snapshots?: number;
+        transferring_to?: string;
+        repair?: { until_index: number | null; until_term: number };
+        stopped?: { reason: "poisoned" | "diverged" | "split" | "outdated"; index: number; message: string };
+      }[];
+      lease_time_ms: number;
+      as_of_index: number;
+    };
+  };
+  /** Transfer leadership to the given node, or to the node that can take over soonest. */
+  "cluster.transfer": {
+    input: { to?: string | undefined };
+    output: { status: "transferred" | "unchanged"; leader: string; term: number };
+  };
+  /** Add a node as a learner, which becomes a voter once it has caught up, or replace a node that lost its data. */
+  "cluster.add": {
+    input: {
+      node_id: string;
+      peer_address?: string | undefined;
+      address?: string | undefined;
+      incarnation?: number | undefined;
+      cluster_id?: string | undefined;
+      replace?: boolean | undefined;
+    };
+    output: {
+      status: "added" | "replaced" | "unchanged";
+      node_id: string;
+      replica: number;
+      next_replica: number;
+      members: readonly { node_id: string; replica: number; peer_address: string }[];
+    };
+  };
+  /** Remove a node from the cluster. The node stops when it learns of its removal. */
+  "cluster.remove": {
+    input: { node_id: string };
+    output: { status: "removed"; node_id: string; replica: number };
+  };
+  /** Recover a queue shard that has permanently lost its majority, from its most complete replica. This may lose acknowledged messages. */
+  "cluster.recoverShard": {
+    input: { shard: number; accept_loss: boolean };
+    output: { status: "recovered"; shard: number; node_id: string };
+  };
+}
+
+export const clusterRoutes: Record<keyof ClusterOperations, Route> = {
+  "node.status": { method: "GET", path: "/", isRead: true },
+  "node.health": { method: "GET", path: "/healthz", isRead: true },
+  "node.readiness": { method: "GET", path: "/readyz", isRead: true },
+  "cluster.status": { method: "GET", path: "/cluster", isRead: true },
+  "cluster.transfer": { method: "POST", path: "/cluster/transfer" },
+  "cluster.add": { method: "POST", path: "/cluster/nodes" },
+  "cluster.remove": { method: "DELETE", path: "/cluster/nodes/{node_id}" },
+  "cluster.recoverShard": { method: "POST", path: "/cluster/shards/{shard}/recover" },
+};

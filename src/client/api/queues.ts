@@ -1,0 +1,562 @@
+// Generated from src/api/ by `npm run openapi`. Do not edit.
+import type { RawJson } from "../json.ts";
+import type { Route } from "../transport.ts";
+
+export interface QueueOperations {
+  /** Acknowledge a delivery and delete its message. */
+  "queues.ack": {
+    input: { ack_token?: string | undefined; ack_tokens?: readonly string[] | undefined };
+    output:
+      | {
+          status: "acknowledged";
+          queue: string;
+          node: string;
+          durability: "majority_disk" | "redis_always" | "redis_everysec" | "redis_memory";
+        }
+      | {
+          status: "acknowledged" | "partial";
+          node: string;
+          durability: "majority_disk" | "redis_always" | "redis_everysec" | "redis_memory";
+          results: readonly (
+            | "acknowledged"
+            | "unknown_receipt"
+            | "stale_attempt"
+            | "no_leader"
+            | "store_unavailable"
+            | "group_stopped"
+            | "disk_full"
+            | "store_full"
+            | "outcome_unknown"
+          )[];
+        };
+  };
+  /** Report a failed delivery. The message is redelivered after `delay` seconds or the queue's backoff. */
+  "queues.nack": {
+    input: {
+      ack_token?: string | undefined;
+      ack_tokens?: readonly string[] | undefined;
+      /** In seconds. */
+      delay?: number | undefined;
+      reason?: string | undefined;
+      unstarted?: boolean | undefined;
+    };
+    output:
+      | {
+          status: "returned" | "dead_lettered";
+          queue: string;
+          node: string;
+          durability: "majority_disk" | "redis_always" | "redis_everysec" | "redis_memory";
+        }
+      | {
+          status: "returned" | "partial";
+          node: string;
+          durability: "majority_disk" | "redis_always" | "redis_everysec" | "redis_memory";
+          results: readonly (
+            | "returned"
+            | "dead_lettered"
+            | "unknown_receipt"
+            | "stale_attempt"
+            | "no_leader"
+            | "store_unavailable"
+            | "group_stopped"
+            | "disk_full"
+            | "store_full"
+            | "outcome_unknown"
+          )[];
+        };
+  };
+  /** Extend a delivery: its ack_token stays valid for `visibility` seconds from now. */
+  "queues.extend": {
+    input: {
+      ack_token?: string | undefined;
+      ack_tokens?: readonly string[] | undefined;
+      /** In seconds. */
+      visibility?: number | undefined;
+    };
+    output:
+      | {
+          status: "extended";
+          queue: string;
+          node: string;
+          durability: "majority_disk" | "redis_always" | "redis_everysec" | "redis_memory";
+        }
+      | {
+          status: "extended" | "partial";
+          node: string;
+          durability: "majority_disk" | "redis_always" | "redis_everysec" | "redis_memory";
+          results: readonly (
+            | "extended"
+            | "unknown_receipt"
+            | "stale_attempt"
+            | "no_leader"
+            | "store_unavailable"
+            | "group_stopped"
+            | "disk_full"
+            | "store_full"
+            | "outcome_unknown"
+          )[];
+        };
+  };
+  /** Publish any JSON value to a queue. */
+  "queues.publish": {
+    input: {
+      queue: string;
+      data: unknown;
+      /** In seconds. */
+      delay?: number | undefined;
+      priority?: number | undefined;
+      /** In seconds. */
+      expires?: number | undefined;
+      group?: string | undefined;
+      dedupe_id?: string | undefined;
+      echo?: boolean | undefined;
+    };
+    output: {
+      status: "produced";
+      queue: string;
+      node: string;
+      durability: "majority_disk" | "redis_always" | "redis_everysec" | "redis_memory";
+      message?: RawJson;
+      id: string;
+      duplicate: boolean;
+    };
+  };
+  /** Receive a message, waiting up to `wait` seconds for one. */
+  "queues.receive": {
+    input: {
+      queue: string;
+      /** In seconds. */
+      wait?: number | undefined;
+      /** In seconds. */
+      visibility?: number | undefined;
+    };
+    output:
+      | {
+          status: "consumed";
+          queue: string;
+          node: string;
+          durability: "majority_disk" | "redis_always" | "redis_everysec" | "redis_memory";
+          id: string;
+          attempt: number;
+          ack_token: string;
+          data: RawJson;
+          priority: number;
+          group?: string;
+          published_at_ms: number;
+          visibility_ms: number;
+          message: RawJson;
+        }
+      | {
+          status: "empty";
+          queue: string;
+          node: string;
+          durability: "majority_disk" | "redis_always" | "redis_everysec" | "redis_memory";
+        };
+  };
+  /** Publish several messages atomically. */
+  "queues.publishBatch": {
+    input: {
+      queue: string;
+      messages: readonly {
+        data: unknown;
+        /** In seconds. */
+        delay?: number | undefined;
+        priority?: number | undefined;
+        /** In seconds. */
+        expires?: number | undefined;
+        group?: string | undefined;
+        dedupe_id?: string | undefined;
+      }[];
+    };
+    output: {
+      status: "produced";
+      queue: string;
+      node: string;
+      durability: "majority_disk" | "redis_always" | "redis_everysec" | "redis_memory";
+      ids: readonly string[];
+      duplicates: readonly number[];
+    };
+  };
+  /** Receive up to `max` messages, waiting up to `wait` seconds for the first. */
+  "queues.receiveBatch": {
+    input: {
+      queue: string;
+      max?: number | undefined;
+      /** In seconds. */
+      wait?: number | undefined;
+      /** In seconds. */
+      visibility?: number | undefined;
+    };
+    output: {
+      status: "consumed" | "empty";
+      queue: string;
+      node: string;
+      durability: "majority_disk" | "redis_always" | "redis_everysec" | "redis_memory";
+      messages: readonly {
+        id: string;
+        attempt: number;
+        ack_token: string;
+        data: RawJson;
+        priority: number;
+        group?: string;
+        published_at_ms: number;
+        visibility_ms: number;
+      }[];
+    };
+  };
+  /** Get a queue's message counts and lifetime counters. */
+  "queues.stats": {
+    input: { queue: string };
+    output: {
+      queue: string;
+      paused: boolean;
+      ready: number;
+      delayed: number;
+      in_flight: number;
+      dead: number;
+      bytes: number;
+      receivers: number;
+      oldest_ready_ms: number | null;
+      published: number;
+      duplicates: number;
+      delivered: number;
+      acked: number;
+      nacked: number;
+      timed_out: number;
+      returned: number;
+      dead_lettered: number;
+      redriven: number;
+      purged: number;
+      node: string;
+      durability: "majority_disk" | "redis_always" | "redis_everysec" | "redis_memory";
+    };
+  };
+  /** List dead letters: messages that failed too often or expired. */
+  "queues.dead": {
+    input: { queue: string; after?: string | undefined; limit?: number | undefined };
+    output: {
+      queue: string;
+      node: string;
+      durability: "majority_disk" | "redis_always" | "redis_everysec" | "redis_memory";
+      state: "ready" | "delayed" | "in_flight" | "dead";
+      messages: readonly {
+        id: string;
+        data: RawJson;
+        attempt: number;
+        failures: number;
+        priority: number;
+        group?: string;
+        published_at_ms: number;
+        due_in_ms: number;
+        dead_reason?: "deliveries" | "expired";
+        reason?: string;
+      }[];
+      next?: string;
+    };
+  };
+  /** List messages without receiving them. */
+  "queues.browse": {
+    input: {
+      queue: string;
+      after?: string | undefined;
+      limit?: number | undefined;
+      state?: "ready" | "delayed" | "in_flight" | "dead" | undefined;
+    };
+    output: {
+      queue: string;
+      node: string;
+      durability: "majority_disk" | "redis_always" | "redis_everysec" | "redis_memory";
+      state: "ready" | "delayed" | "in_flight" | "dead";
+      messages: readonly {
+        id: string;
+        data: RawJson;
+        attempt: number;
+        failures: number;
+        priority: number;
+        group?: string;
+        published_at_ms: number;
+        due_in_ms: number;
+        dead_reason?: "deliveries" | "expired";
+        reason?: string;
+      }[];
+      next?: string;
+    };
+  };
+  /** List queues by name, a page at a time. */
+  "queues.list": {
+    input: { prefix?: string | undefined; after?: string | undefined; limit?: number | undefined };
+    output: {
+      queues: readonly {
+        queue: string;
+        paused: boolean;
+        ready: number;
+        delayed: number;
+        in_flight: number;
+        dead: number;
+        bytes: number;
+        receivers: number;
+        oldest_ready_ms: number | null;
+        published: number;
+        duplicates: number;
+        delivered: number;
+        acked: number;
+        nacked: number;
+        timed_out: number;
+        returned: number;
+        dead_lettered: number;
+        redriven: number;
+        purged: number;
+      }[];
+      next?: string;
+      node: string;
+      durability: "majority_disk" | "redis_always" | "redis_everysec" | "redis_memory";
+    };
+  };
+  /** Get a queue's settings. */
+  "queues.settings": {
+    input: { queue: string };
+    output: {
+      queue: string;
+      node: string;
+      durability: "majority_disk" | "redis_always" | "redis_everysec" | "redis_memory";
+      visibility_ms: number;
+      max_deliveries: number;
+      backoff_ms: number;
+      max_backoff_ms: number;
+      dedupe_window_ms: number;
+      max_in_flight: number;
+      rate_limit: number;
+      rate_interval_ms: number;
+      expires_ms: number;
+    };
+  };
+  /** Change a queue's settings. Omitted settings keep their values. */
+  "queues.configure": {
+    input: {
+      queue: string;
+      /** In seconds. */
+      visibility?: number | undefined;
+      max_deliveries?: number | undefined;
+      /** In seconds. */
+      backoff?: number | undefined;
+      /** In seconds. */
+      max_backoff?: number | undefined;
+      /** In seconds. */
+      dedupe_window?: number | undefined;
+      max_in_flight?: number | undefined;
+      rate_limit?: number | undefined;
+      /** In seconds. */
+      rate_interval?: number | undefined;
+      /** In seconds. */
+      expires?: number | undefined;
+    };
+    output: {
+      queue: string;
+      node: string;
+      durability: "majority_disk" | "redis_always" | "redis_everysec" | "redis_memory";
+      visibility_ms: number;
+      max_deliveries: number;
+      backoff_ms: number;
+      max_backoff_ms: number;
+      dedupe_window_ms: number;
+      max_in_flight: number;
+      rate_limit: number;
+      rate_interval_ms: number;
+      expires_ms: number;
+    };
+  };
+  /** Drop all ready and delayed messages, or all dead letters. Messages in flight are kept. */
+  "queues.purge": {
+    input: { queue: string; part?: "live" | "dead" | undefined };
+    output: {
+      status: "purged";
+      queue: string;
+      node: string;
+      durability: "majority_disk" | "redis_always" | "redis_everysec" | "redis_memory";
+      purged: number;
+    };
+  };
+  /** Make the oldest dead letters ready again, as if they had never been delivered. */
+  "queues.redrive": {
+    input: { queue: string; max?: number | undefined };
+    output: {
+      status: "redriven";
+      queue: string;
+      node: string;
+      durability: "majority_disk" | "redis_always" | "redis_everysec" | "redis_memory";
+      redriven: number;
+    };
+  };
+  /** Pause deliveries. All other operations keep working. */
+  "queues.pause": {
+    input: { queue: string };
+    output: {
+      status: "paused";
+      queue: string;
+      node: string;
+      durability: "majority_disk" | "redis_always" | "redis_everysec" | "redis_memory";
+    };
+  };
+  /** Resume deliveries. */
+  "queues.resume": {
+    input: { queue: string };
+    output: {
+      status: "resumed";
+      queue: string;
+      node: string;
+      durability: "majority_disk" | "redis_always" | "redis_everysec" | "redis_memory";
+    };
+  };
+  /** List the schedules of a queue. */
+  "schedules.list": {
+    input: { queue: string };
+    output: {
+      queue: string;
+      node: string;
+      durability: "majority_disk" | "redis_always" | "redis_everysec" | "redis_memory";
+      schedules: readonly {
+        schedule: string;
+        cron: string;
+        zone: string;
+        missed: "once" | "skip";
+        data: RawJson;
+        delay_ms: number;
+        priority: number;
+        group?: string;
+        expires_ms: number;
+        fired_at_ms: number | null;
+        next_at_ms: number | null;
+      }[];
+    };
+  };
+  /** Publish a message on a cron schedule. Replaces any schedule with the same name. */
+  "schedules.set": {
+    input: {
+      queue: string;
+      schedule: string;
+      cron: string;
+      zone?: string | undefined;
+      missed?: "once" | "skip" | undefined;
+      data: unknown;
+      /** In seconds. */
+      delay?: number | undefined;
+      priority?: number | undefined;
+      /** In seconds. */
+      expires?: number | undefined;
+      group?: string | undefined;
+    };
+    output: {
+      status: "scheduled";
+      queue: string;
+      node: string;
+      durability: "majority_disk" | "redis_always" | "redis_everysec" | "redis_memory";
+      schedule: string;
+      next_at_ms: number;
+    };
+  };
+  /** Remove a schedule. Messages that it has published are kept. */
+  "schedules.remove": {
+    input: { queue: string; schedule: string };
+    output: {
+      status: "removed";
+      queue: string;
+      node: string;
+      durability: "majority_disk" | "redis_always" | "redis_everysec" | "redis_memory";
+      schedule: string;
+    };
+  };
+  /** Get one message, in any state, without receiving it. */
+  "queues.message": {
+    input: { queue: string; id: string };
+    output: {
+      queue: string;
+      node: string;
+      durability: "majority_disk" | "redis_always" | "redis_everysec" | "redis_memory";
+      state: "ready" | "delayed" | "in_flight" | "dead";
+      id: string;
+      data: RawJson;
+      attempt: number;
+      failures: number;
+      priority: number;
+      group?: string;
+      published_at_ms: number;
+      due_in_ms: number;
+      dead_reason?: "deliveries" | "expired";
+      reason?: string;
+    };
+  };
+  /** Drop one message that is ready, delayed or a dead letter. */
+  "queues.drop": {
+    input: { queue: string; id: string };
+    output: {
+      status: "dropped";
+      queue: string;
+      node: string;
+      durability: "majority_disk" | "redis_always" | "redis_everysec" | "redis_memory";
+      id: string;
+    };
+  };
+  /** Make one dead letter ready again, as if it had never been delivered. */
+  "queues.redriveMessage": {
+    input: { queue: string; id: string };
+    output: {
+      status: "redriven";
+      queue: string;
+      node: string;
+      durability: "majority_disk" | "redis_always" | "redis_everysec" | "redis_memory";
+      id: string;
+    };
+  };
+}
+
+export const queueRoutes: Record<keyof QueueOperations, Route> = {
+  "queues.ack": { method: "POST", path: "/queue/ack" },
+  "queues.nack": { method: "POST", path: "/queue/nack" },
+  "queues.extend": { method: "POST", path: "/queue/extend" },
+  "queues.publish": {
+    method: "POST",
+    path: "/queue/{queue}",
+    body: "data",
+    sends: { data: true },
+    returns: { message: true },
+  },
+  "queues.receive": {
+    method: "GET",
+    path: "/queue/{queue}",
+    wait: ["wait", 0],
+    returns: { data: true, message: true },
+  },
+  "queues.publishBatch": { method: "POST", path: "/queue/{queue}/batch", sends: { messages: { data: true } } },
+  "queues.receiveBatch": {
+    method: "POST",
+    path: "/queue/{queue}/receive",
+    wait: ["wait", 0],
+    returns: { messages: { data: true } },
+  },
+  "queues.stats": { method: "GET", path: "/queue/{queue}/stats", isRead: true },
+  "queues.dead": { method: "GET", path: "/queue/{queue}/dead", isRead: true, returns: { messages: { data: true } } },
+  "queues.browse": {
+    method: "GET",
+    path: "/queue/{queue}/browse",
+    isRead: true,
+    returns: { messages: { data: true } },
+  },
+  "queues.list": { method: "GET", path: "/queues", isRead: true },
+  "queues.settings": { method: "GET", path: "/queue/{queue}/settings", isRead: true },
+  "queues.configure": { method: "PUT", path: "/queue/{queue}/settings" },
+  "queues.purge": { method: "POST", path: "/queue/{queue}/purge" },
+  "queues.redrive": { method: "POST", path: "/queue/{queue}/redrive" },
+  "queues.pause": { method: "POST", path: "/queue/{queue}/pause" },
+  "queues.resume": { method: "POST", path: "/queue/{queue}/resume" },
+  "schedules.list": {
+    method: "GET",
+    path: "/queue/{queue}/schedules",
+    isRead: true,
+    returns: { schedules: { data: true } },
+  },
+  "schedules.set": { method: "PUT", path: "/queue/{queue}/schedules/{schedule}", sends: { data: true } },
+  "schedules.remove": { method: "DELETE", path: "/queue/{queue}/schedules/{schedule}" },
+  "queues.message": { method: "GET", path: "/queue/{queue}/messages/{id}", isRead: true, returns: { data: true } },
+  "queues.drop": { method: "DELETE", path: "/queue/{queue}/messages/{id}" },
+  "queues.redriveMessage": { method: "POST", path: "/queue/{queue}/messages/{id}/redrive" },
+};

@@ -1,0 +1,164 @@
+import { limits } from "../kernel/limits.ts";
+import type { Clock } from "./clock.ts";
+import { connectionError, messageOf, MufakatError, type Refusal, refusalError } from "./errors.ts";
+import { encoder, keepJson, printJson } from "./json.ts";
+import { routes } from "./operations.ts";
+import type { Attempt, ClusterView, Transport } from "./transport.ts";
+
+export type Fetch = (url: string, init: RequestInit) => Promise<Response>;
+
+interface HttpOptions {
+  readonly clock: Clock;
+  readonly fetch?: Fetch | undefined;
+  readonly token?: string | undefined;
+}
+
+type HttpCall = Pick<Attempt, "route" | "input" | "idempotencyKey">;
+
+/** HTTP announces no leader changes, so a link in use asks again this often. */
+const VIEW_MS = 10_000;
+
+/** Sends each attempt as one HTTP request. */
+export function httpTransport(options: HttpOptions): Transport {
+  const { clock } = options;
+  return async (url, { signal, onView }) => {
+    const closing = new AbortController();
+    let viewedAtMs = clock.monotonicMs();
+    return {
+      view: await readView(url, options, signal),
+      send(attempt) {
+        if (clock.monotonicMs() - viewedAtMs > VIEW_MS) {
+          viewedAtMs = clock.monotonicMs();
+          // The old view stays good enough, because any node accepts any request.
+          readView(url, options, closing.signal).then(onView, () => {});
+        }
+        const withdrawal = new AbortController();
+        exchange(url, attempt, options, withdrawal.signal).then(attempt.resolve, attempt.reject);
+        return () => withdrawal.abort();
+      },
+      close: () => closing.abort(),
+    };
+  };
+}
+
+async function readView(url: string, options: HttpOptions, signal: AbortSignal): Promise<ClusterView> {
+  const call = { route: routes["cluster.status"], input: { consistency: "local" } };
+  const view = (await exchange(url, call, options, signal)) as ClusterView;
+  if (Array.isArray(view.members) && Array.isArray(view.groups)) return view;
+  throw foreignReply(url, 200);
+}
+
+async function exchange(url: string, call: HttpCall, options: HttpOptions, signal: AbortSignal): Promise<unknown> {
+  const { target, ...request } = requestOf(call, options.token);
+  let response: Response;
+  let bytes: Uint8Array;
+  try {
+    response = await (options.fetch ?? fetch)(url + target, { ...request, signal, redirect: "manual" });
+    bytes = new Uint8Array(await response.arrayBuffer());
+  } catch (error) {
+    if (isRefused(error)) throw connectionError(url, "connection refused", "definite");
+    throw connectionError(url, messageOf((error as Error).cause ?? error), "unknown");
+  }
+  const { status, headers } = response;
+  if (headers.has("mufakat-served-by")) return contentOutput(call.input["key"], headers, bytes);
+  const output = parseObject(bytes);
+  if (status === 200 && output !== undefined) {
+    if (call.route.returns !== undefined) keepJson(output, bytes, call.route.returns);
+    return output;
+  }
+  if (typeof output?.error?.code !== "string") throw foreignReply(url, status);
+  throw refusalError(url, status, { ...output.error, retry: headers.has("retry-after") });
+}
+
+function requestOf({ route, input, idempotencyKey }: HttpCall, token: string | undefined) {
+  const { method } = route;
+  const fields = { ...input };
+  const take = (name: string): unknown => {
+    fields[name] = undefined;
+    return input[name];
+  };
+  const path = route.path.replace(/\{(\w+)\}/g, (_, name: string) => pathSegment(name, take(name)));
+  const headers: Record<string, string> = {};
+  if (token !== undefined) headers["authorization"] = `Bearer ${token}`;
+  if (idempotencyKey !== undefined) headers["idempotency-key"] = idempotencyKey;
+  const hasQuery = route.body !== undefined || method === "GET" || method === "DELETE";
+  let body: Uint8Array<ArrayBuffer> | null = null;
+  if (route.body === "content") {
+    const { type, base64 } = take("content") as { type: string; base64: string };
+    headers["content-type"] = type;
+    body = Uint8Array.from(atob(base64), (character) => character.charCodeAt(0));
+  } else if (route.body !== undefined || !hasQuery) {
+    headers["content-type"] = "application/json";
+    body = encoder.encode(
+      route.body === undefined ? printJson(fields, route.sends) : printJson(take(route.body), true),
+    );
+  }
+  // A node may close the connection instead of reading such a body, which would leave the outcome unknown.
+  if (body !== null && body.length > limits.maxBodyBytes) throw tooLarge();
+  const given = hasQuery ? Object.entries(fields).filter(([, value]) => value !== undefined && value !== null) : [];
+  const query = given.map(([name, value]) => `${escape(name, name)}=${escape(name, value)}`).join("&");
+  return { target: query === "" ? path : `${path}?${query}`, method, headers, body };
+}
+
+export function tooLarge(): MufakatError {
+  const message = `The body is too large: the limit is ${limits.maxBodyBytes} bytes.`;
+  return new MufakatError("too_large", message, { details: { max_bytes: limits.maxBodyBytes } });
+}
+
+/** ↯ URLs drop the segments `.` and `..` even if they are escaped, so the request would reach another route. */
+function pathSegment(name: string, value: unknown): string {
+  const segment = typeof value === "string" || typeof value === "number" ? escape(name, value) : "";
+  // An escaped byte takes three characters. The node checks the exact length, unless the URL is too long for it.
+  if (!/^\.{0,2}$/.test(segment) && segment.length <= 4 * limits.maxNameBytes) return segment;
+  throw new MufakatError(
+    "bad_request",
+    `${name}: must be text of 1 to ${limits.maxNameBytes} bytes, and not "." or ".."`,
+  );
+}
+
+function escape(name: string, value: unknown): string {
+  try {
+    return encodeURIComponent(value as string);
+  } catch {
+    throw new MufakatError("bad_request", `${name}: must be well-formed Unicode text`);
+  }
+}
+
+function parseObject(bytes: Uint8Array): { readonly error?: Refusal } | undefined {
+  try {
+    const value: unknown = JSON.parse(new TextDecoder().decode(bytes));
+    return typeof value === "object" && value !== null ? value : undefined;
+  } catch {
+    return undefined;
+  }
+}
+
+/** HTTP returns a cached value that is not JSON as the bare body, with its metadata in headers. */
+function contentOutput(key: unknown, headers: Headers, bytes: Uint8Array): object {
+  const [servedBy, state, expiry] = ["served-by", "line-state", "expires-in-ms"].map((name) =>
+    headers.get(`mufakat-${name}`),
+  );
+  const base64 = btoa(Array.from(bytes, (byte) => String.fromCharCode(byte)).join(""));
+  return {
+    key,
+    content: { type: headers.get("content-type"), base64 },
+    source: servedBy === "store" || servedBy === "origin" ? "database (cached for future)" : "cache (LRU)",
+    served_by: servedBy,
+    cache_state: state === "E" ? "S" : state,
+    line_state: state,
+    version: headers.get("etag")?.split('"')[1],
+    ...(expiry !== null && { expires_in_ms: Number(expiry) }),
+  };
+}
+
+/** A proxy may send its own error page after it has forwarded the request. */
+function foreignReply(url: string, status: number): MufakatError {
+  const message = `${url} answered ${status}, but is not a compatible mufakat node.`;
+  return new MufakatError("bad_reply", message, { url, outcome: "unknown", retryable: status >= 500 });
+}
+
+/** Detects a refused connection, which each runtime reports differently. The request was then never sent. */
+function isRefused(error: unknown): boolean {
+  const { code = "", message = "", cause } = (error ?? {}) as { code?: string; message?: string; cause?: unknown };
+  return /connection ?refused|ECONNREFUSED/i.test(`${code} ${message}`) || (cause !== undefined && isRefused(cause));
+}

@@ -1,0 +1,75 @@
+import { elementSlices, memberSlice } from "../kernel/json-slices.ts";
+import { messageOf, MufakatError } from "./errors.ts";
+
+/**
+ * JSON that the client sends and returns exactly as written, so that integers beyond 2⁵³ survive.
+ *
+ * @example
+ * ```ts
+ * await cluster.call("queues.publish", { queue: "ids", data: RawJson.from("12345678901234567890") });
+ * ```
+ */
+export class RawJson {
+  /** @param text must be valid JSON; {@link from} checks that */
+  constructor(readonly text: string) {}
+
+  /** @throws {MufakatError} `bad_request` unless the text is JSON */
+  static from(text: string): RawJson {
+    try {
+      JSON.parse(text);
+    } catch (cause) {
+      throw new MufakatError("bad_request", `The text is not JSON: ${messageOf(cause)}`, { cause });
+    }
+    return new RawJson(text);
+  }
+
+  /** The value as `JSON.parse` reads it. */
+  toJSON(): unknown {
+    return JSON.parse(this.text);
+  }
+}
+
+/** The members of an input or output that hold the user's own JSON. A list stands for each of its elements. */
+export interface JsonPlaces {
+  readonly [member: string]: JsonPlaces | true;
+}
+
+export const encoder = new TextEncoder();
+const decoder = new TextDecoder();
+
+/** @throws {MufakatError} `bad_request` for a value that JSON cannot hold */
+export function toRawJson(value: unknown, stringify?: (value: unknown) => string): RawJson {
+  if (value instanceof RawJson) return value;
+  let text: string | undefined;
+  try {
+    text = (stringify ?? JSON.stringify)(value);
+  } catch (cause) {
+    throw new MufakatError("bad_request", `The value cannot be written as JSON: ${messageOf(cause)}`, { cause });
+  }
+  if (text === undefined) throw new MufakatError("bad_request", `JSON cannot hold a value of type ${typeof value}.`);
+  // Invalid text would corrupt the other requests of its frame.
+  return stringify === undefined ? new RawJson(text) : RawJson.from(text);
+}
+
+/** Like `JSON.stringify`, but copies each {@link RawJson} at the given places verbatim. */
+export function printJson(value: unknown, places: JsonPlaces | true | undefined): string {
+  if (typeof places !== "object" || typeof value !== "object" || value === null) return toRawJson(value).text;
+  if (Array.isArray(value)) return `[${value.map((element) => printJson(element, places)).join()}]`;
+  let text = "";
+  for (const [name, member] of Object.entries(value)) {
+    if (member !== undefined) text += `${text && ","}${JSON.stringify(name)}:${printJson(member, places[name])}`;
+  }
+  return `{${text}}`;
+}
+
+/** Replaces the given places of a parsed value with their source text. */
+export function keepJson(value: unknown, source: Uint8Array, places: JsonPlaces): void {
+  if (Array.isArray(value)) return elementSlices(source).forEach((slice, at) => keepJson(value[at], slice, places));
+  const members = value as Record<string, unknown>;
+  for (const [name, place] of Object.entries(places)) {
+    const slice = memberSlice(source, name);
+    if (slice === undefined) continue;
+    if (place === true) members[name] = new RawJson(decoder.decode(slice));
+    else keepJson(members[name], slice, place);
+  }
+}

@@ -1,0 +1,153 @@
+import { shardOf } from "../ring/shard-of.ts";
+import type { Clock } from "./clock.ts";
+import { closedError, connectionError, MufakatError } from "./errors.ts";
+import { RemoteNode } from "./remote-node.ts";
+import type { ClusterView, Transport } from "./transport.ts";
+
+export interface NodeOptions {
+  readonly urls: readonly string[];
+  readonly transport: Transport;
+  readonly clock: Clock;
+  readonly discover?: boolean | undefined;
+  readonly followLeaders?: boolean | undefined;
+}
+
+/** The next address is tried after this long, while the previous one keeps connecting (as in RFC 8305). */
+const STAGGER_MS = 250;
+const CONTROL_OPERATION = /^(locks|semaphores|sessions|fences)\./;
+
+/**
+ * Chooses the node for each attempt: the leader of the operation's group if its link is open, and otherwise the first
+ * node that works. A request never waits for the leader's link, because an advertised address may be unreachable from
+ * here. A node gets no request until it has shown that it belongs to the cluster.
+ */
+export class Nodes {
+  /** The node that failed last is at the end. */
+  private nodes: RemoteNode[];
+  private clusterId: string | undefined;
+  private groups: ClusterView["groups"] = [];
+  private connecting: Promise<void> | undefined;
+  private isClosed = false;
+
+  constructor(private readonly options: NodeOptions) {
+    this.nodes = options.urls.map((url) => this.create(url, undefined));
+  }
+
+  get size(): number {
+    return this.nodes.length;
+  }
+
+  /** @returns undefined if every open link has failed recently; call {@link connect} then */
+  choose(operation: string, queue: unknown): RemoteNode | undefined {
+    const id = this.options.followLeaders === false ? undefined : this.leaderOf(operation, queue);
+    if (typeof id === "string") {
+      const leader = this.nodes.find((node) => node.id === id && node.isOpen);
+      if (leader?.isAvoided === false) return leader;
+      if (leader === undefined) this.findLeader(id);
+    }
+    return this.nodes.find(isUsable);
+  }
+
+  /** Opens a link to another node, or else falls back on the open one that failed longest ago. */
+  async connect(): Promise<RemoteNode> {
+    await (this.connecting ??= this.openAnother().finally(() => (this.connecting = undefined)));
+    const node = this.nodes.find(isUsable) ?? this.nodes.find(({ isOpen }) => isOpen);
+    if (node !== undefined) return node;
+    throw this.failure();
+  }
+
+  /** Why no link is open. A node's own explanation comes before a failed connection. */
+  failure(): MufakatError {
+    if (this.isClosed) return closedError();
+    const failures = this.nodes.map(({ url, failure }) => failure ?? connectionError(url, "no reply yet", "definite"));
+    const retryable = failures.some((failure) => failure.retryable);
+    const told = failures.find(({ code }) => code !== "no_connection");
+    const { code = "no_connection", status, details, url } = told ?? failures[0] ?? {};
+    const message = told?.message ?? failures.map((failure) => failure.message).join(" ");
+    return new MufakatError(code, message, { status, details, url, retryable });
+  }
+
+  failed(node: RemoteNode): void {
+    node.avoid();
+    this.nodes.sort((a, b) => Number(a === node) - Number(b === node));
+  }
+
+  close(): void {
+    this.isClosed = true;
+    for (const node of this.nodes) node.drop(closedError("unknown"));
+  }
+
+  private leaderOf(operation: string, queue: unknown): string | null | undefined {
+    const { groups } = this;
+    if (typeof queue === "string") return groups[1 + shardOf(queue, groups.length - 1)]?.leader;
+    return CONTROL_OPERATION.test(operation) ? groups[0]?.leader : undefined;
+  }
+
+  /** Tries the addresses that the user gave before the advertised one. */
+  private findLeader(id: string): void {
+    void this.nodes.find((node) => (node.id ?? id) === id && !node.isAvoided)?.open();
+  }
+
+  private async openAnother(): Promise<void> {
+    const opening = new Set<Promise<unknown>>();
+    for (const node of this.nodes.filter(({ isOpen }) => !isOpen)) {
+      if (this.isClosed || this.nodes.some(isUsable)) return;
+      const opened: Promise<unknown> = node.open().then(() => opening.delete(opened));
+      opening.add(opened);
+      let stopTimer = (): void => {};
+      const staggered = new Promise<void>((resolve) => (stopTimer = this.options.clock.after(STAGGER_MS, resolve)));
+      await Promise.race([...opening, staggered]);
+      stopTimer();
+    }
+    while (opening.size > 0 && !this.nodes.some(({ isOpen }) => isOpen)) await Promise.race(opening);
+  }
+
+  private create(url: string, id: string | undefined): RemoteNode {
+    return new RemoteNode(url, id, this.options.transport, this.options.clock, (node, view) => this.admit(node, view));
+  }
+
+  /** ↯ The addresses span two clusters. After a failover, two processes hold the same lock, one in each. */
+  private admit(node: RemoteNode, view: ClusterView): void {
+    const { url } = node;
+    if (view.cluster_id !== (this.clusterId ??= view.cluster_id)) {
+      // Follow a restored or recreated cluster only if it has replaced this one at a given address.
+      const isReplaced = this.options.urls.includes(url) && node.view?.cluster_id === this.clusterId;
+      if (!isReplaced || this.nodes.some(({ isOpen, isAvoided }) => isOpen && !isAvoided)) {
+        throw new MufakatError("wrong_cluster", `${url} belongs to another cluster.`, { url });
+      }
+      for (const old of this.nodes) if (old.isOpen) old.drop(connectionError(old.url, "it was replaced", "unknown"));
+      this.clusterId = view.cluster_id;
+      this.groups = [];
+    }
+    node.view = view;
+    node.id = view.node_id;
+    this.groups = view.groups.map((group, at) => {
+      const known = this.groups[at];
+      return known !== undefined && (known.term > group.term || (known.term === group.term && !group.leader))
+        ? known
+        : group;
+    });
+    if (this.options.discover !== false) this.discover(url.slice(0, url.indexOf(":")), view);
+  }
+
+  private discover(scheme: string, { members }: ClusterView): void {
+    const ids = new Map(
+      members.flatMap(({ node_id, address }) => (address ? [[`${scheme}://${address}`, node_id]] : [])),
+    );
+    const { urls } = this.options;
+    const left = this.nodes.filter(({ url, failure }) => failure !== undefined && !ids.has(url) && !urls.includes(url));
+    for (const node of left) node.drop(connectionError(node.url, "it has left the cluster", "unknown"));
+    this.nodes = this.nodes.filter((node) => !left.includes(node));
+    for (const [url, id] of ids) {
+      const known = this.nodes.find((node) => node.url === url);
+      if (known?.isOpen === false) known.id = id;
+      else if (known === undefined && !this.nodes.some((node) => node.id === id && node.failure === undefined)) {
+        this.nodes.push(this.create(url, id));
+      }
+    }
+  }
+}
+
+function isUsable(node: RemoteNode): boolean {
+  return node.isOpen && !node.isAvoided;
+}

@@ -1,0 +1,21 @@
+import { type CacheOperations, cacheRoutes } from "./api/cache.ts";
+import { type ClusterOperations, clusterRoutes } from "./api/cluster.ts";
+import { type LedgerOperations, ledgerRoutes } from "./api/ledger.ts";
+import { type LockOperations, lockRoutes } from "./api/locks.ts";
+import { type QueueOperations, queueRoutes } from "./api/queues.ts";
+import type { Route } from "./transport.ts";
+
+type Operations = LockOperations & QueueOperations & CacheOperations & LedgerOperations & ClusterOperations;
+
+export type OperationName = keyof Operations;
+/** The fields of a request as the HTTP API names them. Durations are seconds. */
+export type Input<Name extends OperationName> = Operations[Name]["input"];
+export type Output<Name extends OperationName> = Operations[Name]["output"];
+
+export const routes: Readonly<Record<OperationName, Route>> = {
+  ...lockRoutes,
+  ...queueRoutes,
+  ...cacheRoutes,
+  ...ledgerRoutes,
+  ...clusterRoutes,
+};

@@ -1,0 +1,7 @@
+import type { Caller } from "./caller.ts";
+
+export interface QueueMethods {}
+
+export function queueMethods(_caller: Caller): QueueMethods {
+  return {};
+}

@@ -1,0 +1,168 @@
+import type { Clock } from "./clock.ts";
+import { abortError, connectionError, messageOf, MufakatError } from "./errors.ts";
+import { routes } from "./operations.ts";
+import type { Attempt, ClusterView, Link, Transport } from "./transport.ts";
+
+const TICK_MS = 1_000;
+/**
+ * A node is probed after two silent ticks, and its link is dropped after this many. Counting ticks instead of time
+ * keeps a blocked event loop in this process from being blamed on the node.
+ */
+const MAX_SILENT_TICKS = 5;
+/** How long other nodes are preferred after a failure. */
+const AVOID_MS = 5_000;
+
+type Fail = (error: MufakatError) => void;
+
+/** The client's side of one node: it opens the link, times out attempts, and notices when the node falls silent. */
+export class RemoteNode {
+  /** The node's last view. Undefined until it has answered. */
+  view: ClusterView | undefined;
+  /** Why the last link could not be opened. */
+  failure: MufakatError | undefined;
+  private link: Link | undefined;
+  private opening: Promise<void> | undefined;
+  /** The unanswered attempts, or the opening. */
+  private readonly pending = new Set<Fail>();
+  private avoidUntilMs = Number.NEGATIVE_INFINITY;
+  private silentTicks = 0;
+  private stopTicking: (() => void) | undefined;
+
+  /** @param admit learns from a view, or throws if the node belongs to another cluster */
+  constructor(
+    readonly url: string,
+    public id: string | undefined,
+    private readonly transport: Transport,
+    private readonly clock: Clock,
+    private readonly admit: (node: RemoteNode, view: ClusterView) => void,
+  ) {}
+
+  get isOpen(): boolean {
+    return this.link !== undefined;
+  }
+
+  get isAvoided(): boolean {
+    return this.avoidUntilMs > Number.NEGATIVE_INFINITY && this.clock.monotonicMs() < this.avoidUntilMs;
+  }
+
+  avoid(): void {
+    this.avoidUntilMs = this.clock.monotonicMs() + AVOID_MS;
+  }
+
+  /** Resolves when the link is open or has failed. */
+  open(): Promise<void> {
+    return (this.opening ??= this.openLink().finally(() => (this.opening = undefined)));
+  }
+
+  send(request: Omit<Attempt, "resolve" | "reject">, timeoutMs: number, signal?: AbortSignal): Promise<unknown> {
+    return new Promise((resolve, reject) => {
+      if (this.link === undefined) throw connectionError(this.url, "the connection closed", "definite");
+      const end = (): void => {
+        this.pending.delete(giveUp);
+        stopTimer();
+        signal?.removeEventListener("abort", aborted);
+      };
+      const giveUp: Fail = (error) => {
+        end();
+        withdraw();
+        reject(error);
+      };
+      const aborted = (): void => signal && giveUp(abortError(signal, "unknown"));
+      const { name, route, input, idempotencyKey, onWaiting } = request;
+      const withdraw = this.link.send({
+        name,
+        route,
+        input,
+        idempotencyKey,
+        onWaiting,
+        resolve: (output) => {
+          end();
+          this.silentTicks = 0;
+          // A node that is cut off from the others still passes a health check.
+          if (name !== "node.health") this.avoidUntilMs = Number.NEGATIVE_INFINITY;
+          resolve(output);
+        },
+        reject: (error) => {
+          const isCurrent = this.pending.has(giveUp);
+          end();
+          reject(error);
+          if (error.status !== undefined) this.silentTicks = 0;
+          // A refused connection means that the process is gone. Its successor must identify itself again.
+          else if (isCurrent && error.code === "no_connection" && error.outcome === "definite") this.failed(error);
+        },
+      });
+      const stopTimer = this.clock.after(timeoutMs, () =>
+        giveUp(connectionError(this.url, `no reply within ${Math.round(timeoutMs)} ms`, "unknown")),
+      );
+      signal?.addEventListener("abort", aborted);
+      this.watch(giveUp);
+    });
+  }
+
+  /** Closes the link and fails the unanswered attempts. */
+  drop(error: MufakatError): void {
+    const { link } = this;
+    this.link = undefined;
+    link?.close(error.retryable);
+    for (const fail of this.pending) fail(error);
+    this.stopTicking?.();
+    this.stopTicking = undefined;
+  }
+
+  /** Each remaining HTTP request reports its own outcome, so the last one closes the link. */
+  private failed(error: MufakatError): void {
+    if (this.pending.size === 0) this.drop(error);
+  }
+
+  private async openLink(): Promise<void> {
+    const abandoned = new AbortController();
+    const { signal } = abandoned;
+    const giveUp: Fail = (error) => abandoned.abort(error);
+    let link: Link | undefined;
+    const onBroken = (why: string): void => {
+      if (link === this.link) this.drop(connectionError(this.url, why, "unknown"));
+    };
+    const onView = (view: ClusterView): void => {
+      if (view.cluster_id !== this.view?.cluster_id) onBroken("another cluster has taken its address");
+      else if (link === this.link) this.admit(this, view);
+    };
+    this.silentTicks = 0;
+    this.watch(giveUp);
+    try {
+      link = await new Promise<Link>((resolve, reject) => {
+        signal.addEventListener("abort", () => reject(signal.reason as Error));
+        this.transport(this.url, { signal, onView, onBroken }).then(resolve, reject);
+      });
+      signal.throwIfAborted();
+      this.admit(this, link.view);
+      this.link = link;
+      this.failure = undefined;
+      this.silentTicks = 0;
+      this.avoidUntilMs = Number.NEGATIVE_INFINITY;
+    } catch (error) {
+      link?.close(false);
+      this.failure = error instanceof MufakatError ? error : connectionError(this.url, messageOf(error), "definite");
+      this.avoid();
+    } finally {
+      this.pending.delete(giveUp);
+    }
+  }
+
+  private watch(fail: Fail): void {
+    this.pending.add(fail);
+    this.stopTicking ??= this.clock.after(TICK_MS, this.tick);
+  }
+
+  private readonly tick = (): void => {
+    this.stopTicking = this.pending.size === 0 ? undefined : this.clock.after(TICK_MS, this.tick);
+    this.silentTicks = this.pending.size === 0 ? 0 : this.silentTicks + 1;
+    if (this.silentTicks >= MAX_SILENT_TICKS) {
+      this.avoid();
+      this.drop(connectionError(this.url, `it was silent for ${MAX_SILENT_TICKS} s`, "unknown"));
+    } else if (this.silentTicks === 2 && this.isOpen) {
+      const probe = { name: "node.health", route: routes["node.health"], input: {} };
+      // Any reply resets the count, and the ticks handle a missing one.
+      this.send(probe, MAX_SILENT_TICKS * TICK_MS).catch(() => {});
+    }
+  };
+}

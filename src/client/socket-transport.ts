@@ -1,0 +1,149 @@
+import { elementSlices } from "../kernel/json-slices.ts";
+import { limits } from "../kernel/limits.ts";
+import type { Clock } from "./clock.ts";
+import { connectionError, messageOf, MufakatError, type Refusal, refusalError } from "./errors.ts";
+import { tooLarge } from "./http-transport.ts";
+import { encoder, keepJson, printJson } from "./json.ts";
+import type { Attempt, ClusterView, Link, LinkEvents, Transport } from "./transport.ts";
+
+/** The part of the WebSocket interface that the client uses. The `ws` package fits it too. */
+export interface Socket {
+  send(text: string): void;
+  close(code?: number): void;
+  /** Closes without waiting for the peer. Bun and `ws` have it. */
+  terminate?(): void;
+  addEventListener(type: "open" | "error", listener: () => void): void;
+  addEventListener(type: "message", listener: (event: { data: unknown }) => void): void;
+  addEventListener(type: "close", listener: (event: { code: number; reason: string }) => void): void;
+}
+
+export type SocketClass = new (url: string, protocol: string) => Socket;
+
+interface SocketOptions {
+  readonly clock: Clock;
+  readonly WebSocket: SocketClass;
+  readonly token?: string | undefined;
+}
+
+type Reply = readonly [id: number, status: number, body: unknown];
+type Announcement = ClusterView & { readonly type: string; readonly abilities: readonly string[] };
+
+/** A frame is sent before it exceeds this many characters, unless it has only one request. */
+const FRAME_LENGTH = 256 * 1024;
+const WAITING = 102;
+const CLOSE_NORMAL = 1000;
+const CLOSE_WILL_RETRY = 4000;
+
+/** Sends attempts over one WebSocket per node. docs/connection.md describes the protocol. */
+export function socketTransport({ clock, WebSocket, token }: SocketOptions): Transport {
+  return (url, events) =>
+    new Promise((resolve, reject) => {
+      const socket = new WebSocket(`${url.replace(/^http/, "ws")}/connect`, "mufakat.v1");
+      let link: SocketLink | undefined;
+      const fail = (why: string): void => {
+        if (link !== undefined) return events.onBroken(why);
+        reject(connectionError(url, why, "definite"));
+      };
+      events.signal.addEventListener("abort", () => {
+        fail("the connection was abandoned");
+        abandon(socket);
+      });
+      socket.addEventListener("open", () => socket.send(JSON.stringify({ version: 1, token })));
+      socket.addEventListener("error", () => fail("the WebSocket failed"));
+      socket.addEventListener("close", ({ code, reason }) =>
+        fail(`the connection closed (${`${code} ${reason}`.trim()})`),
+      );
+      socket.addEventListener("message", ({ data }) => {
+        try {
+          if (link !== undefined) return link.receive(data as string);
+          link = new SocketLink(url, socket, JSON.parse(data as string) as Announcement, clock, events);
+          resolve(link);
+        } catch (error) {
+          fail(`it sent a malformed frame (${messageOf(error)})`);
+          abandon(socket);
+        }
+      });
+    });
+}
+
+/** A silent node would never complete the closing handshake. */
+function abandon(socket: Socket): void {
+  if (socket.terminate === undefined) socket.close(CLOSE_WILL_RETRY);
+  else socket.terminate();
+}
+
+class SocketLink implements Link {
+  private readonly attempts = new Map<number, Attempt>();
+  private readonly abilities: ReadonlySet<string>;
+  private lastId = 0;
+  /** The requests of this turn, separated by commas. */
+  private unsent = "";
+
+  constructor(
+    private readonly url: string,
+    private readonly socket: Socket,
+    readonly view: Announcement,
+    private readonly clock: Clock,
+    private readonly events: LinkEvents,
+  ) {
+    if (view.type !== "welcome") throw new Error("the first frame is not a welcome");
+    this.abilities = new Set(view.abilities);
+  }
+
+  send(attempt: Attempt): () => void {
+    const { name, route, input, idempotencyKey } = attempt;
+    const { url } = this;
+    if (!this.abilities.has(name)) {
+      throw new MufakatError("feature_level", `${url} does not support ${name}: upgrade it.`, { url, retryable: true });
+    }
+    const id = ++this.lastId;
+    const options = idempotencyKey === undefined ? "" : `,${JSON.stringify({ idempotencyKey })}`;
+    const request = `[${id},"${name}",${printJson(input, route.sends)}${options}]`;
+    // An oversized frame would close the connection under all other requests.
+    if (request.length > FRAME_LENGTH && encoder.encode(request).length + 2 > limits.maxRequestFrameBytes)
+      throw tooLarge();
+    this.attempts.set(id, attempt);
+    this.write(request);
+    return () => {
+      if (this.attempts.delete(id)) this.write(`[${id},"cancel"]`);
+    };
+  }
+
+  close(willRetry: boolean): void {
+    this.attempts.clear();
+    this.unsent = "";
+    if (!willRetry) this.socket.close(CLOSE_NORMAL);
+    else abandon(this.socket);
+  }
+
+  receive(text: string): void {
+    const frame = JSON.parse(text) as Reply[] | Announcement;
+    if (!Array.isArray(frame)) return frame.type === "leaders" ? this.events.onView(frame) : undefined;
+    let sources: Uint8Array[] | undefined;
+    frame.forEach(([id, status, body], at) => {
+      const attempt = this.attempts.get(id);
+      if (attempt === undefined) return;
+      if (status === WAITING) return attempt.onWaiting?.();
+      this.attempts.delete(id);
+      if (status !== 200) return attempt.reject(refusalError(this.url, status, body as Refusal));
+      const { returns } = attempt.route;
+      if (returns !== undefined) {
+        const source = (sources ??= elementSlices(encoder.encode(text)))[at];
+        // The id and the status are numbers, so the first brace starts the output.
+        if (source !== undefined) keepJson(body, source.subarray(source.indexOf(0x7b)), returns);
+      }
+      attempt.resolve(body);
+    });
+  }
+
+  private write(request: string): void {
+    if (this.unsent.length + request.length > FRAME_LENGTH) this.flush();
+    if (this.unsent === "") this.clock.defer(this.flush);
+    this.unsent += this.unsent === "" ? request : `,${request}`;
+  }
+
+  private readonly flush = (): void => {
+    if (this.unsent !== "") this.socket.send(`[${this.unsent}]`);
+    this.unsent = "";
+  };
+}

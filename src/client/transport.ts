@@ -1,0 +1,62 @@
+import type { MufakatError } from "./errors.ts";
+import type { JsonPlaces } from "./json.ts";
+
+/** What the client knows about an operation. The tables in `api/` are generated from the server's definitions. */
+export interface Route {
+  readonly method: string;
+  /** With input fields in braces. */
+  readonly path: string;
+  /** The field that makes up the whole HTTP body. */
+  readonly body?: string;
+  /** The field that says how long the node may wait, and its default in seconds. */
+  readonly wait?: readonly [field: string, seconds: number];
+  /** It changes nothing, so it can always be repeated. */
+  readonly isRead?: boolean;
+  /** It accepts a `request_id` (rule Q1). */
+  readonly takesId?: boolean;
+  readonly sends?: JsonPlaces;
+  readonly returns?: JsonPlaces;
+}
+
+/** One node's view of its cluster. */
+export interface ClusterView {
+  readonly cluster_id: string;
+  readonly node_id: string;
+  readonly members: readonly { readonly node_id: string; readonly address: string | null }[];
+  /** The control group, then the queue shards in order. */
+  readonly groups: readonly { readonly leader: string | null; readonly term: number }[];
+}
+
+/** One request to one node. The link calls `resolve` or `reject` later, never from within `send`. */
+export interface Attempt {
+  readonly name: string;
+  readonly route: Route;
+  readonly input: Readonly<Record<string, unknown>>;
+  readonly idempotencyKey?: string | undefined;
+  readonly onWaiting?: (() => void) | undefined;
+  readonly resolve: (output: unknown) => void;
+  readonly reject: (error: MufakatError) => void;
+}
+
+/** A way to send requests to one node. It has no timeouts and does not retry. */
+export interface Link {
+  readonly view: ClusterView;
+  /**
+   * @returns a function that withdraws the request
+   * @throws {MufakatError} if the input cannot be sent
+   */
+  send(attempt: Attempt): () => void;
+  /** @param willRetry the client will repeat its requests elsewhere, so its waiters should keep their places */
+  close(willRetry: boolean): void;
+}
+
+export interface LinkEvents {
+  /** Aborts if the link is no longer wanted before it has opened. */
+  readonly signal: AbortSignal;
+  readonly onView: (view: ClusterView) => void;
+  /** The link has failed. The client then fails its unanswered attempts. */
+  readonly onBroken: (why: string) => void;
+}
+
+/** Opens a link to a node: over HTTP, over a WebSocket, or in memory. Rejects with a `MufakatError`. */
+export type Transport = (url: string, events: LinkEvents) => Promise<Link>;

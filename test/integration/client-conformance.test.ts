@@ -1,0 +1,22 @@
+import { afterAll, beforeAll, describe } from "bun:test";
+import { readFileSync } from "node:fs";
+import { connect } from "../../src/client/index.ts";
+import { clientSuites } from "../conformance/client/subject.ts";
+import { ProcessCluster } from "../support/process-cluster.ts";
+
+let nodes: ProcessCluster;
+beforeAll(async () => {
+  nodes = await ProcessCluster.start({ size: 3, ledger: true });
+  await nodes.featureLevelRaised();
+});
+afterAll(() => nodes[Symbol.asyncDispose]());
+
+for (const [area, describeArea] of await clientSuites()) {
+  describe.each(["http", "connection"] as const)(`${area} over %s`, (transport) => {
+    let clients = 0;
+    describeArea({
+      connect: (options) => connect(nodes.url(`node${1 + (clients++ % 3)}`), { transport, ...options }),
+      genesis: () => readFileSync(nodes.genesis, "utf8"),
+    });
+  });
+}

@@ -31,9 +31,9 @@ for (const target of targets.filter(({ name }) => names.includes(name))) {
   const suffix = target.os === "win32" ? ".exe" : "";
   const outfile = `${release}/mufakat-${packageJson.version}-${target.name}${suffix}`;
   buildExecutable({ entry: "src/main.ts", outfile, target });
-  packExecutable(folder, target, join(root, outfile));
+  await packExecutable(folder, target, join(root, outfile));
 }
-packLauncher(folder);
+await packLauncher(folder);
 writeFileSync(join(folder, `mufakat-${packageJson.version}.cdx.json`), billOfMaterials());
 
 const files = readdirSync(folder).sort();

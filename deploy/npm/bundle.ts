@@ -1,16 +1,24 @@
 /**
- * Bundles the program, without the runtime, into dist/npm for the `mufakat` package. npm runs this when it packs the
- * project, including for an install from git.
+ * Builds dist/npm, the contents of the `mufakat` package: the library, and the program without its runtime. npm runs
+ * this after `npm ci` and when it packs the project, including for an install from git.
  */
 import { rmSync } from "node:fs";
 import { join } from "node:path";
 import { output, root } from "../command.ts";
 import { currentCommit } from "../executable.ts";
+import { buildDeclarations, buildLibrary } from "./library.ts";
 
-export const BUNDLE = "dist/npm";
+const BUNDLE = "dist/npm";
 
-export function buildBundle(): void {
-  rmSync(join(root, BUNDLE), { recursive: true, force: true });
+/** @param folder the package's root */
+export async function buildBundle(folder: string): Promise<void> {
+  rmSync(join(folder, BUNDLE), { recursive: true, force: true });
+  buildProgram(folder);
+  await buildLibrary(folder);
+  buildDeclarations(folder);
+}
+
+function buildProgram(folder: string): void {
   const defines = {
     "process.env.NODE_ENV": "production",
     MUFAKAT_COMMIT: currentCommit(),
@@ -19,7 +27,7 @@ export function buildBundle(): void {
   const define = Object.entries(defines).flatMap(([name, value]) => ["--define", `${name}=${JSON.stringify(value)}`]);
   const form = ["--target=bun", "--minify-syntax", "--minify-whitespace", "--entry-naming=[name].[ext]"];
   const entries = ["src/main.ts", "src/server/snapshot-worker.ts"];
-  output(process.execPath, "build", ...form, ...define, ...entries, "--outdir", join(root, BUNDLE));
+  output(process.execPath, "build", ...form, ...define, ...entries, "--outdir", join(folder, BUNDLE));
 }
 
-if (import.meta.main) buildBundle();
+if (import.meta.main) await buildBundle(root);

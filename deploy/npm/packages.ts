@@ -9,19 +9,27 @@ import { buildBundle } from "./bundle.ts";
 const { version, description, license, engines } = packageJson;
 const common = { version, description, license };
 
-/** Packs `mufakat`: the program, and a script that finds a Bun or an executable to run it. @returns the tarball's path */
-export function packLauncher(destination: string): string {
-  const { bin, files, optionalDependencies, type } = packageJson;
-  const manifest = { name: "mufakat", ...common, engines, type, bin, files, optionalDependencies };
-  buildBundle();
-  return pack(destination, manifest, (folder) => {
-    for (const path of files) cpSync(join(root, path), join(folder, path), { recursive: true });
+/**
+ * Packs `mufakat`: the library, the program, and a script that finds a Bun or an executable to run it.
+ *
+ * @returns the tarball's path
+ */
+export function packLauncher(destination: string): Promise<string> {
+  const { bin, exports, files, optionalDependencies, type } = packageJson;
+  const manifest = { name: "mufakat", ...common, engines, type, bin, exports, files, optionalDependencies };
+  return pack(destination, manifest, async (folder) => {
+    await buildBundle(folder);
+    cpSync(join(root, bin.mufakat), join(folder, bin.mufakat));
     copyFileSync(join(root, "deploy/npm/README.md"), join(folder, "README.md"));
   });
 }
 
 /** Packs one platform's executable. npm installs it only on that platform. @returns the tarball's path */
-export function packExecutable(destination: string, { name, os, cpu, libc }: Target, executable: string): string {
+export function packExecutable(
+  destination: string,
+  { name, os, cpu, libc }: Target,
+  executable: string,
+): Promise<string> {
   const platform = { os: [os], cpu: [cpu], ...(libc === undefined ? {} : { libc: [libc] }) };
   // Windows cannot run the launcher script, so its package exposes the executable directly.
   const bin = os === "win32" ? { bin: { mufakat: "mufakat.exe" } } : {};
@@ -37,13 +45,17 @@ export function packExecutable(destination: string, { name, os, cpu, libc }: Tar
   });
 }
 
-function pack(destination: string, manifest: object, fill: (folder: string) => void): string {
+async function pack(
+  destination: string,
+  manifest: object,
+  fill: (folder: string) => void | Promise<void>,
+): Promise<string> {
   const folder = mkdtempSync(join(tmpdir(), "mufakat-package-"));
   try {
     mkdirSync(destination, { recursive: true });
     writeFileSync(join(folder, "package.json"), JSON.stringify(manifest, null, 2));
     copyFileSync(join(root, "LICENSE"), join(folder, "LICENSE"));
-    fill(folder);
+    await fill(folder);
     const printed = output("npm", "pack", "--json", "--silent", "--pack-destination", destination, folder);
     const [packed] = JSON.parse(printed) as [{ readonly filename: string }];
     return join(destination, packed.filename);

@@ -17,7 +17,7 @@ test.skipIf(ownTarget() === undefined)(
   async () => {
     using packages = temporaryDirectory();
     using folder = temporaryDirectory();
-    const tarballs = [packLauncher(packages.path), packExecutable(packages.path, ownTarget()!, executable)];
+    const tarballs = [await packLauncher(packages.path), await packExecutable(packages.path, ownTarget()!, executable)];
     const at = { cwd: folder.path, env: cleanEnvironment() };
     const install = ["npm", "install", "--offline", "--no-audit", "--no-fund", ...tarballs];
     const installed = Bun.spawnSync(install, at);
@@ -61,7 +61,7 @@ test.skipIf(ownTarget() === undefined)(
   async () => {
     using packages = temporaryDirectory();
     using folder = temporaryDirectory();
-    const tarball = packLauncher(packages.path);
+    const tarball = await packLauncher(packages.path);
     const at = { cwd: folder.path, env: cleanEnvironment() };
     const installed = Bun.spawnSync(["npm", "install", "--offline", "--no-audit", "--no-fund", tarball], at);
     expect([installed.exitCode, installed.stderr.toString()]).toEqual([0, expect.any(String)]);

@@ -7,7 +7,7 @@ import {
   redriveQueue,
   resumeQueue,
 } from "../src/api/queues/control.ts";
-import { publishBatch, publishMessage, receiveBatch, receiveMessage } from "../src/api/queues/messages.ts";
+import { publishBatch, publishMessage, receiveBatch, receiveMessage, subscribe } from "../src/api/queues/messages.ts";
 import { dropMessage, redriveMessage, showMessage } from "../src/api/queues/single-messages.ts";
 import { listSchedules, removeSchedule, setSchedule } from "../src/api/queues/schedules.ts";
 import { ackMessages, extendMessages, nackMessages } from "../src/api/queues/settlements.ts";
@@ -35,6 +35,12 @@ function messageRoutes(api: Hono<HttpEnv>, tools: EndpointTools): void {
   const data = { list: "messages", member: "data" };
   serve(api, tools, "POST", `${name}/batch`, publishBatch, { segment: "queue", body: data });
   serve(api, tools, "POST", `${name}/receive`, receiveBatch, { segment: "queue", waitMs, keepsJson: true });
+  serve(api, tools, "POST", `${name}/subscribe`, subscribe, {
+    segment: "queue",
+    waitMs,
+    keepsJson: true,
+    reserved: "renewals",
+  });
 }
 
 function viewRoutes(api: Hono<HttpEnv>, tools: EndpointTools): void {

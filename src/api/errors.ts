@@ -71,6 +71,12 @@ export const errorCodes = {
     outcome: "definite",
     message: "The delivery has already ended: it was acked, returned or timed out.",
   },
+  stale_request: {
+    status: 409,
+    outcome: "definite",
+    message:
+      "The request_id is below a floor that its client has sent. This copy had no effect, and the result of any earlier copy is forgotten.",
+  },
   message_in_flight: {
     status: 409,
     outcome: "definite",
@@ -246,6 +252,11 @@ export class ApiError extends Error {
   }
 }
 
+/** The error for one invalid field, in the same format as a schema violation. */
+export function badField(field: string, message: string): ApiError {
+  return new ApiError("bad_request", { message: `${field}: ${message}`, details: { fields: [{ field, message }] } });
+}
+
 /** Explains to a client which limit rejected its request. */
 interface LimitAdvice {
   /** The cause and the remedy. */
@@ -274,6 +285,15 @@ const adviceByLimit: Readonly<Record<string, LimitAdvice>> = {
   ),
   maxDedupeIds: transient(
     `The shard already stores ${limits.maxDedupeIds} dedupe ids: omit the id where duplicates are harmless, or set a shorter \`dedupe_window\`.`,
+  ),
+  maxRequestWindow: transient(
+    `The request_id is ${limits.maxRequestWindow} or more above its floor: wait for the answers to earlier requests.`,
+  ),
+  maxRequestClients: transient(
+    `The shard already tracks ${limits.maxRequestClients} clients or subscriptions, each for ten minutes: reuse clients and workers.`,
+  ),
+  maxRequestResults: transient(
+    `The shard already stores ${limits.maxRequestResults} results for request ids: raise the floor in request_id as answers arrive.`,
   ),
   maxLocks: persistent(`${limits.maxLocks} locks and semaphores are in use: release some first.`),
   maxHolds: persistent(`${limits.maxHolds} locks and permits are held: release some first.`),

@@ -22,12 +22,12 @@ export class OperationWindow<Result> {
   }
 
   /** Drops the results below `floor`. Ignores a floor below the current one. */
-  raiseFloor(floor: number): void {
+  raiseFloor(floor: number, onDrop?: (result: Result) => void): void {
     if (floor <= this.floor) return;
     if (floor - this.floor <= this.results.size) {
-      for (let sequence = this.floor; sequence < floor; sequence++) this.results.delete(sequence);
+      for (let sequence = this.floor; sequence < floor; sequence++) this.drop(sequence, onDrop);
     } else {
-      for (const sequence of this.results.keys()) if (sequence < floor) this.results.delete(sequence);
+      for (const sequence of this.results.keys()) if (sequence < floor) this.drop(sequence, onDrop);
     }
     this.floor = floor;
   }
@@ -54,6 +54,15 @@ export class OperationWindow<Result> {
   /** In unspecified order, which may differ between replicas. */
   entries(): Iterable<[sequence: number, result: Result]> {
     return this.results;
+  }
+
+  private drop(sequence: number, onDrop: ((result: Result) => void) | undefined): void {
+    if (onDrop !== undefined) {
+      const result = this.results.get(sequence);
+      if (result === undefined) return;
+      onDrop(result);
+    }
+    this.results.delete(sequence);
   }
 }
 

@@ -20,6 +20,7 @@ import {
   type OperationId,
   type Refusal,
   STALE_OPERATION,
+  unreservedShare,
 } from "./types.ts";
 
 /** What a subsystem supplies to {@link ReplicatedMachine}. Every function must be deterministic. */
@@ -33,7 +34,7 @@ export interface MachineRules<T extends MachineTypes, State extends MachineState
   readonly snapshot: SnapshotCodec<T, State>;
 
   readonly traits: CommandTraits<T["command"]>;
-  /** Whether the state makes a command reserved although its traits do not. */
+  /** Whether its fields or the state make a command reserved although its traits do not. */
   isRenewal?(state: State, command: T["command"]): boolean;
   /** @throws {DecodeError} */
   decode(this: void, payload: Uint8Array, featureLevel: number): Envelope<T["command"] | CommonCommand>;
@@ -257,7 +258,7 @@ export abstract class ReplicatedMachine<T extends MachineTypes, State extends Ma
 
   /** The share of `limit` that the command may use (rule R9). It is inspected only if `used` is in the reserve. */
   private shareOf(limit: number, used: number, command: T["command"] | CommonCommand): number {
-    const unreserved = limit - Math.floor(limit / 10);
+    const unreserved = unreservedShare(limit);
     if (used < unreserved) return unreserved;
     const { state, rules } = this;
     return isReserved(rules.traits, command) || rules.isRenewal?.(state, command) === true ? limit : unreserved;

@@ -1,6 +1,6 @@
 import { assert, unreachable } from "../kernel/assert.ts";
-import { type ByteReader, type ByteWriter, DecodeError } from "../kernel/bytes.ts";
-import { CORRECTIONS_LEVEL } from "../kernel/feature-level.ts";
+import { type ByteReader, type ByteWriter, DecodeError, demand } from "../kernel/bytes.ts";
+import { CLIENT_LEVEL, CORRECTIONS_LEVEL, FEATURE_LEVEL } from "../kernel/feature-level.ts";
 import { limits } from "../kernel/limits.ts";
 import {
   decodeEnvelope,
@@ -16,7 +16,15 @@ import {
   writeText,
   writeUpTo,
 } from "../machine/codec.ts";
-import type { DeliveryId, QueueCommand, QueueEnvelope } from "./commands.ts";
+import {
+  type BasicCommand,
+  type DeliveryId,
+  type NumberedCommand,
+  QUEUE_TRAITS,
+  type QueueCommand,
+  type QueueEnvelope,
+  type Subscribe,
+} from "./commands.ts";
 import {
   MAX_NONCE,
   readChanges,
@@ -31,7 +39,7 @@ import {
   writeSchedule,
   writeVisibility,
 } from "./fields.ts";
-import type { Settlement } from "./types.ts";
+import type { NewMessage, Settlement } from "./types.ts";
 
 // The log format of queue commands. Decoded bodies are views into the payload and are never inspected.
 
@@ -53,9 +61,16 @@ const TYPES: readonly QueueCommand["type"][] = [
   "correctSchedule",
   "dropMessage",
   "redriveMessage",
+  "subscribe",
+  "numbered",
 ];
 /** The first code that is unknown below `CORRECTIONS_LEVEL`. */
 const FIRST_CORRECTION = TYPES.indexOf("correctSchedule");
+/** The first code that is unknown below `CLIENT_LEVEL`. */
+const FIRST_FOR_CLIENTS = TYPES.indexOf("subscribe");
+const KEYED_TYPES: ReadonlySet<string> = new Set(
+  Object.entries(QUEUE_TRAITS).flatMap(([type, { keyed }]) => (keyed ? [type] : [])),
+);
 const SETTLEMENTS: readonly Settlement["type"][] = ["ack", "nack", "extend"];
 /** The settlement code of a nack with a reason, which is unknown below `CORRECTIONS_LEVEL`. */
 const NACK_WITH_REASON = SETTLEMENTS.length;
@@ -69,8 +84,8 @@ export function encodeCommand(envelope: QueueEnvelope): Uint8Array {
  * @param level the group's feature level. Newer commands are rejected, as an older release would do (rule R7)
  * @throws {DecodeError} for anything that {@link encodeCommand} does not write
  */
-export function decodeCommand(bytes: Uint8Array, level: number = CORRECTIONS_LEVEL): QueueEnvelope {
-  return decodeEnvelope(bytes, (reader) => readBody(reader, level >= CORRECTIONS_LEVEL));
+export function decodeCommand(bytes: Uint8Array, level: number = FEATURE_LEVEL): QueueEnvelope {
+  return decodeEnvelope(bytes, (reader) => readBody(reader, readType(reader, level), level));
 }
 
 function writeBody(writer: ByteWriter, command: QueueCommand): void {
@@ -80,8 +95,11 @@ function writeBody(writer: ByteWriter, command: QueueCommand): void {
     writePositive(writer, command.ingress);
     return writePositive(writer, command.sequence);
   }
+  if (command.type === "numbered") return writeNumbered(writer, command);
   writeName(writer, command.queue);
   switch (command.type) {
+    case "subscribe":
+      return writeSubscribe(writer, command);
     case "publish":
       writer.varint(command.wallMs);
       assert(command.messages.length > 0, "a publish needs at least one message");
@@ -128,18 +146,24 @@ function writeBody(writer: ByteWriter, command: QueueCommand): void {
   }
 }
 
-function readBody(reader: ByteReader, knowsCorrections: boolean): QueueCommand {
+function readType(reader: ByteReader, level: number): QueueCommand["type"] {
   const code = reader.u8();
   const type = TYPES[code];
-  if (type === undefined || (code >= FIRST_CORRECTION && !knowsCorrections)) {
-    throw new DecodeError("unknown command type");
-  }
+  const needed = code >= FIRST_FOR_CLIENTS ? CLIENT_LEVEL : code >= FIRST_CORRECTION ? CORRECTIONS_LEVEL : 0;
+  demand(type !== undefined && level >= needed, "unknown command type");
+  return type;
+}
+
+function readBody(reader: ByteReader, type: QueueCommand["type"], level: number): QueueCommand {
   if (type === "registerIngress") return { type, node: readId(reader) };
   if (type === "cancel") {
     return { type, ingress: readPositive(reader), sequence: readPositive(reader) };
   }
+  if (type === "numbered") return readNumbered(reader, level);
   const queue = readName(reader);
   switch (type) {
+    case "subscribe":
+      return readSubscribe(reader, queue);
     case "publish":
       return { type, queue, wallMs: reader.varint(), messages: readMessages(reader) };
     case "receive":
@@ -154,7 +178,7 @@ function readBody(reader: ByteReader, knowsCorrections: boolean): QueueCommand {
     case "giveBack":
       return { type, queue, receipts: readReceipts(reader) };
     case "settle":
-      return { type, queue, receipts: readReceipts(reader), settlement: readSettlement(reader, knowsCorrections) };
+      return { type, queue, receipts: readReceipts(reader), settlement: readSettlement(reader, level) };
     case "configure":
       return { type, queue, changes: readChanges(reader) };
     case "pause":
@@ -181,13 +205,59 @@ function readBody(reader: ByteReader, knowsCorrections: boolean): QueueCommand {
   }
 }
 
-function readMessages(reader: ByteReader) {
-  const count = readCount(reader, limits.maxPublishMessages);
-  return Array.from({ length: count }, () => readMessage(reader));
+function writeNumbered(writer: ByteWriter, { id, command }: NumberedCommand): void {
+  assert(KEYED_TYPES.has(command.type), "this command takes no request id");
+  writePositive(writer, id.client);
+  writePositive(writer, id.sequence);
+  writeUpTo(writer, id.sequence - id.floor, id.sequence - 1);
+  writeBody(writer, command);
 }
 
-function writeReceipts(writer: ByteWriter, receipts: readonly DeliveryId[]): void {
-  assert(receipts.length > 0, "at least one receipt is required");
+function readNumbered(reader: ByteReader, level: number): NumberedCommand {
+  const client = readPositive(reader);
+  const sequence = readPositive(reader);
+  const floor = sequence - readUpTo(reader, sequence - 1);
+  const type = readType(reader, level);
+  demand(KEYED_TYPES.has(type), "this command takes no request id");
+  // The cast is safe: only basic commands are keyed.
+  return { type: "numbered", id: { client, sequence, floor }, command: readBody(reader, type, level) as BasicCommand };
+}
+
+function writeSubscribe(writer: ByteWriter, command: Subscribe): void {
+  writePositive(writer, command.subscription);
+  writePositive(writer, command.epoch);
+  writeUpTo(writer, command.max, limits.maxReceiveMessages);
+  writeUpTo(writer, command.waitMs, limits.maxWaitMs);
+  writeOptional(writer, command.visibilityMs, (ms) => writeVisibility(writer, ms));
+  writeUpTo(writer, command.nonce, MAX_NONCE);
+  writeReceipts(writer, command.acks, 0);
+  writeOptional(writer, command.held, (held) => writeReceipts(writer, held, 0));
+}
+
+function readSubscribe(reader: ByteReader, queue: string): Subscribe {
+  return {
+    type: "subscribe",
+    queue,
+    subscription: readPositive(reader),
+    epoch: readPositive(reader),
+    max: readUpTo(reader, limits.maxReceiveMessages),
+    waitMs: readUpTo(reader, limits.maxWaitMs),
+    visibilityMs: readFlag(reader) ? readVisibility(reader) : undefined,
+    nonce: readUpTo(reader, MAX_NONCE),
+    acks: readReceipts(reader, 0),
+    held: readFlag(reader) ? readReceipts(reader, 0) : undefined,
+  };
+}
+
+function readMessages(reader: ByteReader): NewMessage[] {
+  const count = readCount(reader, limits.maxPublishMessages);
+  const messages: NewMessage[] = [];
+  for (let i = 0; i < count; i++) messages.push(readMessage(reader));
+  return messages;
+}
+
+function writeReceipts(writer: ByteWriter, receipts: readonly DeliveryId[], min: 0 | 1 = 1): void {
+  assert(receipts.length >= min, "at least one receipt is required");
   writeUpTo(writer, receipts.length, limits.maxReceiveMessages);
   for (const { message, attempt, nonce } of receipts) {
     writePositive(writer, message);
@@ -196,13 +266,14 @@ function writeReceipts(writer: ByteWriter, receipts: readonly DeliveryId[]): voi
   }
 }
 
-function readReceipts(reader: ByteReader): DeliveryId[] {
-  const count = readCount(reader, limits.maxReceiveMessages);
-  return Array.from({ length: count }, () => ({
-    message: readPositive(reader),
-    attempt: readPositive(reader),
-    nonce: readUpTo(reader, MAX_NONCE),
-  }));
+function readReceipts(reader: ByteReader, min: 0 | 1 = 1): DeliveryId[] {
+  const count = readUpTo(reader, limits.maxReceiveMessages);
+  demand(count >= min, "count must be positive");
+  const receipts: DeliveryId[] = [];
+  for (let i = 0; i < count; i++) {
+    receipts.push({ message: readPositive(reader), attempt: readPositive(reader), nonce: readUpTo(reader, MAX_NONCE) });
+  }
+  return receipts;
 }
 
 function writeSettlement(writer: ByteWriter, settlement: Settlement): void {
@@ -222,9 +293,9 @@ function writeSettlement(writer: ByteWriter, settlement: Settlement): void {
   }
 }
 
-function readSettlement(reader: ByteReader, knowsCorrections: boolean): Settlement {
+function readSettlement(reader: ByteReader, level: number): Settlement {
   const code = reader.u8();
-  if (code === NACK_WITH_REASON && knowsCorrections) {
+  if (code === NACK_WITH_REASON && level >= CORRECTIONS_LEVEL) {
     return { type: "nack", delayMs: readDelay(reader), reason: readText(reader, 0, limits.maxReasonBytes) };
   }
   const type = SETTLEMENTS[code];

@@ -1,10 +1,11 @@
-import type { CommandTraits, CommonCommand, Envelope, Refusal } from "../machine/types.ts";
+import { type CommandTraits, type CommonCommand, type Envelope, isReserved, type Refusal } from "../machine/types.ts";
 import type {
   DropEnd,
   MessageState,
   NewMessage,
   QueueSettings,
   RedriveEnd,
+  RequestId,
   Schedule,
   Settlement,
   SettlementEnd,
@@ -21,7 +22,34 @@ export interface DeliveryId {
 export type QueueCommand = CommonCommand | OwnQueueCommand;
 
 /** The commands that this subsystem executes. */
-export type OwnQueueCommand =
+export type OwnQueueCommand = BasicCommand | Subscribe | NumberedCommand;
+
+/** Acks, resumes and receives for a worker, in that order (rule U4). From `CLIENT_LEVEL` on. */
+export interface Subscribe {
+  readonly type: "subscribe";
+  readonly queue: string;
+  readonly subscription: number;
+  readonly epoch: number;
+  /** 0…`maxReceiveMessages`. This and the next three fields are those of a receive. */
+  readonly max: number;
+  readonly waitMs: number;
+  readonly visibilityMs: number | undefined;
+  readonly nonce: number;
+  readonly acks: readonly DeliveryId[];
+  /** Set for a resume: the deliveries of lower epochs that the worker keeps. */
+  readonly held: readonly DeliveryId[] | undefined;
+}
+
+/** A command that executes once per request id (rule Q1). From `CLIENT_LEVEL` on. */
+export interface NumberedCommand {
+  readonly type: "numbered";
+  readonly id: RequestId;
+  /** Its traits must be `keyed`. */
+  readonly command: BasicCommand;
+}
+
+/** The commands that do one thing to one queue. */
+export type BasicCommand =
   /** Publishes all messages or none. `wallMs` is the ingress's wall time, for display only. */
   | {
       readonly type: "publish";
@@ -97,7 +125,23 @@ export const QUEUE_TRAITS: CommandTraits<OwnQueueCommand> = {
   correctSchedule: { keyed: false, reserved: false },
   dropMessage: { keyed: true, reserved: false },
   redriveMessage: { keyed: true, reserved: false },
+  subscribe: { keyed: false, reserved: false },
+  numbered: { keyed: false, reserved: false },
 };
+
+/**
+ * Whether the command may use reserved capacity (rule R9). A subscribe may only if it takes no message. ↯ On a full
+ * disk each ack fetches the next message, and the workers use up the space that keepalives need.
+ */
+export function usesReserve(command: QueueCommand): boolean {
+  if (command.type === "subscribe") return command.max === 0 && endsDeliveries(command);
+  return isReserved(QUEUE_TRAITS, command.type === "numbered" ? command.command : command);
+}
+
+/** Whether a subscribe acks or resumes. */
+export function endsDeliveries({ acks, held }: Pick<Subscribe, "acks" | "held">): boolean {
+  return acks.length > 0 || held !== undefined;
+}
 
 /** A message as it is handed to a consumer, within its shard and queue. */
 export interface TakenMessage extends DeliveryId {
@@ -113,11 +157,19 @@ export interface PublishedMessage {
   readonly duplicate: boolean;
 }
 
+export interface Received {
+  readonly type: "received";
+  readonly visibilityMs: number;
+  readonly messages: readonly TakenMessage[];
+}
+
 /** The result of a command. Errors are values, and each is definite (rule Q2). */
 export type QueueResult =
   | { readonly type: "registered" }
   | { readonly type: "published"; readonly messages: readonly PublishedMessage[] }
-  | { readonly type: "received"; readonly visibilityMs: number; readonly messages: readonly TakenMessage[] }
+  | Received
+  /** The result of a subscribe with a failed ack. If all its acks succeed, the result is `received`. */
+  | (Omit<Received, "type"> & { readonly type: "partlyAcked"; readonly ends: readonly SettlementEnd[] })
   | { readonly type: "settled"; readonly ends: readonly SettlementEnd[] }
   | { readonly type: "cancelled" }
   | { readonly type: "configured"; readonly settings: QueueSettings }
@@ -128,7 +180,10 @@ export type QueueResult =
   | { readonly type: "single"; readonly end: DropEnd | RedriveEnd }
   | QueueRefusal;
 
-export type QueueRefusal = Refusal;
+export type QueueRefusal =
+  | Refusal
+  /** The request id is below its client's floor, or belongs to another request. */
+  | { readonly type: "error"; readonly code: "stale_request" | "request_id_reused" };
 
 /** A message in one replica's state. Times are lease times, except `publishedAtMs`. */
 export interface StoredMessageView {

@@ -3,8 +3,10 @@ import { forgetId } from "./dedupe.ts";
 import { deadLetter, makeReady } from "./messages.ts";
 import type { Queue } from "./queue.ts";
 import { expireReceiver } from "./receive.ts";
+import { forgetClient } from "./request-ids.ts";
 import { timeOut } from "./settle.ts";
 import type { Due, QueueState } from "./state.ts";
+import { expireSubscription } from "./subscribe.ts";
 
 /** See `MachineRules.expire`. */
 export function expire(state: QueueState, due: Due, budget: number): number {
@@ -22,6 +24,12 @@ export function expire(state: QueueState, due: Due, budget: number): number {
       break;
     case "key":
       state.keys.remove(due);
+      break;
+    case "client":
+      forgetClient(state, due);
+      break;
+    case "subscription":
+      expireSubscription(state, due);
       break;
     default:
       unreachable(due);

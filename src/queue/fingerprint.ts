@@ -1,6 +1,7 @@
 import { crc32c } from "../kernel/crc32c.ts";
 import { Hash } from "../kernel/hash.ts";
-import type { QueueCommand } from "./commands.ts";
+import { hashText } from "../kernel/hash-table.ts";
+import type { BasicCommand, QueueCommand } from "./commands.ts";
 import type { NewMessage } from "./types.ts";
 
 /** Equal for equivalent requests. Leaves out the wall time that the ingress adds. */
@@ -23,6 +24,17 @@ export function fingerprint(command: QueueCommand): number {
     default:
       return hash.value(command).finish();
   }
+}
+
+/**
+ * A 31-bit hash of a command's kind, queue and number of items. It tells whether a stored result fits a command and,
+ * unlike {@link fingerprint}, reads no message.
+ */
+export function shapeOf(command: BasicCommand): number {
+  const kind = command.type === "settle" ? command.settlement.type : command.type;
+  const items =
+    command.type === "publish" ? command.messages.length : command.type === "settle" ? command.receipts.length : 0;
+  return (Math.imul(hashText(kind), 31) + hashText(command.queue) + items) & 0x7fff_ffff;
 }
 
 function addMessage(hash: Hash, message: NewMessage): void {

@@ -2,7 +2,7 @@ import { assert } from "../kernel/assert.ts";
 import { deliveryNonce } from "./back-off.ts";
 import { noteAck, noteMove } from "./dedupe.ts";
 import type { Queue } from "./queue.ts";
-import { type DeliveryBatch, Expiry, Group, isUnpageable, type Message } from "./records.ts";
+import { type DeliveryBatch, Expiry, Group, isUnpageable, type Message, type Subscriber } from "./records.ts";
 import type { QueueState } from "./state.ts";
 import { changes } from "./transitions.ts";
 import type { DeadReason } from "./types.ts";
@@ -69,6 +69,12 @@ export function deliverNext(
   queue.flightBytes += message.body.length;
   queue.counters.delivered += 1;
   return message;
+}
+
+/** Records the subscription, if any, to which a message is in flight. */
+export function assignDelivery(message: Message, subscriber: Subscriber | undefined): void {
+  message.subscriber = subscriber;
+  subscriber?.subscription.deliveries.push(message);
 }
 
 /**
@@ -159,6 +165,8 @@ function endDelivery(state: QueueState, message: Message): void {
   queue.inFlight -= 1;
   queue.flightBytes -= message.body.length;
   message.batch = undefined;
+  message.subscriber?.subscription.deliveries.remove(message);
+  message.subscriber = undefined;
   if (batch === undefined) return;
   batch.left -= 1;
   if (batch.left === 0) state.ingresses.find(batch.ingress)?.granted.delete(batch.sequence);

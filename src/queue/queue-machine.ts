@@ -15,6 +15,7 @@ import {
   type QueueCommand,
   type QueueResult,
   type StoredMessageView,
+  usesReserve,
 } from "./commands.ts";
 import { expire } from "./expiry.ts";
 import { fingerprint } from "./fingerprint.ts";
@@ -27,12 +28,14 @@ import type { Queue } from "./queue.ts";
 import { adjustRate, adoptRateLog } from "./rate-limit.ts";
 import { receive } from "./receive.ts";
 import type { QueueOperation } from "./records.ts";
+import { executeOnce } from "./request-ids.ts";
 import { correctSchedule, fireSchedule, removeSchedule, setSchedule } from "./schedules.ts";
 import { SETTING_NAMES } from "./settings.ts";
 import { giveBack, settle } from "./settle.ts";
 import { dropMessage, findMessage, redriveMessage } from "./single.ts";
 import { queueSnapshot } from "./snapshot/content.ts";
 import { type QueueLimits, QueueState, type QueueTypes } from "./state.ts";
+import { subscribe } from "./subscribe.ts";
 import { changes, QUEUE_FORMULA } from "./transitions.ts";
 import type { MessageState } from "./types.ts";
 import { type QueueView, schedulesOf, type ScheduleState, viewFound, viewMessages, viewOf } from "./views.ts";
@@ -44,6 +47,7 @@ const rules: MachineRules<QueueTypes, QueueState> = {
   changes,
   snapshot: queueSnapshot,
   traits: QUEUE_TRAITS,
+  isRenewal: (_state, command) => usesReserve(command),
   decode: decodeCommand,
   execute,
   fingerprint,
@@ -61,7 +65,7 @@ const rules: MachineRules<QueueTypes, QueueState> = {
 };
 
 /**
- * The state machine of one shard of queues (rules U1–U3). {@link ReplicatedMachine} deduplicates each request, and
+ * The state machine of one shard of queues (rules U1–U4). {@link ReplicatedMachine} deduplicates each request, and
  * {@link execute} dispatches it.
  *
  * A published message is *delayed* or *ready*, and a receive puts it *in flight*. An ack removes it. A nack or a
@@ -177,6 +181,10 @@ function execute(state: QueueState, operation: QueueOperation, command: OwnQueue
       return publish(state, command);
     case "receive":
       return receive(state, operation, command);
+    case "subscribe":
+      return subscribe(state, operation, command);
+    case "numbered":
+      return executeOnce(state, operation, command, execute);
     case "giveBack":
       giveBack(state, command.queue, command.receipts);
       return DONE;

@@ -6,7 +6,7 @@ import { PagedList, type PageHost } from "./paged-list.ts";
 import type { PagedMessage } from "./pages.ts";
 import { RateLog } from "./rate-log.ts";
 import { ReadyMessages } from "./ready.ts";
-import { type DedupeRecord, type Expiry, type Group, Message, type Receiver } from "./records.ts";
+import { type DedupeRecord, type Expiry, type Group, Message, type Receiver, type Subscription } from "./records.ts";
 import { DEFAULT_SETTINGS, isDefault } from "./settings.ts";
 import type { MessageState, QueueSettings, Schedule } from "./types.ts";
 
@@ -76,6 +76,7 @@ export class Queue implements Hashed<Queue>, Timed, Linked<Queue> {
   /** Dead letters in arrival order. */
   readonly dead: PagedList;
   readonly receivers = new LinkedList<Receiver>();
+  readonly subscriptions = new Map<number, Subscription>();
   readonly dedupe = new Map<string, DedupeRecord>();
   /** Log index of the last purge of each part, or 0. */
   readonly purgedAt = { live: 0, dead: 0 };
@@ -137,7 +138,7 @@ export class Queue implements Hashed<Queue>, Timed, Linked<Queue> {
   /** Whether evicting the queue would lose only its counters. */
   get isIdle(): boolean {
     if (this.messageCount > 0 || this.receivers.size > 0 || this.dedupe.size > 0) return false;
-    return this.schedules.size === 0 && !this.paused && isDefault(this.settings);
+    return this.schedules.size === 0 && this.subscriptions.size === 0 && !this.paused && isDefault(this.settings);
   }
 }
 

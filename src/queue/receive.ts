@@ -1,9 +1,9 @@
 import { limitReached } from "../machine/types.ts";
-import type { QueueCommand, QueueResult, TakenMessage } from "./commands.ts";
-import { deliverNext } from "./messages.ts";
+import type { QueueCommand, QueueRefusal, QueueResult, Received, TakenMessage } from "./commands.ts";
+import { assignDelivery, deliverNext } from "./messages.ts";
 import type { Queue } from "./queue.ts";
 import { allowance, countDelivery } from "./rate-limit.ts";
-import { DeliveryBatch, type QueueOperation, Receiver } from "./records.ts";
+import { DeliveryBatch, type QueueOperation, Receiver, type Subscriber } from "./records.ts";
 import { DEFAULT_SETTINGS } from "./settings.ts";
 import type { QueueState } from "./state.ts";
 import { changes } from "./transitions.ts";
@@ -16,15 +16,29 @@ export function receive(state: QueueState, operation: QueueOperation, command: R
   const { max, waitMs, visibilityMs, nonce } = command;
   const queue = waitMs > 0 ? state.queues.findOrAdd(command.queue) : state.queues.find(command.queue);
   if (queue === undefined) return waitMs > 0 ? limitReached("maxQueues") : emptyResult(visibilityMs, DEFAULT_SETTINGS);
+  return takeOrWait(state, queue, { operation, max, visibilityMs, nonce, subscriber: undefined }, waitMs);
+}
+
+/** @returns undefined if the operation waits */
+export function takeOrWait(
+  state: QueueState,
+  queue: Queue,
+  parameters: ReceiveParameters,
+  waitMs: number,
+): Received | QueueRefusal | undefined {
+  const { operation, max, visibilityMs, nonce, subscriber } = parameters;
   state.touched.add(queue);
   // Waiting receivers go first, even if what they wait for is due and the time entry has not been applied yet.
   const isFirst = queue.receivers.size === 0;
-  const taken = isFirst ? takeUpTo(state, queue, { operation, max, visibilityMs, nonce }) : undefined;
+  const taken = isFirst ? takeUpTo(state, queue, parameters) : undefined;
   if (taken !== undefined) return taken;
   if (waitMs === 0) return emptyResult(visibilityMs, queue.settings);
   if (state.receivers >= state.limits.maxReceivers) return limitReached("maxReceivers");
   const deadlineMs = state.nowMs + waitMs;
-  addReceiver(state, new Receiver(state.nextSerial(), queue, operation, max, visibilityMs, nonce, deadlineMs));
+  addReceiver(
+    state,
+    new Receiver(state.nextSerial(), queue, operation, max, visibilityMs, nonce, deadlineMs, subscriber),
+  );
   return undefined;
 }
 
@@ -37,12 +51,12 @@ export function serveReceivers(state: QueueState, queue: Queue): void {
   }
 }
 
-/** Answers a receiver that timed out with no messages. */
+/** Answers a receiver with no messages, because its wait or its epoch is over. */
 export function expireReceiver(state: QueueState, receiver: Receiver): void {
   finishReceiver(state, receiver, emptyResult(receiver.visibilityMs, receiver.queue.settings));
 }
 
-function emptyResult(visibilityMs: number | undefined, settings: QueueSettings): QueueResult {
+export function emptyResult(visibilityMs: number | undefined, settings: QueueSettings): Received {
   return { type: "received", visibilityMs: visibilityMs ?? settings.visibilityMs, messages: [] };
 }
 
@@ -59,10 +73,11 @@ interface ReceiveParameters {
   readonly max: number;
   readonly visibilityMs: number | undefined;
   readonly nonce: number;
+  readonly subscriber: Subscriber | undefined;
 }
 
 /** @returns undefined if no message is available */
-function takeUpTo(state: QueueState, queue: Queue, parameters: ReceiveParameters): QueueResult | undefined {
+function takeUpTo(state: QueueState, queue: Queue, parameters: ReceiveParameters): Received | undefined {
   if (available(state, queue) === 0) return undefined;
   const { ingress, sequence } = parameters.operation;
   const visibilityMs = parameters.visibilityMs ?? queue.settings.visibilityMs;
@@ -71,6 +86,7 @@ function takeUpTo(state: QueueState, queue: Queue, parameters: ReceiveParameters
   let bytes = 0;
   while (messages.length < parameters.max && bytes < state.limits.maxReceiveBytes && available(state, queue) > 0) {
     const message = deliverNext(state, queue, parameters.nonce, visibilityMs, batch);
+    assignDelivery(message, parameters.subscriber);
     countDelivery(state, queue);
     bytes += message.body.length;
     const { number, attempt, nonce, body, priority, groupKey, publishedAtMs } = message;
@@ -86,6 +102,7 @@ function addReceiver(state: QueueState, receiver: Receiver): void {
   const { ingress: id, sequence } = operation;
   state.transitions.note(changes.receiverAdded, serial, id, sequence);
   queue.receivers.push(receiver);
+  receiver.subscriber?.subscription.receivers.add(receiver);
   state.receivers += 1;
   state.deadlines.schedule(receiver, deadlineMs);
   state.suspend(operation, receiver);
@@ -96,6 +113,7 @@ export function finishReceiver(state: QueueState, receiver: Receiver, result: Qu
   const { queue, operation } = receiver;
   state.transitions.note(changes.receiverLeft, receiver.serial);
   queue.receivers.remove(receiver);
+  receiver.subscriber?.subscription.receivers.delete(receiver);
   state.receivers -= 1;
   state.deadlines.cancel(receiver);
   state.touched.add(queue);

@@ -2,13 +2,13 @@ import { type Hashed, hashNumber } from "../kernel/hash-table.ts";
 import type { HeapElement } from "../kernel/heap.ts";
 import { type Linked, LinkedList } from "../kernel/linked-list.ts";
 import type { Timed } from "../machine/deadlines.ts";
-import { type IngressRecord, KeyRecord } from "../machine/deduplication.ts";
+import { type IngressRecord, KeyRecord, OperationWindow } from "../machine/deduplication.ts";
 import type { AdmittedOperation } from "../machine/types.ts";
 import type { QueueResult } from "./commands.ts";
 import type { Queue } from "./queue.ts";
 import type { DeadReason, MessageState } from "./types.ts";
 
-/** An in-memory message. It is in at most one list or heap, depending on `state`. */
+/** An in-memory message. It is in at most one list and one heap, depending on `state`. */
 export class Message implements Timed, Linked<Message>, Hashed<Message, number> {
   readonly kind = "message";
   state: MessageState = "ready";
@@ -31,6 +31,8 @@ export class Message implements Timed, Linked<Message>, Hashed<Message, number> 
   expiry: Expiry | undefined = undefined;
   /** Set while it is in flight. */
   batch: DeliveryBatch | undefined = undefined;
+  /** Set while it is in flight to a subscription. */
+  subscriber: Subscriber | undefined = undefined;
   deadReason: DeadReason | undefined = undefined;
   /** The most recent nack reason. */
   reason: string | undefined = undefined;
@@ -100,7 +102,60 @@ export class Receiver implements Timed, Linked<Receiver> {
     readonly visibilityMs: number | undefined,
     readonly nonce: number,
     public deadlineMs: number,
+    readonly subscriber: Subscriber | undefined,
   ) {}
+}
+
+/** One worker's deliveries and waiting requests on one queue (rule U4). It is dropped if it has none at its deadline. */
+export class Subscription implements Timed {
+  readonly kind = "subscription";
+  heapIndex = -1;
+  deadlineMs = 0;
+  /** The epoch of the latest resume, or 0. Requests of lower epochs get no messages. */
+  epoch = 0;
+  /** In an order that may differ between replicas. */
+  readonly deliveries = new LinkedList<Message>();
+  /** Longest waiting first. */
+  readonly receivers = new Set<Receiver>();
+
+  constructor(
+    readonly serial: number,
+    readonly queue: Queue,
+    readonly id: number,
+  ) {}
+}
+
+/** The subscription and epoch of a request, and of the deliveries to it. */
+export interface Subscriber {
+  readonly subscription: Subscription;
+  readonly epoch: number;
+}
+
+/** The result of a request with an id. */
+export interface KeptResult {
+  /** See `shapeOf`. */
+  readonly shape: number;
+  readonly result: QueueResult;
+}
+
+/** The results of one client's requests from its floor upwards (rule Q1). */
+export class RequestClient implements Timed, Hashed<RequestClient, number> {
+  readonly kind = "client";
+  readonly hash: number;
+  chained: RequestClient | undefined = undefined;
+  heapIndex = -1;
+  deadlineMs = 0;
+  readonly window = new OperationWindow<KeptResult>();
+  /** Its part of `QueueState.requestResults`. */
+  weight = 0;
+
+  constructor(
+    readonly serial: number,
+    /** The client's id. */
+    readonly key: number,
+  ) {
+    this.hash = hashNumber(key);
+  }
 }
 
 /** A dedupe id within its window. */

@@ -20,12 +20,15 @@ export const RESULT_TYPES: readonly QueueResult["type"][] = [
   "done",
   "counted",
   "single",
+  "partlyAcked",
 ];
 export const ERROR_CODES: readonly QueueRefusal["code"][] = [
   "cancelled",
   "stale_operation",
   "idempotency_key_reused",
   "limit",
+  "stale_request",
+  "request_id_reused",
 ];
 export const SETTLEMENT_ENDS: readonly SettlementEnd[] = ["done", "dead", "stale_attempt", "unknown_receipt"];
 export const SINGLE_ENDS: readonly (DropEnd | RedriveEnd)[] = ["done", "in_flight", "not_dead", "not_found"];
@@ -46,13 +49,14 @@ export function encodeResult(result: QueueResult): Uint8Array {
       }
       break;
     case "received":
+    case "partlyAcked":
       writer.varint(result.visibilityMs);
       writer.varint(result.messages.length);
       for (const message of result.messages) writeTaken(writer, message);
+      if (result.type === "partlyAcked") writeEnds(writer, result.ends);
       break;
     case "settled":
-      writer.varint(result.ends.length);
-      for (const end of result.ends) writer.u8(SETTLEMENT_ENDS.indexOf(end));
+      writeEnds(writer, result.ends);
       break;
     case "configured":
       writeChanges(writer, result.settings);
@@ -95,6 +99,13 @@ function readResult(reader: ByteReader): QueueResult {
       };
     case "received":
       return { type, visibilityMs: reader.varint(), messages: readMany(reader, () => readTaken(reader)) };
+    case "partlyAcked":
+      return {
+        type,
+        visibilityMs: reader.varint(),
+        messages: readMany(reader, () => readTaken(reader)),
+        ends: readMany(reader, () => oneOf(SETTLEMENT_ENDS, reader)),
+      };
     case "settled":
       return { type, ends: readMany(reader, () => oneOf(SETTLEMENT_ENDS, reader)) };
     case "configured":
@@ -112,6 +123,11 @@ function readResult(reader: ByteReader): QueueResult {
     default:
       return unreachable(type);
   }
+}
+
+function writeEnds(writer: ByteWriter, ends: readonly SettlementEnd[]): void {
+  writer.varint(ends.length);
+  for (const end of ends) writer.u8(SETTLEMENT_ENDS.indexOf(end));
 }
 
 function writeTaken(writer: ByteWriter, taken: TakenMessage): void {

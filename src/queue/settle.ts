@@ -35,7 +35,7 @@ export function timeOut(state: QueueState, message: Message): void {
   fail(state, message, 0);
 }
 
-function settleOne(state: QueueState, name: string, receipt: DeliveryId, settlement: Settlement): SettlementEnd {
+export function settleOne(state: QueueState, name: string, receipt: DeliveryId, settlement: Settlement): SettlementEnd {
   const message = delivered(state, name, receipt);
   if (typeof message === "string") return message;
   const { queue } = message;
@@ -61,7 +61,7 @@ function settleOne(state: QueueState, name: string, receipt: DeliveryId, settlem
  *
  * ↯ A slow consumer's message is redelivered, and its late ack takes the message from the second consumer.
  */
-function delivered(
+export function delivered(
   state: QueueState,
   queue: string,
   receipt: DeliveryId,

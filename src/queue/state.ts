@@ -1,4 +1,4 @@
-import { MEMBERSHIP_LEVEL } from "../kernel/feature-level.ts";
+import { CLIENT_LEVEL, MEMBERSHIP_LEVEL } from "../kernel/feature-level.ts";
 import { HashTable } from "../kernel/hash-table.ts";
 import { LinkedList } from "../kernel/linked-list.ts";
 import type { SnapshotPage } from "../kernel/snapshot-pages.ts";
@@ -17,6 +17,8 @@ import {
   type Message,
   QueueKey,
   type Receiver,
+  type RequestClient,
+  type Subscription,
 } from "./records.ts";
 import { type Change, changes, noteResult, type Transitions } from "./transitions.ts";
 
@@ -28,6 +30,9 @@ export type QueueLimits = MachineLimits<
   | "maxReceiveBytes"
   | "maxDedupeIds"
   | "maxInFlight"
+  | "maxRequestClients"
+  | "maxRequestResults"
+  | "requestClientKeepMs"
   | "maxSchedulesPerQueue"
   | "maxHotMessages"
   | "maxHotBytes"
@@ -68,10 +73,14 @@ export class QueueState extends MachineState<QueueTypes> implements PageHost {
   hotBytes = 0;
   receivers = 0;
   dedupeIds = 0;
+  subscriptions = 0;
+  /** The results kept for request ids. A long result counts as several. */
+  requestResults = 0;
 
   readonly deadlines = new QueueDeadlines(this.transitions);
   readonly queues = new Queues(this);
   readonly keys = new KeyTable<QueueKey>(this.transitions, changes);
+  readonly clients = new HashTable<RequestClient, number>();
   /** Dedupe ids whose messages a purge can drop, by message number. */
   readonly purgeable = new HashTable<DedupeRecord, number>();
   /** The queues that have schedules. */
@@ -87,6 +96,11 @@ export class QueueState extends MachineState<QueueTypes> implements PageHost {
     readonly pages: PageStore,
   ) {
     super();
+  }
+
+  /** Whether the shard has reached {@link CLIENT_LEVEL}. */
+  get tracksClients(): boolean {
+    return this.featureLevel >= CLIENT_LEVEL;
   }
 
   get headMessages(): number {
@@ -128,10 +142,18 @@ export class QueueState extends MachineState<QueueTypes> implements PageHost {
 }
 
 /** A message has its own deadline only while it is in flight. Otherwise its queue's deadline covers it. */
-export type Due = Message | Receiver | Queue | DedupeRecord | QueueKey;
+export type Due = Message | Receiver | Queue | DedupeRecord | QueueKey | RequestClient | Subscription;
 
 /** Orders equal deadlines of different kinds, because serials are unique only within a kind. Enters the state hash. */
-const RANKS: Readonly<Record<Due["kind"], number>> = { message: 0, queue: 1, receiver: 2, dedupe: 3, key: 4 };
+const RANKS: Readonly<Record<Due["kind"], number>> = {
+  message: 0,
+  queue: 1,
+  receiver: 2,
+  dedupe: 3,
+  key: 4,
+  client: 5,
+  subscription: 6,
+};
 
 /** Notes new, moved and expired deadlines in the state hash. */
 export class QueueDeadlines extends Deadlines<Due> {

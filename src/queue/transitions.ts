@@ -46,6 +46,10 @@ export const changes = {
   extended: 34,
   scheduleCorrected: 35,
   dropped: 36,
+  request: 37,
+  requestKept: 38,
+  subscribed: 39,
+  resumed: 40,
 } as const;
 export type Change = (typeof changes)[keyof typeof changes];
 export type Transitions = TransitionHash<Change>;
@@ -62,6 +66,8 @@ const ERRORS: Readonly<Record<QueueRefusal["code"], number>> = {
   stale_operation: 33,
   idempotency_key_reused: 34,
   limit: 35,
+  stale_request: 36,
+  request_id_reused: 37,
 };
 
 /** Adds an outcome to the state hash, because replicas must also agree on their replies (rule R8). */
@@ -81,7 +87,9 @@ function noteFields(notes: Transitions, result: QueueResult): void {
       for (const { message, duplicate } of result.messages) notes.note(changes.result, message, duplicate ? 1 : 0);
       return;
     case "received":
+    case "partlyAcked":
       for (const { message, attempt, nonce } of result.messages) notes.note(changes.result, message, attempt, nonce);
+      if (result.type === "partlyAcked") noteFields(notes, { type: "settled", ends: result.ends });
       return;
     case "settled":
       for (const end of result.ends) notes.note(changes.result, ENDS[end]);
@@ -128,6 +136,8 @@ function codeOf(result: QueueResult): number {
       return 8;
     case "single":
       return 9;
+    case "partlyAcked":
+      return 10;
     case "error":
       return ERRORS[result.code];
     default:

@@ -53,6 +53,14 @@ export interface Delivery {
   readonly visibilityMs: number;
 }
 
+/** Identifies a client's request across its retries (rule Q1). Each field is in 1…2⁵³−1. */
+export interface RequestId {
+  readonly client: number;
+  readonly sequence: number;
+  /** The client's lowest sequence without a final answer. At most `sequence`. */
+  readonly floor: number;
+}
+
 /** An action on a delivery. */
 export type Settlement =
   | { readonly type: "ack" }

@@ -29,6 +29,8 @@ export interface SubmitOptions {
   readonly signal?: AbortSignal | undefined;
   /** Only reserved capacity is left (rule R9), so an acquire is rejected unless it is a renewal. */
   readonly isBusy?: boolean | undefined;
+  /** Called at most once, when the command has been applied and waits. */
+  readonly onWaiting?: (() => void) | undefined;
 }
 
 export interface ObserveOptions {

@@ -4,10 +4,13 @@ import type {
   ChangeOptions,
   QueueBackend,
   ReceiveRequest,
+  Subscribed,
+  SubscribeOptions,
+  SubscribeRequest,
 } from "../engine/shards/queue-backend.ts";
 import { ApiError } from "../api/errors.ts";
 import { assert } from "../kernel/assert.ts";
-import type { DeliveryId, StoredMessageView, TakenMessage } from "../queue/commands.ts";
+import type { BasicCommand, DeliveryId, QueueResult, StoredMessageView, TakenMessage } from "../queue/commands.ts";
 import type {
   Delivery,
   DropEnd,
@@ -24,7 +27,7 @@ import type {
   SettlementEnd,
 } from "../queue/types.ts";
 import type { QueueView } from "../queue/views.ts";
-import { ask, look, type QueueShard, takesCorrections } from "./queue-shard.ts";
+import { ask, endsOf, look, type QueueShard, takesCorrections } from "./queue-shard.ts";
 
 export interface EmbeddedQueuesOptions {
   /** At least one. */
@@ -36,6 +39,8 @@ export interface EmbeddedQueuesOptions {
   readonly wallMs: () => number;
 }
 
+const SUBSCRIBE_RESULTS = ["received", "partlyAcked"] as const;
+
 /** The queue backend on the cluster's own Raft shards. A confirmed change is on disk on a majority of replicas. */
 export class EmbeddedQueues implements QueueBackend {
   readonly durability = "majority_disk";
@@ -45,12 +50,11 @@ export class EmbeddedQueues implements QueueBackend {
   async publish(
     queue: string,
     messages: readonly NewMessage[],
-    { idempotencyKey }: ChangeOptions = {},
+    options: ChangeOptions = {},
   ): Promise<readonly Published[]> {
     const shard = this.shard(queue);
-    // No abort signal: a publish is never cancelled.
     const command = { type: "publish", queue, wallMs: this.options.wallMs(), messages } as const;
-    const published = await ask(shard, command, "published", { idempotencyKey });
+    const published = await change(shard, command, "published", options);
     return published.messages.map(({ message, duplicate }) => ({ id: idOf(shard, message), duplicate }));
   }
 
@@ -60,6 +64,33 @@ export class EmbeddedQueues implements QueueBackend {
     const command = { type: "receive", queue, max, waitMs, visibilityMs, nonce: this.options.nonce() } as const;
     const received = await ask(shard, command, "received", { signal });
     return received.messages.map((taken) => deliveryOf(shard, queue, taken, received.visibilityMs));
+  }
+
+  async subscribe(queue: string, request: SubscribeRequest, options?: SubscribeOptions): Promise<Subscribed> {
+    const shard = this.shard(queue);
+    const { subscription, epoch, max, visibilityMs } = request;
+    const isOwn = (receipt: Receipt): boolean => receipt.queue === queue && receipt.shard === shard.group;
+    const acks = request.acks.filter(isOwn);
+    const held = request.held?.filter(isOwn);
+    const waitMs = acks.length === request.acks.length ? request.waitMs : 0;
+    const nonce = this.options.nonce();
+    const command = {
+      type: "subscribe",
+      queue,
+      subscription,
+      epoch,
+      max,
+      waitMs,
+      visibilityMs,
+      nonce,
+      acks,
+      held,
+    } as const;
+    const result = await ask(shard, command, SUBSCRIBE_RESULTS, options);
+    return {
+      ends: endsOf(request.acks, isOwn, result.type === "partlyAcked" ? result.ends : acks.map(() => "done")),
+      deliveries: result.messages.map((taken) => deliveryOf(shard, queue, taken, result.visibilityMs)),
+    };
   }
 
   async giveBack(receipts: readonly Receipt[]): Promise<void> {
@@ -74,7 +105,7 @@ export class EmbeddedQueues implements QueueBackend {
     queue: string,
     receipts: readonly Receipt[],
     settlement: Settlement,
-    { idempotencyKey }: ChangeOptions = {},
+    options: ChangeOptions = {},
   ): Promise<readonly SettlementEnd[]> {
     const shard = this.shard(queue);
     const isOwn = (receipt: Receipt): boolean => receipt.queue === queue && receipt.shard === shard.group;
@@ -82,11 +113,11 @@ export class EmbeddedQueues implements QueueBackend {
     if (own.length === 0) return receipts.map(() => "unknown_receipt");
     const hasReason = settlement.type === "nack" && settlement.reason !== undefined;
     // Drop the reason if the shard's feature level cannot store it yet.
-    const taken = hasReason && !(await takesCorrections(shard)) ? { ...settlement, reason: undefined } : settlement;
+    const dropsReason = hasReason && options.requestId === undefined && !(await takesCorrections(shard));
+    const taken = dropsReason ? { ...settlement, reason: undefined } : settlement;
     const command = { type: "settle", queue, receipts: own, settlement: taken } as const;
-    const { ends } = await ask(shard, command, "settled", { idempotencyKey });
-    let next = 0;
-    return receipts.map((receipt) => (isOwn(receipt) ? (ends[next++] ?? "unknown_receipt") : "unknown_receipt"));
+    const { ends } = await change(shard, command, "settled", options);
+    return endsOf(receipts, isOwn, ends);
   }
 
   async browse(queue: string, { state, after, limit }: BrowseRequest): Promise<readonly MessageView[]> {
@@ -122,25 +153,21 @@ export class EmbeddedQueues implements QueueBackend {
     return (await this.view(queue)).settings;
   }
 
-  async configure(
-    queue: string,
-    changes: Partial<QueueSettings>,
-    { idempotencyKey }: ChangeOptions = {},
-  ): Promise<QueueSettings> {
+  async configure(queue: string, changes: Partial<QueueSettings>, options: ChangeOptions = {}): Promise<QueueSettings> {
     const command = { type: "configure", queue, changes } as const;
-    return (await ask(this.shard(queue), command, "configured", { idempotencyKey })).settings;
+    return (await change(this.shard(queue), command, "configured", options)).settings;
   }
 
-  async pause(queue: string, paused: boolean, { idempotencyKey }: ChangeOptions = {}): Promise<void> {
-    await ask(this.shard(queue), { type: "pause", queue, paused }, "done", { idempotencyKey });
+  async pause(queue: string, paused: boolean, options: ChangeOptions = {}): Promise<void> {
+    await change(this.shard(queue), { type: "pause", queue, paused }, "done", options);
   }
 
-  async purge(queue: string, part: "live" | "dead", { idempotencyKey }: ChangeOptions = {}): Promise<number> {
-    return (await ask(this.shard(queue), { type: "purge", queue, part }, "counted", { idempotencyKey })).count;
+  async purge(queue: string, part: "live" | "dead", options: ChangeOptions = {}): Promise<number> {
+    return (await change(this.shard(queue), { type: "purge", queue, part }, "counted", options)).count;
   }
 
-  async redrive(queue: string, max: number, { idempotencyKey }: ChangeOptions = {}): Promise<number> {
-    return (await ask(this.shard(queue), { type: "redrive", queue, max }, "counted", { idempotencyKey })).count;
+  async redrive(queue: string, max: number, options: ChangeOptions = {}): Promise<number> {
+    return (await change(this.shard(queue), { type: "redrive", queue, max }, "counted", options)).count;
   }
 
   async message(queue: string, id: string): Promise<MessageView | undefined> {
@@ -151,26 +178,26 @@ export class EmbeddedQueues implements QueueBackend {
     return messages.map((stored) => viewOf(shard, stored, nowMs))[0];
   }
 
-  async dropMessage(queue: string, id: string, { idempotencyKey }: ChangeOptions = {}): Promise<DropEnd> {
-    const end = await this.askOne("dropMessage", queue, id, idempotencyKey);
+  async dropMessage(queue: string, id: string, options: ChangeOptions = {}): Promise<DropEnd> {
+    const end = await this.askOne("dropMessage", queue, id, options);
     assert(end !== "not_dead", "a message can be dropped in any state");
     return end;
   }
 
-  async redriveMessage(queue: string, id: string, { idempotencyKey }: ChangeOptions = {}): Promise<RedriveEnd> {
-    const end = await this.askOne("redriveMessage", queue, id, idempotencyKey);
+  async redriveMessage(queue: string, id: string, options: ChangeOptions = {}): Promise<RedriveEnd> {
+    const end = await this.askOne("redriveMessage", queue, id, options);
     assert(end !== "in_flight", "a message in flight is not dead");
     return end;
   }
 
-  async setSchedule(queue: string, schedule: Schedule, { idempotencyKey }: ChangeOptions = {}): Promise<void> {
+  async setSchedule(queue: string, schedule: Schedule, options: ChangeOptions = {}): Promise<void> {
     const command = { type: "setSchedule", queue, wallMs: this.options.wallMs(), schedule } as const;
-    await ask(this.shard(queue), command, "done", { idempotencyKey });
+    await change(this.shard(queue), command, "done", options);
   }
 
-  async removeSchedule(queue: string, id: string, { idempotencyKey }: ChangeOptions = {}): Promise<boolean> {
+  async removeSchedule(queue: string, id: string, options: ChangeOptions = {}): Promise<boolean> {
     const command = { type: "removeSchedule", queue, id } as const;
-    return (await ask(this.shard(queue), command, "counted", { idempotencyKey })).count > 0;
+    return (await change(this.shard(queue), command, "counted", options)).count > 0;
   }
 
   async schedules(queue: string): Promise<readonly ScheduleView[]> {
@@ -195,13 +222,14 @@ export class EmbeddedQueues implements QueueBackend {
     type: "dropMessage" | "redriveMessage",
     queue: string,
     id: string,
-    idempotencyKey: string | undefined,
+    options: ChangeOptions,
   ): Promise<DropEnd | RedriveEnd> {
     const shard = this.shard(queue);
     const message = numberOf(shard, id);
     if (message === 0) return "not_found";
-    if (!(await takesCorrections(shard))) throw new ApiError("feature_level");
-    return (await ask(shard, { type, queue, message }, "single", { idempotencyKey })).end;
+    // A request id makes the command wait for a higher level anyway.
+    if (options.requestId === undefined && !(await takesCorrections(shard))) throw new ApiError("feature_level");
+    return (await change(shard, { type, queue, message }, "single", options)).end;
   }
 
   private shard(queue: string): QueueShard {
@@ -222,6 +250,17 @@ export class EmbeddedQueues implements QueueBackend {
       oldestReadyAtMs === undefined ? undefined : Math.max(0, this.options.wallMs() - oldestReadyAtMs);
     return { ...view, oldestReadyMs };
   }
+}
+
+/** Submits a command under its key or request id. It passes no abort signal: a change is never cancelled. */
+function change<T extends Exclude<QueueResult["type"], "error">>(
+  shard: QueueShard,
+  command: BasicCommand,
+  type: T,
+  { idempotencyKey, requestId: id }: ChangeOptions,
+): Promise<Extract<QueueResult, { type: T }>> {
+  if (id === undefined) return ask(shard, command, type, { idempotencyKey });
+  return ask(shard, { type: "numbered", id, command }, type);
 }
 
 function viewOf(shard: QueueShard, { message, dueAtMs, ...view }: StoredMessageView, nowMs: number): MessageView {

@@ -1,6 +1,6 @@
 import { ApiError } from "../api/errors.ts";
 import type { GroupHost } from "../engine/consensus/group-host.ts";
-import type { OperationOptions } from "../engine/consensus/ingress.ts";
+import type { OperationOptions, Settle } from "../engine/consensus/ingress.ts";
 import type { Engine } from "../engine/engine.ts";
 import { limits } from "../kernel/limits.ts";
 import type { GroupId } from "../raft/types.ts";
@@ -49,7 +49,7 @@ export class GroupClient<Command, Result> {
    * @throws {GroupError}
    * @throws {ApiError} `group_stopped`
    */
-  submit(command: Command, { idempotencyKey, signal }: SubmitOptions = {}): Promise<Result> {
+  submit(command: Command, { idempotencyKey, signal, onWaiting }: SubmitOptions = {}): Promise<Result> {
     const { promise, resolve, reject } = Promise.withResolvers<Result>();
     const ingressOptions = this.options.optionsOf(command, idempotencyKey);
     const { reserved = false } = ingressOptions;
@@ -66,12 +66,13 @@ export class GroupClient<Command, Result> {
       this.engine.wake();
       reject(new GroupError("aborted"));
     };
-    sequence = this.host.ingress.submit(command, this.engine.nowMs(), ingressOptions, (end) => {
+    const settle: Settle<Result> = (end) => {
       this.pending--;
       signal?.removeEventListener("abort", aborted);
       if ("result" in end) resolve(end.result);
       else reject((end.failure === "no_leader" ? this.stoppedError() : undefined) ?? new GroupError(end.failure));
-    });
+    };
+    sequence = this.host.ingress.submit(command, this.engine.nowMs(), ingressOptions, settle, onWaiting);
     if (sequence !== undefined) signal?.addEventListener("abort", aborted, { once: true });
     this.engine.wake();
     return promise;

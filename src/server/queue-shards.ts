@@ -3,7 +3,7 @@ import type { Engine } from "../engine/engine.ts";
 import { queueOperationOptions, queueProtocol } from "../engine/shards/queue-protocol.ts";
 import { systemClock } from "../io/clocks.ts";
 import { unreachable } from "../kernel/assert.ts";
-import { CORRECTIONS_LEVEL } from "../kernel/feature-level.ts";
+import { CLIENT_LEVEL, CORRECTIONS_LEVEL } from "../kernel/feature-level.ts";
 import type { QueueCommand, QueueResult } from "../queue/commands.ts";
 import { decodeAnswer, encodeQuestion } from "../queue/question-codec.ts";
 import { answerTo, type QueueAnswer, type QueueQuestion } from "../queue/questions.ts";
@@ -14,6 +14,7 @@ import { EmbeddedQueues } from "./embedded-queues.ts";
 import { GroupClient } from "./group-client.ts";
 import { CONTROL_GROUP, newQueueMachine } from "./group-kinds.ts";
 import type { HostedGroups } from "./hosted-groups.ts";
+import { LevelGate } from "./level-gate.ts";
 import type { QueueCounts } from "./metric-figures.ts";
 import type { QueueShard } from "./queue-shard.ts";
 import { randomNonce } from "./random-id.ts";
@@ -108,10 +109,16 @@ function shardFrom(engine: Engine, groups: HostedGroups, group: GroupId, machine
     stoppedError: () => undefined,
   });
   const reader = new ShardReader(client, machine, control);
+  const gate = new LevelGate({
+    isKnown: () => reader.knownLevel >= CLIENT_LEVEL,
+    confirm: () => reader.hasLevel(CLIENT_LEVEL),
+    isBlocked: () => engine.features.hasPeerBelow(CLIENT_LEVEL),
+  });
   return {
     ...{ group, client, machine },
     read: (question) => reader.read(question),
-    takesCorrections: () => reader.takesCorrections(),
+    takesCorrections: () => reader.hasLevel(CORRECTIONS_LEVEL),
+    awaitClientLevel: () => gate.pass(),
     isElsewhere: () => client.host.isOutside,
   };
 }
@@ -140,18 +147,23 @@ class ShardReader {
     }
   }
 
+  /** A lower bound of the shard's feature level. */
+  get knownLevel(): number {
+    const { featureLevel } = this.machine;
+    if (featureLevel > this.level && !this.client.host.isOutside) this.level = featureLevel;
+    return this.level;
+  }
+
   /**
    * Levels only rise, so a high local level is final. A low one needs a linearizable read (rule R7). ↯ A restarted node
    * has not replayed its log yet, sees the initial level, and drops the reason of a nack.
    */
-  async takesCorrections(): Promise<boolean> {
-    const { isOutside } = this.client.host;
-    if (!isOutside) this.level = Math.max(this.level, this.machine.featureLevel);
-    if (this.level >= CORRECTIONS_LEVEL) return true;
-    if (isOutside && !(await this.clusterHasCorrections())) return false;
+  async hasLevel(level: number): Promise<boolean> {
+    if (this.knownLevel >= level) return true;
+    if (this.client.host.isOutside && !(await this.clusterHasCorrections())) return false;
     const answer = await this.read({ type: "level" });
-    if (answer.type === "level") this.level = answer.level;
-    return this.level >= CORRECTIONS_LEVEL;
+    if (answer.type === "level") this.level = Math.max(this.level, answer.level);
+    return this.level >= level;
   }
 
   private async clusterHasCorrections(): Promise<boolean> {

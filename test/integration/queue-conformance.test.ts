@@ -17,7 +17,7 @@ function threeNodes(durability: Durability, options: Omit<ClusterOptions, "size"
       queues.close = () => cluster[Symbol.asyncDispose]();
       return queues;
     },
-    lacks: ["any_bytes", "certain_hand_over"],
+    lacks: ["any_bytes", "certain_hand_over", "waiting_notices"],
   };
 }
 

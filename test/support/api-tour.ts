@@ -63,6 +63,7 @@ const stops: readonly (readonly [string, (earlier: Outputs) => Example["input"]]
   ["queues.redriveMessage", ({ "queues.dead": dead }) => ({ queue: "mail", id: firstId(dead) })],
   ["queues.redrive", () => ({ queue: "mail" })],
   ["queues.drop", ({ "queues.dead": dead }) => ({ queue: "mail", id: firstId(dead) })],
+  ["queues.subscribe", () => ({ queue: "mail", subscription: 4_815_162_342, epoch: 1, credit: 1, wait: 10 })],
   ["queues.purge", () => ({ queue: "mail" })],
   [
     "schedules.set",
@@ -85,6 +86,16 @@ const stops: readonly (readonly [string, (earlier: Outputs) => Example["input"]]
   ],
   ["cache.statistics", () => ({})],
   ["cache.delete", () => ({ key: "user:7" })],
+  ["cache.beginFill", () => ({ key: "price:7", lease: 30, wait: 5 })],
+  [
+    "cache.extendFill",
+    ({ "cache.beginFill": begun }) => ({ key: "price:7", fill_token: text(begun, "fill_token"), lease: 30 }),
+  ],
+  [
+    "cache.completeFill",
+    ({ "cache.beginFill": begun }) => ({ key: "price:7", fill_token: text(begun, "fill_token"), data: 995, ttl: 30 }),
+  ],
+  ["cache.cancelFill", ({ "cache.beginFill": begun }) => ({ key: "price:7", fill_token: text(begun, "fill_token") })],
   ["ledger.submit", () => ({ operation: { operation: "transfer", amount: 100 }, client: "till-7", timestamp: 1 })],
   ["ledger.entry", () => ({ sequence: 1 })],
   ["ledger.entries", () => ({ from: 1, limit: 10 })],

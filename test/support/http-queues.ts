@@ -10,7 +10,13 @@ import {
   redriveQueue,
   resumeQueue,
 } from "../../src/api/queues/control.ts";
-import { publishBatch, publishMessage, receiveBatch, receiveMessage } from "../../src/api/queues/messages.ts";
+import {
+  publishBatch,
+  publishMessage,
+  receiveBatch,
+  receiveMessage,
+  subscribe,
+} from "../../src/api/queues/messages.ts";
 import { listSchedules, removeSchedule, setSchedule } from "../../src/api/queues/schedules.ts";
 import { dropMessage, redriveMessage, showMessage } from "../../src/api/queues/single-messages.ts";
 import { ackMessages, extendMessages, nackMessages } from "../../src/api/queues/settlements.ts";
@@ -24,6 +30,8 @@ import {
   QueueError,
   type QueueFailure,
   type ReceiveRequest,
+  type Subscribed,
+  type SubscribeRequest,
 } from "../../src/engine/shards/queue-backend.ts";
 import { elementSlices, memberSlice } from "../../src/kernel/json-slices.ts";
 import type {
@@ -91,6 +99,19 @@ export class HttpQueues implements QueueBackend {
     const { output, bytes } = await this.ask(receiveBatch, "POST", path(queue, "receive"), { ...options, body });
     const slices = listed(bytes, "messages");
     return output.messages.map((message, i) => deliveryOf(message, slices[i]));
+  }
+
+  /** HTTP has no `onWaiting`, so a request with acks never waits. */
+  async subscribe(queue: string, request: SubscribeRequest, options?: AskOptions): Promise<Subscribed> {
+    const { subscription, epoch, max, waitMs, visibilityMs, acks, held } = request;
+    const body = {
+      ...{ subscription, epoch, credit: max, wait: seconds(waitMs), visibility: seconds(visibilityMs) },
+      ...{ ack_tokens: acks.map(encodeAckToken), held: held?.map(encodeAckToken) },
+    };
+    const { output, bytes } = await this.ask(subscribe, "POST", path(queue, "subscribe"), { ...options, body });
+    const slices = listed(bytes, "messages");
+    const deliveries = output.messages.map((message, i) => deliveryOf(message, slices[i]));
+    return { ends: output.results.map(endOf), deliveries };
   }
 
   async giveBack(receipts: readonly Receipt[]): Promise<void> {
@@ -240,10 +261,11 @@ export class HttpQueues implements QueueBackend {
     operation: O,
     method: string,
     target: string,
-    { fields = {}, body, signal, idempotencyKey }: HttpCall = {},
+    { fields = {}, body, signal, idempotencyKey, requestId: id }: HttpCall = {},
   ): Promise<Answer<O>> {
     const url = this.urls[(this.requests += 1) % this.urls.length];
-    const response = await fetch(`${url}${target}${query(fields)}`, {
+    const numbered = { ...fields, request_id: id && `${id.client}:${id.sequence}:${id.floor}` };
+    const response = await fetch(`${url}${target}${query(numbered)}`, {
       method,
       ...(signal === undefined ? {} : { signal }),
       ...(body === undefined ? {} : { body: Buffer.from(printJson(body)) }),

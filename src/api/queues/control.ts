@@ -2,7 +2,7 @@ import { z } from "zod";
 import { limits } from "../../kernel/limits.ts";
 import { duration, integer } from "../names.ts";
 import { operation } from "../operation.ts";
-import { changeErrors, confirmed, QueueName, readErrors, Visibility } from "./fields.ts";
+import { confirmed, numbered, numberedErrors, QueueName, readErrors, Visibility } from "./fields.ts";
 
 const Settings = z.strictObject({
   ...confirmed,
@@ -46,9 +46,10 @@ export const changeSettings = operation({
     rate_interval: duration(1, limits.maxRateIntervalMs).optional(),
     /** The default expiry of messages, or 0 for none. */
     expires: duration(0, limits.maxExpiresMs).optional(),
+    ...numbered,
   }),
   output: Settings,
-  errors: changeErrors,
+  errors: numberedErrors,
 });
 
 export const purgeQueue = operation({
@@ -57,9 +58,10 @@ export const purgeQueue = operation({
   input: z.strictObject({
     queue: QueueName,
     part: z.enum(["live", "dead"], { error: 'must be "live" or "dead"' }).default("live"),
+    ...numbered,
   }),
   output: z.strictObject({ status: z.literal("purged"), ...confirmed, purged: z.int() }),
-  errors: changeErrors,
+  errors: numberedErrors,
 });
 
 const DEFAULT_REDRIVE = 1000;
@@ -67,23 +69,23 @@ const DEFAULT_REDRIVE = 1000;
 export const redriveQueue = operation({
   name: "queues.redrive",
   summary: "Make the oldest dead letters ready again, as if they had never been delivered.",
-  input: z.strictObject({ queue: QueueName, max: integer(1, DEFAULT_REDRIVE).default(DEFAULT_REDRIVE) }),
+  input: z.strictObject({ queue: QueueName, max: integer(1, DEFAULT_REDRIVE).default(DEFAULT_REDRIVE), ...numbered }),
   output: z.strictObject({ status: z.literal("redriven"), ...confirmed, redriven: z.int() }),
-  errors: changeErrors,
+  errors: numberedErrors,
 });
 
 export const pauseQueue = operation({
   name: "queues.pause",
   summary: "Pause deliveries. All other operations keep working.",
-  input: z.strictObject({ queue: QueueName }),
+  input: z.strictObject({ queue: QueueName, ...numbered }),
   output: z.strictObject({ status: z.literal("paused"), ...confirmed }),
-  errors: changeErrors,
+  errors: numberedErrors,
 });
 
 export const resumeQueue = operation({
   name: "queues.resume",
   summary: "Resume deliveries.",
-  input: z.strictObject({ queue: QueueName }),
+  input: z.strictObject({ queue: QueueName, ...numbered }),
   output: z.strictObject({ status: z.literal("resumed"), ...confirmed }),
-  errors: changeErrors,
+  errors: numberedErrors,
 });

@@ -72,3 +72,27 @@ export const Page = PageLimit;
 
 export const readErrors = ["no_leader", "store_unavailable", "group_stopped", "disk_full"] as const;
 export const changeErrors = [...readErrors, "store_full", "outcome_unknown"] as const;
+/** The errors of an operation that takes a `request_id`. */
+export const numberedErrors = [...changeErrors, "stale_request", "feature_level"] as const;
+
+const REQUEST_ID = /^([1-9]\d{0,15}):([1-9]\d{0,15}):([1-9]\d{0,15})$/;
+const requestIdError = "must be CLIENT:SEQUENCE:FLOOR, three integers from 1 to 2^53-1 with FLOOR at most SEQUENCE";
+
+/** The field with which a client numbers its requests, so that a retry gets the first result (rule Q1). */
+export const numbered = {
+  request_id: z
+    .string({ error: requestIdError })
+    .meta({ description: "CLIENT:SEQUENCE:FLOOR. A retry with the same CLIENT and SEQUENCE gets the first result" })
+    .transform((value, context) => {
+      const parts = REQUEST_ID.exec(value);
+      const client = Number(parts?.[1]);
+      const sequence = Number(parts?.[2]);
+      const floor = Number(parts?.[3]);
+      if (Number.isSafeInteger(client) && Number.isSafeInteger(sequence) && floor <= sequence) {
+        return { client, sequence, floor };
+      }
+      context.issues.push({ code: "custom", message: requestIdError, input: value });
+      return z.NEVER;
+    })
+    .optional(),
+};

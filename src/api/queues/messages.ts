@@ -1,6 +1,7 @@
 import { z } from "zod";
 import { limits } from "../../kernel/limits.ts";
-import { Switch } from "../names.ts";
+import { AckToken } from "../ack-token.ts";
+import { integer, Switch } from "../names.ts";
 import { operation } from "../operation.ts";
 import {
   changeErrors,
@@ -8,6 +9,8 @@ import {
   DedupeId,
   MessageData,
   messageOptions,
+  numbered,
+  numberedErrors,
   outlivesDelay,
   QueueName,
   ReceiveMax,
@@ -26,6 +29,7 @@ export const publishMessage = operation({
       dedupe_id: DedupeId.optional(),
       /** Whether the reply repeats the message. */
       echo: Switch.default(true),
+      ...numbered,
     })
     .refine(outlivesDelay.check, outlivesDelay.params),
   output: z.strictObject({
@@ -36,7 +40,7 @@ export const publishMessage = operation({
     /** True if the dedupe id was already known. `id` is then the original message's id. */
     duplicate: z.boolean(),
   }),
-  errors: changeErrors,
+  errors: numberedErrors,
 });
 
 export const publishBatch = operation({
@@ -53,6 +57,7 @@ export const publishBatch = operation({
       )
       .min(1, { error: `must be a list of 1 to ${limits.maxPublishMessages} messages` })
       .max(limits.maxPublishMessages, { error: `must be a list of 1 to ${limits.maxPublishMessages} messages` }),
+    ...numbered,
   }),
   output: z.strictObject({
     status: z.literal("produced"),
@@ -62,7 +67,7 @@ export const publishBatch = operation({
     /** Zero-based positions of the messages whose dedupe ids were already known. */
     duplicates: z.array(z.int()).readonly(),
   }),
-  errors: changeErrors,
+  errors: numberedErrors,
 });
 
 const delivery = {
@@ -116,4 +121,34 @@ export const receiveBatch = operation({
     messages: z.array(z.strictObject(delivery)).readonly(),
   }),
   errors: changeErrors,
+});
+
+const tokensError = `must be a list of at most ${limits.maxReceiveMessages} ack_tokens`;
+const Tokens = z.array(AckToken, { error: tokensError }).max(limits.maxReceiveMessages, { error: tokensError });
+
+export const subscribe = operation({
+  name: "queues.subscribe",
+  summary: "Acknowledge a worker's finished messages and receive up to `credit` more, in one step.",
+  input: z.strictObject({
+    queue: QueueName,
+    /** Random, one per worker. */
+    subscription: integer(1, Number.MAX_SAFE_INTEGER),
+    /** The worker raises it when it may have missed a reply. */
+    epoch: integer(1, Number.MAX_SAFE_INTEGER),
+    /** The most messages that this request may deliver. */
+    credit: integer(0, limits.maxReceiveMessages),
+    wait: ReceiveWait.default(0),
+    visibility: Visibility.optional(),
+    ack_tokens: Tokens.optional(),
+    /** Makes the request a resume: deliveries of lower epochs that are not listed return to the queue (rule U4). */
+    held: Tokens.optional(),
+  }),
+  output: z.strictObject({
+    ...confirmed,
+    /** One result per token of `ack_tokens`, in order. */
+    results: z.array(z.enum(["acknowledged", "stale_attempt", "unknown_receipt"])).readonly(),
+    messages: z.array(z.strictObject(delivery)).readonly(),
+  }),
+  errors: [...changeErrors, "feature_level"],
+  insteadOfKey: "`epoch` and `held`",
 });

@@ -3,10 +3,11 @@ import { limits } from "../../kernel/limits.ts";
 import { Name, text } from "../names.ts";
 import { operation } from "../operation.ts";
 import {
-  changeErrors,
   confirmed,
   MessageData,
   messageOptions,
+  numbered,
+  numberedErrors,
   outlivesDelay,
   QueueName,
   readErrors,
@@ -29,6 +30,7 @@ export const setSchedule = operation({
       missed: Missed.default("once"),
       data: MessageData,
       ...messageOptions,
+      ...numbered,
     })
     .refine(outlivesDelay.check, outlivesDelay.params),
   output: z.strictObject({
@@ -38,15 +40,15 @@ export const setSchedule = operation({
     /** According to this node's clock. */
     next_at_ms: z.int(),
   }),
-  errors: ["limit", ...changeErrors],
+  errors: ["limit", ...numberedErrors],
 });
 
 export const removeSchedule = operation({
   name: "schedules.remove",
   summary: "Remove a schedule. Messages that it has published are kept.",
-  input: z.strictObject(ScheduleName),
+  input: z.strictObject({ ...ScheduleName, ...numbered }),
   output: z.strictObject({ status: z.literal("removed"), ...confirmed, schedule: z.string() }),
-  errors: ["not_found", ...changeErrors],
+  errors: ["not_found", ...numberedErrors],
 });
 
 export const listSchedules = operation({

@@ -3,7 +3,7 @@ import { limits } from "../../kernel/limits.ts";
 import { AckToken } from "../ack-token.ts";
 import { duration, Switch } from "../names.ts";
 import { operation } from "../operation.ts";
-import { changeErrors, Durability, Reason, Visibility } from "./fields.ts";
+import { changeErrors, Durability, numbered, numberedErrors, Reason, Visibility } from "./fields.ts";
 
 const tokensError = `must be a list of 1 to ${limits.maxReceiveMessages} ack_tokens`;
 /** One delivery, or a list of deliveries that may span queues. */
@@ -14,6 +14,7 @@ const tokens = {
     .min(1, { error: tokensError })
     .max(limits.maxReceiveMessages, { error: tokensError })
     .optional(),
+  ...numbered,
 };
 const oneOrMore = {
   check: (input: { readonly ack_token?: unknown; readonly ack_tokens?: unknown }) =>
@@ -21,7 +22,7 @@ const oneOrMore = {
   params: { error: "exactly one of `ack_token` and `ack_tokens` is required", path: ["ack_token"] },
 };
 
-const errors = ["unknown_receipt", "stale_attempt", ...changeErrors] as const;
+const errors = ["unknown_receipt", "stale_attempt", ...numberedErrors] as const;
 /** A failed token in a list reports the error code that it would have returned on its own. */
 const failures = ["unknown_receipt", "stale_attempt", ...changeErrors] as const;
 

@@ -1,6 +1,15 @@
 import { z } from "zod";
 import { operation } from "../operation.ts";
-import { changeErrors, confirmed, MessageId, MessageState, QueueName, readErrors, shownMessage } from "./fields.ts";
+import {
+  confirmed,
+  MessageId,
+  MessageState,
+  numbered,
+  numberedErrors,
+  QueueName,
+  readErrors,
+  shownMessage,
+} from "./fields.ts";
 
 /** `id` is the message id returned by publish, receive or browse. */
 const input = z.strictObject({ queue: QueueName, id: MessageId });
@@ -18,15 +27,15 @@ export const showMessage = operation({
 export const dropMessage = operation({
   name: "queues.drop",
   summary: "Drop one message that is ready, delayed or a dead letter.",
-  input,
+  input: input.extend(numbered),
   output: z.strictObject({ status: z.literal("dropped"), ...confirmed, id: z.string() }),
-  errors: [...errors, "message_in_flight", ...changeErrors],
+  errors: ["not_found", "message_in_flight", ...numberedErrors],
 });
 
 export const redriveMessage = operation({
   name: "queues.redriveMessage",
   summary: "Make one dead letter ready again, as if it had never been delivered.",
-  input,
+  input: input.extend(numbered),
   output: z.strictObject({ status: z.literal("redriven"), ...confirmed, id: z.string() }),
-  errors: [...errors, "not_dead_letter", ...changeErrors],
+  errors: ["not_found", "not_dead_letter", ...numberedErrors],
 });

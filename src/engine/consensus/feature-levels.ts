@@ -20,6 +20,11 @@ export class FeatureLevels {
     return (this.peers.get(peer) ?? 0) >= level;
   }
 
+  /** Whether a connected peer runs a release without `level`. */
+  hasPeerBelow(level: number): boolean {
+    return [...this.peers.values()].some((known) => known < level);
+  }
+
   /** A replica that has not announced support for `level`, or 0 if all have. */
   lagging({ voters, learners }: Configuration, self: ReplicaId, level: number): ReplicaId {
     return [...voters, ...learners].find((replica) => replica !== self && !this.knows(replica, level)) ?? 0;

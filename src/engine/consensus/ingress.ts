@@ -63,6 +63,8 @@ export interface OperationOptions {
 interface PendingOperation<Result> extends Proposal {
   attempt: number;
   readonly settle: Settle<Result> | undefined;
+  /** Cleared after its call. */
+  onQueued: (() => void) | undefined;
   readonly cancellable: boolean;
   readonly createdAtMs: number;
   /** When the operation was submitted or last resumed. */
@@ -148,12 +150,16 @@ export class Ingress<Command, Result> {
     return this.registered;
   }
 
-  /** @returns the sequence to pass to {@link abandon}, or undefined if the operation exceeds a limit */
+  /**
+   * @param onQueued called at most once, when the operation has been applied and waits
+   * @returns the sequence to pass to {@link abandon}, or undefined if the operation exceeds a limit
+   */
   submit(
     command: Command,
     nowMs: number,
     options: OperationOptions,
     settle: Settle<Result> | undefined,
+    onQueued?: () => void,
   ): number | undefined {
     const reserved = options.reserved ?? false;
     if (!this.hasRoom(reserved ? RESERVED_SHARE : SHARE)) {
@@ -175,6 +181,7 @@ export class Ingress<Command, Result> {
       reserved,
       payload,
       settle,
+      onQueued,
       cancellable: options.cancellable ?? false,
       createdAtMs: nowMs,
       sinceMs: nowMs,
@@ -281,6 +288,8 @@ export class Ingress<Command, Result> {
       this.forget(operation);
       operation.resumed = false;
       this.queued.set(sequence, operation);
+      operation.onQueued?.();
+      operation.onQueued = undefined;
       return;
     }
     if (this.protocol.isStale(result)) {

@@ -9,6 +9,7 @@ import type {
   QueueStatistics,
   Receipt,
   RedriveEnd,
+  RequestId,
   Schedule,
   ScheduleView,
   Settlement,
@@ -53,6 +54,8 @@ export interface AskOptions {
 export interface ChangeOptions extends AskOptions {
   /** Requests repeated with the same key are executed once (rule Q1). */
   readonly idempotencyKey?: string | undefined;
+  /** The same for a client that numbers its requests. It excludes `idempotencyKey`. */
+  readonly requestId?: RequestId | undefined;
 }
 
 export interface ReceiveRequest {
@@ -62,6 +65,26 @@ export interface ReceiveRequest {
   readonly waitMs: number;
   /** Defaults to the queue's setting. */
   readonly visibilityMs: number | undefined;
+}
+
+/** A worker's request (rule U4). `max` is its credit, and may be 0. */
+export interface SubscribeRequest extends ReceiveRequest {
+  readonly subscription: number;
+  readonly epoch: number;
+  readonly acks: readonly Receipt[];
+  /** Set for a resume: the deliveries of lower epochs that the worker keeps. */
+  readonly held: readonly Receipt[] | undefined;
+}
+
+export interface SubscribeOptions extends AskOptions {
+  /** Called at most once, when all acks have succeeded and the request starts to wait. */
+  readonly onWaiting?: (() => void) | undefined;
+}
+
+export interface Subscribed {
+  /** The result of each ack, in request order. */
+  readonly ends: readonly SettlementEnd[];
+  readonly deliveries: readonly Delivery[];
 }
 
 export interface BrowseRequest {
@@ -91,6 +114,12 @@ export interface QueueBackend {
    * returned, they are requeued and the delivery does not count.
    */
   receive(queue: string, request: ReceiveRequest, options?: AskOptions): Promise<readonly Delivery[]>;
+
+  /**
+   * Acks, resumes and receives in one atomic step (rule U4). It waits like {@link receive}, but only if all its acks
+   * succeeded. A request with an epoch below that of the latest resume only acks.
+   */
+  subscribe(queue: string, request: SubscribeRequest, options?: SubscribeOptions): Promise<Subscribed>;
 
   /** Requeues messages that could not be passed to the client. The delivery does not count. */
   giveBack(receipts: readonly Receipt[]): Promise<void>;

@@ -1,6 +1,5 @@
-import { isReserved } from "../../machine/types.ts";
 import { encodeCommand } from "../../queue/codec.ts";
-import { QUEUE_TRAITS, type QueueCommand, type QueueResult } from "../../queue/commands.ts";
+import { type QueueCommand, type QueueResult, usesReserve } from "../../queue/commands.ts";
 import { decodeResult, encodeResult } from "../../queue/result-codec.ts";
 import type { OperationOptions, OperationProtocol } from "../consensus/ingress.ts";
 
@@ -18,6 +17,8 @@ export function queueProtocol(nodeId: string): OperationProtocol<QueueCommand, Q
 
 /** The ingress options for a command. Commands that settle or return messages use the reserved capacity (rule R9). */
 export function queueOperationOptions(command: QueueCommand, idempotencyKey: string | undefined): OperationOptions {
-  if (command.type === "receive") return { cancellable: true, waitMs: command.waitMs };
-  return { idempotencyKey, reserved: isReserved(QUEUE_TRAITS, command) };
+  if (command.type === "receive" || (command.type === "subscribe" && command.max > 0)) {
+    return { cancellable: true, waitMs: command.waitMs };
+  }
+  return { idempotencyKey, reserved: usesReserve(command) };
 }

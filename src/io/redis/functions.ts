@@ -25,11 +25,15 @@ import purgePage from "./lua/purge-page.lua" with { type: "text" };
 import queue from "./lua/queue.lua" with { type: "text" };
 import rate from "./lua/rate.lua" with { type: "text" };
 import receive from "./lua/receive.lua" with { type: "text" };
+import receiving from "./lua/receiving.lua" with { type: "text" };
 import redrive from "./lua/redrive.lua" with { type: "text" };
 import removeSchedule from "./lua/remove-schedule.lua" with { type: "text" };
+import requestIds from "./lua/request-ids.lua" with { type: "text" };
 import setSchedule from "./lua/set-schedule.lua" with { type: "text" };
 import settle from "./lua/settle.lua" with { type: "text" };
+import settling from "./lua/settling.lua" with { type: "text" };
 import statistics from "./lua/statistics.lua" with { type: "text" };
+import subscribe from "./lua/subscribe.lua" with { type: "text" };
 import taken from "./lua/taken.lua" with { type: "text" };
 import views from "./lua/views.lua" with { type: "text" };
 
@@ -43,21 +47,22 @@ const prelude = [
   `local EPOCH, OWN_KEYS, PAGE = ${EPOCH_SECONDS}, ${QUEUE_KEYS.length}, ${PAGE}`,
   `local MAX_IN_FLIGHT, MAX_RECEIVE_BYTES = ${limits.maxInFlight}, ${limits.maxReceiveBytes}`,
   `local MAX_WAIT_MS, MAX_SCHEDULES = ${2 * limits.maxWaitMs}, ${limits.maxSchedulesPerQueue}`,
-  `local KEEP_KEYS_MS = ${limits.idempotencyKeyKeepMs}`,
+  `local KEEP_KEYS_MS, KEEP_CLIENTS_MS = ${limits.idempotencyKeyKeepMs}, ${limits.requestClientKeepMs}`,
   `local DEFAULT_SETTINGS = { ${SETTING_NAMES.map((name) => `${name} = ${DEFAULT_SETTINGS[name]}`).join(", ")} }`,
   `local SETTING_NAMES = { ${SETTING_NAMES.map((name) => `"${name}"`).join(", ")} }`,
   `local COUNTERS = { ${COUNTERS.map((name) => `"${name}"`).join(", ")} }`,
   queue,
+  requestIds,
   messages,
   endings,
 ].join("\n");
 
 /** Each script's body, preceded by the helpers that it needs. */
 const bodies = {
-  ...{ advance, leave, settle, giveBack, taken, pause, purge, redrive, drop, forget, arrange },
-  ...{ publish: [publishing, publish], receive: [rate, receive], configure: [rate, configure] },
+  ...{ advance, leave, giveBack, taken, pause, purge, redrive, drop, forget, arrange },
+  ...{ publish: [publishing, publish], receive: [rate, receiving, receive], configure: [rate, configure] },
   ...{ look: [views, look], browse: [places, views, browse], statistics: [places, statistics] },
-  ...{ purgePage: [places, purgePage] },
+  ...{ purgePage: [places, purgePage], settle: [settling, settle], subscribe: [rate, receiving, settling, subscribe] },
   ...{ setSchedule, removeSchedule, correctSchedule, fireSchedule: [publishing, fireSchedule] },
 };
 
@@ -66,6 +71,7 @@ export type QueueFunction = keyof typeof bodies;
 /** Lua conditions under which a script needs lua/endings.lua even if nothing is due. */
 const needsEndings: Partial<Record<QueueFunction, string>> = {
   ...{ settle: "ARGV[3] == 'nack'", giveBack: "true", drop: "true", purgePage: "true" },
+  subscribe: "ARGV[#ARGV] ~= ''",
 };
 
 /** The atomic scripts that implement queue operations. */

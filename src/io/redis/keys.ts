@@ -59,6 +59,15 @@ export class RedisKeys {
     return this.place(queue, `key:${key}`);
   }
 
+  /** The floor and results of a client that sends request ids. */
+  client(queue: string, client: number): string {
+    return this.place(queue, `client:${client}`);
+  }
+
+  subscription(queue: string, subscription: number): string {
+    return this.place(queue, `subscription:${subscription}`);
+  }
+
   /** A temporary key used during a purge. */
   dropped(queue: string): string {
     return this.place(queue, "dropped");

@@ -8,6 +8,7 @@ import type { Queue } from "../queue.ts";
 import { DedupeRecord, Receiver } from "../records.ts";
 import type { QueueState } from "../state.ts";
 import { readBytes, writeBytes } from "./bytes.ts";
+import { readSubscriber, writeSubscriber } from "./clients.ts";
 
 // The snapshot sections for a queue's dedupe ids, schedules and receivers.
 
@@ -82,7 +83,7 @@ export function* readSchedules(input: BlockReader, state: QueueState, queue: Que
   }
 }
 
-export function* writeReceivers(out: BlockWriter, queue: Queue): Pieces {
+export function* writeReceivers(out: BlockWriter, state: QueueState, queue: Queue): Pieces {
   if (out.isFull) yield out.take();
   out.bytes.varint(queue.receivers.size);
   for (let next = queue.receivers.first; next !== undefined; next = next.next) {
@@ -94,6 +95,7 @@ export function* writeReceivers(out: BlockWriter, queue: Queue): Pieces {
     bytes.varint(next.max);
     writeOptional(bytes, next.visibilityMs, (ms) => bytes.varint(ms));
     bytes.varint(next.nonce);
+    if (state.tracksClients) writeSubscriber(bytes, next.subscriber);
     bytes.varint(next.deadlineMs);
   }
 }
@@ -109,7 +111,8 @@ export function* readReceivers(input: BlockReader, state: QueueState, queue: Que
     const max = readUpTo(bytes, limits.maxReceiveMessages);
     const visibilityMs = readFlag(bytes) ? readVisibility(bytes) : undefined;
     const nonce = readUpTo(bytes, MAX_NONCE);
-    const receiver = new Receiver(serial, queue, operation, max, visibilityMs, nonce, 0);
+    const subscriber = state.tracksClients ? readSubscriber(bytes, queue) : undefined;
+    const receiver = new Receiver(serial, queue, operation, max, visibilityMs, nonce, 0, subscriber);
     const waiting = state.ingresses.find(operation.ingress)?.waiting;
     demand(
       waiting !== undefined && !waiting.has(operation.sequence),
@@ -117,6 +120,7 @@ export function* readReceivers(input: BlockReader, state: QueueState, queue: Que
     );
     waiting.set(operation.sequence, receiver);
     queue.receivers.push(receiver);
+    subscriber?.subscription.receivers.add(receiver);
     state.receivers += 1;
     state.deadlines.schedule(receiver, bytes.varint());
   }

@@ -7,16 +7,17 @@ import type { SnapshotCodec } from "../../machine/snapshot.ts";
 import { readId } from "../fields.ts";
 import { QueueKey } from "../records.ts";
 import type { QueueState, QueueTypes } from "../state.ts";
+import { readClients, writeClients } from "./clients.ts";
 import { readQueues, writeQueues } from "./queues.ts";
 import { readResult, writeResult } from "./results.ts";
 
-const FORMAT = 3;
-/** Written below `CORRECTIONS_LEVEL`, so that the previous release can read it. */
+const FORMAT = 4;
+const CORRECTIONS_FORMAT = 3;
 const LEGACY_FORMAT = 2;
 
 export const queueSnapshot: SnapshotCodec<QueueTypes, QueueState> = {
   format: { magic: "MUFQUEUE", format: FORMAT, oldest: 1, of: "the queue machine" },
-  formatOf: (state) => (state.isCorrected ? FORMAT : LEGACY_FORMAT),
+  formatOf,
   writeCounters,
   readCounters,
   readNodeId: readId,
@@ -26,13 +27,21 @@ export const queueSnapshot: SnapshotCodec<QueueTypes, QueueState> = {
   readTables,
 };
 
+/** A shard writes the format of its feature level, so that every replica's release can read it. */
+function formatOf(state: QueueState): number {
+  if (state.tracksClients) return FORMAT;
+  return state.isCorrected ? CORRECTIONS_FORMAT : LEGACY_FORMAT;
+}
+
 function* writeTables(out: BlockWriter, state: QueueState): Pieces<SnapshotPiece> {
   yield* writeKeys(out, state);
+  if (state.tracksClients) yield* writeClients(out, state);
   yield* writeQueues(out, state);
 }
 
 function* readTables(input: BlockReader, state: QueueState): Steps {
   yield* readKeys(input, state);
+  if (state.tracksClients) yield* readClients(input, state);
   yield* readQueues(input, state);
 }
 
@@ -43,7 +52,7 @@ function writeCounters({ bytes }: BlockWriter, state: QueueState): void {
 }
 
 function readCounters({ bytes, format }: BlockReader, state: QueueState): void {
-  demand(state.isCorrected === format > LEGACY_FORMAT, "the format does not match the feature level");
+  demand(formatOf(state) === Math.max(format, LEGACY_FORMAT), "the format does not match the feature level");
   state.messageCounter = bytes.varint();
   state.serialCounter = bytes.varint();
   state.pageCounter = bytes.varint();

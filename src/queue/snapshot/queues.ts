@@ -4,6 +4,7 @@ import type { BlockReader, BlockWriter, Pieces, Steps } from "../../kernel/snaps
 import type { SnapshotPiece } from "../../kernel/snapshot-pages.ts";
 import { readFlag, readName, readPositive, readText, readUpTo, writeOptional } from "../../machine/codec.ts";
 import { readSettings, writeChanges } from "../fields.ts";
+import { assignDelivery } from "../messages.ts";
 import { COUNTERS, Queue } from "../queue.ts";
 import { DeliveryBatch, type Message } from "../records.ts";
 import type { QueueState } from "../state.ts";
@@ -15,6 +16,7 @@ import {
   writeReceivers,
   writeSchedules,
 } from "./attachments.ts";
+import { readSubscriber, readSubscriptions, writeSubscriber, writeSubscriptions } from "./clients.ts";
 import { readPagedList, readStoredMessage, writePagedList, writeStoredMessage } from "./messages.ts";
 
 export function* writeQueues(out: BlockWriter, state: QueueState): Pieces<SnapshotPiece> {
@@ -22,6 +24,7 @@ export function* writeQueues(out: BlockWriter, state: QueueState): Pieces<Snapsh
   for (const queue of state.queues.ordered()) {
     if (out.isFull) yield out.take();
     writeMetadata(out, state, queue);
+    if (state.tracksClients) yield* writeSubscriptions(out, queue);
     yield* writeReady(out, state, queue);
     yield* writeMessages(out, sorted(queue.delayed.values()), (message) => out.bytes.varint(message.deadlineMs));
     yield* writeInFlight(out, state, queue);
@@ -29,7 +32,7 @@ export function* writeQueues(out: BlockWriter, state: QueueState): Pieces<Snapsh
     yield* writePagedList(out, state, queue.dead);
     yield* writeDedupe(out, state, queue);
     yield* writeSchedules(out, queue);
-    yield* writeReceivers(out, queue);
+    yield* writeReceivers(out, state, queue);
   }
   const idle = [...state.queues.idle()];
   out.bytes.varint(idle.length);
@@ -45,6 +48,7 @@ export function* readQueues(input: BlockReader, state: QueueState): Steps {
   for (let i = 0; i < count; i++) {
     if (input.isEmpty) yield;
     const queue = readMetadata(input, state);
+    if (state.tracksClients) yield* readSubscriptions(input, state, queue);
     yield* readReady(input, state, queue);
     for (const message of yield* readMessages(input, state, queue, "delayed")) queue.delayed.push(message);
     yield* readInFlight(input, state, queue);
@@ -166,10 +170,11 @@ function* readMessages(
 function* writeInFlight(out: BlockWriter, state: QueueState, queue: Queue): Pieces {
   const messages =
     queue.inFlight === 0 ? [] : [...state.inFlight.values()].filter((message) => message.queue === queue);
-  yield* writeMessages(out, sorted(messages), ({ deadlineMs, batch }) => {
+  yield* writeMessages(out, sorted(messages), ({ deadlineMs, batch, subscriber }) => {
     out.bytes.varint(deadlineMs);
     out.bytes.varint(batch?.ingress ?? 0);
     out.bytes.varint(batch?.sequence ?? 0);
+    if (state.tracksClients) writeSubscriber(out.bytes, subscriber);
   });
 }
 
@@ -187,6 +192,7 @@ function* readInFlight(input: BlockReader, state: QueueState, queue: Queue): Ste
     queue.inFlight += 1;
     const ingress = input.bytes.varint();
     const sequence = input.bytes.varint();
+    if (state.tracksClients) assignDelivery(message, readSubscriber(input.bytes, queue));
     if (ingress === 0) continue;
     const granted = state.ingresses.find(ingress)?.granted;
     demand(granted !== undefined, "a message refers to an unknown ingress");

@@ -28,12 +28,14 @@ export function* writeResult(out: BlockWriter, result: QueueResult): Pieces {
     case "published":
       return yield* writeList(out, result.messages, writePublished);
     case "received":
+    case "partlyAcked":
       bytes.varint(result.visibilityMs);
       bytes.varint(result.messages.length);
       for (const message of result.messages) yield* writeTaken(out, message);
+      if (result.type === "partlyAcked") yield* writeList(out, result.ends, writeEnd);
       return;
     case "settled":
-      return yield* writeList(out, result.ends, (writer, end) => writer.u8(SETTLEMENT_ENDS.indexOf(end)));
+      return yield* writeList(out, result.ends, writeEnd);
     case "configured":
       return writeChanges(bytes, result.settings);
     case "counted":
@@ -61,6 +63,13 @@ export function* readResult(input: BlockReader): Steps<QueueResult> {
       return { type, messages: yield* readList(input, readPublished) };
     case "received":
       return { type, visibilityMs: bytes.varint(), messages: yield* readTakenMessages(input) };
+    case "partlyAcked":
+      return {
+        type,
+        visibilityMs: bytes.varint(),
+        messages: yield* readTakenMessages(input),
+        ends: yield* readList(input, readEnd),
+      };
     case "settled":
       return { type, ends: yield* readList(input, readEnd) };
     case "configured":
@@ -115,6 +124,10 @@ function* readTakenMessages(input: BlockReader): Steps<TakenMessage[]> {
     messages.push({ message, attempt, nonce, priority, groupKey, publishedAtMs, body });
   }
   return messages;
+}
+
+function writeEnd(writer: ByteWriter, end: SettlementEnd): void {
+  writer.u8(SETTLEMENT_ENDS.indexOf(end));
 }
 
 function readEnd(reader: ByteReader): SettlementEnd {

@@ -1,7 +1,7 @@
 import type { ReceiveRequest } from "../../engine/shards/queue-backend.ts";
 import type { RedisKeys } from "../../io/redis/keys.ts";
 import type { Delivery } from "../../queue/types.ts";
-import { type ReceiverStore, WaitingReceivers } from "./waiting-receivers.ts";
+import { type ReceiverStore, type Subscribing, WaitingReceivers } from "./waiting-receivers.ts";
 
 /** This node's waiting receivers, for all queues. */
 export class AllReceivers {
@@ -16,21 +16,29 @@ export class AllReceivers {
     private readonly store: ReceiverStore,
   ) {}
 
-  async receive(queue: string, request: ReceiveRequest, signal: AbortSignal | undefined): Promise<readonly Delivery[]> {
+  async receive(
+    queue: string,
+    request: ReceiveRequest,
+    signal: AbortSignal | undefined,
+    subscribing?: Subscribing,
+  ): Promise<readonly Delivery[]> {
     const key = this.keys.one(queue, "state");
     let waiting = this.byKey.get(key);
     if (waiting === undefined) this.byKey.set(key, (waiting = new WaitingReceivers(queue, this.store)));
     try {
-      return await waiting.receive(this.nextName(request.waitMs), request, signal);
+      return await waiting.receive(this.nextName(request.waitMs), request, signal, subscribing);
     } finally {
       if (waiting.isEmpty && this.byKey.get(key) === waiting) this.byKey.delete(key);
     }
   }
 
-  /** Handles a notification that the queue may have a message for the named receiver. */
+  /** Handles a notification that the queue may have a message for the named receiver, or that a worker has resumed. */
   look(name: string, key: string): void {
     const waiting = this.byKey.get(key);
-    if (name.includes(`:${this.process}:`)) waiting?.look();
+    if (name.startsWith("resumed:")) {
+      const [, subscription, epoch] = name.split(":");
+      waiting?.supersede(Number(subscription), Number(epoch));
+    } else if (name.includes(`:${this.process}:`)) waiting?.look();
     else waiting?.lookLater();
   }
 

@@ -1,9 +1,9 @@
-import { QueueError } from "../../engine/shards/queue-backend.ts";
+import { type ChangeOptions, QueueError } from "../../engine/shards/queue-backend.ts";
 import type { RedisArgument, RedisConnection } from "../../io/redis/connection.ts";
 import { type QueueFunction, queueFunctions } from "../../io/redis/functions.ts";
 import type { RedisKeys } from "../../io/redis/keys.ts";
-import type { QueueCommand } from "../../queue/commands.ts";
-import { fingerprint } from "../../queue/fingerprint.ts";
+import type { BasicCommand } from "../../queue/commands.ts";
+import { fingerprint, shapeOf } from "../../queue/fingerprint.ts";
 import { refusal } from "../queue-shard.ts";
 import type { QueueIndex } from "./queue-index.ts";
 import { type Answer, left, Upkeep } from "./upkeep.ts";
@@ -11,8 +11,8 @@ import { type Answer, left, Upkeep } from "./upkeep.ts";
 export interface CallOptions {
   /** Extra keys, passed after the queue's own. */
   readonly keys?: readonly string[];
-  /** The client's idempotency key, and the command from which its fingerprint is computed. */
-  readonly idempotency?: { readonly key: string | undefined; readonly command: QueueCommand };
+  /** The client's idempotency key or request id, and the command that a retry must match. */
+  readonly idempotency?: { readonly options: ChangeOptions; readonly command: BasicCommand };
   /** The call is safe to repeat, so a lost reply is a definite failure. */
   readonly isRead?: boolean;
   /** Flags of {@link left}. If the script leaves such work, it is finished and the script is called again. */
@@ -53,15 +53,22 @@ export class QueueCalls {
     return this.upkeep.arrange(queue);
   }
 
+  /** The script's second argument, and the key that holds the reply for retries. */
+  private retryInputs(queue: string, idempotency: CallOptions["idempotency"]): [RedisArgument, ...string[]] {
+    if (idempotency === undefined) return [""];
+    const { command, options } = idempotency;
+    const { requestId: id, idempotencyKey: key } = options;
+    if (id !== undefined) return [`${id.sequence}:${id.floor}:${shapeOf(command)}`, this.keys.client(queue, id.client)];
+    return key === undefined ? [""] : [fingerprint(command), this.keys.idempotency(queue, key)];
+  }
+
   private async ask(
     name: QueueFunction,
     queue: string,
     inputs: readonly RedisArgument[],
     { idempotency, isRead = false, keys: own = [] }: CallOptions,
   ): Promise<Answer> {
-    const key = idempotency?.key;
-    const print = key === undefined ? "" : fingerprint(idempotency?.command as QueueCommand);
-    const places = key === undefined ? [] : [this.keys.idempotency(queue, key)];
+    const [print, ...places] = this.retryInputs(queue, idempotency);
     const keys = [...this.keys.of(queue), ...own, ...places];
     try {
       const all = [this.keys.news, print, ...inputs];
@@ -81,6 +88,8 @@ function explained(error: unknown): unknown {
   if (error instanceof QueueError || !(error instanceof Error)) return error;
   const [code, detail = ""] = error.message.split(" ", 2);
   if (code === "LIMIT") return refusal({ type: "error", code: "limit", limit: detail });
+  if (code === "STALE") return refusal({ type: "error", code: "stale_request" });
+  if (code === "MISMATCH") return refusal({ type: "error", code: "request_id_reused" });
   if (code === "REUSED") return refusal({ type: "error", code: "idempotency_key_reused" });
   return error;
 }

@@ -1,15 +1,21 @@
-import { QueueError } from "../../engine/shards/queue-backend.ts";
+import { QueueError, type SubscribeRequest } from "../../engine/shards/queue-backend.ts";
 import { decodeRecord } from "../../io/redis/records.ts";
 import { EPOCH_SECONDS } from "../../io/redis/functions.ts";
-import type { Delivery } from "../../queue/types.ts";
+import { endsDeliveries } from "../../queue/commands.ts";
+import type { Delivery, SettlementEnd } from "../../queue/types.ts";
 import { INSTANCE, markedNonce, messageId } from "./message-ids.ts";
 import type { QueueCalls } from "./queue-calls.ts";
 import type { LostReply, LostDeliveries } from "./lost-deliveries.ts";
+import { decodeEnds, receiptInputs } from "./receipts.ts";
+
+/** What a subscribe adds to a receive. */
+export type WorkerRequest = Pick<SubscribeRequest, "subscription" | "epoch" | "acks" | "held">;
 
 export interface Asked {
   readonly max: number;
   readonly visibilityMs: number | undefined;
   readonly receivers: Receivers;
+  readonly worker?: WorkerRequest | undefined;
 }
 
 /** The waiting requests on whose behalf a receive runs. */
@@ -24,6 +30,10 @@ export interface Taken {
   readonly deliveries: readonly Delivery[];
   /** Time until a message may become available without a new publish; undefined means never. */
   readonly nextInMs: number | undefined;
+  /** The results of a worker's acks. */
+  readonly ends?: readonly SettlementEnd[];
+  /** A resume has ended the worker's epoch. */
+  readonly isSuperseded?: boolean;
 }
 
 export const NO_WAITERS: Receivers = { type: "none" };
@@ -51,6 +61,8 @@ export class Reception {
   async take(queue: string, asked: Asked): Promise<Taken> {
     const nonce = markedNonce(this.nonce(), queue);
     const lost = { queue, nonce, askedAtMs: performance.now(), visibilityMs: asked.visibilityMs };
+    // A second attempt would report successful acks as stale. The worker resumes instead.
+    const attempts = asked.worker !== undefined && endsDeliveries(asked.worker) ? 1 : MAX_ATTEMPTS;
     for (let attempt = 1; ; attempt++) {
       try {
         const before = attempt === 1 ? [] : await this.takenBefore(lost);
@@ -59,7 +71,7 @@ export class Reception {
         return taken;
       } catch (error) {
         const isLost = error instanceof QueueError && error.code === "outcome_unknown";
-        if (isLost && attempt < MAX_ATTEMPTS) continue;
+        if (isLost && attempt < attempts) continue;
         if (!isLost && attempt === 1) throw error;
         this.lostDeliveries.recoverLater(lost, []);
         throw new QueueError("outcome_unknown");
@@ -81,13 +93,25 @@ export class Reception {
     return deliveries;
   }
 
-  private async ask(queue: string, { max, visibilityMs, receivers }: Asked, nonce: number): Promise<Taken> {
+  private async ask(queue: string, { max, visibilityMs, receivers, worker }: Asked, nonce: number): Promise<Taken> {
     const inputs = [max, visibilityMs ?? "", nonce, ...receiverInputs(receivers)];
-    const reply = await this.calls.call("receive", queue, inputs);
-    const [nextInMs, givenMs, ...taken] = reply as [number, number, ...Given[]];
-    const deliveries = deliveriesOf(queue, nonce, givenMs, taken);
-    return { deliveries, nextInMs: nextInMs < 0 ? undefined : nextInMs };
+    const { calls } = this;
+    if (worker === undefined) return takenOf(queue, nonce, await calls.call("receive", queue, inputs));
+    const { subscription, epoch, acks, held } = worker;
+    inputs.push(...receiptInputs(acks), ...receiptInputs(held ?? []));
+    inputs.push(subscription, epoch, acks.length, held?.length ?? "");
+    const reply = await calls.call("subscribe", queue, inputs, {
+      keys: [calls.keys.subscription(queue, subscription)],
+    });
+    const [received, codes, superseded] = reply as [unknown, number[], number];
+    return { ...takenOf(queue, nonce, received), ends: decodeEnds(codes), isSuperseded: superseded === 1 };
   }
+}
+
+function takenOf(queue: string, nonce: number, reply: unknown): Taken {
+  const [nextInMs, givenMs, ...taken] = reply as [number, number, ...Given[]];
+  const deliveries = deliveriesOf(queue, nonce, givenMs, taken);
+  return { deliveries, nextInMs: nextInMs < 0 ? undefined : nextInMs };
 }
 
 /** A flat list of triples: number, attempt, record. */

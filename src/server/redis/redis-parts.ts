@@ -7,6 +7,7 @@ import { ScheduleFirer } from "../schedules/schedule-firer.ts";
 import { AllReceivers } from "./all-receivers.ts";
 import { QueueCalls } from "./queue-calls.ts";
 import { QueueIndex } from "./queue-index.ts";
+import { receiptInputs } from "./receipts.ts";
 import { Reception } from "./reception.ts";
 import { RedisSchedules } from "./redis-schedules.ts";
 import { type LostReply, LostDeliveries } from "./lost-deliveries.ts";
@@ -102,10 +103,7 @@ export class RedisParts {
 
   private async returned(receipts: readonly Receipt[]): Promise<void> {
     const byQueue = Map.groupBy(receipts, ({ queue }) => queue);
-    const calls = [...byQueue].map(([queue, own]) => {
-      const inputs = own.flatMap(({ message, attempt, nonce }) => [message, attempt, nonce]);
-      return this.calls.call("giveBack", queue, inputs);
-    });
+    const calls = [...byQueue].map(([queue, own]) => this.calls.call("giveBack", queue, receiptInputs(own)));
     await Promise.all(calls);
   }
 

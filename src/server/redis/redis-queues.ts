@@ -6,10 +6,13 @@ import {
   type QueueBackend,
   QueueError,
   type ReceiveRequest,
+  type Subscribed,
+  type SubscribeOptions,
+  type SubscribeRequest,
 } from "../../engine/shards/queue-backend.ts";
 import type { RedisArgument } from "../../io/redis/connection.ts";
 import { encodeRecord } from "../../io/redis/records.ts";
-import type { QueueCommand } from "../../queue/commands.ts";
+import type { BasicCommand } from "../../queue/commands.ts";
 import { COUNTERS, type QueueCounters } from "../../queue/queue.ts";
 import { SETTING_NAMES } from "../../queue/settings.ts";
 import type {
@@ -27,14 +30,16 @@ import type {
   Settlement,
   SettlementEnd,
 } from "../../queue/types.ts";
+import { endsOf } from "../queue-shard.ts";
 import { browse, lookAt } from "./browse.ts";
-import { INSTANCE, isNonceOf, messageId, messageNumber } from "./message-ids.ts";
+import { INSTANCE, messageId, messageNumber } from "./message-ids.ts";
+import { decodeEnds, isReceiptOf, receiptInputs } from "./receipts.ts";
 import { NO_WAITERS } from "./reception.ts";
 import { RedisParts, type RedisQueuesOptions } from "./redis-parts.ts";
 import { encodeSchedule } from "./redis-schedules.ts";
+import { subscribe } from "./subscribe.ts";
 import { left } from "./upkeep.ts";
 
-const ENDS: readonly SettlementEnd[] = ["done", "dead", "stale_attempt", "unknown_receipt"];
 const MAX_TRIES = 3;
 
 /**
@@ -51,7 +56,7 @@ export class RedisQueues implements QueueBackend {
   async publish(
     queue: string,
     messages: readonly NewMessage[],
-    { idempotencyKey: key }: ChangeOptions = {},
+    options: ChangeOptions = {},
   ): Promise<readonly Published[]> {
     const { keys, calls } = this.parts;
     const places = messages.flatMap(({ dedupeId }) => (dedupeId === undefined ? [] : [keys.dedupe(queue, dedupeId)]));
@@ -61,7 +66,7 @@ export class RedisQueues implements QueueBackend {
       message.dedupeId === undefined ? 0 : 1,
     ]);
     const command = { type: "publish", queue, wallMs: 0, messages } as const;
-    const reply = await calls.call("publish", queue, inputs, { keys: places, idempotency: { key, command } });
+    const reply = await calls.call("publish", queue, inputs, { keys: places, idempotency: { options, command } });
     const numbers = reply as readonly number[];
     return messages.map((_, index) => ({
       id: messageId(queue, numbers[2 * index] ?? 0),
@@ -82,6 +87,10 @@ export class RedisQueues implements QueueBackend {
     throw new QueueError("aborted");
   }
 
+  subscribe(queue: string, request: SubscribeRequest, options: SubscribeOptions = {}): Promise<Subscribed> {
+    return subscribe(this.parts, queue, request, options);
+  }
+
   /** Retried in the background if Redis is unavailable. */
   async giveBack(receipts: readonly Receipt[]): Promise<void> {
     await this.parts.giveBack(receipts.filter(({ shard }) => shard === INSTANCE));
@@ -91,20 +100,18 @@ export class RedisQueues implements QueueBackend {
     queue: string,
     receipts: readonly Receipt[],
     settlement: Settlement,
-    { idempotencyKey: key }: ChangeOptions = {},
+    options: ChangeOptions = {},
   ): Promise<readonly SettlementEnd[]> {
-    const isOwn = ({ shard, queue: named, nonce }: Receipt): boolean =>
-      named === queue && shard === INSTANCE && isNonceOf(nonce, queue);
+    const isOwn = (receipt: Receipt): boolean => isReceiptOf(receipt, queue);
     const own = receipts.filter(isOwn);
     if (own.length === 0) return receipts.map(() => "unknown_receipt");
     const inputs = [
       ...[settlement.type, valueOf(settlement), (settlement.type === "nack" && settlement.reason) || ""],
-      ...own.flatMap(({ message, attempt, nonce }) => [message, attempt, nonce]),
+      ...receiptInputs(own),
     ];
     const command = { type: "settle", queue, receipts: own, settlement } as const;
-    const ends = (await this.change("settle", queue, inputs, key, command)) as readonly number[];
-    let next = 0;
-    return receipts.map((receipt) => (isOwn(receipt) ? ENDS[ends[next++] ?? 3] : undefined) ?? "unknown_receipt");
+    const ends = (await this.change("settle", queue, inputs, options, command)) as readonly number[];
+    return endsOf(receipts, isOwn, decodeEnds(ends));
   }
 
   async browse(queue: string, request: BrowseRequest): Promise<readonly MessageView[]> {
@@ -125,34 +132,30 @@ export class RedisQueues implements QueueBackend {
     return settingsOf(await this.parts.calls.call("configure", queue, [], { isRead: true }));
   }
 
-  async configure(
-    queue: string,
-    changes: Partial<QueueSettings>,
-    { idempotencyKey: key }: ChangeOptions = {},
-  ): Promise<QueueSettings> {
+  async configure(queue: string, changes: Partial<QueueSettings>, options: ChangeOptions = {}): Promise<QueueSettings> {
     const inputs = Object.entries(changes).flat();
-    return settingsOf(await this.change("configure", queue, inputs, key, { type: "configure", queue, changes }));
+    return settingsOf(await this.change("configure", queue, inputs, options, { type: "configure", queue, changes }));
   }
 
-  async pause(queue: string, paused: boolean, { idempotencyKey: key }: ChangeOptions = {}): Promise<void> {
-    await this.change("pause", queue, [paused ? 1 : 0], key, { type: "pause", queue, paused });
+  async pause(queue: string, paused: boolean, options: ChangeOptions = {}): Promise<void> {
+    await this.change("pause", queue, [paused ? 1 : 0], options, { type: "pause", queue, paused });
   }
 
-  async purge(queue: string, part: "live" | "dead", { idempotencyKey: key }: ChangeOptions = {}): Promise<number> {
+  async purge(queue: string, part: "live" | "dead", options: ChangeOptions = {}): Promise<number> {
     const { calls, keys } = this.parts;
     const command = { type: "purge", queue, part } as const;
-    const options = { keys: [keys.dropped(queue)], idempotency: { key, command } };
+    const call = { keys: [keys.dropped(queue)], idempotency: { options, command } };
     try {
-      return Number(await calls.call("purge", queue, [part, ""], options));
+      return Number(await calls.call("purge", queue, [part, ""], call));
     } catch (error) {
       if (!(error instanceof Error) || !error.message.startsWith("PAGES")) throw error;
       // The idempotent reply is stored only after the last page, so an earlier retry continues the purge.
-      return Number(await calls.call("purge", queue, [part, await this.purgePages(queue)], options));
+      return Number(await calls.call("purge", queue, [part, await this.purgePages(queue)], call));
     }
   }
 
-  async redrive(queue: string, max: number, { idempotencyKey: key }: ChangeOptions = {}): Promise<number> {
-    return Number(await this.change("redrive", queue, [max], key, { type: "redrive", queue, max }));
+  async redrive(queue: string, max: number, options: ChangeOptions = {}): Promise<number> {
+    return Number(await this.change("redrive", queue, [max], options, { type: "redrive", queue, max }));
   }
 
   async message(queue: string, id: string): Promise<MessageView | undefined> {
@@ -160,14 +163,14 @@ export class RedisQueues implements QueueBackend {
     return message === 0 ? undefined : lookAt(this.parts.calls, queue, message);
   }
 
-  async dropMessage(queue: string, id: string, { idempotencyKey: key }: ChangeOptions = {}): Promise<DropEnd> {
+  async dropMessage(queue: string, id: string, options: ChangeOptions = {}): Promise<DropEnd> {
     const message = messageNumber(queue, id);
     if (message === 0) return "not_found";
     const { calls } = this.parts;
     const command = { type: "dropMessage", queue, message } as const;
     for (let tries = 1; ; tries++) {
       try {
-        const end = Number(await calls.call("drop", queue, [message], { idempotency: { key, command } }));
+        const end = Number(await calls.call("drop", queue, [message], { idempotency: { options, command } }));
         return end === 1 ? "done" : end === 0 ? "in_flight" : "not_found";
       } catch (error) {
         // GAP: a node of an earlier release queued the message in its group without indexing it.
@@ -177,27 +180,27 @@ export class RedisQueues implements QueueBackend {
     }
   }
 
-  async redriveMessage(queue: string, id: string, { idempotencyKey: key }: ChangeOptions = {}): Promise<RedriveEnd> {
+  async redriveMessage(queue: string, id: string, options: ChangeOptions = {}): Promise<RedriveEnd> {
     const message = messageNumber(queue, id);
     if (message === 0) return "not_found";
     const command = { type: "redriveMessage", queue, message } as const;
-    const end = Number(await this.change("redrive", queue, ["", message], key, command));
+    const end = Number(await this.change("redrive", queue, ["", message], options, command));
     return end === 1 ? "done" : end === -1 ? "not_dead" : "not_found";
   }
 
-  async setSchedule(queue: string, schedule: Schedule, { idempotencyKey: key }: ChangeOptions = {}): Promise<void> {
+  async setSchedule(queue: string, schedule: Schedule, options: ChangeOptions = {}): Promise<void> {
     const { schedules } = this.parts;
     const command = { type: "setSchedule", queue, wallMs: 0, schedule } as const;
     // List the queue first, in case this node crashes right after the write, and again afterwards.
     // ↯ Another node finds no schedule yet and unlists the queue.
     await schedules.list(queue);
-    await this.change("setSchedule", queue, [schedule.id, encodeSchedule(schedule)], key, command);
+    await this.change("setSchedule", queue, [schedule.id, encodeSchedule(schedule)], options, command);
     await schedules.list(queue);
     await schedules.changed();
   }
 
-  async removeSchedule(queue: string, id: string, { idempotencyKey: key }: ChangeOptions = {}): Promise<boolean> {
-    const count = await this.change("removeSchedule", queue, [id], key, { type: "removeSchedule", queue, id });
+  async removeSchedule(queue: string, id: string, options: ChangeOptions = {}): Promise<boolean> {
+    const count = await this.change("removeSchedule", queue, [id], options, { type: "removeSchedule", queue, id });
     await this.parts.schedules.changed();
     return Number(count) > 0;
   }
@@ -232,10 +235,10 @@ export class RedisQueues implements QueueBackend {
     name: "settle" | "configure" | "pause" | "redrive" | "setSchedule" | "removeSchedule",
     queue: string,
     inputs: readonly RedisArgument[],
-    key: string | undefined,
-    command: QueueCommand,
+    options: ChangeOptions,
+    command: BasicCommand,
   ): Promise<unknown> {
-    return this.parts.calls.call(name, queue, inputs, { idempotency: { key, command } });
+    return this.parts.calls.call(name, queue, inputs, { idempotency: { options, command } });
   }
 }
 

@@ -1,7 +1,7 @@
 import { QueueError } from "../../engine/shards/queue-backend.ts";
 import { limits } from "../../kernel/limits.ts";
-import type { Delivery } from "../../queue/types.ts";
-import type { Asked, Taken } from "./reception.ts";
+import type { Delivery, SettlementEnd } from "../../queue/types.ts";
+import type { Asked, Taken, WorkerRequest } from "./reception.ts";
 
 interface WaitRequest {
   /** Unique among the waiters of all nodes. */
@@ -9,6 +9,16 @@ interface WaitRequest {
   readonly max: number;
   readonly visibilityMs: number | undefined;
   readonly untilMs: number;
+  /** Set for a subscribe. It has no acks and no resume, which only the first call carries. */
+  readonly worker: WorkerRequest | undefined;
+}
+
+/** Makes a waiting receive a subscribe. */
+export interface Subscribing {
+  readonly worker: WorkerRequest;
+  /** Called after the first call, with the results of the acks. */
+  readonly onApplied: (ends: readonly SettlementEnd[]) => void;
+  readonly onWaiting: (() => void) | undefined;
 }
 
 /** A request that waits for messages of one queue. */
@@ -47,6 +57,8 @@ export class WaitingReceivers {
   private asking: readonly Waiting[] = [];
   /** Members of `asking` that timed out during the call. */
   private readonly late = new Set<Waiting>();
+  /** Requests whose first call is in flight. A resume removes those that it ends. */
+  private readonly entering = new Set<WaitRequest>();
   /** Number of open requests, including those not yet waiting. */
   private present = 0;
 
@@ -68,15 +80,26 @@ export class WaitingReceivers {
     name: string,
     { max, waitMs, visibilityMs }: { max: number; waitMs: number; visibilityMs: number | undefined },
     signal: AbortSignal | undefined,
+    subscribing?: Subscribing,
   ): Promise<readonly Delivery[]> {
-    const untilMs = performance.now() + waitMs;
+    const worker = subscribing && { ...subscribing.worker, acks: [], held: undefined };
+    const request = { name, max, visibilityMs, untilMs: performance.now() + waitMs, worker };
+    this.entering.add(request);
     this.present += 1;
     try {
       const { heard } = this;
-      const first = await this.ask({ name, max, visibilityMs, untilMs });
-      if (first.length > 0 || signal?.aborted === true) return first;
-      return await this.wait({ name, max, visibilityMs, untilMs }, heard, signal);
+      const { deliveries, ends = [], isSuperseded = false } = await this.ask(request, subscribing?.worker);
+      subscribing?.onApplied(ends);
+      if (deliveries.length > 0 || isSuperseded || ends.some((end) => end !== "done")) return deliveries;
+      if (!this.entering.delete(request) || signal?.aborted === true) {
+        this.store.leave(this.queue, name);
+        return [];
+      }
+      const served = this.wait(request, heard, signal);
+      subscribing?.onWaiting?.();
+      return await served;
     } finally {
+      this.entering.delete(request);
       this.present -= 1;
       if (this.isEmpty) this.stopTimer();
     }
@@ -85,6 +108,13 @@ export class WaitingReceivers {
   /** Ends all waits with an empty result. */
   close(): void {
     for (const one of this.waiting) one.end([]);
+  }
+
+  /** Ends a subscription's waits of epochs below `epoch` with an empty result. */
+  supersede(subscription: number, epoch: number): void {
+    const isOlder = ({ worker }: WaitRequest): boolean => worker?.subscription === subscription && worker.epoch < epoch;
+    for (const one of this.entering) if (isOlder(one)) this.entering.delete(one);
+    for (const one of this.waiting) if (isOlder(one)) this.dismiss(one);
   }
 
   /** Schedules a fallback check when another node's receiver is next. */
@@ -102,17 +132,24 @@ export class WaitingReceivers {
   async reregister(): Promise<void> {
     await Promise.all(
       [...this.waiting].map(async (one) => {
-        const deliveries = await this.ask(one).catch(() => []);
-        if (deliveries.length > 0) this.hand(one, deliveries);
+        const taken = await this.ask(one, one.worker).catch(() => undefined);
+        if (taken === undefined) return;
+        if (taken.isSuperseded === true) this.dismiss(one);
+        else if (taken.deliveries.length > 0) this.hand(one, taken.deliveries);
       }),
     );
   }
 
-  private async ask({ name, max, visibilityMs }: WaitRequest): Promise<readonly Delivery[]> {
-    const asked = { max, visibilityMs, receivers: { type: "enter", name } } as const;
-    const { deliveries, nextInMs } = await this.store.take(this.queue, asked);
-    if (deliveries.length === 0) this.lookIn(nextInMs);
-    return deliveries;
+  private async ask({ name, max, visibilityMs }: WaitRequest, worker: WorkerRequest | undefined): Promise<Taken> {
+    const asked = { max, visibilityMs, receivers: { type: "enter", name }, worker } as const;
+    const taken = await this.store.take(this.queue, asked);
+    if (taken.deliveries.length === 0) this.lookIn(taken.nextInMs);
+    return taken;
+  }
+
+  private dismiss(one: Waiting): void {
+    if (this.waiting.delete(one)) this.store.leave(this.queue, one.name);
+    one.end([]);
   }
 
   private async wait(
@@ -148,7 +185,7 @@ export class WaitingReceivers {
     else one.fail(new QueueError("store_unavailable"));
   }
 
-  /** Serves the oldest receiver, and later ones with the same visibility timeout, in one call. */
+  /** Serves the oldest receiver, and later ones with the same visibility timeout, subscription and epoch, in one call. */
   private async share(): Promise<void> {
     this.isLooking = true;
     try {
@@ -157,10 +194,12 @@ export class WaitingReceivers {
         const { max, visibilityMs, waiters } = this.wanted();
         this.asking = waiters;
         const receivers = { type: "serve", waiters } as const;
-        const { deliveries, nextInMs } = await this.store.take(this.queue, { max, visibilityMs, receivers });
+        const asked = { max, visibilityMs, receivers, worker: waiters[0]?.worker };
+        const { deliveries, nextInMs, isSuperseded = false } = await this.store.take(this.queue, asked);
+        if (isSuperseded) for (const one of waiters) this.dismiss(one);
         this.spread(deliveries, waiters);
         this.answered();
-        if (deliveries.length === max) this.heard += 1;
+        if (deliveries.length === max || isSuperseded) this.heard += 1;
         else this.lookIn(nextInMs);
       }
     } catch (error) {
@@ -186,6 +225,8 @@ export class WaitingReceivers {
     let max = 0;
     for (const one of this.waiting) {
       if (one.visibilityMs !== first?.visibilityMs) continue;
+      if (one.worker?.subscription !== first?.worker?.subscription || one.worker?.epoch !== first?.worker?.epoch)
+        continue;
       if (waiters.length === MAX_SERVED || (max > 0 && max + one.max > limits.maxReceiveMessages)) break;
       waiters.push(one);
       max += one.max;

@@ -1,4 +1,4 @@
-import type { NewMessage } from "../../../src/queue/types.ts";
+import type { Delivery, NewMessage, Receipt } from "../../../src/queue/types.ts";
 
 /** Longer than any test, so it never elapses. */
 export const HOUR_MS = 3_600_000;
@@ -28,6 +28,10 @@ export function textOf({ body }: { readonly body: Uint8Array }): string {
 
 export function textsOf(messages: readonly { readonly body: Uint8Array }[]): string[] {
   return messages.map(textOf);
+}
+
+export function receiptsOf({ deliveries }: { readonly deliveries: readonly Delivery[] }): Receipt[] {
+  return deliveries.map(({ receipt }) => receipt);
 }
 
 export function numbered(count: number, prefix = ""): string[] {

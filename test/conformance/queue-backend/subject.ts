@@ -7,8 +7,9 @@ import type { QueueBackend } from "../../../src/engine/shards/queue-backend.ts";
  * - `idempotency_keys`: applies a change once when it is retried with its key.
  * - `certain_hand_over`: knows whether a consumer got its delivery. Over a network, a reply can be in flight when the
  * consumer disconnects.
+ * - `waiting_notices`: reports that a request has been applied and waits.
  */
-export type Ability = "any_bytes" | "idempotency_keys" | "certain_hand_over";
+export type Ability = "any_bytes" | "idempotency_keys" | "certain_hand_over" | "waiting_notices";
 
 /** A queue backend under test. */
 export interface QueueSubject {

@@ -1,5 +1,12 @@
 import { expect } from "bun:test";
-import type { AskOptions, QueueBackend, ReceiveRequest } from "../../../src/engine/shards/queue-backend.ts";
+import type {
+  AskOptions,
+  QueueBackend,
+  ReceiveRequest,
+  Subscribed,
+  SubscribeOptions,
+  SubscribeRequest,
+} from "../../../src/engine/shards/queue-backend.ts";
 import type {
   Delivery,
   MessageState,
@@ -40,6 +47,16 @@ export class TestQueue {
   /** Receives up to ten messages without waiting. */
   receive(request: Partial<ReceiveRequest> = {}, options?: AskOptions): Promise<readonly Delivery[]> {
     return this.backend.receive(this.name, { max: 10, waitMs: 0, visibilityMs: HOUR_MS, ...request }, options);
+  }
+
+  /** By default, takes up to ten messages in epoch 1 of one subscription, without waiting. */
+  subscribe(request: Partial<SubscribeRequest> = {}, options?: SubscribeOptions): Promise<Subscribed> {
+    const worker = { subscription: Number.MAX_SAFE_INTEGER, epoch: 1, acks: [], held: undefined };
+    return this.backend.subscribe(
+      this.name,
+      { ...worker, max: 10, waitMs: 0, visibilityMs: HOUR_MS, ...request },
+      options,
+    );
   }
 
   /** Waits for one message, and throws if none arrives. */

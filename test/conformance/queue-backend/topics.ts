@@ -9,9 +9,11 @@ import { order } from "./topics/order.ts";
 import { rateLimits } from "./topics/rate-limits.ts";
 import { receipts } from "./topics/receipts.ts";
 import { receiving } from "./topics/receiving.ts";
+import { requestIds } from "./topics/request-ids.ts";
 import { repeatedSchedules, schedules } from "./topics/schedules.ts";
 import { reasons, singleMessages } from "./topics/single-messages.ts";
 import { settings } from "./topics/settings.ts";
+import { resumes, subscribes, waitingAcks } from "./topics/subscriptions.ts";
 import { views } from "./topics/views.ts";
 import { goingAway, waiting } from "./topics/waiting.ts";
 import type { Topic } from "./topic.ts";
@@ -34,6 +36,10 @@ export const topics: readonly Topic[] = [
   dedupeIds,
   purgedIds,
   idempotencyKeys,
+  requestIds,
+  subscribes,
+  waitingAcks,
+  resumes,
   settings,
   rateLimits,
   control,

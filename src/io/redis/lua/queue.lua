@@ -2,9 +2,9 @@
 The prelude of every queue script: the queue's keys, the time and the settings.
 
 KEYS   the queue's keys in the order of QUEUE_KEYS (keys.ts), then the script's own, then the key for an
-       Idempotency-Key. All share one hash tag, and thus one Redis Cluster slot.
-ARGV   1: the notification channel; 2: the request's fingerprint if it has an Idempotency-Key, else ''; then the
-       script's own arguments
+       Idempotency-Key or request id. All share one hash tag, and thus one Redis Cluster slot.
+ARGV   1: the notification channel; 2: the request's fingerprint if it has an Idempotency-Key, its id
+       (request-ids.lua), or ''; then the script's own arguments
 reply  {0 if the queue is missing from the index, the script's result, flags: 1 more is due, 2 `places` has gaps}
 
 Nodes of an earlier release may use the same keys without maintaining `places` or `named`, so no script assumes that

@@ -9,7 +9,7 @@ import {
 } from "../../../api/queues/control.ts";
 import type { QueueSettings } from "../../../queue/types.ts";
 import type { HandlerTools, Register } from "../handler.ts";
-import { queueStore } from "./store.ts";
+import { changeOptions, queueStore } from "./store.ts";
 
 /** Handlers for administering a queue. */
 export function queueControlOperations(register: Register, tools: HandlerTools): void {
@@ -19,24 +19,24 @@ export function queueControlOperations(register: Register, tools: HandlerTools):
     const settings = await store.backend.settings(queue, { signal });
     return { queue, ...store.confirmed(), ...settingsOutput(settings) };
   });
-  register(changeSettings, async ({ queue, ...changes }, { idempotencyKey }) => {
-    const settings = await store.backend.configure(queue, settingsOf(changes), { idempotencyKey });
+  register(changeSettings, async ({ queue, request_id, ...changes }, context) => {
+    const settings = await store.backend.configure(queue, settingsOf(changes), changeOptions(request_id, context));
     return { queue, ...store.confirmed(), ...settingsOutput(settings) };
   });
-  register(purgeQueue, async ({ queue, part }, { idempotencyKey }) => {
-    const purged = await store.backend.purge(queue, part, { idempotencyKey });
+  register(purgeQueue, async ({ queue, part, request_id }, context) => {
+    const purged = await store.backend.purge(queue, part, changeOptions(request_id, context));
     return { status: "purged" as const, queue, ...store.confirmed(), purged };
   });
-  register(redriveQueue, async ({ queue, max }, { idempotencyKey }) => {
-    const redriven = await store.backend.redrive(queue, max, { idempotencyKey });
+  register(redriveQueue, async ({ queue, max, request_id }, context) => {
+    const redriven = await store.backend.redrive(queue, max, changeOptions(request_id, context));
     return { status: "redriven" as const, queue, ...store.confirmed(), redriven };
   });
-  register(pauseQueue, async ({ queue }, { idempotencyKey }) => {
-    await store.backend.pause(queue, true, { idempotencyKey });
+  register(pauseQueue, async ({ queue, request_id }, context) => {
+    await store.backend.pause(queue, true, changeOptions(request_id, context));
     return { status: "paused" as const, queue, ...store.confirmed() };
   });
-  register(resumeQueue, async ({ queue }, { idempotencyKey }) => {
-    await store.backend.pause(queue, false, { idempotencyKey });
+  register(resumeQueue, async ({ queue, request_id }, context) => {
+    await store.backend.pause(queue, false, changeOptions(request_id, context));
     return { status: "resumed" as const, queue, ...store.confirmed() };
   });
 }

@@ -1,11 +1,16 @@
 import { encodeAckToken } from "../../../api/ack-token.ts";
 import { JsonText } from "../../../api/json-text.ts";
 import { publishBatch, publishMessage, receiveBatch, receiveMessage } from "../../../api/queues/messages.ts";
-import { type QueueBackend, QueueError, type ReceiveRequest } from "../../../engine/shards/queue-backend.ts";
+import {
+  type ChangeOptions,
+  type QueueBackend,
+  QueueError,
+  type ReceiveRequest,
+} from "../../../engine/shards/queue-backend.ts";
 import { assert } from "../../../kernel/assert.ts";
 import type { Delivery, NewMessage } from "../../../queue/types.ts";
 import type { HandlerTools, Register, RunContext } from "../handler.ts";
-import { publishError, queueStore } from "./store.ts";
+import { changeOptions, publishError, queueStore } from "./store.ts";
 
 interface MessageInput {
   readonly data: JsonText;
@@ -20,20 +25,25 @@ interface MessageInput {
 export function messageOperations(register: Register, tools: HandlerTools): void {
   const store = queueStore(tools);
 
-  register(publishMessage, async ({ queue, echo, ...input }, context) => {
-    const [published] = await publish(store.backend, queue, [newMessage(input)], context);
+  register(publishMessage, async (input, context) => {
+    const { queue } = input;
+    const [published] = await publish(
+      store.backend,
+      queue,
+      [newMessage(input)],
+      changeOptions(input.request_id, context),
+    );
     assert(published !== undefined, "there is a result for each message");
-    return {
-      status: "produced" as const,
-      ...{ queue, ...store.confirmed() },
-      // Do not echo a duplicate: the stored message may have a different body.
-      ...(echo && !published.duplicate ? { message: input.data } : {}),
-      ...published,
-    };
+    const { id, duplicate } = published;
+    const { node, durability } = store.confirmed();
+    const status = "produced" as const;
+    // Do not echo a duplicate: the stored message may have a different body.
+    if (!input.echo || duplicate) return { status, queue, node, durability, id, duplicate };
+    return { status, queue, node, durability, message: input.data, id, duplicate };
   });
 
-  register(publishBatch, async ({ queue, messages }, context) => {
-    const published = await publish(store.backend, queue, messages.map(newMessage), context);
+  register(publishBatch, async ({ queue, messages, request_id }, context) => {
+    const published = await publish(store.backend, queue, messages.map(newMessage), changeOptions(request_id, context));
     return {
       status: "produced" as const,
       ...{ queue, ...store.confirmed() },
@@ -63,24 +73,14 @@ export function newMessage({ data, delay, priority, expires, group, dedupe_id: d
   return { body: data.bytes, delayMs: delay, priority, dedupeId, groupKey: group, expiresMs: expires };
 }
 
-async function publish(
-  backend: QueueBackend,
-  queue: string,
-  messages: readonly NewMessage[],
-  { idempotencyKey }: RunContext,
-) {
+async function publish(backend: QueueBackend, queue: string, messages: readonly NewMessage[], options: ChangeOptions) {
   try {
-    // No abort signal: a publish proceeds even if the client disconnects.
-    return await backend.publish(queue, messages, { idempotencyKey });
+    return await backend.publish(queue, messages, options);
   } catch (error) {
-    throw publishError(error, messages, idempotencyKey);
+    throw publishError(error, messages, options);
   }
 }
 
-/**
- * Receives messages and returns them to the queue if the client has disconnected. ↯ Otherwise messages that never
- * reached a client would wait out their visibility timeout and count as failed (rule U1).
- */
 async function receive(
   backend: QueueBackend,
   queue: string,
@@ -88,12 +88,28 @@ async function receive(
   { signal }: RunContext,
 ): Promise<readonly Delivery[]> {
   const deliveries = await backend.receive(queue, request, { signal });
-  if (signal?.aborted !== true) return deliveries;
+  return signal?.aborted === true ? abandon(backend, deliveries) : deliveries;
+}
+
+/**
+ * Returns the messages of a client that has disconnected. ↯ Otherwise messages that never reached a client would wait
+ * out their visibility timeout and count as failed (rule U1).
+ */
+export async function abandon(backend: QueueBackend, deliveries: readonly Delivery[]): Promise<never> {
   if (deliveries.length > 0) await backend.giveBack(deliveries.map(({ receipt }) => receipt));
   throw new QueueError("aborted");
 }
 
-function deliveryOutput({ id, attempt, receipt, body, priority, groupKey, publishedAtMs, visibilityMs }: Delivery) {
+export function deliveryOutput({
+  id,
+  attempt,
+  receipt,
+  body,
+  priority,
+  groupKey,
+  publishedAtMs,
+  visibilityMs,
+}: Delivery) {
   return {
     id,
     attempt,

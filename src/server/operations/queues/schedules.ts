@@ -1,4 +1,4 @@
-import { ApiError } from "../../../api/errors.ts";
+import { ApiError, badField } from "../../../api/errors.ts";
 import { JsonText } from "../../../api/json-text.ts";
 import { shownName } from "../../../api/names.ts";
 import { listSchedules, removeSchedule, setSchedule } from "../../../api/queues/schedules.ts";
@@ -6,21 +6,25 @@ import type { ScheduleView } from "../../../queue/types.ts";
 import { nextInstantOf } from "../../schedules/next-instant.ts";
 import type { HandlerTools, Register } from "../handler.ts";
 import { newMessage } from "./messages.ts";
-import { queueStore } from "./store.ts";
+import { changeOptions, queueStore } from "./store.ts";
 
 /** Handlers for cron schedules (rule T3). A schedule is validated before it reaches the backend. */
 export function scheduleOperations(register: Register, tools: HandlerTools): void {
   const store = queueStore(tools);
 
-  register(setSchedule, async ({ queue, schedule, cron, zone, missed, ...input }, { idempotencyKey }) => {
+  register(setSchedule, async ({ queue, schedule, cron, zone, missed, request_id, ...input }, context) => {
     const nextAtMs = firstInstant(cron, zone);
     const { dedupeId: _none, ...message } = newMessage(input);
-    await store.backend.setSchedule(queue, { id: schedule, cron, zone, missed, message }, { idempotencyKey });
+    await store.backend.setSchedule(
+      queue,
+      { id: schedule, cron, zone, missed, message },
+      changeOptions(request_id, context),
+    );
     return { status: "scheduled" as const, queue, ...store.confirmed(), schedule, next_at_ms: nextAtMs };
   });
 
-  register(removeSchedule, async ({ queue, schedule }, { idempotencyKey }) => {
-    if (await store.backend.removeSchedule(queue, schedule, { idempotencyKey })) {
+  register(removeSchedule, async ({ queue, schedule, request_id }, context) => {
+    if (await store.backend.removeSchedule(queue, schedule, changeOptions(request_id, context))) {
       return { status: "removed" as const, queue, ...store.confirmed(), schedule };
     }
     throw new ApiError("not_found", { message: `The queue has no schedule ${shownName(schedule)}.` });
@@ -59,13 +63,6 @@ function attempt<T>(field: string, refusal: string, work: () => T, saysWhy = fal
     const reason = error instanceof Error ? error.message.replace(/^Cron\w*: /, "").slice(0, 200) : "";
     throw badField(field, saysWhy && reason !== "" ? `${refusal}: ${reason}` : refusal);
   }
-}
-
-function badField(field: string, message: string): ApiError {
-  return new ApiError("bad_request", {
-    message: `${field}: ${message}`,
-    details: { fields: [{ field, message }] },
-  });
 }
 
 function scheduleOutput({ id, cron, zone, missed, message, firedAtMs }: ScheduleView) {

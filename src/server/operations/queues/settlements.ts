@@ -1,13 +1,19 @@
 import type { ReceiptFields } from "../../../api/ack-token.ts";
 import { ApiError } from "../../../api/errors.ts";
 import { ackMessages, extendMessages, nackMessages } from "../../../api/queues/settlements.ts";
-import { type QueueBackend, QueueError, type QueueFailure } from "../../../engine/shards/queue-backend.ts";
+import {
+  type ChangeOptions,
+  type QueueBackend,
+  QueueError,
+  type QueueFailure,
+} from "../../../engine/shards/queue-backend.ts";
 import { assert } from "../../../kernel/assert.ts";
-import type { Settlement, SettlementEnd } from "../../../queue/types.ts";
+import type { RequestId, Settlement, SettlementEnd } from "../../../queue/types.ts";
 import type { HandlerTools, Register, RunContext } from "../handler.ts";
-import { queueStore, type QueueStore } from "./store.ts";
+import { changeOptions, queueStore, type QueueStore } from "./store.ts";
 
 interface Tokens {
+  readonly request_id?: RequestId | undefined;
   readonly ack_token?: ReceiptFields | undefined;
   readonly ack_tokens?: readonly ReceiptFields[] | undefined;
 }
@@ -55,18 +61,19 @@ async function giveBack(store: QueueStore, { ack_token: one, ack_tokens: several
 
 async function settle<Done extends string>(
   store: QueueStore,
-  { ack_token: one, ack_tokens: several }: Tokens,
+  { ack_token: one, ack_tokens: several, request_id }: Tokens,
   settlement: Settlement,
   words: Words<Done>,
   context: RunContext,
 ) {
+  const options = changeOptions(request_id, context);
   if (several === undefined) {
     assert(one !== undefined, "the schema requires ack_token or ack_tokens");
-    const [end] = await settleQueue(store.backend, one.queue, [one], settlement, context);
+    const [end] = await store.backend.settle(one.queue, [one], settlement, options);
     if (end === "stale_attempt" || end === "unknown_receipt") throw new ApiError(end);
     return { status: end === "dead" ? words.dead : words.done, queue: one.queue, ...store.confirmed() };
   }
-  const ends = await settleAll(store.backend, several, settlement, context);
+  const ends = await settleAll(store.backend, several, settlement, options);
   const results = ends.map((end) => (end === "done" ? words.done : end === "dead" ? words.dead : end));
   const isWhole = ends.every((end) => end === "done" || end === "dead");
   return { status: isWhole ? words.done : ("partial" as const), ...store.confirmed(), results };
@@ -77,7 +84,7 @@ async function settleAll(
   backend: QueueBackend,
   receipts: readonly ReceiptFields[],
   settlement: Settlement,
-  context: RunContext,
+  options: ChangeOptions,
 ): Promise<End[]> {
   const places = new Map<string, number[]>();
   for (const [place, { queue }] of receipts.entries()) {
@@ -87,13 +94,13 @@ async function settleAll(
   }
   const [queue] = places.keys();
   if (places.size === 1 && queue !== undefined) {
-    return [...(await settleQueue(backend, queue, receipts, settlement, context))];
+    return [...(await backend.settle(queue, receipts, settlement, options))];
   }
   const ends = new Array<End>(receipts.length);
   const asked = [...places].map(async ([name, own]) => {
     const theirs = own.flatMap((place) => receipts[place] ?? []);
-    // Omit the idempotency key, which cannot cover several commands. A retry finds the receipts stale.
-    const got = await settleQueue(backend, name, theirs, settlement, {}).catch(failureOf);
+    // Omit the key or request id, which cannot cover several commands. A retry finds the receipts stale.
+    const got = await backend.settle(name, theirs, settlement, {}).catch(failureOf);
     for (const [index, place] of own.entries()) {
       const end = typeof got === "string" ? got : got[index];
       assert(end !== undefined, "each receipt has an outcome");
@@ -108,15 +115,4 @@ function failureOf(error: unknown): End {
   if (!(error instanceof QueueError)) throw error;
   // Neither code is expected, since settlements use reserved capacity and have no signal. Assume an unknown outcome.
   return error.code === "aborted" || error.code === "limit" ? "outcome_unknown" : error.code;
-}
-
-/** Passes no abort signal: a settlement proceeds even if the client disconnects. */
-function settleQueue(
-  backend: QueueBackend,
-  queue: string,
-  receipts: readonly ReceiptFields[],
-  settlement: Settlement,
-  { idempotencyKey }: RunContext,
-): Promise<readonly SettlementEnd[]> {
-  return backend.settle(queue, receipts, settlement, { idempotencyKey });
 }

@@ -2,7 +2,7 @@ import { ApiError } from "../../../api/errors.ts";
 import { shownName } from "../../../api/names.ts";
 import { dropMessage, redriveMessage, showMessage } from "../../../api/queues/single-messages.ts";
 import type { HandlerTools, Register } from "../handler.ts";
-import { queueStore } from "./store.ts";
+import { changeOptions, queueStore } from "./store.ts";
 import { messageOutput } from "./views.ts";
 
 /** Handlers that address one message by id. */
@@ -15,15 +15,15 @@ export function singleMessageOperations(register: Register, tools: HandlerTools)
     return { queue, ...store.confirmed(), state: view.state, ...messageOutput(view) };
   });
 
-  register(dropMessage, async ({ queue, id }, { idempotencyKey }) => {
-    const end = await store.backend.dropMessage(queue, id, { idempotencyKey });
+  register(dropMessage, async ({ queue, id, request_id }, context) => {
+    const end = await store.backend.dropMessage(queue, id, changeOptions(request_id, context));
     if (end === "not_found") throw notFound(queue, id);
     if (end === "in_flight") throw new ApiError("message_in_flight");
     return { status: "dropped" as const, queue, ...store.confirmed(), id };
   });
 
-  register(redriveMessage, async ({ queue, id }, { idempotencyKey }) => {
-    const end = await store.backend.redriveMessage(queue, id, { idempotencyKey });
+  register(redriveMessage, async ({ queue, id, request_id }, context) => {
+    const end = await store.backend.redriveMessage(queue, id, changeOptions(request_id, context));
     if (end === "not_found") throw notFound(queue, id);
     if (end === "not_dead") throw new ApiError("not_dead_letter");
     return { status: "redriven" as const, queue, ...store.confirmed(), id };

@@ -1,7 +1,13 @@
-import { ApiError } from "../../../api/errors.ts";
-import { type Durability, type QueueBackend, QueueError } from "../../../engine/shards/queue-backend.ts";
-import type { NewMessage } from "../../../queue/types.ts";
-import type { HandlerTools } from "../handler.ts";
+import { ApiError, badField } from "../../../api/errors.ts";
+import {
+  type ChangeOptions,
+  type Durability,
+  type QueueBackend,
+  QueueError,
+} from "../../../engine/shards/queue-backend.ts";
+import { limits } from "../../../kernel/limits.ts";
+import type { NewMessage, RequestId } from "../../../queue/types.ts";
+import type { HandlerTools, RunContext } from "../handler.ts";
 
 /** Gives handlers the queue backend, or an API error if queues are unavailable. */
 export interface QueueStore {
@@ -31,6 +37,21 @@ export function queueStore({ queues, queueConflict, group }: HandlerTools): Queu
   };
 }
 
+/**
+ * The key or request id of a change. There is no abort signal: a change proceeds even if the client disconnects.
+ *
+ * @throws {ApiError}
+ */
+export function changeOptions(requestId: RequestId | undefined, { idempotencyKey }: RunContext): ChangeOptions {
+  if (requestId === undefined) return { idempotencyKey };
+  if (idempotencyKey !== undefined) throw badField("request_id", "cannot be combined with Idempotency-Key");
+  // The floor only rises between attempts, so this never refuses the retry of an executed request (rule Q2).
+  if (requestId.sequence - requestId.floor >= limits.maxRequestWindow) {
+    throw new ApiError("limit", { details: { limit: "maxRequestWindow" } });
+  }
+  return { requestId };
+}
+
 /** Converts a {@link QueueError} to an `ApiError`. Other errors pass through. */
 export function queueApiError(error: unknown): unknown {
   if (!(error instanceof QueueError)) return error;
@@ -46,13 +67,13 @@ export function queueApiError(error: unknown): unknown {
 export function publishError(
   error: unknown,
   messages: readonly NewMessage[],
-  idempotencyKey: string | undefined,
+  { idempotencyKey, requestId }: ChangeOptions,
 ): unknown {
   if (!(error instanceof QueueError) || error.code !== "outcome_unknown") return error;
-  const isNamed = messages.every(({ dedupeId }) => dedupeId !== undefined);
+  const isNamed = requestId !== undefined || messages.every(({ dedupeId }) => dedupeId !== undefined);
   const unseen = "The outcome of the publish is unknown: it may have taken effect, or still may.";
   const remedy = isNamed
-    ? "Retry with the same dedupe_id: the message is stored only once."
+    ? `Retry with the same ${requestId === undefined ? "dedupe_id" : "request_id"}: the message is stored only once.`
     : "A retry may publish it twice: use a dedupe_id to make retries safe.";
   const keyed = idempotencyKey === undefined ? remedy : "Retry with the same Idempotency-Key or dedupe_id.";
   return new ApiError("outcome_unknown", {

@@ -7,6 +7,7 @@ import { order } from "../topics/order.ts";
 import { receipts } from "../topics/receipts.ts";
 import { receiving } from "../topics/receiving.ts";
 import { reasons } from "../topics/single-messages.ts";
+import { resumes, subscribes, waitingAcks } from "../topics/subscriptions.ts";
 import { goingAway, waiting } from "../topics/waiting.ts";
 import type { BrokenBackend } from "./broken-backend.ts";
 
@@ -60,6 +61,20 @@ function ignoresAborts(right: QueueBackend): Partial<QueueBackend> {
 }
 
 export const brokenDelivering: readonly BrokenBackend[] = [
+  {
+    name: "ignores the acks of a subscribe",
+    caughtBy: [subscribes, waitingAcks],
+    changes: (right) => ({
+      subscribe: (queue, request, options) => right.subscribe(queue, { ...request, acks: [] }, options),
+    }),
+  },
+  {
+    name: "returns the deliveries that a resume lists",
+    caughtBy: [resumes],
+    changes: (right) => ({
+      subscribe: (queue, request, options) => right.subscribe(queue, { ...request, held: request.held && [] }, options),
+    }),
+  },
   {
     name: "delivers out of order",
     caughtBy: [order],

@@ -7,6 +7,7 @@ import { anyBytes, publishing } from "../topics/publishing.ts";
 import { repeatedSchedules, schedules } from "../topics/schedules.ts";
 import type { NewMessage, Published } from "../../../../src/queue/types.ts";
 import type { QueueBackend } from "../../../../src/engine/shards/queue-backend.ts";
+import { requestIds } from "../topics/request-ids.ts";
 import type { BrokenBackend } from "./broken-backend.ts";
 
 /** Alters each message before publishing it. */
@@ -45,6 +46,11 @@ function dedupesInTwoSteps(right: QueueBackend): Partial<QueueBackend> {
 }
 
 export const brokenPublishing: readonly BrokenBackend[] = [
+  {
+    name: "ignores request ids",
+    caughtBy: [requestIds],
+    changes: (right) => ({ publish: (queue, messages) => right.publish(queue, messages) }),
+  },
   {
     name: "confirms a batch and loses its last message",
     caughtBy: [publishing, order],

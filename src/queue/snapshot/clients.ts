@@ -1,0 +1,83 @@
+import { type ByteReader, type ByteWriter, demand } from "../../kernel/bytes.ts";
+import type { BlockReader, BlockWriter, Pieces, Steps } from "../../kernel/snapshot-blocks.ts";
+import { readPositive, readUpTo } from "../../machine/codec.ts";
+import type { Queue } from "../queue.ts";
+import { RequestClient, type Subscriber, Subscription } from "../records.ts";
+import { keepResult } from "../request-ids.ts";
+import type { QueueState } from "../state.ts";
+import { addSubscription } from "../subscribe.ts";
+import { readResult, writeResult } from "./results.ts";
+
+// The snapshot sections for request ids and subscriptions. They exist from `CLIENT_LEVEL` on.
+
+export function* writeClients(out: BlockWriter, { clients }: QueueState): Pieces {
+  if (out.isFull) yield out.take();
+  out.bytes.varint(clients.size);
+  for (const { serial, key, deadlineMs, window } of clients.ordered()) {
+    if (out.isFull) yield out.take();
+    for (const value of [serial, key, deadlineMs, window.floor, window.size]) out.bytes.varint(value);
+    for (const [sequence, { shape, result }] of [...window.entries()].sort(([a], [b]) => a - b)) {
+      if (out.isFull) yield out.take();
+      out.bytes.varint(sequence);
+      out.bytes.varint(shape);
+      yield* writeResult(out, result);
+    }
+  }
+}
+
+export function* readClients(input: BlockReader, state: QueueState): Steps {
+  if (input.isEmpty) yield;
+  const count = readUpTo(input.bytes, state.limits.maxRequestClients);
+  for (let i = 0; i < count; i++) {
+    if (input.isEmpty) yield;
+    const client = new RequestClient(readUpTo(input.bytes, state.serialCounter), readPositive(input.bytes));
+    demand(state.clients.get(client.key) === undefined, "duplicate client");
+    state.clients.add(client);
+    state.deadlines.schedule(client, input.bytes.varint());
+    client.window.raiseFloor(readPositive(input.bytes));
+    const results = readUpTo(input.bytes, state.limits.maxRequestResults);
+    let last = client.window.floor - 1;
+    for (let k = 0; k < results; k++) {
+      if (input.isEmpty) yield;
+      const sequence = input.bytes.varint();
+      demand(sequence > last, "a client's results are out of order or below its floor");
+      last = sequence;
+      keepResult(state, client, sequence, { shape: input.bytes.varint(), result: yield* readResult(input) });
+    }
+  }
+}
+
+export function* writeSubscriptions(out: BlockWriter, { subscriptions }: Queue): Pieces {
+  out.bytes.varint(subscriptions.size);
+  // The map is in order of creation on every replica, because a restore keeps that order.
+  for (const { serial, id, epoch, deadlineMs } of subscriptions.values()) {
+    if (out.isFull) yield out.take();
+    for (const value of [serial, id, epoch, deadlineMs]) out.bytes.varint(value);
+  }
+}
+
+export function* readSubscriptions(input: BlockReader, state: QueueState, queue: Queue): Steps {
+  const count = readUpTo(input.bytes, state.limits.maxRequestClients - state.subscriptions);
+  for (let i = 0; i < count; i++) {
+    if (input.isEmpty) yield;
+    const { bytes } = input;
+    const subscription = new Subscription(readUpTo(bytes, state.serialCounter), queue, readPositive(bytes));
+    demand(!queue.subscriptions.has(subscription.id), "duplicate subscription");
+    subscription.epoch = bytes.varint();
+    addSubscription(state, subscription);
+    state.deadlines.schedule(subscription, bytes.varint());
+  }
+}
+
+export function writeSubscriber(bytes: ByteWriter, subscriber: Subscriber | undefined): void {
+  bytes.varint(subscriber?.subscription.id ?? 0);
+  if (subscriber !== undefined) bytes.varint(subscriber.epoch);
+}
+
+export function readSubscriber(bytes: ByteReader, queue: Queue): Subscriber | undefined {
+  const id = bytes.varint();
+  if (id === 0) return undefined;
+  const subscription = queue.subscriptions.get(id);
+  demand(subscription !== undefined, "a delivery or receiver refers to an unknown subscription");
+  return { subscription, epoch: readPositive(bytes) };
+}

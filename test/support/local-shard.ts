@@ -85,6 +85,7 @@ export class LocalShard implements QueueShard {
     });
     const floor = Math.min(...this.waiting.keys());
     this.apply("command", encodeCommand({ ingress: INGRESS, sequence, floor, idempotencyKey, command }));
+    if (this.waiting.has(sequence)) options.onWaiting?.();
     return promise;
   }
 

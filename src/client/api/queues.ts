@@ -5,7 +5,11 @@ import type { Route } from "../transport.ts";
 export interface QueueOperations {
   /** Acknowledge a delivery and delete its message. */
   "queues.ack": {
-    input: { ack_token?: string | undefined; ack_tokens?: readonly string[] | undefined };
+    input: {
+      ack_token?: string | undefined;
+      ack_tokens?: readonly string[] | undefined;
+      request_id?: string | undefined;
+    };
     output:
       | {
           status: "acknowledged";
@@ -35,6 +39,7 @@ export interface QueueOperations {
     input: {
       ack_token?: string | undefined;
       ack_tokens?: readonly string[] | undefined;
+      request_id?: string | undefined;
       /** In seconds. */
       delay?: number | undefined;
       reason?: string | undefined;
@@ -70,6 +75,7 @@ export interface QueueOperations {
     input: {
       ack_token?: string | undefined;
       ack_tokens?: readonly string[] | undefined;
+      request_id?: string | undefined;
       /** In seconds. */
       visibility?: number | undefined;
     };
@@ -110,6 +116,7 @@ export interface QueueOperations {
       group?: string | undefined;
       dedupe_id?: string | undefined;
       echo?: boolean | undefined;
+      request_id?: string | undefined;
     };
     output: {
       status: "produced";
@@ -167,6 +174,7 @@ export interface QueueOperations {
         group?: string | undefined;
         dedupe_id?: string | undefined;
       }[];
+      request_id?: string | undefined;
     };
     output: {
       status: "produced";
@@ -192,6 +200,37 @@ export interface QueueOperations {
       queue: string;
       node: string;
       durability: "majority_disk" | "redis_always" | "redis_everysec" | "redis_memory";
+      messages: readonly {
+        id: string;
+        attempt: number;
+        ack_token: string;
+        data: RawJson;
+        priority: number;
+        group?: string;
+        published_at_ms: number;
+        visibility_ms: number;
+      }[];
+    };
+  };
+  /** Acknowledge a worker's finished messages and receive up to `credit` more, in one step. */
+  "queues.subscribe": {
+    input: {
+      queue: string;
+      subscription: number;
+      epoch: number;
+      credit: number;
+      /** In seconds. */
+      wait?: number | undefined;
+      /** In seconds. */
+      visibility?: number | undefined;
+      ack_tokens?: readonly string[] | undefined;
+      held?: readonly string[] | undefined;
+    };
+    output: {
+      queue: string;
+      node: string;
+      durability: "majority_disk" | "redis_always" | "redis_everysec" | "redis_memory";
+      results: readonly ("acknowledged" | "stale_attempt" | "unknown_receipt")[];
       messages: readonly {
         id: string;
         attempt: number;
@@ -349,6 +388,7 @@ export interface QueueOperations {
       rate_interval?: number | undefined;
       /** In seconds. */
       expires?: number | undefined;
+      request_id?: string | undefined;
     };
     output: {
       queue: string;
@@ -367,7 +407,7 @@ export interface QueueOperations {
   };
   /** Drop all ready and delayed messages, or all dead letters. Messages in flight are kept. */
   "queues.purge": {
-    input: { queue: string; part?: "live" | "dead" | undefined };
+    input: { queue: string; part?: "live" | "dead" | undefined; request_id?: string | undefined };
     output: {
       status: "purged";
       queue: string;
@@ -378,7 +418,7 @@ export interface QueueOperations {
   };
   /** Make the oldest dead letters ready again, as if they had never been delivered. */
   "queues.redrive": {
-    input: { queue: string; max?: number | undefined };
+    input: { queue: string; max?: number | undefined; request_id?: string | undefined };
     output: {
       status: "redriven";
       queue: string;
@@ -389,7 +429,7 @@ export interface QueueOperations {
   };
   /** Pause deliveries. All other operations keep working. */
   "queues.pause": {
-    input: { queue: string };
+    input: { queue: string; request_id?: string | undefined };
     output: {
       status: "paused";
       queue: string;
@@ -399,7 +439,7 @@ export interface QueueOperations {
   };
   /** Resume deliveries. */
   "queues.resume": {
-    input: { queue: string };
+    input: { queue: string; request_id?: string | undefined };
     output: {
       status: "resumed";
       queue: string;
@@ -444,6 +484,7 @@ export interface QueueOperations {
       /** In seconds. */
       expires?: number | undefined;
       group?: string | undefined;
+      request_id?: string | undefined;
     };
     output: {
       status: "scheduled";
@@ -456,7 +497,7 @@ export interface QueueOperations {
   };
   /** Remove a schedule. Messages that it has published are kept. */
   "schedules.remove": {
-    input: { queue: string; schedule: string };
+    input: { queue: string; schedule: string; request_id?: string | undefined };
     output: {
       status: "removed";
       queue: string;
@@ -487,7 +528,7 @@ export interface QueueOperations {
   };
   /** Drop one message that is ready, delayed or a dead letter. */
   "queues.drop": {
-    input: { queue: string; id: string };
+    input: { queue: string; id: string; request_id?: string | undefined };
     output: {
       status: "dropped";
       queue: string;
@@ -498,7 +539,7 @@ export interface QueueOperations {
   };
   /** Make one dead letter ready again, as if it had never been delivered. */
   "queues.redriveMessage": {
-    input: { queue: string; id: string };
+    input: { queue: string; id: string; request_id?: string | undefined };
     output: {
       status: "redriven";
       queue: string;
@@ -510,13 +551,14 @@ export interface QueueOperations {
 }
 
 export const queueRoutes: Record<keyof QueueOperations, Route> = {
-  "queues.ack": { method: "POST", path: "/queue/ack" },
-  "queues.nack": { method: "POST", path: "/queue/nack" },
-  "queues.extend": { method: "POST", path: "/queue/extend" },
+  "queues.ack": { method: "POST", path: "/queue/ack", takesId: true },
+  "queues.nack": { method: "POST", path: "/queue/nack", takesId: true },
+  "queues.extend": { method: "POST", path: "/queue/extend", takesId: true },
   "queues.publish": {
     method: "POST",
     path: "/queue/{queue}",
     body: "data",
+    takesId: true,
     sends: { data: true },
     returns: { message: true },
   },
@@ -526,10 +568,21 @@ export const queueRoutes: Record<keyof QueueOperations, Route> = {
     wait: ["wait", 0],
     returns: { data: true, message: true },
   },
-  "queues.publishBatch": { method: "POST", path: "/queue/{queue}/batch", sends: { messages: { data: true } } },
+  "queues.publishBatch": {
+    method: "POST",
+    path: "/queue/{queue}/batch",
+    takesId: true,
+    sends: { messages: { data: true } },
+  },
   "queues.receiveBatch": {
     method: "POST",
     path: "/queue/{queue}/receive",
+    wait: ["wait", 0],
+    returns: { messages: { data: true } },
+  },
+  "queues.subscribe": {
+    method: "POST",
+    path: "/queue/{queue}/subscribe",
     wait: ["wait", 0],
     returns: { messages: { data: true } },
   },
@@ -543,20 +596,20 @@ export const queueRoutes: Record<keyof QueueOperations, Route> = {
   },
   "queues.list": { method: "GET", path: "/queues", isRead: true },
   "queues.settings": { method: "GET", path: "/queue/{queue}/settings", isRead: true },
-  "queues.configure": { method: "PUT", path: "/queue/{queue}/settings" },
-  "queues.purge": { method: "POST", path: "/queue/{queue}/purge" },
-  "queues.redrive": { method: "POST", path: "/queue/{queue}/redrive" },
-  "queues.pause": { method: "POST", path: "/queue/{queue}/pause" },
-  "queues.resume": { method: "POST", path: "/queue/{queue}/resume" },
+  "queues.configure": { method: "PUT", path: "/queue/{queue}/settings", takesId: true },
+  "queues.purge": { method: "POST", path: "/queue/{queue}/purge", takesId: true },
+  "queues.redrive": { method: "POST", path: "/queue/{queue}/redrive", takesId: true },
+  "queues.pause": { method: "POST", path: "/queue/{queue}/pause", takesId: true },
+  "queues.resume": { method: "POST", path: "/queue/{queue}/resume", takesId: true },
   "schedules.list": {
     method: "GET",
     path: "/queue/{queue}/schedules",
     isRead: true,
     returns: { schedules: { data: true } },
   },
-  "schedules.set": { method: "PUT", path: "/queue/{queue}/schedules/{schedule}", sends: { data: true } },
-  "schedules.remove": { method: "DELETE", path: "/queue/{queue}/schedules/{schedule}" },
+  "schedules.set": { method: "PUT", path: "/queue/{queue}/schedules/{schedule}", takesId: true, sends: { data: true } },
+  "schedules.remove": { method: "DELETE", path: "/queue/{queue}/schedules/{schedule}", takesId: true },
   "queues.message": { method: "GET", path: "/queue/{queue}/messages/{id}", isRead: true, returns: { data: true } },
-  "queues.drop": { method: "DELETE", path: "/queue/{queue}/messages/{id}" },
-  "queues.redriveMessage": { method: "POST", path: "/queue/{queue}/messages/{id}/redrive" },
+  "queues.drop": { method: "DELETE", path: "/queue/{queue}/messages/{id}", takesId: true },
+  "queues.redriveMessage": { method: "POST", path: "/queue/{queue}/messages/{id}/redrive", takesId: true },
 };

@@ -56,7 +56,7 @@ export const waitingAcks: Topic = {
       const acks = receiptsOf(await queue.subscribe());
       let notices = 0;
       const waiting = inBackground(queue.subscribe({ acks, waitMs: queue.patienceMs }, { onWaiting: () => notices++ }));
-      await eventually(() => notices > 0, { deadlineMs: queue.patienceMs });
+      await eventually(() => notices > 0, { deadlineMs: queue.patienceMs, what: "the request waits" });
       expect(await queue.statistics()).toMatchObject({ acked: 1, receivers: 1 });
       await queue.publish("b");
       const { ends, deliveries } = await waiting;

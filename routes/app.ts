@@ -5,6 +5,7 @@ import { HttpStatistics } from "../src/server/http-statistics.ts";
 import { cacheRoutes } from "./cache.ts";
 import { CacheFastPath } from "./cache/fast-path.ts";
 import { backupRoutes, clusterRoutes, metricsRoutes, nodeRoutes } from "./cluster.ts";
+import { connectionRoutes, Connections } from "./connection/connections.ts";
 import { docsRoutes } from "./docs.ts";
 import { type EndpointTools, errorResponse, type HttpEnv, withContentLength } from "./endpoint.ts";
 import { createGuard } from "./guard.ts";
@@ -21,13 +22,14 @@ import { queueRoutes } from "./queues.ts";
  * Web-standard interfaces, so the edge gateway runs it too.
  */
 export function createApp(options: ApplicationOptions): Hono<HttpEnv> {
-  const { run, metrics, backups, assets, statistics = new HttpStatistics() } = options;
+  const { run, status, metrics, backups, assets, statistics = new HttpStatistics() } = options;
   const guard = createGuard(options.allowedHosts);
   const tools: EndpointTools = { run, guard, statistics, withoutHead: new Set(), served: [] };
   const api = new Hono<HttpEnv>({ getPath: routedPath });
   operationRoutes(api, tools, options.cache);
   if (backups !== undefined) backupRoutes(api, tools, backups);
   if (metrics !== undefined) metricsRoutes(api, tools, metrics);
+  if (status !== undefined) connectionRoutes(api, tools, new Connections(tools, status, options.onInternalError));
   docsRoutes(api, tools, assets);
 
   const app = new Hono<HttpEnv>({ getPath: versionedPath });

@@ -8,6 +8,7 @@ import type { Operation, OperationInput } from "../src/api/operation.ts";
 import { assert } from "../src/kernel/assert.ts";
 import { limits } from "../src/kernel/limits.ts";
 import { utf8Length } from "../src/kernel/utf8.ts";
+import type { RequestControls } from "../src/server/application.ts";
 import type { HttpStatistics } from "../src/server/http-statistics.ts";
 import type { RunContext } from "../src/server/operations/handler.ts";
 import type { Run } from "../src/server/run.ts";
@@ -27,12 +28,9 @@ import {
   shownPattern,
 } from "./input.ts";
 
-/** What the HTTP server passes with each request. The second argument of `Bun.serve`'s `fetch` fits. */
+/** What the HTTP server passes with each request. Serverless platforms pass none of it. */
 export interface HttpEnv extends Env {
-  Bindings: {
-    /** Sets the idle timeout of this request's connection. */
-    timeout?(request: Request, seconds: number): void;
-  };
+  Bindings: Partial<RequestControls>;
 }
 
 export interface EndpointTools {
@@ -58,8 +56,6 @@ export interface EndpointOptions<O extends Operation> extends RouteOptions {
   readonly segment?: Field<O> | readonly Field<O>[];
   /** How long the client asked to wait, in ms. */
   readonly waitMs?: (input: OperationInput<O>) => number;
-  /** The reply contains `JsonText`, which is sent verbatim. */
-  readonly keepsJson?: boolean;
 }
 
 type Field<O extends Operation> = keyof OperationInput<O> & string;
@@ -71,6 +67,8 @@ export interface RouteOptions {
    * handler checks `isBusy` and admits only renewals.
    */
   readonly reserved?: boolean | "renewals";
+  /** The reply contains `JsonText`, which is sent verbatim. */
+  readonly keepsJson?: boolean;
   /** The part of the JSON body that is kept verbatim. */
   readonly body?: KeptJson;
   /** The field that receives the raw body, of any content type. */
@@ -207,7 +205,7 @@ function segmentsOf(pattern: string, fields: string | readonly string[] = []) {
 }
 
 /** The nginx status for a client that disconnected before the reply. */
-const CLIENT_CLOSED_REQUEST = 499;
+export const CLIENT_CLOSED_REQUEST = 499;
 
 /**
  * Counts a client disconnect as 499, not as a timeout. Reads `signal` only for a 504, because creating it is costly.
@@ -254,7 +252,7 @@ class HttpContext implements RunContext {
 }
 
 /** Turns validation issues into one error that names the first ten invalid fields. */
-function invalidInput(issues: readonly z.core.$ZodIssue[]): ApiError {
+export function invalidInput(issues: readonly z.core.$ZodIssue[]): ApiError {
   const fields = issues.flatMap((issue) =>
     issue.code === "unrecognized_keys"
       ? issue.keys.map((key) => ({ field: [...issue.path, key.slice(0, 64)].join("."), message: "unknown field" }))
@@ -276,24 +274,25 @@ export function errorResponse(error: ApiError): Response {
 }
 
 function headersOf(error: ApiError): Record<string, string> {
-  switch (error.code) {
-    case "method_not_allowed":
-      return { Allow: String(error.details?.["allow"]) };
+  if (error.code === "method_not_allowed") return { Allow: String(error.details?.["allow"]) };
+  // The rest of the body is unread, so the connection cannot be reused.
+  if (error.code === "too_large") return { Connection: "close" };
+  return suggestsRetry(error) ? { ...NO_STORE, "Retry-After": RETRY_AFTER_SECONDS } : NO_STORE;
+}
+
+export function suggestsRetry({ code, details }: ApiError): boolean {
+  switch (code) {
     case "no_leader":
     case "group_stopped":
     case "not_ready":
     case "disk_full":
     case "store_unavailable":
     case "store_full":
-      return { "Cache-Control": "no-store", "Retry-After": RETRY_AFTER_SECONDS };
+      return true;
     case "limit":
-      if (limitAdvice(error.details)?.retryable === false) return { "Cache-Control": "no-store" };
-      return { "Cache-Control": "no-store", "Retry-After": RETRY_AFTER_SECONDS };
-    // The rest of the body is unread, so the connection cannot be reused.
-    case "too_large":
-      return { Connection: "close" };
+      return limitAdvice(details)?.retryable !== false;
     default:
-      return { "Cache-Control": "no-store" };
+      return false;
   }
 }
 

@@ -148,7 +148,11 @@ export async function readContent(request: Request): Promise<Content> {
       details: { header: "Content-Encoding" },
     });
   }
-  const bytes = await bodyBytes(request);
+  return checkedContent(await bodyBytes(request), type);
+}
+
+/** @throws {ApiError} if the type says JSON and the bytes are not */
+export function checkedContent(bytes: Uint8Array, type: string): Content {
   return new Content(isJsonType(type) ? parseBody(bytes, "The body has a JSON Content-Type but").bytes : bytes, type);
 }
 
@@ -162,7 +166,11 @@ function parseBody(bytes: Uint8Array, subject = "The body"): JsonDocument {
 }
 
 /** Replaces parsed values with their source bytes. These are views of the body: copy them before storing them. */
-function keep(body: Record<string, unknown>, bytes: Uint8Array, kept: Exclude<KeptJson, { readonly whole: string }>) {
+export function keep(
+  body: Record<string, unknown>,
+  bytes: Uint8Array,
+  kept: Exclude<KeptJson, { readonly whole: string }>,
+) {
   if (!("list" in kept)) return keepMember(body, bytes, kept.member);
   const elements = body[kept.list];
   const slice = memberSlice(bytes, kept.list);
@@ -178,7 +186,7 @@ function keepMember(value: Record<string, unknown>, bytes: Uint8Array, member: s
   if (slice !== undefined) value[member] = new JsonText(slice);
 }
 
-function isObject(value: unknown): value is Record<string, unknown> {
+export function isObject(value: unknown): value is Record<string, unknown> {
   return typeof value === "object" && value !== null && !Array.isArray(value);
 }
 
@@ -215,7 +223,7 @@ export async function bodyBytes(request: Request): Promise<Uint8Array<ArrayBuffe
   return bytes;
 }
 
-function tooLarge(): ApiError {
+export function tooLarge(): ApiError {
   return new ApiError("too_large", { details: { max_bytes: limits.maxBodyBytes } });
 }
 
@@ -247,7 +255,7 @@ function removeNull(input: unknown, path: readonly PropertyKey[]): boolean {
 }
 
 /** The error for one invalid field, in the same format as a schema violation. */
-function badField(field: string, message: string): ApiError {
+export function badField(field: string, message: string): ApiError {
   const name = field.slice(0, 64);
   return new ApiError("bad_request", {
     message: `${name}: ${message}`,

@@ -48,14 +48,23 @@ const MAX_TEXT_BYTES = 4096;
 
 /** Serializes a value, copying any {@link JsonText} in it verbatim. */
 export function printJson(value: unknown): Uint8Array<ArrayBuffer> {
-  const printer = new Printer();
+  const printer = new Printer(MAX_TEXT_BYTES);
   printer.print(value);
   return printer.bytes();
 }
 
+/** Like {@link printJson}, for a WebSocket text frame. */
+export function printJsonText(value: unknown): string {
+  const printer = new Printer(Number.POSITIVE_INFINITY);
+  printer.print(value);
+  return printer.text;
+}
+
 class Printer {
   private readonly parts: Uint8Array[] = [];
-  private text = "";
+  text = "";
+
+  constructor(private readonly maxTextBytes: number) {}
 
   print(value: unknown): void {
     if (typeof value === "number" && Number.isFinite(value)) this.text += value;
@@ -94,7 +103,7 @@ class Printer {
   }
 
   private raw(bytes: Uint8Array): void {
-    if (bytes.length <= MAX_TEXT_BYTES) {
+    if (bytes.length <= this.maxTextBytes) {
       this.text += utf8.decode(bytes);
       return;
     }

@@ -1,4 +1,5 @@
 import type { CacheApi } from "./cache/cache-api.ts";
+import type { NodeStatus } from "./control-group.ts";
 import type { HttpStatistics } from "./http-statistics.ts";
 import type { Metrics } from "./metrics.ts";
 import type { Run } from "./run.ts";
@@ -6,6 +7,8 @@ import type { Run } from "./run.ts";
 /** The dependencies of the HTTP application. */
 export interface ApplicationOptions {
   readonly run: Run;
+  /** Enables `/connect`, which announces the members and leaders. */
+  readonly status?: () => NodeStatus;
   /** Enables `/metrics`. */
   readonly metrics?: Metrics;
   readonly statistics?: HttpStatistics;
@@ -24,7 +27,33 @@ export interface ApplicationOptions {
   readonly onInternalError?: (error: unknown, route: string) => void;
 }
 
+/** What the HTTP server lets the application do with a request. */
+export interface RequestControls {
+  /** Extends the idle timeout of the request's connection. */
+  timeout(request: Request, seconds: number): void;
+  /** Switches to WebSocket; the server then ignores the response. @returns false if the handshake is invalid */
+  upgrade(request: Request, protocol: string, accept: AcceptSocket): boolean;
+}
+
+export type AcceptSocket = (socket: ClientSocket) => SocketHandler;
+
+/** The node's end of a WebSocket. */
+export interface ClientSocket {
+  /** @returns −1 if the frame was queued behind unread ones, 0 if it was dropped, and otherwise its size */
+  send(text: string): number;
+  close(code: number, reason: string): void;
+}
+
+export interface SocketHandler {
+  received(frame: string | Uint8Array): void;
+  /** The queued frames have been written. */
+  drained(): void;
+  closed(code: number): void;
+  /** Refuses new requests, gives those under way `graceMs` to finish, and closes the socket. */
+  stop(graceMs: number): Promise<void>;
+}
+
 /** Implemented in `routes/` and injected by `main.ts`, so that the server does not depend on the routes. */
 export type CreateApplication = (options: ApplicationOptions) => {
-  fetch(request: Request, server: { timeout(request: Request, seconds: number): void }): Response | Promise<Response>;
+  fetch(request: Request, server: RequestControls): Response | Promise<Response>;
 };

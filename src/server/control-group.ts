@@ -27,6 +27,8 @@ export interface SubmitOptions {
   readonly idempotencyKey?: string | undefined;
   /** Aborts when the client disconnects. A log entry then cancels the waiter (rule L7). */
   readonly signal?: AbortSignal | undefined;
+  /** Receives a function that takes the grant back, for a transport that then cannot deliver it (rule L7). */
+  readonly onGranted?: ((revoke: () => void) => void) | undefined;
   /** Only reserved capacity is left (rule R9), so an acquire is rejected unless it is a renewal. */
   readonly isBusy?: boolean | undefined;
   /** Called at most once, when the command has been applied and waits. */

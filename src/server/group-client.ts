@@ -49,7 +49,7 @@ export class GroupClient<Command, Result> {
    * @throws {GroupError}
    * @throws {ApiError} `group_stopped`
    */
-  submit(command: Command, { idempotencyKey, signal, onWaiting }: SubmitOptions = {}): Promise<Result> {
+  submit(command: Command, { idempotencyKey, signal, onWaiting, onGranted }: SubmitOptions = {}): Promise<Result> {
     const { promise, resolve, reject } = Promise.withResolvers<Result>();
     const ingressOptions = this.options.optionsOf(command, idempotencyKey);
     const { reserved = false } = ingressOptions;
@@ -59,6 +59,7 @@ export class GroupClient<Command, Result> {
       return promise;
     }
     this.pending++;
+    const { ingress } = this.host;
     let sequence: number | undefined;
     const aborted = (): void => {
       this.pending--;
@@ -69,10 +70,11 @@ export class GroupClient<Command, Result> {
     const settle: Settle<Result> = (end) => {
       this.pending--;
       signal?.removeEventListener("abort", aborted);
+      if ("result" in end && ingressOptions.cancellable === true) onGranted?.(() => this.revoke(ingress, sequence));
       if ("result" in end) resolve(end.result);
       else reject((end.failure === "no_leader" ? this.stoppedError() : undefined) ?? new GroupError(end.failure));
     };
-    sequence = this.host.ingress.submit(command, this.engine.nowMs(), ingressOptions, settle, onWaiting);
+    sequence = ingress.submit(command, this.engine.nowMs(), ingressOptions, settle, onWaiting);
     if (sequence !== undefined) signal?.addEventListener("abort", aborted, { once: true });
     this.engine.wake();
     return promise;
@@ -131,6 +133,11 @@ export class GroupClient<Command, Result> {
     );
     this.engine.wake();
     return promise;
+  }
+
+  private revoke(ingress: GroupHost<Command, Result>["ingress"], sequence: number | undefined): void {
+    if (sequence !== undefined) ingress.undelivered(sequence, this.engine.nowMs());
+    this.engine.wake();
   }
 
   private stoppedError(): ApiError | undefined {

@@ -1,9 +1,11 @@
-import type { Server } from "bun";
+import type { Server, WebSocketHandler } from "bun";
+import { stoppingError } from "../api/connection.ts";
 import { ApiError } from "../api/errors.ts";
 import { listenOnAnyFamily } from "../io/any-family.ts";
 import type { HostPort } from "../kernel/addresses.ts";
 import { limits } from "../kernel/limits.ts";
 import { PassingStartError, StartError } from "../kernel/start-error.ts";
+import type { AcceptSocket, RequestControls, SocketHandler } from "./application.ts";
 import { DEFAULT_IDLE_SECONDS } from "./configuration.ts";
 
 export interface HttpServer {
@@ -15,11 +17,12 @@ export interface HttpServer {
   stop(graceMs: number): Promise<void>;
 }
 
-/** A request handler. `timeout` extends the idle timeout for one request. */
-export type Fetch = (
-  request: Request,
-  server: { timeout(request: Request, seconds: number): void },
-) => Response | Promise<Response>;
+export type Fetch = (request: Request, server: RequestControls) => Response | Promise<Response>;
+
+interface SocketData {
+  readonly accept: AcceptSocket;
+  handler?: SocketHandler;
+}
 
 /** Above the API's limit, so that a slightly oversized body gets a typed error. Larger bodies are dropped unread. */
 const HARD_BODY_LIMIT_BYTES = 16 * limits.maxBodyBytes;
@@ -49,7 +52,10 @@ export function startHttpServer(
   let current = fetch;
   let stopped: Promise<void> | undefined;
   let lastRequestMs = Number.NEGATIVE_INFINITY;
-  const timeouts = {
+  const sockets = new Set<SocketHandler>();
+  const controls: RequestControls = {
+    upgrade: (request, protocol, accept) =>
+      server.upgrade(request, { headers: { "Sec-WebSocket-Protocol": protocol }, data: { accept } }),
     // ↯ The timeout stays in force until the next request, so lowering it could close the connection as that one
     // arrives.
     timeout(request: Request, seconds: number): void {
@@ -63,6 +69,7 @@ export function startHttpServer(
     let asksForMore = false;
     server.timeout(request, REQUEST_SECONDS);
     const response = await current(request, {
+      ...controls,
       timeout(_request, seconds) {
         if (seconds <= REQUEST_SECONDS) return;
         asksForMore = true;
@@ -76,25 +83,50 @@ export function startHttpServer(
   const answer = (request: Request): Response | Promise<Response> => {
     lastRequestMs = performance.now();
     if (stopped !== undefined) return stopping();
-    return isSoonIdle ? answerInTime(request) : current(request, timeouts);
+    return isSoonIdle ? answerInTime(request) : current(request, controls);
   };
-  const server = serve(listen, answer, onInternalError, idleSeconds);
+  const server = serve(listen, answer, socketEvents(sockets), onInternalError, idleSeconds);
   const isQuiet = (): boolean => performance.now() - lastRequestMs >= QUIET_MS;
   return {
     address: { host: listen.host, port: server.port ?? listen.port },
     answerWith: (next) => {
       current = next;
     },
-    stop: (graceMs) => (stopped ??= drain(server, graceMs, isQuiet)),
+    stop: (graceMs) => (stopped ??= drain(server, sockets, graceMs, isQuiet)),
+  };
+}
+
+/** @param sockets is kept equal to the open sockets' handlers */
+function socketEvents(sockets: Set<SocketHandler>): WebSocketHandler<SocketData> {
+  return {
+    maxPayloadLength: limits.maxRequestFrameBytes,
+    // Bun pings shortly before this timeout, so it ends only half-open connections.
+    idleTimeout: limits.connectionIdleMs / 1000,
+    // The handler stops sending at the first queued frame, so no frame needs to be dropped.
+    backpressureLimit: 0,
+    open(socket) {
+      socket.data.handler = socket.data.accept(socket);
+      sockets.add(socket.data.handler);
+    },
+    message: ({ data }, frame) => data.handler?.received(frame),
+    drain(socket) {
+      if (socket.getBufferedAmount() === 0) socket.data.handler?.drained();
+    },
+    close({ data: { handler } }, code) {
+      if (handler === undefined) return;
+      sockets.delete(handler);
+      handler.closed(code);
+    },
   };
 }
 
 function serve(
   listen: HostPort,
   fetch: (request: Request) => Response | Promise<Response>,
+  websocket: WebSocketHandler<SocketData>,
   onInternalError: (error: unknown) => void,
   idleTimeout: number,
-): Server<undefined> {
+): Server<SocketData> {
   try {
     return listenOnAnyFamily(listen.host, (hostname) =>
       Bun.serve({
@@ -106,6 +138,7 @@ function serve(
         // With `development: false` Bun defaults to true, so a second node could bind the port and share its requests.
         reusePort: false,
         fetch,
+        websocket,
         error: (error) => {
           onInternalError(error);
           return errorResponse(new ApiError("internal"));
@@ -134,10 +167,16 @@ function startError({ host, port }: HostPort, error: unknown): StartError {
   }
 }
 
-async function drain(server: Server<undefined>, graceMs: number, isQuiet: () => boolean): Promise<void> {
+async function drain(
+  server: Server<SocketData>,
+  sockets: ReadonlySet<SocketHandler>,
+  graceMs: number,
+  isQuiet: () => boolean,
+): Promise<void> {
   const startMs = performance.now();
   const deadlineMs = startMs + graceMs;
   const lingerMs = startMs + Math.min(LINGER_MS, graceMs);
+  await Promise.all([...sockets].map((socket) => socket.stop(graceMs)));
   // Keep the port open and reject new requests with a reply. `stop(false)` would drop connections, and those clients
   // would not know that their requests had no effect.
   while (server.pendingRequests > 0 && performance.now() < deadlineMs) await Bun.sleep(DRAIN_POLL_MS);
@@ -145,13 +184,8 @@ async function drain(server: Server<undefined>, graceMs: number, isQuiet: () => 
   await server.stop(true);
 }
 
-/** A definite error: the request was not started. */
 function stopping(): Response {
-  const error = new ApiError("no_leader", {
-    message: "This node is stopping: try another node.",
-    details: { reason: "stopping" },
-  });
-  const response = errorResponse(error);
+  const response = errorResponse(stoppingError());
   response.headers.set("Connection", "close");
   response.headers.set("Retry-After", "1");
   return response;

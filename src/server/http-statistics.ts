@@ -11,7 +11,7 @@ export class RouteStatistics {
 
   constructor(
     readonly method: string,
-    /** The route pattern without `/v1`. */
+    /** The route pattern without `/v1`. For the method `WS`, the operation's name. */
     readonly pattern: string,
   ) {}
 
@@ -43,7 +43,11 @@ export class RouteStatistics {
 /** Request counters of all routes. The routes update them, and the metrics read them. */
 export class HttpStatistics {
   private readonly byRoute = new Map<string, RouteStatistics>();
+  /** Includes the requests of WebSocket connections. */
   inFlight = 0;
+  connections = 0;
+  /** Connections that the node closed because the client broke a rule or a limit. */
+  rejectedConnections = 0;
 
   /** Returns a route's counters, creating them on first use. */
   route(method: string, pattern: string): RouteStatistics {

@@ -201,6 +201,13 @@ export const figures: readonly Figure[] = [
   ],
   ["mufakat_queue_receivers", "gauge", "Requests that wait for a message.", (s) => s.queues?.().receivers ?? 0],
   ["mufakat_http_requests_in_flight", "gauge", "HTTP requests in flight.", (s) => s.http.inFlight],
+  ["mufakat_connections", "gauge", "Open WebSocket connections.", (s) => s.http.connections],
+  [
+    "mufakat_connections_rejected_total",
+    "counter",
+    "WebSocket connections closed for a protocol error or a limit.",
+    (s) => s.http.rejectedConnections,
+  ],
   [
     "process_resident_memory_bytes",
     "gauge",

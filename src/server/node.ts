@@ -521,6 +521,7 @@ class Node implements RunningNode {
       }),
       metrics: new Metrics({ ...parts, statistics: nodeFigures, http: statistics, queues: counts }),
       ...{ statistics, cache: parts.cache, backups, assets: pageAsset },
+      status: group.status,
       allowedHosts: [advertise.host, listen.host, ...hostNames],
       onInternalError: this.internalError,
     });

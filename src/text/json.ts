@@ -53,7 +53,7 @@ const OPEN_LIST = 0x5b;
 const CLOSE_LIST = 0x5d;
 
 /** Runs before the parser, which is fifteen times slower on very deep or wide documents. Tolerates invalid JSON. */
-function checkBounds(json: Uint8Array, { maxDepth, maxFields }: JsonBounds): void {
+export function checkBounds(json: Uint8Array, { maxDepth, maxFields }: JsonBounds = REQUEST): void {
   if (json.length <= maxDepth) return;
   const fields = new Uint32Array(maxDepth + 1);
   let depth = 0;

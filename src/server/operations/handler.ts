@@ -14,6 +14,8 @@ export interface RunContext {
   readonly isBusy?: boolean | undefined;
   /** Tells the client that the request was applied and now waits. Absent if the transport has only final replies. */
   readonly onWaiting?: (() => void) | undefined;
+  /** Receives a function that takes the grant back, for a transport that then cannot deliver it (rule L7). */
+  readonly onGranted?: ((revoke: () => void) => void) | undefined;
   /** The HTTP request, for a `run` that forwards it. Its body has been consumed. */
   readonly request?: Request;
 }

@@ -1,0 +1,212 @@
+import { closeCodes, RequestOptions, stoppingError } from "../../src/api/connection.ts";
+import { ApiError, errorCodes } from "../../src/api/errors.ts";
+import { shownName } from "../../src/api/names.ts";
+import { limits } from "../../src/kernel/limits.ts";
+import type { ClientSocket, SocketHandler } from "../../src/server/application.ts";
+import { CLIENT_CLOSED_REQUEST, type EndpointTools, suggestsRetry } from "../endpoint.ts";
+import { badField } from "../input.ts";
+import { Call, type OfferedOperation } from "./call.ts";
+import { ProtocolError, readHello, RequestFrame, validated } from "./frames.ts";
+import { Outbox } from "./outbox.ts";
+
+/** What the connections of a node share. */
+export interface ConnectionHost {
+  readonly tools: Pick<EndpointTools, "run" | "statistics">;
+  readonly operations: ReadonlyMap<string, OfferedOperation>;
+  readonly onInternalError: ((error: unknown, operation: string) => void) | undefined;
+  /** Sends the welcome, and later announcements. */
+  join(outbox: Outbox): void;
+  leave(outbox: Outbox): void;
+}
+
+const UNRESERVED_CALLS = limits.maxConnectionRequests * 0.9;
+/** The close codes of a client that has left on purpose: normal, going away, and no code. */
+const CLEAN: ReadonlySet<number> = new Set([1000, 1001, 1005]);
+/** A stopping node takes a request that is unanswered for this long for a waiting one. */
+const FINISH_MS = 500;
+const POLL_MS = 5;
+
+/**
+ * One client's WebSocket (docs/connection.md). It is *greeting* until the client's first frame, then *open*, then
+ * possibly *stopping* with its node, and finally *closed*.
+ *
+ * Each request is validated and run exactly as its HTTP route would do it. The engine's next turn comes after all
+ * frames that have arrived, so their requests share one write to the log. While the client does not read, its further
+ * frames are held back.
+ */
+export class Connection implements SocketHandler {
+  private state: "greeting" | "open" | "stopping" | "closed" = "greeting";
+  /** The calls whose final reply has not been written. */
+  private readonly calls = new Map<number, Call>();
+  private readonly outbox: Outbox;
+  private heldBack: string[] = [];
+  private heldBackLength = 0;
+  /** The deadline for the hello, for a stalled reader, or for the waiters of a broken connection. */
+  private timer: ReturnType<typeof setTimeout> | undefined;
+
+  constructor(
+    private readonly socket: ClientSocket,
+    private readonly host: ConnectionHost,
+  ) {
+    const slowReader = (): void => this.reject(closeCodes.slowReader, "the client does not read its replies");
+    this.outbox = new Outbox(socket, {
+      written: (call) => void this.calls.delete(call.id),
+      paused: () => this.setTimer(limits.maxStallMs, slowReader),
+      dropped: slowReader,
+    });
+    this.setTimer(limits.helloTimeoutMs, () => this.reject(closeCodes.noHello, "the client must speak first"));
+  }
+
+  received(frame: string | Uint8Array): void {
+    if (this.state === "closed") return;
+    try {
+      if (typeof frame !== "string") throw new ProtocolError(closeCodes.binary, "frames must be text");
+      if (this.state === "greeting") this.greet(frame);
+      else if (this.outbox.isPaused || this.heldBack.length > 0) this.holdBack(frame);
+      else this.startAll(new RequestFrame(frame));
+    } catch (error) {
+      if (!(error instanceof ProtocolError)) throw error;
+      this.reject(error.closeCode, error.message);
+    }
+  }
+
+  drained(): void {
+    if (this.state === "closed" || !this.outbox.isPaused) return;
+    clearTimeout(this.timer);
+    this.outbox.resume();
+    if (this.outbox.isPaused) return;
+    const frames = this.heldBack;
+    this.heldBack = [];
+    this.heldBackLength = 0;
+    for (const frame of frames) this.received(frame);
+  }
+
+  /** Standing receives end at once. After an unclean close, waiters for locks stay until their client can retry. */
+  closed(code: number): void {
+    if (this.state === "closed") return;
+    const mayRetry = !CLEAN.has(code) || this.state === "stopping";
+    this.state = "closed";
+    clearTimeout(this.timer);
+    this.heldBack = [];
+    this.outbox.close();
+    this.host.leave(this.outbox);
+    this.abandon((call) => !mayRetry || !call.isAcquire);
+    if (this.calls.size > 0) this.setTimer(limits.waiterGraceMs, () => this.abandon(() => true));
+  }
+
+  async stop(graceMs: number): Promise<void> {
+    if (this.state === "open") this.state = "stopping";
+    await this.whileCallsRemain(Math.min(FINISH_MS, graceMs / 2));
+    this.closed(closeCodes.stopping);
+    this.socket.close(closeCodes.stopping, "the node is stopping");
+    // Let the client take over its places in wait queues through another node.
+    await this.whileCallsRemain(Math.min(FINISH_MS, graceMs / 2));
+    clearTimeout(this.timer);
+    this.abandon(() => true);
+  }
+
+  private greet(frame: string): void {
+    readHello(frame);
+    clearTimeout(this.timer);
+    this.state = "open";
+    this.host.join(this.outbox);
+  }
+
+  private holdBack(frame: string): void {
+    this.heldBack.push(frame);
+    this.heldBackLength += frame.length;
+    if (this.heldBackLength <= limits.maxHeldBackBytes && this.heldBack.length <= limits.maxConnectionRequests) return;
+    throw new ProtocolError(closeCodes.slowReader, "the client keeps sending but does not read its replies");
+  }
+
+  private startAll(frame: RequestFrame): void {
+    const { calls, host } = this;
+    const startMs = performance.now();
+    frame.requests.forEach(([id, name], at) => {
+      if (name === "cancel") return calls.get(id)?.cancel();
+      if (calls.has(id)) throw new ProtocolError(closeCodes.malformed, `request ${id} is already under way`);
+      const isCrowded = calls.size >= UNRESERVED_CALLS;
+      const call = new Call(id, host.operations.get(name), isCrowded, host.tools.statistics, this.reportWaiting);
+      calls.set(id, call);
+      void this.serve(call, frame, at, startMs);
+    });
+  }
+
+  private async serve(call: Call, frame: RequestFrame, at: number, startMs: number): Promise<void> {
+    const { run, statistics } = this.host.tools;
+    const [, name = "", , options] = frame.requests[at] ?? [];
+    statistics.inFlight++;
+    try {
+      const offered = this.admit(call, name);
+      const input = validated(offered.operation.input, frame.input(at, offered.options));
+      if (options !== undefined && options !== null) applyOptions(call, offered, options);
+      call.body = await run(offered.operation, input, call);
+      call.status = 200;
+    } catch (thrown) {
+      if (!(thrown instanceof ApiError)) this.host.onInternalError?.(thrown, name);
+      const error = thrown instanceof ApiError ? thrown : new ApiError("internal");
+      call.body = { ...error.body().error, outcome: errorCodes[error.code].outcome, retry: suggestsRetry(error) };
+      call.status = error.status;
+    }
+    statistics.inFlight--;
+    clearTimeout(call.timer);
+    const counted = call.isCancelled && call.status === 504 ? CLIENT_CLOSED_REQUEST : call.status;
+    (call.offered?.statistics ?? statistics.route("WS", "(none)")).observe(counted, performance.now() - startMs);
+    if (this.state !== "closed") this.outbox.add(call);
+  }
+
+  /** @throws {ApiError} */
+  private admit({ offered, isBusy }: Call, name: string): OfferedOperation {
+    if (this.state === "stopping") throw stoppingError();
+    if (offered === undefined) throw new ApiError("not_found", { message: `Unknown operation ${shownName(name)}.` });
+    if (!isBusy) return offered;
+    const { size } = this.calls;
+    const hasReserve =
+      size <= limits.maxConnectionRequests && this.host.tools.statistics.inFlight <= limits.maxPendingRequests;
+    if (hasReserve && (offered.options.reserved ?? false) !== false) return offered;
+    if (size <= UNRESERVED_CALLS) throw new ApiError("limit", { details: { limit: "maxPendingRequests" } });
+    const message = `This connection already has ${UNRESERVED_CALLS} requests under way: wait for replies.`;
+    throw new ApiError("limit", { message, details: { limit: "maxConnectionRequests" } });
+  }
+
+  private readonly reportWaiting = (call: Call): void => {
+    if (this.state !== "closed" && call.status === 0) this.outbox.add(call.id);
+  };
+
+  private abandon(isChosen: (call: Call) => boolean): void {
+    for (const call of this.calls.values()) {
+      if (!isChosen(call)) continue;
+      this.calls.delete(call.id);
+      call.abandon();
+    }
+  }
+
+  private reject(code: number, reason: string): void {
+    if (this.state === "closed") return;
+    this.host.tools.statistics.rejectedConnections++;
+    this.closed(code);
+    this.socket.close(code, reason);
+  }
+
+  private setTimer(delayMs: number, run: () => void): void {
+    clearTimeout(this.timer);
+    this.timer = setTimeout(run, delayMs);
+  }
+
+  private async whileCallsRemain(maxMs: number): Promise<void> {
+    const untilMs = performance.now() + maxMs;
+    while (this.calls.size > 0 && performance.now() < untilMs) await new Promise((done) => setTimeout(done, POLL_MS));
+  }
+}
+
+function applyOptions(call: Call, { operation }: OfferedOperation, options: unknown): void {
+  const { timeoutMs, idempotencyKey } = validated(RequestOptions, options);
+  if (idempotencyKey !== undefined && operation.insteadOfKey !== undefined) {
+    throw badField(
+      "idempotencyKey",
+      `is not supported here; ${operation.insteadOfKey} make this request safe to retry`,
+    );
+  }
+  call.idempotencyKey = idempotencyKey;
+  if (timeoutMs !== undefined) call.timer = setTimeout(() => call.cancel(), timeoutMs);
+}

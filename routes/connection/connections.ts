@@ -1,0 +1,97 @@
+import type { Hono } from "hono";
+import { z } from "zod";
+import { readEntry } from "../../src/api/cache/entries.ts";
+import { SUBPROTOCOL } from "../../src/api/connection.ts";
+import { ApiError } from "../../src/api/errors.ts";
+import { printJsonText } from "../../src/api/json-text.ts";
+import { limits } from "../../src/kernel/limits.ts";
+import type { ClientSocket, SocketHandler } from "../../src/server/application.ts";
+import type { NodeStatus } from "../../src/server/control-group.ts";
+import { endpoint, type EndpointTools, type HttpEnv } from "../endpoint.ts";
+import type { OfferedOperation } from "./call.ts";
+import { Connection, type ConnectionHost } from "./connection.ts";
+import type { Outbox } from "./outbox.ts";
+
+/** How often the leaders are compared with the last announcement. Until then a former leader forwards requests. */
+const ANNOUNCE_MS = 250;
+
+/** Serves the upgrade. Like every route, it checks `Host` and `Origin` first (rule Q4). */
+export function connectionRoutes(api: Hono<HttpEnv>, tools: EndpointTools, connections: Connections): void {
+  const pattern = "/connect";
+  const handlers = endpoint(tools, z.strictObject({}), "GET", pattern, { withoutHead: true }, async (c) => {
+    if (tools.statistics.connections >= limits.maxConnections) {
+      const message = `This node already has ${limits.maxConnections} connections: use one client per process.`;
+      throw new ApiError("limit", { message, details: { limit: "maxConnections" } });
+    }
+    const offered = (c.req.header("sec-websocket-protocol") ?? "").split(",").map((name) => name.trim());
+    if (offered.includes(SUBPROTOCOL) && c.env?.upgrade?.(c.req.raw, SUBPROTOCOL, connections.accept) === true) {
+      return new Response(null);
+    }
+    throw new ApiError("bad_request", { message: `This path needs a WebSocket with the subprotocol ${SUBPROTOCOL}.` });
+  });
+  api.get(pattern, ...handlers);
+}
+
+/** The WebSocket connections of a node: the operations that they offer, and the announcements that they all get. */
+export class Connections implements ConnectionHost {
+  readonly operations = new Map<string, OfferedOperation>();
+  private readonly listeners = new Set<Outbox>();
+  private announced = "";
+  private timer: ReturnType<typeof setInterval> | undefined;
+
+  /** @param tools with all routes registered */
+  constructor(
+    readonly tools: Pick<EndpointTools, "run" | "statistics" | "served">,
+    private readonly status: () => NodeStatus,
+    readonly onInternalError: ConnectionHost["onInternalError"],
+  ) {
+    for (const { operation, options } of tools.served) {
+      // The route of a cache read has its own reply, and an input that only makes sense over HTTP.
+      const isCacheRead = operation.name === readEntry.name;
+      this.operations.set(operation.name, {
+        operation: isCacheRead ? readEntry : operation,
+        options,
+        statistics: tools.statistics.route("WS", operation.name),
+        print: isCacheRead || options.keepsJson === true ? printJsonText : JSON.stringify,
+      });
+    }
+  }
+
+  readonly accept = (socket: ClientSocket): SocketHandler => {
+    this.tools.statistics.connections++;
+    return new Connection(socket, this);
+  };
+
+  join(outbox: Outbox): void {
+    const status = this.status();
+    this.announce(status);
+    this.listeners.add(outbox);
+    this.timer ??= setInterval(() => this.announce(this.status()), ANNOUNCE_MS);
+    const abilities = [...this.operations.keys()];
+    outbox.announce(JSON.stringify({ type: "welcome", version: status.version, ...viewOf(status), abilities }));
+  }
+
+  leave(outbox: Outbox): void {
+    this.tools.statistics.connections--;
+    this.listeners.delete(outbox);
+    if (this.listeners.size > 0) return;
+    clearInterval(this.timer);
+    this.timer = undefined;
+  }
+
+  private announce(status: NodeStatus): void {
+    const frame = JSON.stringify({ type: "leaders", ...viewOf(status) });
+    if (frame === this.announced) return;
+    this.announced = frame;
+    for (const outbox of this.listeners) outbox.announce(frame);
+  }
+}
+
+function viewOf({ clusterId, nodeId, members, groups }: NodeStatus): object {
+  return {
+    cluster_id: clusterId,
+    node_id: nodeId,
+    members: members.map((member) => ({ node_id: member.nodeId, address: member.address ?? null })),
+    groups: groups.map(({ leader, term }) => ({ leader: leader ?? null, term })),
+  };
+}

@@ -1,0 +1,127 @@
+import type { z } from "zod";
+import { closeCodes, Hello } from "../../src/api/connection.ts";
+import { ApiError } from "../../src/api/errors.ts";
+import { elementSlices, memberSlice } from "../../src/kernel/json-slices.ts";
+import { limits } from "../../src/kernel/limits.ts";
+import { utf8Length } from "../../src/kernel/utf8.ts";
+import { TextError } from "../../src/text/decode.ts";
+import { checkBounds } from "../../src/text/json.ts";
+import { invalidInput, type RouteOptions } from "../endpoint.ts";
+import {
+  badField,
+  checkedContent,
+  isObject,
+  keep,
+  type KeptJson,
+  parseInput,
+  type RawInput,
+  tooLarge,
+} from "../input.ts";
+
+/** The client broke the protocol in a way that no reply can report. The connection closes. */
+export class ProtocolError extends Error {
+  override name = "ProtocolError";
+
+  constructor(
+    readonly closeCode: number,
+    message: string,
+  ) {
+    super(message);
+  }
+}
+
+export type WireRequest = readonly [id: number, name: string, input?: unknown, options?: unknown];
+
+const encoder = new TextEncoder();
+
+/** @throws {ProtocolError} */
+export function readHello(text: string): z.output<typeof Hello> {
+  if (text.length > limits.maxHelloBytes || utf8Length(text) > limits.maxHelloBytes) {
+    throw new ProtocolError(closeCodes.tooLarge, `the first frame must be at most ${limits.maxHelloBytes} bytes`);
+  }
+  const hello = Hello.safeParse(parseFrame(text));
+  if (hello.success) return hello.data;
+  throw new ProtocolError(closeCodes.malformed, 'the first frame must be {"version": 1}, with an optional "token"');
+}
+
+/** A frame of requests. Its shape is checked as a whole, so a malformed frame executes nothing. */
+export class RequestFrame {
+  readonly requests: readonly WireRequest[];
+  /** The source of each request. Only operations that carry the user's JSON need it. */
+  private sources: Uint8Array[] | undefined;
+
+  /** @throws {ProtocolError} */
+  constructor(private readonly text: string) {
+    const requests = parseFrame(text);
+    if (!Array.isArray(requests) || !requests.every(isRequest)) {
+      throw new ProtocolError(closeCodes.malformed, "a frame must be a list of [id, operation, input, options]");
+    }
+    if (requests.length > limits.maxConnectionRequests) {
+      throw new ProtocolError(closeCodes.tooLarge, `a frame may have ${limits.maxConnectionRequests} requests`);
+    }
+    this.requests = requests;
+  }
+
+  /** The unvalidated input of one request, in the form that the HTTP route would have read. @throws {ApiError} */
+  input(at: number, { body, content, segment = [] }: RouteOptions): RawInput {
+    const input = this.requests[at]?.[2] ?? {};
+    if (!isObject(input)) throw new ApiError("bad_request", { message: "The input must be a JSON object." });
+    for (const field of typeof segment === "string" ? [segment] : segment) {
+      // No URL can name these, so HTTP clients and the command line could never reach them.
+      if (input[field] === "." || input[field] === "..") throw badField(field, 'must not be "." or ".."');
+    }
+    if (content !== undefined) input[content] = decodeContent(content, input[content]);
+    if (body === undefined) return input;
+    const request = (this.sources ??= elementSlices(encoder.encode(this.text)))[at];
+    const source = request && elementSlices(request)[2];
+    if (source !== undefined) keepUserJson(input, source, body);
+    return input;
+  }
+}
+
+/** @throws {ApiError} naming the invalid fields */
+export function validated<Schema extends z.ZodType>(schema: Schema, input: unknown): z.output<Schema> {
+  const result = parseInput(schema, input);
+  if (result.success) return result.data;
+  throw invalidInput(result.error.issues);
+}
+
+function parseFrame(text: string): unknown {
+  try {
+    return JSON.parse(text);
+  } catch {
+    throw new ProtocolError(closeCodes.malformed, "the frame is not JSON");
+  }
+}
+
+function isRequest(value: unknown): value is WireRequest {
+  return Array.isArray(value) && value.length <= 4 && Number.isSafeInteger(value[0]) && typeof value[1] === "string";
+}
+
+/** Applies the limits of an HTTP body to the part that would be the body there. */
+function keepUserJson(input: RawInput, source: Uint8Array, kept: KeptJson): void {
+  const body = "whole" in kept ? memberSlice(source, kept.whole) : source;
+  if (body === undefined) return;
+  if (body.length > limits.maxBodyBytes) throw tooLarge();
+  try {
+    checkBounds(body);
+  } catch (error) {
+    throw error instanceof TextError ? new ApiError("bad_request", { message: `The input ${error.message}.` }) : error;
+  }
+  keep(input, source, "whole" in kept ? { member: kept.whole } : kept);
+}
+
+function decodeContent(field: string, value: unknown): unknown {
+  const { type, base64, ...others } = isObject(value) ? value : {};
+  const bytes = Buffer.from(typeof base64 === "string" ? base64 : "", "base64");
+  // The decoder skips invalid characters.
+  if (bytes.toString("base64") !== base64 || Object.keys(others).length > 0) {
+    throw badField(field, 'must be {"type": …, "base64": …} with padded base64');
+  }
+  // HTTP readers get the type as a header.
+  if (typeof type !== "string" || !/^[!-~][ -~]*$/.test(type) || type.length > limits.maxContentTypeBytes) {
+    throw badField(`${field}.type`, `must be a content type of 1 to ${limits.maxContentTypeBytes} ASCII characters`);
+  }
+  if (bytes.length > limits.maxBodyBytes) throw tooLarge();
+  return checkedContent(new Uint8Array(bytes), type);
+}

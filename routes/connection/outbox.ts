@@ -1,0 +1,87 @@
+import { WAITING } from "../../src/api/connection.ts";
+import type { ClientSocket } from "../../src/server/application.ts";
+import type { Call } from "./call.ts";
+
+/** A frame ends with the reply that reaches this many characters. */
+const FRAME_LENGTH = 256 * 1024;
+
+interface OutboxEvents {
+  /** The socket has taken the call's final reply. */
+  written(call: Call): void;
+  /** The socket has queued a frame. Nothing more is sent until {@link Outbox.resume}. */
+  paused(): void;
+  dropped(): void;
+}
+
+/**
+ * Sends the replies of one turn in one frame. A reply is printed only when the socket can take it, so a thousand
+ * unread replies with the same cached megabyte still refer to one copy.
+ */
+export class Outbox {
+  isPaused = false;
+  /** Finished calls, and the ids of calls that have begun to wait. */
+  private replies: (Call | number)[] = [];
+  private announcement: string | undefined;
+  private isScheduled = false;
+
+  constructor(
+    private readonly socket: ClientSocket,
+    private readonly events: OutboxEvents,
+  ) {}
+
+  add(reply: Call | number): void {
+    this.replies.push(reply);
+    if (this.isScheduled) return;
+    this.isScheduled = true;
+    // A tick that a microtask schedules runs after all microtasks. `setImmediate` could wait behind the next fdatasync.
+    queueMicrotask(() => process.nextTick(() => this.flush()));
+  }
+
+  /** Sends a frame of its own. While paused, only the newest is kept. */
+  announce(frame: string): void {
+    this.announcement = this.isPaused ? frame : undefined;
+    if (!this.isPaused) this.send(frame);
+  }
+
+  resume(): void {
+    this.isPaused = false;
+    if (this.announcement !== undefined) this.announce(this.announcement);
+    this.flush();
+  }
+
+  close(): void {
+    this.isPaused = true;
+    this.replies = [];
+  }
+
+  private flush(): void {
+    this.isScheduled = false;
+    while (!this.isPaused && this.replies.length > 0) {
+      let frame = "";
+      let count = 0;
+      for (const reply of this.replies) {
+        frame += (count++ === 0 ? "[" : ",") + printReply(reply);
+        if (frame.length >= FRAME_LENGTH) break;
+      }
+      const sent = this.replies.splice(0, count);
+      if (!this.send(`${frame}]`)) return;
+      for (const reply of sent) if (typeof reply !== "number") this.events.written(reply);
+    }
+  }
+
+  /** @returns false if the frame was dropped */
+  private send(frame: string): boolean {
+    const result = this.socket.send(frame);
+    if (result > 0) return true;
+    this.isPaused = true;
+    if (result === 0) this.events.dropped();
+    else this.events.paused();
+    return result !== 0;
+  }
+}
+
+function printReply(reply: Call | number): string {
+  if (typeof reply === "number") return `[${reply},${WAITING}]`;
+  const { id, status, body, offered } = reply;
+  return `[${id},${status},${status === 200 && offered !== undefined ? offered.print(body) : JSON.stringify(body)}]`;
+}

@@ -1,0 +1,39 @@
+import { z } from "zod";
+import { limits } from "../kernel/limits.ts";
+import { ApiError } from "./errors.ts";
+import { integer, text } from "./names.ts";
+
+// The definitions of the WebSocket protocol at `GET /connect`, which docs/connection.md describes.
+
+export const SUBPROTOCOL = "mufakat.v1";
+
+/** The client's first frame. */
+export const Hello = z.strictObject({
+  version: z.literal(1, { error: "must be 1" }),
+  token: z.string({ error: "must be text" }).nullish(),
+});
+
+/** The optional fourth element of a request. */
+export const RequestOptions = z.strictObject({
+  timeoutMs: integer(1, limits.maxRetryMs).optional(),
+  idempotencyKey: text(limits.maxIdempotencyKeyBytes).optional(),
+});
+
+/** The status of an interim reply: the request was applied and now waits. */
+export const WAITING = 102;
+
+/** Codes below 4000 are those of RFC 6455 §7.4.1. The others are 4000 plus the nearest HTTP status. */
+export const closeCodes = {
+  stopping: 1001,
+  binary: 1003,
+  tooLarge: 1009,
+  malformed: 4400,
+  noHello: 4408,
+  slowReader: 4429,
+} as const;
+
+/** A definite error: the request was not started. */
+export function stoppingError(): ApiError {
+  const message = "This node is stopping: try another node.";
+  return new ApiError("no_leader", { message, details: { reason: "stopping" } });
+}

@@ -1,0 +1,216 @@
+/** Speaks the protocol of docs/connection.md to real nodes, as a client in another language would. */
+import { afterAll, beforeAll, describe, expect, test } from "bun:test";
+import { connect } from "../../src/client/index.ts";
+import { limits } from "../../src/kernel/limits.ts";
+import { eventually } from "../support/eventually.ts";
+import { ProcessCluster } from "../support/process-cluster.ts";
+import { TcpProxy } from "../support/tcp-proxy.ts";
+import { unreadSocket, WireClient } from "../support/wire-client.ts";
+
+let nodes: ProcessCluster;
+let observer: WireClient;
+beforeAll(async () => {
+  nodes = await ProcessCluster.start({ size: 3 });
+  await nodes.featureLevelRaised();
+  observer = await WireClient.greet(nodes.url("node3"));
+});
+afterAll(() => nodes[Symbol.asyncDispose]());
+
+const greet = (id = "node1") => WireClient.greet(nodes.url(id));
+
+async function untilLock(lock_name: string, owners: string[], waiters: string[]) {
+  const matches = async () => {
+    const [, lock] = await observer.call("locks.inspect", { lock_name });
+    expect(lock).toMatchObject({ owners, waiters: waiters.map((owner) => [owner, "exclusive"]) });
+    return true;
+  };
+  await eventually(matches, { what: `${lock_name} held by ${owners.join()} before ${waiters.join()}` });
+}
+
+async function metric(id: string, name: string): Promise<number> {
+  return ((await (await fetch(`${nodes.url(id)}/metrics?format=json`)).json()) as Record<string, number>)[name]!;
+}
+
+describe.concurrent("the connection", () => {
+  test("begins with a welcome that lists abilities, members and groups", async () => {
+    using client = await greet();
+    expect(client.socket.protocol).toBe("mufakat.v1");
+    expect(client.announcements[0]).toMatchObject({
+      ...{
+        type: "welcome",
+        node_id: "node1",
+        version: expect.any(String),
+        members: { length: 3 },
+        groups: { length: 9 },
+      },
+      abilities: expect.arrayContaining(["locks.acquire", "queues.subscribe", "cache.read"]),
+    });
+  });
+
+  test("answers the requests of one frame in one frame", async () => {
+    using client = await greet();
+    client.socket.send(JSON.stringify(Array.from({ length: 50 }, (_, id) => [id, "node.health"])));
+    await client.reply(49);
+    expect(client.replyFrames).toBe(1);
+  });
+
+  test("refuses a foreign origin, a missing subprotocol and a token in the URL", async () => {
+    const upgrade = {
+      connection: "upgrade",
+      upgrade: "websocket",
+      "sec-websocket-version": "13",
+      "sec-websocket-key": "AAAAAAAAAAAAAAAAAAAAAA==",
+    };
+    const offer = { ...upgrade, "sec-websocket-protocol": "mufakat.v1" };
+    const status = async (query: string, headers: HeadersInit) =>
+      (await fetch(`${nodes.url("node1")}/connect${query}`, { headers })).status;
+    expect(await status("", { ...offer, origin: "http://elsewhere.example" })).toBe(403);
+    expect([await status("", upgrade), await status("", {}), await status("?token=a", offer)]).toEqual([400, 400, 400]);
+  });
+
+  test.each([
+    ["is missing", undefined, 4408],
+    ["has another version", '{"version":2}', 4400],
+    ["has an unknown field", '{"version":1,"colour":1}', 4400],
+    ["is too long", JSON.stringify({ version: 1, token: "é".repeat(3000) }), 1009],
+  ])("closes if the hello %s", async (_, frame, code) => {
+    using client = await WireClient.open(nodes.url("node1"));
+    if (frame !== undefined) client.socket.send(frame);
+    expect(await client.closed).toBe(code);
+  });
+
+  test.each([
+    ["is not JSON", "[[1,", 4400],
+    ["has a request without an id", '[[1,"locks.acquire",{"lock_name":"malformed"}],["node.health"]]', 4400],
+    ["repeats an id", '[[1,"node.health"],[1,"node.health"]]', 4400],
+    ["is binary", new Uint8Array(3), 1003],
+    ["is too long", `[${" ".repeat(limits.maxRequestFrameBytes)}]`, 1009],
+  ])("closes on a frame that %s", async (_, frame, code) => {
+    using client = await greet();
+    client.socket.send(frame);
+    expect(await client.closed).toBe(code);
+    expect(await observer.call("locks.inspect", { lock_name: "malformed" })).toMatchObject([200, { owners: [] }]);
+  });
+
+  test("answers a bad request with an error and stays open", async () => {
+    using client = await greet();
+    const bad = [400, { code: "bad_request", outcome: "definite", retry: false }];
+    expect(await client.call("locks.steal", {})).toMatchObject([404, { code: "not_found" }]);
+    expect(await client.call("locks.list", [])).toMatchObject(bad);
+    expect(await client.call("locks.list", {}, { colour: 1 })).toMatchObject(bad);
+    expect(
+      await client.call("cache.writeContent", { key: "k", content: { type: "a\r\nb: c", base64: "" } }),
+    ).toMatchObject(bad);
+    expect(await client.call("cache.writeContent", { key: "k", content: { type: "a/b", base64: "!" } })).toMatchObject(
+      bad,
+    );
+    expect(await client.call("node.health", {})).toEqual([200, { status: "ok" }]);
+  });
+
+  test("ends a wait at its timeoutMs", async () => {
+    using client = await greet();
+    await client.call("locks.acquire", { lock_name: "timed", owner: "a", ttl: 600 });
+    const reply = await client.call("locks.acquire", { lock_name: "timed", timeout: 60 }, { timeoutMs: 100 });
+    expect(reply).toMatchObject([504, { outcome: "unknown" }]);
+    await untilLock("timed", ["a"], []);
+  });
+
+  test("keeps a waiter's place after a break for a retry through another node", async () => {
+    const acquire = (owner: string) => ({ lock_name: "place", owner, timeout: 60, ttl: 600 });
+    using broken = await greet();
+    using second = await greet("node2");
+    await observer.call("locks.acquire", acquire("a"));
+    broken.send("locks.acquire", acquire("b"));
+    broken.send("locks.acquire", acquire("gone"));
+    await untilLock("place", ["a"], ["b", "gone"]);
+    second.send("locks.acquire", acquire("c"));
+    await untilLock("place", ["a"], ["b", "gone", "c"]);
+    broken.socket.close(4000);
+    await broken.closed;
+    second.send("locks.acquire", acquire("b"));
+    await untilLock("place", ["a"], ["b", "c"]);
+  });
+
+  test("takes back a grant that was made after the break", async () => {
+    using broken = await greet();
+    await observer.call("locks.acquire", { lock_name: "unheard", owner: "a" });
+    broken.send("locks.acquire", { lock_name: "unheard", owner: "b", timeout: 60, ttl: 600 });
+    await untilLock("unheard", ["a"], ["b"]);
+    broken.socket.close(4000);
+    await broken.closed;
+    await observer.call("locks.release", { lock_name: "unheard", owner: "a" });
+    await untilLock("unheard", [], []);
+  });
+
+  test("cancels a standing receive before it takes a message", async () => {
+    const broken = await greet();
+    broken.send("queues.subscribe", { queue: "standing", subscription: 1, epoch: 1, credit: 1, wait: 60 });
+    await eventually(async () => (await metric("node1", "queue_receivers")) === 1, { what: "the receiver" });
+    broken[Symbol.dispose]();
+    await eventually(async () => (await metric("node1", "queue_receivers")) === 0, { what: "its cancellation" });
+    await observer.call("queues.publish", { queue: "standing", data: 1 });
+    expect(await observer.call("queues.receive", { queue: "standing" })).toMatchObject([200, { attempt: 1 }]);
+  });
+
+  test("waits for a slow reader, and closes one that stalls", async () => {
+    await observer.call("cache.write", { key: "large", data: "x".repeat(1_000_000) });
+    const reads = JSON.stringify(Array.from({ length: 40 }, (_, id) => [id, "cache.read", { key: "large" }]));
+    const slow = await unreadSocket(nodes.url("node3"), reads);
+    const stalled = await unreadSocket(nodes.url("node3"), reads);
+    const page = async () => (await fetch(`${nodes.url("node3")}/metrics`)).text();
+    await eventually(async () => (await page()).includes('route="cache.read",status="200"} 80'), { what: "the reads" });
+    slow.resume();
+    await eventually(() => slow.bytesRead > 40_000_000, { what: "every reply" });
+    const isClosed = async () => (await metric("node3", "connections_rejected_total")) === 1;
+    await eventually(isClosed, { what: "the close", intervalMs: 250 });
+    slow.destroy();
+    stalled.destroy();
+  });
+
+  test("is left by the client when it is half-open, and a publish still executes once", async () => {
+    const proxy = new TcpProxy("127.0.0.1", nodes.node("node1").clientPort);
+    await using cluster = connect([`127.0.0.1:${proxy.port}`], { followLeaders: false });
+    await cluster.status();
+    proxy.blockDirection("fromTarget");
+    await cluster.call("queues.publish", { queue: "half-open", data: 1 });
+    expect(await cluster.call("queues.stats", { queue: "half-open" })).toMatchObject({ ready: 1 });
+    proxy.close();
+  });
+});
+
+test("too many requests under way are refused, but releases are not", async () => {
+  using client = await greet();
+  await client.call("locks.acquire", { lock_name: "crowded", owner: "a" });
+  const checks = Array.from({ length: limits.maxConnectionRequests * 0.9 }, (_, at) => [100 + at, "node.health"]);
+  client.socket.send(
+    JSON.stringify([...checks, [50, "node.health"], [51, "locks.release", { lock_name: "crowded", owner: "a" }]]),
+  );
+  expect(await client.reply(50)).toMatchObject([429, { retry: true, details: { limit: "maxConnectionRequests" } }]);
+  expect(await client.reply(51)).toMatchObject([200, { status: "released" }]);
+});
+
+test("a new leader is announced, and the client follows it", async () => {
+  const [next = "", other = ""] = nodes.others(await nodes.leader());
+  await using cluster = connect(nodes.url(other));
+  await cluster.call("cluster.transfer", { to: next });
+  await eventually(() => observer.announcements.at(-1)?.groups[0]?.leader === next, { what: "the announcement" });
+  await eventually(async () => (await cluster.call("locks.list", {})).node_id === next, {
+    what: "the client to follow",
+  });
+});
+
+test("a stopping node closes with 1001, and the client's waiter continues elsewhere", async () => {
+  using idle = await greet();
+  await using cluster = connect(nodes.url("node1"), { followLeaders: false });
+  await observer.call("locks.acquire", { lock_name: "stopping", owner: "a", ttl: 600 });
+  const waiting = cluster.call(
+    "locks.acquire",
+    { lock_name: "stopping", owner: "b", timeout: 60 },
+    { repeatable: true },
+  );
+  await untilLock("stopping", ["a"], ["b"]);
+  expect(await nodes.stop("node1")).toBe(0);
+  expect(await idle.closed).toBe(1001);
+  await observer.call("locks.release", { lock_name: "stopping", owner: "a" });
+  expect(await waiting).toMatchObject({ owner: "b" });
+});

@@ -1,0 +1,54 @@
+import type { Caller, CallOptions } from "../caller.ts";
+
+/** One granted lock, or one slot of a semaphore. Two grants conflict if they have the same key and different tokens. */
+export interface Grant {
+  readonly key: string;
+  readonly token: number;
+  readonly slot?: number;
+}
+
+/** The API's fields that all acquires share. Durations are seconds. */
+interface Terms {
+  readonly owner: string;
+  readonly ttl: number;
+  readonly timeout: number;
+}
+
+/** The requests behind a lock, a set of locks or permits. Acquiring again as the same owner renews the lease. */
+export interface Claim {
+  readonly names: readonly string[];
+  acquire(terms: Terms, options: CallOptions): Promise<readonly Grant[]>;
+  release(name: string, owner: string, options: CallOptions): Promise<{ readonly fencing_token?: number }>;
+}
+
+export interface LockRequest {
+  readonly name: string;
+  readonly shared?: boolean | undefined;
+}
+
+export function lockClaim(caller: Caller, requests: readonly LockRequest[], value: string | undefined): Claim {
+  const locks = requests.map(({ name, shared }) => ({ name, lock_type: shared ? ("shared" as const) : undefined }));
+  const only = locks.length === 1 ? locks[0] : undefined;
+  return {
+    names: locks.map(({ name }) => name),
+    async acquire({ owner, ttl, timeout }, options) {
+      const input = only && { lock_name: only.name, lock_type: only.lock_type, value, owner, ttl, timeout };
+      const granted = input
+        ? [await caller.call("locks.acquire", input, options)]
+        : (await caller.call("locks.acquireAll", { locks, owner, ttl, timeout }, options)).locks;
+      return granted.map((lock) => ({ key: `:${lock.lock_name}`, token: lock.fencing_token }));
+    },
+    release: (lock_name, owner, options) => caller.call("locks.release", { lock_name, owner }, options),
+  };
+}
+
+export function permitClaim(caller: Caller, semaphore: string, limit: number, permits: number | undefined): Claim {
+  return {
+    names: [semaphore],
+    async acquire(terms, options) {
+      const granted = await caller.call("semaphores.acquire", { semaphore, limit, permits, ...terms }, options);
+      return granted.slots.map((slot) => ({ key: `${slot}:${semaphore}`, token: granted.fencing_token, slot }));
+    },
+    release: (_name, owner, options) => caller.call("semaphores.release", { semaphore, owner }, options),
+  };
+}

@@ -1,0 +1,91 @@
+import { asyncDispose } from "../dispose.ts";
+import type { LockRequest } from "./claims.ts";
+import type { Lease } from "./lease.ts";
+import type { Lock, LockSet, Permits } from "./types.ts";
+
+/** The principal of an outer lock, which its nested locks share so that the cluster can detect their deadlocks. */
+export interface Owner {
+  readonly id: string;
+  /** The names that this owner is using, or for which a late request may still arrive. */
+  readonly names: string[];
+}
+
+export interface Part extends LockRequest {
+  /** The enclosing hold that already has this lock, and the lock's position in it. */
+  readonly lender?: readonly [hold: Hold, at: number];
+}
+
+/** The user's handle on a lease. */
+export class Hold implements Lock, LockSet, Permits {
+  constructor(
+    readonly id: string,
+    readonly name: string,
+    /** Empty for permits. */
+    readonly parts: readonly Part[],
+    readonly lease: Lease,
+    readonly principal: Owner,
+    public outer: Hold | undefined,
+  ) {}
+
+  get owner(): string {
+    return this.principal.id;
+  }
+
+  get fencingToken(): number {
+    return this.tokenAt(0);
+  }
+
+  get fencingTokens(): Record<string, number> {
+    return Object.fromEntries(this.parts.map(({ name }, at) => [name, this.tokenAt(at)]));
+  }
+
+  get slots(): number[] {
+    return this.lease.answer.grants.flatMap(({ slot }) => slot ?? []);
+  }
+
+  get signal(): AbortSignal {
+    this.check();
+    return this.lease.signal;
+  }
+
+  readonly assertHeld = (): void => {
+    if (!this.check()) throw this.lease.reason();
+  };
+
+  readonly release = (): Promise<boolean> => {
+    this.check();
+    return this.lease.release();
+  };
+
+  async [asyncDispose](): Promise<void> {
+    await this.release();
+  }
+
+  /** Loggers must not walk into the client, whose options include its token. */
+  toJSON(): unknown {
+    return { name: this.name, owner: this.owner, fencingToken: this.fencingToken };
+  }
+
+  [Symbol.for("nodejs.util.inspect.custom")](): unknown {
+    return this.toJSON();
+  }
+
+  /** A lender that ends takes this lease with it. */
+  check(): boolean {
+    for (const { lender } of this.parts) lender?.[0].check();
+    return this.lease.check();
+  }
+
+  /** Finds the innermost valid hold of the lock, starting with this one. */
+  find(name: string): Part["lender"] {
+    const at = this.parts.findIndex((part) => part.name === name);
+    // Hand-over-hand locking would otherwise build an unbounded chain of released holds.
+    while (this.outer?.check() === false) this.outer = this.outer.outer;
+    return at >= 0 ? [this, at] : this.outer?.find(name);
+  }
+
+  private tokenAt(at: number): number {
+    const lender = this.parts[at]?.lender;
+    return lender?.[0].tokenAt(lender[1]) ?? this.lease.answer.grants[at]?.token ?? 0;
+  }
+}

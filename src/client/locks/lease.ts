@@ -1,0 +1,240 @@
+import { limits } from "../../kernel/limits.ts";
+import type { Caller, CallOptions } from "../caller.ts";
+import { inRange, MufakatError } from "../errors.ts";
+import type { Claim, Grant } from "./claims.ts";
+import { Interrupt, waitInQueue } from "./waiting.ts";
+
+const DEFAULT_TTL_MS = 30_000;
+/** A shorter lease would not survive an election. */
+const MIN_TTL_MS = 1_000;
+/** The leader's clock may run 1 % fast, and this one 1 % slow (rule T2). */
+const DRIFT = 0.02;
+/** A forward jump of the leader's clock costs up to two heartbeats (rule T2). */
+const JUMP_MS = 200;
+/** Timers stop while the machine sleeps, so a lease looks at the wall clock this often. */
+const CHECK_MS = 1_000;
+
+/** The grants of one request, with both clocks as they read before it was sent. */
+interface Answer {
+  grants: readonly Grant[];
+  monotonicMs: number;
+  wallMs: number;
+}
+
+/** The valid leases of all clients in this process, with their tokens, by {@link Grant.key}. */
+const holders = new Map<string, Map<Lease, number>>();
+
+/**
+ * One acquisition from its first request to its release. It waits, then is valid and renews itself, and then ends: it
+ * is released or lost. A lease that has ended never becomes valid again.
+ *
+ * A lost lease stops renewing but is not released until its user says so, because the user's work may still be running.
+ */
+export class Lease {
+  /** Ends the wait. */
+  readonly waiting = new Interrupt();
+  /** Why the lease ended, unless it was released in time. */
+  loss: MufakatError | undefined;
+  /** Attempts without a known result. Such an attempt may still reach the cluster. */
+  unanswered = 0;
+  answer: Answer = { grants: [], monotonicMs: 0, wallMs: 0 };
+  validSinceMs: number | undefined;
+  private readonly usableMs: number;
+  private hasEnded = false;
+  private controller: AbortController | undefined;
+  private stopTimer: (() => void) | undefined;
+  private renewal: Promise<void> | undefined;
+  private renewalError: unknown;
+  private releasing: Promise<boolean> | undefined;
+
+  /** @param onIdle called when the lease is lost, and when its release has finished */
+  constructor(
+    private readonly caller: Caller,
+    private readonly claim: Claim,
+    private readonly owner: string,
+    private readonly onIdle: (isReleased: boolean) => void,
+    private readonly ttlMs: number = DEFAULT_TTL_MS,
+  ) {
+    this.usableMs = inRange("ttlMs", ttlMs, MIN_TTL_MS, limits.maxTtlMs) * (1 - DRIFT) - JUMP_MS;
+  }
+
+  /** The difference between the two clocks is a sleep or a jump, and counts as time that has passed. */
+  get remainingMs(): number {
+    const { clock } = this.caller;
+    const elapsedMs = clock.monotonicMs() - this.answer.monotonicMs;
+    return this.usableMs - elapsedMs - Math.abs(clock.wallMs() - this.answer.wallMs - elapsedMs);
+  }
+
+  get signal(): AbortSignal {
+    this.controller ??= new AbortController();
+    if (!this.check()) this.controller.abort(this.reason());
+    return this.controller.signal;
+  }
+
+  /** Ends the lease if its deadline has passed. @returns whether it is valid */
+  check(): boolean {
+    if (!this.hasEnded && this.remainingMs <= 0) this.lose(this.error("was not renewed in time", this.renewalError));
+    return !this.hasEnded;
+  }
+
+  reason(): MufakatError {
+    return this.loss ?? this.error("has been released");
+  }
+
+  /** After a failure, the caller must {@link release} the lease. */
+  async acquire(waitMs: number, timeoutMs: number = this.caller.timeoutMs): Promise<void> {
+    const { clock } = this.caller;
+    const endMs = clock.monotonicMs() + waitMs;
+    for (let restMs = waitMs; ; restMs = endMs - clock.monotonicMs()) {
+      if (restMs < 0 && -restMs > timeoutMs) throw this.error("expired before its grant arrived; raise ttlMs");
+      try {
+        this.answer = await waitInQueue(clock, Math.max(0, restMs), this.waiting.signal, (partMs, signal) =>
+          this.ask(partMs, { signal, timeoutMs }),
+        );
+        // The deadline counts from before the wait. No token has been handed out yet, so a new one is as good.
+        if (this.renewInMs <= 0) {
+          this.answer = await this.ask(0, { signal: this.waiting.signal, timeoutMs, attemptMs: this.usableMs / 2 });
+        }
+        if (this.remainingMs > 0 && this.register()) return this.tick();
+      } catch (error) {
+        // Lease time may run faster than this clock, so a nearly complete wait counts as complete.
+        const isEarly = endMs - clock.monotonicMs() > JUMP_MS;
+        if ((error as MufakatError).code !== "lock_held" || !isEarly) throw error;
+      }
+    }
+  }
+
+  lose(error: MufakatError): void {
+    if (this.hasEnded) return;
+    this.loss = error;
+    this.end();
+    if (this.releasing === undefined) this.onIdle(false);
+  }
+
+  /** Never rejects: a hold that cannot be released expires. @returns false if the lease had been lost */
+  release(): Promise<boolean> {
+    if (this.releasing !== undefined) return this.releasing;
+    this.releasing = this.giveBack();
+    if (this.validSinceMs === undefined || this.check()) this.end();
+    return this.releasing;
+  }
+
+  private get renewInMs(): number {
+    return this.remainingMs - (this.usableMs * 2) / 3;
+  }
+
+  private async ask(waitMs: number, { signal, timeoutMs, attemptMs }: CallOptions): Promise<Answer> {
+    const { clock } = this.caller;
+    const answer: Answer = { grants: [], monotonicMs: 0, wallMs: 0 };
+    let attempts = 0;
+    const onSend = (): void => {
+      if (this.hasEnded) throw this.reason();
+      attempts++;
+      this.unanswered++;
+      answer.monotonicMs = clock.monotonicMs();
+      answer.wallMs = clock.wallMs();
+    };
+    try {
+      const terms = { owner: this.owner, ttl: Math.ceil(this.ttlMs) / 1000, timeout: Math.ceil(waitMs) / 1000 };
+      answer.grants = await this.claim.acquire(terms, { signal, timeoutMs, attemptMs, onSend, repeatable: true });
+      this.unanswered--;
+      return answer;
+    } catch (error) {
+      if ((error as MufakatError).outcome === "definite") this.unanswered -= attempts;
+      throw error;
+    }
+  }
+
+  /**
+   * Ends the local leases that this grant has replaced.
+   * ↯ The loop is blocked past a holder's deadline, and the next waiter's grant is read before the holder's timer runs.
+   *
+   * @returns false if this grant arrived late and has itself been replaced
+   */
+  private register(): boolean {
+    const { grants, monotonicMs } = this.answer;
+    for (const { key, token } of grants) {
+      for (const [other, otherToken] of holders.get(key) ?? []) {
+        // Another client may use another cluster, so only its deadline counts.
+        if (!other.check() || other.caller !== this.caller) continue;
+        if (otherToken === token) break;
+        if (otherToken > token && (other.validSinceMs ?? 0) >= monotonicMs) return false;
+        other.lose(other.error("has passed to another holder"));
+      }
+    }
+    if (this.waiting.aborted) return false;
+    for (const { key, token } of grants) holders.set(key, (holders.get(key) ?? new Map()).set(this, token));
+    this.validSinceMs = this.caller.clock.monotonicMs();
+    return true;
+  }
+
+  /** The lease's only timer starts renewals and enforces the deadline. */
+  private tick(): void {
+    this.stopTimer?.();
+    if (!this.check()) return;
+    let delayMs = this.renewInMs;
+    if (delayMs <= 0) {
+      this.renewal ??= this.renew();
+      delayMs = Math.min(this.remainingMs, this.usableMs / 10);
+    }
+    this.stopTimer = this.caller.clock.after(Math.min(Math.ceil(delayMs), CHECK_MS), () => this.tick());
+  }
+
+  private async renew(): Promise<void> {
+    const options = { attemptMs: this.usableMs / 4 };
+    const answer = await this.ask(0, options).catch((error: MufakatError) => error);
+    this.renewal = undefined;
+    const hasFailed = answer instanceof Error;
+    this.renewalError = hasFailed ? answer : undefined;
+    // Only a conflict proves that the hold has ended. After other failures the next tick tries again.
+    if (hasFailed && !/^(lock_held|semaphore_limit)$/.test(answer.code)) return;
+    if (hasFailed || answer.grants.some(({ token }, at) => token !== this.answer.grants[at]?.token)) {
+      // A renewal after the end of the hold has acquired it again, and another holder may have come between.
+      this.loss ??= this.error("has ended in the cluster", this.renewalError);
+      void this.release();
+    } else if (this.check()) {
+      this.answer = answer;
+      this.tick();
+    }
+  }
+
+  private end(): void {
+    this.hasEnded = true;
+    this.stopTimer?.();
+    for (const { key } of this.answer.grants) {
+      const leases = holders.get(key);
+      if (leases?.delete(this) && leases.size === 0) holders.delete(key);
+    }
+    this.controller?.abort(this.reason());
+  }
+
+  private async giveBack(): Promise<boolean> {
+    // ↯ The release overtakes a renewal, which then acquires the lock again.
+    await this.renewal;
+    if (this.unanswered > 0 || this.answer.grants.length > 0) {
+      await Promise.all(this.claim.names.map((name, at) => this.releaseOne(name, this.answer.grants[at]?.token)));
+    }
+    this.onIdle(true);
+    return this.loss === undefined;
+  }
+
+  /** Releases by owner, because an unanswered attempt may have got a token that this process has not seen. */
+  private async releaseOne(name: string, token: number | undefined): Promise<void> {
+    const options = { repeatable: true, retryMs: this.ttlMs, onSend: (): void => void this.unanswered++ };
+    try {
+      const { fencing_token = token } = await this.claim.release(name, this.owner, options);
+      this.unanswered--;
+      if (fencing_token === token) return;
+    } catch (error) {
+      const { code, outcome } = error as MufakatError;
+      // An earlier attempt may have released the hold, or it may have expired since the user let go of it.
+      if (!/^not_(held|owner)$/.test(code) || outcome === "unknown" || this.remainingMs <= 0) return;
+    }
+    this.loss ??= this.error("has ended in the cluster");
+  }
+
+  private error(what: string, cause?: unknown): MufakatError {
+    const names = this.claim.names.map((name) => JSON.stringify(name)).join(", ");
+    return new MufakatError("lock_lost", `The lease of ${names} ${what}.`, { cause });
+  }
+}

@@ -1,0 +1,145 @@
+import type { RequestOptions } from "../caller.ts";
+
+/** `signal` ends the wait. It has no effect after the grant. */
+export interface HoldOptions extends RequestOptions {
+  /** How long to wait for other holders, from 0 to `Infinity`. Defaults to 10,000. */
+  readonly waitMs?: number | undefined;
+  /** How long the hold outlives its last renewal. At least 1,000; defaults to 30,000. */
+  readonly ttlMs?: number | undefined;
+  /** The enclosing lock. Its names can be locked again, and the cluster can detect deadlocks. */
+  readonly within?: Held | undefined;
+}
+
+export interface LockOptions extends HoldOptions {
+  /** Admits other shared holders. */
+  readonly shared?: boolean | undefined;
+  /** Text that an exclusive holder publishes, up to 4,096 bytes. */
+  readonly value?: string | undefined;
+}
+
+export interface PermitOptions extends HoldOptions {
+  /** Defaults to 1. */
+  readonly permits?: number | undefined;
+}
+
+/** Locks or permits. They renew themselves until they are released or lost. */
+export interface Held extends AsyncDisposable {
+  /** The holder's name in `mufakat lock ls`. */
+  readonly owner: string;
+  /** Aborts on release and before the lease can expire, unless the event loop is blocked or the machine sleeps. */
+  readonly signal: AbortSignal;
+
+  /**
+   * Throws `lock_lost` if the lease may have expired. It reads the clocks and sends no request.
+   *
+   * @example
+   * ```ts
+   * await cluster.withLock("report", (lock) => lock.assertHeld());
+   * ```
+   */
+  readonly assertHeld: () => void;
+
+  /**
+   * Resolves to false if the lease had been lost. It never rejects: without a cluster, the hold expires by itself.
+   *
+   * @example
+   * ```ts
+   * const lock = await cluster.lock("report");
+   * if (!(await lock.release())) console.log("Another holder may have run meanwhile.");
+   * ```
+   */
+  readonly release: () => Promise<boolean>;
+}
+
+export interface Lock extends Held {
+  readonly name: string;
+  /** Larger than the token of any earlier conflicting holder. */
+  readonly fencingToken: number;
+}
+
+export interface LockSet extends Held {
+  /** By the name of the lock. */
+  readonly fencingTokens: Readonly<Record<string, number>>;
+}
+
+export interface Permits extends Lock {
+  /** One number below the limit for each permit. Tokens increase per slot. */
+  readonly slots: readonly number[];
+}
+
+export interface Semaphore {
+  /**
+   * Waits for permits, as `lock` waits for a lock.
+   *
+   * @example
+   * ```ts
+   * const permits = await cluster.semaphore("gpu", 4).acquire({ permits: 2 });
+   * await permits.release();
+   * ```
+   */
+  acquire(options?: PermitOptions): Promise<Permits>;
+
+  /**
+   * Runs the handler with permits, as `withLock` does with a lock.
+   *
+   * @example
+   * ```ts
+   * await cluster.semaphore("gpu", 4).with(({ slots }) => console.log(slots));
+   * ```
+   */
+  with<Result>(handler: (permits: Permits) => Result, options?: PermitOptions): Promise<Awaited<Result>>;
+}
+
+export interface Leader {
+  readonly value: string;
+  /** The leader's term. */
+  readonly fencingToken: number;
+}
+
+export interface Election {
+  /**
+   * Waits, by default indefinitely, to become the leader, and publishes the value. Lead until the lock's signal aborts.
+   *
+   * @example
+   * ```ts
+   * const term = await cluster.election("primary").campaign("10.0.0.1:80");
+   * await term.release();
+   * ```
+   */
+  campaign(value: string, options?: HoldOptions): Promise<Lock>;
+
+  /**
+   * Gives up the leadership won through this object. Its waiting campaigns fail with `aborted`.
+   *
+   * @example
+   * ```ts
+   * const election = cluster.election("primary");
+   * await election.campaign("10.0.0.1:80");
+   * await election.resign();
+   * ```
+   */
+  resign(): Promise<void>;
+
+  /**
+   * Returns the current leader, if there is one.
+   *
+   * @example
+   * ```ts
+   * console.log((await cluster.election("primary").leader())?.value);
+   * ```
+   */
+  leader(options?: RequestOptions): Promise<Leader | undefined>;
+
+  /**
+   * Yields the current leader and then each change, with undefined for none. It may skip a short term. It outlasts
+   * outages, and ends when the signal aborts or the client closes.
+   *
+   * @example
+   * ```ts
+   * for await (const leader of cluster.election("primary").leaders()) {
+   *   if (leader === undefined) break;
+   * }
+   * ```
+   */
+  leaders(options?: Pick<RequestOptions, "signal">): AsyncGenerator<Leader | undefined>;
+}

@@ -1,0 +1,72 @@
+import { limits } from "../../kernel/limits.ts";
+import type { Clock } from "../clock.ts";
+import { abortError, type MufakatError } from "../errors.ts";
+
+/** The part of an `AbortController` that `Caller` uses. Every acquire needs one, so it avoids an `EventTarget`. */
+export class Interrupt {
+  aborted = false;
+  reason: unknown;
+  private listeners: (() => void)[] = [];
+
+  get signal(): AbortSignal {
+    return this as unknown as AbortSignal;
+  }
+
+  abort(reason?: unknown): void {
+    if (this.aborted) return;
+    this.aborted = true;
+    this.reason = reason;
+    for (const listener of this.listeners) listener();
+  }
+
+  addEventListener(_type: "abort", listener: () => void): void {
+    this.listeners.push(listener);
+  }
+
+  removeEventListener(_type: "abort", listener: () => void): void {
+    this.listeners = this.listeners.filter((other) => other !== listener);
+  }
+}
+
+const JOIN_AFTER_MS = limits.maxWaitMs * 0.6;
+const WITHDRAW_AFTER_MS = limits.maxWaitMs * 0.9;
+
+/**
+ * Waits for longer than one request can. The requests of one owner share a place in the queue, so each next request
+ * joins that place before the previous one is withdrawn.
+ */
+export function waitInQueue<Result>(
+  clock: Clock,
+  waitMs: number,
+  signal: AbortSignal,
+  ask: (waitMs: number, signal: AbortSignal) => Promise<Result>,
+): Promise<Result> {
+  if (waitMs <= limits.maxWaitMs || signal.aborted) return ask(waitMs, signal);
+  const endMs = clock.monotonicMs() + waitMs;
+  const cleanUps = new Set<() => void>();
+  return new Promise<Result>((resolve, reject) => {
+    const aborted = (): void => reject(abortError(signal, "unknown"));
+    signal.addEventListener("abort", aborted);
+    cleanUps.add(() => signal.removeEventListener("abort", aborted));
+    const join = (): void => {
+      const restMs = Math.max(0, endMs - clock.monotonicMs());
+      const isLast = restMs <= limits.maxWaitMs;
+      const request = new Interrupt();
+      const withdraw = (): void => {
+        cleanUps.delete(withdraw);
+        stopTimer?.();
+        request.abort();
+      };
+      const handOver = (): void => {
+        stopTimer = clock.after(WITHDRAW_AFTER_MS - JOIN_AFTER_MS, withdraw);
+        join();
+      };
+      let stopTimer = isLast ? undefined : clock.after(JOIN_AFTER_MS, handOver);
+      cleanUps.add(withdraw);
+      ask(Math.min(restMs, limits.maxWaitMs), request.signal).then(resolve, (error: MufakatError) => {
+        if (!request.aborted) reject(error);
+      });
+    };
+    join();
+  }).finally(() => cleanUps.forEach((cleanUp) => cleanUp()));
+}

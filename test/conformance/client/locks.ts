@@ -1,0 +1,240 @@
+import { expect, test } from "bun:test";
+import { inspect } from "node:util";
+import type { Cluster, MufakatError } from "../../../src/client/index.ts";
+import { eventually } from "../../support/eventually.ts";
+import { type ClientSubject, uniqueName } from "./subject.ts";
+
+const failure = (call: Promise<unknown>) =>
+  call.then(
+    () => undefined,
+    (error: MufakatError) => error,
+  );
+const codeOf = async (call: Promise<unknown>) => (await failure(call))?.code;
+const stateOf = (cluster: Cluster, lock_name: string) => cluster.call("locks.inspect", { lock_name });
+const aborted = (signal: AbortSignal) => eventually(() => signal.aborted, { what: "the signal aborts" });
+const queued = (cluster: Cluster, name: string, count: number) =>
+  eventually(async () => (await stateOf(cluster, name)).queue.length === count, { what: `${count} waiters` });
+
+type Check = (title: string, body: (cluster: Cluster, name: string, other: Cluster) => Promise<void>) => void;
+
+export function describeArea(subject: ClientSubject): void {
+  const check: Check = (title, body) =>
+    test(title, async () => {
+      await using cluster = subject.connect();
+      await using other = subject.connect();
+      await body(cluster, uniqueName(), other);
+    });
+  for (const group of [acquiring, refusing, losing, nesting, closing, permitsAndElections]) group(check);
+}
+
+function acquiring(check: Check): void {
+  check("handlers of one client take turns, with rising tokens", async (cluster, name) => {
+    const seen: number[] = [];
+    const turn = () =>
+      cluster.withLock(name, async ({ fencingToken }) => {
+        seen.push(fencingToken);
+        await cluster.checkFence(name, fencingToken);
+        seen.push(fencingToken);
+        return fencingToken;
+      });
+    const tokens = await Promise.all(Array.from({ length: 8 }, turn));
+    expect(seen).toEqual(tokens.sort((a, b) => a - b).flatMap((token) => [token, token]));
+    expect(await codeOf(cluster.checkFence(name, seen[0]!))).toBe("stale_token");
+  });
+
+  check("a lock ends with its scope, and a second release leaves the next holder alone", async (cluster, name) => {
+    const first = await cluster.lock(name, { value: "v" });
+    {
+      await using lock = first;
+      expect(await stateOf(cluster, name)).toMatchObject({ owners: [lock.owner], value: "v" });
+    }
+    expect(first.signal.aborted).toBe(true);
+    expect(first.assertHeld).toThrow("has been released");
+    const second = await cluster.lock(name, { waitMs: 0 });
+    expect([await first.release(), await second.release()]).toEqual([true, true]);
+  });
+
+  check("readers share a lock and exclude a writer", async (cluster, name) => {
+    const readers = [await cluster.lock(name, { shared: true }), await cluster.lock(name, { shared: true })];
+    for (const reader of readers) {
+      expect(await cluster.tryLock(name)).toBeUndefined();
+      expect(await reader.release()).toBe(true);
+    }
+    expect(await cluster.tryLock(name)).toBeDefined();
+  });
+
+  check("lockAll takes all locks or none", async (cluster, name) => {
+    const [z, a] = [`z${name}`, `a${name}`];
+    const blocker = await cluster.lock(a);
+    expect(await codeOf(cluster.lockAll([z, a], { waitMs: 0 }))).toBe("lock_held");
+    expect((await stateOf(cluster, z)).status).toBe("available");
+    const waiting = cluster.lockAll([z, { name: a, shared: true }]);
+    await queued(cluster, a, 1);
+    await blocker.release();
+    const { fencingTokens, release } = await waiting;
+    expect(await stateOf(cluster, a)).toMatchObject({ type: "shared", fencing_token: fencingTokens[a] });
+    expect(await stateOf(cluster, z)).toMatchObject({ type: "exclusive", fencing_token: fencingTokens[z] });
+    expect(await release()).toBe(true);
+    await cluster.lockAll([a, z], { waitMs: 0 });
+  });
+
+  check("a logged lock does not show the client's options", async (cluster, name) => {
+    const lock = await cluster.lock(name);
+    const shown = { name, owner: lock.owner, fencingToken: lock.fencingToken };
+    expect([JSON.stringify(lock), inspect(lock)]).toEqual([JSON.stringify(shown), inspect(shown)]);
+  });
+}
+
+function refusing(check: Check): void {
+  check("a wait ends at its timeout or its signal, and leaves the queue", async (cluster, name) => {
+    await cluster.lock(name);
+    expect(await codeOf(cluster.lock(name, { waitMs: 30 }))).toBe("lock_held");
+    for (const waitMs of [30_000, Infinity]) {
+      const stop = new AbortController();
+      const waiting = failure(cluster.lock(name, { waitMs, signal: stop.signal }));
+      await queued(cluster, name, 1);
+      stop.abort("enough");
+      expect(await waiting).toMatchObject({ code: "aborted", cause: "enough" });
+      await queued(cluster, name, 0);
+    }
+  });
+
+  check("bad input is refused with its cause", async (cluster, name, other) => {
+    const foreign = await other.lock(uniqueName());
+    for (const [call, cause] of [
+      [() => cluster.lock(""), "lock_name"],
+      [() => cluster.lock(name, { ttlMs: 30 }), "ttlMs"],
+      [() => cluster.lock(name, { waitMs: NaN }), "waitMs"],
+      [() => cluster.lock(name, { waitMs: 0, timeoutMs: -1 }), "timeoutMs"],
+      [() => cluster.lock(name, { within: foreign }), "within"],
+      [() => cluster.lock(name, 5000 as never), "options"],
+      [() => cluster.withLock(name, {} as never), "handler"],
+      [() => cluster.lockAll(name as never), "list"],
+      [() => cluster.lockAll([]), "locks"],
+      [() => cluster.lockAll([name, name]), "locks"],
+      [() => cluster.semaphore(name, 0).acquire(), "limit"],
+      [() => cluster.election(name).campaign({} as never), "value"],
+    ] as const) {
+      const error = await failure(call());
+      expect([error?.code, error?.message]).toEqual(["bad_request", expect.stringContaining(cause)]);
+    }
+  });
+}
+
+function losing(check: Check): void {
+  check("withLock passes on the handler's error and releases", async (cluster, name) => {
+    const error = new Error("failed");
+    expect<unknown>(await failure(cluster.withLock(name, () => Promise.reject(error)))).toBe(error);
+    expect((await stateOf(cluster, name)).status).toBe("available");
+  });
+
+  check("withLock reports a loss that only the release reveals", async (cluster, lock_name) => {
+    const run = cluster.withLock(lock_name, ({ owner }) => cluster.call("locks.release", { lock_name, owner }));
+    expect(await failure(run)).toMatchObject({ code: "lock_lost", outcome: "unknown" });
+  });
+
+  check("a replaced holder is aborted before its successor starts", async (cluster, lock_name) => {
+    const { signal, owner, release } = await cluster.lock(lock_name);
+    const next = cluster.withLock(lock_name, () => signal.reason);
+    await cluster.call("locks.release", { lock_name, owner });
+    expect(await next).toMatchObject({ code: "lock_lost" });
+    expect(await release()).toBe(false);
+  });
+}
+
+function nesting(check: Check): void {
+  check("a nested lock of the same name has the outer token and does not free it", async (cluster, name) => {
+    const outer = await cluster.lock(name);
+    const inner = await cluster.lockAll([uniqueName(), name], { within: outer });
+    expect(await cluster.withLock(name, (lock) => lock.fencingToken, { within: inner })).toBe(outer.fencingToken);
+    await inner.release();
+    const { signal } = await cluster.lock(name, { within: outer });
+    const waiting = codeOf(cluster.lock(name, { within: outer }));
+    expect(await outer.release()).toBe(true);
+    expect([signal.aborted, await waiting]).toEqual([true, "lock_lost"]);
+    expect(await codeOf(cluster.lock(name, { within: outer }))).toBe("lock_lost");
+  });
+
+  check("concurrent nested calls exclude each other", async (cluster, name) => {
+    const within = await cluster.lock(name);
+    for (const inner of [name, uniqueName()]) {
+      const locks = await Promise.all([1, 2, 3].map(() => cluster.tryLock(inner, { within })));
+      expect(locks.filter(Boolean)).toHaveLength(1);
+    }
+    await cluster.semaphore(name, 1).acquire({ within });
+    expect(await codeOf(cluster.semaphore(name, 1).acquire({ within, waitMs: 0 }))).toBe("lock_held");
+  });
+
+  check("nested locks report a deadlock and refuse an upgrade", async (cluster, name) => {
+    const [a, b] = [await cluster.lock(name, { shared: true }), await cluster.lock(uniqueName())];
+    expect(await codeOf(cluster.lock(name, { within: a }))).toBe("upgrade_conflict");
+    const waiting = cluster.lock(b.name, { within: a });
+    await queued(cluster, b.name, 1);
+    expect(await codeOf(cluster.lock(name, { within: b }))).toBe("deadlock");
+    expect(await codeOf(cluster.lock(name, { within: b }))).toBe("deadlock");
+    await b.release();
+    expect((await waiting).owner).toBe(a.owner);
+  });
+}
+
+function closing(check: Check): void {
+  check("close ends waits and releases locks", async (cluster, name, other) => {
+    const { signal } = await cluster.lock(name, { ttlMs: 600_000 });
+    const waits = [30_000, Infinity].map((waitMs) => codeOf(cluster.lock(name, { waitMs, ttlMs: 600_000 })));
+    await queued(other, name, 2);
+    await cluster.close();
+    expect(await Promise.all([...waits, codeOf(cluster.lock(name))])).toEqual(["closed", "closed", "closed"]);
+    expect(signal.reason.code).toBe("closed");
+    await other.lock(name);
+  });
+
+  check("close keeps a lock until its handler has stopped", async (cluster, name, other) => {
+    let status = "";
+    const run = cluster.withLock(name, async ({ signal }) => {
+      void cluster.close();
+      await aborted(signal);
+      ({ status } = await stateOf(other, name));
+    });
+    expect([await codeOf(run), status]).toEqual(["closed", "held"]);
+    expect((await stateOf(other, name)).status).toBe("available");
+  });
+}
+
+function permitsAndElections(check: Check): void {
+  check("a semaphore hands out each slot once", async (cluster, name) => {
+    const semaphore = cluster.semaphore(name, 3);
+    const [two, one] = [await semaphore.acquire({ permits: 2 }), await semaphore.acquire()];
+    expect([two.slots, one.slots]).toEqual([[0, 1], [2]]);
+    expect(await codeOf(cluster.semaphore(name, 4).acquire())).toBe("semaphore_limit");
+    const waiting = semaphore.with(({ slots }) => slots);
+    await one.release();
+    expect([await waiting, await two.release()]).toEqual([[2], true]);
+  });
+
+  check("an observer follows the leaders until its client closes", async (cluster, name, other) => {
+    const [a, b] = [cluster.election(name), cluster.election(name)];
+    const leaders = other.election(name).leaders();
+    expect(await leaders.next()).toEqual({ done: false, value: undefined });
+    const { fencingToken, signal } = await a.campaign("a");
+    expect((await leaders.next()).value).toEqual({ value: "a", fencingToken });
+    const [second, change] = [b.campaign("b"), leaders.next()];
+    await queued(cluster, name, 1);
+    await a.resign();
+    expect(signal.aborted).toBe(true);
+    expect((await change).value).toEqual({ value: "b", fencingToken: (await second).fencingToken });
+    expect((await a.leader())?.value).toBe("b");
+    const end = leaders.next();
+    await other.close();
+    expect((await end).done).toBe(true);
+  });
+
+  check("resign withdraws a waiting campaign", async (cluster, name) => {
+    await cluster.election(name).campaign("a");
+    const election = cluster.election(name);
+    const waiting = codeOf(election.campaign("b"));
+    await queued(cluster, name, 1);
+    await election.resign();
+    expect(await waiting).toBe("aborted");
+    await queued(cluster, name, 0);
+  });
+}

@@ -56,18 +56,27 @@ async function exchange(url: string, call: HttpCall, options: HttpOptions, signa
     response = await (options.fetch ?? fetch)(url + target, { ...request, signal, redirect: "manual" });
     bytes = new Uint8Array(await response.arrayBuffer());
   } catch (error) {
-    if (isRefused(error)) throw connectionError(url, "connection refused", "definite");
-    throw connectionError(url, messageOf((error as Error).cause ?? error), "unknown");
+    throw fetchFailure(url, error);
   }
   const { status, headers } = response;
   if (headers.has("mufakat-served-by")) return contentOutput(call.input["key"], headers, bytes);
   const output = parseObject(bytes);
-  if (status === 200 && output !== undefined) {
-    if (call.route.returns !== undefined) keepJson(output, bytes, call.route.returns);
-    return output;
-  }
-  if (typeof output?.error?.code !== "string") throw foreignReply(url, status);
-  throw refusalError(url, status, { ...output.error, retry: headers.has("retry-after") });
+  if (status !== 200 || output === undefined) throw replyFailure(url, response, bytes);
+  if (call.route.returns !== undefined) keepJson(output, bytes, call.route.returns);
+  return output;
+}
+
+/** Classifies an error that `fetch` threw. */
+export function fetchFailure(url: string, error: unknown): MufakatError {
+  if (isRefused(error)) return connectionError(url, "connection refused", "definite");
+  return connectionError(url, messageOf((error as Error).cause ?? error), "unknown");
+}
+
+/** Classifies a response that has no output. */
+export function replyFailure(url: string, { status, headers }: Response, bytes: Uint8Array): MufakatError {
+  const error = parseObject(bytes)?.error;
+  if (typeof error?.code !== "string") return foreignReply(url, status);
+  return refusalError(url, status, { ...error, retry: headers.has("retry-after") });
 }
 
 function requestOf({ route, input, idempotencyKey }: HttpCall, token: string | undefined) {

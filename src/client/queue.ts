@@ -65,7 +65,7 @@ export interface Queue<Data = unknown> {
    * await worker.stop();
    * ```
    */
-  work(handler: (data: Data, job: Job) => unknown, options?: WorkOptions): Worker;
+  work(handler: (data: Data, job: Job) => unknown, options?: WorkOptions<Data>): Worker;
 
   /**
    * Returns the queue's sizes and counters.

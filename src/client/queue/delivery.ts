@@ -37,6 +37,8 @@ export class Delivery {
   /** Why the message may have another worker. */
   loss: MufakatError | undefined;
   controller: AbortController | undefined;
+  /** The parsed message, once its handler has started. */
+  data: unknown;
   readonly job: Job;
 
   /** @param since when the request was sent that delivered the message, or last extended it */

@@ -10,6 +10,7 @@ interface SubscriptionOptions {
   readonly visibility: number | undefined;
   /** Called after every reply, even one without messages. */
   readonly onReply: (deliveries: readonly Delivery[]) => void;
+  readonly onAcked: (delivery: Delivery) => void;
   readonly onError: (error: MufakatError) => void;
 }
 
@@ -151,8 +152,7 @@ export class Subscription {
           onWaiting: () => this.confirm(request, []),
         },
       );
-      // A repeated ack is stale if its first copy succeeded.
-      this.confirm(request, held === undefined && epoch === this.epoch ? results : []);
+      this.confirm(request, results);
       // ↯ The worker starts a message of an earlier epoch, and the resume returns it to the queue.
       if (!this.requests.delete(request)) return onReply([]);
       this.mustResume = false;
@@ -165,8 +165,11 @@ export class Subscription {
 
   private confirm(request: SubscribeRequest, results: readonly string[]): void {
     request.acks.forEach((delivery, at) => {
-      this.held.all.delete(delivery);
-      if ((results[at] ?? "acknowledged") !== "acknowledged") this.held.lose(delivery, "its ack came too late");
+      if (!this.held.all.delete(delivery)) return;
+      // A repeated ack is stale if its first copy succeeded. Before the deadline, nothing else can make it stale.
+      const isAcked = (results[at] ?? "acknowledged") === "acknowledged";
+      if (isAcked || delivery.ageMs(instant(this.caller.clock)) < delivery.safeMs) this.options.onAcked(delivery);
+      else this.held.lose(delivery, "its ack was not confirmed in time");
     });
     request.acks = [];
   }

@@ -8,7 +8,7 @@ import { HeldDeliveries } from "./held-deliveries.ts";
 import { seconds } from "./messages.ts";
 import { backOffMs, Subscription } from "./subscription.ts";
 
-export interface WorkOptions {
+export interface WorkOptions<Data = unknown> {
   /** The handlers that may run at once. Defaults to 1. */
   readonly concurrency?: number | undefined;
   /** The messages to hold beyond the running ones. Defaults to 0. */
@@ -17,6 +17,8 @@ export interface WorkOptions {
   readonly visibilityMs?: number | undefined;
   /** Stops the worker, as `stop()` does. */
   readonly signal?: AbortSignal | undefined;
+  /** Called when the cluster has confirmed the ack of a message. */
+  readonly onCompleted?: ((data: Data, job: Job) => unknown) | undefined;
   /** Receives the errors of handlers and requests, and lost deliveries. Defaults to `console.error`. */
   readonly onError?: ((error: unknown, job?: Job) => unknown) | undefined;
 }
@@ -62,7 +64,7 @@ export class QueueWorker<Data> implements Worker {
     private readonly caller: Caller,
     private readonly queue: string,
     private readonly handler: (data: Data, job: Job) => unknown,
-    private readonly options: WorkOptions = {},
+    private readonly options: WorkOptions<Data> = {},
   ) {
     const { concurrency = 1, prefetch = 0, signal } = options;
     if (caller.isClosing) throw closedError();
@@ -77,6 +79,9 @@ export class QueueWorker<Data> implements Worker {
         this.held.add(deliveries);
         this.waiting.push(...deliveries);
         this.advance();
+      },
+      onAcked: (delivery) => {
+        if (options.onCompleted !== undefined) void this.completed(delivery);
       },
       onError: (error) => this.requestFailed(error),
     });
@@ -133,7 +138,8 @@ export class QueueWorker<Data> implements Worker {
     this.running++;
     delivery.state = "running";
     try {
-      await handler(this.caller.parse(delivery.message.data) as Data, delivery.job);
+      delivery.data = this.caller.parse(delivery.message.data);
+      await handler(delivery.data as Data, delivery.job);
       delivery.state = "succeeded";
       this.subscription.ack(delivery);
     } catch (error) {
@@ -143,6 +149,14 @@ export class QueueWorker<Data> implements Worker {
     }
     this.running--;
     this.advance();
+  }
+
+  private async completed({ data, job }: Delivery): Promise<void> {
+    try {
+      await this.options.onCompleted?.(data as Data, job);
+    } catch (error) {
+      this.report(error, job);
+    }
   }
 
   private async nack(delivery: Delivery, reason: string): Promise<void> {

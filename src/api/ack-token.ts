@@ -17,6 +17,11 @@ const CHECKSUM_BYTES = 4;
 /** Version, four varints of up to eight bytes, the length-prefixed name and the checksum, in base64. */
 const MAX_CHARACTERS = Math.ceil(((1 + 4 * 8 + 2 + limits.maxNameBytes + CHECKSUM_BYTES) * 4) / 3);
 const MAX_NONCE = 2 ** 48;
+const BASE64URL = { alphabet: "base64url", omitPadding: true } as const;
+
+// Every delivery encodes and decodes a token, and allocating buffers would be most of the cost.
+const writer = new ByteWriter(MAX_CHARACTERS);
+const bytes = Buffer.alloc(MAX_CHARACTERS);
 
 /**
  * Encodes a receipt as an opaque, URL-safe token. The token is not signed: a client with access to a queue may ack any
@@ -24,7 +29,7 @@ const MAX_NONCE = 2 ** 48;
  * an outdated one (404, 409).
  */
 export function encodeAckToken({ shard, queue, message, attempt, nonce }: ReceiptFields): string {
-  const writer = new ByteWriter(64);
+  writer.reset();
   writer.u8(VERSION);
   writer.varint(shard);
   writer.varint(message);
@@ -32,16 +37,16 @@ export function encodeAckToken({ shard, queue, message, attempt, nonce }: Receip
   writer.varint(nonce);
   writer.string(queue);
   writer.u32(crc32c(writer.written()));
-  return Buffer.from(writer.written()).toString("base64url");
+  return writer.written().toBase64(BASE64URL);
 }
 
 /** @returns undefined unless {@link encodeAckToken} could have produced the token */
 export function decodeAckToken(token: string): ReceiptFields | undefined {
   if (token.length > MAX_CHARACTERS) return undefined;
-  const bytes = Buffer.from(token, "base64url");
+  const length = bytes.write(token, "base64url");
   // The decoder ignores invalid characters and trailing bits. Accept only the canonical encoding.
-  if (bytes.toString("base64url") !== token) return undefined;
-  const end = bytes.length - CHECKSUM_BYTES;
+  if (bytes.toString("base64url", 0, length) !== token) return undefined;
+  const end = length - CHECKSUM_BYTES;
   if (end < 1 || bytes.readUInt32LE(end) !== crc32c(bytes, 0, end)) return undefined;
   try {
     const reader = new ByteReader(bytes, 0, end);

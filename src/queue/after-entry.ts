@@ -20,6 +20,7 @@ export function afterEntry(state: QueueState): void {
 /** While too many messages are in memory, moves those that this queue will not need soon into pages. */
 function pageOut(state: QueueState, queue: Queue): void {
   const { maxHotMessages, maxHotBytes, pageMessages, pageBytes } = state.limits;
+  if (state.hotMessages <= maxHotMessages && state.hotBytes <= maxHotBytes) return;
   const lists = [...queue.ready.lanes.map((lane) => lane?.fresh), queue.dead];
   let pages = 0;
   for (const list of lists) {

@@ -66,7 +66,7 @@ async function settle<Done extends string>(
   words: Words<Done>,
   context: RunContext,
 ) {
-  const options = changeOptions(request_id, context);
+  const options = changeOptions(request_id, context, true);
   if (several === undefined) {
     assert(one !== undefined, "the schema requires ack_token or ack_tokens");
     const [end] = await store.backend.settle(one.queue, [one], settlement, options);

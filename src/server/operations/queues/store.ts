@@ -40,13 +40,20 @@ export function queueStore({ queues, queueConflict, group }: HandlerTools): Queu
 /**
  * The key or request id of a change. There is no abort signal: a change proceeds even if the client disconnects.
  *
+ * @param isSettlement beyond the window, drop the id instead of refusing: a receipt settles only once anyway (rule R9).
+ *   ↯ A publish to a leaderless shard holds the floor down, and the client's extensions on all other shards are refused.
  * @throws {ApiError}
  */
-export function changeOptions(requestId: RequestId | undefined, { idempotencyKey }: RunContext): ChangeOptions {
+export function changeOptions(
+  requestId: RequestId | undefined,
+  { idempotencyKey }: RunContext,
+  isSettlement: boolean = false,
+): ChangeOptions {
   if (requestId === undefined) return { idempotencyKey };
   if (idempotencyKey !== undefined) throw badField("request_id", "cannot be combined with Idempotency-Key");
   // The floor only rises between attempts, so this never refuses the retry of an executed request (rule Q2).
   if (requestId.sequence - requestId.floor >= limits.maxRequestWindow) {
+    if (isSettlement) return {};
     throw new ApiError("limit", { details: { limit: "maxRequestWindow" } });
   }
   return { requestId };

@@ -7,7 +7,7 @@ import { CLIENT_LEVEL, CORRECTIONS_LEVEL } from "../kernel/feature-level.ts";
 import type { QueueCommand, QueueResult } from "../queue/commands.ts";
 import { decodeAnswer, encodeQuestion } from "../queue/question-codec.ts";
 import { answerTo, type QueueAnswer, type QueueQuestion } from "../queue/questions.ts";
-import type { QueueMachine } from "../queue/queue-machine.ts";
+import { QueueMachine } from "../queue/queue-machine.ts";
 import type { Configuration, GroupId } from "../raft/types.ts";
 import { shardOf } from "../ring/shard-of.ts";
 import { EmbeddedQueues } from "./embedded-queues.ts";
@@ -37,14 +37,14 @@ export class QueueShards {
   private readonly machines = new Map<GroupId, QueueMachine>();
   private shards: readonly HostedShard[] = [];
 
-  /** @param directory where long backlogs are paged to disk */
+  /** @param directory where long backlogs are paged to disk; undefined keeps them in memory */
   constructor(
     private readonly nodeId: string,
-    private readonly directory: string,
+    private readonly directory: string | undefined,
   ) {}
 
   readonly define = (group: GroupId, configuration: Configuration) => {
-    const machine = newQueueMachine(this.directory);
+    const machine = this.directory === undefined ? new QueueMachine() : newQueueMachine(this.directory);
     this.machines.set(group, machine);
     return { group, machine, protocol: queueProtocol(this.nodeId), configuration, bounds: SHARD_BOUNDS };
   };

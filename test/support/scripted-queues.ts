@@ -38,6 +38,7 @@ export class ScriptedQueues extends EmbeddedQueues {
   /** The next call throws this error. */
   failure: QueueError | undefined;
   readonly idempotencyKeys: (string | undefined)[] = [];
+  readonly local: LocalShard;
   private readonly clock: StoppedClock;
 
   constructor(clock = new StoppedClock(), shard = new LocalShard(SHARD, clock)) {
@@ -60,6 +61,7 @@ export class ScriptedQueues extends EmbeddedQueues {
     };
     super({ shards: [watched], shardOf: () => 0, nonce: localNonce, wallMs: () => clock.nowMs() });
     this.clock = clock;
+    this.local = shard;
   }
 
   advance(ms: number): void {

@@ -449,3 +449,16 @@ function keptOperations(ingress: object): number {
   }
   return kept;
 }
+
+test("an operation reports its wait once, even if it is proposed again", () => {
+  const harness = registeredHarness();
+  let notices = 0;
+  const sequence = harness.ingress.submit("subscribe", 0, { waitMs: 1_000 }, undefined, () => notices++);
+  harness.pump();
+  expect(notices).toBe(0);
+  harness.apply(sequence);
+  harness.ingress.outcomesSkipped(0);
+  expect(harness.pump()).toEqual(["subscribe"]);
+  harness.apply(sequence);
+  expect(notices).toBe(1);
+});

@@ -3,7 +3,7 @@ import { limits } from "../../../src/kernel/limits.ts";
 import { snapshotBytes } from "../../../src/kernel/snapshot-pages.ts";
 import type { MachineEntry } from "../../../src/machine/types.ts";
 import { encodeCommand } from "../../../src/queue/codec.ts";
-import type { DeliveryId, QueueCommand, QueueResult, TakenMessage } from "../../../src/queue/commands.ts";
+import type { DeliveryId, QueueCommand, QueueResult, Subscribe, TakenMessage } from "../../../src/queue/commands.ts";
 import { QueueMachine } from "../../../src/queue/queue-machine.ts";
 import type { QueueLimits, QueueOutcome } from "../../../src/queue/state.ts";
 import type { NewMessage, Settlement } from "../../../src/queue/types.ts";
@@ -17,6 +17,12 @@ export const small: QueueLimits = { ...limits, maxHotMessages: 20, pageMessages:
 export function message(body: string, options: Partial<Omit<NewMessage, "body">> = {}): NewMessage {
   const plain = { delayMs: 0, priority: 0, dedupeId: undefined, groupKey: undefined, expiresMs: 0 };
   return { ...plain, ...options, body: utf8.encode(body) };
+}
+
+/** By default, takes one message from the queue "q" without waiting. */
+export function subscribing(fields: Partial<Subscribe> = {}): Subscribe {
+  const receive = { max: 1, waitMs: 0, visibilityMs: undefined, nonce: 77 };
+  return { type: "subscribe", queue: "q", subscription: 1, epoch: 1, acks: [], held: undefined, ...receive, ...fields };
 }
 
 export function bodyOf({ body }: { readonly body: Uint8Array }): string {

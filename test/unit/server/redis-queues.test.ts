@@ -9,6 +9,7 @@ import { bodyOf, message } from "../queue/harness.ts";
 
 const NOW = { max: 10, waitMs: 0, visibilityMs: undefined };
 const SOON = { ...NOW, waitMs: 10_000 };
+const WORKER = { ...NOW, subscription: 1, epoch: 1, acks: [], held: undefined };
 const present = hasRedisServer("Redis queues with lost replies, full memory and several nodes");
 
 type Opened = Awaited<ReturnType<typeof openRedisQueues>>;
@@ -46,6 +47,67 @@ describe.skipIf(!present)("queues in Redis", () => {
   }
 
   const name = (): string => `queue-${(names += 1)}`;
+
+  // Rule U4.
+  test("end a worker's wait on one node when it resumes on another", async () => {
+    const queue = name();
+    const [one, other] = [await node(), await node()];
+    await eventually(() => one.parts.isHearing, { what: "it is subscribed" });
+    const waiting = one.queues.subscribe(queue, { ...WORKER, waitMs: 60_000 });
+    const receivers = async () => (await other.queues.statistics(queue)).receivers;
+    await eventually(async () => (await receivers()) === 1, { what: "it waits" });
+    await other.queues.subscribe(queue, { ...WORKER, epoch: 2, held: [] });
+    await eventually(async () => (await receivers()) === 0, { what: "its wait ends" });
+    expect((await waiting).deliveries).toEqual([]);
+  });
+
+  test("report a subscribe's lost reply as unknown, and return its deliveries at the resume", async () => {
+    const queue = name();
+    const { queues: near } = await node();
+    const { proxy, far } = await farNode();
+    await near.publish(queue, [message("a"), message("b")]);
+    const [first] = (await far.subscribe(queue, { ...WORKER, max: 1 })).deliveries;
+    proxy.blockDirection("fromTarget");
+    const lost = far.subscribe(queue, { ...WORKER, acks: [first!.receipt] }).catch((error: unknown) => error);
+    await eventually(async () => (await near.statistics(queue)).acked === 1, { what: "it was applied" });
+    proxy.cut();
+    proxy.heal();
+    expect(await lost).toMatchObject({ code: "outcome_unknown" });
+    expect((await near.subscribe(queue, { ...WORKER, epoch: 2, held: [] })).deliveries.map(bodyOf)).toEqual(["b"]);
+    proxy.close();
+  });
+
+  test("keep the records of a client and a subscription small, and let them expire", async () => {
+    const queue = name();
+    const { queues, parts } = await node();
+    const messages = Array.from({ length: 10 }, () => message("a"));
+    for (let sequence = 1; sequence <= 50; sequence++) {
+      await queues.publish(queue, messages, { requestId: { client: 1, sequence, floor: sequence } });
+      const receipts = (await queues.subscribe(queue, WORKER)).deliveries.map(({ receipt }) => receipt);
+      await queues.settle(queue, receipts, { type: "ack" });
+    }
+    const [client, subscription] = [parts.keys.client(queue, 1), parts.keys.subscription(queue, 1)];
+    expect(await server.ask("ZCARD", client)).toBe(2);
+    expect(await server.ask("HLEN", subscription)).toBeLessThan(100);
+    for (const key of [client, subscription]) expect(await server.ask("PTTL", key)).toBeGreaterThan(300_000);
+  });
+
+  // Rule R9.
+  test("serve workers and repeats, but no new publish, when Redis is full", async () => {
+    await using full = await RedisServer.start();
+    const { queues } = await openRedisQueues(full.url);
+    const publish = (sequence: number) =>
+      queues.publish("q", [message("a"), message("b")], { requestId: { client: 1, sequence, floor: sequence } });
+    const first = await publish(1);
+    await full.ask("CONFIG", "SET", "maxmemory", 1);
+    expect(await publish(1)).toEqual(first);
+    expect(await publish(2).catch((error: unknown) => error)).toMatchObject({ code: "store_full" });
+    await queues.subscribe("q", WORKER);
+    const [again] = (await queues.subscribe("q", { ...WORKER, epoch: 2, held: [], max: 1 })).deliveries;
+    const { ends, deliveries } = await queues.subscribe("q", { ...WORKER, epoch: 2, acks: [again!.receipt] });
+    expect([ends, deliveries.map(bodyOf)]).toEqual([["done"], ["b"]]);
+    await queues.close();
+  });
 
   // Rule U1.
   test("recover a receiver's deliveries after a lost reply", async () => {

@@ -3,6 +3,7 @@ import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { output, root } from "../command.ts";
+import { portable } from "./portable.ts";
 
 /** Relative to the package's root. It mirrors src/, and `exports` in package.json points into it. */
 const LIBRARY = "dist/npm/library";
@@ -20,6 +21,7 @@ export async function buildLibrary(folder: string): Promise<void> {
     // The `node` target would add an import of `node:module` to the client.
     target: "browser",
     external: ["node:*"],
+    plugins: [portable],
   });
 }
 

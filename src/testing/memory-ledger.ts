@@ -1,0 +1,84 @@
+import { createHash } from "node:crypto";
+import type { Engine } from "../engine/engine.ts";
+import { LedgerHost, type LedgerPorts } from "../engine/ledger/ledger-host.ts";
+import { ledgerTiming } from "../engine/ledger/ledger-settings.ts";
+import type { KeptBatch, LedgerStore } from "../engine/ledger/ledger-store.ts";
+import { systemClock } from "../io/clocks.ts";
+import { Ed25519Checks, ed25519Signer, publicKeyOf } from "../io/ed25519.ts";
+import { formatHostPort } from "../kernel/addresses.ts";
+import type { Sha256 } from "../kernel/digest.ts";
+import { limits } from "../kernel/limits.ts";
+import { appendProgram } from "../ledger/appending.ts";
+import type { ExecutedCertificate } from "../pbft/types.ts";
+import type { NodeFacts } from "../raft/types.ts";
+import { LedgerService } from "../server/ledger/ledger-service.ts";
+
+/** `crypto.hash` is faster, but needs Node 20.12. */
+const sha256: Sha256 = (bytes) => createHash("sha256").update(bytes).digest();
+
+/** Attaches a ledger to the engine. Its only validator is this node, with a new key. */
+export function openMemoryLedger(
+  engine: Engine,
+  cluster: string,
+  { nodeId: node, peerAddress }: NodeFacts,
+  nodes: LedgerPorts["nodes"],
+): { readonly ledger: LedgerService; readonly genesis: string } {
+  const seed = crypto.getRandomValues(new Uint8Array(32));
+  const publicKey = publicKeyOf(seed);
+  const key = publicKey.toHex();
+  const hashed = JSON.stringify(["mufakat genesis 1", cluster, [[node, key]], key]);
+  const clusterId = sha256(new TextEncoder().encode(hashed)).toHex();
+  const validators = [{ node, public_key: key, address: formatHostPort(peerAddress) }];
+  const genesis = JSON.stringify({ format: 1, cluster, cluster_id: clusterId, validators, operator_key: key });
+
+  const checks = new Ed25519Checks([publicKey]);
+  const settings = {
+    ...{ realm: { clusterId, validatorSet: 1 }, validators: [node], self: 0, sign: ed25519Signer({ publicKey, seed }) },
+    ...{ sha256, program: appendProgram, bounds: limits, timing: ledgerTiming },
+  };
+  const ports = { engine, nodes, clock: systemClock, store: new MemoryLedgerStore(), checks, roomChanged() {} };
+  const host = new LedgerHost(settings, ports);
+  engine.ledger = host;
+  return { ledger: new LedgerService(host, checks, undefined), genesis };
+}
+
+class MemoryLedgerStore implements LedgerStore {
+  hasSpoken = false;
+  private readonly kept: KeptBatch[] = [];
+
+  get batches(): number {
+    return this.kept.length;
+  }
+
+  speaks(): void {
+    this.hasSpoken = true;
+  }
+
+  append(batches: readonly KeptBatch[]): void {
+    this.kept.push(...batches);
+  }
+
+  read(batch: number): KeptBatch | undefined {
+    return this.kept[batch - 1];
+  }
+
+  batchOf(sequence: number): number | undefined {
+    return this.kept.find(({ firstSequence: first, results }) => first <= sequence && sequence < first + results.length)
+      ?.batch;
+  }
+
+  subtrees(batch: number): readonly Uint8Array[] | undefined {
+    return this.read(batch)?.subtrees;
+  }
+
+  certificateFrom(batch: number): ExecutedCertificate | undefined {
+    return this.kept.find((kept) => kept.batch >= batch && kept.executed !== undefined)?.executed;
+  }
+
+  /** Saved states only shorten a restart. */
+  saveState(): void {}
+
+  stateUpTo(): undefined {
+    return undefined;
+  }
+}

@@ -1,0 +1,62 @@
+import { Hono } from "hono";
+import { operationRoutes } from "../../routes/app.ts";
+import { Connections } from "../../routes/connection/connections.ts";
+import type { Socket, SocketClass } from "../client/socket-transport.ts";
+import type { ClientSocket, SocketHandler } from "../server/application.ts";
+import { HttpStatistics } from "../server/http-statistics.ts";
+import type { HandlerTools } from "../server/operations/handler.ts";
+import { createRun } from "../server/run.ts";
+
+/** Returns a WebSocket class whose instances all reach this node, through the code that serves `GET /connect`. */
+export function socketsTo(tools: HandlerTools): SocketClass {
+  const routing = { run: createRun(tools), statistics: new HttpStatistics(), served: [] };
+  // Registering the routes lists the operations. The router itself gets no request.
+  operationRoutes(new Hono(), { ...routing, guard() {}, withoutHead: new Set() }, tools.cache);
+  const report = (error: unknown, operation: string): void => console.error(`mufakat: ${operation} failed:`, error);
+  const { accept } = new Connections(routing, () => tools.group.status(), report);
+  return class extends MemorySocket {
+    constructor() {
+      super();
+      this.open(accept);
+    }
+  };
+}
+
+/** Delivers each event from a microtask, so that neither side is re-entered while it sends. */
+class MemorySocket implements Socket {
+  private readonly listeners: { readonly type: string; readonly listener: (event: never) => void }[] = [];
+  private handler: SocketHandler | undefined;
+  private isClosed = false;
+
+  addEventListener(type: string, listener: (event: never) => void): void {
+    this.listeners.push({ type, listener });
+  }
+
+  send(text: string): void {
+    queueMicrotask(() => this.handler?.received(text));
+  }
+
+  close(code = 1005, reason = ""): void {
+    if (this.isClosed) return;
+    this.isClosed = true;
+    queueMicrotask(() => this.handler?.closed(code));
+    this.emit("close", { code, reason });
+  }
+
+  protected open(accept: (socket: ClientSocket) => SocketHandler): void {
+    this.handler = accept({
+      send: (data) => {
+        this.emit("message", { data });
+        return data.length;
+      },
+      close: (code, reason) => this.close(code, reason),
+    });
+    this.emit("open", {});
+  }
+
+  private emit(emitted: string, event: object): void {
+    queueMicrotask(() => {
+      for (const { type, listener } of this.listeners) if (type === emitted) listener(event as never);
+    });
+  }
+}

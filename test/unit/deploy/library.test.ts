@@ -1,0 +1,46 @@
+import { expect, spyOn, test } from "bun:test";
+import { readFileSync } from "node:fs";
+import { join } from "node:path";
+import { clientFiles } from "../../../deploy/describe-client.ts";
+import { appendHex, fromHex, groupBy, instantAt } from "../../../deploy/npm/substitutes.ts";
+import { nextInstantOf } from "../../../src/server/schedules/next-instant.ts";
+import { projectRoot } from "../../support/source-files.ts";
+
+test("the client is under 25 kB, minified and gzipped", async () => {
+  const { outputs } = await Bun.build({ entrypoints: [join(projectRoot, "src/client/index.ts")], minify: true });
+  expect(Bun.gzipSync(await outputs[0]!.text(), { level: 9 }).length).toBeLessThan(25_000);
+});
+
+test("src/client/api is what `npm run openapi` generates", () => {
+  for (const [path, text] of clientFiles()) expect(readFileSync(path, "utf8"), path).toBe(text);
+});
+
+test("the substitutes for hexadecimal text and grouping agree with the built-ins", () => {
+  const bytes = Uint8Array.from({ length: 256 }, (_, byte) => byte);
+  expect(bytes.reduce(appendHex, "")).toBe(bytes.toHex());
+  expect(fromHex(bytes.toHex())).toEqual(bytes);
+  for (const text of ["0", "0g"]) expect(() => fromHex(text)).toThrow(SyntaxError);
+  expect(groupBy(bytes, (byte) => byte % 3)).toEqual(Map.groupBy(bytes, (byte) => byte % 3));
+});
+
+test.each([
+  ["Europe/Berlin", "2026-03-28"],
+  ["Europe/Berlin", "2026-10-24"],
+  ["America/St_Johns", "2026-03-07"],
+  ["Australia/Lord_Howe", "2026-04-03"],
+  ["Pacific/Apia", "2011-12-29"],
+  ["UTC", "2026-01-01"],
+  ["-05:30", "2026-01-01"],
+])("a schedule in %s from %s fires at the same instants without Temporal", (zone, from) => {
+  const instants = (): number[][] =>
+    ["30 2 * * *", "45 * * * *", "0,30 1,2 * * 0", "0 0 1 * *"].map((cron) => {
+      const next = nextInstantOf(cron, zone);
+      let atMs = Date.parse(from);
+      return Array.from({ length: 50 }, () => (atMs = next(atMs)!));
+    });
+  const expected = instants();
+  using substitute = spyOn(Temporal.Instant, "fromEpochMilliseconds");
+  substitute.mockImplementation(instantAt as typeof Temporal.Instant.fromEpochMilliseconds);
+  expect(instants()).toEqual(expected);
+  expect(substitute).toHaveBeenCalled();
+});

@@ -1,10 +1,12 @@
 import { limits } from "../kernel/limits.ts";
-import { type Clock, randomId, sleep } from "./clock.ts";
+import { type Clock, sleep } from "./clock.ts";
 import { abortError, closedError, inRange, messageOf, MufakatError } from "./errors.ts";
 import { type RawJson, toRawJson } from "./json.ts";
 import { type NodeOptions, Nodes } from "./nodes.ts";
 import { type Input, type OperationName, type Output, routes } from "./operations.ts";
 import type { RemoteNode } from "./remote-node.ts";
+import { RequestIds } from "./request-ids.ts";
+import { type Repetition, Retries } from "./retries.ts";
 import type { Route } from "./transport.ts";
 
 /** The options of every call. */
@@ -21,7 +23,7 @@ export interface CallOptions extends RequestOptions {
   readonly repeatable?: boolean | undefined;
   /** The time for one attempt, on top of its wait, before the next node is tried. */
   readonly attemptMs?: number | undefined;
-  /** Stop retrying after this long, once there have been as many attempts as nodes. */
+  /** Stop retrying after this long, once every reachable node has been tried. */
   readonly retryMs?: number | undefined;
   /** Called just before each attempt. The result belongs to the last attempt. */
   readonly onSend?: (() => void) | undefined;
@@ -39,19 +41,12 @@ type Fields = Readonly<Record<string, unknown>>;
 
 /** Covers a silent node, a node that waits five seconds for a leader, and a third attempt. */
 const DEFAULT_TIMEOUT_MS = 15_000;
-const FIRST_PAUSE_MS = 20;
-const MAX_PAUSE_MS = 500;
-/** These operations would execute again in spite of an idempotency key. */
-const IGNORES_KEY = /^(cache\.|cluster\.|queues\.(receive|subscribe))/;
-/** Another node may not have these errors, but waiting a few seconds will not cure them. */
-const LASTING: ReadonlySet<string> = new Set(["internal", "disk_full", "store_full", "no_ledger", "quorum_at_risk"]);
+/** Besides these, only the operations that take a request id honour an idempotency key. */
+const HONOURS_KEY = /^(locks|semaphores|sessions|fences)\./;
 
 /**
- * Runs operations on a cluster, with the one set of retry rules that locks, queues, the cache and the ledger share.
- *
- * A temporary failure is retried on the next node until the deadline. After an unknown outcome, a call is retried only
- * if it is a read, is deduplicated (rule Q1), or is declared repeatable. Once any attempt's outcome is unknown, a later
- * refusal does not make the call's outcome definite (rule Q2).
+ * Runs operations on a cluster for the locks, queues, cache and ledger of the client. {@link Nodes} chooses the node for
+ * each attempt, and {@link Retries} decides whether there is another.
  */
 export class Caller {
   readonly clock: Clock;
@@ -88,51 +83,51 @@ export class Caller {
     const waitMs = waitOf(route, input);
     const startMs = clock.monotonicMs();
     const budgetMs = waitMs + inRange("timeoutMs", options.timeoutMs ?? this.timeoutMs, 1, limits.maxRetryMs);
-    const hasKey = idempotencyKey !== undefined && !IGNORES_KEY.test(name);
-    const sequence =
-      route.takesId === true && !hasKey && input["request_id"] === undefined ? ids.take(clock.wallMs()) : 0;
-    const isDeduplicated = hasKey || route.takesId === true;
-    const history = new Failures(route.isRead === true, isDeduplicated);
+    const startWallMs = clock.wallMs();
+    const needsId = route.takesId === true && idempotencyKey === undefined && input["request_id"] === undefined;
+    const sequence = needsId ? ids.take() : undefined;
+    let retries: Retries | undefined;
     try {
-      for (let attempts = 1, elapsedMs = 0; ; attempts++) {
+      for (let elapsedMs = 0; ; elapsedMs = clock.monotonicMs() - startMs) {
         let node: RemoteNode | undefined;
         try {
           if (this.isClosed) throw closedError();
           if (signal?.aborted === true) throw abortError(signal);
           node = nodes.choose(name, input["queue"]) ?? (await this.connect(budgetMs - elapsedMs, signal));
           elapsedMs = clock.monotonicMs() - startMs;
-          const restMs = attempts === 1 ? waitMs : Math.max(0, Math.ceil(waitMs - elapsedMs));
+          if (retries !== undefined) {
+            // ↯ The machine sleeps for an hour, the cluster forgets the request, and the retry executes it again.
+            if (clock.wallMs() - startWallMs > waitMs + limits.maxRetryMs || !retries.mayTry(node, elapsedMs)) break;
+          }
+          const restMs = retries === undefined ? waitMs : Math.max(0, Math.ceil(waitMs - elapsedMs));
           if (restMs < waitMs && route.wait !== undefined) input = { ...input, [route.wait[0]]: restMs / 1000 };
-          if (sequence > 0) input = { ...input, request_id: ids.print(sequence) };
+          if (sequence !== undefined) input = { ...input, request_id: ids.print(sequence) };
           options.onSend?.();
           const timeoutMs = Math.min(budgetMs - elapsedMs, restMs + attemptMs);
-          return (await node.send(
-            { name, route, input, idempotencyKey, onWaiting },
-            timeoutMs,
-            signal,
-          )) as Output<Name>;
-        } catch (thrown) {
-          const error = history.add(thrown);
-          if (!error.retryable) throw history.summary(error);
-          if (node !== undefined && error.code !== "limit") nodes.failed(node);
-          if (history.isUnknown && !isDeduplicated && options.repeatable !== true) throw history.summary(error);
+          const output = await node.send({ name, route, input, idempotencyKey, onWaiting }, timeoutMs, signal);
+          return output as Output<Name>;
+        } catch (cause) {
+          const error =
+            cause instanceof MufakatError ? cause : new MufakatError("bad_request", messageOf(cause), { cause });
+          if (node !== undefined && error.retryable && error.code !== "limit") nodes.failed(node);
           const failedAtMs = clock.monotonicMs() - startMs;
-          const triedAll = node === undefined || attempts >= nodes.size;
-          if (triedAll && (failedAtMs >= retryMs || LASTING.has(error.code))) throw history.summary(error);
-          const pauseMs = Math.min(MAX_PAUSE_MS, FIRST_PAUSE_MS * 2 ** (attempts - 1)) * (0.5 + clock.random() / 2);
-          // The deadline would cut another slow refusal short, and so turn a definite failure into an unknown outcome.
-          const nextMs = error.code === "no_leader" && triedAll ? failedAtMs - elapsedMs : FIRST_PAUSE_MS;
-          if (failedAtMs + pauseMs + nextMs >= budgetMs) throw history.summary(error);
+          retries ??= new Retries(error, repetitionOf(name, route, options), budgetMs, retryMs);
+          retries.record(error, node, failedAtMs - elapsedMs);
+          const pauseMs = retries.pauseMs(failedAtMs, clock.random());
+          if (pauseMs === undefined) break;
           // The next round reports an abort.
           await sleep(clock, pauseMs, signal).catch(() => {});
-          elapsedMs = clock.monotonicMs() - startMs;
-          // ↯ The machine sleeps for an hour, the cluster forgets the request id, and the retry publishes again.
-          if (elapsedMs >= budgetMs || ids.hasExpired(sequence, clock.wallMs())) throw history.summary(error);
         }
       }
+      throw retries.failure();
     } finally {
-      ids.finish(sequence);
+      if (sequence !== undefined) ids.finish(sequence);
     }
+  }
+
+  /** Resolves when no request id taken so far can execute after a later one. */
+  floorRaised(): Promise<void> {
+    return this.ids.floorRaised();
   }
 
   /** Writes a message or a cached value with the user's `stringify`. */
@@ -191,68 +186,8 @@ function waitOf({ wait }: Route, input: Fields): number {
   return waitMs > 0 && waitMs <= limits.maxWaitMs ? waitMs : 0;
 }
 
-/** The failed attempts of one call. */
-class Failures {
-  private unknown: MufakatError | undefined;
-  private refusal: MufakatError | undefined;
-
-  constructor(
-    private readonly isRead: boolean,
-    private readonly isDeduplicated: boolean,
-  ) {}
-
-  get isUnknown(): boolean {
-    return this.unknown !== undefined;
-  }
-
-  add(cause: unknown): MufakatError {
-    const error = cause instanceof MufakatError ? cause : new MufakatError("bad_request", messageOf(cause), { cause });
-    if (error.outcome === "unknown" && !this.isRead) this.unknown = error;
-    if (error.status !== undefined) this.refusal = error;
-    return error;
-  }
-
-  /** ↯ One node accepts a request and falls silent; the next has no leader and reports a definite failure. */
-  summary(last: MufakatError): MufakatError {
-    const { unknown } = this;
-    if (last.retryable && unknown !== undefined) {
-      const message = `${unknown.message} The request may have taken effect, or still may.`;
-      return unknown.status === undefined ? new MufakatError("outcome_unknown", message, unknown) : unknown;
-    }
-    const error = last.retryable ? (this.refusal ?? last) : last;
-    // The state machine answers a deduplicated retry with the first attempt's result.
-    const isDecided =
-      this.isDeduplicated && /^(not_held|not_owner|lock_held|stale_|deadlock|session_)/.test(error.code);
-    const outcome = unknown === undefined || isDecided ? "definite" : "unknown";
-    return Object.assign(error.outcome === outcome ? error : new MufakatError(error.code, error.message, error), {
-      outcome,
-    });
-  }
-}
-
-/** Numbers this client's changes to queues, so that the cluster executes each once (rule Q1). */
-class RequestIds {
-  private readonly client = randomId();
-  /** The wall time at which each unfinished request began. */
-  private readonly unfinished = new Map<number, number>();
-  private next = 1;
-  private floor = 1;
-
-  take(wallMs: number): number {
-    this.unfinished.set(this.next, wallMs);
-    return this.next++;
-  }
-
-  print(sequence: number): string {
-    return `${this.client}:${sequence}:${this.floor}`;
-  }
-
-  hasExpired(sequence: number, wallMs: number): boolean {
-    return wallMs - (this.unfinished.get(sequence) ?? wallMs) > limits.maxRetryMs;
-  }
-
-  finish(sequence: number): void {
-    if (!this.unfinished.delete(sequence)) return;
-    while (this.floor < this.next && !this.unfinished.has(this.floor)) this.floor++;
-  }
+function repetitionOf(name: OperationName, route: Route, { idempotencyKey, repeatable }: CallOptions): Repetition {
+  if (route.isRead === true) return "read";
+  if (route.takesId === true || (idempotencyKey !== undefined && HONOURS_KEY.test(name))) return "deduplicated";
+  return repeatable === true ? "harmless" : "unsafe";
 }

@@ -7,3 +7,19 @@ export { MufakatError } from "./errors.ts";
 export { RawJson } from "./json.ts";
 export type { Input, OperationName, Output } from "./operations.ts";
 export type { Transport } from "./transport.ts";
+export type {
+  Election,
+  Held,
+  HoldOptions,
+  Leader,
+  Lock,
+  LockOptions,
+  LockSet,
+  PermitOptions,
+  Permits,
+  Semaphore,
+} from "./locks/types.ts";
+export type { DeadLetter, Queue, QueueSettings, QueueStats, ScheduleOptions } from "./queue.ts";
+export type { Job } from "./queue/delivery.ts";
+export type { BatchMessage, MessageOptions, Published } from "./queue/messages.ts";
+export type { Worker, WorkOptions } from "./queue/worker.ts";

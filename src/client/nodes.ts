@@ -33,10 +33,6 @@ export class Nodes {
     this.nodes = options.urls.map((url) => this.create(url, undefined));
   }
 
-  get size(): number {
-    return this.nodes.length;
-  }
-
   /** @returns undefined if every open link has failed recently; call {@link connect} then */
   choose(operation: string, queue: unknown): RemoteNode | undefined {
     const id = this.options.followLeaders === false ? undefined : this.leaderOf(operation, queue);

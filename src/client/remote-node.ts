@@ -57,6 +57,7 @@ export class RemoteNode {
   send(request: Omit<Attempt, "resolve" | "reject">, timeoutMs: number, signal?: AbortSignal): Promise<unknown> {
     return new Promise((resolve, reject) => {
       if (this.link === undefined) throw connectionError(this.url, "the connection closed", "definite");
+      if (signal?.aborted === true) throw abortError(signal);
       const end = (): void => {
         this.pending.delete(giveUp);
         stopTimer();

@@ -193,6 +193,7 @@ export const limits = {
   maxWorkerMessages: 1_000,
   /** Messages that one client has accepted for publishing and the cluster has not confirmed. */
   maxUnconfirmedMessages: 100_000,
+  maxUnconfirmedBytes: 256 * 1024 * 1024,
   /** How long one fill token of the cache is valid, in ms. */
   maxFillMs: 600_000,
 

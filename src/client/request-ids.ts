@@ -1,0 +1,34 @@
+import { randomId } from "./clock.ts";
+
+/**
+ * Numbers a client's changes to queues, so that the cluster executes each once (rule Q1). The *floor* is the lowest
+ * unfinished sequence. The cluster forgets the results below it, and refuses late copies of those requests.
+ */
+export class RequestIds {
+  private readonly client = randomId();
+  private readonly unfinished = new Set<number>();
+  private next = 1;
+  private floor = 1;
+  /** In ascending order of floor. */
+  private readonly watchers: { readonly floor: number; readonly resolve: () => void }[] = [];
+
+  take(): number {
+    this.unfinished.add(this.next);
+    return this.next++;
+  }
+
+  print(sequence: number): string {
+    return `${this.client}:${sequence}:${this.floor}`;
+  }
+
+  finish(sequence: number): void {
+    this.unfinished.delete(sequence);
+    while (this.floor < this.next && !this.unfinished.has(this.floor)) this.floor++;
+    while ((this.watchers[0]?.floor ?? Infinity) <= this.floor) this.watchers.shift()?.resolve();
+  }
+
+  /** Resolves when the floor has passed every sequence taken so far. */
+  async floorRaised(): Promise<void> {
+    if (this.floor < this.next) await new Promise<void>((resolve) => this.watchers.push({ floor: this.next, resolve }));
+  }
+}

@@ -1,0 +1,75 @@
+import { MufakatError } from "./errors.ts";
+
+/** What a second attempt does if the first one took effect. */
+export type Repetition = "read" | "deduplicated" | "harmless" | "unsafe";
+
+const FIRST_PAUSE_MS = 20;
+const MAX_PAUSE_MS = 500;
+/** Another node may not have these errors, but waiting a few seconds will not cure them. */
+const LASTING = /^(internal|disk_full|store_full|no_ledger|quorum_at_risk)$/;
+/** A state machine returns these, and answers a deduplicated retry with the first attempt's result. */
+const DECIDED = /^(not_held|not_owner|lock_held|stale_token|stale_attempt|deadlock|session_expired)$/;
+
+/**
+ * The retry rules, applied to the failed attempts of one call. Times count from the start of the call.
+ *
+ * A temporary failure is retried until the deadline, unless an attempt may have taken effect and repeating it is unsafe.
+ * Once an attempt's outcome is unknown, a later refusal does not make the call's outcome definite (rule Q2).
+ */
+export class Retries {
+  private count = 0;
+  private readonly tried = new Set<object | undefined>();
+  private unknown: MufakatError | undefined;
+  private refusal: MufakatError | undefined;
+  private lastDurationMs = 0;
+
+  constructor(
+    private last: MufakatError,
+    private readonly repetition: Repetition,
+    private readonly deadlineMs: number,
+    private readonly retryMs: number,
+  ) {}
+
+  /** @param node undefined if no node could be reached */
+  record(error: MufakatError, node: object | undefined, durationMs: number): void {
+    this.count++;
+    this.tried.add(node);
+    this.last = error;
+    this.lastDurationMs = durationMs;
+    if (error.outcome === "unknown" && this.repetition !== "read") this.unknown = error;
+    if (error.status !== undefined) this.refusal = error;
+  }
+
+  /** @returns the pause before the next attempt, or undefined if the call has failed */
+  pauseMs(elapsedMs: number, jitter: number): number | undefined {
+    if (!this.last.retryable || (this.unknown !== undefined && this.repetition === "unsafe")) return undefined;
+    if (!this.mayTry(undefined, elapsedMs)) return undefined;
+    const pauseMs = Math.min(MAX_PAUSE_MS, FIRST_PAUSE_MS * 2 ** (this.count - 1)) * (0.5 + jitter / 2);
+    return elapsedMs + pauseMs + FIRST_PAUSE_MS < this.deadlineMs ? pauseMs : undefined;
+  }
+
+  /** Every node gets one attempt before the deadline. A second one must have a chance to succeed. */
+  mayTry(node: object | undefined, elapsedMs: number): boolean {
+    if (!this.tried.has(node)) return elapsedMs < this.deadlineMs;
+    const { code } = this.last;
+    // The deadline would cut another slow refusal short, and so turn a definite failure into an unknown outcome.
+    const neededMs = code === "no_leader" ? this.lastDurationMs : 0;
+    return elapsedMs < this.retryMs && elapsedMs + neededMs < this.deadlineMs && !LASTING.test(code);
+  }
+
+  /** ↯ One node accepts a request and falls silent; the next has no leader and reports a definite failure. */
+  failure(): MufakatError {
+    const { last, unknown } = this;
+    if (last.retryable && unknown !== undefined) {
+      const message = `${unknown.message} The request may have taken effect, or still may.`;
+      return unknown.status === undefined ? new MufakatError("outcome_unknown", message, unknown) : unknown;
+    }
+    const error = last.retryable ? (this.refusal ?? last) : last;
+    const isDecided = this.repetition === "deduplicated" && DECIDED.test(error.code);
+    const outcome = unknown === undefined || isDecided ? "definite" : "unknown";
+    // The attempts of a broken link share one error, so it must not be changed.
+    return error.outcome === outcome
+      ? error
+      : Object.assign(new MufakatError(error.code, error.message, error), { outcome });
+  }
+}

@@ -90,14 +90,14 @@ const constantRequest: Step = async (connection) => {
   await connection.request("POST", "/constant");
 };
 
-const lockPair: Step = async (connection, client) => {
+export const lockPair: Step = async (connection, client) => {
   const lock = await connection.request("POST", `/lock/bench-${client}?owner=client-${client}&ttl=60&timeout=0`);
   if (lock.status !== 200) throw new Error(`lock: ${lock.status} ${lock.body}`);
   const unlock = await connection.request("DELETE", `/lock/bench-${client}?owner=client-${client}`);
   if (unlock.status !== 200) throw new Error(`unlock: ${unlock.status} ${unlock.body}`);
 };
 
-async function drive(ports: readonly number[], outstanding: number, seconds: number, step: Step): Promise<Run> {
+export async function drive(ports: readonly number[], outstanding: number, seconds: number, step: Step): Promise<Run> {
   const connections = await Promise.all(
     Array.from({ length: outstanding }, (_, client) =>
       HttpConnection.open("127.0.0.1", ports[client % ports.length] ?? 0),

@@ -3,6 +3,7 @@ import { parseArgs } from "node:util";
 import { executableProgram, sourceProgram } from "../../test/support/process-cluster.ts";
 import { benchBacklog } from "./backlog.ts";
 import { cacheCommand } from "./cache/command.ts";
+import { benchClient } from "./client.ts";
 import { compareCommand } from "./compare/command.ts";
 import { benchEndurance } from "./endurance.ts";
 import { benchFailover } from "./failover.ts";
@@ -23,6 +24,7 @@ const USAGE = `npm run bench:load -- compare [--quick] [--parts rates,failovers,
 npm run bench:load -- queue [--quick] [--outstanding 1,64,256] [--batches 1,10,100] [--bodies 100,10000] [--queues 1] [--stores embedded,redis] [--runs 3] [--seconds 2] [--json FILE]
 npm run bench:load -- cache [--quick] [--runs 5] [--seconds 2] [--samples 1000] [--json FILE]
 npm run bench:load -- ledger [--quick] [--sizes 4,5,7] [--outstanding 1,64,256,1024] [--bodies 128,4096] [--faults crashed,silent] [--runs 3] [--seconds 2] [--samples 5] [--json FILE]
+npm run bench:load -- client [--parts locks,queues] [--warm 30] [--runs 5] [--seconds 10] [--json FILE]
 npm run bench:load -- mixed [--seconds 15] [--write] [--json FILE]
 npm run bench:load -- locks|failover|rolling|saturation|idle|endurance|restart|snapshots|backlog [--size 3] [--runs 5] [--seconds 4] [--kills 20] [--rounds 2] [--outstanding 1,64,256] [--operations 5000000] [--holds 200000] [--messages 2000000] [--json FILE]`;
 
@@ -36,6 +38,7 @@ function readArguments() {
         size: { type: "string", default: "3" },
         runs: { type: "string" },
         seconds: { type: "string" },
+        warm: { type: "string", default: "30" },
         kills: { type: "string", default: "20" },
         rounds: { type: "string", default: "2" },
         outstanding: { type: "string" },
@@ -69,6 +72,7 @@ function refuseUsage(): never {
 const program = existsSync(executableProgram[0] ?? "") ? executableProgram : sourceProgram;
 const size = Number(values.size);
 const seconds = values.seconds === undefined ? undefined : Number(values.seconds);
+const rounds = { warmSeconds: Number(values.warm), rounds: Number(values.runs ?? 5), seconds: seconds ?? 10 };
 const outstanding = numbers(values.outstanding);
 
 function numbers(list: string | undefined): number[] | undefined {
@@ -85,6 +89,8 @@ async function run(scenario: string | undefined): Promise<Record<string, Summary
         runs: Number(values.runs ?? 5),
         seconds: seconds ?? 4,
       });
+    case "client":
+      return benchClient(program, values.parts ?? "locks,queues", rounds);
     case "failover":
       return benchFailover({ program, size, kills: Number(values.kills) });
     case "rolling":

@@ -71,7 +71,7 @@ export function describeShape({ outstanding, batch, bodyBytes, queues }: Shape):
   return `${spread}, ${bodyBytes} B, batches of ${batch}, ${outstanding} outstanding`;
 }
 
-async function measure(contender: QueueContender, shape: Shape, seconds: number): Promise<Run> {
+export async function measure(contender: QueueContender, shape: Shape, seconds: number): Promise<Run> {
   const load = await contender.open(shape);
   const stall = new StallWatch(`${contender.row}, ${describeShape(shape)}`);
   try {

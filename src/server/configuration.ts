@@ -25,6 +25,25 @@ export const DEFAULT_CACHE: CacheConfiguration = { maxEntries: 1_000_000, maxByt
  */
 export const DEFAULT_IDLE_SECONDS = 240;
 
+/** How a node protects its ports. A running cluster moves through the values of each step from left to right. */
+export interface SecurityConfiguration {
+  readonly peerTls: "off" | "accept" | "dial" | "require";
+  readonly clientTls: "off" | "accept" | "require";
+  readonly tokens: "off" | "accept" | "require";
+  /** The path of the node's key, certificate and CA certificate. The file need not exist while no step uses it. */
+  readonly tlsFile?: string | undefined;
+  /** The path of the first admin token's hash. The file need not exist. */
+  readonly accessFile?: string | undefined;
+}
+
+export const NO_SECURITY: SecurityConfiguration = { peerTls: "off", clientTls: "off", tokens: "off" };
+
+export const ACCESS_FILE = "access.json";
+
+export function tlsFileName(nodeId: string): string {
+  return `${nodeId}.tls.pem`;
+}
+
 /** A node's validated settings. `cli/` builds them from flags, environment and defaults. */
 export interface NodeConfiguration {
   readonly nodeId: string;
@@ -58,6 +77,8 @@ export interface NodeConfiguration {
   readonly ledger?: LedgerIdentity | undefined;
   /** Loads the simulated Byzantine behaviours. Set only by `--chaos`, which requires loopback addresses. */
   readonly chaos?: (() => Promise<Adversaries>) | undefined;
+  /** Defaults to {@link NO_SECURITY}. */
+  readonly security?: SecurityConfiguration;
   /** Allows addresses beyond loopback without TLS. */
   readonly insecure: boolean;
   readonly heartbeatIntervalMs: number;

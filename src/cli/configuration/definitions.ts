@@ -120,6 +120,37 @@ const chaos = {
   brief: "Enable POST /pbft/simulate-byzantine (loopback only; discredits the key)",
 } as const;
 
+const security = {
+  tls: {
+    type: "text",
+    placeholder: "FILE",
+    brief: "This node's TLS key and certificate (default: ID.tls.pem beside --secrets)",
+  },
+  access: {
+    type: "text",
+    placeholder: "FILE",
+    brief: "Hash of the first admin token (default: access.json beside --secrets or --tls)",
+  },
+  peerTls: {
+    type: "choice",
+    placeholder: "STEP",
+    choices: ["off", "accept", "dial", "require"],
+    brief: "TLS between nodes: off, accept, dial or require (default: require beyond loopback)",
+  },
+  clientTls: {
+    type: "choice",
+    placeholder: "STEP",
+    choices: ["off", "accept", "require"],
+    brief: "TLS for clients: off, accept or require (default: require beyond loopback)",
+  },
+  tokens: {
+    type: "choice",
+    placeholder: "STEP",
+    choices: ["off", "accept", "require"],
+    brief: "Client tokens: off, accept or require (default: require beyond loopback)",
+  },
+} as const;
+
 const logLevel = {
   type: "choice",
   placeholder: "LEVEL",
@@ -189,6 +220,7 @@ export const nodeSettings = {
     placeholder: "FILE",
     brief: "This node's ledger key file; required with --genesis",
   },
+  ...security,
   chaos,
   insecure: { type: "switch", brief: "Allow non-loopback addresses, although there is no TLS yet" },
   ...times,

@@ -18,6 +18,7 @@ import { nodeSettings, variableName } from "./definitions.ts";
 import { genesisMembers, readLedger } from "./ledger.ts";
 import { loadSettings } from "./load-settings.ts";
 import { didYouMean } from "./nearest.ts";
+import { readSecurity } from "./security.ts";
 import { findVariable, type Setting, type SettingFlags, type Settings } from "./settings.ts";
 import { readCache, readRedis, redisSetting } from "./stores.ts";
 import { checkWorkingDirectory } from "./working-directory.ts";
@@ -59,6 +60,8 @@ export function nodeConfiguration(flags: NodeFlags, environment: Environment): C
   const members = readMembers(settings, nodeId) ?? genesisMembers(ledger, settings.find("join"));
   if (members !== undefined) checkMembers(members, nodeId, peerListen, settings);
   if (!insecure) refuseBeyondLoopback(listen, peerListen, members, settings);
+  const isExposed =
+    !insecure && [listen, peerListen, ...(members?.values() ?? [])].some(({ host }) => !isLoopback(host));
   const data = settings.find("data")?.text ?? `.mufakat/${nodeId}`;
   if (data === "" || data.includes("\0")) {
     throw new StartError(`${settings.source("data")} must be the path of a directory.`);
@@ -82,6 +85,7 @@ export function nodeConfiguration(flags: NodeFlags, environment: Environment): C
     redis: readRedis(redisSetting(settings, environment)),
     cache: readCache(settings, environment),
     ...ledger,
+    security: readSecurity(settings, nodeId, isExposed),
     insecure,
     ...readTimes(settings),
   };

@@ -31,6 +31,7 @@ describe("a node's configuration", () => {
       members: undefined,
       dataDirectory: ".mufakat/node1",
       cache: { maxEntries: 1_000_000, maxBytes: 128 * 1024 * 1024 },
+      security: { peerTls: "off", clientTls: "off", tokens: "off" },
       insecure: false,
       heartbeatIntervalMs: 50,
       electionTimeoutMs: 300,

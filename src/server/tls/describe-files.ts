@@ -1,0 +1,66 @@
+import { existsSync, statSync } from "node:fs";
+import { join } from "node:path";
+import { certifiedHosts, certifiedNode, validityFault } from "../../io/certificates.ts";
+import { StartError } from "../../kernel/start-error.ts";
+import { tlsFileName } from "../configuration.ts";
+import { CA_FILE, certifiedNodes } from "./key-directory.ts";
+import { readNodeCertificate } from "./node-certificate.ts";
+import { readPemFile } from "./pem-file.ts";
+
+/** The public facts of a certificate, as `mufakat certs` prints them. */
+export interface CertificateDescription {
+  readonly file: string;
+  readonly node: string | null;
+  readonly ca: boolean;
+  readonly names: readonly string[];
+  readonly issuer: string;
+  readonly valid_from: string;
+  readonly expires_at: string;
+  readonly sha256: string;
+  /** Why a node would refuse the file. */
+  readonly problem: string | null;
+}
+
+const REMEDY = 'Give a directory or a .pem file that "mufakat init" wrote.';
+
+/** Describes the certificates of a file or a key directory. @throws {StartError} if there are none */
+export function describeCertificates(path: string): CertificateDescription[] {
+  const isDirectory = existsSync(path) && statSync(path).isDirectory();
+  const files = isDirectory
+    ? [CA_FILE, ...certifiedNodes(path).map(tlsFileName)]
+        .map((name) => join(path, name))
+        .filter((file) => existsSync(file))
+    : [path];
+  const described = files.flatMap(describeFile);
+  if (described.length > 0) return described;
+  throw new StartError(`The ${isDirectory ? "directory" : "file"} ${path} has no certificate. ${REMEDY}`);
+}
+
+function describeFile(file: string): CertificateDescription[] {
+  return readPemFile(file, REMEDY).certificates.map((certificate) => {
+    const node = certifiedNode(certificate);
+    const fault = validityFault(certificate, Date.now());
+    const problem = node === undefined ? fault && `A certificate in ${file} ${fault.text}.` : startProblem(file, node);
+    return {
+      file,
+      node: node ?? null,
+      ca: certificate.ca,
+      names: certifiedHosts(certificate),
+      issuer: (certificate.issuer as string | undefined)?.replaceAll("\n", ", ") ?? "",
+      valid_from: certificate.validFromDate.toISOString(),
+      expires_at: certificate.validToDate.toISOString(),
+      sha256: certificate.fingerprint256,
+      problem: problem ?? null,
+    };
+  });
+}
+
+function startProblem(file: string, node: string): string | undefined {
+  try {
+    readNodeCertificate(file, node);
+    return undefined;
+  } catch (error) {
+    if (error instanceof StartError) return error.message;
+    throw error;
+  }
+}

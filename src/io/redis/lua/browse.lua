@@ -47,5 +47,7 @@ return once(function()
     if wanted == DEAD then showDead(text(found[i])) else showLive(text(found[i]), wanted) end
     shown = i
   end
-  return { shown < #found and 1 or 0, unpack(views) }
+  -- Without a view, the caller has no number from which to continue.
+  local isFull = shown == limit and #views > 0
+  return { (shown < #found or isFull) and 1 or 0, unpack(views) }
 end, {}, {}, {})

@@ -19,6 +19,14 @@ export const views: Topic = {
       expect((await queue.receive()).length).toBe(4);
     },
 
+    "fills a page of more than a hundred messages": async (queue) => {
+      await queue.configure({ maxDeliveries: 1 });
+      await queue.publish(...numbered(150));
+      expect((await queue.browse("ready", { limit: 120 })).length).toBe(120);
+      await queue.settle({ type: "nack", delayMs: 0 }, ...(await queue.receive({ max: 150 })));
+      expect((await queue.browse("dead", { limit: 200 })).length).toBe(150);
+    },
+
     "lists each message in exactly one state": async (queue) => {
       await queue.configure({ maxDeliveries: 1 });
       await queue.publish("dead", "out", "ready", message("delayed", { delayMs: HOUR_MS }));

@@ -114,7 +114,7 @@ export class Simulation implements World {
     const profile = losses ? { ...drawn, upgrades: false } : drawn;
     this.profile = withCache ? profileWithCache(profile, stream(7)) : profile;
     this.random = stream(1);
-    this.firstLevel = firstLevelOf({ cache: withCache, losses }, profile.upgrades);
+    this.firstLevel = firstLevelOf({ queues: withQueues, cache: withCache, losses }, profile.upgrades);
     if (withCache) this.cacheBounds = stream(7).pick(CACHE_BOUNDS);
     this.network = new SimNetwork(this.scheduler, stream(2), this.profile, this.tap);
     const first = firstConfiguration(this.profile.nodes);
@@ -264,8 +264,9 @@ export class Simulation implements World {
   };
 }
 
-/** Half of the runs begin with the previous release, one feature level below. */
-function firstLevelOf({ cache = false, losses = false }: SimParts, upgrades: boolean): number {
-  if (cache || losses || !upgrades) return FEATURE_LEVEL;
+/** Runs with upgrades begin at the level of the first release, and rise by one. */
+function firstLevelOf({ queues = false, cache = false, losses = false }: SimParts, upgrades: boolean): number {
+  // The queue workload has no command of a higher level, whose longer snapshots would change the course of its seeds.
+  if (cache || losses || !upgrades) return queues ? CORRECTIONS_LEVEL : FEATURE_LEVEL;
   return CORRECTIONS_LEVEL - 1;
 }

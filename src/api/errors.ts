@@ -275,6 +275,8 @@ const adviceByLimit: Readonly<Record<string, LimitAdvice>> = {
   maxOperationWindow: busy,
   maxLedgerRequests: busy,
   maxObservers: busy,
+  maxConnections: transient("The node has too many connections: share one client, or try another node."),
+  maxConnectionRequests: transient("The connection has too many requests under way: wait for some replies."),
   maxWaiters: transient(`${limits.maxWaiters} requests are already waiting for locks: retry later.`),
   maxWaitersPerLock: transient(`${limits.maxWaitersPerLock} requests are already waiting for this name: retry later.`),
   maxReceivers: transient(

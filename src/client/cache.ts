@@ -1,7 +1,144 @@
-import type { Caller } from "./caller.ts";
+import { limits } from "../kernel/limits.ts";
+import { type Loader, type LoadOptions, Loads } from "./cache/loads.ts";
+import type { Caller, RequestOptions } from "./caller.ts";
+import { inRange, MufakatError } from "./errors.ts";
+import type { RawJson } from "./json.ts";
+import type { Output } from "./operations.ts";
 
-export interface CacheMethods {}
+export interface CacheEntry<T> {
+  readonly value: T;
+  /** The JSON exactly as it was written. */
+  readonly text: string;
+  readonly version: string;
+  /** Undefined if the value has no TTL. */
+  readonly expiresInMs: number | undefined;
+}
 
-export function cacheMethods(_caller: Caller): CacheMethods {
-  return {};
+export interface CacheDeleteOptions extends RequestOptions {
+  /** The version that the key must have, or "none" for no value. Otherwise the call fails with `version_mismatch`. */
+  readonly ifVersion?: string | undefined;
+}
+
+export interface CacheSetOptions extends CacheDeleteOptions {
+  /** Without a TTL, the value stays until it is changed or evicted. */
+  readonly ttlMs?: number | undefined;
+}
+
+/** One key of the cache. `set` and `delete` are not retried after an unknown outcome: that could undo a later write. */
+export interface CacheKey<T> {
+  /**
+   * Returns the value, or undefined on a miss. It is never older than the last completed write.
+   *
+   * @example
+   * ```ts
+   * console.log((await cluster.cache<number>("visits").get()) ?? 0);
+   * ```
+   */
+  get(options?: RequestOptions): Promise<T | undefined>;
+
+  /**
+   * Like `get`, but also returns the version, the raw text and the remaining TTL.
+   *
+   * @example
+   * ```ts
+   * const visits = cluster.cache<number>("visits");
+   * const entry = await visits.read();
+   * await visits.set((entry?.value ?? 0) + 1, { ifVersion: entry?.version ?? "none" });
+   * ```
+   */
+  read(options?: RequestOptions): Promise<CacheEntry<T> | undefined>;
+
+  /**
+   * Writes the value. Afterwards no node returns an older one.
+   *
+   * @example
+   * ```ts
+   * const { version } = await cluster.cache("cart:7").set({ items: 3 }, { ttlMs: 60_000 });
+   * console.log(version);
+   * ```
+   */
+  set(value: T | RawJson, options?: CacheSetOptions): Promise<{ readonly version: string }>;
+
+  /**
+   * Deletes the value on all nodes. The result of a loader that is already running will not be stored.
+   *
+   * @returns whether there was a value
+   * @example
+   * ```ts
+   * await cluster.cache("cart:7").delete();
+   * ```
+   */
+  delete(options?: CacheDeleteOptions): Promise<boolean>;
+
+  /**
+   * Returns the value. On a miss, one caller in the cluster runs its loader and the others wait. The result is stored
+   * unless it is undefined or the key was written or deleted meanwhile. A loader's error reaches only its own caller.
+   *
+   * @example
+   * ```ts
+   * const price = await cluster.cache<number>("price:7").getOrLoad(async () => 995, { ttlMs: 30_000 });
+   * console.log(price);
+   * ```
+   */
+  getOrLoad(loader: Loader<T>, options?: LoadOptions): Promise<T>;
+}
+
+export interface CacheMethods {
+  /**
+   * Returns a handle for one key, without sending a request.
+   *
+   * @example
+   * ```ts
+   * const cart = cluster.cache<{ items: number }>("cart:7");
+   * await cart.set({ items: 3 });
+   * ```
+   */
+  cache<T = unknown>(key: string): CacheKey<T>;
+}
+
+export function cacheMethods(caller: Caller): CacheMethods {
+  const loads = new Loads(caller);
+  return { cache: (key) => cacheKey(caller, loads, key) };
+}
+
+function cacheKey<T>(caller: Caller, loads: Loads, key: string): CacheKey<T> {
+  const read: CacheKey<T>["read"] = async (options) => {
+    try {
+      const found = await caller.call("cache.read", { key }, options);
+      const json = jsonOf(found);
+      const value = caller.parse(json) as T;
+      return { value, text: json.text, version: found.version, expiresInMs: found.expires_in_ms };
+    } catch (error) {
+      const { code } = error as MufakatError;
+      if (code === "absent" || code === "lost") return undefined;
+      throw error;
+    }
+  };
+  return {
+    read,
+    get: async (options) => (await read(options))?.value,
+    async set(value, options = {}) {
+      const input = { key, data: caller.stringify(value), ttl: ttlOf(options), if_version: options.ifVersion };
+      return { version: (await caller.call("cache.write", input, options)).version };
+    },
+    async delete(options) {
+      const { status } = await caller.call("cache.delete", { key, if_version: options?.ifVersion }, options);
+      return status === "deleted";
+    },
+    async getOrLoad(loader, options = {}) {
+      const found = await loads.getOrLoad(key, loader, ttlOf(options), options);
+      // The loader's caller also gets the parsed JSON, so that a Date has the same type on a miss as on a hit.
+      return (found && caller.parse(jsonOf(found))) as T;
+    },
+  };
+}
+
+/** In seconds. */
+function ttlOf({ ttlMs }: CacheSetOptions): number | undefined {
+  return ttlMs === undefined ? undefined : inRange("ttlMs", ttlMs, limits.minCacheTtlMs, limits.maxCacheTtlMs) / 1000;
+}
+
+function jsonOf({ data, content }: Pick<Output<"cache.read">, "data" | "content">): RawJson {
+  if (data !== undefined) return data;
+  throw new MufakatError("bad_reply", `The value is ${content?.type}, not JSON: use cluster.call("cache.read").`);
 }

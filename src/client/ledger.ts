@@ -1,7 +1,167 @@
-import type { Caller } from "./caller.ts";
+import type { Caller, RequestOptions } from "./caller.ts";
+import { MufakatError } from "./errors.ts";
+import type { RawJson } from "./json.ts";
+import { type Certificate, checkCertificate, type Genesis, readGenesis } from "./ledger/certificate.ts";
+import { demand } from "./ledger/encoding.ts";
+import { Identities, type Identity } from "./ledger/identities.ts";
+import { badProof, entryOf, jsonOf, type LedgerEntry, type Parse, type Receipt, receiptOf } from "./ledger/receipt.ts";
+import type { Output } from "./operations.ts";
 
-export interface LedgerMethods {}
+export interface ReceiptOptions extends RequestOptions {
+  /** The contents of genesis.json. The call then fails with `bad_proof` unless the receipt proves the wanted entry. */
+  readonly genesis?: Genesis | string | undefined;
+}
 
-export function ledgerMethods(_caller: Caller): LedgerMethods {
-  return {};
+export interface SubmitOptions extends ReceiptOptions {
+  /** Your own identity for the request, so that another call or process can repeat it. */
+  readonly identity?: Identity | undefined;
+}
+
+export interface Ledger {
+  /**
+   * Appends a JSON object once, however often the client has to retry. If the outcome stays unknown, submit it again
+   * with the error's `details.identity`.
+   *
+   * @example
+   * ```ts
+   * const receipt = await cluster.ledger.submit({ operation: "transfer", amount: 100 });
+   * console.log(receipt.sequence);
+   * ```
+   */
+  submit<T extends object>(operation: T | RawJson, options?: SubmitOptions): Promise<Receipt<T>>;
+
+  /**
+   * Returns an entry's receipt. Fails with `unknown_entry` if the answering node has not executed the entry.
+   *
+   * @example
+   * ```ts
+   * const { sequence } = await cluster.ledger.submit({ amount: 100 });
+   * console.log((await cluster.ledger.entry(sequence)).operation);
+   * ```
+   */
+  entry<T = unknown>(sequence: number, options?: ReceiptOptions): Promise<Receipt<T>>;
+
+  /**
+   * Like `entry`, but proves the entry against the newest stable checkpoint if that covers it.
+   *
+   * @example
+   * ```ts
+   * const { sequence } = await cluster.ledger.submit({ amount: 100 });
+   * console.log((await cluster.ledger.proof(sequence)).certificate.executed.chain_hash);
+   * ```
+   */
+  proof<T = unknown>(sequence: number, options?: ReceiptOptions): Promise<Receipt<T>>;
+
+  /**
+   * Yields the entries in order, without proofs, from sequence `from` (default 1) to the end of the ledger.
+   *
+   * @example
+   * ```ts
+   * for await (const { sequence, operation } of cluster.ledger.entries()) console.log(sequence, operation);
+   * ```
+   */
+  entries<T = unknown>(
+    options?: RequestOptions & { readonly from?: number | undefined },
+  ): AsyncIterableIterator<LedgerEntry<T>>;
+
+  /**
+   * Returns one node's view of the validators, as `GET /pbft/status` does.
+   *
+   * @example
+   * ```ts
+   * console.log((await cluster.ledger.status()).primary);
+   * ```
+   */
+  status(options?: RequestOptions): Promise<Output<"ledger.status">>;
+}
+
+export interface LedgerMethods {
+  readonly ledger: Ledger;
+}
+
+/** The names that one submission tries while other processes' timestamps conflict with its own. */
+const MAX_NAMES = 8;
+
+export function ledgerMethods(caller: Caller): LedgerMethods {
+  const identities = new Identities(caller.clock);
+  const parse: Parse = (json) => caller.parse(json);
+  const reader =
+    (name: "ledger.entry" | "ledger.proof"): Ledger["entry"] =>
+    async (sequence, options = {}) => {
+      const genesis = await genesisOf(options);
+      const { certificate } = await caller.call(name, { sequence }, options);
+      await verify(certificate, genesis, "definite", () => certificate.sequence === sequence);
+      return receiptOf(certificate, parse);
+    };
+  const ledger: Ledger = {
+    submit: async (operation, options = {}) =>
+      receiptOf(await submit(caller, identities, caller.stringify(operation), options), parse),
+    entry: reader("ledger.entry"),
+    proof: reader("ledger.proof"),
+    async *entries<T>(options: Parameters<Ledger["entries"]>[0]) {
+      let from = options?.from;
+      do {
+        const page = await caller.call("ledger.entries", { from }, options);
+        for (const listed of page.entries) yield entryOf<T>(listed, parse);
+        from = page.entries.length === 0 ? undefined : page.next;
+      } while (from !== undefined);
+    },
+    status: (options) => caller.call("ledger.status", {}, options),
+  };
+  return { ledger };
+}
+
+async function submit(
+  caller: Caller,
+  identities: Identities,
+  operation: RawJson,
+  options: SubmitOptions,
+): Promise<Certificate> {
+  const genesis = await genesisOf(options);
+  for (let names = 1; ; names++) {
+    const identity = options.identity ?? identities.next();
+    const { client, timestamp } = identity;
+    // The node would accept a request without both, and execute each retry.
+    if (client === undefined) throw new MufakatError("bad_request", "identity must have a client and a timestamp.");
+    try {
+      const input = { operation, client, timestamp };
+      const { certificate } = await caller.call("ledger.submit", input, { ...options, repeatable: true });
+      const isWanted = (): boolean =>
+        certificate.client === client &&
+        certificate.timestamp === timestamp &&
+        jsonOf(certificate.operation).text.trim() === operation.text.trim();
+      await verify(certificate, genesis, "unknown", isWanted);
+      return certificate;
+    } catch (thrown) {
+      const error = thrown as MufakatError;
+      const { code, message, details } = error;
+      // ↯ An earlier attempt took effect, and a new identity appends the operation again.
+      if (error.outcome === "unknown") {
+        throw Object.assign(new MufakatError(code, message, error), { details: { ...details, identity } });
+      }
+      const isConflict = code === "stale_timestamp" || code === "timestamp_reused";
+      if (!isConflict || identity === options.identity || names === MAX_NAMES) throw error;
+      identities.abandon(client);
+    }
+  }
+}
+
+async function genesisOf({ genesis }: ReceiptOptions): Promise<Genesis | undefined> {
+  return genesis === undefined ? undefined : readGenesis(genesis);
+}
+
+/** ↯ A faulty node drops the request and answers with the valid certificate of another entry. */
+async function verify(
+  certificate: Certificate,
+  genesis: Genesis | undefined,
+  outcome: MufakatError["outcome"],
+  isWanted: () => boolean,
+): Promise<void> {
+  if (genesis === undefined) return;
+  try {
+    await checkCertificate(certificate, genesis);
+    demand(isWanted(), "it proves another entry");
+  } catch (cause) {
+    throw badProof(cause, outcome);
+  }
 }

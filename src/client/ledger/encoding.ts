@@ -1,0 +1,54 @@
+import { encoder } from "../json.ts";
+
+// The ledger's signed encoding (docs/ledger-protocol.md). The node's own code needs synchronous hashes, which WebCrypto
+// lacks. Every value is checked as it is encoded, so that no two JSON values give the same bytes.
+
+export type Bytes = Uint8Array<ArrayBuffer>;
+/** Raw bytes, or an integer that is written as a varint. */
+type Part = Bytes | number;
+
+export function demand(holds: boolean, flaw: string): asserts holds {
+  if (!holds) throw new Error(flaw);
+}
+
+export function count(value: number): number {
+  demand(Number.isSafeInteger(value) && value >= 0, "a number is missing or malformed");
+  return value;
+}
+
+export function fromHex(text: string | undefined, length = 32): Bytes {
+  const isHex = typeof text === "string" && text.length === 2 * length && /^[0-9a-f]*$/.test(text);
+  demand(isHex, "a hash, key or signature is missing or malformed");
+  return Uint8Array.from({ length }, (_, at) => parseInt(text.slice(2 * at, 2 * at + 2), 16));
+}
+
+export function toHex(bytes: Bytes): string {
+  return Array.from(bytes, (byte) => byte.toString(16).padStart(2, "0")).join("");
+}
+
+/** A lone surrogate would have the same bytes as U+FFFD. */
+export function utf8(text: string): Bytes {
+  demand(typeof text === "string" && !/\p{Cs}/u.test(text), "a text is missing or malformed");
+  return encoder.encode(text);
+}
+
+export function join(...parts: Part[]): Bytes {
+  const bytes: number[] = [];
+  for (const part of parts) {
+    if (part instanceof Uint8Array) for (const byte of part) bytes.push(byte);
+    else {
+      let rest = count(part);
+      for (; rest >= 128; rest = Math.floor(rest / 128)) bytes.push(128 + (rest % 128));
+      bytes.push(rest);
+    }
+  }
+  return Uint8Array.from(bytes);
+}
+
+export function sized(bytes: Bytes): Bytes {
+  return join(bytes.length, bytes);
+}
+
+export async function sha256(...parts: Part[]): Promise<Bytes> {
+  return new Uint8Array(await crypto.subtle.digest("SHA-256", join(...parts)));
+}

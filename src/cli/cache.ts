@@ -1,23 +1,30 @@
 /** The `cache` commands. */
 import { buildCommand, buildRouteMap } from "@stricli/core";
-import { runCacheBatch } from "../api/cache/batch.ts";
 import { isJsonType } from "../api/cache/content.ts";
 import { deleteEntry, writeContent } from "../api/cache/entries.ts";
-import { cacheStatistics } from "../api/cache/statistics.ts";
-import type { OperationOutput } from "../api/operation.ts";
+import type { Caller } from "../client/caller.ts";
+import type { Output } from "../client/operations.ts";
 import { formatHostPort } from "../kernel/addresses.ts";
-import { elementSlices, memberSlice } from "../kernel/json-slices.ts";
-import { httpGet } from "../server/http-request.ts";
+import { callNode } from "../server/node-client.ts";
 import { CliError, type CliErrorCode, errorText } from "./cli-error.ts";
-import { ask, askCluster, askForText, clientAddress, ClusterClient } from "./cluster-client.ts";
+import { ask, askCluster, clientAddress, clusterClient } from "./cluster-client.ts";
 import type { CliContext } from "./context.ts";
 import { exitCode } from "./exit-code.ts";
-import { type ClientFlags, fieldFlag, jsonFlag, secondsBetween, textFlag, urlFlag, urlsFlag } from "./flags.ts";
+import {
+  type ClientFlags,
+  fieldFlag,
+  jsonFlag,
+  numberFlag,
+  secondsBetween,
+  textFlag,
+  urlFlag,
+  urlsFlag,
+} from "./flags.ts";
 import { help } from "./help.ts";
 import { jsonOf, readAll } from "./input.ts";
 import { nodeUrl, nodeUrls } from "./node-url.ts";
 import { jsonLine, jsonText, plain, printExactly, tableText } from "./output.ts";
-import { cachePath, queryText } from "./paths.ts";
+import { validKey } from "./names.ts";
 import { pause } from "./pause.ts";
 
 const keyParameter = { parse: String, brief: "Cache key", placeholder: "KEY" } as const;
@@ -36,15 +43,15 @@ const getCommand = buildCommand<ClientFlags, [string], CliContext>({
     flags: { url: urlsFlag, json: jsonFlag },
   },
   async func({ url, json }, key) {
-    cachePath(key);
-    const found = await readValue(new ClusterClient(nodeUrls(url, this.environment)), key);
+    validKey(key);
+    const found = await readValue(clusterClient(nodeUrls(url, this.environment)), key);
     if (found instanceof CliError) throw found;
     printValue(this, found, json);
   },
 });
 
 interface SetFlags extends ClientFlags {
-  readonly ttl?: string;
+  readonly ttl?: number;
   readonly ifVersion?: string;
   readonly type?: string;
 }
@@ -69,7 +76,7 @@ const setCommand = buildCommand<SetFlags, [string, string?], CliContext>({
       ],
     },
     flags: {
-      ttl: fieldFlag(writeContent.input, "ttl", "Time to live in seconds", "SECONDS"),
+      ttl: numberFlag(writeContent.input, "ttl", "Time to live in seconds", "SECONDS"),
       ifVersion: fieldFlag(
         writeContent.input,
         "if_version",
@@ -82,14 +89,13 @@ const setCommand = buildCommand<SetFlags, [string, string?], CliContext>({
     },
   },
   async func({ ttl, ifVersion, type = JSON_TYPE, url, json }, key, value) {
-    const path = cachePath(key);
+    validKey(key);
     const given = value === undefined ? await readAll(this.input(), "the value") : new TextEncoder().encode(value);
     const remedy = "Other content needs --type, such as --type text/plain.";
-    const body = isJsonType(type) ? jsonOf(given, "the value", { remedy }).bytes : given;
-    const target = path + queryText({ ttl, if_version: ifVersion });
-    const client = new ClusterClient(nodeUrls(url, this.environment));
-    const request = { method: "PUT", target, body, contentType: type, isOnce: true } as const;
-    const written = await ask(client, writeContent, request);
+    const body = isJsonType(type) ? jsonOf(given, "the value", { remedy }).text : given;
+    const content = { type, base64: Buffer.from(body).toString("base64") };
+    const client = clusterClient(nodeUrls(url, this.environment));
+    const written = await ask(client, "cache.writeContent", { key, content, ttl, if_version: ifVersion });
     this.process.stdout.write(json ? jsonText(written) : `${written.version}\n`);
   },
 });
@@ -113,9 +119,9 @@ const delCommand = buildCommand<DelFlags, [string], CliContext>({
     },
   },
   async func({ ifVersion, url, json }, key) {
-    const target = cachePath(key) + queryText({ if_version: ifVersion });
-    const client = new ClusterClient(nodeUrls(url, this.environment));
-    const deleted = await ask(client, deleteEntry, { method: "DELETE", target, isOnce: true });
+    validKey(key);
+    const client = clusterClient(nodeUrls(url, this.environment));
+    const deleted = await ask(client, "cache.delete", { key, if_version: ifVersion });
     const text = deleted.status === "deleted" ? plain`deleted ${key}\n` : plain`there was no value for ${key}\n`;
     this.process.stdout.write(json ? jsonText(deleted) : text);
   },
@@ -148,7 +154,7 @@ const watchCommand = buildCommand<WatchFlags, [string], CliContext>({
     },
   },
   async func(flags, key) {
-    cachePath(key);
+    validKey(key);
     const stop = new AbortController();
     const end = this.signals.subscribe(() => stop.abort());
     try {
@@ -162,7 +168,7 @@ const watchCommand = buildCommand<WatchFlags, [string], CliContext>({
 });
 
 async function watch(context: CliContext, flags: WatchFlags, key: string, signal: AbortSignal): Promise<void> {
-  const client = new ClusterClient(nodeUrls(flags.url, context.environment));
+  const client = clusterClient(nodeUrls(flags.url, context.environment));
   const { stderr } = context.process;
   let shown: string | undefined;
   while (!signal.aborted) {
@@ -191,9 +197,8 @@ interface ReadValue {
  * Reads a key, or returns the error that explains why it has no value. Uses a batch of one because a batch reply is
  * JSON for every content type.
  */
-async function readValue(client: ClusterClient, key: string, signal?: AbortSignal): Promise<ReadValue | CliError> {
-  const body = new TextEncoder().encode(JSON.stringify({ operations: [{ op: "get", key }] }));
-  const { output, text } = await askForText(client, runCacheBatch, { method: "POST", target: "/cache", body, signal });
+async function readValue(client: Caller, key: string, signal?: AbortSignal): Promise<ReadValue | CliError> {
+  const output = await ask(client, "cache.batch", { operations: [{ op: "get", key }] }, { signal, repeatable: true });
   const [result] = output.results;
   if (result?.status === "failed") {
     const { code, message, details } = result.error;
@@ -206,11 +211,9 @@ async function readValue(client: ClusterClient, key: string, signal?: AbortSigna
   }
   if (result?.status !== "found")
     throw new CliError("unreachable", "the server answered, but is not a compatible mufakat node.");
-  const own = elementSlices(memberSlice(new TextEncoder().encode(text), "results") ?? new Uint8Array(0))[0];
-  const data = own && memberSlice(own, "data");
-  const { version, content } = result;
-  const value = data === undefined ? bytesOf(content) : jsonLine(data);
-  return { version, value, line: own === undefined ? "" : jsonLine(own) };
+  const { version, data, content } = result;
+  const value = data === undefined ? Buffer.from(content?.base64 ?? "", "base64") : jsonLine(data);
+  return { version, value, line: jsonLine(result, { data: true }) };
 }
 
 /** Prints JSON with a trailing newline, and other content unchanged. */
@@ -218,12 +221,7 @@ function printValue(context: CliContext, { value, line }: ReadValue, asJson: boo
   printExactly(context, asJson ? `${line}\n` : typeof value === "string" ? `${value}\n` : value);
 }
 
-function bytesOf(content: unknown): Uint8Array {
-  const { base64 } = content as { readonly base64: string };
-  return Buffer.from(base64, "base64");
-}
-
-type Statistics = OperationOutput<typeof cacheStatistics>;
+type Statistics = Output<"cache.statistics">;
 
 const TIMEOUT_MS = 2_000;
 
@@ -236,7 +234,7 @@ const statsCommand = buildCommand<ClientFlags, [], CliContext>({
   async func(flags) {
     const url = nodeUrl(flags.url, this.environment);
     const cluster = await askCluster(url, TIMEOUT_MS);
-    if (typeof cluster === "string") throw new CliError("unreachable", `${url} ${cluster}`);
+    if (typeof cluster === "string") throw new CliError("unreachable", cluster);
     const asked = cluster.members.map(async (member) => {
       const address = clientAddress(member);
       const at = member.node_id === cluster.node_id ? url : address && `http://${formatHostPort(address)}`;
@@ -255,12 +253,8 @@ const statsCommand = buildCommand<ClientFlags, [], CliContext>({
   },
 });
 
-async function statisticsOf(url: string): Promise<Statistics | undefined> {
-  try {
-    return cacheStatistics.output.safeParse((await httpGet(`${url}/cache`, TIMEOUT_MS)).body).data;
-  } catch {
-    return undefined;
-  }
+function statisticsOf(url: string): Promise<Statistics | undefined> {
+  return callNode(url, "cache.statistics", {}, { timeoutMs: TIMEOUT_MS }).catch(() => undefined);
 }
 
 function cells({ entries, bytes, states, hits, misses, invalidations, evictions, has_lease }: Statistics): string[] {

@@ -1,314 +1,148 @@
-import type { z } from "zod";
+/** Connects the commands to the client library, and turns its failures into the CLI's messages and exit codes. */
 import { clusterStatus } from "../api/cluster.ts";
-import { type ErrorBody, type ErrorCode, errorCodes } from "../api/errors.ts";
-import type { Operation, OperationOutput } from "../api/operation.ts";
+import { type ErrorCode, errorCodes } from "../api/errors.ts";
+import type { OperationOutput } from "../api/operation.ts";
+import { Caller, type CallOptions } from "../client/caller.ts";
+import { systemClock } from "../client/clock.ts";
+import { messageOf, MufakatError } from "../client/errors.ts";
+import type { Input, OperationName, Output } from "../client/operations.ts";
+import type { ClusterView, Link, LinkEvents } from "../client/transport.ts";
 import { formatHostPort, type HostPort } from "../kernel/addresses.ts";
-import { type HttpAnswer, httpGet, httpRequest } from "../server/http-request.ts";
+import { limits } from "../kernel/limits.ts";
+import { callNode, nodeTransport } from "../server/node-client.ts";
 import { CliError } from "./cli-error.ts";
 import { parseHostPort, PEER_PORT_OFFSET } from "./configuration/addresses.ts";
 import { exitCode } from "./exit-code.ts";
-import { pause } from "./pause.ts";
 
-/** No node gave a final answer. */
-export class Unreachable extends Error {
-  override name = "Unreachable";
-
-  constructor(
-    message: string,
-    /** The last error code that a node returned, if any. */
-    readonly lastCode?: ErrorCode | undefined,
-    /** Describes an attempt that may have taken effect, regardless of how later attempts failed. */
-    readonly unknown?: string | undefined,
-  ) {
-    super(message);
-  }
-}
-
-/** An attempt without a final answer. `why` completes a sentence that starts with the node's address. */
-interface Failure {
-  readonly why: string;
-  readonly code?: ErrorCode | undefined;
-  /** The request may have taken effect, or still may. */
-  readonly isUnknown?: boolean;
-}
-
-interface ClientCall {
-  readonly method: "GET" | "POST" | "PUT" | "DELETE";
-  /** Builds the path and query for each attempt, so that a retry can ask for a shorter wait. */
-  readonly target: () => string;
-  /** Timeout of one attempt. */
-  readonly attemptMs: number;
-  /** Retry deadline, by `performance.now()`. Every node is tried at least once. */
-  readonly untilMs: number;
-  /** Lets the cluster deduplicate retries (rule Q1). */
-  readonly idempotencyKey?: string;
-  /** JSON, unless `contentType` says otherwise. */
-  readonly body?: Uint8Array | undefined;
-  readonly contentType?: string | undefined;
-  /**
-   * Do not retry after an unknown outcome. ↯ A cache write succeeds and its reply is lost; another client writes the
-   * key; the retry overwrites the newer value.
-   */
-  readonly isOnce?: boolean;
-  readonly signal?: AbortSignal | undefined;
-}
-
-export interface ClientAnswer extends HttpAnswer {
-  /** `performance.now()` just before the answered attempt was sent. */
-  readonly sentAtMs: number;
-}
-
-interface KnownNode {
-  readonly url: string;
-  /**
-   * Set once the node has identified itself as a member. Until then it gets no requests, which may carry session ids.
-   */
-  nodeId: string | undefined;
-}
-
-const CHECK_MS = 2_000;
-const PAUSE_BETWEEN_ROUNDS_MS = 100;
-
-/**
- * The HTTP client behind the client commands. It sticks to the node that answered last, and fails over to the next when
- * that one is down or has no leader. It starts with the given addresses and discovers the other members from the nodes
- * it contacts.
- */
-export class ClusterClient {
-  private readonly nodes: KnownNode[];
-  private preferred = 0;
-  private clusterId: string | undefined;
-
-  constructor(urls: readonly string[]) {
-    this.nodes = urls.map((url) => ({ url, nodeId: undefined }));
-  }
-
-  /** @throws {Unreachable} */
-  async call(call: ClientCall): Promise<ClientAnswer> {
-    let lastError: Unreachable | undefined;
-    let unknown: string | undefined;
-    for (let failures = 0; ;) {
-      const node = this.nodes[this.preferred];
-      if (node === undefined) throw new Unreachable("none of the addresses belongs to a node of this cluster.");
-      const answer = await this.attempt(node, call);
-      if (!("why" in answer)) return answer;
-      if (call.isOnce === true && answer.isUnknown === true) {
-        throw new Unreachable(
-          `${node.url} ${answer.why} The request may have taken effect: check before you retry.`,
-          "outcome_unknown",
-        );
-      }
-      failures += 1;
-      if (call.method !== "GET" && answer.isUnknown === true) unknown = `${node.url} ${unknownOutcomeText(answer)}`;
-      // Prefer an error from a node, such as `no_leader`, to a connection failure.
-      if (answer.code !== undefined || lastError?.lastCode === undefined) {
-        lastError = new Unreachable(`${node.url} ${answer.why}`, answer.code);
-      }
-      this.failOver(node);
-      const roundIsOver = failures >= this.nodes.length;
-      if (call.signal?.aborted === true || (roundIsOver && performance.now() >= call.untilMs)) {
-        // ↯ One node accepts the request and stops responding; the next has no leader and reports a definite failure.
-        throw unknown === undefined ? lastError : new Unreachable(lastError.message, lastError.lastCode, unknown);
-      }
-      if (roundIsOver && failures % this.nodes.length === 0) await pause(PAUSE_BETWEEN_ROUNDS_MS, call.signal);
-    }
-  }
-
-  /** @returns a final answer, or the reason for trying another node */
-  private async attempt(node: KnownNode, call: ClientCall): Promise<ClientAnswer | Failure> {
-    const { method, attemptMs, idempotencyKey, body, contentType, signal } = call;
-    if (node.nodeId === undefined) {
-      const refusal = await this.check(node, Math.min(CHECK_MS, attemptMs));
-      if (refusal !== undefined) return { why: refusal };
-    }
-    const headers = {
-      ...(idempotencyKey !== undefined && { "idempotency-key": idempotencyKey }),
-      ...(contentType !== undefined && { "content-type": contentType }),
-    };
-    const sentAtMs = performance.now();
-    try {
-      const answer = await httpRequest(method, `${node.url}${call.target()}`, {
-        timeoutMs: attemptMs,
-        headers,
-        body,
-        signal,
-      });
-      if (isFinal(answer)) return { ...answer, sentAtMs };
-      const code = errorCode(answer);
-      const isUnknown = code === undefined || errorCodes[code].outcome === "unknown";
-      return { why: `answered ${answer.status}: ${errorMessage(answer)}`, code, isUnknown };
-    } catch (error) {
-      const why = `does not answer: ${error instanceof Error ? error.message : String(error)}.`;
-      // A refused connection means that the request was never sent.
-      return { why, isUnknown: !(error instanceof Error && "code" in error && error.code === "ECONNREFUSED") };
-    }
-  }
-
-  /** Verifies a node's identity and discovers other members from it. @returns why the node cannot be used, if so */
-  private async check(node: KnownNode, timeoutMs: number): Promise<string | undefined> {
-    const cluster = await askCluster(node.url, timeoutMs);
-    if (typeof cluster === "string") return cluster;
-    this.clusterId ??= cluster.cluster_id;
-    const isDuplicate = this.nodes.some((other) => other !== node && other.nodeId === cluster.node_id);
-    if (cluster.cluster_id !== this.clusterId || isDuplicate) {
-      this.remove(node);
-      return isDuplicate ? `is ${cluster.node_id} under another name.` : "belongs to another cluster.";
-    }
-    node.nodeId = cluster.node_id;
-    this.learn(cluster);
-    return undefined;
-  }
-
-  private learn({ members }: ClusterStatus): void {
-    for (const member of members) {
-      const address = clientAddress(member);
-      if (address === undefined || this.nodes.some((node) => node.nodeId === member.node_id)) continue;
-      const url = `http://${formatHostPort(address)}`;
-      if (!this.nodes.some((node) => node.url === url)) this.nodes.push({ url, nodeId: undefined });
-    }
-  }
-
-  private failOver(node: KnownNode): void {
-    if (this.nodes[this.preferred] === node) this.preferred = (this.preferred + 1) % this.nodes.length;
-  }
-
-  private remove(node: KnownNode): void {
-    const index = this.nodes.indexOf(node);
-    if (index === -1) return;
-    this.nodes.splice(index, 1);
-    if (this.preferred > index) this.preferred -= 1;
-    if (this.preferred >= this.nodes.length) this.preferred = 0;
-  }
-}
-
-/** Adds a warning about the unknown outcome, unless the node's message already has one. */
-function unknownOutcomeText({ why, code }: Failure): string {
-  return code === "outcome_unknown" ? why : `${why} The request may have taken effect, or still may.`;
-}
-
-/** An answer is final if a retry, on this node or another, would not change it. */
-function isFinal({ status }: HttpAnswer): boolean {
-  return status !== 429 && status < 500;
-}
-
-/** Returns the API error code of a reply, if it has a known one. */
-export function errorCode({ body }: HttpAnswer): ErrorCode | undefined {
-  const code = (body as Partial<ErrorBody> | undefined)?.error?.code;
-  return code !== undefined && Object.hasOwn(errorCodes, code) ? code : undefined;
-}
-
-export function errorMessage({ status, body }: HttpAnswer): string {
-  const message = (body as Partial<ErrorBody> | undefined)?.error?.message;
-  return typeof message === "string" ? message : `status ${status}`;
-}
-
-export function errorDetails({ body }: HttpAnswer): unknown {
-  return (body as Partial<ErrorBody> | undefined)?.error?.details;
-}
+export type ClusterStatus = OperationOutput<typeof clusterStatus>;
 
 const ATTEMPT_MS = 10_000;
 const RETRY_WINDOW_MS = 2_000;
-
-export type OperationRequest = Pick<
-  ClientCall,
-  "method" | "idempotencyKey" | "body" | "contentType" | "isOnce" | "signal"
-> & {
-  readonly target: string;
-  /** Added to the timeout of a request that waits on the server. */
-  readonly waitMs?: number;
-};
-
-/**
- * Runs one operation on the cluster and validates the reply.
- *
- * @throws {CliError} with the node's error code, or `unreachable`
- */
-export async function ask<Output extends z.ZodType>(
-  client: ClusterClient,
-  operation: Operation<z.ZodType, Output>,
-  request: OperationRequest,
-): Promise<z.output<Output>> {
-  return (await askForText(client, operation, request)).output;
-}
-
-/** Like {@link ask}, but also returns the raw reply. @throws {CliError} */
-export async function askForText<Output extends z.ZodType>(
-  client: ClusterClient,
-  operation: Operation<z.ZodType, Output>,
-  { target, waitMs = 0, ...request }: OperationRequest,
-): Promise<{ readonly output: z.output<Output>; readonly text: string }> {
-  try {
-    const answer = await client.call({
-      ...request,
-      target: () => target,
-      attemptMs: ATTEMPT_MS + waitMs,
-      untilMs: performance.now() + RETRY_WINDOW_MS,
-    });
-    const code = errorCode(answer);
-    if (code !== undefined) {
-      // The CLI built the request, so `bad_request` can only mean an invalid flag or argument.
-      const end = code === "bad_request" ? { exitCode: exitCode.usage } : {};
-      throw new CliError(code, errorMessage(answer), { details: errorDetails(answer), ...end });
-    }
-    const parsed = operation.output.safeParse(answer.status === 200 ? answer.body : undefined);
-    if (parsed.success) return { output: parsed.data, text: answer.text ?? "" };
-    throw new CliError("unreachable", `the server answered ${answer.status}, but is not a compatible mufakat node.`);
-  } catch (error) {
-    throw error instanceof Unreachable ? unreachable(error) : error;
-  }
-}
-
-/** Reports `outcome_unknown` if any attempt may have taken effect; otherwise the last error code received. */
-function unreachable({ message, lastCode, unknown }: Unreachable): CliError {
-  if (unknown !== undefined) return new CliError("outcome_unknown", unknown, { exitCode: exitCode.unavailable });
-  return new CliError(lastCode ?? "unreachable", message, { exitCode: exitCode.unavailable });
-}
-
 /** Exceeds the node's own timeout for two consecutive membership changes. */
 const CLUSTER_CHANGE_TIMEOUT_MS = 20_000;
 
 /**
- * Sends one request to one node. Cluster changes are not retried, because a retry could find the change already made.
- *
- * @throws {CliError} with the node's error code, or `unreachable`
+ * Creates the client of a command. It stays on the first node that works, and fails over to the other members. Each
+ * call bounds its time with `attemptMs` and `retryMs`, so that every node is tried.
  */
-export async function askNode<Output extends z.ZodType>(
-  url: string,
-  operation: Operation<z.ZodType, Output>,
-  request: { readonly method: "POST" | "DELETE"; readonly target: string },
-): Promise<z.output<Output>> {
-  const answer = await send(url, request.method, request.target);
-  const parsed = operation.output.safeParse(answer.status === 200 ? answer.body : undefined);
-  if (parsed.success) return parsed.data;
-  const code = errorCode(answer);
-  if (code !== undefined) throw new CliError(code, errorMessage(answer), { details: errorDetails(answer) });
-  throw new CliError("unreachable", `${url} answered ${answer.status}, but is not a compatible mufakat node.`);
+export function clusterClient(urls: readonly string[]): Caller {
+  return new Caller({
+    urls,
+    transport: openLink,
+    clock: systemClock,
+    followLeaders: false,
+    timeoutMs: limits.maxRetryMs,
+  });
 }
 
-async function send(url: string, method: "POST" | "DELETE", target: string): Promise<HttpAnswer> {
+async function openLink(url: string, events: LinkEvents): Promise<Link> {
+  const onView = (view: ClusterView): void => events.onView(withGuessedAddresses(view));
+  const link = await nodeTransport(url, { ...events, onView }).catch((error: unknown) => {
+    throw new MufakatError("no_connection", unusableText(error), { url, retryable: true });
+  });
+  return {
+    ...link,
+    view: withGuessedAddresses(link.view),
+    // Earlier releases refuse this field. A command's changes to queues have a key or a dedupe id, or are repeatable.
+    send: (attempt) => link.send({ ...attempt, input: { ...attempt.input, request_id: undefined } }),
+  };
+}
+
+/** A wrong guess is harmless: the client sends no request to a node of another cluster. */
+function withGuessedAddresses(view: ClusterView): ClusterView {
+  const members = (view as ClusterStatus).members.map((member) => {
+    const address = clientAddress(member);
+    return { ...member, address: address === undefined ? null : formatHostPort(address) };
+  });
+  return { ...view, members };
+}
+
+/** Runs one operation on the cluster. @throws {CliError} with the node's error code, or `unreachable` */
+export async function ask<Name extends OperationName>(
+  client: Caller,
+  name: Name,
+  input: Input<Name>,
+  options: CallOptions = {},
+): Promise<Output<Name>> {
   try {
-    return await httpRequest(method, `${url}${target}`, { timeoutMs: CLUSTER_CHANGE_TIMEOUT_MS });
+    return await client.call(name, input, { attemptMs: ATTEMPT_MS, retryMs: RETRY_WINDOW_MS, ...options });
   } catch (error) {
-    const why = error instanceof Error ? error.message : String(error);
-    throw new CliError("unreachable", `${url} does not answer: ${why}.`);
+    throw error instanceof MufakatError ? commandError(error) : error;
   }
 }
 
-export type ClusterStatus = OperationOutput<typeof clusterStatus>;
+/** Options that make the cluster execute a change once, however often it is retried (rule Q1). */
+export function once(): CallOptions {
+  return { idempotencyKey: crypto.randomUUID() };
+}
+
+export function commandError(error: MufakatError): CliError {
+  const { message, details, outcome } = error;
+  const code = nodeCode(error);
+  if (isRefusal(error)) {
+    // The CLI built the request, so `bad_request` can only mean an invalid flag or argument.
+    return new CliError(code, message, { details, ...(code === "bad_request" && { exitCode: exitCode.usage }) });
+  }
+  const unavailable = { exitCode: exitCode.unavailable };
+  if (outcome === "definite") return new CliError(code, failureText(error), unavailable);
+  const warning = message.includes("may have taken effect") ? "" : " The request may have taken effect, or still may.";
+  return new CliError("outcome_unknown", failureText(error) + warning, unavailable);
+}
+
+/** Whether the request itself was refused. Any other failure means that the cluster is unavailable or overloaded. */
+export function isRefusal(error: MufakatError): boolean {
+  const code = nodeCode(error);
+  return code !== "limit" && code !== "unreachable" && errorCodes[code].status < 500;
+}
+
+/** An address that belongs to another cluster counts as unreachable. */
+function nodeCode({ code, status }: MufakatError): ErrorCode {
+  return isApiCode(code) && (code !== "wrong_cluster" || status !== undefined) ? code : "unreachable";
+}
+
+export function isApiCode(code: string): code is ErrorCode {
+  return Object.hasOwn(errorCodes, code);
+}
+
+/** Describes a failure, starting with the node's address. */
+export function failureText({ url, status, message }: MufakatError): string {
+  return status === undefined ? message : `${url} answered ${status}: ${message}`;
+}
+
+/** Explains why a node did not identify itself: it may be down, still be starting, or reject the Host header. */
+function unusableText(error: unknown): string {
+  if (!(error instanceof MufakatError)) return messageOf(error);
+  if (error.code !== "no_connection") return failureText(error);
+  return error.message.replace(/: (.*)\.$/, " ($1): start it, or choose another node with --url.");
+}
+
+/**
+ * Sends a cluster change to one node. It is not retried, because a retry could find the change already made.
+ *
+ * @throws {CliError} with the node's error code, or `unreachable`
+ */
+export async function askNode<Name extends OperationName>(
+  url: string,
+  name: Name,
+  input: Input<Name>,
+): Promise<Output<Name>> {
+  try {
+    return await callNode(url, name, input, { timeoutMs: CLUSTER_CHANGE_TIMEOUT_MS });
+  } catch (error) {
+    if (!(error instanceof MufakatError)) throw error;
+    const { message, details, status } = error;
+    const isAnswer = status !== undefined || isRefusal(error);
+    throw new CliError(isAnswer ? nodeCode(error) : "unreachable", message, { details });
+  }
+}
 
 /** Fetches a node's local view of the cluster, which needs no leader. On failure, returns the reason. */
 export async function askCluster(url: string, timeoutMs: number): Promise<ClusterStatus | string> {
   try {
-    const { status, body } = await httpGet(`${url}/cluster?consistency=local`, timeoutMs);
-    const parsed = clusterStatus.output.safeParse(body);
-    if (parsed.success) return parsed.data;
-    const message = (body as Partial<ErrorBody> | undefined)?.error?.message;
-    // Pass on the node's own error, for example that it is still starting or rejects the Host header.
-    if (typeof message === "string") return `answered ${status}: ${message}`;
-    return `answered ${status}, but is not a compatible mufakat node.`;
+    const status = await callNode(url, "cluster.status", { consistency: "local" }, { timeoutMs });
+    return clusterStatus.output.safeParse(status).data ?? `${url} answered 200, but is not a compatible mufakat node.`;
   } catch (error) {
-    const reason = error instanceof Error ? error.message : String(error);
-    return `does not answer (${reason}): start it, or choose another node with --url.`;
+    return unusableText(error);
   }
 }
 

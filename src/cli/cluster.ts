@@ -1,7 +1,7 @@
 /** The `cluster` commands. */
 import { buildCommand, buildRouteMap } from "@stricli/core";
-import { type clusterStatus, transferLeadership } from "../api/cluster.ts";
-import { addNode, recoverShard, removeNode } from "../api/members.ts";
+import type { clusterStatus } from "../api/cluster.ts";
+import { addNode } from "../api/members.ts";
 import type { OperationOutput } from "../api/operation.ts";
 import { StartError } from "../kernel/start-error.ts";
 import { CliError } from "./cli-error.ts";
@@ -38,8 +38,7 @@ const clusterAddCommand = buildCommand<ClientFlags, [node: string, address: stri
   },
   async func(flags, node, address) {
     const url = nodeUrl(flags.url, this.environment);
-    const query = new URLSearchParams({ node_id: node, peer_address: address }).toString();
-    const added = await askNode(url, addNode, { method: "POST", target: `/cluster/nodes?${query}` });
+    const added = await askNode(url, "cluster.add", { node_id: node, peer_address: address });
     const { status, node_id: id, replica } = added;
     const text =
       status === "unchanged"
@@ -64,8 +63,7 @@ const clusterRemoveCommand = buildCommand<ClientFlags, [node: string], CliContex
   },
   async func(flags, node) {
     const url = nodeUrl(flags.url, this.environment);
-    const target = `/cluster/nodes/${encodeURIComponent(node)}`;
-    const removed = await askNode(url, removeNode, { method: "DELETE", target });
+    const removed = await askNode(url, "cluster.remove", { node_id: node });
     this.process.stdout.write(flags.json ? jsonText(removed) : plain`${removed.node_id} was removed\n`);
   },
 });
@@ -99,9 +97,7 @@ const clusterReplaceCommand = buildCommand<ReplaceFlags, [node: string], CliCont
   },
   async func(flags, node) {
     const url = nodeUrl(flags.url, this.environment);
-    const query = new URLSearchParams({ node_id: node, replace: "true" });
-    if (flags.at !== undefined) query.set("peer_address", flags.at);
-    const replaced = await askNode(url, addNode, { method: "POST", target: `/cluster/nodes?${query.toString()}` });
+    const replaced = await askNode(url, "cluster.add", { node_id: node, replace: true, peer_address: flags.at });
     const { node_id: id, replica } = replaced;
     const text = plain`${id} can rejoin as replica ${replica}: start it with --join ${url} and an empty --data`;
     this.process.stdout.write(flags.json ? jsonText(replaced) : `${text}\n`);
@@ -129,9 +125,7 @@ const clusterTransferCommand = buildCommand<ClientFlags, [node?: string], CliCon
   },
   async func(flags, node) {
     const url = nodeUrl(flags.url, this.environment);
-    const query = node === undefined ? "" : `?to=${encodeURIComponent(node)}`;
-    const target = `/cluster/transfer${query}`;
-    const transferred = await askNode(url, transferLeadership, { method: "POST", target });
+    const transferred = await askNode(url, "cluster.transfer", { to: node });
     const { status, leader, term } = transferred;
     const text =
       status === "unchanged"
@@ -175,14 +169,13 @@ const clusterRecoverCommand = buildCommand<RecoverFlags, [shard: number], CliCon
     const url = nodeUrl(asked, this.environment);
     const { stdout } = this.process;
     if (acceptLoss) {
-      const target = `/cluster/shards/${shard}/recover?accept_loss=true`;
-      const recovered = await askNode(url, recoverShard, { method: "POST", target });
+      const recovered = await askNode(url, "cluster.recoverShard", { shard, accept_loss: true });
       const text = plain`shard ${shard} was recovered from ${recovered.node_id} and is being copied to other nodes\n`;
       stdout.write(json ? jsonText(recovered) : text);
       return;
     }
     const status = await askCluster(url, TIMEOUT_MS);
-    if (typeof status === "string") throw new CliError("unreachable", `${url} ${status}`);
+    if (typeof status === "string") throw new CliError("unreachable", status);
     const group = status.groups.find((each) => each.group === shard && each.group > 0);
     if (group === undefined)
       throw new CliError("usage", `there is no shard ${shard}: \`mufakat ring show\` lists them.`);

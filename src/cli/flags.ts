@@ -50,6 +50,21 @@ export function fieldFlag<Shape extends z.core.$ZodLooseShape>(
   return { kind: "parsed", parse: fieldParser(name, input.shape[field]), optional: true, brief, placeholder } as const;
 }
 
+/** A {@link fieldFlag} for a count or a number of seconds. */
+export function numberFlag<Shape extends z.core.$ZodLooseShape>(...definition: Parameters<typeof fieldFlag<Shape>>) {
+  const flag = fieldFlag(...definition);
+  return { ...flag, parse: (input: string): number => Number(flag.parse(input)) } as const;
+}
+
+/** Returns a parser for a whole number, which throws {@link StartError}. */
+export function integerBetween(flag: string, minimum: number, maximum: number): (input: string) => number {
+  return (input) => {
+    const number = /^\d{1,9}$/.test(input) ? Number(input) : Number.NaN;
+    if (number >= minimum && number <= maximum) return number;
+    throw new StartError(`${flag} must be a whole number from ${minimum} to ${maximum}, not "${input}".`);
+  };
+}
+
 /** Validates a positional argument, or a flag that is not named after its field, against the field's schema. */
 export function fieldParser(name: string, field: z.core.SomeType): (input: string) => string {
   return (input) => {

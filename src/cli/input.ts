@@ -1,4 +1,5 @@
-import { type JsonText, readJsonText } from "../api/json-text.ts";
+import { readJsonText } from "../api/json-text.ts";
+import { RawJson } from "../client/json.ts";
 import { limits } from "../kernel/limits.ts";
 import { TextError } from "../text/decode.ts";
 import { CliError } from "./cli-error.ts";
@@ -10,9 +11,9 @@ import { CliError } from "./cli-error.ts";
  * @param from the number of the first line
  * @throws {CliError}
  */
-export function jsonOf(bytes: Uint8Array, what: string, { from = 1, remedy = "" } = {}): JsonText {
+export function jsonOf(bytes: Uint8Array, what: string, { from = 1, remedy = "" } = {}): RawJson {
   try {
-    return readJsonText(bytes, from);
+    return new RawJson(new TextDecoder().decode(readJsonText(bytes, from).bytes));
   } catch (error) {
     if (!(error instanceof TextError)) throw error;
     throw new CliError("not_json", `${what} ${error.message}.${remedy === "" ? "" : ` ${remedy}`}`);

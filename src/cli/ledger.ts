@@ -1,39 +1,42 @@
 /** The `ledger` commands. */
 import { createReadStream, existsSync } from "node:fs";
 import { buildCommand, buildRouteMap } from "@stricli/core";
-import {
-  ledgerStatus,
-  listBatches,
-  listEntries,
-  listEvidence,
-  readEntry,
-  submitEntry,
-} from "../api/ledger/operations.ts";
-import type { OperationOutput } from "../api/operation.ts";
+import { listEntries, readEntry, submitEntry } from "../api/ledger/operations.ts";
+import type { Caller } from "../client/caller.ts";
+import { printJson } from "../client/json.ts";
+import type { Output } from "../client/operations.ts";
 import { unreachable } from "../kernel/assert.ts";
 import { limits } from "../kernel/limits.ts";
 import { readGenesis } from "../server/ledger/genesis.ts";
 import { NotProvenError, type Proven, TextVerifier } from "../server/ledger/verify-text.ts";
 import { readFault } from "../text/read-file.ts";
 import { CliError } from "./cli-error.ts";
-import { ask, askForText, ClusterClient } from "./cluster-client.ts";
+import { ask, clusterClient } from "./cluster-client.ts";
 import type { CliContext } from "./context.ts";
-import { type ClientFlags, fieldFlag, fieldParser, jsonFlag, switchFlag, textFlag, urlsFlag } from "./flags.ts";
+import {
+  type ClientFlags,
+  fieldFlag,
+  fieldParser,
+  jsonFlag,
+  numberFlag,
+  switchFlag,
+  textFlag,
+  urlsFlag,
+} from "./flags.ts";
 import { help } from "./help.ts";
 import { jsonOf } from "./input.ts";
 import { nodeUrls } from "./node-url.ts";
-import { jsonText, plain, printable, printExactly } from "./output.ts";
-import { queryText } from "./paths.ts";
+import { exactJson, jsonLine, jsonText, plain, printable, printExactly } from "./output.ts";
 import { pause } from "./pause.ts";
 
 interface SubmitFlags extends ClientFlags {
   readonly client?: string;
-  readonly timestamp?: string;
+  readonly timestamp?: number;
 }
 
 const CLIENT = "mufakat-cli";
 /** Allows time for a quorum and a view change. */
-const WAIT_MS = 20_000;
+const SUBMIT_MS = 30_000;
 
 const submitCommand = buildCommand<SubmitFlags, [string], CliContext>({
   docs: help({
@@ -49,7 +52,7 @@ const submitCommand = buildCommand<SubmitFlags, [string], CliContext>({
     positional: { kind: "tuple", parameters: [{ parse: String, brief: "Any JSON object", placeholder: "JSON" }] },
     flags: {
       client: fieldFlag(submitEntry.input, "client", "Client name (default mufakat-cli)", "NAME"),
-      timestamp: fieldFlag(
+      timestamp: numberFlag(
         submitEntry.input,
         "timestamp",
         "Must increase with each request of a client (default: the time in µs)",
@@ -59,18 +62,18 @@ const submitCommand = buildCommand<SubmitFlags, [string], CliContext>({
       json: jsonFlag,
     },
   },
-  async func({ client: name = CLIENT, timestamp = String(Date.now() * 1000), url, json }, text) {
-    const body = jsonOf(new TextEncoder().encode(text), "the entry").bytes;
-    const target = `/pbft/request${queryText({ client: name, timestamp })}`;
-    const client = new ClusterClient(nodeUrls(url, this.environment));
-    const request = { method: "POST", target, body, waitMs: WAIT_MS } as const;
-    const { output, text: reply } = await askForText(client, submitEntry, request);
-    if (json) printExactly(this, `${reply}\n`);
-    else this.process.stdout.write(plain`entry ${output.sequence}: ${JSON.stringify(output.result)}\n`);
+  async func({ client: name = CLIENT, timestamp = Date.now() * 1000, url, json }, text) {
+    const operation = jsonOf(new TextEncoder().encode(text), "the entry");
+    const client = clusterClient(nodeUrls(url, this.environment));
+    // The ledger deduplicates by client and timestamp.
+    const options = { attemptMs: SUBMIT_MS, repeatable: true };
+    const output = await ask(client, "ledger.submit", { operation, client: name, timestamp }, options);
+    if (json) printExactly(this, `${printJson(output, { result: true })}\n`);
+    else this.process.stdout.write(plain`entry ${output.sequence}: ${exactJson(output.result)}\n`);
   },
 });
 
-type LedgerEntry = OperationOutput<typeof listEntries>["entries"][number];
+type LedgerEntry = Output<"ledger.entries">["entries"][number];
 
 const PAGE = 500;
 const FOLLOW_MS = 500;
@@ -94,60 +97,55 @@ const getCommand = buildCommand<ClientFlags, [string], CliContext>({
     flags: { url: urlsFlag, json: jsonFlag },
   },
   async func({ url, json }, sequence) {
-    const client = new ClusterClient(nodeUrls(url, this.environment));
-    const target = `/pbft/log/${encodeURIComponent(sequence)}`;
-    const { output, text } = await askForText(client, readEntry, { method: "GET", target });
-    if (json) return printExactly(this, `${text}\n`);
+    const client = clusterClient(nodeUrls(url, this.environment));
+    const output = await ask(client, "ledger.entry", { sequence: Number(sequence) });
+    if (json) return printExactly(this, `${printJson(output, { operation: true, result: true })}\n`);
     const { certificate, operation, result } = output;
     const signers = certificate.commit.signatures.map(({ node }) => node).join(", ");
     const lines = [
       `entry      ${output.sequence}`,
       `time       ${new Date(certificate.time_ms).toISOString()}`,
       `client     ${certificate.public_key ?? certificate.client ?? certificate.node} through ${certificate.node}`,
-      `operation  ${JSON.stringify(operation)}`,
-      `result     ${JSON.stringify(result)}`,
+      `operation  ${exactJson(operation)}`,
+      `result     ${exactJson(result)}`,
       `signed by  ${signers} in view ${output.view}`,
     ];
     this.process.stdout.write(`${lines.map(printable).join("\n")}\n`);
   },
 });
 
-const tailCommand = buildCommand<ClientFlags & { readonly from?: string; readonly follow: boolean }, [], CliContext>({
+const tailCommand = buildCommand<ClientFlags & { readonly from?: number; readonly follow: boolean }, [], CliContext>({
   docs: help({
     brief: "Print ledger entries, one per line",
     json: "lines of {sequence, batch, node, time_ms, client, timestamp, operation, result}",
   }),
   parameters: {
     flags: {
-      from: fieldFlag(listEntries.input, "from", "First sequence number (default: the last ten entries)", "SEQUENCE"),
+      from: numberFlag(listEntries.input, "from", "First sequence number (default: the last ten entries)", "SEQUENCE"),
       follow: switchFlag("Keep printing new entries"),
       url: urlsFlag,
       json: jsonFlag,
     },
   },
   async func({ from, follow, url, json }) {
-    const client = new ClusterClient(nodeUrls(url, this.environment));
+    const client = clusterClient(nodeUrls(url, this.environment));
     for (let next = from ?? (await lastTen(client)); ;) {
-      const target = `/pbft/log${queryText({ from: next, limit: PAGE })}`;
-      const page = await ask(client, listEntries, { method: "GET", target });
-      printExactly(
-        this,
-        page.entries.map((entry) => (json ? `${JSON.stringify(entry)}\n` : entryLine(entry))).join(""),
-      );
-      next = String(page.next ?? Number(next) + page.entries.length);
+      const page = await ask(client, "ledger.entries", { from: next, limit: PAGE });
+      printExactly(this, page.entries.map((entry) => (json ? `${exactJson(entry)}\n` : entryLine(entry))).join(""));
+      next = page.next ?? next + page.entries.length;
       if (!(await this.outputTaken()) || (page.next === undefined && !follow)) return;
       if (page.next === undefined) await pause(FOLLOW_MS);
     }
   },
 });
 
-async function lastTen(client: ClusterClient): Promise<string> {
-  const { sequence } = await ask(client, ledgerStatus, { method: "GET", target: "/pbft/status" });
-  return String(Math.max(1, sequence - 9));
+async function lastTen(client: Caller): Promise<number> {
+  const { sequence } = await ask(client, "ledger.status", {});
+  return Math.max(1, sequence - 9);
 }
 
 function entryLine({ sequence, time_ms: ms, node, client, operation }: LedgerEntry): string {
-  return plain`${sequence}  ${new Date(ms).toISOString()}  ${client ?? node}  ${JSON.stringify(operation)}\n`;
+  return plain`${sequence}  ${new Date(ms).toISOString()}  ${client ?? node}  ${exactJson(operation)}\n`;
 }
 
 const exportCommand = buildCommand<ClientFlags, [], CliContext>({
@@ -157,10 +155,12 @@ const exportCommand = buildCommand<ClientFlags, [], CliContext>({
   }),
   parameters: { flags: { url: urlsFlag, json: jsonFlag } },
   async func({ url }) {
-    const client = new ClusterClient(nodeUrls(url, this.environment));
+    const client = clusterClient(nodeUrls(url, this.environment));
     for (let next: number | undefined = 1; next !== undefined;) {
-      const target = `/pbft/batches${queryText({ from: next, limit: limits.maxListedBatches })}`;
-      const page: OperationOutput<typeof listBatches> = await ask(client, listBatches, { method: "GET", target });
+      const page: Output<"ledger.batches"> = await ask(client, "ledger.batches", {
+        from: next,
+        limit: limits.maxListedBatches,
+      });
       printExactly(this, page.batches.map((batch) => `${JSON.stringify(batch)}\n`).join(""));
       if (!(await this.outputTaken())) return;
       next = page.next;
@@ -175,13 +175,13 @@ const ledgerStatusCommand = buildCommand<ClientFlags, [], CliContext>({
   }),
   parameters: { flags: { url: urlsFlag, json: jsonFlag } },
   async func({ url, json }) {
-    const client = new ClusterClient(nodeUrls(url, this.environment));
-    const status = await ask(client, ledgerStatus, { method: "GET", target: "/pbft/status" });
+    const client = clusterClient(nodeUrls(url, this.environment));
+    const status = await ask(client, "ledger.status", {});
     this.process.stdout.write(json ? jsonText(status) : statusText(status));
   },
 });
 
-function statusText(status: OperationOutput<typeof ledgerStatus>): string {
+function statusText(status: Output<"ledger.status">): string {
   const { validators, byzantine_nodes: liars, suspicions } = status;
   const doubts = Object.entries(suspicions).map(([node, reasons]) => {
     return `${node} (${Object.entries(reasons)
@@ -207,9 +207,9 @@ const evidenceCommand = buildCommand<ClientFlags, [], CliContext>({
   }),
   parameters: { flags: { url: urlsFlag, json: jsonFlag } },
   async func({ url, json }) {
-    const client = new ClusterClient(nodeUrls(url, this.environment));
-    const { output, text } = await askForText(client, listEvidence, { method: "GET", target: "/pbft/evidence" });
-    if (json) return printExactly(this, `${text}\n`);
+    const client = clusterClient(nodeUrls(url, this.environment));
+    const output = await ask(client, "ledger.evidence", {});
+    if (json) return printExactly(this, `${jsonLine(output)}\n`);
     const lines = output.evidence.map(({ node, first, second }) => {
       const what = `two ${first.type}s for batch ${first.batch} of view ${first.view}`;
       return plain`${node} signed ${what}: ${first.digest.slice(0, 16)}… and ${second.digest.slice(0, 16)}…\n`;

@@ -1,9 +1,9 @@
 import { buildCommand } from "@stricli/core";
+import { MufakatError } from "../client/errors.ts";
 import { limits } from "../kernel/limits.ts";
 import { StartError } from "../kernel/start-error.ts";
-import type { HttpAnswer } from "../server/http-request.ts";
 import { CliError } from "./cli-error.ts";
-import { ClusterClient, errorMessage, Unreachable } from "./cluster-client.ts";
+import { clusterClient, failureText } from "./cluster-client.ts";
 import type { CliContext, StopSignal } from "./context.ts";
 import { exitCode } from "./exit-code.ts";
 import { secondsBetween, switchFlag, urlsFlag } from "./flags.ts";
@@ -12,7 +12,7 @@ import { Child, NotStarted, signalExitCode } from "./lock-run/child.ts";
 import { takeLock, type Taken } from "./lock-run/take-lock.ts";
 import { nodeUrls } from "./node-url.ts";
 import { plain, shortDuration } from "./output.ts";
-import { lockPath } from "./paths.ts";
+import { validName } from "./names.ts";
 
 interface LockRunFlags {
   readonly shared: boolean;
@@ -96,12 +96,12 @@ async function lockRun(context: CliContext, flags: LockRunFlags, name: string): 
   const command = context.childCommand ?? [];
   const graceMs = flags.grace ?? Math.min(DEFAULT_GRACE_MS, flags.ttl / 4);
   if (graceMs > flags.ttl / 2) throw new CliError("usage", "--grace must be at most half of --ttl.");
-  const client = new ClusterClient(nodeUrls(flags.url, context.environment));
+  const client = clusterClient(nodeUrls(flags.url, context.environment));
   const signals = new Signals(context);
   try {
     const taken = await takeLock({
       client,
-      path: lockPath(name),
+      name: validName("lock", name),
       lockType: flags.shared ? "shared" : "exclusive",
       ttlMs: flags.ttl,
       graceMs,
@@ -113,7 +113,7 @@ async function lockRun(context: CliContext, flags: LockRunFlags, name: string): 
       case "granted":
         return await runHolding(context, taken, { name, command, graceMs, signals });
       case "held":
-        say(context, describeHolders(name, taken.answer));
+        say(context, describeHolders(name, taken.refusal));
         return flags.conflictExitCode ?? exitCode.notAcquired;
       case "refused":
         say(context, `${name}: ${taken.sentence}`);
@@ -122,8 +122,8 @@ async function lockRun(context: CliContext, flags: LockRunFlags, name: string): 
         return signals.exitCode;
     }
   } catch (error) {
-    if (!(error instanceof Unreachable)) throw error;
-    say(context, `${name} was not acquired: ${error.message}`);
+    if (!(error instanceof MufakatError)) throw error;
+    say(context, `${name} was not acquired: ${failureText(error)}`);
     return exitCode.unavailable;
   } finally {
     signals.end();
@@ -231,10 +231,9 @@ interface ShownHolder {
 const SHOWN_HOLDERS = 3;
 
 /** Describes the holders listed in a 423 reply. */
-function describeHolders(name: string, answer: HttpAnswer): string {
-  const details = (answer.body as { error?: { details?: { holders?: readonly ShownHolder[] } } } | undefined)?.error;
-  const holders = details?.details?.holders ?? [];
-  if (holders.length === 0) return `${name}: ${errorMessage(answer)}`;
+function describeHolders(name: string, { details, message }: MufakatError): string {
+  const holders = (details?.["holders"] ?? []) as readonly ShownHolder[];
+  if (holders.length === 0) return `${name}: ${message}`;
   const shown = holders.slice(0, SHOWN_HOLDERS).map((holder) => {
     const since = holder.held_for_ms === undefined ? "" : ` for ${shortDuration(holder.held_for_ms)}`;
     return `${holder.owner} (${holder.lock_type}${since})`;

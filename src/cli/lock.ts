@@ -1,24 +1,23 @@
 /** The `lock`, `session` and `semaphore` commands, except `lock run`. */
 import { buildCommand, buildRouteMap } from "@stricli/core";
 import { listLocks, releaseLock } from "../api/locks.ts";
-import type { OperationOutput } from "../api/operation.ts";
-import { inspectSemaphore, releasePermits } from "../api/semaphores.ts";
-import { closeSession, listSessions } from "../api/sessions.ts";
+import type { Caller } from "../client/caller.ts";
+import type { Input, Output } from "../client/operations.ts";
 import { CliError } from "./cli-error.ts";
-import { ask, ClusterClient } from "./cluster-client.ts";
+import { ask, clusterClient, once } from "./cluster-client.ts";
 import type { CliContext } from "./context.ts";
 import { type ClientFlags, fieldFlag, fieldParser, jsonFlag, urlsFlag } from "./flags.ts";
 import { help } from "./help.ts";
 import { lockRunCommand } from "./lock-run.ts";
 import { nodeUrls } from "./node-url.ts";
 import { jsonText, plain, shortDuration, tableText } from "./output.ts";
-import { lockPath, namePath } from "./paths.ts";
+import { validName } from "./names.ts";
 
 interface LockLsFlags extends ClientFlags {
   readonly prefix?: string;
 }
 
-type LockState = OperationOutput<typeof listLocks>["locks"][string];
+type LockState = Output<"locks.list">["locks"][string];
 
 const PAGE = 500;
 const SHOWN_HOLDERS = 3;
@@ -40,20 +39,16 @@ const lockLsCommand = buildCommand<LockLsFlags, [], CliContext>({
     },
   },
   async func(flags) {
-    const client = new ClusterClient(nodeUrls(flags.url, this.environment));
+    const client = clusterClient(nodeUrls(flags.url, this.environment));
     const locks = await allLocks(client, flags.prefix ?? "");
     this.process.stdout.write(flags.json ? locksJson(locks) : locksText(this, locks));
   },
 });
 
-async function allLocks(client: ClusterClient, prefix: string): Promise<Map<string, LockState>> {
+async function allLocks(client: Caller, prefix: string): Promise<Map<string, LockState>> {
   const locks = new Map<string, LockState>();
   for (let after: string | undefined = ""; after !== undefined;) {
-    const query = new URLSearchParams({ prefix, after, limit: String(PAGE) });
-    const page: OperationOutput<typeof listLocks> = await ask(client, listLocks, {
-      method: "GET",
-      target: `/locks?${query}`,
-    });
+    const page: Output<"locks.list"> = await ask(client, "locks.list", { prefix, after, limit: PAGE });
     for (const [name, state] of Object.entries(page.locks)) locks.set(name, state);
     after = page.next;
   }
@@ -107,21 +102,19 @@ const releaseFlags = {
 };
 
 /**
- * Builds the query that identifies the grant.
+ * Returns the fields that identify the grant.
  *
  * @throws {CliError} if no grant is identified: the node would release its latest anonymous grant
  */
-function releaseQuery(command: string, flags: ReleaseFlags): URLSearchParams {
+function grantFields(command: string, flags: ReleaseFlags): Omit<Input<"locks.release">, "lock_name"> {
   const { owner, session, token = flags.fencingToken } = flags;
-  const fields = Object.entries({ owner, session, fencing_token: token });
-  const given = fields.filter((field): field is [string, string] => field[1] !== undefined);
-  if (given.length === 0 || (owner !== undefined && session !== undefined)) {
+  if ((owner ?? session ?? token) === undefined || (owner !== undefined && session !== undefined)) {
     throw new CliError(
       "usage",
       `${command} needs --token, --session or --owner; --session and --owner cannot be combined.`,
     );
   }
-  return new URLSearchParams(given);
+  return { owner, session, fencing_token: token === undefined ? undefined : Number(token) };
 }
 
 function tokenFlag(flag: `--${string}`, brief: string) {
@@ -144,20 +137,16 @@ const lockReleaseCommand = buildCommand<ClientFlags & ReleaseFlags, [string], Cl
     flags: { ...releaseFlags, url: urlsFlag, json: jsonFlag },
   },
   async func({ url, json, ...flags }, name) {
-    const target = `${lockPath(name)}?${releaseQuery("lock release", flags)}`;
-    const client = new ClusterClient(nodeUrls(url, this.environment));
-    const released = await ask(client, releaseLock, {
-      method: "DELETE",
-      target,
-      idempotencyKey: crypto.randomUUID(),
-    });
+    const input = { lock_name: validName("lock", name), ...grantFields("lock release", flags) };
+    const client = clusterClient(nodeUrls(url, this.environment));
+    const released = await ask(client, "locks.release", input, once());
     const next = released.granted_to === null ? "" : `; granted to ${released.granted_to.join(", ")}`;
     const text = plain`${name} was released by ${released.released_by}${next}\n`;
     this.process.stdout.write(json ? jsonText(released) : text);
   },
 });
 
-type Page = OperationOutput<typeof listSessions>;
+type Page = Output<"sessions.list">;
 
 const sessionLsCommand = buildCommand<ClientFlags, [], CliContext>({
   docs: help({
@@ -175,19 +164,19 @@ const sessionLsCommand = buildCommand<ClientFlags, [], CliContext>({
     },
   },
   async func(flags) {
-    const sessions = await allSessions(new ClusterClient(nodeUrls(flags.url, this.environment)));
+    const sessions = await allSessions(clusterClient(nodeUrls(flags.url, this.environment)));
     this.process.stdout.write(flags.json ? jsonText({ sessions }) : sessionsText(this, sessions));
   },
 });
 
-async function allSessions(client: ClusterClient): Promise<Page["sessions"][number][]> {
+async function allSessions(client: Caller): Promise<Page["sessions"][number][]> {
   const sessions: Page["sessions"][number][] = [];
-  let target: string | undefined = "/sessions";
-  while (target !== undefined) {
-    const page: Page = await ask(client, listSessions, { method: "GET", target });
+  let after: string | undefined;
+  do {
+    const page: Page = await ask(client, "sessions.list", { after });
     sessions.push(...page.sessions);
-    target = page.next === undefined ? undefined : `/sessions?after=${page.next}`;
-  }
+    after = page.next;
+  } while (after !== undefined);
   return sessions;
 }
 
@@ -217,12 +206,8 @@ const sessionCloseCommand = buildCommand<ClientFlags, [string], CliContext>({
     flags: { url: urlsFlag, json: jsonFlag },
   },
   async func({ url, json }, session) {
-    const client = new ClusterClient(nodeUrls(url, this.environment));
-    const closed = await ask(client, closeSession, {
-      method: "DELETE",
-      target: namePath("session", session),
-      idempotencyKey: crypto.randomUUID(),
-    });
+    const client = clusterClient(nodeUrls(url, this.environment));
+    const closed = await ask(client, "sessions.close", { session: validName("session", session) }, once());
     const held = [...closed.released, ...closed.released_semaphores.map((name) => `permits of ${name}`)];
     const text = plain`${session} was closed, and released ${held.length === 0 ? "nothing" : held.join(", ")}\n`;
     this.process.stdout.write(json ? jsonText(closed) : text);
@@ -242,8 +227,8 @@ const semaphoreShowCommand = buildCommand<ClientFlags, [string], CliContext>({
   }),
   parameters: { positional: semaphoreName, flags: { url: urlsFlag, json: jsonFlag } },
   async func(flags, name) {
-    const client = new ClusterClient(nodeUrls(flags.url, this.environment));
-    const shown = await ask(client, inspectSemaphore, { method: "GET", target: namePath("semaphore", name) });
+    const client = clusterClient(nodeUrls(flags.url, this.environment));
+    const shown = await ask(client, "semaphores.inspect", { semaphore: validName("semaphore", name) });
     this.process.stdout.write(flags.json ? jsonText(shown) : semaphoreText(this, shown));
   },
 });
@@ -256,13 +241,9 @@ const semaphoreReleaseCommand = buildCommand<ClientFlags & ReleaseFlags, [string
   }),
   parameters: { positional: semaphoreName, flags: { ...releaseFlags, url: urlsFlag, json: jsonFlag } },
   async func({ url, json, ...flags }, name) {
-    const query = releaseQuery("semaphore release", flags);
-    const client = new ClusterClient(nodeUrls(url, this.environment));
-    const released = await ask(client, releasePermits, {
-      method: "DELETE",
-      target: `${namePath("semaphore", name)}?${query}`,
-      idempotencyKey: crypto.randomUUID(),
-    });
+    const input = { ...grantFields("semaphore release", flags), semaphore: validName("semaphore", name) };
+    const client = clusterClient(nodeUrls(url, this.environment));
+    const released = await ask(client, "semaphores.release", input, once());
     const next = released.granted_to === null ? "" : `; granted to ${released.granted_to.join(", ")}`;
     const text = plain`permits of ${name} were released by ${released.released_by}${next}\n`;
     this.process.stdout.write(json ? jsonText(released) : text);
@@ -274,7 +255,7 @@ export const semaphoreRoutes = buildRouteMap({
   docs: { brief: "Inspect semaphores and release permits" },
 });
 
-function semaphoreText(context: CliContext, semaphore: OperationOutput<typeof inspectSemaphore>): string {
+function semaphoreText(context: CliContext, semaphore: Output<"semaphores.inspect">): string {
   const { limit, available, holders, queue } = semaphore;
   if (limit === null) return "no permits are held\n";
   const rows = holders.map(({ owner, permits, fencing_token: token, held_for_ms: heldMs, expires_in_ms: leftMs }) => [

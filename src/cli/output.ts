@@ -1,6 +1,8 @@
 /** Output formatting: escaping of untrusted text, JSON, tables, durations and progress bars. */
 import { SingleBar } from "cli-progress";
+import { type JsonPlaces, printJson, RawJson } from "../client/json.ts";
 import type { Progress } from "../server/recovery/found-cluster.ts";
+import { parseExactly } from "../text/exact-json.ts";
 import { type CliContext, type CliStream, type Environment, usesColour } from "./context.ts";
 
 /** Control and format characters, except U+200C and U+200D, which join letters and emoji. */
@@ -63,12 +65,25 @@ export function printExactly(context: CliContext, content: string | Uint8Array):
 
 /** Formats the result of a command for `--json`. */
 export function jsonText(value: unknown): string {
-  return `${JSON.stringify(value, null, 2)}\n`;
+  return `${exactJson(value, 2)}\n`;
 }
 
-/** Puts raw JSON on one line. This is safe because JSON strings cannot contain literal line breaks. */
-export function jsonLine(json: Uint8Array): string {
-  return new TextDecoder().decode(json).replaceAll(/[\r\n]+/g, " ");
+/** Like `JSON.stringify`, but keeps the numbers in a {@link RawJson} exact. */
+export function exactJson(value: unknown, indent = 0): string {
+  return JSON.stringify(value, exactMember, indent);
+}
+
+function exactMember(this: Readonly<Record<string, unknown>>, name: string, rounded: unknown): unknown {
+  const member = this[name];
+  return member instanceof RawJson ? parseExactly(member.text) : rounded;
+}
+
+/**
+ * Puts JSON on one line, with the {@link RawJson} at the given places otherwise unchanged. This is safe because JSON
+ * strings cannot contain literal line breaks.
+ */
+export function jsonLine(value: unknown, places?: JsonPlaces): string {
+  return printJson(value, places).replaceAll(/[\r\n]+/g, " ");
 }
 
 const CYAN = "\u001b[36m";

@@ -3,6 +3,7 @@
  */
 import { resolve } from "node:path";
 import { buildCommand } from "@stricli/core";
+import type { ErrorBody } from "../api/errors.ts";
 import { formatHostPort, type HostPort, isWildcard } from "../kernel/addresses.ts";
 import { BackupError } from "../kernel/backup-error.ts";
 import { StartError } from "../kernel/start-error.ts";
@@ -11,7 +12,7 @@ import { recoverSurvivor, type Survey, surveySurvivor } from "../server/recovery
 import { restoreBackup } from "../server/recovery/restore-backup.ts";
 import { NoBackupError, saveBackup } from "../server/recovery/save-backup.ts";
 import { CliError } from "./cli-error.ts";
-import { errorCode, errorDetails, errorMessage } from "./cluster-client.ts";
+import { isApiCode } from "./cluster-client.ts";
 import { checkName, listenAddress } from "./configuration/addresses.ts";
 import { loadSettings } from "./configuration/load-settings.ts";
 import { checkWorkingDirectory } from "./configuration/working-directory.ts";
@@ -79,9 +80,10 @@ function explained(error: unknown, file: string): unknown {
   }
   if (!(error instanceof NoBackupError)) return error;
   const { answer, message } = error;
-  const code = answer === undefined ? undefined : errorCode(answer);
-  if (answer === undefined || code === undefined) return new CliError("unreachable", `${message}.`);
-  return new CliError(code, errorMessage(answer), { details: errorDetails(answer) });
+  const refusal = (answer?.body as Partial<ErrorBody> | undefined)?.error;
+  if (typeof refusal?.message !== "string" || !isApiCode(refusal.code))
+    return new CliError("unreachable", `${message}.`);
+  return new CliError(refusal.code, refusal.message, { details: refusal.details });
 }
 
 /** Flags of the commands that create a data directory. They mean the same as for `serve`. */

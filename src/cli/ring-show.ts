@@ -1,17 +1,16 @@
 import { buildCommand } from "@stricli/core";
-import { clusterStatus } from "../api/cluster.ts";
-import type { OperationOutput } from "../api/operation.ts";
+import type { Output } from "../client/operations.ts";
 import { shardOf } from "../ring/shard-of.ts";
 import { CliError } from "./cli-error.ts";
-import { ask, ClusterClient } from "./cluster-client.ts";
+import { ask, clusterClient } from "./cluster-client.ts";
 import type { CliContext } from "./context.ts";
 import { type ClientFlags, jsonFlag, urlsFlag } from "./flags.ts";
 import { help } from "./help.ts";
 import { nodeUrls } from "./node-url.ts";
 import { jsonText, plain, tableText } from "./output.ts";
-import { checkQueueName } from "./paths.ts";
+import { validName } from "./names.ts";
 
-type Group = OperationOutput<typeof clusterStatus>["groups"][number];
+type Group = Output<"cluster.status">["groups"][number];
 
 export const ringShowCommand = buildCommand<ClientFlags, [queue?: string], CliContext>({
   docs: help({
@@ -36,10 +35,9 @@ export const ringShowCommand = buildCommand<ClientFlags, [queue?: string], CliCo
     },
   },
   async func(flags, queue) {
-    if (queue !== undefined) checkQueueName(queue);
-    const client = new ClusterClient(nodeUrls(flags.url, this.environment));
-    const target = "/cluster?consistency=local";
-    const { groups, members } = await ask(client, clusterStatus, { method: "GET", target });
+    if (queue !== undefined) validName("queue", queue);
+    const client = clusterClient(nodeUrls(flags.url, this.environment));
+    const { groups, members } = await ask(client, "cluster.status", { consistency: "local" });
     const elsewhere = members.find(({ queue_store: store = "embedded" }) => store !== "embedded")?.queue_store;
     if (queue !== undefined && elsewhere !== undefined) {
       throw new CliError("store_unavailable", `${queue} has no shard: this cluster keeps its queues in ${elsewhere}.`);

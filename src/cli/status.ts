@@ -60,7 +60,7 @@ export const statusCommand = buildCommand<ClientFlags, [], CliContext>({
   async func(flags) {
     const url = nodeUrl(flags.url, this.environment);
     const asked = await askCluster(url, TIMEOUT_MS);
-    if (typeof asked === "string") throw new CliError("unreachable", `${url} ${asked}`);
+    if (typeof asked === "string") throw new CliError("unreachable", asked);
     const leader = asked.groups[0]?.leader ?? null;
     const answers = await Promise.all(asked.members.map((member) => askMember(member, asked, url)));
     const nodes = answers.map(({ row: each }) => each);

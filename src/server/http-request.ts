@@ -1,4 +1,4 @@
-import { type IncomingMessage, request as send } from "node:http";
+import { type Agent, type ClientRequest, type IncomingMessage, request as send, type RequestOptions } from "node:http";
 import { parseExactly } from "../text/exact-json.ts";
 import { version } from "./version.ts";
 
@@ -13,57 +13,75 @@ export interface HttpAnswer {
 /** A node never sends a longer reply. */
 const MAX_REPLY_BYTES = 16 * 1024 * 1024;
 
-export interface HttpOptions {
-  readonly timeoutMs: number;
-  readonly headers?: Readonly<Record<string, string>>;
-  readonly body?: Uint8Array | undefined;
-  /** Aborting closes the connection, which tells the node that the client has stopped waiting. */
-  readonly signal?: AbortSignal | undefined;
+/**
+ * Starts every HTTP request that this program sends to a node. Uses `node:http` because Bun's `fetch` sends even
+ * loopback requests through `HTTP_PROXY`. Without the `User-Agent`, a node would answer as it does to release 0.1.0.
+ */
+function startRequest(url: string, options: RequestOptions, headers: Record<string, string> = {}): ClientRequest {
+  return send(url, { agent: false, ...options, headers: { "user-agent": `mufakat/${version}`, ...headers } });
 }
 
 /**
- * Sends one request on a new connection. Uses `node:http` because Bun's `fetch` sends even loopback requests through
- * `HTTP_PROXY`.
+ * The part of `fetch` that the client library uses. Aborting closes the connection, which tells the node that the
+ * client has stopped waiting.
  *
- * @throws {Error} with the system's error code if the connection fails, or after `timeoutMs`
+ * @param init its body must be bytes, and its headers a plain object
+ * @param agent by default each request has its own connection, so a node that is down gives a definite failure
+ * @throws {Error} with the system's error code if the connection fails
  */
-export function httpRequest(
+export async function directFetch(url: string, init: RequestInit, agent: Agent | false = false): Promise<Response> {
+  const { method, signal } = init;
+  signal?.throwIfAborted();
+  const body = (init.body ?? undefined) as Uint8Array | undefined;
+  const length = body === undefined ? {} : { "content-length": String(body.length) };
+  const headers = { accept: "application/json", ...length, ...(init.headers as Record<string, string>) };
+  const request = startRequest(url, { method, agent }, headers);
+  const { promise, resolve, reject } = Promise.withResolvers<IncomingMessage>();
+  // Reject explicitly: destroying a request that has not connected yet may emit no error.
+  const cut = (error: unknown): void => {
+    reject(error);
+    request.destroy();
+  };
+  const chunks: Uint8Array[] = [];
+  let size = 0;
+  request.on("error", reject).on("response", (response) => {
+    response.on("data", (chunk: Uint8Array) => {
+      chunks.push(chunk);
+      size += chunk.length;
+      if (size > MAX_REPLY_BYTES) cut(new Error("the reply is too long"));
+    });
+    response.on("end", () => resolve(response)).on("error", reject);
+  });
+  const aborted = (): void => cut(signal?.reason);
+  signal?.addEventListener("abort", aborted);
+  request.end(body);
+  const reply = await promise.finally(() => signal?.removeEventListener("abort", aborted));
+  return new Response(size === 0 ? null : Buffer.concat(chunks), {
+    status: reply.statusCode ?? 0,
+    headers: reply.headers as Record<string, string>,
+  });
+}
+
+/**
+ * Sends one plain request, for probes and for callers that need the HTTP status.
+ *
+ * @throws {Error} if the connection fails, or after `timeoutMs`
+ */
+export async function httpRequest(
   method: "GET" | "POST" | "PUT" | "DELETE",
   url: string,
-  { timeoutMs, headers = {}, body, signal }: HttpOptions,
+  { timeoutMs, body }: { readonly timeoutMs: number; readonly body?: Uint8Array<ArrayBuffer> | undefined },
 ): Promise<HttpAnswer> {
-  const { promise, resolve, reject } = Promise.withResolvers<HttpAnswer>();
-  if (signal?.aborted === true) return Promise.reject(new Error("aborted"));
-  const length = body === undefined ? {} : { "content-type": "application/json", "content-length": body.length };
-  const options = {
-    method,
-    agent: false,
-    headers: { accept: "application/json", "user-agent": `mufakat/${version}`, ...length, ...headers },
-  };
-  const request = send(url, options, (response) => {
-    let text = "";
-    response.setEncoding("utf8");
-    response.on("data", (chunk: string) => {
-      text += chunk;
-      if (text.length > MAX_REPLY_BYTES) request.destroy(new Error("the reply is too long"));
-    });
-    response.on("end", () => resolve({ status: response.statusCode ?? 0, body: parseJson(text), text }));
-    response.on("error", reject);
-  });
-  // Reject explicitly: destroying a request that has not connected yet may emit no error.
-  const cut = (error: Error): void => {
-    reject(error);
-    request.destroy(error);
-  };
-  const timer = setTimeout(() => cut(new Error(`no answer within ${timeoutMs} ms`)), timeoutMs);
-  const aborted = (): void => cut(new Error("aborted"));
-  signal?.addEventListener("abort", aborted, { once: true });
-  request.on("error", reject);
-  request.end(body);
-  return promise.finally(() => {
+  const deadline = new AbortController();
+  const timer = setTimeout(() => deadline.abort(new Error(`no answer within ${timeoutMs} ms`)), timeoutMs);
+  const content = body === undefined ? {} : { body, headers: { "content-type": "application/json" } };
+  try {
+    const response = await directFetch(url, { method, signal: deadline.signal, ...content });
+    const text = await response.text();
+    return { status: response.status, body: parseJson(text), text };
+  } finally {
     clearTimeout(timer);
-    signal?.removeEventListener("abort", aborted);
-  });
+  }
 }
 
 /** One GET: see {@link httpRequest}. */
@@ -83,7 +101,7 @@ function parseJson(text: string): unknown {
 const MAX_REFUSAL_CHARACTERS = 65_536;
 
 /**
- * Streams a large GET response. Uses `node:http` for the same reason as `httpRequest`.
+ * Streams a large GET response.
  *
  * @param take receives the chunks of a 200 response in order; throwing aborts the download
  * @returns the status, with a body unless it is 200; a truncated response may look complete
@@ -94,7 +112,7 @@ export function httpDownload(
   { silenceMs, take }: { readonly silenceMs: number; readonly take: (bytes: Uint8Array) => void },
 ): Promise<HttpAnswer> {
   const { promise, resolve, reject } = Promise.withResolvers<HttpAnswer>();
-  const request = send(url, { method: "GET", agent: false });
+  const request = startRequest(url, { method: "GET" });
   const cut = (error: unknown): void => {
     reject(error);
     request.destroy();

@@ -1,11 +1,13 @@
 import type { z } from "zod";
 import { clusterStatus } from "../api/cluster.ts";
-import type { ErrorBody } from "../api/errors.ts";
 import { addNode } from "../api/members.ts";
+import { sleep, systemClock } from "../client/clock.ts";
+import { MufakatError } from "../client/errors.ts";
+import type { Input, OperationName } from "../client/operations.ts";
 import { formatHostPort, type HostPort, readHostPort } from "../kernel/addresses.ts";
 import { StartError } from "../kernel/start-error.ts";
 import type { Configuration, NodeFacts, ReplicaId } from "../raft/types.ts";
-import { type HttpAnswer, httpRequest } from "./http-request.ts";
+import { callNode } from "./node-client.ts";
 import type { Logger } from "./running-node.ts";
 
 /** The result of joining a cluster. */
@@ -17,7 +19,6 @@ export interface Joined {
 
 export type ClusterStatus = z.output<typeof clusterStatus.output>;
 
-const STATUS = "/cluster?consistency=local";
 const TIMEOUT_MS = 12_000;
 /** The longest that a restart waits for a node that may be gone. */
 const LOOK_MS = 1_000;
@@ -36,15 +37,15 @@ export class ExistingCluster {
 
   /** Retries until the node answers. @throws {StartError} if the reply is not from a compatible node */
   status(): Promise<ClusterStatus> {
-    return this.ask("GET", STATUS, clusterStatus.output);
+    return this.ask("cluster.status", { consistency: "local" }, clusterStatus.output);
   }
 
   /** Tries once. @returns undefined if no node answers */
   async look(): Promise<ClusterStatus | undefined> {
     const options = { timeoutMs: LOOK_MS, signal: this.signal };
-    const answer = await httpRequest("GET", `${this.url}${STATUS}`, options).catch(() => undefined);
+    const answer = await callNode(this.url, "cluster.status", { consistency: "local" }, options).catch(() => undefined);
     this.signal?.throwIfAborted();
-    return clusterStatus.output.safeParse(answer?.body).data;
+    return clusterStatus.output.safeParse(answer).data;
   }
 
   /**
@@ -53,14 +54,14 @@ export class ExistingCluster {
    * @throws {StartError} if the rejection is permanent
    */
   async join(node: NodeFacts, clusterId: string): Promise<Joined> {
-    const query = new URLSearchParams({
+    const input = {
       node_id: node.nodeId,
       peer_address: formatHostPort(node.peerAddress),
-      incarnation: String(node.incarnation),
+      incarnation: node.incarnation,
       cluster_id: clusterId,
-    });
-    if (node.clientAddress !== undefined) query.set("address", formatHostPort(node.clientAddress));
-    const added = await this.ask("POST", `/cluster/nodes?${query.toString()}`, addNode.output);
+      address: node.clientAddress && formatHostPort(node.clientAddress),
+    };
+    const added = await this.ask("cluster.add", input, addNode.output);
     const nodes = new Map<ReplicaId, NodeFacts>();
     for (const { node_id: nodeId, replica, peer_address: address } of added.members) {
       nodes.set(replica, { nodeId, incarnation: 0, peerAddress: this.address(address), clientAddress: undefined });
@@ -69,40 +70,35 @@ export class ExistingCluster {
     return { replica: added.replica, membership: { voters: [], learners: [], facts } };
   }
 
-  private async ask<Output extends z.ZodType>(
-    method: "GET" | "POST",
-    target: string,
-    output: Output,
-  ): Promise<z.output<Output>> {
+  /** Waits without a deadline and logs each new reason, because the remedy may need an operator. */
+  private async ask<Name extends OperationName, Reply>(
+    name: Name,
+    input: Input<Name>,
+    reply: z.ZodType<Reply>,
+  ): Promise<Reply> {
+    const { url, signal } = this;
     let told = "";
     for (let retryMs = FIRST_RETRY_MS; ; retryMs = Math.min(2 * retryMs, LAST_RETRY_MS)) {
-      const answer = await this.request(method, target);
-      const parsed = typeof answer === "string" ? undefined : output.safeParse(answer.body);
-      if (parsed?.success === true) return parsed.data;
-      const why = typeof answer === "string" ? answer : this.refusal(answer);
-      if (why !== told) this.log.warn({ url: this.url }, `this node has not joined yet: ${why}`);
-      told = why;
-      await this.pause(retryMs);
-    }
-  }
-
-  private async request(method: "GET" | "POST", target: string): Promise<HttpAnswer | string> {
-    try {
-      return await httpRequest(method, `${this.url}${target}`, { timeoutMs: TIMEOUT_MS, signal: this.signal });
-    } catch (error) {
-      this.signal?.throwIfAborted();
-      return `${this.url} does not answer (${error instanceof Error ? error.message : String(error)})`;
+      try {
+        // The reply is stored in the data directory, so check it first.
+        const parsed = reply.safeParse(await callNode(url, name, input, { timeoutMs: TIMEOUT_MS, signal }));
+        if (parsed.success) return parsed.data;
+        throw new StartError(`${url} answered 200, but is not a compatible mufakat node: check --join.`);
+      } catch (error) {
+        signal?.throwIfAborted();
+        if (!(error instanceof MufakatError)) throw error;
+        const why = this.refusal(error);
+        if (why !== told) this.log.warn({ url }, `this node has not joined yet: ${why}`);
+        told = why;
+      }
+      await sleep(systemClock, retryMs, signal).catch(() => signal?.throwIfAborted());
     }
   }
 
   /** @throws {StartError} */
-  private refusal({ status, body }: HttpAnswer): string {
-    const { code, message } = (body as Partial<ErrorBody> | undefined)?.error ?? {};
-    if (typeof code !== "string" || typeof message !== "string") {
-      // A load balancer returns 5xx while it has no healthy backend.
-      if (status >= 500) return `${this.url} answered ${status}`;
-      throw new StartError(`${this.url} answered ${status}, but is not a compatible mufakat node: check --join.`);
-    }
+  private refusal({ code, message, retryable }: MufakatError): string {
+    // A load balancer's 5xx is retryable: it has no healthy backend yet.
+    if (code === "bad_reply" && !retryable) throw new StartError(`${message.replace(/\.$/, "")}: check --join.`);
     if (FINAL_CODES.has(code)) {
       const remedy =
         code === "wrong_cluster" ? " The data directory was created for another cluster: empty it to join." : "";
@@ -115,14 +111,5 @@ export class ExistingCluster {
     const address = readHostPort(text);
     if (address !== undefined) return address;
     throw new StartError(`${this.url} returned an invalid peer address: check --join.`);
-  }
-
-  private async pause(ms: number): Promise<void> {
-    const { promise, resolve } = Promise.withResolvers<void>();
-    const timer = setTimeout(resolve, ms);
-    this.signal?.addEventListener("abort", () => resolve(), { once: true });
-    await promise;
-    clearTimeout(timer);
-    this.signal?.throwIfAborted();
   }
 }

@@ -1,8 +1,10 @@
-import { type ClusterClient, errorCode, errorMessage, Unreachable } from "../cluster-client.ts";
+import type { Caller } from "../../client/caller.ts";
+import { MufakatError } from "../../client/errors.ts";
+import { once } from "../cluster-client.ts";
 import { pause } from "../pause.ts";
 
 export interface KeeperOptions {
-  readonly client: ClusterClient;
+  readonly client: Caller;
   readonly ttlMs: number;
   /** The session counts as lost this long before its local deadline, which leaves time to stop the command. */
   readonly graceMs: number;
@@ -13,6 +15,8 @@ export interface KeeperOptions {
 
 const PAUSE_AFTER_FAILURE_MS = 50;
 const CLOSE_TIMEOUT_MS = 5_000;
+/** Bounds the delay that silent nodes add to the exit. */
+const CLOSE_ATTEMPTS = 3;
 
 /**
  * Renews a session every third of its TTL, and reports it lost before the cluster can expire it.
@@ -37,22 +41,14 @@ export class SessionKeeper {
   /**
    * Opens a session and keeps it until it is closed.
    *
-   * @throws {Unreachable}
+   * @throws {MufakatError}
    */
   static async open(options: KeeperOptions): Promise<SessionKeeper> {
     const { client, ttlMs, untilMs, signal } = options;
     // Count from the first attempt, which may have opened the session even if a later one got the reply.
     const startedAtMs = performance.now();
-    const answer = await client.call({
-      method: "POST",
-      target: () => `/session?ttl=${ttlMs / 1000}`,
-      attemptMs: attemptMsOf(ttlMs),
-      untilMs,
-      idempotencyKey: crypto.randomUUID(),
-      signal,
-    });
-    const id = (answer.body as { readonly session?: unknown } | undefined)?.session;
-    if (answer.status !== 200 || typeof id !== "string") throw new Unreachable(errorMessage(answer));
+    const retries = { attemptMs: attemptMsOf(ttlMs), retryMs: untilMs - startedAtMs, signal, ...once() };
+    const { session: id } = await client.call("sessions.open", { ttl: ttlMs / 1000 }, retries);
     return new SessionKeeper(options, id, startedAtMs);
   }
 
@@ -71,21 +67,17 @@ export class SessionKeeper {
   async close(): Promise<boolean> {
     this.closed.abort();
     // Closing a lost session is best effort: it only lets waiters proceed sooner.
-    const timeoutMs = this.lossReason === undefined ? Math.min(CLOSE_TIMEOUT_MS, this.options.ttlMs) : 0;
+    const retryMs = this.lossReason === undefined ? Math.min(CLOSE_TIMEOUT_MS, this.options.ttlMs) : 0;
+    const attemptMs = attemptMsOf(this.options.ttlMs);
+    // Without a key, a retry after a lost reply would report the session as expired.
+    const retries = { attemptMs, retryMs, timeoutMs: retryMs + CLOSE_ATTEMPTS * attemptMs, ...once() };
     try {
-      const answer = await this.options.client.call({
-        method: "DELETE",
-        target: () => `/session/${encodeURIComponent(this.id)}`,
-        attemptMs: attemptMsOf(this.options.ttlMs),
-        untilMs: performance.now() + timeoutMs,
-        // Without a key, a retry after a lost reply would report the session as expired.
-        idempotencyKey: crypto.randomUUID(),
-      });
-      return errorCode(answer) !== "session_expired";
-    } catch (error) {
-      if (!(error instanceof Unreachable)) throw error;
-      // The session will expire on its own.
+      await this.options.client.call("sessions.close", { session: this.id }, retries);
       return true;
+    } catch (error) {
+      if (!(error instanceof MufakatError)) throw error;
+      // After any other failure, the session will expire on its own.
+      return error.code !== "session_expired";
     }
   }
 
@@ -100,17 +92,15 @@ export class SessionKeeper {
       await pause(this.renewedAtMs + ttlMs / 3 - performance.now(), signal);
       if (signal.aborted) return;
       try {
-        const answer = await client.call({
-          method: "PUT",
-          target: () => `/session/${encodeURIComponent(this.id)}`,
-          attemptMs: attemptMsOf(ttlMs),
-          untilMs: this.givenUpAtMs,
-          signal,
-        });
-        if (errorCode(answer) === "session_expired") this.lose("its session has ended");
-        else if (answer.status === 200) this.renewedAtMs = answer.sentAtMs;
+        let sentAtMs = this.renewedAtMs;
+        const onSend = (): void => void (sentAtMs = performance.now());
+        // Giving the session up aborts the retries.
+        const retries = { attemptMs: attemptMsOf(ttlMs), repeatable: true, signal, onSend };
+        await client.call("sessions.renew", { session: this.id }, retries);
+        this.renewedAtMs = sentAtMs;
       } catch (error) {
-        if (!(error instanceof Unreachable)) throw error;
+        if (!(error instanceof MufakatError)) throw error;
+        if (error.code === "session_expired") this.lose("its session has ended");
       }
       await pause(PAUSE_AFTER_FAILURE_MS, signal);
     }

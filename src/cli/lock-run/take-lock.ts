@@ -1,13 +1,13 @@
-import type { acquireLock } from "../../api/locks.ts";
-import type { OperationOutput } from "../../api/operation.ts";
-import { type ClientAnswer, type ClusterClient, errorCode, errorMessage, Unreachable } from "../cluster-client.ts";
+import type { Caller } from "../../client/caller.ts";
+import { MufakatError } from "../../client/errors.ts";
+import type { Output } from "../../client/operations.ts";
+import { isRefusal } from "../cluster-client.ts";
 import { pause } from "../pause.ts";
 import { SessionKeeper } from "./session-keeper.ts";
 
 export interface LockOptions {
-  readonly client: ClusterClient;
-  /** The lock's URL path. */
-  readonly path: string;
+  readonly client: Caller;
+  readonly name: string;
   readonly lockType: "exclusive" | "shared";
   readonly ttlMs: number;
   readonly graceMs: number;
@@ -21,11 +21,11 @@ export interface LockOptions {
 
 export type Taken =
   | { readonly type: "granted"; readonly keeper: SessionKeeper; readonly fencingToken: number }
-  | { readonly type: "held"; readonly answer: ClientAnswer }
+  | { readonly type: "held"; readonly refusal: MufakatError }
   | { readonly type: "refused"; readonly sentence: string }
   | { readonly type: "stopped" };
 
-type Step = ClientAnswer | Unreachable;
+type Step = Output<"locks.acquire"> | MufakatError;
 
 /** Added to the wait to allow for forwarding and an election. */
 const SLACK_MS = 10_000;
@@ -35,7 +35,7 @@ const SILENCE_MS = 30_000;
 /**
  * Opens a session and waits for the lock. If the session is lost while waiting, starts over with a new one.
  *
- * @throws {Unreachable}
+ * @throws {MufakatError}
  */
 export async function takeLock(options: LockOptions): Promise<Taken> {
   const { client, ttlMs, graceMs, deadlineMs, signal } = options;
@@ -56,7 +56,7 @@ export async function takeLock(options: LockOptions): Promise<Taken> {
     await keeper.close();
     if (taken !== undefined && taken.type !== "granted") return taken;
     if (performance.now() >= deadlineMs) {
-      throw new Unreachable("the session was lost while waiting for the lock.");
+      throw new MufakatError("lock_lost", "the session was lost while waiting for the lock.");
     }
   }
 }
@@ -89,7 +89,7 @@ async function waitForGrant(
   for (;;) {
     const leftMs = Math.max(0, options.deadlineMs - performance.now());
     const stepMs = Math.min(leftMs, options.stepMs);
-    const newer = ask(keeper, options, performance.now() + stepMs, signal);
+    const newer = acquire(keeper, options, stepMs, signal);
     const isLast = stepMs === leftMs;
     const step = await firstOf(newer, older, isLast ? undefined : stepMs * 0.75, signal);
     if (options.signal.aborted) return { type: "stopped" };
@@ -98,15 +98,12 @@ async function waitForGrant(
       older = newer;
       continue;
     }
-    if (step instanceof Unreachable) throw step;
-    if (step.status === 200) {
-      const grant = step.body as OperationOutput<typeof acquireLock>;
-      return { type: "granted", keeper, fencingToken: grant.fencing_token };
-    }
-    const code = errorCode(step);
+    if (isGrant(step)) return { type: "granted", keeper, fencingToken: step.fencing_token };
+    if (!isRefusal(step)) throw step;
+    const { code } = step;
     if (code === "session_expired") return undefined;
-    if (code !== "lock_held" && code !== "cancelled") return { type: "refused", sentence: errorMessage(step) };
-    if (isLast) return { type: "held", answer: step };
+    if (code !== "lock_held" && code !== "cancelled") return { type: "refused", sentence: step.message };
+    if (isLast) return { type: "held", refusal: step };
     older = undefined;
   }
 }
@@ -131,24 +128,28 @@ async function firstOf(
   }
 }
 
-function isGrant(step: Step): boolean {
-  return !(step instanceof Unreachable) && step.status === 200;
+function isGrant(step: Step): step is Output<"locks.acquire"> {
+  return !(step instanceof MufakatError);
 }
 
-async function ask(keeper: SessionKeeper, options: LockOptions, endsAtMs: number, signal: AbortSignal): Promise<Step> {
-  const leftSeconds = (): number => Math.max(0, Math.round(endsAtMs - performance.now())) / 1000;
-  const fields = `lock_type=${options.lockType}&session=${encodeURIComponent(keeper.id)}`;
+async function acquire(
+  keeper: SessionKeeper,
+  options: LockOptions,
+  waitMs: number,
+  signal: AbortSignal,
+): Promise<Step> {
+  const { client, name, lockType } = options;
+  const input = { lock_name: name, lock_type: lockType, session: keeper.id, timeout: Math.round(waitMs) / 1000 };
   try {
-    return await options.client.call({
-      method: "POST",
-      target: () => `${options.path}?${fields}&timeout=${leftSeconds()}`,
-      attemptMs: Math.max(0, endsAtMs - performance.now()) + SLACK_MS,
-      // A long outage loses the session, which aborts this call earlier.
-      untilMs: endsAtMs,
+    // A session's hold is re-entrant, so a repeat is safe. A long outage loses the session, which aborts this call.
+    return await client.call("locks.acquire", input, {
+      attemptMs: SLACK_MS,
+      retryMs: waitMs,
+      repeatable: true,
       signal,
     });
   } catch (error) {
-    if (error instanceof Unreachable) return error;
+    if (error instanceof MufakatError) return error;
     throw error;
   }
 }

@@ -1,23 +1,14 @@
 import { buildCommand } from "@stricli/core";
-import type { z } from "zod";
-import type { Operation } from "../../api/operation.ts";
-import {
-  changeSettings,
-  pauseQueue,
-  purgeQueue,
-  readSettings,
-  redriveQueue,
-  resumeQueue,
-} from "../../api/queues/control.ts";
-import { dropMessage, redriveMessage } from "../../api/queues/single-messages.ts";
+import { changeSettings, redriveQueue } from "../../api/queues/control.ts";
+import type { Input, OperationName, Output } from "../../client/operations.ts";
 import { CliError } from "../cli-error.ts";
-import { ask, ClusterClient, type OperationRequest } from "../cluster-client.ts";
+import { ask, clusterClient, once } from "../cluster-client.ts";
 import type { CliContext } from "../context.ts";
-import { type ClientFlags, fieldFlag, jsonFlag, switchFlag, urlsFlag } from "../flags.ts";
+import { type ClientFlags, jsonFlag, numberFlag, switchFlag, urlsFlag } from "../flags.ts";
 import { help } from "../help.ts";
 import { nodeUrls } from "../node-url.ts";
 import { jsonText, plain } from "../output.ts";
-import { jsonBytes, messagePath, queuePath } from "../paths.ts";
+import { validName } from "../names.ts";
 import { messageParameter, queueParameter } from "./queue-flags.ts";
 
 const positional = { kind: "tuple", parameters: [queueParameter] } as const;
@@ -27,8 +18,7 @@ export const purgeCommand = buildCommand<ClientFlags & { readonly dead: boolean 
   docs: help({ brief: "Delete a queue's ready and delayed messages", details: ["Messages in flight are kept."] }),
   parameters: { positional, flags: { dead: switchFlag("Delete the dead letters instead"), ...common } },
   async func({ dead, ...flags }, queue) {
-    const fields = { part: dead ? "dead" : "live" };
-    const { purged } = await change(this, flags, purgeQueue, queue, "purge", fields);
+    const { purged } = await change(this, flags, "queues.purge", { queue, part: dead ? "dead" : "live" });
     if (!flags.json) this.process.stdout.write(plain`dropped ${purged} messages from ${queue}\n`);
   },
 });
@@ -40,12 +30,12 @@ export const dropCommand = buildCommand<ClientFlags, [string, string], CliContex
   }),
   parameters: { positional: { kind: "tuple", parameters: [queueParameter, messageParameter] }, flags: common },
   async func(flags, queue, id) {
-    const dropped = await changeOne(this, flags, dropMessage, { method: "DELETE", target: messagePath(queue, id) });
+    const dropped = await change(this, flags, "queues.drop", { queue, id });
     if (!flags.json) this.process.stdout.write(plain`dropped message ${dropped.id} from ${queue}\n`);
   },
 });
 
-export const redriveCommand = buildCommand<ClientFlags & { readonly max?: string }, [string, string?], CliContext>({
+export const redriveCommand = buildCommand<ClientFlags & { readonly max?: number }, [string, string?], CliContext>({
   docs: help({
     brief: "Requeue dead letters",
     details: ["Requeues the given message, or the oldest first, as if they had never been delivered."],
@@ -53,18 +43,18 @@ export const redriveCommand = buildCommand<ClientFlags & { readonly max?: string
   parameters: {
     positional: { kind: "tuple", parameters: [queueParameter, { ...messageParameter, optional: true }] },
     flags: {
-      max: fieldFlag(redriveQueue.input, "max", "Maximum number to requeue, up to 1000 (default 1000)", "N"),
+      max: numberFlag(redriveQueue.input, "max", "Maximum number to requeue, up to 1000 (default 1000)", "N"),
       ...common,
     },
   },
   async func({ max, ...flags }, queue, id) {
     if (id !== undefined) {
       if (max !== undefined) throw new CliError("usage", "--max cannot be combined with a message id.");
-      await changeOne(this, flags, redriveMessage, { method: "POST", target: `${messagePath(queue, id)}/redrive` });
+      await change(this, flags, "queues.redriveMessage", { queue, id });
       if (!flags.json) this.process.stdout.write(plain`message ${id} of ${queue} is ready again\n`);
       return;
     }
-    const { redriven } = await change(this, flags, redriveQueue, queue, "redrive", { max });
+    const { redriven } = await change(this, flags, "queues.redrive", { queue, max });
     if (!flags.json) this.process.stdout.write(plain`${redriven} dead letters of ${queue} are ready again\n`);
   },
 });
@@ -73,7 +63,7 @@ export const pauseCommand = buildCommand<ClientFlags, [string], CliContext>({
   docs: help({ brief: "Pause delivery", details: ["Publishing and acking continue."] }),
   parameters: { positional, flags: common },
   async func(flags, queue) {
-    await change(this, flags, pauseQueue, queue, "pause");
+    await change(this, flags, "queues.pause", { queue });
     if (!flags.json) this.process.stdout.write(plain`${queue} is paused\n`);
   },
 });
@@ -82,21 +72,21 @@ export const resumeCommand = buildCommand<ClientFlags, [string], CliContext>({
   docs: help({ brief: "Resume delivery" }),
   parameters: { positional, flags: common },
   async func(flags, queue) {
-    await change(this, flags, resumeQueue, queue, "resume");
+    await change(this, flags, "queues.resume", { queue });
     if (!flags.json) this.process.stdout.write(plain`${queue} is resumed\n`);
   },
 });
 
 type SettingsFlags = ClientFlags & {
-  readonly visibility?: string;
-  readonly maxDeliveries?: string;
-  readonly backoff?: string;
-  readonly maxBackoff?: string;
-  readonly dedupeWindow?: string;
-  readonly maxInFlight?: string;
-  readonly rateLimit?: string;
-  readonly rateInterval?: string;
-  readonly expires?: string;
+  readonly visibility?: number;
+  readonly maxDeliveries?: number;
+  readonly backoff?: number;
+  readonly maxBackoff?: number;
+  readonly dedupeWindow?: number;
+  readonly maxInFlight?: number;
+  readonly rateLimit?: number;
+  readonly rateInterval?: number;
+  readonly expires?: number;
 };
 
 export const settingsCommand = buildCommand<SettingsFlags, [string], CliContext>({
@@ -107,40 +97,40 @@ export const settingsCommand = buildCommand<SettingsFlags, [string], CliContext>
   parameters: {
     positional,
     flags: {
-      visibility: fieldFlag(
+      visibility: numberFlag(
         changeSettings.input,
         "visibility",
         "Seconds until an unacked message is redelivered",
         "SECONDS",
       ),
-      maxDeliveries: fieldFlag(
+      maxDeliveries: numberFlag(
         changeSettings.input,
         "max_deliveries",
         "Failed deliveries before a message is dead-lettered; 0: no limit",
         "N",
       ),
-      backoff: fieldFlag(
+      backoff: numberFlag(
         changeSettings.input,
         "backoff",
         "Retry delay in seconds after the first nack; doubles each time",
         "SECONDS",
       ),
-      maxBackoff: fieldFlag(changeSettings.input, "max_backoff", "Maximum retry delay in seconds", "SECONDS"),
-      dedupeWindow: fieldFlag(changeSettings.input, "dedupe_window", "Seconds to remember dedupe ids", "SECONDS"),
-      maxInFlight: fieldFlag(
+      maxBackoff: numberFlag(changeSettings.input, "max_backoff", "Maximum retry delay in seconds", "SECONDS"),
+      dedupeWindow: numberFlag(changeSettings.input, "dedupe_window", "Seconds to remember dedupe ids", "SECONDS"),
+      maxInFlight: numberFlag(
         changeSettings.input,
         "max_in_flight",
         "Maximum messages in flight; 0: no per-queue limit",
         "N",
       ),
-      rateLimit: fieldFlag(
+      rateLimit: numberFlag(
         changeSettings.input,
         "rate_limit",
         "Maximum deliveries per --rate-interval; 0: no limit",
         "N",
       ),
-      rateInterval: fieldFlag(changeSettings.input, "rate_interval", "Interval of --rate-limit in seconds", "SECONDS"),
-      expires: fieldFlag(
+      rateInterval: numberFlag(changeSettings.input, "rate_interval", "Interval of --rate-limit in seconds", "SECONDS"),
+      expires: numberFlag(
         changeSettings.input,
         "expires",
         "Seconds until an unreceived message is dead-lettered; 0: never",
@@ -152,37 +142,25 @@ export const settingsCommand = buildCommand<SettingsFlags, [string], CliContext>
   async func({ url, json, ...given }, queue) {
     const changes = Object.entries(given).filter(([, value]) => value !== undefined);
     const fields = Object.fromEntries(changes.map(([name, value]) => [snakeCase(name), value]));
-    const target = `${queuePath(queue)}/settings`;
-    const client = new ClusterClient(nodeUrls(url, this.environment));
+    validName("queue", queue);
+    const client = clusterClient(nodeUrls(url, this.environment));
     const settings =
       changes.length === 0
-        ? await ask(client, readSettings, { method: "GET", target })
-        : await ask(client, changeSettings, { method: "PUT", target, body: jsonBytes(fields) });
+        ? await ask(client, "queues.settings", { queue })
+        : await ask(client, "queues.configure", { queue, ...fields }, { repeatable: true });
     this.process.stdout.write(json ? jsonText(settings) : settingsText(settings));
   },
 });
 
 /** Sends one change with an idempotency key, so that retries are safe. With --json, prints the reply. */
-function change<Output extends z.ZodType>(
-  context: CliContext,
-  flags: ClientFlags,
-  operation: Operation<z.ZodType, Output>,
-  queue: string,
-  verb: string,
-  fields: Readonly<Record<string, unknown>> = {},
-): Promise<z.output<Output>> {
-  const target = `${queuePath(queue)}/${verb}`;
-  return changeOne(context, flags, operation, { method: "POST", target, body: jsonBytes(fields) });
-}
-
-async function changeOne<Output extends z.ZodType>(
+async function change<Name extends OperationName>(
   context: CliContext,
   { url, json }: ClientFlags,
-  operation: Operation<z.ZodType, Output>,
-  request: OperationRequest,
-): Promise<z.output<Output>> {
-  const client = new ClusterClient(nodeUrls(url, context.environment));
-  const done = await ask(client, operation, { ...request, idempotencyKey: crypto.randomUUID() });
+  name: Name,
+  input: Input<Name> & { readonly queue: string },
+): Promise<Output<Name>> {
+  validName("queue", input.queue);
+  const done = await ask(clusterClient(nodeUrls(url, context.environment)), name, input, once());
   if (json) context.process.stdout.write(jsonText(done));
   return done;
 }

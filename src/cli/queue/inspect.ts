@@ -1,24 +1,24 @@
 import { buildCommand } from "@stricli/core";
-import type { OperationOutput } from "../../api/operation.ts";
-import { showMessage } from "../../api/queues/single-messages.ts";
-import { browseMessages, listQueues, queueStatistics } from "../../api/queues/views.ts";
-import { ask, askForText, ClusterClient } from "../cluster-client.ts";
+import { browseMessages, listQueues } from "../../api/queues/views.ts";
+import type { Caller } from "../../client/caller.ts";
+import type { Input, Output } from "../../client/operations.ts";
+import { ask, clusterClient } from "../cluster-client.ts";
 import type { CliContext } from "../context.ts";
-import { type ClientFlags, fieldFlag, jsonFlag, urlsFlag } from "../flags.ts";
+import { type ClientFlags, fieldFlag, jsonFlag, numberFlag, urlsFlag } from "../flags.ts";
 import { help } from "../help.ts";
 import { nodeUrls } from "../node-url.ts";
-import { jsonText, plain, printExactly, shortDuration, tableText } from "../output.ts";
-import { messagePath, queryText, queuePath } from "../paths.ts";
+import { jsonLine, jsonText, plain, printExactly, shortDuration, tableText } from "../output.ts";
+import { validName } from "../names.ts";
 import { messageParameter, queueParameter } from "./queue-flags.ts";
-import { shownMessage, shownMessages } from "./receive.ts";
+import { messageLine } from "./receive.ts";
 
-type Figures = OperationOutput<typeof listQueues>["queues"][number];
+type Figures = Output<"queues.list">["queues"][number];
 
 const PAGE = 500;
 const SHOWN_CHARACTERS = 80;
 
 export const peekCommand = buildCommand<
-  ClientFlags & { readonly state?: string; readonly after?: string; readonly limit?: string },
+  ClientFlags & { readonly state?: string; readonly after?: string; readonly limit?: number },
   [string],
   CliContext
 >({
@@ -31,20 +31,21 @@ export const peekCommand = buildCommand<
     flags: {
       state: fieldFlag(browseMessages.input, "state", "ready, delayed, in_flight or dead (default ready)", "STATE"),
       after: fieldFlag(browseMessages.input, "after", "Start after this message id", "ID"),
-      limit: fieldFlag(browseMessages.input, "limit", "Maximum number of messages, up to 1000 (default 100)", "N"),
+      limit: numberFlag(browseMessages.input, "limit", "Maximum number of messages, up to 1000 (default 100)", "N"),
       url: urlsFlag,
       json: jsonFlag,
     },
   },
   async func({ state, after, limit, ...flags }, queue) {
-    const target = `${queuePath(queue)}/browse${queryText({ state, after, limit })}`;
-    const client = new ClusterClient(nodeUrls(flags.url, this.environment));
-    const { output, text } = await askForText(client, browseMessages, { method: "GET", target });
-    const shown = shownMessages(text);
-    if (flags.json) return printExactly(this, shown.map(({ line }) => `${line}\n`).join(""));
-    if (shown.length === 0) return this.process.stdout.write(`no message is ${output.state.replace("_", " ")}\n`);
+    validName("queue", queue);
+    const client = clusterClient(nodeUrls(flags.url, this.environment));
+    const input = { queue, state: state as Input<"queues.browse">["state"], after, limit };
+    const output = await ask(client, "queues.browse", input);
+    if (flags.json) return printExactly(this, output.messages.map(messageLine).join(""));
+    if (output.messages.length === 0)
+      return this.process.stdout.write(`no message is ${output.state.replace("_", " ")}\n`);
     const hasReasons = output.messages.some(({ reason }) => reason !== undefined);
-    const rows = output.messages.map((message, index) => [
+    const rows = output.messages.map((message) => [
       message.id,
       String(message.attempt),
       String(message.failures),
@@ -52,7 +53,7 @@ export const peekCommand = buildCommand<
       message.due_in_ms === 0 ? "" : shortDuration(message.due_in_ms),
       message.dead_reason ?? "",
       ...(hasReasons ? [cut(onOneLine(message.reason ?? ""))] : []),
-      cut(shown[index]?.data ?? ""),
+      cut(jsonLine(message.data)),
     ]);
     const head = [
       "id",
@@ -75,11 +76,9 @@ export const showCommand = buildCommand<ClientFlags, [string, string], CliContex
     flags: { url: urlsFlag, json: jsonFlag },
   },
   async func(flags, queue, id) {
-    const client = new ClusterClient(nodeUrls(flags.url, this.environment));
-    const request = { method: "GET", target: messagePath(queue, id) } as const;
-    const { output, text } = await askForText(client, showMessage, request);
-    const { data, line } = shownMessage(new TextEncoder().encode(text));
-    if (flags.json) return printExactly(this, `${line}\n`);
+    const client = clusterClient(nodeUrls(flags.url, this.environment));
+    const output = await ask(client, "queues.message", { queue: validName("queue", queue), id });
+    if (flags.json) return printExactly(this, messageLine(output));
     const rows = {
       id: output.id,
       state: output.state.replace("_", " "),
@@ -93,7 +92,7 @@ export const showCommand = buildCommand<ClientFlags, [string, string], CliContex
       ...(output.reason !== undefined && { reason: onOneLine(output.reason) }),
     };
     this.process.stdout.write(columns(rows));
-    printExactly(this, `${"data".padEnd(widthOf(rows))}  ${data}\n`);
+    printExactly(this, `${"data".padEnd(widthOf(rows))}  ${jsonLine(output.data)}\n`);
   },
 });
 
@@ -104,9 +103,9 @@ export const statsCommand = buildCommand<ClientFlags, [string], CliContext>({
     flags: { url: urlsFlag, json: jsonFlag },
   },
   async func(flags, queue) {
-    const target = `${queuePath(queue)}/stats`;
-    const client = new ClusterClient(nodeUrls(flags.url, this.environment));
-    const statistics = await ask(client, queueStatistics, { method: "GET", target });
+    validName("queue", queue);
+    const client = clusterClient(nodeUrls(flags.url, this.environment));
+    const statistics = await ask(client, "queues.stats", { queue });
     this.process.stdout.write(flags.json ? jsonText(statistics) : statisticsText(statistics));
   },
 });
@@ -121,17 +120,16 @@ export const queueLsCommand = buildCommand<ClientFlags & { readonly prefix?: str
     },
   },
   async func(flags) {
-    const client = new ClusterClient(nodeUrls(flags.url, this.environment));
+    const client = clusterClient(nodeUrls(flags.url, this.environment));
     const queues = await allQueues(client, flags.prefix);
     this.process.stdout.write(flags.json ? jsonText({ queues }) : queuesText(this, queues));
   },
 });
 
-async function allQueues(client: ClusterClient, prefix: string | undefined): Promise<Figures[]> {
+async function allQueues(client: Caller, prefix: string | undefined): Promise<Figures[]> {
   const queues: Figures[] = [];
   for (let after: string | undefined = ""; after !== undefined;) {
-    const target = `/queues${queryText({ prefix, after, limit: PAGE })}`;
-    const page: OperationOutput<typeof listQueues> = await ask(client, listQueues, { method: "GET", target });
+    const page: Output<"queues.list"> = await ask(client, "queues.list", { prefix, after, limit: PAGE });
     queues.push(...page.queues);
     after = page.next;
   }
@@ -148,7 +146,7 @@ function queuesText(context: CliContext, queues: readonly Figures[]): string {
   return tableText(context, head, rows);
 }
 
-function statisticsText(statistics: OperationOutput<typeof queueStatistics>): string {
+function statisticsText(statistics: Output<"queues.stats">): string {
   const { oldest_ready_ms: ms, ...others } = statistics;
   return columns({ ...others, oldest_ready: ms === null ? "none" : shortDuration(ms) });
 }

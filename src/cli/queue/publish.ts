@@ -1,17 +1,18 @@
 import { buildCommand } from "@stricli/core";
-import { type JsonText, printJson } from "../../api/json-text.ts";
-import { publishBatch, publishMessage } from "../../api/queues/messages.ts";
+import { publishMessage } from "../../api/queues/messages.ts";
+import { printJson, type RawJson } from "../../client/json.ts";
+import type { Input } from "../../client/operations.ts";
 import { limits } from "../../kernel/limits.ts";
 import { withoutMark } from "../../text/decode.ts";
 import { CliError } from "../cli-error.ts";
-import { ask, ClusterClient } from "../cluster-client.ts";
+import { ask, clusterClient } from "../cluster-client.ts";
 import type { CliContext } from "../context.ts";
 import { fieldFlag, jsonFlag, switchFlag, urlsFlag } from "../flags.ts";
 import { help } from "../help.ts";
 import { jsonOf, readAll } from "../input.ts";
 import { nodeUrls } from "../node-url.ts";
 import { jsonText, plain, progressBar } from "../output.ts";
-import { queryText, queuePath } from "../paths.ts";
+import { validName } from "../names.ts";
 import { checkExpiry, messageFlags, type MessageFlags, queueParameter } from "./queue-flags.ts";
 
 type PublishFlags = MessageFlags & {
@@ -63,25 +64,23 @@ export const publishCommand = buildCommand<PublishFlags, [string, string?], CliC
 
 async function publishOne(context: CliContext, flags: PublishFlags, queue: string, message: string | undefined) {
   const { delay, priority, group, expires, dedupeId = crypto.randomUUID() } = flags;
-  const path = queuePath(queue);
+  validName("queue", queue);
   const given =
     message === undefined ? await readAll(context.input(), "the message") : new TextEncoder().encode(message);
-  const body = jsonOf(given, "the message").bytes;
-  const query = queryText({ dedupe_id: dedupeId, delay, priority, group, expires, echo: 0 });
-  const client = new ClusterClient(nodeUrls(flags.url, context.environment));
-  const published = await ask(client, publishMessage, { method: "POST", target: path + query, body }).catch(
-    (error: unknown) => {
-      throw flags.dedupeId === undefined ? withRetryAdvice(error, dedupeId) : error;
-    },
-  );
+  const data = jsonOf(given, "the message");
+  const input = { queue, data, dedupe_id: dedupeId, delay, priority, group, expires, echo: false };
+  const client = clusterClient(nodeUrls(flags.url, context.environment));
+  const published = await ask(client, "queues.publish", input, { repeatable: true }).catch((error: unknown) => {
+    throw flags.dedupeId === undefined ? withRetryAdvice(error, dedupeId) : error;
+  });
   const note = published.duplicate ? " was already published" : "";
   context.process.stdout.write(flags.json ? jsonText(published) : plain`${published.id}${note}\n`);
 }
 
 async function publishLines(context: CliContext, flags: PublishFlags, queue: string) {
   const { delay, priority, group, expires, dedupeId: dedupePrefix = crypto.randomUUID() } = flags;
-  const target = `${queuePath(queue)}/batch`;
-  const client = new ClusterClient(nodeUrls(flags.url, context.environment));
+  validName("queue", queue);
+  const client = clusterClient(nodeUrls(flags.url, context.environment));
   const { stderr, stdout } = context.process;
   const bar = progressBar(stderr, "bytes", context.inputBytes !== undefined);
   const done = { published: 0, duplicates: 0 };
@@ -90,7 +89,8 @@ async function publishLines(context: CliContext, flags: PublishFlags, queue: str
       dedupePrefix,
       fields: { delay, priority, group, expires },
     })) {
-      const { ids, duplicates } = await ask(client, publishBatch, { method: "POST", target, body: batch.body });
+      const input = { queue, messages: batch.messages };
+      const { ids, duplicates } = await ask(client, "queues.publishBatch", input, { repeatable: true });
       done.published += ids.length;
       done.duplicates += duplicates.length;
       bar.update("publishing", batch.inputBytes, context.inputBytes ?? batch.inputBytes);
@@ -127,26 +127,27 @@ function withProgress(error: unknown, published: number, dedupePrefix: string): 
   });
 }
 
+type Message = Input<"queues.publishBatch">["messages"][number];
+
 /** One request's worth of messages. */
 interface Batch {
-  /** `{"messages": […]}` */
-  readonly body: Uint8Array;
-  readonly count: number;
+  readonly messages: Message[];
+  /** The size of the request body. */
+  bodyBytes: number;
   /** Input bytes consumed up to the end of this batch. */
-  readonly inputBytes: number;
+  inputBytes: number;
 }
 
 interface BatchOptions {
   /** Line N gets the dedupe id PREFIX-N, so resending a batch or the whole input creates no duplicates. */
   readonly dedupePrefix: string;
   /** Fields added to every message. */
-  readonly fields: Readonly<Record<string, string | undefined>>;
+  readonly fields: Omit<Message, "data">;
 }
 
 const NEWLINE = 0x0a;
 const SPACES: readonly number[] = [0x20, 0x09, 0x0d];
-const HEAD = new TextEncoder().encode('{"messages":[');
-const TAIL = new TextEncoder().encode("]}");
+const EMPTY_BODY_BYTES = '{"messages":[]}'.length;
 
 /**
  * Groups JSON lines into batches within the request limits. Each line is sent byte for byte.
@@ -156,54 +157,30 @@ const TAIL = new TextEncoder().encode("]}");
 async function* batchesOf(input: AsyncIterable<Uint8Array>, options: BatchOptions): AsyncGenerator<Batch> {
   let number = 0;
   let inputBytes = 0;
-  let batch = new BatchBuilder();
+  let batch: Batch = { messages: [], bodyBytes: EMPTY_BODY_BYTES, inputBytes };
   for await (const line of linesOf(input)) {
     number += 1;
     inputBytes += line.length + 1;
     const data = readLine(line, number);
     if (data === undefined) continue;
-    const message = printJson({ data, dedupe_id: `${options.dedupePrefix}-${number}`, ...options.fields });
-    if (HEAD.length + message.length + TAIL.length > limits.maxBodyBytes) {
+    const message = { data, dedupe_id: `${options.dedupePrefix}-${number}`, ...options.fields };
+    const size = Buffer.byteLength(printJson(message, { data: true }));
+    if (EMPTY_BODY_BYTES + size > limits.maxBodyBytes) {
       throw new CliError("too_large", `line ${number} exceeds the message size limit.`);
     }
-    if (!batch.fits(message)) {
-      yield batch.finish();
-      batch = new BatchBuilder();
+    if (batch.messages.length === limits.maxPublishMessages || batch.bodyBytes + size > limits.maxBodyBytes) {
+      yield batch;
+      batch = { messages: [], bodyBytes: EMPTY_BODY_BYTES, inputBytes };
     }
-    batch.add(message, inputBytes);
+    batch.messages.push(message);
+    batch.bodyBytes += size + ",".length;
+    batch.inputBytes = inputBytes;
   }
-  if (batch.count > 0) yield batch.finish();
+  if (batch.messages.length > 0) yield batch;
 }
-
-class BatchBuilder {
-  private readonly parts: Uint8Array[] = [];
-  private bytes = HEAD.length + TAIL.length;
-  private inputBytes = 0;
-
-  get count(): number {
-    return this.parts.length;
-  }
-
-  fits(message: Uint8Array): boolean {
-    return this.count < limits.maxPublishMessages && this.bytes + message.length + 1 <= limits.maxBodyBytes;
-  }
-
-  add(message: Uint8Array, inputBytes: number): void {
-    this.parts.push(message);
-    this.bytes += message.length + 1;
-    this.inputBytes = inputBytes;
-  }
-
-  finish(): Batch {
-    const separated = this.parts.flatMap((part, index) => (index === 0 ? [part] : [COMMA, part]));
-    return { body: Buffer.concat([HEAD, ...separated, TAIL]), count: this.count, inputBytes: this.inputBytes };
-  }
-}
-
-const COMMA = new TextEncoder().encode(",");
 
 /** Skips blank lines, which still count for line numbers. */
-function readLine(line: Uint8Array, number: number): JsonText | undefined {
+function readLine(line: Uint8Array, number: number): RawJson | undefined {
   if (withoutMark(line).every((byte) => SPACES.includes(byte))) return undefined;
   return jsonOf(line, "the input", { from: number, remedy: "Each line is one message." });
 }

@@ -2,16 +2,16 @@ import { outlivesDelay } from "../../api/queues/fields.ts";
 import { publishMessage } from "../../api/queues/messages.ts";
 import { showMessage } from "../../api/queues/single-messages.ts";
 import { CliError } from "../cli-error.ts";
-import { fieldFlag, fieldParser } from "../flags.ts";
+import { fieldFlag, fieldParser, numberFlag } from "../flags.ts";
 
 export const queueParameter = { parse: String, brief: "Name of the queue", placeholder: "QUEUE" } as const;
 
 /** Fields of a message that `publish` and `schedule set` have in common. */
 export const messageFlags = {
-  delay: fieldFlag(publishMessage.input, "delay", "Seconds to delay delivery, not counting outages", "SECONDS"),
-  priority: fieldFlag(publishMessage.input, "priority", "0 to 9; higher is delivered first (default 0)", "N"),
+  delay: numberFlag(publishMessage.input, "delay", "Seconds to delay delivery, not counting outages", "SECONDS"),
+  priority: numberFlag(publishMessage.input, "priority", "0 to 9; higher is delivered first (default 0)", "N"),
   group: fieldFlag(publishMessage.input, "group", "Group whose messages are delivered one at a time, in order", "KEY"),
-  expires: fieldFlag(
+  expires: numberFlag(
     publishMessage.input,
     "expires",
     "Seconds until the message is dead-lettered if not received",
@@ -27,15 +27,15 @@ export const messageParameter = {
 } as const;
 
 /** @throws {CliError} if the message would expire before it is due */
-export function checkExpiry({ delay = "0", expires = "0" }: MessageFlags): void {
+export function checkExpiry({ delay = 0, expires = 0 }: MessageFlags): void {
   const { shape } = publishMessage.input;
   if (outlivesDelay.check({ delay: shape.delay.parse(delay), expires: shape.expires.parse(expires) })) return;
   throw new CliError("usage", "--expires must be longer than --delay: the message would expire before it is due.");
 }
 
 export interface MessageFlags {
-  readonly delay?: string;
-  readonly priority?: string;
+  readonly delay?: number;
+  readonly priority?: number;
   readonly group?: string;
-  readonly expires?: string;
+  readonly expires?: number;
 }

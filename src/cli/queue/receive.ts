@@ -1,26 +1,33 @@
 /** The consumer commands: `queue receive`, `ack`, `nack` and `extend`. */
 import { buildCommand } from "@stricli/core";
-import type { z } from "zod";
-import type { Operation } from "../../api/operation.ts";
 import { receiveBatch } from "../../api/queues/messages.ts";
-import { ackMessages, extendMessages, nackMessages } from "../../api/queues/settlements.ts";
-import { elementSlices, memberSlice } from "../../kernel/json-slices.ts";
-import { StartError } from "../../kernel/start-error.ts";
+import { extendMessages, nackMessages } from "../../api/queues/settlements.ts";
+import type { Caller } from "../../client/caller.ts";
+import type { Input, Output } from "../../client/operations.ts";
 import { CliError } from "../cli-error.ts";
-import { ask, askForText, ClusterClient } from "../cluster-client.ts";
+import { ask, clusterClient, once } from "../cluster-client.ts";
 import type { CliContext } from "../context.ts";
 import { exitCode } from "../exit-code.ts";
-import { type ClientFlags, fieldFlag, jsonFlag, secondsBetween, switchFlag, urlsFlag } from "../flags.ts";
+import {
+  type ClientFlags,
+  fieldFlag,
+  integerBetween,
+  jsonFlag,
+  numberFlag,
+  secondsBetween,
+  switchFlag,
+  urlsFlag,
+} from "../flags.ts";
 import { help } from "../help.ts";
 import { nodeUrls } from "../node-url.ts";
 import { jsonLine, jsonText, printExactly } from "../output.ts";
-import { jsonBytes, queuePath } from "../paths.ts";
+import { validName } from "../names.ts";
 import { queueParameter } from "./queue-flags.ts";
 
 interface ReceiveFlags extends ClientFlags {
   readonly max: number;
   readonly wait?: number;
-  readonly visibility?: string;
+  readonly visibility?: number;
   readonly ack: boolean;
   readonly follow: boolean;
 }
@@ -45,7 +52,7 @@ export const receiveCommand = buildCommand<ReceiveFlags, [string], CliContext>({
     flags: {
       max: {
         kind: "parsed",
-        parse: parseMax,
+        parse: integerBetween("--max", 1, 1000),
         default: "1",
         brief: "Maximum messages per request, up to 1000",
         placeholder: "N",
@@ -57,7 +64,7 @@ export const receiveCommand = buildCommand<ReceiveFlags, [string], CliContext>({
         brief: "Seconds to wait for the first message, up to 60 (default 0)",
         placeholder: "SECONDS",
       },
-      visibility: fieldFlag(
+      visibility: numberFlag(
         receiveBatch.input,
         "visibility",
         "Seconds until an unacked message is redelivered (default: queue setting)",
@@ -89,16 +96,16 @@ class Receiver {
   count = 0;
   /** False once standard output has been closed. */
   isOutputOpen = true;
-  private readonly client: ClusterClient;
-  private readonly path: string;
+  private readonly client: Caller;
+  private readonly queue: string;
 
   constructor(
     private readonly context: CliContext,
     private readonly flags: ReceiveFlags,
     queue: string,
   ) {
-    this.path = queuePath(queue);
-    this.client = new ClusterClient(nodeUrls(flags.url, context.environment));
+    this.queue = validName("queue", queue);
+    this.client = clusterClient(nodeUrls(flags.url, context.environment));
   }
 
   async run(signal: AbortSignal): Promise<void> {
@@ -110,12 +117,12 @@ class Receiver {
   }
 
   /** Aborting closes the connection, and the node requeues any messages it was about to deliver. */
-  private async receive(signal: AbortSignal): Promise<ReceivedMessage[]> {
+  private async receive(signal: AbortSignal): Promise<readonly ReceivedMessage[]> {
     const { max, visibility, follow, wait = follow ? FOLLOW_WAIT_MS : 0 } = this.flags;
-    const body = jsonBytes({ max, wait: wait / 1000, visibility });
-    const request = { method: "POST", target: `${this.path}/receive`, body, waitMs: wait, signal } as const;
+    const input = { queue: this.queue, max, wait: wait / 1000, visibility };
     try {
-      return receivedMessages((await askForText(this.client, receiveBatch, request)).text);
+      // The messages of a lost reply are redelivered after their visibility timeout.
+      return (await ask(this.client, "queues.receiveBatch", input, { repeatable: true, signal })).messages;
     } catch (error) {
       if (signal.aborted) return [];
       throw error;
@@ -127,13 +134,14 @@ class Receiver {
     if (messages.length === 0) return true;
     if (signal.aborted) return this.requeue(messages);
     const { json, ack } = this.flags;
-    printExactly(this.context, messages.map(({ line, data }) => `${json ? line : data}\n`).join(""));
+    const lines = messages.map((message) => (json ? messageLine(message) : `${jsonLine(message.data)}\n`));
+    printExactly(this.context, lines.join(""));
     // ↯ Without this check, `receive --follow --ack | head -1` would ack the whole queue unread.
     if (!(await this.context.outputTaken(signal))) return this.requeue(messages);
     this.count += messages.length;
     if (ack) await this.ack(messages);
     else if (!json) {
-      const note = ({ id, attempt, ackToken }: ReceivedMessage) =>
+      const note = ({ id, attempt, ack_token: ackToken }: ReceivedMessage) =>
         `${id}, attempt ${attempt}: mufakat queue ack ${ackToken}\n`;
       this.context.process.stderr.write(messages.map(note).join(""));
     }
@@ -141,9 +149,8 @@ class Receiver {
   }
 
   private async ack(messages: readonly ReceivedMessage[]): Promise<void> {
-    const body = jsonBytes({ ack_tokens: messages.map(({ ackToken }) => ackToken) });
-    const idempotencyKey = crypto.randomUUID();
-    const settled = await ask(this.client, ackMessages, { method: "POST", target: "/queue/ack", body, idempotencyKey });
+    const input = { ack_tokens: messages.map((message) => message.ack_token) };
+    const settled = await ask(this.client, "queues.ack", input, once());
     if (settled.status !== "partial") return;
     const missed = "results" in settled ? settled.results.filter((result) => result !== "acknowledged") : [];
     throw new CliError(
@@ -153,47 +160,17 @@ class Receiver {
   }
 
   private async requeue(messages: readonly ReceivedMessage[]): Promise<false> {
-    const body = jsonBytes({ ack_tokens: messages.map(({ ackToken }) => ackToken), unstarted: true });
-    await ask(this.client, nackMessages, { method: "POST", target: "/queue/nack", body });
+    const input = { ack_tokens: messages.map((message) => message.ack_token), unstarted: true };
+    await ask(this.client, "queues.nack", input, { repeatable: true });
     return false;
   }
 }
 
-function parseMax(input: string): number {
-  const max = /^\d{1,4}$/.test(input) ? Number(input) : 0;
-  if (max >= 1 && max <= 1000) return max;
-  throw new StartError(`--max must be a whole number from 1 to 1000, not "${input}".`);
-}
+type ReceivedMessage = Output<"queues.receiveBatch">["messages"][number];
 
-/** A delivery as a command prints it. */
-interface ReceivedMessage {
-  readonly id: string;
-  readonly attempt: number;
-  readonly ackToken: string;
-  /** The payload as published, on one line. */
-  readonly data: string;
-  /** The whole delivery as JSON, on one line. */
-  readonly line: string;
-}
-
-/** @param reply a validated reply of `queues.receiveBatch` */
-function receivedMessages(reply: string): ReceivedMessage[] {
-  return shownMessages(reply).map(({ data, line }) => {
-    const { id, attempt, ack_token: ackToken } = JSON.parse(line) as { id: string; attempt: number; ack_token: string };
-    return { id, attempt, ackToken, data, line };
-  });
-}
-
-/** Extracts the raw JSON of each element of `messages`, and of its `data`. */
-export function shownMessages(reply: string): { readonly data: string; readonly line: string }[] {
-  const messages = memberSlice(new TextEncoder().encode(reply), "messages");
-  return (messages === undefined ? [] : elementSlices(messages)).map(shownMessage);
-}
-
-/** @param message the raw JSON of one message in a reply */
-export function shownMessage(message: Uint8Array): { readonly data: string; readonly line: string } {
-  const data = memberSlice(message, "data");
-  return { data: data === undefined ? "" : jsonLine(data), line: jsonLine(message) };
+/** Formats a message for `--json`: one line, with its payload as published. */
+export function messageLine(message: Pick<ReceivedMessage, "data">): string {
+  return `${jsonLine(message, { data: true })}\n`;
 }
 
 const positional = {
@@ -207,12 +184,12 @@ export const ackCommand = buildCommand<ClientFlags, string[], CliContext>({
   docs: help({ brief: "Acknowledge messages", details: ["Fails if any token is stale or unknown."] }),
   parameters: { positional, flags: common },
   async func(flags, ...tokens) {
-    await settle(this, flags, { operation: ackMessages, path: "/queue/ack", tokens });
+    await settle(this, flags, "queues.ack", { ack_tokens: tokens });
   },
 });
 
 export const nackCommand = buildCommand<
-  ClientFlags & { readonly delay?: string; readonly reason?: string; readonly unstarted: boolean },
+  ClientFlags & { readonly delay?: number; readonly reason?: string; readonly unstarted: boolean },
   string[],
   CliContext
 >({
@@ -223,7 +200,7 @@ export const nackCommand = buildCommand<
   parameters: {
     positional,
     flags: {
-      delay: fieldFlag(
+      delay: numberFlag(
         nackMessages.input,
         "delay",
         "Seconds until redelivery (default: the queue's backoff)",
@@ -235,12 +212,11 @@ export const nackCommand = buildCommand<
     },
   },
   async func({ delay, reason, unstarted, ...flags }, ...tokens) {
-    const fields = { delay, reason, unstarted };
-    await settle(this, flags, { operation: nackMessages, path: "/queue/nack", tokens, fields });
+    await settle(this, flags, "queues.nack", { ack_tokens: tokens, delay, reason, unstarted });
   },
 });
 
-export const extendCommand = buildCommand<ClientFlags & { readonly visibility?: string }, string[], CliContext>({
+export const extendCommand = buildCommand<ClientFlags & { readonly visibility?: number }, string[], CliContext>({
   docs: help({
     brief: "Extend the visibility timeout of messages",
     details: ["Fails if any token is stale or unknown."],
@@ -248,7 +224,7 @@ export const extendCommand = buildCommand<ClientFlags & { readonly visibility?: 
   parameters: {
     positional,
     flags: {
-      visibility: fieldFlag(
+      visibility: numberFlag(
         extendMessages.input,
         "visibility",
         "New visibility timeout in seconds from now (default 30)",
@@ -258,26 +234,18 @@ export const extendCommand = buildCommand<ClientFlags & { readonly visibility?: 
     },
   },
   async func({ visibility, ...flags }, ...tokens) {
-    const fields = { visibility };
-    await settle(this, flags, { operation: extendMessages, path: "/queue/extend", tokens, fields });
+    await settle(this, flags, "queues.extend", { ack_tokens: tokens, visibility });
   },
 });
 
-interface Settlement {
-  readonly operation: Operation<
-    z.ZodType,
-    z.ZodType<{ readonly status: string; readonly results?: readonly string[] }>
-  >;
-  readonly path: string;
-  readonly tokens: readonly string[];
-  readonly fields?: Readonly<Record<string, unknown>>;
-}
-
-async function settle(context: CliContext, flags: ClientFlags, { operation, path, tokens, fields = {} }: Settlement) {
-  const body = jsonBytes({ ack_tokens: tokens, ...fields });
-  const client = new ClusterClient(nodeUrls(flags.url, context.environment));
-  const idempotencyKey = crypto.randomUUID();
-  const settled = await ask(client, operation, { method: "POST", target: path, body, idempotencyKey });
+async function settle<Name extends "queues.ack" | "queues.nack" | "queues.extend">(
+  context: CliContext,
+  flags: ClientFlags,
+  name: Name,
+  input: Input<Name>,
+): Promise<void> {
+  const client = clusterClient(nodeUrls(flags.url, context.environment));
+  const settled: { status: string; results?: readonly string[] } = await ask(client, name, input, once());
   const { status, results = [] } = settled;
   if (status === "partial") {
     const [first] = results.filter((result) => result === "stale_attempt" || result === "unknown_receipt");

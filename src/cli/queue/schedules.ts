@@ -1,14 +1,14 @@
 import { buildCommand } from "@stricli/core";
-import { printJson } from "../../api/json-text.ts";
-import { listSchedules, removeSchedule, setSchedule } from "../../api/queues/schedules.ts";
-import { ask, ClusterClient } from "../cluster-client.ts";
+import { setSchedule } from "../../api/queues/schedules.ts";
+import type { Input } from "../../client/operations.ts";
+import { ask, clusterClient, once } from "../cluster-client.ts";
 import type { CliContext } from "../context.ts";
 import { type ClientFlags, fieldFlag, fieldParser, jsonFlag, urlsFlag } from "../flags.ts";
 import { help } from "../help.ts";
 import { jsonOf } from "../input.ts";
 import { nodeUrls } from "../node-url.ts";
 import { jsonText, plain, tableText } from "../output.ts";
-import { queuePath } from "../paths.ts";
+import { validName } from "../names.ts";
 import { checkExpiry, messageFlags, type MessageFlags, queueParameter } from "./queue-flags.ts";
 
 const scheduleParameter = { parse: String, brief: "Name of the schedule", placeholder: "SCHEDULE" } as const;
@@ -43,13 +43,10 @@ export const scheduleSetCommand = buildCommand<SetFlags, [string, string, string
   async func({ url, json, ...fields }, queue, schedule, message) {
     checkExpiry(fields);
     const data = jsonOf(new TextEncoder().encode(message), "the message");
-    const client = new ClusterClient(nodeUrls(url, this.environment));
-    const request = {
-      method: "PUT",
-      target: schedulePath(queue, schedule),
-      body: printJson({ data, ...fields }),
-    } as const;
-    const set = await ask(client, setSchedule, request);
+    const client = clusterClient(nodeUrls(url, this.environment));
+    const missed = fields.missed as Input<"schedules.set">["missed"];
+    const input = { queue: validName("queue", queue), schedule, data, ...fields, missed };
+    const set = await ask(client, "schedules.set", input, { repeatable: true });
     const next = new Date(set.next_at_ms).toISOString();
     this.process.stdout.write(json ? jsonText(set) : plain`${schedule} publishes to ${queue}, next at ${next}\n`);
   },
@@ -59,8 +56,8 @@ export const scheduleLsCommand = buildCommand<ClientFlags, [string], CliContext>
   docs: help({ brief: "List a queue's schedules" }),
   parameters: { positional: { kind: "tuple", parameters: [queueParameter] }, flags: common },
   async func(flags, queue) {
-    const client = new ClusterClient(nodeUrls(flags.url, this.environment));
-    const listed = await ask(client, listSchedules, { method: "GET", target: `${queuePath(queue)}/schedules` });
+    const client = clusterClient(nodeUrls(flags.url, this.environment));
+    const listed = await ask(client, "schedules.list", { queue: validName("queue", queue) });
     if (flags.json) return this.process.stdout.write(jsonText(listed));
     if (listed.schedules.length === 0) return this.process.stdout.write(plain`${queue} has no schedule\n`);
     const rows = listed.schedules.map(({ schedule, cron, zone, fired_at_ms: fired, next_at_ms: next }) => [
@@ -74,16 +71,11 @@ export const scheduleRmCommand = buildCommand<ClientFlags, [string, string], Cli
   docs: help({ brief: "Remove a schedule", details: ["Messages that it already published are kept."] }),
   parameters: { positional: { kind: "tuple", parameters: [queueParameter, scheduleParameter] }, flags: common },
   async func(flags, queue, schedule) {
-    const client = new ClusterClient(nodeUrls(flags.url, this.environment));
-    const request = { method: "DELETE", target: schedulePath(queue, schedule) } as const;
-    const removed = await ask(client, removeSchedule, { ...request, idempotencyKey: crypto.randomUUID() });
+    const client = clusterClient(nodeUrls(flags.url, this.environment));
+    const removed = await ask(client, "schedules.remove", { queue: validName("queue", queue), schedule }, once());
     this.process.stdout.write(flags.json ? jsonText(removed) : plain`${schedule} was removed\n`);
   },
 });
-
-function schedulePath(queue: string, schedule: string): string {
-  return `${queuePath(queue)}/schedules/${encodeURIComponent(schedule)}`;
-}
 
 function instant(ms: number | null): string {
   return ms === null ? "" : new Date(ms).toISOString();

@@ -1,5 +1,9 @@
 import { afterEach, describe, expect, test } from "bun:test";
-import { ClusterClient, Unreachable } from "../../../src/cli/cluster-client.ts";
+import { ApiError, type ErrorCode } from "../../../src/api/errors.ts";
+import { ask, clusterClient } from "../../../src/cli/cluster-client.ts";
+import type { Caller } from "../../../src/client/caller.ts";
+import { cli } from "../../support/cli-context.ts";
+import { fakeNode, type FakeView, requestLine } from "../../support/fake-node.ts";
 import { freePorts } from "../../support/free-ports.ts";
 
 const servers: Bun.Server<undefined>[] = [];
@@ -15,80 +19,47 @@ interface FakeNode {
   readonly stop: () => Promise<void>;
 }
 
-interface FakeOptions {
+interface FakeOptions extends FakeView {
   readonly port?: number;
-  readonly clusterId?: string;
-  /** Client ports by member id. */
-  readonly members?: Readonly<Record<string, number>>;
-  readonly answer?: () => Response;
+  readonly answer?: (request: Request) => Response;
 }
 
-function fake(nodeId: string, { port = 0, clusterId = "c1", members = {}, answer }: FakeOptions = {}): FakeNode {
+function fake(nodeId: string, { port, answer, ...view }: FakeOptions = {}): FakeNode {
   const asked: string[] = [];
-  const server = Bun.serve({
-    hostname: "127.0.0.1",
-    port,
-    fetch(request) {
-      const { pathname, search } = new URL(request.url);
-      if (pathname === "/cluster") return Response.json(cluster(nodeId, clusterId, members));
-      asked.push(`${request.method} ${pathname}${search} ${request.headers.get("idempotency-key") ?? ""}`.trim());
-      return answer?.() ?? Response.json({ from: nodeId });
-    },
-  });
-  servers.push(server);
-  return { url: `http://127.0.0.1:${server.port}`, asked, stop: () => server.stop(true) };
-}
-
-function cluster(nodeId: string, clusterId: string, members: Readonly<Record<string, number>>) {
-  return {
-    cluster_name: "test",
-    cluster_id: clusterId,
-    node_id: nodeId,
-    incarnation: "i1",
-    version: "0.1.0",
-    members: Object.entries(members).map(([id, port]) => ({
-      node_id: id,
-      replica: 1,
-      role: "voter",
-      address: null,
-      peer_address: `127.0.0.1:${port + 1000}`,
-      connected: true,
-      is_leader: false,
-      disk: "ok",
-      match_index: null,
-    })),
-    groups: [],
-    lease_time_ms: 0,
-    as_of_index: 1,
+  const record = async (request: Request) => {
+    asked.push(`${await requestLine(request)} ${request.headers.get("idempotency-key") ?? ""}`.trim());
+    return answer?.(request) ?? Response.json({ session: nodeId });
   };
+  const server = fakeNode(record, { nodeId, ...view }, port);
+  servers.push(server);
+  return { url: server.url.origin, asked, stop: () => server.stop(true) };
 }
 
-const call = (client: ClusterClient, patienceMs = 0, idempotencyKey = "k") =>
-  client.call({
-    method: "PUT",
-    target: () => "/x",
-    attemptMs: 1_000,
-    untilMs: performance.now() + patienceMs,
-    idempotencyKey,
-  });
+function refusal(code: ErrorCode): Response {
+  const error = new ApiError(code);
+  return Response.json(error.body(), { status: error.status });
+}
 
-describe("ClusterClient", () => {
+const call = (client: Caller, retryMs = 0) =>
+  ask(client, "sessions.close", { session: "x" }, { retryMs, idempotencyKey: "k" });
+
+describe("the client of the commands", () => {
   test("stays with the node that answers", async () => {
     const [one, two] = [fake("node1"), fake("node2")];
-    const client = new ClusterClient([one.url, two.url]);
-    for (let i = 0; i < 3; i++) expect((await call(client)).body).toEqual({ from: "node1" });
+    const client = clusterClient([one.url, two.url]);
+    for (let i = 0; i < 3; i++) expect((await call(client)).session).toBe("node1");
     expect(two.asked).toEqual([]);
   });
 
   test("fails over with the same idempotency key when a node is down or has no leader", async () => {
     const one = fake("node1");
-    const two = fake("node2", { answer: () => Response.json({}, { status: 503 }) });
+    const two = fake("node2", { answer: () => refusal("no_leader") });
     const three = fake("node3");
-    const client = new ClusterClient([one.url, two.url, three.url]);
+    const client = clusterClient([one.url, two.url, three.url]);
     await call(client);
     await one.stop();
-    expect((await call(client)).body).toEqual({ from: "node3" });
-    expect([two.asked, three.asked]).toEqual([["PUT /x k"], ["PUT /x k"]]);
+    expect((await call(client)).session).toBe("node3");
+    expect([two.asked, three.asked]).toEqual([["DELETE /session/x k"], ["DELETE /session/x k"]]);
     await call(client);
     expect(two.asked).toHaveLength(1);
   });
@@ -98,32 +69,32 @@ describe("ClusterClient", () => {
     const members = { node1: first, node2: second };
     const one = fake("node1", { port: first, members });
     fake("node2", { port: second, members });
-    const client = new ClusterClient([one.url]);
+    const client = clusterClient([one.url]);
     await call(client);
     await one.stop();
-    expect((await call(client)).body).toEqual({ from: "node2" });
+    expect((await call(client)).session).toBe("node2");
   });
 
   test("sends no request to another cluster's node at a member's default address", async () => {
     const [first = 0, second = 0] = freePorts(2);
     const one = fake("node1", { port: first, members: { node1: first, node2: second } });
     const stranger = fake("node2", { port: second, clusterId: "c2" });
-    const client = new ClusterClient([one.url]);
+    const client = clusterClient([one.url]);
     await call(client);
     await one.stop();
-    await expect(call(client)).rejects.toThrow(Unreachable);
+    await expect(call(client)).rejects.toMatchObject({ code: "unreachable", exitCode: 69 });
     expect(stranger.asked).toEqual([]);
   });
 
   test("treats a refusal as final, and retries other failures until the deadline", async () => {
     let failures = 3;
     const one = fake("node1", {
-      answer: () => (failures-- > 0 ? Response.json({}, { status: 504 }) : Response.json({}, { status: 423 })),
+      answer: () => (failures-- > 0 ? refusal("outcome_unknown") : refusal("lock_held")),
     });
-    expect((await call(new ClusterClient([one.url]), 5_000)).status).toBe(423);
-    expect(new Set(one.asked)).toEqual(new Set(["PUT /x k"]));
+    await expect(call(clusterClient([one.url]), 5_000)).rejects.toMatchObject({ code: "lock_held", exitCode: 1 });
+    expect(new Set(one.asked)).toEqual(new Set(["DELETE /session/x k"]));
     failures = 100;
-    await expect(call(new ClusterClient([one.url]))).rejects.toThrow("answered 504");
+    await expect(call(clusterClient([one.url]))).rejects.toThrow("answered 504");
   });
 
   test("reports a node's error in preference to a connection failure", async () => {
@@ -135,18 +106,26 @@ describe("ClusterClient", () => {
       [one.url, gone.url],
       [gone.url, one.url],
     ]) {
-      const failure = call(new ClusterClient(urls));
+      const failure = call(clusterClient(urls));
       await expect(failure).rejects.toThrow(`${one.url} answered 503: No leader.`);
-      await expect(failure).rejects.toMatchObject({ lastCode: "no_leader" });
+      await expect(failure).rejects.toMatchObject({ code: "no_leader", exitCode: 69 });
     }
   });
 
-  test("reports the send time of the answered attempt", async () => {
-    const one = fake("node1");
-    const gone = fake("node2");
-    await gone.stop();
-    const beforeMs = performance.now();
-    const { sentAtMs } = await call(new ClusterClient([gone.url, one.url]));
-    expect(sentAtMs).toBeWithin(beforeMs, performance.now());
+  test("names its version, and sends no request id, which earlier releases refuse", async () => {
+    const one = fake("node1", { answer: ({ headers }) => Response.json({ id: headers.get("user-agent") }) });
+    const { stdout } = await cli(["queue", "publish", "q", "1", "--dedupe-id", "d", "--url", one.url]);
+    expect(stdout).toStartWith("mufakat/");
+    expect(one.asked).toEqual(["POST /queue/q?dedupe_id=d&echo=false 1"]);
   });
+
+  test.each([["queue schedule ls q --json"], ["ledger tail --from 1"], ["ledger tail --from 1 --json"]])(
+    "keeps large numbers exact in %s",
+    async (command) => {
+      const large = "12345678901234567890";
+      const reply = `{"schedules":[{"data":${large}}],"entries":[{"time_ms":0,"operation":{"id":${large}}}]}`;
+      const one = fake("node1", { answer: () => new Response(reply) });
+      expect((await cli([...command.split(" "), "--url", one.url])).stdout).toContain(large);
+    },
+  );
 });

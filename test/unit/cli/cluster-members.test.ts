@@ -1,5 +1,6 @@
 import { afterEach, describe, expect, test } from "bun:test";
 import { cli } from "../../support/cli-context.ts";
+import { fakeNode, requestLine } from "../../support/fake-node.ts";
 
 const servers: Bun.Server<undefined>[] = [];
 const asked: string[] = [];
@@ -10,12 +11,10 @@ afterEach(async () => {
 });
 
 function node(body: object, status = 200): string {
-  const fetch = ({ method, url }: Request): Response => {
-    const { pathname, search } = new URL(url);
-    asked.push(`${method} ${pathname}${search}`);
+  const server = fakeNode(async (request) => {
+    asked.push(await requestLine(request));
     return Response.json(body, { status });
-  };
-  const server = Bun.serve({ hostname: "127.0.0.1", port: 0, fetch });
+  });
   servers.push(server);
   return `http://127.0.0.1:${server.port}`;
 }
@@ -32,9 +31,9 @@ describe("cluster add, remove and replace", () => {
     const asJson = await cli(["cluster", "add", "node4", "10.0.0.4:9001", "--json", "--url", url]);
     expect(JSON.parse(asJson.stdout)).toEqual(ADDED);
     expect(asked.slice(0, 3)).toEqual([
-      "POST /cluster/nodes?node_id=node4&peer_address=10.0.0.4%3A9001",
-      "POST /cluster/nodes?node_id=node4&replace=true",
-      "POST /cluster/nodes?node_id=node4&replace=true&peer_address=10.0.0.9%3A9001",
+      'POST /cluster/nodes {"node_id":"node4","peer_address":"10.0.0.4:9001"}',
+      'POST /cluster/nodes {"node_id":"node4","replace":true}',
+      'POST /cluster/nodes {"node_id":"node4","replace":true,"peer_address":"10.0.0.9:9001"}',
     ]);
   });
 
@@ -44,14 +43,27 @@ describe("cluster add, remove and replace", () => {
     expect([removed.code, removed.stdout, asked]).toEqual([0, "node4 was removed\n", ["DELETE /cluster/nodes/node4"]]);
   });
 
+  test.each([
+    ["no_leader", 503],
+    ["outcome_unknown", 504],
+  ])("do not repeat a change after %s", async (code, status) => {
+    const url = node({ error: { code, message: "Not now." } }, status);
+    const failed = await cli(["cluster", "remove", "node4", "--json", "--url", url]);
+    expect([failed.code, JSON.parse(failed.stderr), asked.length]).toEqual([
+      1,
+      { error: { code, message: "Not now." } },
+      1,
+    ]);
+  });
+
   test("recover a shard only with --accept-loss", async () => {
     const url = node({ status: "recovered", shard: 4, node_id: "node1" });
     const { code, stdout } = await cli(["cluster", "recover", "4", "--accept-loss", "--url", url]);
     expect([code, stdout]).toEqual([0, "shard 4 was recovered from node1 and is being copied to other nodes\n"]);
-    expect(asked).toEqual(["POST /cluster/shards/4/recover?accept_loss=true"]);
+    expect(asked).toEqual(['POST /cluster/shards/4/recover {"accept_loss":true}']);
     asked.length = 0;
     expect((await cli(["cluster", "recover", "4", "--url", url])).code).not.toBe(0);
-    expect(asked).toEqual(["GET /cluster?consistency=local"]);
+    expect(asked).toEqual([]);
     expect(await cli(["cluster", "recover", "four", "--url", url])).toMatchObject({
       code: 64,
       stderr: expect.stringContaining('"four" is not a shard number'),

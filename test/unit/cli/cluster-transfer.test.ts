@@ -1,8 +1,8 @@
 import { afterEach, describe, expect, test } from "bun:test";
 import { cli } from "../../support/cli-context.ts";
+import { fakeNode, requestLine } from "../../support/fake-node.ts";
 
 const servers: Bun.Server<undefined>[] = [];
-/** `METHOD path?query` of each request. */
 const asked: string[] = [];
 
 afterEach(async () => {
@@ -11,14 +11,9 @@ afterEach(async () => {
 });
 
 function node(answer: () => Response): string {
-  const server = Bun.serve({
-    hostname: "127.0.0.1",
-    port: 0,
-    fetch: ({ method, url }) => {
-      const { pathname, search } = new URL(url);
-      asked.push(`${method} ${pathname}${search}`);
-      return answer();
-    },
+  const server = fakeNode(async (request) => {
+    asked.push(await requestLine(request));
+    return answer();
   });
   servers.push(server);
   return `http://127.0.0.1:${server.port}`;
@@ -31,7 +26,7 @@ describe("cluster transfer", () => {
     expect(named).toEqual({ code: 0, stdout: "node 2 is now the leader, in term 8\n", stderr: "" });
     const any = await cli(["cluster", "transfer", "--json"], { environment: { MUFAKAT_URL: url } });
     expect(JSON.parse(any.stdout)).toEqual({ status: "transferred", leader: "node 2", term: 8 });
-    expect(asked).toEqual(["POST /cluster/transfer?to=node%202", "POST /cluster/transfer"]);
+    expect(asked).toEqual(['POST /cluster/transfer {"to":"node 2"}', "POST /cluster/transfer {}"]);
   });
 
   test("reports that the node is already the leader", async () => {

@@ -1,7 +1,7 @@
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import { existsSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { ClusterClient } from "../../../src/cli/cluster-client.ts";
+import { clusterClient } from "../../../src/cli/cluster-client.ts";
 import { takeLock } from "../../../src/cli/lock-run/take-lock.ts";
 import { isIgnored } from "../../../src/cli/process-signals.ts";
 import { cli, TestSignals } from "../../support/cli-context.ts";
@@ -129,8 +129,8 @@ describe("lock run on a held lock", () => {
   test("keeps its queue position across requests", async () => {
     success(await node.client.acquire("steps", { owner: "a" }));
     const taking = takeLock({
-      client: new ClusterClient([node.url]),
-      path: "/lock/steps",
+      client: clusterClient([node.url]),
+      name: "steps",
       lockType: "exclusive",
       ttlMs: 10_000,
       graceMs: 1_000,

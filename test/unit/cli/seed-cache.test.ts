@@ -3,6 +3,7 @@ import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { readSeed, seedCache } from "../../../src/cli/up/seed-cache.ts";
 import { cli } from "../../support/cli-context.ts";
+import { fakeNode } from "../../support/fake-node.ts";
 import { temporaryDirectory } from "../../support/temporary-directory.ts";
 
 const bytes = (text: string) => new TextEncoder().encode(text);
@@ -43,15 +44,12 @@ describe("--cache-seed", () => {
 
   test("reports the key at which seeding stopped", async () => {
     const written: string[] = [];
-    const server = Bun.serve({
-      port: 0,
-      hostname: "127.0.0.1",
-      fetch: ({ url }) => {
-        const key = url.slice(url.lastIndexOf("/") + 1);
-        written.push(key);
-        if (key !== "c") return Response.json({}, { status: key === "a" ? 412 : 200 });
-        return Response.json({ error: { code: "forbidden", message: "Not this one." } }, { status: 403 });
-      },
+    const server = fakeNode(({ url }) => {
+      const key = /(\w)\?if_version=none$/.exec(url)?.[1] ?? url;
+      written.push(key);
+      if (key === "a") return Response.json({ error: { code: "version_mismatch" } }, { status: 412 });
+      if (key === "b") return Response.json({});
+      return Response.json({ error: { code: "forbidden", message: "Not this one." } }, { status: 403 });
     });
     try {
       const seed = new Map(["a", "b", "c", "d"].map((key) => [key, bytes("1")]));

@@ -1,11 +1,10 @@
-import { bodyBytes } from "../../routes/input.ts";
 import { ApiError, type ErrorBody, errorCodes } from "../../src/api/errors.ts";
 import { jsonText } from "../../src/api/json-text.ts";
+import type { OperationName } from "../../src/client/operations.ts";
+import { limits } from "../../src/kernel/limits.ts";
 import type { Run } from "../../src/server/run.ts";
-import { askNodes } from "./ask-nodes.ts";
+import { forward } from "./forward.ts";
 
-/** Added to the client's wait to allow for forwarding and an election. */
-const SLACK_MS = 10_000;
 /** A public gateway does not forward cluster administration. */
 const PRIVATE = /^cluster\.(?!status$)/;
 
@@ -18,14 +17,18 @@ export function clusterRun(nodes: readonly string[], copies: WeakMap<Request, Re
   return async (operation, input, { request, idempotencyKey }) => {
     const copy = request === undefined ? undefined : copies.get(request);
     if (copy === undefined || PRIVATE.test(operation.name)) throw new ApiError("forbidden");
-    const { timeout = 0, wait = 0 } = input as { readonly timeout?: number; readonly wait?: number };
-    const takesKey = operation.insteadOfKey === undefined;
-    const reply = await askNodes(nodes, {
-      ...{ target: targetOf(copy), method: copy.method, body: await bodyOf(copy) },
-      // All attempts share one key, so the operation runs at most once.
-      headers: takesKey ? { "Idempotency-Key": idempotencyKey ?? crypto.randomUUID() } : {},
-      ...{ timeoutMs: Math.max(timeout, wait) + SLACK_MS, signal: copy.signal, isRepeatable: takesKey },
-    });
+    const name = operation.name as OperationName;
+    const {
+      timeout = 0,
+      wait = 0,
+      request_id: id,
+    } = input as { timeout?: number; wait?: number; request_id?: unknown };
+    // ↯ A repeated subscribe hides a lost reply from the worker, which then does not resume to return its deliveries.
+    const repeatable = operation.insteadOfKey === undefined && name !== "queues.subscribe";
+    // All attempts share one key or one request id, so the operation runs at most once. A node refuses both together.
+    const key = idempotencyKey ?? (repeatable && id === undefined ? crypto.randomUUID() : undefined);
+    const headers = key === undefined ? {} : { "Idempotency-Key": key };
+    const reply = await forward(nodes, copy, { name, headers, waitMs: Math.max(timeout, wait), repeatable });
     const bytes = new Uint8Array(await reply.arrayBuffer());
     if (!reply.ok) throw refusalOf(bytes);
     // Return the raw reply, because parsing could alter a message's JSON.
@@ -45,18 +48,10 @@ const CACHE_HEADERS = [
  */
 export async function forwardCacheRequest(nodes: readonly string[], request: Request): Promise<Response> {
   const headers = [...request.headers].filter(([name]) => CACHE_HEADERS.includes(name));
-  return askNodes(nodes, {
-    ...{ target: targetOf(request), method: request.method, body: await bodyOf(request), headers },
-    ...{ timeoutMs: SLACK_MS, signal: request.signal, isRepeatable: false },
-  });
-}
-
-function targetOf({ url }: Request): string {
-  return url.slice(new URL(url).origin.length);
-}
-
-async function bodyOf(request: Request): Promise<Uint8Array<ArrayBuffer> | null> {
-  return request.method === "GET" || request.method === "HEAD" ? null : bodyBytes(request);
+  const name = request.method === "GET" || request.method === "HEAD" ? "cache.read" : "cache.write";
+  // The gateway does not parse the request, so it allows a fill the longest wait.
+  const waitMs = /^(\/v1)?\/cache-fill\//.test(new URL(request.url).pathname) ? limits.maxWaitMs : 0;
+  return forward(nodes, request, { name, headers, waitMs, repeatable: false });
 }
 
 function refusalOf(bytes: Uint8Array): ApiError {

@@ -13,7 +13,7 @@ export interface GatewayOptions {
   readonly hosts: readonly string[];
 }
 
-const CACHE = /^(?:\/v1)?\/cache(?:\/|$)/;
+const CACHE = /^(?:\/v1)?\/cache(?:-fill)?(?:\/|$)/;
 
 /**
  * Creates a stateless gateway that serves the HTTP API: it validates each request and forwards it to a cluster. It

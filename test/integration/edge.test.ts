@@ -3,6 +3,7 @@ import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import { join } from "node:path";
 import { createGateway } from "../../deploy/edge/gateway.ts";
 import { ApiError, type ErrorBody } from "../../src/api/errors.ts";
+import { connect } from "../../src/client/index.ts";
 import { eventually } from "../support/eventually.ts";
 import { freePorts } from "../support/free-ports.ts";
 import { cleanEnvironment, ProcessCluster } from "../support/process-cluster.ts";
@@ -14,6 +15,7 @@ let cluster: ProcessCluster;
 
 beforeAll(async () => {
   cluster = await ProcessCluster.start({ size: 3 });
+  await cluster.featureLevelRaised();
 }, 120_000);
 afterAll(() => cluster[Symbol.asyncDispose]());
 
@@ -57,6 +59,29 @@ describe("the edge gateway", () => {
     await works((path, init) => gateway.request(path, init), "by-request");
   });
 
+  test("serves the client library, with request ids, subscriptions and cache fills", async () => {
+    const gateway = createGateway({ nodes: cluster.ids.map((id) => cluster.url(id)), token, hosts: [] });
+    await using server = Bun.serve({ hostname: "127.0.0.1", port: 0, fetch: (request) => gateway.fetch(request) });
+    await using stranger = connect(server.url, { discover: false });
+    await expect(stranger.status()).rejects.toMatchObject({ code: "forbidden", status: 401 });
+
+    await using client = connect(server.url, { token, discover: false });
+    // This wait outlasts the silence after which the gateway probes the node.
+    const waiting = client.call("queues.receiveBatch", { queue: "empty", wait: 2.5 });
+    expect(await client.withLock("client", (lock) => lock.fencingToken)).toBeGreaterThan(0);
+    expect(await client.cache("client").getOrLoad(() => 7)).toBe(7);
+    expect(await client.cache("client").get()).toBe(7);
+    const publish = () => client.call("queues.publish", { queue: "client", data: "a", request_id: "7:1:1" });
+    expect((await publish()).id).toBe((await publish()).id);
+    const queue = client.queue("client");
+    await queue.publish("b");
+    const seen: unknown[] = [];
+    queue.work((data) => seen.push(data));
+    await eventually(async () => (await queue.stats()).acked === 2, { what: "two acks" });
+    expect(seen).toEqual(["a", "b"]);
+    expect((await waiting).status).toBe("empty");
+  });
+
   test("retries the request on the next node when a node does not answer", async () => {
     const [port = 0] = freePorts(1);
     const gateway = createGateway({ nodes: [`http://127.0.0.1:${port}`, cluster.url("node2")], token, hosts: [] });
@@ -89,6 +114,10 @@ describe("the edge gateway", () => {
         const [status, said] = await send((to, init) => gateway.request(to, init), "POST", path, '{"data":1}');
         expect([path, status, (JSON.parse(said) as ErrorBody).error.code]).toEqual([path, 504, "outcome_unknown"]);
       }
+      const subscribe = JSON.stringify({ subscription: 1, epoch: 1, credit: 1 });
+      expect((await send((to, init) => gateway.request(to, init), "POST", "/queue/q/subscribe", subscribe))[0]).toBe(
+        504,
+      );
       // The gateway retries a request only if a key makes it idempotent.
       expect(heard).toEqual(["/queue/orders"]);
     } finally {

@@ -1,0 +1,106 @@
+import { bodyBytes } from "../../routes/input.ts";
+import { ApiError } from "../../src/api/errors.ts";
+import { Caller } from "../../src/client/caller.ts";
+import { systemClock } from "../../src/client/clock.ts";
+import { MufakatError } from "../../src/client/errors.ts";
+import { fetchFailure, replyFailure } from "../../src/client/http-transport.ts";
+import type { OperationName } from "../../src/client/operations.ts";
+import type { Link } from "../../src/client/transport.ts";
+import { limits } from "../../src/kernel/limits.ts";
+
+interface Forwarding {
+  /** The operation whose retry rules apply. */
+  readonly name: OperationName;
+  /** They replace the request's own headers. */
+  readonly headers: HeadersInit;
+  /** How long the node may wait before it answers. */
+  readonly waitMs: number;
+  readonly repeatable: boolean;
+}
+
+/** Added to the client's wait to allow for forwarding and an election. */
+const SLACK_MS = 10_000;
+
+/**
+ * Forwards a request byte for byte, with as many attempts as there are nodes. The client library decides when to try
+ * the next one. Each request has its own client, because serverless platforms do not keep timers between requests.
+ *
+ * @returns a node's reply, which may be a refusal
+ * @throws {ApiError} if no node answers, or the outcome is unknown
+ */
+export async function forward(urls: readonly string[], request: Request, forwarding: Forwarding): Promise<Response> {
+  const { name, headers, waitMs, repeatable } = forwarding;
+  const { method, url, signal } = request;
+  const body = method === "GET" || method === "HEAD" ? null : await bodyBytes(request);
+  const relay = new Relay(name, url.slice(new URL(url).origin.length), { method, headers, body });
+  const transport = async (node: string): Promise<Link> => relay.linkTo(node);
+  const caller = new Caller({ urls, transport, clock: systemClock, discover: false, timeoutMs: limits.maxRetryMs });
+  try {
+    // The relay ignores this input. Each attempt repeats the whole wait, so `attemptMs` includes it.
+    const input = { timeout: 0, wait: 0 } as never;
+    const reply: unknown = await caller.call(name, input, {
+      attemptMs: waitMs + SLACK_MS,
+      retryMs: 0,
+      repeatable,
+      signal,
+    });
+    return reply as Response;
+  } catch (error) {
+    if (!(error instanceof MufakatError)) throw error;
+    const refusal = relay.refusalFor(error);
+    if (refusal !== undefined) return refusal;
+    throw new ApiError(error.outcome === "unknown" ? "outcome_unknown" : "no_leader");
+  } finally {
+    await caller.close();
+  }
+}
+
+/** The transport of one request. Its output is the node's whole response. */
+class Relay {
+  private readonly refusals: { readonly error: MufakatError; readonly reply: Response }[] = [];
+
+  /** @param target the path and query */
+  constructor(
+    private readonly name: OperationName,
+    private readonly target: string,
+    private readonly init: RequestInit,
+  ) {}
+
+  linkTo(url: string): Link {
+    return {
+      // The operator lists the nodes. Asking each for its identity would double the cost of a request.
+      view: { cluster_id: "", node_id: url, members: [], groups: [] },
+      send: ({ name, route, resolve, reject }) => {
+        const withdrawal = new AbortController();
+        // Any other operation is the client's probe of a silent node.
+        const [target, init] = name === this.name ? [this.target, this.init] : [route.path, {}];
+        this.exchange(url, target, { ...init, signal: withdrawal.signal }).then(resolve, reject);
+        return () => withdrawal.abort();
+      },
+      close: () => {},
+    };
+  }
+
+  /** The reply in which a node reported this failure, if one did. */
+  refusalFor({ url, code, status }: MufakatError): Response | undefined {
+    if (status === undefined) return undefined;
+    return this.refusals.findLast(({ error }) => error.url === url && error.code === code)?.reply;
+  }
+
+  private async exchange(url: string, target: string, init: RequestInit): Promise<Response> {
+    let response: Response;
+    let bytes: Uint8Array<ArrayBuffer>;
+    try {
+      response = await fetch(new URL(url).origin + target, init);
+      bytes = new Uint8Array(await response.arrayBuffer());
+    } catch (error) {
+      throw fetchFailure(url, error);
+    }
+    const { status, headers } = response;
+    const reply = new Response(bytes.length === 0 ? null : bytes, { status, headers });
+    if (status < 500) return reply;
+    const error = replyFailure(url, response, bytes);
+    this.refusals.push({ error, reply });
+    throw error;
+  }
+}

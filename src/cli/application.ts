@@ -15,6 +15,7 @@ import {
 } from "@stricli/core";
 import { StartError } from "../kernel/start-error.ts";
 import { version } from "../server/version.ts";
+import { benchRoutes } from "./bench.ts";
 import { cacheRoutes } from "./cache.ts";
 import { asCliError, CliError, errorText } from "./cli-error.ts";
 import { clusterRoutes } from "./cluster.ts";
@@ -56,6 +57,7 @@ export const commands = buildRouteMap({
     restore: restoreCommand,
     recover: recoverCommand,
     healthcheck: healthcheckCommand,
+    bench: benchRoutes,
     sim: simCommand,
     demo: demoCommand,
     version: versionCommand,

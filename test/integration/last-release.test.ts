@@ -3,7 +3,9 @@ import { describe, expect, test } from "bun:test";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import type { ApiDocument, tourOf } from "../support/api-tour.ts";
+import { cli } from "../support/cli-context.ts";
 import { earlierExecutable, earlierSource, hasEarlierSource } from "../support/earlier-executable.ts";
+import { freePorts } from "../support/free-ports.ts";
 import { success } from "../support/node-client.ts";
 import { defaultProgram, ProcessCluster } from "../support/process-cluster.ts";
 import { hasRedisServer, RedisServer } from "../support/redis-server.ts";
@@ -110,6 +112,32 @@ describe.skipIf(!hasEarlierSource())("the last release", () => {
     ]) {
       const run = await runCommand([earlierExecutable(), ...command.split(" "), "--url", cluster.url("node1")]);
       expect(run.code, `${command}: ${run.stderr}`).toBe(0);
+    }
+  });
+
+  test("serves the CLI of this version", async () => {
+    await using cluster = await ProcessCluster.start({ size: 1, program: [earlierExecutable()], ledger: true });
+    await cluster.ready("node1");
+    const environment = { PATH: process.env["PATH"], MUFAKAT_URL: cluster.url("node1") };
+    for (const command of [
+      "status",
+      "lock run held -- true",
+      "lock ls",
+      "queue settings q --visibility 1.5",
+      "queue publish q 1",
+      "queue peek q",
+      "queue receive q --ack",
+      "queue schedule set q s 1 --cron @daily",
+      "queue purge q",
+      "cache set k 1",
+      "cache get k",
+      'ledger submit {"a":1}',
+      "ledger tail",
+      "cluster transfer node1",
+      `cluster add node2 127.0.0.1:${freePorts(1)[0]}`,
+    ]) {
+      const { code, stderr } = await cli(command.split(" "), { environment });
+      expect(code, `${command}: ${stderr}`).toBe(0);
     }
   });
 

@@ -190,22 +190,7 @@ function queueOf<Data>(caller: Caller, publisher: Publisher, queue: string): Que
     resume: async (options) => void (await caller.call("queues.resume", { queue }, options)),
     purge: async (options) => (await caller.call("queues.purge", { queue, part: options?.part }, options)).purged,
     redrive: async (options) => (await caller.call("queues.redrive", { queue, max: options?.max }, options)).redriven,
-    async *deadLetters(options) {
-      let after: string | undefined;
-      do {
-        const page = await caller.call("queues.dead", { queue, after }, options);
-        for (const message of page.messages) {
-          let data: Data | undefined;
-          try {
-            data = caller.parse(message.data) as Data;
-          } catch {
-            // Messages that cannot be parsed end up here, and must not hide the others.
-          }
-          yield { ...fieldsOf(message), data, raw: message.data.text };
-        }
-        after = page.next;
-      } while (after !== undefined);
-    },
+    deadLetters: (options) => deadLetters(caller, queue, options),
     async schedule(schedule, options) {
       const { cron, zone, missed, data } = options;
       const input = { ...messageInput(caller, data, options), queue, schedule, cron, zone, missed };
@@ -217,6 +202,31 @@ function queueOf<Data>(caller: Caller, publisher: Publisher, queue: string): Que
         (error: MufakatError) => (error.code === "not_found" ? false : Promise.reject(error)),
       ),
   };
+}
+
+const DEAD_LETTERS_PER_PAGE = 50;
+
+async function* deadLetters<Data>(
+  caller: Caller,
+  queue: string,
+  options?: RequestOptions,
+): AsyncIterable<DeadLetter<Data>> {
+  const read = (after?: string) => caller.call("queues.dead", { queue, after, limit: DEAD_LETTERS_PER_PAGE }, options);
+  let page: Output<"queues.dead"> | undefined = await read();
+  while (page !== undefined) {
+    const { messages, next }: Output<"queues.dead"> = page;
+    // Read ahead, because the cursor is a message that the caller may drop or redrive.
+    page = next === undefined ? undefined : await read(next);
+    for (const message of messages) {
+      let data: Data | undefined;
+      try {
+        data = caller.parse(message.data) as Data;
+      } catch {
+        // Messages that cannot be parsed become dead letters, and must not hide the others.
+      }
+      yield { ...fieldsOf(message), data, raw: message.data.text };
+    }
+  }
 }
 
 function fieldsOf<Reply extends object>(reply: Reply): Fields<Reply> {

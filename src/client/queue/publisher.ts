@@ -28,7 +28,6 @@ interface Outbox {
 
 /** Requests under way per queue. Further publishes wait and then share a request. */
 const MAX_REQUESTS = 16;
-const MAX_UNCONFIRMED_BYTES = 256 * 1024 * 1024;
 
 /**
  * Combines one client's publishes into a request per queue and turn of the event loop. A group is in at most one
@@ -36,7 +35,6 @@ const MAX_UNCONFIRMED_BYTES = 256 * 1024 * 1024;
  */
 export class Publisher {
   private readonly outboxes = new Map<string, Outbox>();
-  private readonly calls = new Set<Promise<unknown>>();
   private messages = 0;
   private bytes = 0;
   private onEmpty: (() => void) | undefined;
@@ -63,8 +61,8 @@ export class Publisher {
       const count = messages.length;
       if (count === 0) return resolve([]);
       const bytes = parts.reduce((sum, part) => sum + part.bytes, 0);
-      if (this.messages + count > limits.maxUnconfirmedMessages || this.bytes + bytes > MAX_UNCONFIRMED_BYTES) {
-        const message = `At most ${limits.maxUnconfirmedMessages} messages and ${MAX_UNCONFIRMED_BYTES} bytes may be unconfirmed: await earlier publishes.`;
+      if (this.messages + count > limits.maxUnconfirmedMessages || this.bytes + bytes > limits.maxUnconfirmedBytes) {
+        const message = `At most ${limits.maxUnconfirmedMessages} messages and ${limits.maxUnconfirmedBytes} bytes may be unconfirmed: await earlier publishes.`;
         throw new MufakatError("limit", message, { retryable: this.messages > 0 });
       }
       const aborted = (): void => signal && publish.end(abortError(signal, publish.withdraw && "unknown"));
@@ -138,10 +136,7 @@ export class Publisher {
   private async send(outbox: Outbox, given: readonly Publish[]): Promise<void> {
     const batch = given.filter(({ parts }) => parts.length > 0);
     if (batch.length === 0) return;
-    const call = this.request(outbox.queue, batch).catch((error: MufakatError) => error);
-    this.calls.add(call);
-    const error = await call;
-    this.calls.delete(call);
+    const error = await this.request(outbox.queue, batch).catch((thrown: MufakatError) => thrown);
     if (error === undefined) return;
     const isInvalid = error.outcome === "definite" && /^(bad_request|too_large)$/.test(error.code);
     if (isInvalid && batch.length > 1 && !error.message.startsWith("queue:")) {
@@ -154,7 +149,7 @@ export class Publisher {
     if (isInvalid || groups.size === 0) return;
     if (error.code !== "aborted") cancelGroups(outbox, groups, error);
     // The group's next request must have a floor above this one (rule Q1). ↯ A late copy is published behind it.
-    if (error.outcome === "unknown") await Promise.allSettled(this.calls);
+    if (error.outcome === "unknown") await this.caller.floorRaised();
   }
 
   private async request(queue: string, batch: readonly Publish[]): Promise<undefined> {

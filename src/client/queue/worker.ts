@@ -86,10 +86,11 @@ export class QueueWorker<Data> implements Worker {
       onError: (error) => this.requestFailed(error),
     });
     const stop = (): Promise<void> => this.stop();
+    const aborted = (): void => void stop();
     this.done = new Promise((resolve, reject) => {
       this.cleanUps.push((error) => {
         caller.closers.workers.delete(stop);
-        signal?.removeEventListener("abort", stop);
+        signal?.removeEventListener("abort", aborted);
         if (error === undefined) resolve();
         else reject(error);
       });
@@ -97,7 +98,7 @@ export class QueueWorker<Data> implements Worker {
     // Without `onError`, an ignored `done` is an unhandled rejection, so that a process does not idle without its worker.
     if (options.onError !== undefined) this.done.catch(() => {});
     caller.closers.workers.add(stop);
-    signal?.addEventListener("abort", stop);
+    signal?.addEventListener("abort", aborted);
     if (signal?.aborted === true) this.end();
     this.advance();
   }
@@ -180,6 +181,7 @@ export class QueueWorker<Data> implements Worker {
   }
 
   private readonly report = (error: unknown, job?: Job): void => {
+    // oxlint-disable-next-line no-console -- without `onError`, the error has no other place to go
     const log = (thrown: unknown): void => console.error("mufakat: worker of queue %s:", this.queue, thrown);
     const { onError = log } = this.options;
     // A callback that throws or rejects must not break the worker.

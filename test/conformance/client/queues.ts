@@ -179,12 +179,16 @@ export function describeArea(subject: Pick<ClientSubject, "connect">): void {
     expect(await queue.purge({ part: "dead" })).toBe(1);
   });
 
-  test("dead letters are listed across pages", async () => {
+  test("dead letters are listed across pages, even if the loop drops them", async () => {
     await using cluster = subject.connect();
     const queue = cluster.queue(uniqueName());
     await queue.publishBatch(range(150).map((data) => ({ data, expiresMs: 1 })));
     await reaches(queue, { dead: 150 });
-    expect(new Set(await Array.fromAsync(queue.deadLetters(), ({ data }) => data))).toEqual(new Set(range(150)));
+    const seen = new Set<unknown>();
+    for await (const { id, data } of queue.deadLetters()) {
+      if (seen.add(data).size % 10 === 0) await cluster.call("queues.drop", { queue: queue.name, id });
+    }
+    expect(seen).toEqual(new Set(range(150)));
   });
 
   test("an invalid name ends the worker, and invalid options do not start one", async () => {

@@ -1,18 +1,22 @@
 import { limits } from "../../kernel/limits.ts";
 import type { Caller, CallOptions } from "../caller.ts";
+import { sleep } from "../clock.ts";
 import { inRange, MufakatError } from "../errors.ts";
 import type { Claim, Grant } from "./claims.ts";
 import { Interrupt, waitInQueue } from "./waiting.ts";
 
 const DEFAULT_TTL_MS = 30_000;
 /** A shorter lease would not survive an election. */
-const MIN_TTL_MS = 1_000;
+export const MIN_TTL_MS = 1_000;
 /** The leader's clock may run 1 % fast, and this one 1 % slow (rule T2). */
 const DRIFT = 0.02;
-/** A forward jump of the leader's clock costs up to two heartbeats (rule T2). */
+/** A forward jump of the leader's clock costs up to two heartbeats (rule T2). This covers twice the default. */
 const JUMP_MS = 200;
 /** Timers stop while the machine sleeps, so a lease looks at the wall clock this often. */
 const CHECK_MS = 1_000;
+/** While time is left, a wait resumes after these errors and a pause. */
+const KEEPS_WAITING = /^(lock_held|no_connection|no_leader|outcome_unknown)$/;
+const PAUSE_MS = 50;
 
 /** The grants of one request, with both clocks as they read before it was sent. */
 interface Answer {
@@ -99,7 +103,8 @@ export class Lease {
       } catch (error) {
         // Lease time may run faster than this clock, so a nearly complete wait counts as complete.
         const isEarly = endMs - clock.monotonicMs() > JUMP_MS;
-        if ((error as MufakatError).code !== "lock_held" || !isEarly) throw error;
+        if (!isEarly || !KEEPS_WAITING.test((error as MufakatError).code)) throw error;
+        await sleep(clock, PAUSE_MS, this.waiting.signal);
       }
     }
   }
@@ -211,11 +216,25 @@ export class Lease {
   private async giveBack(): Promise<boolean> {
     // ↯ The release overtakes a renewal, which then acquires the lock again.
     await this.renewal;
+    if (this.unanswered > 0 && !this.caller.isClosing) this.releaseAgainLater();
     if (this.unanswered > 0 || this.answer.grants.length > 0) {
       await Promise.all(this.claim.names.map((name, at) => this.releaseOne(name, this.answer.grants[at]?.token)));
     }
     this.onIdle(true);
     return this.loss === undefined;
+  }
+
+  /** An abandoned attempt may be granted after the release. If it comes later still, its hold has to expire. */
+  private releaseAgainLater(): void {
+    const { caller, claim } = this;
+    const cancel = async (): Promise<void> => stopTimer();
+    const stopTimer = caller.clock.after(limits.waiterGraceMs, () => {
+      caller.closers.leases.delete(cancel);
+      for (const name of claim.names) claim.release(name, this.owner, { repeatable: true, retryMs: 0 }).catch(() => {});
+    });
+    caller.closers.leases.add(cancel);
+    // The owner must not be used for these names again.
+    this.unanswered = Infinity;
   }
 
   /** Releases by owner, because an unanswered attempt may have got a token that this process has not seen. */

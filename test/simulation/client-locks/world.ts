@@ -1,0 +1,112 @@
+import { ApiError } from "../../../src/api/errors.ts";
+import { refusalError } from "../../../src/client/errors.ts";
+import { type Cluster, connect } from "../../../src/client/index.ts";
+import type { Attempt, Link } from "../../../src/client/transport.ts";
+import { encodeFeatureLevel, FEATURE_LEVEL } from "../../../src/kernel/feature-level.ts";
+import { encodeCommand } from "../../../src/locks/codec.ts";
+import { LockMachine } from "../../../src/locks/lock-machine.ts";
+import type { LockCommand, LockResult } from "../../../src/locks/types.ts";
+import type { ControlGroup } from "../../../src/server/control-group.ts";
+import { lockOperations } from "../../../src/server/operations/locks.ts";
+import type { Timeline } from "./timeline.ts";
+
+export const NODES = ["http://node1", "http://node2", "http://node3"];
+
+/** Three simulated nodes in front of the real schemas, handlers and `LockMachine`. */
+export class World {
+  readonly machine = new LockMachine();
+  /** The names of the client's requests. */
+  readonly sent: string[] = [];
+  /** The travel time of a message. `Infinity` loses it. */
+  delayMs: (url: string, message: string) => number = () => 1;
+  private readonly handlers = new Map<string, (input: unknown) => Promise<unknown>>();
+  private readonly waiting = new Map<number, (result: LockResult) => void>();
+  private offsetMs = 0;
+  private index = 0;
+  private sequence = 0;
+  private stopTimer = (): void => {};
+
+  constructor(
+    readonly time: Timeline,
+    private readonly rate = 1,
+  ) {
+    const group = { submit: (command: LockCommand) => this.submit(command), leadership: () => ({ term: 1 }) };
+    lockOperations(
+      ({ name, input }, handler) => void this.handlers.set(name, (given) => handler(input.parse(given), {})),
+      { group: group as unknown as ControlGroup, randomId: () => "" },
+    );
+    this.handlers.set("node.health", async () => ({}));
+    void this.submit({ type: "registerIngress", node: "node1" });
+    this.apply("feature", encodeFeatureLevel(FEATURE_LEVEL));
+  }
+
+  connect(): Cluster {
+    const transport = (url: string) =>
+      new Promise<Link>((resolve) => {
+        const view = { cluster_id: "simulated", node_id: url, members: [], groups: [] };
+        this.reply(url, () => resolve({ view, send: (attempt) => this.send(url, attempt), close() {} }));
+      });
+    return connect(NODES, { transport, clock: this.time });
+  }
+
+  /** Runs an operation for another process, without delay. */
+  execute(name: string, input: unknown): Promise<unknown> {
+    return this.handlers.get(name)!(input);
+  }
+
+  jump(forwardMs: number): void {
+    this.offsetMs += forwardMs;
+    this.apply("time");
+  }
+
+  private send(url: string, { name, input, resolve, reject }: Attempt): () => void {
+    this.sent.push(name);
+    const arrivalMs = this.time.nowMs + this.delayMs(url, name);
+    if (arrivalMs === Infinity) return () => {};
+    let sequence = 0;
+    this.time.outside(arrivalMs - this.time.nowMs, () => {
+      if (name.includes("acquire")) sequence = this.sequence + 1;
+      void this.execute(name, input).then(
+        (output) => this.reply(url, () => resolve(output)),
+        (error: unknown) => {
+          if (!(error instanceof ApiError)) throw error;
+          this.reply(url, () => reject(refusalError(url, error.status, error.body().error)));
+        },
+      );
+    });
+    return () => {
+      const delayMs = Math.max(arrivalMs - this.time.nowMs + 1, this.delayMs(url, "cancel"));
+      if (delayMs === Infinity) return;
+      this.time.outside(delayMs, () => {
+        if (this.waiting.has(sequence)) void this.submit({ type: "cancel", ingress: 1, sequence });
+      });
+    };
+  }
+
+  private reply(url: string, deliver: () => void): void {
+    const delayMs = this.delayMs(url, "reply");
+    if (delayMs < Infinity) this.time.inClient(delayMs, deliver);
+  }
+
+  private submit(command: LockCommand): Promise<LockResult> {
+    return new Promise((resolve) => {
+      const sequence = ++this.sequence;
+      this.waiting.set(sequence, resolve);
+      const floor = Math.min(...this.waiting.keys());
+      this.apply("command", encodeCommand({ ingress: 1, sequence, floor, idempotencyKey: undefined, command }));
+    });
+  }
+
+  private apply(kind: "command" | "time" | "feature", payload: Uint8Array = new Uint8Array(0)): void {
+    const leaseTimeMs = Math.floor(this.time.nowMs * this.rate + this.offsetMs);
+    this.machine.apply({ index: ++this.index, term: 1, kind, leaseTimeMs, payload }, ({ sequence, result }) => {
+      if (result === undefined) return;
+      this.waiting.get(sequence)?.(result);
+      this.waiting.delete(sequence);
+    });
+    this.stopTimer();
+    const deadlineMs = this.machine.nextDeadlineMs();
+    if (deadlineMs === undefined) return;
+    this.stopTimer = this.time.outside(Math.max(1, (deadlineMs - leaseTimeMs) / this.rate), () => this.apply("time"));
+  }
+}

@@ -12,7 +12,7 @@ function scenario(title: string, body: (cluster: Cluster, world: World, time: Ti
     const time = new Timeline(new Prng(1));
     const world = new World(time);
     const cluster = world.connect();
-    await time.run(body(cluster, world, time).finally(() => cluster.close()));
+    await time.run(body(cluster, world, time).then(() => cluster.close()));
     world.jump(1e9);
     await time.run(sleep(time, 10));
     expect(time.events.size).toBe(0);

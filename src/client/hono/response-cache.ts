@@ -109,7 +109,7 @@ async function readBody(body: ReadableStream<Uint8Array> | null): Promise<string
     for (let text = ""; ;) {
       const chunk = await Promise.race([reader.read(), late]);
       if (chunk?.done === true) return text;
-      if (chunk === undefined || text.length + chunk.value.length > MAX_BODY_BYTES) return undefined;
+      if (chunk?.value === undefined || text.length + chunk.value.length > MAX_BODY_BYTES) return undefined;
       text += binaryText(chunk.value);
     }
   } finally {

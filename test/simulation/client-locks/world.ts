@@ -99,7 +99,7 @@ export class World {
 
   private apply(kind: "command" | "time" | "feature", payload: Uint8Array = new Uint8Array(0)): void {
     const leaseTimeMs = Math.floor(this.time.nowMs * this.rate + this.offsetMs);
-    this.machine.apply({ index: ++this.index, term: 1, kind, leaseTimeMs, payload }, ({ sequence, result }) => {
+    this.machine.apply({ index: ++this.index, kind, leaseTimeMs, payload }, ({ sequence, result }) => {
       if (result === undefined) return;
       this.waiting.get(sequence)?.(result);
       this.waiting.delete(sequence);

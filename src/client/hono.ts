@@ -1,13 +1,30 @@
 // The public interface of `mufakat/hono`. It imports only types from Hono.
-import type { Context, MiddlewareHandler } from "hono";
+import type { Context, MiddlewareHandler, Next } from "hono";
 import { limits } from "../kernel/limits.ts";
+import { systemClock } from "./clock.ts";
 import type { Cluster } from "./cluster.ts";
 import { inRange, MufakatError } from "./errors.ts";
-import { type CachedOptions, serveCached } from "./hono/response-cache.ts";
+import { binaryText, type StoredResponse, toStored } from "./hono/stored-response.ts";
+import { encoder } from "./json.ts";
 import { MIN_TTL_MS } from "./locks/lease.ts";
 import type { Lock, LockOptions } from "./locks/types.ts";
 
-export type { CachedOptions };
+export interface CachedOptions {
+  readonly ttlMs: number;
+  /** The request headers that the response depends on. */
+  readonly vary?: readonly string[] | undefined;
+  /** Replaces the URL. Without `vary` it is the cache key itself, so `cluster.cache(key).delete()` invalidates it. */
+  readonly key?: ((c: Context) => string) | undefined;
+  /** How long to wait for the cache, or for another request's response, before running the route. Defaults to 2,000. */
+  readonly waitMs?: number | undefined;
+  /** Receives the failures of the cache, which the request survives. */
+  readonly onError?: ((error: unknown, c: Context) => void) | undefined;
+}
+
+const DEFAULT_WAIT_MS = 2_000;
+/** How long requests skip the cache after a response that could not be stored. Otherwise they would take turns. */
+const PASS_MS = 1_000;
+const BYPASS_HEADERS = ["authorization", "cookie", "range", "upgrade"];
 
 /** A fixed name, or one that depends on the request. */
 export type NameOf = string | ((c: Context) => string | Promise<string>);
@@ -119,4 +136,54 @@ function refuse(c: Context, error: unknown): Response {
   if (code === "bad_request") return answer(400, error.message);
   if (!error.retryable && !/^(closed|aborted|limit|lock_lost)$/.test(code)) throw error;
   return answer(503, "The lock service is unavailable.");
+}
+
+async function serveCached(cluster: Cluster, options: CachedOptions, c: Context, next: Next): Promise<void> {
+  const { method, headers } = c.req.raw;
+  const isPrivate = BYPASS_HEADERS.some((name) => headers.has(name));
+  if (method !== "GET" || isPrivate || /no-store/i.test(headers.get("cache-control") ?? "")) return next();
+  const { ttlMs, vary = [], waitMs: timeoutMs = DEFAULT_WAIT_MS } = options;
+  const entry = cluster.cache<StoredResponse | null | undefined>(await keyOf(c, options));
+  const patience = new AbortController();
+  const stopTimer = systemClock.after(timeoutMs, () =>
+    patience.abort(new Error(`No response within ${timeoutMs} ms.`)),
+  );
+  let running: Promise<StoredResponse | undefined> | undefined;
+  const load = async (): Promise<StoredResponse | undefined> => {
+    patience.signal.throwIfAborted();
+    stopTimer();
+    const stored = await (running ??= runRoute(c, next, vary));
+    if (stored === undefined) await entry.set(null, { ttlMs: Math.min(ttlMs, PASS_MS), timeoutMs });
+    return stored;
+  };
+  try {
+    const stored = await entry.getOrLoad(load, { ttlMs, timeoutMs, signal: patience.signal }).finally(stopTimer);
+    if (stored && running === undefined) return replay(c, stored);
+  } catch (error) {
+    await running;
+    options.onError?.(error, c);
+  }
+  await (running ?? next());
+}
+
+async function keyOf(c: Context, { key, vary = [] }: CachedOptions): Promise<string> {
+  if (key !== undefined && vary.length === 0) return key(c);
+  const text = JSON.stringify([key?.(c) ?? c.req.url, vary.map((name) => [name, c.req.header(name)])]);
+  return `http:${btoa(binaryText(new Uint8Array(await crypto.subtle.digest("SHA-256", encoder.encode(text)))))}`;
+}
+
+async function runRoute(c: Context, next: Next, vary: readonly string[]): Promise<StoredResponse | undefined> {
+  // Headers from earlier middleware, such as a request id, belong to this request alone.
+  const before = c.newResponse(null).headers;
+  await next();
+  return c.finalized && c.error === undefined ? toStored(c.res, before, vary) : undefined;
+}
+
+function replay(c: Context, { headers, base64, storedAtMs }: StoredResponse): void {
+  const text = atob(base64);
+  const bytes = new Uint8Array(text.length);
+  for (let at = 0; at < text.length; at++) bytes[at] = text.charCodeAt(at);
+  for (const [name, value] of headers) c.header(name, value);
+  c.header("Age", String(Math.max(0, Math.floor((systemClock.wallMs() - storedAtMs) / 1000))));
+  c.res = c.body(bytes, 200);
 }

@@ -1,0 +1,78 @@
+import { limits } from "../../kernel/limits.ts";
+import { systemClock } from "../clock.ts";
+
+export interface StoredResponse {
+  readonly headers: [string, string][];
+  readonly base64: string;
+  readonly storedAtMs: number;
+}
+
+/** Leaves room in a cached value for base64 and the headers. */
+const MAX_BODY_BYTES = limits.maxBodyBytes / 2;
+/** A body that takes longer counts as a stream. */
+const MAX_BODY_MS = 100;
+const UNSTORED_HEADER = /^(connection|keep-alive|transfer-encoding|content-length)$/;
+
+/**
+ * Copies a response for the cache, without the headers in `before`.
+ *
+ * @returns undefined if the response must not be shared
+ */
+export async function toStored(
+  response: Response,
+  before: Headers,
+  vary: readonly string[],
+): Promise<StoredResponse | undefined> {
+  if (!isShareable(response, vary)) return undefined;
+  const headers: [string, string][] = [];
+  response.headers.forEach((value, name) => {
+    if (before.get(name) !== value && !UNSTORED_HEADER.test(name)) headers.push([name, value]);
+  });
+  // The original body reports a failure to its own reader.
+  const body = await readBody(response.clone().body).catch(() => undefined);
+  return body === undefined ? undefined : { headers, base64: btoa(body), storedAtMs: systemClock.wallMs() };
+}
+
+function isShareable({ status, headers }: Response, vary: readonly string[]): boolean {
+  const varied: string[] =
+    headers
+      .get("vary")
+      ?.toLowerCase()
+      .match(/[^\s,]+/g) ?? [];
+  return (
+    status === 200 &&
+    !headers.has("set-cookie") &&
+    !/private|no-store|no-cache|max-?age=0\b/i.test(headers.get("cache-control") ?? "") &&
+    !/event-stream/i.test(headers.get("content-type") ?? "") &&
+    // A compressed body depends on the request, even without a Vary header.
+    [...varied, ...(headers.has("content-encoding") ? ["accept-encoding"] : [])].every(
+      (name) => name !== "*" && vary.some((known) => known.toLowerCase() === name),
+    )
+  );
+}
+
+/** @returns one character per byte, or undefined if the body is too large or too slow */
+async function readBody(body: ReadableStream<Uint8Array> | null): Promise<string | undefined> {
+  if (body === null) return "";
+  const reader = body.getReader();
+  let stopTimer = (): void => {};
+  const late = new Promise<void>((resolve) => (stopTimer = systemClock.after(MAX_BODY_MS, resolve)));
+  try {
+    for (let text = ""; ;) {
+      const chunk = await Promise.race([reader.read(), late]);
+      if (chunk?.done === true) return text;
+      if (chunk?.value === undefined || text.length + chunk.value.length > MAX_BODY_BYTES) return undefined;
+      text += binaryText(chunk.value);
+    }
+  } finally {
+    stopTimer();
+    // This promise settles only when the original body has ended too.
+    reader.cancel().catch(() => {});
+  }
+}
+
+export function binaryText(bytes: Uint8Array): string {
+  let text = "";
+  for (let at = 0; at < bytes.length; at += 8192) text += String.fromCharCode(...bytes.subarray(at, at + 8192));
+  return text;
+}

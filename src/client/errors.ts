@@ -65,7 +65,7 @@ export interface Refusal {
 /** Converts a node's error reply. Only 500 and 504 leave the outcome unknown (rule Q2). */
 export function refusalError(url: string, status: number, { code, message, details, retry }: Refusal): MufakatError {
   const outcome = status === 500 || status === 504 ? "unknown" : "definite";
-  const retryable = status >= 500 || retry === true || code === "cancelled";
+  const retryable = status >= 500 || retry === true || code === "cancelled" || code === "unreachable";
   return new MufakatError(code, message, { status, details, url, outcome, retryable });
 }
 

@@ -23,3 +23,9 @@ export type { DeadLetter, Queue, QueueSettings, QueueStats, ScheduleOptions } fr
 export type { Job } from "./queue/delivery.ts";
 export type { BatchMessage, MessageOptions, Published } from "./queue/messages.ts";
 export type { Worker, WorkOptions } from "./queue/worker.ts";
+export type { CacheDeleteOptions, CacheEntry, CacheKey, CacheSetOptions } from "./cache.ts";
+export type { Loader, LoadOptions } from "./cache/loads.ts";
+export type { Ledger, ReceiptOptions, SubmitOptions } from "./ledger.ts";
+export type { Certificate, Genesis } from "./ledger/certificate.ts";
+export type { Identity } from "./ledger/identities.ts";
+export { type LedgerEntry, type Receipt, verifyReceipt } from "./ledger/receipt.ts";

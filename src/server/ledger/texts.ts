@@ -150,9 +150,10 @@ function readRequest(
   text: z.output<z.ZodObject<typeof clientFields>> & { readonly operation: { text: string } | { hex: string } },
 ): PbftRequest {
   const { client: name = "", public_key: key, signature, timestamp } = text;
+  // A lone surrogate is hashed as U+FFFD, so that is the name that the validators signed.
   const client: Client =
     key === undefined || signature === undefined
-      ? { type: "vouched", name }
+      ? { type: "vouched", name: name.toWellFormed() }
       : { type: "signed", publicKey: Uint8Array.fromHex(key), signature: Uint8Array.fromHex(signature) };
   return { client, timestamp, operation: readBytes(text.operation) };
 }

@@ -167,7 +167,8 @@ function valueOf(bytes: { readonly text: string } | { readonly hex: string }): u
   try {
     return parseExactly(bytes.text);
   } catch {
-    return bytes.text;
+    // Replies show bytes that are not JSON in hexadecimal.
+    return new TextEncoder().encode(bytes.text).toHex();
   }
 }
 

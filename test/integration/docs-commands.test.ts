@@ -39,6 +39,7 @@ test("the examples in docs/queue.md print the documented output", async () => {
 
 test("the examples in docs/cache.md print the documented output", async () => {
   await using cluster = await ProcessCluster.start({ size: 3 });
+  await cluster.featureLevelRaised();
   expect(await replay(cluster, "docs/cache.md")).toBeGreaterThanOrEqual(2);
 }, 120_000);
 

@@ -7,6 +7,7 @@ import { limits } from "../../src/kernel/limits.ts";
 import { appendProgram } from "../../src/ledger/appending.ts";
 import type { Bounds, Timing } from "../../src/pbft/options.ts";
 import type { NodeFacts } from "../../src/raft/types.ts";
+import { clusterIdOf } from "../../src/server/ledger/genesis.ts";
 import { sha256 } from "../../src/server/ledger/open-ledger.ts";
 import { adversaries } from "../../src/sim/adversary/library.ts";
 import { MemoryVolume } from "../../src/sim/memory-volume.ts";
@@ -40,6 +41,8 @@ class SynchronousChecks extends Ed25519Checks {
 export class LedgerHosts {
   readonly nodes: HostedLedger[] = [];
   readonly genesis;
+  /** The same, as genesis.json holds it. */
+  readonly genesisFile;
   /** Pairs of nodes ("0 1") that are disconnected in both directions. */
   readonly cut = new Set<string>();
   nowMs = 1_000;
@@ -56,7 +59,10 @@ export class LedgerHosts {
     this.keys = Array.from({ length: count }, newEd25519KeyPair);
     const nodes = this.keys.map((_, place) => `node${place + 1}`);
     const publicKeys = this.keys.map(({ publicKey }) => publicKey);
-    const clusterId = sha256(Uint8Array.of(count)).toHex();
+    const validators = nodes.map((node, place) => ({ node, public_key: publicKeys[place]!.toHex(), address: node }));
+    const content = { cluster: "test", validators, operator_key: newEd25519KeyPair().publicKey.toHex() };
+    const clusterId = clusterIdOf(content);
+    this.genesisFile = { format: 1, cluster_id: clusterId, ...content };
     this.genesis = { cluster: "test", clusterId, validatorSet: 1, nodes, keys: publicKeys, addresses: nodes };
     this.checks = options.runs === true ? new Ed25519Checks(publicKeys) : new SynchronousChecks(publicKeys);
     for (const [place, nodeId] of nodes.entries()) {

@@ -57,7 +57,9 @@ export async function verifyReceipt<T = unknown>(
   try {
     const isText = typeof receipt === "string";
     const given = (isText ? JSON.parse(receipt) : receipt) as Partial<Receipt> | null;
-    const { certificate, ...claims } = (given?.certificate ? given : { certificate: given ?? {} }) as Receipt;
+    const { certificate: original, ...claims } = (given?.certificate ? given : { certificate: given ?? {} }) as Receipt;
+    // A copy holds only JSON values, and cannot change between the check and the result.
+    const certificate = JSON.parse(JSON.stringify(original)) as Certificate;
     await checkCertificate(certificate, trusted);
     checkClaims(claims, certificate, isText ? plain : parse);
     return entryOf(

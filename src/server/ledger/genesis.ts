@@ -109,7 +109,7 @@ function writeDurably(path: string, content: object, { flag, mode }: { flag: "w"
   }
 }
 
-function clusterIdOf({
+export function clusterIdOf({
   cluster,
   validators,
   operator_key: operator,

@@ -1,0 +1,106 @@
+/** The client's cache and ledger under faults. The tests share a cluster, and the last one kills a node. */
+import { afterAll, beforeAll, expect, test } from "bun:test";
+import { readFileSync } from "node:fs";
+import type { Fetch } from "../../src/client/http-transport.ts";
+import { connect, type MufakatError } from "../../src/client/index.ts";
+import type { Identity } from "../../src/client/ledger/identities.ts";
+import { eventually } from "../support/eventually.ts";
+import { ProcessCluster } from "../support/process-cluster.ts";
+
+let nodes: ProcessCluster;
+beforeAll(async () => {
+  nodes = await ProcessCluster.start({ size: 3, ledger: true });
+  await nodes.featureLevelRaised();
+});
+afterAll(() => nodes[Symbol.asyncDispose]());
+
+const settled = (call: Promise<unknown>) => call.catch((error: unknown) => error);
+
+/** A client whose first POST requests each go through one of the faults. */
+function faulty(...faults: Fetch[]) {
+  const send: Fetch = (url, init) => ((init.method === "POST" ? faults.shift() : undefined) ?? fetch)(url, init);
+  return connect(nodes.url("node1"), { transport: "http", fetch: send });
+}
+
+const losesReply: Fetch = async (url, init) => {
+  await fetch(url, init);
+  throw new Error("connection reset");
+};
+const isStale: Fetch = async () => Response.json({ error: { code: "stale_timestamp", message: "" } }, { status: 409 });
+
+/** Counts the entries with this id, after a submission that brings the node up to date. */
+async function entriesWith(id: string): Promise<number> {
+  await using cluster = faulty();
+  await cluster.ledger.submit({});
+  const entries = await Array.fromAsync(cluster.ledger.entries<{ id?: string }>());
+  return entries.filter(({ operation }) => operation.id === id).length;
+}
+
+test("a submission whose replies are lost on two nodes is appended once", async () => {
+  await using cluster = faulty(losesReply, losesReply);
+  await cluster.ledger.submit({ id: "lost" });
+  expect(await entriesWith("lost")).toBe(1);
+});
+
+test("a submission takes another identity if another process has used its own", async () => {
+  await using cluster = faulty(async (url, init) => {
+    await fetch(url, { ...init, body: "{}" });
+    return fetch(url, init);
+  }, isStale);
+  await cluster.ledger.submit({ id: "conflict" });
+  expect(await entriesWith("conflict")).toBe(1);
+});
+
+test("a conflict after a lost reply leaves the outcome unknown, and the error has the identity", async () => {
+  await using cluster = faulty(losesReply, isStale);
+  const error = (await settled(cluster.ledger.submit({ id: "unknown" }))) as MufakatError;
+  expect(error.outcome).toBe("unknown");
+  await cluster.ledger.submit({ id: "unknown" }, { identity: error.details?.["identity"] as Identity });
+  expect(await entriesWith("unknown")).toBe(1);
+});
+
+test("with a genesis, a valid receipt for another operation is refused", async () => {
+  await using cluster = faulty((url, init) => fetch(url, { ...init, body: '{"amount":1}' }));
+  const submitted = cluster.ledger.submit({ amount: 100 }, { genesis: readFileSync(nodes.genesis, "utf8") });
+  expect(await settled(submitted)).toMatchObject({ code: "bad_proof", outcome: "unknown" });
+});
+
+test("a cache write whose reply is lost is not sent again", async () => {
+  await using cluster = faulty(losesReply);
+  expect(await settled(cluster.cache("lost").set(1))).toMatchObject({ code: "outcome_unknown" });
+});
+
+test("more waiting callers than HTTP connections share one load", async () => {
+  let answered = 0;
+  const counted: Fetch = (url, init) => fetch(url, init).finally(() => answered++);
+  await using cluster = connect(nodes.url("node2"), { transport: "http", fetch: counted });
+  let loads = 0;
+  const loader = () => eventually(() => answered > 300 && ++loads, { what: "all callers to miss" });
+  const values = await Promise.all(Array.from({ length: 300 }, () => cluster.cache("crowd").getOrLoad(loader)));
+  expect(new Set(values)).toEqual(new Set([1]));
+});
+
+test("loads survive the death of their node, and never overwrite a later write", async () => {
+  await using loading = connect(nodes.url("node1"));
+  await using second = connect(nodes.url("node2"));
+  await using third = connect(nodes.url("node3"));
+  // Several keys of each kind, so that the killed node is the home of some.
+  const keysOf = (kind: string) => Array.from({ length: 8 }, (_, at) => `${kind}:${at}`);
+  const [awaited, written, alone] = [keysOf("awaited"), keysOf("written"), keysOf("alone")];
+  const all = [...awaited, ...written, ...alone];
+  const gate = Promise.withResolvers<string>();
+  let started = 0;
+  const loads = all.map((key) => loading.cache(key).getOrLoad(() => (started++, gate.promise), { leaseMs: 300_000 }));
+  await eventually(() => started === all.length, { what: "the loaders to start" });
+  // A read copies the placeholder, so these tokens outlive node1.
+  for (const key of [...awaited, ...written]) expect(await second.cache(key).get()).toBeUndefined();
+  const waiters = awaited.flatMap((key) => [second, third].map((each) => each.cache(key).getOrLoad(() => "second")));
+
+  await nodes.kill("node1");
+  for (const key of written) await third.cache(key).set("new");
+  for (const key of alone) expect(await third.cache(key).getOrLoad(() => "new")).toBe("new");
+  gate.resolve("first");
+
+  expect(new Set(await Promise.all([...loads, ...waiters]))).toEqual(new Set(["first"]));
+  for (const key of [...written, ...alone]) expect(await second.cache(key).get()).toBe("new");
+}, 120_000);

@@ -1,0 +1,176 @@
+/** The retry rules and the choice of nodes, over scripted nodes and a simulated clock. */
+import { describe, expect, test } from "bun:test";
+import { readFileSync } from "node:fs";
+import { errorCodes, type ErrorCode } from "../../../src/api/errors.ts";
+import { sleep } from "../../../src/client/clock.ts";
+import { connectionError, refusalError } from "../../../src/client/errors.ts";
+import { connect, type ConnectOptions, type Transport } from "../../../src/client/index.ts";
+import { Prng } from "../../../src/kernel/prng.ts";
+import { shardOf } from "../../../src/ring/shard-of.ts";
+import { Timeline } from "../../simulation/client-locks/timeline.ts";
+
+type Behaviour = "ok" | "down" | "unroutable" | "silent" | "foreign" | ErrorCode;
+
+/** Node `c` leads the control group, and `b` the only shard. The client is given the address of `a`. */
+function scripted(behaviours: Record<"a" | "b" | "c", Behaviour>, options: ConnectOptions = {}, urls = "a:1") {
+  const clock = new Timeline(new Prng(1));
+  const sent: { node: string; input: Record<string, unknown> }[] = [];
+  const breaks = new Map<string, (why: string) => void>();
+  const transport: Transport = async (url, { onBroken }) => {
+    const node = new URL(url).hostname as "a";
+    if (behaviours[node] === "down") throw connectionError(url, "connection refused", "definite");
+    if (behaviours[node] === "unroutable") await new Promise(() => {});
+    breaks.set(node, onBroken);
+    const members = Object.keys(behaviours).map((id) => ({ node_id: id, address: `${id}:1` }));
+    const groups = ["c", "b"].map((leader) => ({ leader, term: 1 }));
+    return {
+      view: { cluster_id: behaviours[node] === "foreign" ? "theirs" : "ours", node_id: node, members, groups },
+      close() {},
+      send({ name, input, resolve, reject }) {
+        const code = behaviours[node] as ErrorCode;
+        const isProbe = name === "node.health";
+        if (!isProbe) sent.push({ node, input });
+        if (behaviours[node] === "silent") return () => {};
+        if (isProbe || !(code in errorCodes)) return clock.after(1, () => resolve({ node }));
+        const refusal = refusalError(url, errorCodes[code].status, { code, message: code });
+        return clock.after(code === "no_leader" ? 5_000 : 1, () => reject(refusal));
+      },
+    };
+  };
+  const cluster = connect(urls, { transport, clock, followLeaders: false, ...options });
+  const end = (call: Promise<unknown>) => clock.run(call.catch((error: unknown) => error));
+  return { cluster, clock, sent, end, breaks, behaviours, route: () => sent.map(({ node }) => node).join("") };
+}
+
+const write = { key: "k", data: 1 };
+const message = { queue: "q", data: 1 };
+
+describe("a call", () => {
+  test("moves to a discovered node after a definite failure", async () => {
+    const { cluster, end } = scripted({ a: "not_ready", b: "down", c: "ok" });
+    expect(await end(cluster.call("cache.write", write))).toEqual({ node: "c" });
+  });
+
+  test("is not repeated after an unknown outcome, even with a key that the cache would ignore", async () => {
+    const { cluster, end, route } = scripted({ a: "silent", b: "ok", c: "ok" });
+    const error = await end(cluster.call("cache.write", write, { idempotencyKey: "k" }));
+    expect(error).toMatchObject({ code: "outcome_unknown", outcome: "unknown" });
+    expect(route()).toBe("a");
+  });
+
+  test("repeats a publish under one request id, and raises the floor afterwards (rule Q1)", async () => {
+    const { cluster, end, sent } = scripted({ a: "silent", b: "ok", c: "ok" });
+    await end(Promise.all([cluster.call("queues.publish", message), cluster.call("queues.publish", message)]));
+    await end(cluster.call("queues.publish", message));
+    const ids = sent.map(({ input }) => String(input["request_id"]).split(":"));
+    expect(ids.map(([, sequence]) => Number(sequence)).toSorted((x, y) => x - y)).toEqual([1, 1, 2, 2, 3]);
+    expect([ids[1]?.[2], ids[4]?.[2]]).toEqual(["1", "3"]);
+  });
+
+  test("is not repeated after a sleep that outlasts the cluster's memory of it", async () => {
+    const { cluster, end, clock, route } = scripted({ a: "silent", b: "ok", c: "ok" });
+    clock.outside(100, () => clock.pause(3_600_000, true));
+    expect(await end(cluster.call("queues.publish", message))).toMatchObject({ code: "outcome_unknown" });
+    expect(route()).toBe("a");
+  });
+
+  test.each(["not_ready", "limit"] as const)("stays unknown when a later node answers %s (rule Q2)", async (code) => {
+    const { cluster, end } = scripted({ a: "silent", b: code, c: code });
+    expect(await end(cluster.call("queues.publish", message))).toMatchObject({ outcome: "unknown" });
+  });
+
+  test.each(["down", "no_leader"] as const)(
+    "fails definitely and in time if one node has no leader and the others are %s",
+    async (others) => {
+      const { cluster, end, clock } = scripted({ a: "no_leader", b: others, c: others });
+      expect(await end(cluster.call("queues.publish", message))).toMatchObject({
+        code: "no_leader",
+        outcome: "definite",
+      });
+      expect(clock.nowMs).toBeLessThanOrEqual(15_000);
+    },
+  );
+
+  test("asks each node once about a lasting failure", async () => {
+    const { cluster, end, route } = scripted({ a: "disk_full", b: "disk_full", c: "disk_full" });
+    expect(await end(cluster.call("queues.publish", message))).toMatchObject({ code: "disk_full" });
+    expect(route()).toBe("abc");
+  });
+
+  test("asks only for the rest of its wait", async () => {
+    const { cluster, end, sent } = scripted({ a: "no_leader", b: "ok", c: "ok" });
+    await end(cluster.call("locks.acquire", { lock_name: "l", timeout: 20 }));
+    expect(sent.map(({ input }) => Math.round(input["timeout"] as number))).toEqual([20, 15]);
+  });
+
+  test("names the addresses if no node answers, and close leaves no timer", async () => {
+    const { cluster, end, clock } = scripted({ a: "down", b: "unroutable", c: "ok" }, {}, "a:1,b:1");
+    const error = await end(cluster.call("cache.write", write));
+    expect(error).toMatchObject({
+      code: "no_connection",
+      outcome: "definite",
+      message: expect.stringMatching(/a:1.*b:1/),
+    });
+    await end(cluster.close());
+    expect(clock.events.size).toBe(0);
+  });
+});
+
+describe("the choice of a node", () => {
+  test("follows each group's leader, and never waits for an unreachable one", async () => {
+    const { cluster, end, clock, route } = scripted({ a: "ok", b: "ok", c: "unroutable" }, { followLeaders: true });
+    for (let round = 0; round < 3; round++) {
+      await end(cluster.call("locks.list", {}));
+      await end(cluster.call("queues.publish", message));
+    }
+    expect(route()).toBe("aaabab");
+    expect(clock.nowMs).toBeLessThan(10);
+  });
+
+  test("returns to a leader that has recovered", async () => {
+    const { cluster, end, clock, behaviours } = scripted({ a: "ok", b: "not_ready", c: "ok" }, { followLeaders: true });
+    for (let round = 0; round < 4; round++) await end(cluster.call("queues.publish", message));
+    behaviours.b = "ok";
+    await end(sleep(clock, 5_000));
+    expect(await end(cluster.call("queues.publish", message))).toEqual({ node: "b" });
+  });
+
+  test("never fails over to another cluster", async () => {
+    const { cluster, end, route } = scripted({ a: "not_ready", b: "foreign", c: "down" }, {}, "a:1,b:1");
+    expect(await end(cluster.call("locks.list", {}))).toMatchObject({ code: "not_ready" });
+    expect(route()).toMatch(/^a+$/);
+  });
+
+  test("follows a cluster that was recreated at the given address", async () => {
+    const { cluster, end, behaviours, breaks } = scripted({ a: "ok", b: "down", c: "down" });
+    await end(cluster.status());
+    behaviours.a = "foreign";
+    breaks.get("a")?.("killed");
+    expect(await end(cluster.status())).toEqual({ node: "a" });
+  });
+
+  test("uses the hash that docs/connection.md specifies", async () => {
+    const page = readFileSync(`${import.meta.dir}/../../../docs/connection.md`, "utf8");
+    const source = `export ${/```js\n([^`]+)```/.exec(page)?.[1]}`;
+    const { hash } = await import(URL.createObjectURL(new Blob([source], { type: "text/javascript" })));
+    for (const name of ["orders", "é😀", "x".repeat(512)]) expect(hash(name)).toBe(shardOf(name, 2 ** 53));
+  });
+});
+
+describe("connect", () => {
+  test.each(["a:1", " http://a:1/ , ", "HTTP://A:1\r\n", "ws://a:1/connect"])(
+    "accepts the address %j",
+    async (urls) => {
+      const { cluster, end } = scripted({ a: "down", b: "ok", c: "ok" }, { timeoutMs: 1 }, urls);
+      expect(await end(cluster.status())).toMatchObject({ url: "http://a:1" });
+    },
+  );
+
+  test.each(["", "localhost", "redis://a:1", "http://a:99999"])("refuses the address %j", (urls) => {
+    expect(() => connect(urls)).toThrow("is not a node's address");
+  });
+
+  test("does not repeat a password in its refusal", () => {
+    expect(() => connect("http://me:secret@a:1")).toThrow(/^(?!.*secret).*credentials/);
+  });
+});

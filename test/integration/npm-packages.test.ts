@@ -8,12 +8,14 @@ import { eventually } from "../support/eventually.ts";
 import { freePorts } from "../support/free-ports.ts";
 import { NodeClient } from "../support/node-client.ts";
 import { cleanEnvironment, executableProgram } from "../support/process-cluster.ts";
+import { runCommand } from "../support/run-command.ts";
+import { projectRoot } from "../support/source-files.ts";
 import { temporaryDirectory } from "../support/temporary-directory.ts";
 
 const [executable = ""] = executableProgram;
 
 test.skipIf(ownTarget() === undefined)(
-  "npm installs the tarballs in an empty folder, and `npx mufakat up` runs a cluster until Ctrl-C",
+  "npm installs the tarballs in an empty folder, the imports work, and `npx mufakat up` runs a cluster until Ctrl-C",
   async () => {
     using packages = temporaryDirectory();
     using folder = temporaryDirectory();
@@ -23,6 +25,7 @@ test.skipIf(ownTarget() === undefined)(
     const installed = Bun.spawnSync(install, at);
     expect([installed.exitCode, installed.stderr.toString()]).toEqual([0, expect.any(String)]);
     expect(readdirSync(join(folder.path, "node_modules/.bin"))).toEqual(["mufakat"]);
+    await expectLibrary(folder.path);
 
     const [port = 0] = freePorts(1);
     const cluster = Bun.spawn(["npx", "mufakat", "up", "--nodes", "1", "--port", String(port)], {
@@ -48,6 +51,45 @@ test.skipIf(ownTarget() === undefined)(
   },
   180_000,
 );
+
+const CONSUMER = `
+import { connect, MufakatError, RawJson } from "mufakat";
+import { withLock } from "mufakat/hono";
+import { memoryCluster } from "mufakat/testing";
+const cluster = memoryCluster();
+// @ts-expect-error The declarations know that a name is a string.
+const error = await cluster.call("queues.stats", { queue: 7 }).catch((error) => error);
+const { result } = await cluster.call("ledger.submit", { operation: { amount: 1 } });
+await cluster.close();
+console.log([typeof connect, typeof withLock, error instanceof MufakatError, result instanceof RawJson].join());
+`;
+
+/** The entries load without any other package and share their classes. Their declarations need only Hono's. */
+async function expectLibrary(folder: string): Promise<void> {
+  const consumer = join(folder, "consumer.mjs");
+  writeFileSync(consumer, CONSUMER);
+  for (const runtime of [["node"], [process.execPath, "--no-install"]]) {
+    expect(await runCommand([...runtime, consumer])).toEqual({
+      code: 0,
+      stdout: "function,function,true,true\n",
+      stderr: "",
+    });
+  }
+  symlinkSync(join(projectRoot, "node_modules/hono"), join(folder, "node_modules/hono"));
+  for (const [module, moduleResolution] of [
+    ["nodenext", "nodenext"],
+    ["esnext", "bundler"],
+  ]) {
+    const checks = { strict: true, checkJs: true, noEmit: true, skipDefaultLibCheck: true };
+    const compilerOptions = { ...checks, module, moduleResolution, target: "es2022", types: [] };
+    writeFileSync(join(folder, "tsconfig.json"), JSON.stringify({ compilerOptions, files: [consumer] }));
+    expect(await runCommand([join(projectRoot, "node_modules/.bin/tsc"), "-p", folder])).toEqual({
+      code: 0,
+      stdout: "",
+      stderr: "",
+    });
+  }
+}
 
 /** Provides the Bun binary that npm would install from the registry with the runtime package. */
 function provideRuntime(folder: string, { runtime }: Target): void {

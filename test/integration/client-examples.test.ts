@@ -1,0 +1,92 @@
+/** Runs the client's examples on the built library, under each runtime. */
+import { afterAll, beforeAll, describe, expect, test } from "bun:test";
+import { cpSync, readdirSync, readFileSync, symlinkSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { buildLibrary } from "../../deploy/npm/library.ts";
+import { docstringExamples, programOf } from "../support/docstring-examples.ts";
+import { ProcessCluster } from "../support/process-cluster.ts";
+import { runCommand } from "../support/run-command.ts";
+import { projectRoot } from "../support/source-files.ts";
+import { temporaryDirectory } from "../support/temporary-directory.ts";
+
+const EXAMPLES = "docs/examples";
+const deno = ["DENO_NO_UPDATE_CHECK=1", join(projectRoot, "node_modules/.bin/deno"), "run", "--no-lock"];
+/** Deno has no permissions here, so it would refuse a socket or a file. */
+const runtimes = { Bun: [process.execPath, "--no-install"], Node: ["node"], Deno: deno };
+
+/** A copy of the package, so that the test does not depend on the state of dist/. */
+const folder = temporaryDirectory();
+beforeAll(async () => {
+  for (const path of ["package.json", EXAMPLES])
+    cpSync(join(projectRoot, path), join(folder.path, path), { recursive: true });
+  symlinkSync(join(projectRoot, "node_modules"), join(folder.path, "node_modules"));
+  await buildLibrary(folder.path);
+});
+afterAll(() => folder[Symbol.dispose]());
+
+/** @param command may start with variables, as `NAME=value` */
+async function linesOf(command: readonly string[], path: string): Promise<string[]> {
+  const { code, stdout, stderr } = await runCommand(["env", "NO_COLOR=1", ...command, join(folder.path, path)]);
+  expect(code, stdout + stderr).toBe(0);
+  return stdout.split("\n").slice(0, -1);
+}
+
+describe(EXAMPLES, () => {
+  let nodes: ProcessCluster;
+  beforeAll(async () => {
+    nodes = await ProcessCluster.start({ size: 3, ledger: true });
+    await nodes.featureLevelRaised();
+  });
+  afterAll(() => nodes[Symbol.asyncDispose]());
+
+  const textOf = (name: string): string => readFileSync(join(projectRoot, EXAMPLES, name), "utf8");
+
+  async function expectOutput(runtime: readonly string[], name: string): Promise<void> {
+    const variables = [`MUFAKAT_URL=${nodes.url("node1")}`, `MUFAKAT_GENESIS=${nodes.genesis}`];
+    const stated = [...textOf(name).matchAll(/\/\/ prints: (.*)/g)].map(([, line = ""]) =>
+      expect.stringMatching(new RegExp(`^${RegExp.escape(line).replaceAll("…", ".*")}$`)),
+    );
+    expect(stated).not.toBeEmpty();
+    expect(await linesOf([...variables, ...runtime], join(EXAMPLES, name))).toEqual(stated);
+  }
+
+  describe.each(readdirSync(join(projectRoot, EXAMPLES)).filter((name) => name.endsWith(".mjs")))("%s", (name) => {
+    test("is short", () => {
+      expect(textOf(name).trimEnd().split("\n").length).toBeLessThanOrEqual(name === "order-service.mjs" ? 59 : 20);
+    });
+    test("prints what it states under Bun", () => expectOutput(runtimes.Bun, name));
+    test("prints what it states under Node", () => expectOutput(runtimes.Node, name));
+  });
+
+  test("one runs under Deno", () => expectOutput([...deno, "--allow-env", "--allow-net=127.0.0.1"], "lock.mjs"));
+  test("one runs with Node's WebSocket", () => expectOutput(["node", "--experimental-websocket"], "lock.mjs"));
+});
+
+describe("the in-memory cluster", () => {
+  const examples = docstringExamples();
+  beforeAll(async () => {
+    const program = join(folder.path, "docstrings.ts");
+    writeFileSync(program, await programOf(examples));
+    // Node 20 has neither types nor `await using`.
+    const entrypoints = [program, join(projectRoot, "test/support/memory-tour.ts")];
+    await Bun.build({
+      entrypoints,
+      outdir: folder.path,
+      naming: "[name].js",
+      target: "node",
+      external: ["mufakat", "mufakat/*"],
+    });
+  });
+
+  test.each(["Bun", "Node", "Deno"] as const)("runs every @example under %s", async (runtime) => {
+    expect(examples).not.toBeEmpty();
+    expect(await linesOf(runtimes[runtime], "docstrings.js")).toEqual(examples.map(({ place }) => `ok ${place}`));
+  });
+
+  test.each(["Node", "Deno"] as const)(
+    "fires schedules, keeps long histories and leaves no timer under %s",
+    async (runtime) => {
+      expect(await linesOf(runtimes[runtime], "memory-tour.js")).toEqual(["done"]);
+    },
+  );
+});

@@ -1,5 +1,5 @@
 /** Builds what the package exports: the client, its Hono helpers and the in-memory cluster. */
-import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { output, root } from "../command.ts";
@@ -7,7 +7,7 @@ import { portable } from "./portable.ts";
 
 /** Relative to the package's root. It mirrors src/, and `exports` in package.json points into it. */
 const LIBRARY = "dist/npm/library";
-const ENTRIES = ["client/index", "client/hono", "testing/index"].filter((e) => existsSync(join(root, `src/${e}.ts`)));
+const ENTRIES = ["client/index", "client/hono", "testing/index"];
 const RELATIVE_IMPORT = /(?<=from "|import\("|import ")(\.[^"]+)\.ts(?=")/g;
 
 /** Writes the modules into the package at `folder`. The entries share chunks, so `instanceof` works across them. */

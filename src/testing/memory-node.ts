@@ -1,4 +1,3 @@
-import { devNull } from "node:os";
 import { lockProtocol } from "../engine/consensus/lock-protocol.ts";
 import { Engine } from "../engine/engine.ts";
 import { SyncTimes } from "../engine/sync-times.ts";
@@ -49,8 +48,7 @@ export function startMemoryNode(): MemoryNode {
   const turns = new EventLoopTurns();
   const engine = createEngine(turns);
   const machine = new LockMachine();
-  // No file can be created there, so the pages of a long backlog stay in memory.
-  const shards = new QueueShards(NODE.nodeId, devNull);
+  const shards = new QueueShards(NODE.nodeId, undefined);
   const groups = hostGroups(engine, machine, shards);
   const { control } = groups;
   const queues = shards.queues(engine, groups);

@@ -12,7 +12,7 @@ const RELATIVE_IMPORT = /(?<=from "|import\("|import ")(\.[^"]+)\.ts(?=")/g;
 
 /** Writes the modules into the package at `folder`. The entries share chunks, so `instanceof` works across them. */
 export async function buildLibrary(folder: string): Promise<void> {
-  await Bun.build({
+  const { outputs } = await Bun.build({
     entrypoints: ENTRIES.map((entry) => join(root, "src", `${entry}.ts`)),
     root: join(root, "src"),
     outdir: join(folder, LIBRARY),
@@ -23,6 +23,10 @@ export async function buildLibrary(folder: string): Promise<void> {
     external: ["node:*"],
     plugins: [portable],
   });
+  // Bun numbers the exports that a chunk shares, and Node would then report an uncaught "MufakatError2".
+  for (const { path } of outputs) {
+    writeFileSync(path, readFileSync(path, "utf8").replace(/\b(MufakatError|RawJson)2\b/g, "$1"));
+  }
 }
 
 /** Writes the declarations that the entries refer to, directly or not, into the package at `folder`. */

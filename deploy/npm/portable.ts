@@ -3,11 +3,13 @@ import { join, relative } from "node:path";
 import type { BunPlugin } from "bun";
 import { root } from "../command.ts";
 
+/** Methods of byte arrays become calls of `reduce`, which leaves the receiver in place and so needs no parser. */
 const REPLACEMENTS: Readonly<Record<string, string>> = {
   "Promise.withResolvers": "substitutes.withResolvers",
   "Map.groupBy": "substitutes.groupBy",
   "Uint8Array.fromHex": "substitutes.fromHex",
   ".toHex()": '.reduce(substitutes.appendHex, "")',
+  ".toBase64(": ".reduce(substitutes.appendByte, new substitutes.Bytes()).toBase64(",
   "Bun.sleep": "substitutes.sleep",
   "Temporal.Instant.fromEpochMilliseconds": "substitutes.instantAt",
   // The call only frees memory early.

@@ -28,6 +28,18 @@ export function fromHex(text: string): Uint8Array {
   return bytes;
 }
 
+export class Bytes extends Array<number> {
+  toBase64({ alphabet = "base64", omitPadding = false }: Parameters<Uint8Array["toBase64"]>[0] = {}): string {
+    const text = Buffer.from(this).toString(alphabet).replace(/=+$/, "");
+    return omitPadding ? text : text.padEnd(4 * Math.ceil(text.length / 4), "=");
+  }
+}
+
+export function appendByte(bytes: Bytes, byte: number): Bytes {
+  bytes.push(byte);
+  return bytes;
+}
+
 export function sleep(delayMs: number): Promise<void> {
   return new Promise((resolve) => setTimeout(resolve, delayMs));
 }

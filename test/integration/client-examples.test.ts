@@ -78,6 +78,13 @@ describe("the in-memory cluster", () => {
     });
   });
 
+  test("uses no function that Node 20 lacks, even where no example goes", () => {
+    const bundle = readFileSync(join(folder.path, "dist/npm/library/testing/index.js"), "utf8");
+    const lacking =
+      /\b(Bun\.\w|Temporal\.\w|(Map|Object)\.groupBy|Promise\.(withResolvers|try)|Uint8Array\.from[A-Z]|Array\.fromAsync).*|"bun:.*|\.toArray\(\).*/g;
+    expect(bundle.match(lacking)).toBeNull();
+  });
+
   test.each(["Bun", "Node", "Deno"] as const)("runs every @example under %s", async (runtime) => {
     expect(examples).not.toBeEmpty();
     expect(await linesOf(runtimes[runtime], "docstrings.js")).toEqual(examples.map(({ place }) => `ok ${place}`));

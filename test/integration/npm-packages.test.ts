@@ -61,7 +61,7 @@ const cluster = memoryCluster();
 const error = await cluster.call("queues.stats", { queue: 7 }).catch((error) => error);
 const { result } = await cluster.call("ledger.submit", { operation: { amount: 1 } });
 await cluster.close();
-console.log([typeof connect, typeof withLock, error instanceof MufakatError, result instanceof RawJson].join());
+console.log([typeof connect, typeof withLock, MufakatError.name, error instanceof MufakatError, result instanceof RawJson].join());
 `;
 
 /** The entries load without any other package and share their classes. Their declarations need only Hono's. */
@@ -71,7 +71,7 @@ async function expectLibrary(folder: string): Promise<void> {
   for (const runtime of [["node"], [process.execPath, "--no-install"]]) {
     expect(await runCommand([...runtime, consumer])).toEqual({
       code: 0,
-      stdout: "function,function,true,true\n",
+      stdout: "function,function,MufakatError,true,true\n",
       stderr: "",
     });
   }

@@ -6,8 +6,6 @@ export interface DocstringExample {
   readonly code: string;
 }
 
-const IMPORT = /^import [^;]+;$/gm;
-
 /** @throws if an `@example` has no TypeScript fence */
 export function docstringExamples(): DocstringExample[] {
   return sourceFiles("src/client", "src/testing").flatMap(({ path, text }) =>
@@ -25,17 +23,17 @@ export async function programOf(examples: readonly DocstringExample[]): Promise<
   const exported = ["mufakat", "mufakat/hono", "mufakat/testing"].map(
     async (entry) => `import { ${Object.keys(await import(entry)).join(", ")} } from "${entry}";`,
   );
-  const imports = examples.flatMap(({ code }) => code.match(IMPORT) ?? []).filter((line) => !line.includes('"mufakat'));
   const runs = examples.map(
     ({ place, code }) => `
       try {
         await using cluster = memoryCluster();
-        { ${code.replace(IMPORT, "")} }
+        { ${code} }
         report("ok ${place}");
       } catch (error) {
         report("${place}: " + String(error));
       }`,
   );
-  const silence = "const report = console.log; console.log = () => {};";
-  return [...(await Promise.all(exported)), ...new Set(imports), silence, ...runs].join("\n");
+  // Workers and the node log their failures instead of throwing them.
+  const silence = "const report = console.log; console.log = () => {}; console.error = report;";
+  return [...(await Promise.all(exported)), 'import { Hono } from "hono";', silence, ...runs].join("\n");
 }

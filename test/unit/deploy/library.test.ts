@@ -2,7 +2,7 @@ import { expect, spyOn, test } from "bun:test";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { clientFiles } from "../../../deploy/describe-client.ts";
-import { appendHex, fromHex, groupBy, instantAt } from "../../../deploy/npm/substitutes.ts";
+import { appendByte, appendHex, Bytes, fromHex, groupBy, instantAt } from "../../../deploy/npm/substitutes.ts";
 import { nextInstantOf } from "../../../src/server/schedules/next-instant.ts";
 import { projectRoot } from "../../support/source-files.ts";
 
@@ -15,11 +15,14 @@ test("src/client/api is what `npm run openapi` generates", () => {
   for (const [path, text] of clientFiles()) expect(readFileSync(path, "utf8"), path).toBe(text);
 });
 
-test("the substitutes for hexadecimal text and grouping agree with the built-ins", () => {
+test("the substitutes for encoding and grouping agree with the built-ins", () => {
   const bytes = Uint8Array.from({ length: 256 }, (_, byte) => byte);
   expect(bytes.reduce(appendHex, "")).toBe(bytes.toHex());
   expect(fromHex(bytes.toHex())).toEqual(bytes);
   for (const text of ["0", "0g"]) expect(() => fromHex(text)).toThrow(SyntaxError);
+  for (const options of [undefined, { alphabet: "base64url", omitPadding: true }] as const) {
+    expect(bytes.reduce(appendByte, new Bytes()).toBase64(options)).toBe(bytes.toBase64(options));
+  }
   expect(groupBy(bytes, (byte) => byte % 3)).toEqual(Map.groupBy(bytes, (byte) => byte % 3));
 });
 

@@ -12,6 +12,7 @@ export function socketsTo(tools: HandlerTools): SocketClass {
   const routing = { run: createRun(tools), statistics: new HttpStatistics(), served: [] };
   // Registering the routes lists the operations. The router itself gets no request.
   operationRoutes(new Hono(), { ...routing, guard() {}, withoutHead: new Set() }, tools.cache);
+  // oxlint-disable-next-line no-console -- the test's output is this node's only log
   const report = (error: unknown, operation: string): void => console.error(`mufakat: ${operation} failed:`, error);
   const { accept } = new Connections(routing, () => tools.group.status(), report);
   return class extends MemorySocket {

@@ -33,7 +33,11 @@ export const nodeStatus = operation({
 export const clusterStatus = operation({
   name: "cluster.status",
   summary: "List the members and consensus groups of the cluster.",
-  input: z.strictObject({ consistency: Consistency.default("linearizable") }),
+  input: z.strictObject({
+    consistency: Consistency.default("linearizable"),
+    /** `full` adds the fields that release 0.2.0 does not know. Its commands and joining nodes would reject them. */
+    detail: z.enum(["full"], { error: 'must be "full"' }).optional(),
+  }),
   output: z.strictObject({
     cluster_name: z.string(),
     cluster_id: z.string(),
@@ -43,6 +47,18 @@ export const clusterStatus = operation({
     version: z.string(),
     /** The replication factor of queues, given enough nodes. Earlier releases omit it. */
     queue_replicas: z.int().optional(),
+    /** This node's certificate, if it uses one. Only with `detail=full`. */
+    tls: z
+      .strictObject({
+        peer_tls: z.enum(["off", "accept", "dial", "require"]),
+        expires_at_ms: z.int(),
+        ca_expires_at_ms: z.int(),
+        /** The client port presents a replaced certificate until the node restarts. */
+        needs_restart: z.boolean(),
+        /** Why the node could not load its changed certificate file. */
+        problem: z.string().optional(),
+      })
+      .optional(),
     members: z
       .array(
         z.strictObject({

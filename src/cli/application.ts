@@ -17,6 +17,7 @@ import { StartError } from "../kernel/start-error.ts";
 import { version } from "../server/version.ts";
 import { benchRoutes } from "./bench.ts";
 import { cacheRoutes } from "./cache.ts";
+import { certsRoutes } from "./certs.ts";
 import { asCliError, CliError, errorText } from "./cli-error.ts";
 import { clusterRoutes } from "./cluster.ts";
 import { kebabCase } from "./configuration/definitions.ts";
@@ -53,6 +54,7 @@ export const commands = buildRouteMap({
     cluster: clusterRoutes,
     ring: buildRouteMap({ routes: { show: ringShowCommand }, docs: { brief: "Show shard placement" } }),
     init: initCommand,
+    certs: certsRoutes,
     backup: backupCommand,
     restore: restoreCommand,
     recover: recoverCommand,

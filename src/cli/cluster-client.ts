@@ -138,8 +138,13 @@ export async function askNode<Name extends OperationName>(
 
 /** Fetches a node's local view of the cluster, which needs no leader. On failure, returns the reason. */
 export async function askCluster(url: string, timeoutMs: number): Promise<ClusterStatus | string> {
+  const call = (input: Input<"cluster.status">) => callNode(url, "cluster.status", input, { timeoutMs });
   try {
-    const status = await callNode(url, "cluster.status", { consistency: "local" }, { timeoutMs });
+    const status = await call({ consistency: "local", detail: "full" }).catch((error: unknown) => {
+      // Earlier releases refuse `detail`.
+      if (error instanceof MufakatError && error.code === "bad_request") return call({ consistency: "local" });
+      throw error;
+    });
     return clusterStatus.output.safeParse(status).data ?? `${url} answered 200, but is not a compatible mufakat node.`;
   } catch (error) {
     return unusableText(error);

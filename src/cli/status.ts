@@ -10,6 +10,7 @@ import { type ClientFlags, jsonFlag, urlFlag } from "./flags.ts";
 import { help } from "./help.ts";
 import { nodeUrl } from "./node-url.ts";
 import { jsonText, plain, printable } from "./output.ts";
+import { type TlsReport, tlsText } from "./status-tls.ts";
 
 /** A row of the status table. Fields are null if the node did not answer. */
 interface NodeRow {
@@ -33,6 +34,8 @@ interface NodeRow {
   readonly stopped: string | null;
   /** Members that it has no connection to. */
   readonly unreached: readonly string[];
+  /** Absent if the node uses no certificate. */
+  readonly tls?: TlsReport;
 }
 
 const TIMEOUT_MS = 2_000;
@@ -48,7 +51,7 @@ export const statusCommand = buildCommand<ClientFlags, [], CliContext>({
     json:
       "{cluster_name, cluster_id, leader, shards, nodes: [{node_id, address, peer_address, membership, " +
       "reachable, role, term, commit_index, applied_index, disk, version, repairing, damaged_snapshots, " +
-      "stopped, unreached}]}, with null for unknown values",
+      "stopped, unreached, tls}]}, with null for unknown values",
     exitCodes: "0 there is a leader and a serving node, 1 there is not, 69 node unavailable",
   }),
   parameters: {
@@ -69,7 +72,7 @@ export const statusCommand = buildCommand<ClientFlags, [], CliContext>({
     this.process.stdout.write(
       flags.json
         ? statusJson(asked, leader, nodes, shards)
-        : statusText(asked, leader, nodes, colour) + shards.map(shardText).join(""),
+        : statusText(asked, leader, nodes, colour) + tlsText(nodes, Date.now()) + shards.map(shardText).join(""),
     );
     const isServed = leader !== null && nodes.some((node) => node.reachable && node.stopped === null);
     this.process.exitCode = isServed ? exitCode.ok : exitCode.failure;
@@ -122,6 +125,7 @@ function row(
     damaged_snapshots: group?.damaged_snapshots ?? 0,
     stopped: group?.stopped?.message ?? null,
     unreached: (status?.members ?? []).filter((other) => !other.connected).map((other) => other.node_id),
+    tls: status?.tls,
   };
 }
 

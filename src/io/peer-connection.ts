@@ -3,6 +3,7 @@ import type { Greeting, Refusal } from "./peer-handshake.ts";
 import { type LinkEvents, OutgoingLink } from "./peer-link.ts";
 import { formatAddress, type PeerAddress, type PeerContext, type PeerMember } from "./peer-options.ts";
 import { isSameAddress, type PeerEndpoint, PeerResolver, candidateAddresses } from "./peer-addresses.ts";
+import type { PeerFault } from "./peer-refusals.ts";
 
 /** Consecutive failures after which an unreachable peer is logged as a warning. */
 const FAILURES_BEFORE_WARNING = 5;
@@ -143,6 +144,7 @@ export class PeerConnection {
       admit: (greeting) => this.events.admit(this.member, greeting),
       onEstablished: (_link, greeting) => this.onEstablished(greeting),
       onRefused: (refusal) => this.onRefused(refusal),
+      onUntrusted: (fault) => this.onUntrusted(fault),
       onEnd: (link, reason) => this.onEnd(link, reason),
     };
     this.dialed = endpoint;
@@ -155,6 +157,11 @@ export class PeerConnection {
     // A name may resolve to several nodes, and another node may have taken over an old address.
     if (refusal.code === "wrong_target" && this.left.length > 0) return;
     this.events.onRefused(this.member, refusal);
+  }
+
+  private onUntrusted(fault: PeerFault): void {
+    if (fault.reason === "wrong_certificate" && this.left.length > 0) return;
+    this.context.refusals.note(this.member.nodeId, fault);
   }
 
   private onEstablished(greeting: Greeting): void {

@@ -1,3 +1,5 @@
+import type { Socket } from "bun";
+import { AcceptedSocket } from "./peer-accepted-socket.ts";
 import { FrameDecoder, frameTypes } from "./peer-frames.ts";
 import {
   decodeGreeting,
@@ -9,6 +11,7 @@ import {
   type Refusal,
 } from "./peer-handshake.ts";
 import type { PeerContext, PeerMember } from "./peer-options.ts";
+import type { PeerFault } from "./peer-refusals.ts";
 import { FrameWriter } from "./peer-writer.ts";
 
 const NO_BYTES = new Uint8Array(0);
@@ -24,20 +27,12 @@ export interface IncomingEvents {
   onEnd(incoming: IncomingConnection): void;
 }
 
-/** The subset of the socket API used here. */
-export interface IncomingSocket {
-  readonly remoteAddress: string;
-  write(bytes: Uint8Array, offset: number, size: number): number;
-  setNoDelay(on: boolean): boolean;
-  end(): void;
-  terminate(): void;
-}
-
 /** An accepted connection. It carries one peer's frames once its hello has been validated. */
 export class IncomingConnection {
   /** Set together with `greeting` when the hello is accepted. */
   member: PeerMember | undefined;
   greeting: Greeting | undefined;
+  readonly socket: AcceptedSocket;
   private ended = false;
   private timer: ReturnType<typeof setTimeout> | undefined;
   private silentIntervals = 0;
@@ -46,17 +41,26 @@ export class IncomingConnection {
 
   constructor(
     private readonly context: PeerContext,
-    private readonly socket: IncomingSocket,
+    socket: Socket<unknown>,
     private readonly events: IncomingEvents,
   ) {
     this.decoder = new FrameDecoder(context.bounds.maxHandshakeBytes);
-    this.writer = new FrameWriter(socket, context.bounds.maxHandshakeBytes);
+    this.socket = new AcceptedSocket(context, socket, this);
+    this.writer = new FrameWriter(this.socket, context.bounds.maxHandshakeBytes);
   }
 
   open(): void {
-    this.socket.setNoDelay(true);
     const { handshakeTimeoutMs } = this.context.timings;
-    this.timer = setTimeout(() => this.end("handshake timed out"), handshakeTimeoutMs);
+    const text = `its handshake took over ${handshakeTimeoutMs} ms: check the network, and let only nodes reach the peer port`;
+    this.timer = setTimeout(() => this.reject({ reason: "timeout", text }), handshakeTimeoutMs);
+  }
+
+  get source(): string {
+    return this.socket.source;
+  }
+
+  get hasSpoken(): boolean {
+    return this.socket.openingBytes > 0;
   }
 
   get responsive(): boolean {
@@ -70,6 +74,13 @@ export class IncomingConnection {
     const fault = this.decoder.push(chunk, (type, body) => !this.ended && this.onFrame(type, body));
     if (fault === undefined || this.ended) return;
     this.context.statistics.badFrames++;
+    if (this.member === undefined) {
+      this.reject({
+        reason: "bad_hello",
+        text: "it does not speak the peer protocol: send clients to the client port",
+      });
+      return;
+    }
     this.context.logger.warn(this.fields(), `closed peer connection: bad frame (${fault})`);
     this.end(`bad frame: ${fault}`);
   }
@@ -82,6 +93,14 @@ export class IncomingConnection {
   tick(): void {
     this.silentIntervals++;
     if (this.silentIntervals > this.context.timings.silentKeepalives) this.end("keepalive timed out");
+    if (this.socket.peer?.isTrustedBy(this.context.tls?.credentials()) === false) this.end("its CA was removed");
+  }
+
+  /** Counts a refusal and closes the connection without sending a frame. */
+  reject(fault: PeerFault): void {
+    if (this.ended) return;
+    this.context.refusals.note(this.source, fault);
+    this.end(`not admitted: ${fault.reason}`);
   }
 
   end(reason: string): void {
@@ -106,6 +125,12 @@ export class IncomingConnection {
   private onHello(body: Uint8Array): boolean {
     const greeting = decodeGreeting(body, this.context.self());
     if (greeting === undefined) return false;
+    const fault = isRefusal(greeting) ? undefined : this.socket.peer?.faultAs(greeting.nodeId);
+    if (fault !== undefined) {
+      this.reject(fault);
+      return false;
+    }
+    if (isRefusal(greeting)) this.context.refusals.noteSent(this.source, greeting);
     const admission = isRefusal(greeting) ? greeting : this.events.admit(greeting);
     if (admission === undefined || isRefusal(admission) || isRefusal(greeting)) {
       this.refuse(admission !== undefined && isRefusal(admission) ? admission : undefined);
@@ -143,6 +168,6 @@ export class IncomingConnection {
   }
 
   private fields(): { peer: string | undefined; from: string } {
-    return { peer: this.member?.nodeId, from: this.socket.remoteAddress };
+    return { peer: this.member?.nodeId, from: this.source };
   }
 }

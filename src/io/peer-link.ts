@@ -9,10 +9,16 @@ import {
   type Refusal,
 } from "./peer-handshake.ts";
 import type { PeerAddress, PeerContext, PeerMember } from "./peer-options.ts";
+import type { PeerFault } from "./peer-refusals.ts";
 import { errorCode, type PeerSocket, rethrow, sinkOf } from "./peer-socket.ts";
+import { CertifiedPeer, dialOptions, verifyPeer } from "./peer-tls.ts";
 import { FrameWriter } from "./peer-writer.ts";
 
 const NO_BYTES = new Uint8Array(0);
+/** An immediate reset would discard this node's certificate before the distrusted peer can log what is wrong with it. */
+const LINGER_MS = 50;
+/** A peer sends no frame, and so no reason, to a node that has not proved its identity. */
+const CLOSED_EARLY = "the peer closed the connection during the handshake: check its log, and --peer-tls on both nodes";
 
 /** Callbacks for one connection attempt. */
 export interface LinkEvents {
@@ -21,6 +27,8 @@ export interface LinkEvents {
   onEstablished(link: OutgoingLink, greeting: Greeting): void;
   /** The peer refused this node. `onEnd` follows. */
   onRefused(refusal: Refusal): void;
+  /** The peer did not prove that it is the dialed node. `onEnd` follows. */
+  onUntrusted(fault: PeerFault): void;
   /** Called exactly once, unless {@link OutgoingLink.close} is called first. */
   onEnd(link: OutgoingLink, reason: string): void;
 }
@@ -32,6 +40,8 @@ export class OutgoingLink {
   incarnation: string | undefined;
   private ended = false;
   private socket: PeerSocket | undefined;
+  private peer: CertifiedPeer | undefined;
+  /** Set once frames may pass: on a TLS connection, after the peer is verified. */
   private writer: FrameWriter | undefined;
   private timer: ReturnType<typeof setTimeout> | undefined;
   /** Keepalive intervals since the peer last replied or the socket drained. */
@@ -50,16 +60,26 @@ export class OutgoingLink {
 
   open(): void {
     const { host, port } = this.address;
+    const { tls, sources } = this.context;
+    const credentials = tls?.step === "accept" ? undefined : tls?.credentials();
+    sources.remember(host);
     this.expectWithin(this.context.timings.dialTimeoutMs, "dial timed out");
     try {
       Bun.connect<undefined>({
         hostname: host,
         port,
+        ...(credentials !== undefined && { tls: dialOptions(credentials) }),
         socket: {
-          open: (socket) => this.onOpen(socket),
+          open: (socket) => this.onOpen(socket, credentials !== undefined),
+          handshake: (socket, _success, error) => {
+            if (credentials === undefined || this.ended) return;
+            // A peer that is still starting closes every connection, which is no refusal by this node.
+            if (errorCode(error) === "ECONNRESET") this.end(CLOSED_EARLY);
+            else this.onVerdict(socket, verifyPeer(socket, error, credentials));
+          },
           data: (_socket, chunk) => this.onData(chunk),
           drain: () => this.onDrain(),
-          close: () => this.end("the peer closed the connection"),
+          close: () => this.end(this.established ? "the peer closed the connection" : CLOSED_EARLY),
           connectError: (_socket, error) => this.end(errorCode(error)),
           error: (_socket, error) => rethrow(error),
         },
@@ -98,6 +118,7 @@ export class OutgoingLink {
     if (!this.established || this.ended) return;
     this.unanswered++;
     if (this.unanswered > this.context.timings.unansweredKeepalives) this.end("the peer stopped answering");
+    else if (this.peer?.isTrustedBy(this.context.tls?.credentials()) === false) this.end("its CA was removed");
     else if (this.bufferedBytes === 0) this.send(frameTypes.ping, NO_BYTES);
   }
 
@@ -106,11 +127,12 @@ export class OutgoingLink {
     if (this.ended) return;
     this.ended = true;
     clearTimeout(this.timer);
-    this.socket?.end();
+    if (this.writer === undefined) this.socket?.terminate();
+    else this.socket?.end();
     this.socket?.unref();
   }
 
-  private onOpen(socket: PeerSocket): void {
+  private onOpen(socket: PeerSocket, isTls: boolean): void {
     if (this.ended) {
       // Bun cannot cancel a dial, so an abandoned one may still connect.
       socket.terminate();
@@ -118,13 +140,31 @@ export class OutgoingLink {
     }
     this.socket = socket;
     socket.setNoDelay(true);
-    this.writer = new FrameWriter(sinkOf(socket), this.context.bounds.maxPeerBufferBytes);
     this.expectWithin(this.context.timings.handshakeTimeoutMs, "handshake timed out");
+    if (!isTls) this.greet(socket);
+  }
+
+  /** The welcome must name the dialed node too, so certificate, welcome and member all agree. */
+  private onVerdict(socket: PeerSocket, verdict: CertifiedPeer | PeerFault): void {
+    if (!(verdict instanceof CertifiedPeer)) return this.distrust(verdict);
+    const fault = verdict.faultAs(this.member.nodeId);
+    if (fault !== undefined) return this.distrust(fault);
+    this.peer = verdict;
+    this.greet(socket);
+  }
+
+  private distrust(fault: PeerFault): void {
+    this.events.onUntrusted(fault);
+    this.expectWithin(LINGER_MS, fault.text);
+  }
+
+  private greet(socket: PeerSocket): void {
+    this.writer = new FrameWriter(sinkOf(socket), this.context.bounds.maxPeerBufferBytes);
     this.send(frameTypes.hello, encodeGreeting({ ...this.context.self(), targetNodeId: this.member.nodeId }));
   }
 
   private onData(chunk: Uint8Array): void {
-    if (this.ended) return;
+    if (this.ended || this.writer === undefined) return;
     this.unanswered = 0;
     this.context.statistics.bytesReceived += chunk.length;
     const fault = this.decoder.push(chunk, (type, body) => this.onFrame(type, body));
@@ -156,6 +196,7 @@ export class OutgoingLink {
   private onWelcome(body: Uint8Array): boolean {
     const greeting = decodeGreeting(body, this.context.self());
     if (greeting === undefined) return false;
+    if (isRefusal(greeting)) this.context.refusals.noteSent(this.member.nodeId, greeting);
     const refusal = isRefusal(greeting) ? greeting : this.events.admit(greeting);
     if (refusal !== true || isRefusal(greeting)) {
       const hasRefusal = refusal !== true && refusal !== undefined;

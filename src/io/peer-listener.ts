@@ -49,7 +49,7 @@ export class PeerListener {
               socket.data = new IncomingConnection(this.context, socket, this.incomingEvents);
               this.onOpen(socket.data);
             },
-            data: (socket, chunk) => socket.data.onData(chunk),
+            data: (socket, chunk) => socket.data.socket.onWire(chunk),
             drain: (socket) => socket.data.onDrain(),
             close: (socket) => socket.data.end("the peer closed the connection"),
             error: (_socket, error) => rethrow(error),
@@ -92,18 +92,23 @@ export class PeerListener {
   }
 
   private onOpen(incoming: IncomingConnection): void {
-    if (this.events === undefined || this.pending.size >= this.context.bounds.maxPendingHandshakes) {
+    if (this.events === undefined) {
       incoming.end("not accepting connections");
       return;
     }
     this.pending.add(incoming);
     incoming.open();
+    if (this.pending.size <= this.context.bounds.maxPendingHandshakes) return;
+    // ↯ If the newest connection were closed instead, a stranger's idle connections would keep every peer out.
+    const text = "too many connections are in their handshake: let only nodes reach the peer port";
+    this.context.sources.surplus([...this.pending])?.reject({ reason: "overloaded", text });
   }
 
   private readonly incomingEvents: IncomingEvents = {
     admit: (greeting) => this.events?.admit(greeting),
     onAccepted: (incoming, member) => {
       this.pending.delete(incoming);
+      this.context.sources.remember(incoming.source);
       const older = this.accepted.get(member.replica);
       this.accepted.set(member.replica, incoming);
       // The peer redialed. Frames in flight on the old connection are lost, as in any disconnect.

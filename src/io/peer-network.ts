@@ -21,11 +21,14 @@ import {
   type PeerStatistics,
   peerTimings,
   type PeerTimings,
+  type PeerTls,
   type RefusalCode,
   type ResolveName,
 } from "./peer-options.ts";
 import { isSameAddress, systemResolve } from "./peer-addresses.ts";
+import { RefusalLog } from "./peer-refusals.ts";
 import { errorCode } from "./peer-socket.ts";
+import { PeerSources } from "./peer-sources.ts";
 
 export interface TcpPeerNetworkOptions {
   /** Returns this node's current identity. Called from {@link TcpPeerNetwork.start} onwards. */
@@ -33,6 +36,8 @@ export interface TcpPeerNetworkOptions {
   /** Addresses by node id. They override the cluster configuration. */
   readonly addresses?: ReadonlyMap<string, PeerAddress>;
   readonly listen: PeerAddress;
+  /** Without it, all connections are plain. */
+  readonly tls?: PeerTls | undefined;
   readonly host: PeerHost;
   readonly random: Random;
   /** Defaults to the system resolver. */
@@ -49,7 +54,8 @@ export interface TcpPeerNetworkOptions {
  *
  * An outgoing connection is dialing, handshaking, established, or backing off before the next dial. In the handshake
  * both sides check the protocol version, cluster, membership and incarnation, and persist the peer's incarnation before
- * any frame passes (rule M1). The engine keeps the set of peers current through {@link follow}.
+ * any frame passes (rule M1). The engine keeps the set of peers current through {@link follow}. With TLS, both
+ * sides first verify the certificate, whose node id must be the one that was dialed and the one in the greeting.
  *
  * Delivery is best effort. Frames on one connection arrive in order, but are dropped while the peer is disconnected or
  * its buffer is full. The protocols above retransmit.
@@ -63,8 +69,6 @@ export class TcpPeerNetwork implements PeerNetwork {
   private settledBelow: ReplicaId = 0;
   private events: PeerEvents | undefined;
   private address: PeerAddress | undefined;
-  /** The code and node id of the last refusal that this node sent. */
-  private lastRefused: string | undefined;
   /** The last refusal from each peer, cleared when it connects. */
   private readonly refusedBy = new Map<string, RefusalCode>();
   private keepalive: ReturnType<typeof setInterval> | undefined;
@@ -73,10 +77,12 @@ export class TcpPeerNetwork implements PeerNetwork {
   private hasNoRoom = false;
 
   constructor(private readonly options: TcpPeerNetworkOptions) {
-    const { self, listen, random, resolve = systemResolve, logger } = options;
+    const { self, listen, random, resolve = systemResolve, logger, tls } = options;
     const timings = { ...peerTimings, ...options.timings };
     const bounds = { ...peerBounds, ...options.bounds };
-    this.context = { self, random, resolve, logger, timings, bounds, statistics: this.statistics };
+    const { statistics } = this;
+    const [refusals, sources] = [new RefusalLog(logger, statistics), new PeerSources()];
+    this.context = { self, random, resolve, logger, timings, bounds, statistics, tls, refusals, sources };
     this.listener = new PeerListener(this.context, listen);
   }
 
@@ -198,6 +204,8 @@ export class TcpPeerNetwork implements PeerNetwork {
   private tick(): void {
     for (const connection of this.connections.values()) connection.tick();
     this.listener.tick();
+    this.context.refusals.tick();
+    this.context.sources.tick();
     this.persistAlone();
     this.persistAddresses();
   }
@@ -228,7 +236,7 @@ export class TcpPeerNetwork implements PeerNetwork {
     const overridesLog = dialedNodeId === undefined && this.overridesLog(greeting);
     const refusal = this.check(greeting, dialedNodeId, overridesLog);
     if (refusal !== undefined) {
-      this.noteRefusal(greeting, refusal);
+      this.context.refusals.noteSent(greeting.nodeId, refusal);
       return refusal;
     }
     if (!this.remember(greeting)) return undefined;
@@ -293,15 +301,6 @@ export class TcpPeerNetwork implements PeerNetwork {
       knownIncarnation: (replica) => host.knownIncarnation(replica),
       liveIncarnation: (replica) => this.liveIncarnation(replica),
     });
-  }
-
-  /** A refused peer keeps redialing, so log each reason only once. */
-  private noteRefusal({ nodeId }: Greeting, refusal: Refusal): void {
-    this.statistics.refusals++;
-    const refused = `${refusal.code} ${nodeId}`;
-    if (refused === this.lastRefused) return;
-    this.lastRefused = refused;
-    this.options.logger.warn({ peer: nodeId, code: refusal.code }, "refused a peer");
   }
 
   private onRefused({ nodeId }: PeerMember, { code, sentence }: Refusal): void {

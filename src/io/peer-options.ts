@@ -1,6 +1,9 @@
+import type { X509Certificate } from "node:crypto";
 import type { Random } from "../engine/ports.ts";
 import { limits } from "../kernel/limits.ts";
 import type { ReplicaId } from "../raft/types.ts";
+import type { RefusalLog } from "./peer-refusals.ts";
+import type { PeerSources } from "./peer-sources.ts";
 
 /** A host without brackets, and a port in 0…65535. */
 export interface PeerAddress {
@@ -28,6 +31,39 @@ export const REFUSAL_CODES = [
 ] as const;
 
 export type RefusalCode = (typeof REFUSAL_CODES)[number];
+
+/** The labels of the refusal metric. Only {@link REFUSAL_CODES} are sent to the peer. */
+export const REFUSAL_REASONS = [
+  ...REFUSAL_CODES,
+  "plain",
+  "tls_off",
+  "tls_failed",
+  "no_certificate",
+  "self_signed",
+  "foreign_ca",
+  "expired",
+  "not_yet_valid",
+  "bad_certificate",
+  "wrong_certificate",
+  "bad_hello",
+  "timeout",
+  "overloaded",
+] as const;
+
+export type RefusalReason = (typeof REFUSAL_REASONS)[number];
+
+export interface PeerCredentials {
+  readonly pem: { readonly key: string; readonly cert: string; readonly ca: string };
+  /** The certificates of `pem.ca`. */
+  readonly authorities: readonly X509Certificate[];
+}
+
+export interface PeerTls {
+  /** Every step accepts TLS. `accept` still dials plain, and only `require` refuses plain. */
+  readonly step: "accept" | "dial" | "require";
+  /** Returns the same object until the credentials change. */
+  credentials(): PeerCredentials;
+}
 
 /** The identity and addresses that a node announces to its peers. */
 export interface PeerIdentity {
@@ -140,6 +176,7 @@ export interface PeerStatistics {
   badFrames: number;
   /** Handshakes that this node refused, on either side. */
   refusals: number;
+  readonly refusalsByReason: Partial<Record<RefusalReason, number>>;
 }
 
 export function newPeerStatistics(): PeerStatistics {
@@ -152,6 +189,7 @@ export function newPeerStatistics(): PeerStatistics {
     reconnects: 0,
     badFrames: 0,
     refusals: 0,
+    refusalsByReason: {},
   };
 }
 
@@ -165,4 +203,7 @@ export interface PeerContext {
   readonly timings: PeerTimings;
   readonly bounds: PeerBounds;
   readonly statistics: PeerStatistics;
+  readonly tls: PeerTls | undefined;
+  readonly refusals: RefusalLog;
+  readonly sources: PeerSources;
 }

@@ -254,8 +254,17 @@ export const limits = {
   maxPeerBufferBytes: 32 * 1024 * 1024,
   /** One handshake frame, in bytes. Bounds the memory that an unidentified connection can use. */
   maxHandshakeBytes: 4096,
-  /** Incoming peer connections that are still handshaking. Further ones are closed immediately. */
+  /** Incoming peer connections that are still handshaking. A further one displaces one of the busiest address. */
   maxPendingHandshakes: 64,
+  /** Bytes that an incoming peer connection may send before its certificate is verified. */
+  maxTlsHandshakeBytes: 32 * 1024,
+  /** Addresses that the peer port remembers as those of peers. Any other address is a stranger's. */
+  maxFamiliarAddresses: 64,
+  /** TLS handshakes per second on the peer port, from one stranger and from all strangers. */
+  maxTlsHandshakesPerStranger: 8,
+  maxStrangerTlsHandshakes: 64,
+  /** Pairs of reason and peer whose refusals have their own back-off in the log. Further peers share one per reason. */
+  maxLoggedRefusals: 32,
   /** Log sync durations kept for the median that nodes compare. */
   maxSyncSamples: 64,
   /**

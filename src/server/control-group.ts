@@ -6,6 +6,7 @@ import type { ShardTarget } from "../engine/shards/desired-placement.ts";
 import type { LockCommand, LockResult, LockView, SemaphoreView, SessionView, WaitEdge } from "../locks/types.ts";
 import type { Role } from "../raft/types.ts";
 import type { StoppedGroup } from "./stopped-group.ts";
+import type { TlsStatus } from "./tls/node-tls.ts";
 
 /** A request ended without a result from the state machine. */
 export class GroupError extends Error {
@@ -172,6 +173,8 @@ export interface GroupStatus extends Leadership {
 
 /** The inherited fields describe the control group. */
 export interface NodeStatus extends GroupStatus {
+  /** Undefined if the node uses no certificate. */
+  readonly tls?: TlsStatus | undefined;
   readonly nodeId: string;
   readonly clusterName: string;
   readonly clusterId: string;
@@ -252,6 +255,8 @@ export interface NodeStatistics {
   readonly framesSent: number;
   readonly framesReceived: number;
   readonly framesDropped: number;
+  /** Refused peer connections by reason. */
+  readonly peerRefusals?: Readonly<Partial<Record<string, number>>>;
   readonly outstandingOperations: number;
   /** Requests that wait for a lock to change. */
   readonly observers: number;

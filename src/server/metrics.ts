@@ -5,6 +5,7 @@ import type { GroupStatus, Histogram } from "./control-group.ts";
 import { ledgerFigures, suspicionsOf } from "./ledger/ledger-figures.ts";
 import type { LedgerService } from "./ledger/ledger-service.ts";
 import { type Figure, figures, type GroupFigure, groupFigures, type MetricsSources } from "./metric-figures.ts";
+import { certificateFigures, registerPeerRefusals } from "./tls/tls-metrics.ts";
 
 interface Series {
   readonly labels: Readonly<Record<string, string>>;
@@ -19,7 +20,7 @@ export class Metrics {
 
   constructor(private readonly sources: MetricsSources) {
     for (const figure of groupFigures) this.registerGroupFigure(figure);
-    for (const figure of figures) this.registerFigure(figure, () => figure[3](sources));
+    for (const figure of this.figures) this.registerFigure(figure, () => figure[3](sources));
     if (sources.cache !== undefined) this.registerCache(sources.cache);
     if (sources.ledger !== undefined) this.registerLedger(sources.ledger);
     this.registerHistogram("mufakat_log_fsync_seconds", "Duration of fdatasync of the log in seconds.", () => [
@@ -42,6 +43,11 @@ export class Metrics {
     this.registerRequests();
     this.registerLongTurns();
     this.registerBuild();
+    registerPeerRefusals(this.registry, sources);
+  }
+
+  private get figures(): readonly Figure[] {
+    return [...figures, ...certificateFigures(this.sources)];
   }
 
   get contentType(): string {
@@ -59,7 +65,7 @@ export class Metrics {
   json(): Record<string, unknown> {
     const { nodeId, role, leader, version, groups } = this.sources.group.status();
     const { cache } = this.sources;
-    const values = figures.map(([name, , , read]) => [jsonName(name), read(this.sources)]);
+    const values = this.figures.map(([name, , , read]) => [jsonName(name), read(this.sources)]);
     const [control] = groups.map(jsonFigures);
     return {
       ...{ node_id: nodeId, role, leader: leader ?? null, version, ...control },

@@ -42,6 +42,7 @@ export interface ReportSources {
   readonly peerAddress: HostPort;
   readonly advertised: HostPort;
   readonly startedAtMs: number;
+  readonly tls?: NodeStatus["tls"];
   /** The control group first. */
   readonly groups: readonly GroupSources[];
   readonly disk: Pick<DiskWatch, "report" | "peerReport">;
@@ -75,6 +76,7 @@ export function nodeStatus(sources: ReportSources): NodeStatus {
     nextReplica: raft.configuration.facts?.nextReplica ?? 0,
     ready: raft.leader !== 0 && ingress.isRegistered && control.stopped === undefined && !raft.repairing,
     startedAtMs: sources.startedAtMs,
+    tls: sources.tls,
   };
 }
 
@@ -191,6 +193,7 @@ export function nodeStatistics({
     framesSent: peers.framesSent,
     framesReceived: peers.framesReceived,
     framesDropped: peers.framesDropped,
+    peerRefusals: peers.refusalsByReason,
     outstandingOperations: groups.outstandingCount,
     observers,
     fsyncMs: engine.flushMs,

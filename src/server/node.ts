@@ -51,6 +51,7 @@ import { createRun } from "./run.ts";
 import type { Logger, RunningNode } from "./running-node.ts";
 import { answerStarting, runWithPauses } from "./starting.ts";
 import { StoreAgreement } from "./store-agreement.ts";
+import { NodeTls } from "./tls/node-tls.ts";
 import { commit, version } from "./version.ts";
 
 export interface NodeParts {
@@ -119,6 +120,7 @@ class Node implements RunningNode {
   private readonly turnWarnings: TurnWarnings;
   private readonly leaderChanges: LeaderChangeLogger;
   private readonly stores: StoreAgreement;
+  private readonly tls: NodeTls | undefined;
   /** Whether other nodes exist from which a damaged log could be repaired. */
   private canRepair = (): boolean => false;
   /** Set after a fatal error. Shutdown then skips the leadership transfer. */
@@ -139,6 +141,8 @@ class Node implements RunningNode {
     this.bootstrap = new ClusterBootstrap(configuration, parts.log, parts.signal);
     const connected = () => this.started?.network.connectedPeers() ?? [];
     this.stores = new StoreAgreement(configuration.redis?.shown ?? EMBEDDED, parts.log, connected);
+    this.tls = NodeTls.open(configuration);
+    if (this.tls !== undefined) this.opened.push(this.tls.follow(parts.log));
   }
 
   get address(): HostPort {
@@ -317,6 +321,7 @@ class Node implements RunningNode {
       self: () => this.peerIdentity(directory),
       ...(members !== undefined && { addresses: members }),
       listen: peerListen,
+      tls: this.tls?.forPeers(),
       host: {
         knownIncarnation: (peer) => directory.knownIncarnation(peer)?.toString(),
         rememberIncarnation: (peer, incarnation) => directory.rememberIncarnation(peer, Number(incarnation)),
@@ -477,6 +482,7 @@ class Node implements RunningNode {
       peerAddress: this.peerAddress,
       advertised: this.advertised,
       startedAtMs: this.startedAtMs,
+      tls: this.tls?.status(),
       groups: groups.sources(),
       disk: engine.disk,
       isConnected: (replica: number) => network.isConnected(replica),

@@ -9,6 +9,7 @@ import type {
   PeerIdentity,
   PeerLogger,
   PeerTimings,
+  PeerTls,
   RefusalCode,
   ResolveName,
 } from "../../src/io/peer-options.ts";
@@ -31,6 +32,7 @@ export interface TestNodeOptions {
   readonly clusterId?: string;
   readonly timings?: Partial<PeerTimings>;
   readonly bounds?: Partial<PeerBounds>;
+  readonly tls?: PeerTls | undefined;
   readonly port?: number;
   /** The persisted incarnations of peers. Share the map between nodes to simulate the same data directory. */
   readonly known?: Map<string, string>;
@@ -92,6 +94,7 @@ export class TestNode {
       logger: this.logger,
       timings: options.timings,
       bounds: options.bounds,
+      tls: options.tls,
     });
     this.follow(peers);
   }
@@ -191,6 +194,14 @@ export class ScriptedPeer {
   static async dial(port: number): Promise<ScriptedPeer> {
     const peer = new ScriptedPeer();
     peer.socket = await Bun.connect<undefined>({ hostname: "127.0.0.1", port, socket: peer.handlers });
+    return peer;
+  }
+
+  /** Dials with TLS and sends a hello right after the handshake, whatever its outcome. */
+  static async dialTls(port: number, tls: Bun.TLSOptions, greeting: Partial<Greeting> = {}): Promise<ScriptedPeer> {
+    const peer = new ScriptedPeer();
+    const socket = { ...peer.handlers, handshake: () => peer.hello(greeting) };
+    peer.socket = await Bun.connect<undefined>({ hostname: "127.0.0.1", port, tls, socket });
     return peer;
   }
 

@@ -2,7 +2,9 @@ import { existsSync, mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { CACHE_LEVEL } from "../../src/kernel/feature-level.ts";
+import { type SecurityConfiguration, tlsFileName } from "../../src/server/configuration.ts";
 import { GENESIS_FILE, secretsFile, writeGenesis } from "../../src/server/ledger/genesis.ts";
+import { writeCertificates } from "../../src/server/tls/key-directory.ts";
 import { type ClusterNetwork, LoopbackNetwork, type NetworkFactory, ProxyNetwork } from "./cluster-network.ts";
 import { eventually } from "./eventually.ts";
 import { freePorts } from "./free-ports.ts";
@@ -38,6 +40,8 @@ export interface ClusterOptions {
   readonly environment?: (id: string) => Readonly<Record<string, string>>;
   /** Makes every node a ledger validator. */
   readonly ledger?: boolean;
+  /** Gives every node a certificate in {@link ProcessCluster.keys}, and this value of `--peer-tls`. */
+  readonly peerTls?: SecurityConfiguration["peerTls"];
   /** The nodes to start, by default all founders. `start` waits for a leader only if they are a majority. */
   readonly startOnly?: readonly string[];
   /** The first `founders` nodes create the cluster, and the others join when started. Defaults to all. */
@@ -91,6 +95,7 @@ export class ProcessCluster implements AsyncDisposable {
     const cluster = new ProcessCluster(options);
     try {
       cluster.allocate();
+      if (options.peerTls !== undefined) await cluster.certify();
       const first = options.startOnly ?? cluster.ids.slice(0, options.founders);
       for (const id of first) cluster.startNode(id);
       if (first.length > (options.founders ?? options.size) / 2) await cluster.leader(cluster.runningIds, START_MS);
@@ -105,9 +110,14 @@ export class ProcessCluster implements AsyncDisposable {
     return `http://${this.network.host(id)}:${this.node(id).clientPort}`;
   }
 
+  /** The directory of the nodes' keys and certificates. */
+  get keys(): string {
+    return join(this.directory, "keys");
+  }
+
   /** The path of the genesis file, which lists the ledger's validators. */
   get genesis(): string {
-    return join(this.directory, "keys", GENESIS_FILE);
+    return join(this.keys, GENESIS_FILE);
   }
 
   client(id: string): NodeClient {
@@ -152,10 +162,11 @@ export class ProcessCluster implements AsyncDisposable {
       "--peers": peers.join(","),
       ...(isFounder ? {} : { "--join": this.url("node1") }),
       "--log-format": "json",
+      ...(this.options.peerTls && { "--peer-tls": this.options.peerTls, "--tls": join(this.keys, tlsFileName(id)) }),
       ...changed,
     };
     if (this.options.ledger === true) {
-      Object.assign(flags, { "--genesis": this.genesis, "--secrets": join(this.directory, "keys", secretsFile(id)) });
+      Object.assign(flags, { "--genesis": this.genesis, "--secrets": join(this.keys, secretsFile(id)) });
     }
     const program = this.network.programAt(id, this.program);
     const others = [...this.network.flags, ...(this.options.flags ?? [])];
@@ -298,6 +309,13 @@ export class ProcessCluster implements AsyncDisposable {
     rmSync(this.directory, { recursive: true, force: true });
   }
 
+  private certify(): Promise<void> {
+    const addresses = this.nodes.map(
+      ({ id, peerPort }) => [id, { host: this.network.host(id), port: peerPort }] as const,
+    );
+    return writeCertificates(this.keys, "test", new Map(addresses));
+  }
+
   private allocate(): void {
     const ports = freePorts(this.options.size * 2);
     for (let i = 0; i < this.options.size; i++) {
@@ -309,7 +327,7 @@ export class ProcessCluster implements AsyncDisposable {
     }
     const { network, proxied, ledger } = this.options;
     const addresses = this.nodes.map(({ id, peerPort }) => [id, { host: "127.0.0.1", port: peerPort }] as const);
-    if (ledger === true) writeGenesis(join(this.directory, "keys"), "test", new Map(addresses));
+    if (ledger === true) writeGenesis(this.keys, "test", new Map(addresses));
     if (network !== undefined) this.network = network(this.nodes);
     else if (proxied === true) this.network = new ProxyNetwork(this.nodes);
   }

@@ -32,7 +32,7 @@ export interface ClusterOperations {
   };
   /** List the members and consensus groups of the cluster. */
   "cluster.status": {
-    input: { consistency?: "linearizable" | "local" | undefined };
+    input: { consistency?: "linearizable" | "local" | undefined; detail?: "full" | undefined };
     output: {
       cluster_name: string;
       cluster_id: string;
@@ -40,6 +40,13 @@ export interface ClusterOperations {
       incarnation: string;
       version: string;
       queue_replicas?: number;
+      tls?: {
+        peer_tls: "off" | "accept" | "dial" | "require";
+        expires_at_ms: number;
+        ca_expires_at_ms: number;
+        needs_restart: boolean;
+        problem?: string;
+      };
       members: readonly {
         node_id: string;
         replica: number;

@@ -4,6 +4,7 @@ import type { TransferEnd } from "../../engine/consensus/transfers.ts";
 import { unreachable } from "../../kernel/assert.ts";
 import type { ControlGroup, GroupStatus, NodeStatus, RemnantStatus } from "../control-group.ts";
 import { stoppedError } from "../stopped-group.ts";
+import type { TlsStatus } from "../tls/node-tls.ts";
 import type { HandlerTools, Register } from "./handler.ts";
 
 export function clusterOperations(register: Register, { group }: HandlerTools): void {
@@ -28,10 +29,11 @@ export function clusterOperations(register: Register, { group }: HandlerTools): 
     };
   });
 
-  register(clusterStatus, async ({ consistency }) => {
+  register(clusterStatus, async ({ consistency, detail }) => {
     // Unlike `readIndex`, allow local reads on a stopped group: membership does not depend on the applied state.
     const index = consistency === "local" ? group.state.appliedIndex : await group.readBarrier();
-    return { ...clusterView(group.status()), as_of_index: index };
+    const status = group.status();
+    return { ...clusterView(status), ...(detail === "full" && detailView(status)), as_of_index: index };
   });
 
   register(transferLeadership, async ({ to }) => {
@@ -118,6 +120,20 @@ function clusterView(status: NodeStatus) {
     })),
     groups: status.groups.map(groupView),
     lease_time_ms: status.leaseTimeMs,
+  };
+}
+
+function detailView({ tls }: NodeStatus) {
+  return { ...(tls !== undefined && { tls: tlsView(tls) }) };
+}
+
+function tlsView({ peerTls, expiresAtMs, caExpiresAtMs, needsRestart, problem }: TlsStatus) {
+  return {
+    peer_tls: peerTls,
+    expires_at_ms: expiresAtMs,
+    ca_expires_at_ms: caExpiresAtMs,
+    needs_restart: needsRestart,
+    ...(problem !== undefined && { problem }),
   };
 }
 

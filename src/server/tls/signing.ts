@@ -62,7 +62,9 @@ export async function certifyNode(
     new x509.BasicConstraintsExtension(false, undefined, true),
     new x509.KeyUsagesExtension(x509.KeyUsageFlags.digitalSignature, true),
     new x509.ExtendedKeyUsageExtension([x509.ExtendedKeyUsage.serverAuth, x509.ExtendedKeyUsage.clientAuth]),
-    new x509.SubjectAlternativeNameExtension(hosts.map((value) => ({ type: isIP(value) === 0 ? "dns" : "ip", value }))),
+    new x509.SubjectAlternativeNameExtension(
+      hosts.map((value): X509.JsonGeneralName => ({ type: isIP(value) === 0 ? "dns" : "ip", value })),
+    ),
   ];
   const subject = [{ OU: [NODE_UNIT] }, { CN: [nodeId] }];
   const issuer = new x509.X509Certificate(authority.certificate.toString()).subjectName;

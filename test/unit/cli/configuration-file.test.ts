@@ -67,6 +67,7 @@ describe("a configuration file", () => {
         ["node2", { host: "10.0.0.2", port: 9102 }],
       ]),
       dataDirectory: "elsewhere",
+      security: { peerTls: "off", clientTls: "off", tokens: "off" },
       insecure: true,
       heartbeatIntervalMs: 20,
       electionTimeoutMs: 100,

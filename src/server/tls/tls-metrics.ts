@@ -1,0 +1,49 @@
+import { Counter, type Registry } from "prom-client";
+import { REFUSAL_REASONS } from "../../io/peer-options.ts";
+import type { Figure, MetricsSources } from "../metric-figures.ts";
+
+const tlsFigures: readonly Figure[] = [
+  [
+    "mufakat_certificate_expiry_timestamp_seconds",
+    "gauge",
+    "When this node's certificate expires, in seconds since the Unix epoch.",
+    (s) => (s.group.status().tls?.expiresAtMs ?? 0) / 1000,
+  ],
+  [
+    "mufakat_ca_expiry_timestamp_seconds",
+    "gauge",
+    "When this node's copy of the CA certificate expires, in seconds since the Unix epoch.",
+    (s) => (s.group.status().tls?.caExpiresAtMs ?? 0) / 1000,
+  ],
+  [
+    "mufakat_certificate_restart_needed",
+    "gauge",
+    "1 if the client port presents a replaced certificate until the node restarts, else 0.",
+    (s) => Number(s.group.status().tls?.needsRestart === true),
+  ],
+  [
+    "mufakat_certificate_file_unusable",
+    "gauge",
+    "1 if the node could not load its changed certificate file, else 0.",
+    (s) => Number(s.group.status().tls?.problem !== undefined),
+  ],
+];
+
+/** A node without a certificate omits these metrics, because an expiry of 0 would raise alerts. */
+export function certificateFigures({ group }: MetricsSources): readonly Figure[] {
+  return group.status().tls === undefined ? [] : tlsFigures;
+}
+
+export function registerPeerRefusals(registry: Registry, { statistics }: MetricsSources): void {
+  new Counter({
+    name: "mufakat_peer_refusals_total",
+    help: "Peer connections that this node refused, dialed or accepted.",
+    labelNames: ["reason"],
+    registers: [registry],
+    collect() {
+      const { peerRefusals } = statistics();
+      this.reset();
+      for (const reason of REFUSAL_REASONS) this.inc({ reason }, peerRefusals?.[reason] ?? 0);
+    },
+  });
+}

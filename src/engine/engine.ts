@@ -514,7 +514,7 @@ export class Engine implements PeerEvents, GroupServices {
     if (due === undefined && this.greetings.size === 0) return;
     for (const peer of due === undefined ? this.greetings : this.frames.keys()) {
       this.send(peer, { type: "disk", ...(due ?? disk.report) });
-      this.send(peer, { type: "features", level: this.features.own });
+      this.send(peer, { type: "features", level: this.features.announced });
     }
     this.greetings.clear();
   }

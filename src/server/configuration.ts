@@ -79,6 +79,8 @@ export interface NodeConfiguration {
   readonly chaos?: (() => Promise<Adversaries>) | undefined;
   /** Defaults to {@link NO_SECURITY}. */
   readonly security?: SecurityConfiguration;
+  /** The feature level past which this node keeps the cluster from rising. */
+  readonly holdLevel?: number;
   /** Allows addresses beyond loopback without TLS. */
   readonly insecure: boolean;
   readonly heartbeatIntervalMs: number;

@@ -6,7 +6,7 @@ export interface LevelSource {
   isKnown(): boolean;
   /** Checks with a linearizable read. */
   confirm(): Promise<boolean>;
-  /** Whether a node of an older release holds the level down. */
+  /** Whether a node of an older release, or with `--hold-level`, keeps the level down. */
   isBlocked(): boolean;
 }
 
@@ -41,7 +41,8 @@ export class LevelGate {
       if (this.source.isBlocked()) throw new ApiError("feature_level");
       untilMs ??= performance.now() + this.patienceMs;
       if (performance.now() >= untilMs) {
-        const message = "This feature needs every node to report its version once: start or remove the missing nodes.";
+        const message =
+          "This feature needs every node to report its version once: start or remove the missing nodes, and remove any --hold-level.";
         throw new ApiError("feature_level", { message });
       }
       await new Promise((resolve) => setTimeout(resolve, POLL_MS));

@@ -37,6 +37,7 @@ import { type HttpServer, startHttpServer } from "./http-server.ts";
 import { HttpStatistics } from "./http-statistics.ts";
 import type { LedgerService } from "./ledger/ledger-service.ts";
 import { openLedger } from "./ledger/open-ledger.ts";
+import { logLevelHold } from "./level-log.ts";
 import { LeaderChangeLogger, TurnWarnings, whileRunning } from "./logging.ts";
 import { membersOf } from "./membership.ts";
 import { Metrics } from "./metrics.ts";
@@ -443,7 +444,9 @@ class Node implements RunningNode {
     machine: LockMachine,
     { define }: QueueShards,
   ): Promise<HostedGroups> {
-    const { nodeId, electionTimeoutMs, heartbeatIntervalMs } = this.configuration;
+    const { nodeId, electionTimeoutMs, heartbeatIntervalMs, holdLevel } = this.configuration;
+    engine.features.policy = { hold: holdLevel, controlLevel: () => machine.featureLevel };
+    this.opened.push(logLevelHold(engine.features, this.parts.log));
     const options = {
       ...{ engine, random: systemRandom, electionTimeoutMs, heartbeatIntervalMs },
       journal: this.openJournal(directory),

@@ -112,7 +112,7 @@ function shardFrom(engine: Engine, groups: HostedGroups, group: GroupId, machine
   const gate = new LevelGate({
     isKnown: () => reader.knownLevel >= CLIENT_LEVEL,
     confirm: () => reader.hasLevel(CLIENT_LEVEL),
-    isBlocked: () => engine.features.hasPeerBelow(CLIENT_LEVEL),
+    isBlocked: () => engine.features.hasNodeBelow(CLIENT_LEVEL),
   });
   return {
     ...{ group, client, machine },

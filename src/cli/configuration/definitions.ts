@@ -1,3 +1,4 @@
+import { FEATURE_LEVEL, LEDGER_LEVEL } from "../../kernel/feature-level.ts";
 import { limits } from "../../kernel/limits.ts";
 import { DEFAULT_CACHE, DEFAULT_IDLE_SECONDS } from "../../server/configuration.ts";
 import { logFormats, logLevels } from "../log.ts";
@@ -151,6 +152,16 @@ const security = {
   },
 } as const;
 
+const holdLevel = {
+  type: "integer",
+  placeholder: "N",
+  // The level of the first release.
+  minimum: LEDGER_LEVEL,
+  maximum: FEATURE_LEVEL,
+  default: FEATURE_LEVEL,
+  brief: "Hold the feature level, to allow a rollback: 5 for 0.1.0, 6 for 0.2.0",
+} as const;
+
 const logLevel = {
   type: "choice",
   placeholder: "LEVEL",
@@ -221,6 +232,7 @@ export const nodeSettings = {
     brief: "This node's ledger key file; required with --genesis",
   },
   ...security,
+  holdLevel,
   chaos,
   insecure: { type: "switch", brief: "Allow non-loopback addresses, although there is no TLS yet" },
   ...times,

@@ -15,6 +15,7 @@ import {
   splitList,
 } from "./addresses.ts";
 import { nodeSettings, variableName } from "./definitions.ts";
+import { readHoldLevel } from "./hold-level.ts";
 import { genesisMembers, readLedger } from "./ledger.ts";
 import { loadSettings } from "./load-settings.ts";
 import { didYouMean } from "./nearest.ts";
@@ -69,6 +70,7 @@ export function nodeConfiguration(flags: NodeFlags, environment: Environment): C
   checkWorkingDirectory(data);
   const advertise = readAdvertise(settings, listen, members?.get(nodeId));
   const peerHost = isWildcard(peerListen.host) ? advertise.host : peerListen.host;
+  const security = readSecurity(settings, nodeId, isExposed);
   const configuration: NodeConfiguration = {
     nodeId,
     clusterName,
@@ -85,7 +87,8 @@ export function nodeConfiguration(flags: NodeFlags, environment: Environment): C
     redis: readRedis(redisSetting(settings, environment)),
     cache: readCache(settings, environment),
     ...ledger,
-    security: readSecurity(settings, nodeId, isExposed),
+    security,
+    ...readHoldLevel(settings, security),
     insecure,
     ...readTimes(settings),
   };

@@ -1,11 +1,40 @@
-import type { Configuration, ReplicaId } from "../../raft/types.ts";
+import type { Configuration, GroupId, ReplicaId } from "../../raft/types.ts";
 
-/** The highest feature level that each connected peer has announced (rule R7). */
+const CONTROL_GROUP = 0;
+
+/** Ties the levels of a node's groups together, so that one node can hold them all. */
+export interface LevelPolicy {
+  /** The level at which an operator holds the cluster through this node. */
+  readonly hold: number | undefined;
+  /** The level that this node's replica of the control group has applied. */
+  controlLevel(): number;
+}
+
+/**
+ * The feature levels that this node and its connected peers announce (rule R7).
+ *
+ * A node that holds a level announces it as if it ran that release. The control group has a replica on every node, so
+ * it cannot rise past the hold, even while that node is down. Shards never rise past the control group.
+ */
 export class FeatureLevels {
   private readonly peers = new Map<ReplicaId, number>();
+  /** Without a policy each group rises separately, as in releases before level 7. */
+  policy: LevelPolicy | undefined;
 
   /** @param own the highest level that this release supports */
   constructor(readonly own: number) {}
+
+  /** Never below the cluster's level. ↯ A node whose hold came too late could never become a voter of a shard. */
+  get announced(): number {
+    const { own, policy } = this;
+    return policy?.hold === undefined ? own : Math.min(own, Math.max(policy.hold, policy.controlLevel()));
+  }
+
+  /** The highest level to which this node may raise the group. */
+  ceiling(group: GroupId): number {
+    const { announced, policy } = this;
+    return group === CONTROL_GROUP || policy === undefined ? announced : Math.min(announced, policy.controlLevel());
+  }
 
   heard(peer: ReplicaId, level: number): void {
     this.peers.set(peer, level);
@@ -20,13 +49,14 @@ export class FeatureLevels {
     return (this.peers.get(peer) ?? 0) >= level;
   }
 
-  /** Whether a connected peer runs a release without `level`. */
-  hasPeerBelow(level: number): boolean {
-    return [...this.peers.values()].some((known) => known < level);
+  /** Whether this node or a connected peer lacks `level`, or holds a lower one. */
+  hasNodeBelow(level: number): boolean {
+    return [this.announced, ...this.peers.values()].some((known) => known < level);
   }
 
   /** A replica that has not announced support for `level`, or 0 if all have. */
   lagging({ voters, learners }: Configuration, self: ReplicaId, level: number): ReplicaId {
+    if (this.announced < level) return self;
     return [...voters, ...learners].find((replica) => replica !== self && !this.knows(replica, level)) ?? 0;
   }
 

@@ -201,7 +201,7 @@ export class GroupHost<Command, Result> {
     this.membership.tick(nowMs);
     this.snapshots.tick(nowMs, this.stopped === undefined);
     if (this.stopped !== undefined) this.tickStopped(nowMs);
-    else this.entries.raiseFeatureLevel();
+    else this.entries.raiseFeatureLevel(this.group);
   }
 
   /** Makes a leader react to full or slow disks, its own or its peers' (rule D9). */

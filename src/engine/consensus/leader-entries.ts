@@ -1,6 +1,6 @@
 import { encodeFeatureLevel } from "../../kernel/feature-level.ts";
 import type { Raft } from "../../raft/raft.ts";
-import type { ReplicaId } from "../../raft/types.ts";
+import type { GroupId, ReplicaId } from "../../raft/types.ts";
 import type { FeatureLevels } from "./feature-levels.ts";
 import type { GroupDisks } from "./group-disks.ts";
 import type { StateMachine } from "./state-machine.ts";
@@ -49,13 +49,14 @@ export class LeaderEntries {
   /**
    * Raises the level to the highest that all replicas support (rule R7). The entry is idempotent, so retries are safe.
    */
-  raiseFeatureLevel(): void {
+  raiseFeatureLevel(group: GroupId): void {
     const { raft, machine } = this;
     const { features, self } = this.node;
-    if (machine.featureLevel >= features.own || !raft.established) return;
+    const ceiling = features.ceiling(group);
+    if (machine.featureLevel >= ceiling || !raft.established) return;
     if (raft.log.appliedIndex < this.levelIndex) return;
-    const level = features.common(raft.configuration, self);
-    if (level === undefined || level <= machine.featureLevel) return;
+    const level = Math.min(ceiling, features.common(raft.configuration, self) ?? 0);
+    if (level <= machine.featureLevel) return;
     if (raft.propose("feature", encodeFeatureLevel(level), true) === "accepted") this.levelIndex = raft.log.lastIndex;
   }
 }

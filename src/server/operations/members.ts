@@ -177,7 +177,7 @@ function errorOf(end: MembershipEnd, group: ControlGroup): ApiError | undefined 
     case "quorum":
       return new ApiError("quorum_at_risk", { details: { node } });
     case "outdated": {
-      const message = `Membership changes need support from every node, and ${node} has not reported it: start or upgrade that node.`;
+      const message = `Membership changes need support from every node, and ${node} has not reported it: start or upgrade that node, or remove its --hold-level.`;
       return new ApiError("feature_level", { message, details: { node } });
     }
     case "busy":

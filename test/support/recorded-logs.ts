@@ -88,13 +88,13 @@ function queueEntries(seed: number, length: number): Entries {
   return entries;
 }
 
-interface Given extends DeliveryId {
+export interface Given extends DeliveryId {
   readonly queue: string;
 }
 
 const SMALL_QUEUES = { maxHotMessages: 20, pageMessages: 4, pageBytes: 64, maxReceiveBytes: 40 };
 
-function queueCommand(random: Prng, sequence: number, nowMs: number, receipts: readonly Given[]): QueueCommand {
+export function queueCommand(random: Prng, sequence: number, nowMs: number, receipts: readonly Given[]): QueueCommand {
   const queue = random.pick(["a", "b", "c"]);
   const wallMs = 1_700_000_000_000 + nowMs;
   const draw = random.int(100);

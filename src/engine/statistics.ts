@@ -1,6 +1,7 @@
 import { DurationHistogram } from "./duration-histogram.ts";
 
 const FLUSH_BOUNDS_MS = [0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10, 20, 50, 100, 250, 1000];
+const REPLICATION_BOUNDS_MS = [0.25, 0.5, 1, 2.5, 5, 10, 25, 50, 100, 250, 500, 1000, 2500, 5000];
 
 /** Plain counters, incremented where the work is done and read by status and metrics. */
 export class EngineStatistics {
@@ -29,4 +30,6 @@ export class EngineStatistics {
   refilledEntries = 0;
   /** The time from the start of a flush until it is durable. */
   readonly flushMs = new DurationHistogram(FLUSH_BOUNDS_MS);
+  /** The time from submitting a command on this node until it is committed and applied. */
+  readonly replicationMs = new DurationHistogram(REPLICATION_BOUNDS_MS);
 }

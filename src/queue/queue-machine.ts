@@ -38,7 +38,16 @@ import { type QueueLimits, QueueState, type QueueTypes } from "./state.ts";
 import { subscribe } from "./subscribe.ts";
 import { changes, QUEUE_FORMULA } from "./transitions.ts";
 import type { MessageState } from "./types.ts";
-import { type QueueView, schedulesOf, type ScheduleState, viewFound, viewMessages, viewOf } from "./views.ts";
+import {
+  loadOf,
+  type QueueLoad,
+  type QueueView,
+  schedulesOf,
+  type ScheduleState,
+  viewFound,
+  viewMessages,
+  viewOf,
+} from "./views.ts";
 
 const DONE: QueueResult = { type: "done" };
 
@@ -122,6 +131,14 @@ export class QueueMachine extends ReplicatedMachine<QueueTypes, QueueState> {
   /** By name in code-unit order, after `after`, at most `limit`. */
   page(options: { prefix: string; after: string; limit: number }): QueueView[] {
     return this.state.queues.page(options).map((queue) => viewOf(queue.key, queue));
+  }
+
+  /** Reads all present queues, one page at a time. Entries may be applied between pages. */
+  *loads(pageSize: number, wallMs: number): Generator<QueueLoad[]> {
+    const queues = [...this.state.queues.values()];
+    for (let start = 0; start < queues.length; start += pageSize) {
+      yield queues.slice(start, start + pageSize).map((queue) => loadOf(queue, wallMs));
+    }
   }
 
   /** Up to `limit` messages in one state that follow message `after`: by number, or dead letters in arrival order. */

@@ -230,6 +230,11 @@ class Queues {
     for (let queue = this.evictable.first; queue !== undefined; queue = queue.next) yield queue;
   }
 
+  /** In unspecified order. */
+  values(): Iterable<Queue> {
+    return this.byName.values();
+  }
+
   /** In an arbitrary order that is the same on every replica. */
   ordered(): Iterable<Queue> {
     return this.byName.ordered();

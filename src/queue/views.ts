@@ -6,7 +6,7 @@ import { Message } from "./records.ts";
 import { DEFAULT_SETTINGS } from "./settings.ts";
 import type { Found } from "./single.ts";
 import type { QueueState } from "./state.ts";
-import type { MessageState, QueueSettings, Schedule } from "./types.ts";
+import type { MessageState, QueueSettings, QueueStatistics, Schedule } from "./types.ts";
 
 /** A queue, read from one replica's state. */
 export interface QueueView extends Readonly<QueueCounters> {
@@ -22,6 +22,9 @@ export interface QueueView extends Readonly<QueueCounters> {
   /** Wall time at which the oldest ready message was published, if there is one. */
   readonly oldestReadyAtMs: number | undefined;
 }
+
+/** The figures by which metrics rank a queue. They cost much less than a view. */
+export type QueueLoad = Pick<QueueStatistics, "queue" | "ready" | "delayed" | "inFlight" | "dead" | "oldestReadyMs">;
 
 export interface ScheduleState {
   readonly schedule: Schedule;
@@ -45,6 +48,17 @@ export function viewOf(name: string, queue: Queue | undefined): QueueView {
     receivers: queue?.receivers.size ?? 0,
     oldestReadyAtMs: queue === undefined ? undefined : oldestReady(queue),
   };
+}
+
+export function loadOf(queue: Queue, wallMs: number): QueueLoad {
+  const { key, readyCount: ready, delayed, inFlight, dead } = queue;
+  const oldestReadyMs = ready === 0 ? undefined : ageMs(oldestReady(queue), wallMs);
+  return { queue: key, ready, delayed: delayed.size, inFlight, dead: dead.size, oldestReadyMs };
+}
+
+/** Never negative, although another node's clock may have stamped the message. */
+export function ageMs(publishedAtMs: number | undefined, wallMs: number): number | undefined {
+  return publishedAtMs === undefined ? undefined : Math.max(0, wallMs - publishedAtMs);
 }
 
 export function schedulesOf(queue: Queue | undefined): ScheduleState[] {
@@ -76,12 +90,11 @@ export function viewMessages(
 
 /** Checks only the heads of lanes and groups, although a delayed or redriven message may follow a younger one. */
 function oldestReady(queue: Queue): number | undefined {
-  const lanes = queue.ready.lanes.flatMap((lane) => [
-    lane?.fresh.firstPublishedAtMs,
-    lane?.returned.peek()?.publishedAtMs,
-  ]);
   let oldest = Number.POSITIVE_INFINITY;
-  for (const atMs of lanes) oldest = Math.min(oldest, atMs ?? oldest);
+  for (const lane of queue.ready.lanes) {
+    if (lane === undefined) continue;
+    oldest = Math.min(oldest, lane.fresh.firstPublishedAtMs ?? oldest, lane.returned.peek()?.publishedAtMs ?? oldest);
+  }
   // Include messages that wait for the head of their group, so that a stuck group is visible.
   if (queue.grouped > 0) {
     for (const { waiting } of queue.groups.values()) oldest = Math.min(oldest, waiting.first?.publishedAtMs ?? oldest);

@@ -26,7 +26,7 @@ import type {
   Settlement,
   SettlementEnd,
 } from "../queue/types.ts";
-import type { QueueView } from "../queue/views.ts";
+import { ageMs, type QueueView } from "../queue/views.ts";
 import { ask, endsOf, look, type QueueShard, takesCorrections } from "./queue-shard.ts";
 
 export interface EmbeddedQueuesOptions {
@@ -246,8 +246,7 @@ export class EmbeddedQueues implements QueueBackend {
   }
 
   private statisticsOf({ settings: _, oldestReadyAtMs, ...view }: QueueView): QueueStatistics {
-    const oldestReadyMs =
-      oldestReadyAtMs === undefined ? undefined : Math.max(0, this.options.wallMs() - oldestReadyAtMs);
+    const oldestReadyMs = ageMs(oldestReadyAtMs, this.options.wallMs());
     return { ...view, oldestReadyMs };
   }
 }

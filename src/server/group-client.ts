@@ -5,6 +5,8 @@ import type { Engine } from "../engine/engine.ts";
 import { limits } from "../kernel/limits.ts";
 import type { GroupId } from "../raft/types.ts";
 import { GroupError, type SubmitOptions } from "./control-group.ts";
+import { CommandTimer } from "./tracing/command-timer.ts";
+import { asStep } from "./tracing/trace.ts";
 
 export interface GroupClientOptions<Command> {
   /** How the ingress treats a command. */
@@ -60,21 +62,29 @@ export class GroupClient<Command, Result> {
     }
     this.pending++;
     const { ingress } = this.host;
+    const timer = new CommandTimer(this.engine.statistics.replicationMs, this.group, this.engine.nowMs());
     let sequence: number | undefined;
     const aborted = (): void => {
       this.pending--;
       if (sequence !== undefined) this.host.ingress.abandon(sequence, this.engine.nowMs());
       this.engine.wake();
+      timer.failed("aborted");
       reject(new GroupError("aborted"));
     };
     const settle: Settle<Result> = (end) => {
       this.pending--;
       signal?.removeEventListener("abort", aborted);
+      if ("result" in end) timer.succeeded(this.engine.nowMs());
+      else timer.failed(end.failure);
       if ("result" in end && ingressOptions.cancellable === true) onGranted?.(() => this.revoke(ingress, sequence));
       if ("result" in end) resolve(end.result);
       else reject((end.failure === "no_leader" ? this.stoppedError() : undefined) ?? new GroupError(end.failure));
     };
-    sequence = ingress.submit(command, this.engine.nowMs(), ingressOptions, settle, onWaiting);
+    const queued = (): void => {
+      timer.waiting(this.engine.nowMs());
+      onWaiting?.();
+    };
+    sequence = ingress.submit(command, timer.startMs, ingressOptions, settle, queued, timer.onProposed);
     if (sequence !== undefined) signal?.addEventListener("abort", aborted, { once: true });
     this.engine.wake();
     return promise;
@@ -86,12 +96,13 @@ export class GroupClient<Command, Result> {
    * @throws {GroupError} `no_leader`
    */
   readBarrier(): Promise<number> {
-    return this.ask<number>((resolve, reject) => {
+    const passed = this.ask<number>((resolve, reject) => {
       this.host.readBarrier(this.engine.nowMs(), (index) => {
         if (index === undefined) reject(this.stoppedError() ?? this.noRoom(false) ?? new GroupError("no_leader"));
         else resolve(index);
       });
     });
+    return asStep("raft.read", passed, this.group);
   }
 
   /**
@@ -100,12 +111,13 @@ export class GroupClient<Command, Result> {
    * @throws {GroupError} `no_leader`
    */
   question(question: Uint8Array): Promise<Uint8Array> {
-    return this.ask<Uint8Array>((resolve, reject) => {
+    const answered = this.ask<Uint8Array>((resolve, reject) => {
       this.host.ask(question, this.engine.nowMs(), (answer) => {
         if (answer === undefined) reject(new GroupError("no_leader"));
         else resolve(answer);
       });
     });
+    return asStep("raft.read", answered, this.group);
   }
 
   /**

@@ -3,16 +3,18 @@ import type { Histogram } from "./control-group.ts";
 /** Bucket bounds in ms, ranging from a local read to the longest wait. */
 const BOUNDS_MS = [0.5, 1, 2.5, 5, 10, 25, 50, 100, 250, 500, 1000, 2500, 5000, 10_000, 30_000, 60_000] as const;
 
-/** Request counters of one route. They are plain numbers, because a labelled prom-client counter is 20 times slower. */
+/** Request counters of one route. They are plain numbers, which get their labels only in a scrape. */
 export class RouteStatistics {
   private readonly byStatus = new Float64Array(600);
   private readonly buckets = new Float64Array(BOUNDS_MS.length + 1);
   private sumMs = 0;
+  count = 0;
 
   constructor(
     readonly method: string,
     /** The route pattern without `/v1`. For the method `WS`, the operation's name. */
     readonly pattern: string,
+    readonly operation: string,
   ) {}
 
   observe(status: number, durationMs: number): void {
@@ -21,6 +23,7 @@ export class RouteStatistics {
     while (bucket < BOUNDS_MS.length && durationMs > (BOUNDS_MS[bucket] ?? 0)) bucket++;
     this.buckets[bucket] = (this.buckets[bucket] ?? 0) + 1;
     this.sumMs += durationMs;
+    this.count++;
   }
 
   /** A [status, count] pair for each status that has occurred. */
@@ -36,7 +39,7 @@ export class RouteStatistics {
 
   durationsMs(): Histogram {
     const buckets = [...this.buckets];
-    return { bounds: BOUNDS_MS, buckets, count: buckets.reduce((sum, n) => sum + n, 0), sum: this.sumMs };
+    return { bounds: BOUNDS_MS, buckets, count: this.count, sum: this.sumMs };
   }
 }
 
@@ -50,11 +53,11 @@ export class HttpStatistics {
   rejectedConnections = 0;
 
   /** Returns a route's counters, creating them on first use. */
-  route(method: string, pattern: string): RouteStatistics {
+  route(method: string, pattern: string, operation: string = method === "WS" ? pattern : "(none)"): RouteStatistics {
     const key = `${method} ${pattern}`;
     const found = this.byRoute.get(key);
     if (found !== undefined) return found;
-    const made = new RouteStatistics(method, pattern);
+    const made = new RouteStatistics(method, pattern, operation);
     this.byRoute.set(key, made);
     return made;
   }

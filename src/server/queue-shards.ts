@@ -16,6 +16,8 @@ import { CONTROL_GROUP, newQueueMachine } from "./group-kinds.ts";
 import type { HostedGroups } from "./hosted-groups.ts";
 import { LevelGate } from "./level-gate.ts";
 import type { QueueCounts } from "./metric-figures.ts";
+import { embeddedSource, type ReportedShard } from "./metrics/queue-sources.ts";
+import type { QueueSource } from "./metrics/queue-survey.ts";
 import type { QueueShard } from "./queue-shard.ts";
 import { randomNonce } from "./random-id.ts";
 import type { Logger } from "./running-node.ts";
@@ -65,11 +67,11 @@ export class QueueShards {
 
   /** Creates the firer for the schedules of the shards that this node leads. */
   firer(engine: Engine, log: Logger): ScheduleFirer {
-    const shards = this.shards.map((shard) => ({
-      ...shard,
-      leads: () => engine.group(shard.group)?.raft.established === true,
-    }));
-    return new ScheduleFirer(shards, log);
+    return new ScheduleFirer(this.withLeadership(engine), log);
+  }
+
+  metricsSource(engine: Engine): QueueSource {
+    return embeddedSource(this.withLeadership(engine), () => systemClock.wallMs());
   }
 
   /** Undefined if there are no shards. */
@@ -79,6 +81,13 @@ export class QueueShards {
 
   close(): void {
     for (const machine of this.machines.values()) machine.close();
+  }
+
+  private withLeadership(engine: Engine): (HostedShard & ReportedShard)[] {
+    return this.shards.map((shard) => ({
+      ...shard,
+      leads: () => engine.group(shard.group)?.raft.established === true,
+    }));
   }
 
   private count(): QueueCounts {

@@ -65,6 +65,7 @@ interface PendingOperation<Result> extends Proposal {
   readonly settle: Settle<Result> | undefined;
   /** Cleared after its call. */
   onQueued: (() => void) | undefined;
+  readonly onProposed: (() => void) | undefined;
   readonly cancellable: boolean;
   readonly createdAtMs: number;
   /** When the operation was submitted or last resumed. */
@@ -152,6 +153,7 @@ export class Ingress<Command, Result> {
 
   /**
    * @param onQueued called at most once, when the operation has been applied and waits
+   * @param onProposed called for each attempt that may reach the leader
    * @returns the sequence to pass to {@link abandon}, or undefined if the operation exceeds a limit
    */
   submit(
@@ -160,6 +162,7 @@ export class Ingress<Command, Result> {
     options: OperationOptions,
     settle: Settle<Result> | undefined,
     onQueued?: () => void,
+    onProposed?: () => void,
   ): number | undefined {
     const reserved = options.reserved ?? false;
     if (!this.hasRoom(reserved ? RESERVED_SHARE : SHARE)) {
@@ -182,6 +185,7 @@ export class Ingress<Command, Result> {
       payload,
       settle,
       onQueued,
+      onProposed,
       cancellable: options.cancellable ?? false,
       createdAtMs: nowMs,
       sinceMs: nowMs,
@@ -369,8 +373,10 @@ export class Ingress<Command, Result> {
     operation.attempt = this.nextAttempt++;
     operation.retryAtMs = nowMs + REPROPOSE_MS;
     const tried = propose(operation);
-    if (tried === "sent") operation.open.push(operation.attempt);
-    else if (tried === "unsent") this.unsent.add(operation);
+    if (tried === "sent") {
+      operation.open.push(operation.attempt);
+      operation.onProposed?.();
+    } else if (tried === "unsent") this.unsent.add(operation);
     else {
       operation.retryAtMs = nowMs + REFUSED_RETRY_MS;
       this.refuse(operation, tried);

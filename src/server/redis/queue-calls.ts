@@ -5,6 +5,7 @@ import type { RedisKeys } from "../../io/redis/keys.ts";
 import type { BasicCommand } from "../../queue/commands.ts";
 import { fingerprint, shapeOf } from "../../queue/fingerprint.ts";
 import { refusal } from "../queue-shard.ts";
+import { asStep } from "../tracing/trace.ts";
 import type { QueueIndex } from "./queue-index.ts";
 import { type Answer, left, Upkeep } from "./upkeep.ts";
 
@@ -72,7 +73,7 @@ export class QueueCalls {
     const keys = [...this.keys.of(queue), ...own, ...places];
     try {
       const all = [this.keys.news, print, ...inputs];
-      const answer = await this.connection.run(queueFunctions[name], keys, all, !isRead);
+      const answer = await asStep("redis", this.connection.run(queueFunctions[name], keys, all, !isRead));
       const [isListed, reply, rest] = answer as [number, unknown, number];
       // The operation has succeeded even if indexing fails. The next call retries the indexing.
       if (isListed === 0) await this.index.add(queue).catch(() => {});

@@ -1,4 +1,5 @@
 import type { RedisArgument } from "../../io/redis/connection.ts";
+import { within } from "../within.ts";
 
 /** Flags for the work that a script left unfinished (lua/queue.lua). */
 export const left = { nothing: 0, due: 1, places: 2 } as const;
@@ -41,11 +42,7 @@ export class Upkeep {
     if ((work & left.due) !== 0) parts.push(shared(this.advancing, queue, () => this.advance(queue)));
     if ((work & left.places) !== 0 && this.mayArrange(queue)) parts.push(this.arrange(queue));
     if (parts.length === 0) return;
-    const { promise, resolve } = Promise.withResolvers<void>();
-    const timer = setTimeout(resolve, PATIENCE_MS);
-    void Promise.all(parts).then(() => resolve());
-    await promise;
-    clearTimeout(timer);
+    await within(PATIENCE_MS, Promise.all(parts));
   }
 
   /** Rebuilds `places`. Never rejects. */

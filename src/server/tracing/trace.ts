@@ -1,0 +1,64 @@
+// What request handling knows about tracing. It imports no package, because the in-memory cluster and the edge gateway
+// bundle it. otlp-tracer.ts implements it.
+
+export type Attributes = Readonly<Record<string, string | number>>;
+
+export interface Tracer {
+  /** @param attributes never from the request's input, which may hold secrets */
+  start(operation: string, traceparent: unknown, attributes: Attributes): RequestTrace;
+}
+
+/** The span of one request on this node. */
+export interface RequestTrace {
+  readonly traceId: string;
+  /** Makes the steps of `work`, and of everything that it awaits, children of this span. */
+  run<Result>(work: () => Result): Result;
+  /** @returns undefined if the request is not sampled or has been answered */
+  step(name: string, group?: number): Step | undefined;
+  end(status: number, errorCode: string | undefined): void;
+}
+
+/** A child of a request's span. */
+export interface Step {
+  event(name: string): void;
+  end(errorCode?: string): void;
+}
+
+export interface TraceParent {
+  readonly traceId: string;
+  readonly spanId: string;
+  readonly traceFlags: number;
+}
+
+const TRACEPARENT = /^(?!ff)([\da-f]{2})-(?!0{32})([\da-f]{32})-(?!0{16})([\da-f]{16})-([\da-f]{2})(-|$)/;
+
+/** Reads a W3C `traceparent`. An invalid one counts as absent, and only versions after 00 may have more fields. */
+export function parseTraceparent(value: unknown): TraceParent | undefined {
+  const match = typeof value === "string" ? TRACEPARENT.exec(value) : null;
+  if (match === null) return undefined;
+  const [, version, traceId = "", spanId = "", flags = "", more] = match;
+  return version === "00" && more !== "" ? undefined : { traceId, spanId, traceFlags: Number.parseInt(flags, 16) };
+}
+
+let findTrace: (() => RequestTrace | undefined) | undefined;
+
+/** Installs the lookup behind {@link currentTrace}. It is process-wide, like the asynchronous context that it reads. */
+export function findTracesWith(find: () => RequestTrace | undefined): void {
+  findTrace = find;
+}
+
+/** The trace of the request that the caller serves. Call it before entering the loop, whose turns serve all requests. */
+export function currentTrace(): RequestTrace | undefined {
+  return findTrace?.();
+}
+
+/** Records the time until `work` settles as a step of the current request. */
+export function asStep<Result>(name: string, work: Promise<Result>, group?: number): Promise<Result> {
+  const step = currentTrace()?.step(name, group);
+  if (step !== undefined)
+    work.then(
+      () => step.end(),
+      () => step.end("failed"),
+    );
+  return work;
+}

@@ -279,6 +279,22 @@ export const limits = {
   maxRingWeight: 64,
   /** Replicas that a node connects to: members of its configurations, and nodes that may have joined since. */
   maxKnownReplicas: 28,
+  /** Bearer tokens, including expired ones, and those ever adopted from access files. */
+  maxAccessTokens: 1000,
+  maxAdoptedTokens: 1000,
+  /** The grants of one token, and one grant and its label in bytes. A token must fit one element of a snapshot. */
+  maxTokenGrants: 32,
+  maxGrantBytes: 160,
+  maxTokenLabelBytes: 64,
+  maxTokenLifeMs: 3650 * 86_400_000,
+  /** The highest rate limit of a token, in requests per second. */
+  maxTokenRate: 1_000_000,
+  /** Requests with an unknown token that wait for a read barrier. */
+  maxTokenLookups: 1000,
+  /** How long a node trusts its tokens without contact with a leader. */
+  maxTokenStalenessMs: 10_000,
+  /** How long a revocation waits for the confirmations of connected nodes. */
+  revocationWaitMs: 3_000,
   /** The id of a node, and a host in an address, in bytes. */
   maxNodeIdBytes: 64,
   maxHostBytes: 253,

@@ -1,5 +1,6 @@
 import { assert, unreachable } from "../kernel/assert.ts";
 import { type ByteReader, type ByteWriter, DecodeError } from "../kernel/bytes.ts";
+import { CLIENT_LEVEL, FEATURE_LEVEL } from "../kernel/feature-level.ts";
 import { limits } from "../kernel/limits.ts";
 import {
   decodeEnvelope,
@@ -15,6 +16,7 @@ import {
   writeText,
   writeUpTo,
 } from "../machine/codec.ts";
+import { readAccessChange, writeAccessChange } from "./access/codec.ts";
 import type { CommandEnvelope, LockCommand, LockMode, LockWish, Principal } from "./types.ts";
 
 /** The index is the code in the log: append only. `campaign` is an `acquire` with a value. */
@@ -31,6 +33,7 @@ const TYPES: readonly (LockCommand["type"] | "campaign")[] = [
   "acquireAll",
   "acquirePermits",
   "releasePermits",
+  "access",
 ];
 type Acquire = Extract<LockCommand, { type: "acquire" }>;
 type Holder = Extract<LockCommand, { type: "release" }>["holder"];
@@ -45,8 +48,11 @@ export function encodeCommand(envelope: CommandEnvelope): Uint8Array {
 }
 
 /** @throws {DecodeError} for anything that {@link encodeCommand} does not write */
-export function decodeCommand(bytes: Uint8Array): CommandEnvelope {
-  return decodeEnvelope(bytes, readBody);
+export function decodeCommand(bytes: Uint8Array, featureLevel: number = FEATURE_LEVEL): CommandEnvelope {
+  const envelope = decodeEnvelope(bytes, readBody);
+  // An older release cannot decode this command, and all replicas must agree on that (rule R7).
+  if (envelope.command.type === "access" && featureLevel < CLIENT_LEVEL) throw new DecodeError("unknown command type");
+  return envelope;
 }
 
 function writeBody(writer: ByteWriter, command: LockCommand): void {
@@ -98,6 +104,8 @@ function writeBody(writer: ByteWriter, command: LockCommand): void {
     case "fence":
       writeName(writer, command.resource);
       return writer.varint(command.token);
+    case "access":
+      return writeAccessChange(writer, command.change);
     default:
       unreachable(command);
   }
@@ -131,6 +139,8 @@ function readBody(reader: ByteReader): LockCommand {
       return { type, ingress: readPositive(reader), sequence: readPositive(reader) };
     case "fence":
       return { type, resource: readName(reader), token: reader.varint() };
+    case "access":
+      return { type, change: readAccessChange(reader) };
     default:
       return unreachable(type);
   }

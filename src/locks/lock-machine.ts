@@ -4,6 +4,8 @@ import { limits } from "../kernel/limits.ts";
 import { decodeRosterEntry, type Roster, rosterAfter } from "../kernel/roster.ts";
 import { type MachineRules, ReplicatedMachine } from "../machine/replicated-machine.ts";
 import { limitReached } from "../machine/types.ts";
+import { changeAccess, replaceAccessTokens } from "./access/commands.ts";
+import type { AccessTable, AccessToken } from "./access/table.ts";
 import { acquireAll, bundleHeld } from "./acquire-all.ts";
 import { acquire, lockHeld } from "./acquire.ts";
 import { cancelWait, retire, revokeGrant } from "./cancel.ts";
@@ -88,6 +90,16 @@ export class LockMachine extends ReplicatedMachine<LockTypes, LockState> {
   /** The members of the cache. */
   get roster(): Roster {
     return this.state.roster;
+  }
+
+  /** The bearer tokens of clients. */
+  get access(): AccessTable {
+    return this.state.access;
+  }
+
+  /** Voids all bearer tokens and adds one. Like {@link raiseGeneration}, it prepares the state for a new cluster. */
+  replaceAccessTokens(token: AccessToken): void {
+    replaceAccessTokens(this.state, token);
   }
 
   digest(): string {
@@ -211,6 +223,8 @@ function execute(state: LockState, operation: LockOperation, command: OwnLockCom
       return release(state, command);
     case "fence":
       return offerFence(state, command.resource, command.token);
+    case "access":
+      return changeAccess(state, operation, command.change);
     default:
       return unreachable(command);
   }

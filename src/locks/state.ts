@@ -4,6 +4,7 @@ import { emptyRoster } from "../kernel/roster.ts";
 import { Deadlines } from "../machine/deadlines.ts";
 import { type MachineLimits, MachineState, type MachineTypes } from "../machine/state.ts";
 import type { MachineOutcome } from "../machine/types.ts";
+import type { AccessTable } from "./access/table.ts";
 import { Fences } from "./fences.ts";
 import { hadNoEffect, type LockKey, LockKeys } from "./idempotency.ts";
 import { LockTable } from "./lock-table.ts";
@@ -48,6 +49,8 @@ export class LockState extends MachineState<LockTypes> {
   featureLevel = FIRST_FEATURE_LEVEL;
   /** The members of the cache. */
   roster = emptyRoster;
+  /** The bearer tokens of clients. All other tokens in this folder are fencing tokens. */
+  access: AccessTable = { revision: 0, tokens: [], adopted: [], confirmed: [] };
   tokenCounter = 0;
   /** Smaller tokens were issued before the last restore or recovery. */
   firstToken = 0;

@@ -50,6 +50,7 @@ export const changes = {
   featureLevel: 37,
   generation: 38,
   roster: 39,
+  access: 40,
 } as const;
 export type Change = (typeof changes)[keyof typeof changes];
 
@@ -99,6 +100,9 @@ function noteFields(notes: Transitions, result: LockResult): void {
       return;
     case "fenceAccepted":
       notes.note(changes.result, result.highest);
+      return;
+    case "accessChanged":
+      notes.note(changes.result, result.revision);
       return;
     case "error":
       noteError(notes, result);
@@ -187,6 +191,8 @@ function codeOf(result: LockResult): number {
       return 10;
     case "fenceAccepted":
       return 11;
+    case "accessChanged":
+      return 12;
     case "error":
       return errorCodes[result.code];
     default:

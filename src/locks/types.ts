@@ -1,4 +1,5 @@
 import type { CommandTraits, CommonCommand, Envelope, Refusal } from "../machine/types.ts";
+import type { AccessChange } from "./access/table.ts";
 
 /** Commands, results and views of the lock machine. Their snake_case wire forms are in `api/`. */
 
@@ -66,7 +67,9 @@ export type OwnLockCommand =
     }
   /** Releases all of the holder's permits. */
   | ({ readonly type: "releasePermits"; readonly semaphore: string } & ReleasedHold)
-  | { readonly type: "fence"; readonly resource: string; readonly token: number };
+  | { readonly type: "fence"; readonly resource: string; readonly token: number }
+  /** Changes the bearer tokens. From CLIENT_LEVEL on. */
+  | { readonly type: "access"; readonly change: AccessChange };
 
 export interface LockWish {
   readonly lock: string;
@@ -99,6 +102,7 @@ export const LOCK_TRAITS: CommandTraits<OwnLockCommand> = {
   release: { keyed: true, reserved: true },
   releasePermits: { keyed: true, reserved: true },
   fence: { keyed: true, reserved: false },
+  access: { keyed: false, reserved: true },
 };
 
 /** A holder or waiter as other clients see it. It never contains a session's secret id. */
@@ -188,6 +192,8 @@ export type LockResult =
     }
   | { readonly type: "cancelled" }
   | { readonly type: "fenceAccepted"; readonly highest: number }
+  /** The revision of the access table, or 0 if the command changed nothing. */
+  | { readonly type: "accessChanged"; readonly revision: number }
   | LockError;
 
 export type LockError =

@@ -144,6 +144,7 @@ function requestOf(
     }
     case "releasePermits":
       return { type: "releasePermits", semaphore: command.semaphore, ...meant(command) };
+    case "access":
     case "registerIngress":
     case "cancel":
     // Already split by `apart`.
@@ -193,6 +194,7 @@ function answerOf(command: LockCommand, result: LockResult): ClientAnswer | unde
     }
     case "cancelled":
       return { type: "nothing" };
+    case "accessChanged":
     case "registered":
     case "grantedAll":
       return undefined;

@@ -228,6 +228,8 @@ function granted(command: LockCommand): LockResult {
       return { type: "sessionOpened", session: command.session, name: "session-1", expiresInMs: command.ttlMs };
     case "closeSession":
       return { type: "sessionClosed", released: ["x"], releasedSemaphores: ["s"] };
+    case "access":
+      return { type: "accessChanged", revision: 1 };
     case "fence":
       return { type: "fenceAccepted", highest: command.token };
     case "keepalive":

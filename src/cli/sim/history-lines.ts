@@ -84,6 +84,7 @@ function requestOf(command: Command): { readonly operation: string; readonly inp
       return { operation: "sessions.close", input: { session: command.session } };
     case "fence":
       return { operation: "fences.check", input: { resource: command.resource, token: command.token } };
+    case "access":
     case "registerIngress":
     case "cancel":
       // Only nodes issue these commands.
@@ -180,6 +181,7 @@ function outputOf(command: Command, result: Exclude<Result, { type: "error" }>):
       return outputs.sessionClosedOutput(command.type === "closeSession" ? command.session : "", result);
     case "fenceAccepted":
       return { accepted: true, highest: result.highest };
+    case "accessChanged":
     case "registered":
     case "cancelled":
       return {};

@@ -4,6 +4,7 @@ import { readRoster, writeRoster } from "../../kernel/roster.ts";
 import type { BlockReader, BlockWriter, Pieces, Steps } from "../../kernel/snapshot-blocks.ts";
 import { readName } from "../../machine/codec.ts";
 import type { SnapshotCodec } from "../../machine/snapshot.ts";
+import { readAccessTable, writeAccessTable } from "../access/codec.ts";
 import { readId } from "../codec.ts";
 import type { LockIngress } from "../records.ts";
 import type { LockState, LockTypes } from "../state.ts";
@@ -25,10 +26,12 @@ import {
   writePermitQueues,
 } from "./waits.ts";
 
-export const LOCK_SNAPSHOT: SnapshotFormat = { magic: "MUFLOCKS", format: 1, of: "the lock machine" };
+/** Format 2 adds the access table. A cluster that has never had a token still writes format 1. */
+export const LOCK_SNAPSHOT: SnapshotFormat = { magic: "MUFLOCKS", format: 2, oldest: 1, of: "the lock machine" };
 
 export const lockSnapshot: SnapshotCodec<LockTypes, LockState> = {
   format: LOCK_SNAPSHOT,
+  formatOf: ({ access }) => (access.revision > 0 ? 2 : 1),
   writeCounters,
   readCounters,
   readNodeId: readId,
@@ -51,6 +54,7 @@ function* writeTables(out: BlockWriter, state: LockState, ingresses: readonly Lo
   yield* writeLockQueues(out, state, known);
   yield* writePermitQueues(out, state, known);
   yield* writeOrders(out, state, known);
+  if (state.access.revision > 0) yield* writeAccessTable(out, state.access);
   // An optional trailer, short enough for the last block. Without it, releases that have no cache can read the snapshot.
   if (state.roster.epoch > 0) writeRoster(out.bytes, state.roster);
 }
@@ -68,6 +72,7 @@ function* readTables(input: BlockReader, state: LockState, ingresses: readonly L
   yield* readLockQueues(input, draft, bundles);
   yield* readPermitQueues(input, draft);
   yield* readOrders(input, draft);
+  if (input.format >= 2) state.access = yield* readAccessTable(input);
   if (!input.isEmpty) state.roster = readRoster(input.bytes);
   draft.close();
 }

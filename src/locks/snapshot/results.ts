@@ -28,6 +28,8 @@ const TYPES: readonly (LockResult["type"] | WithToken)[] = [
   // From CORRECTIONS_LEVEL on.
   "releasedToken",
   "permitsReleasedToken",
+  // From CLIENT_LEVEL on.
+  "accessChanged",
 ];
 /** A release result that includes the released token. */
 type WithToken = "releasedToken" | "permitsReleasedToken";
@@ -85,6 +87,8 @@ export function* writeResult(out: BlockWriter, result: LockResult): Pieces {
       return yield* writeReleased(out, result.semaphore, result);
     case "fenceAccepted":
       return bytes.varint(result.highest);
+    case "accessChanged":
+      return bytes.varint(result.revision);
     case "error":
       return yield* writeError(out, result);
     default:
@@ -135,6 +139,8 @@ export function* readResult(input: BlockReader): Steps<LockResult> {
     }
     case "fenceAccepted":
       return { type, highest: bytes.varint() };
+    case "accessChanged":
+      return { type, revision: bytes.varint() };
     case "error":
       return yield* readError(input);
     default:

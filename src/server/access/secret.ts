@@ -1,4 +1,5 @@
 import { hash, randomBytes } from "node:crypto";
+import type { AccessToken } from "../../locks/access/table.ts";
 
 /** `mfk_`, a public id of 48 bits, and a secret of 256 bits. The prefix lets secret scanners find a leaked token. */
 const TOKEN = /^mfk_[0-9a-f]{12}_[0-9a-f]{64}$/;
@@ -23,4 +24,23 @@ export function hashToken(text: string): string {
 
 export function isWellFormed(text: string): boolean {
   return TOKEN.test(text);
+}
+
+/** The record of an admin token that comes from an access file, a restore or a recovery. */
+export function adminToken({ id, hash }: HashedToken, wallMs: number): AccessToken {
+  return {
+    id,
+    hash,
+    label: "admin",
+    role: "admin",
+    allow: [],
+    rate: 0,
+    createdAtMs: Math.floor(wallMs),
+    expiresAtMs: 0,
+  };
+}
+
+/** The headers with which a node passes its client's token on to another node. */
+export function bearerHeaders(token: string | undefined): Record<string, string> {
+  return token === undefined ? {} : { authorization: `Bearer ${token}` };
 }

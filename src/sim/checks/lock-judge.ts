@@ -230,6 +230,7 @@ export class LockJudge {
       case "acquireAll":
       case "acquirePermits":
       case "fence":
+      case "access":
         return;
     }
   }

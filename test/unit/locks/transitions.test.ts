@@ -1,5 +1,6 @@
 import { afterEach, describe, expect, test } from "bun:test";
 import { InvariantError } from "../../../src/kernel/assert.ts";
+import { CLIENT_LEVEL, encodeFeatureLevel } from "../../../src/kernel/feature-level.ts";
 import { limits } from "../../../src/kernel/limits.ts";
 import { LockMachine } from "../../../src/locks/lock-machine.ts";
 import { SESSION_EXPIRED } from "../../../src/locks/operations.ts";
@@ -8,6 +9,7 @@ import { type Change, changes } from "../../../src/locks/transitions.ts";
 import type { LockCommand } from "../../../src/locks/types.ts";
 import { TransitionHash } from "../../../src/machine/transition-hash.ts";
 import { CANCELLED, STALE_OPERATION } from "../../../src/machine/types.ts";
+import { adminToken } from "../../../src/server/access/secret.ts";
 import { acquire, acquireAll, acquirePermits, Harness, once, owner, session } from "./harness.ts";
 import { encodeEntry, type RandomEntry, logOfLevel } from "./random-log.ts";
 
@@ -115,7 +117,7 @@ describe("the state hash", () => {
     const places = new Map<Change, number>();
     const noted = notedBy(() => void new Replica(log));
     for (const [place, change] of noted.entries()) places.set(change, place);
-    const byNoEntryHere = ["undecodable", "generation"];
+    const byNoEntryHere = ["undecodable", "generation", "access"];
     const missing = Object.entries(changes).filter(
       ([name, change]) => !byNoEntryHere.includes(name) && !places.has(change),
     );
@@ -224,11 +226,19 @@ const kinds: Readonly<
     notes: ["cancelled", "unheld"],
   },
   fence: { command: { type: "fence", resource: "r", token: 7 }, notes: ["fenced"] },
+  access: {
+    command: {
+      type: "access",
+      change: { kind: "create", token: adminToken({ id: "1".repeat(12), hash: "2".repeat(64) }, 1) },
+    },
+    notes: ["access"],
+  },
 };
 
 describe.each(Object.entries(kinds))("%s", (type, { command, notes, before = [] }) => {
   const prepared = (): Harness => {
     const harness = new Harness();
+    if (type === "access") harness.entry("feature", encodeFeatureLevel(CLIENT_LEVEL));
     for (const earlier of before) harness.run(earlier);
     return harness;
   };

@@ -1,0 +1,102 @@
+import { expect, test } from "bun:test";
+import { encodeFeatureLevel } from "../../../src/kernel/feature-level.ts";
+import { limits } from "../../../src/kernel/limits.ts";
+import type { AccessChange, AccessToken } from "../../../src/locks/access/table.ts";
+import { encodeCommand } from "../../../src/locks/codec.ts";
+import { LockMachine } from "../../../src/locks/lock-machine.ts";
+import type { LockCommand, LockResult } from "../../../src/locks/types.ts";
+import { adminToken } from "../../../src/server/access/secret.ts";
+
+function apply(machine: LockMachine, kind: "command" | "feature", payload: Uint8Array): LockResult | undefined {
+  let result: LockResult | undefined;
+  machine.apply(
+    { index: machine.appliedIndex + 1, kind, leaseTimeMs: 0, payload },
+    (outcome) => (result = outcome.result),
+  );
+  return result;
+}
+
+function submit(machine: LockMachine, command: LockCommand): LockResult | undefined {
+  const sequence = machine.appliedIndex;
+  return apply(
+    machine,
+    "command",
+    encodeCommand({ ingress: 1, sequence, floor: sequence, idempotencyKey: undefined, command }),
+  );
+}
+
+function machineAfter(level: number, ...changes: AccessChange[]): LockMachine {
+  const machine = new LockMachine();
+  apply(machine, "feature", encodeFeatureLevel(level));
+  submit(machine, { type: "registerIngress", node: "node1" });
+  for (const change of changes) submit(machine, { type: "access", change });
+  return machine;
+}
+
+function restored(machine: LockMachine): LockMachine {
+  const copy = new LockMachine();
+  const restoration = copy.restore();
+  for (const piece of machine.snapshot()) restoration.take(piece);
+  restoration.finish();
+  return copy;
+}
+
+function tokenOf(number: number): AccessToken {
+  return adminToken({ id: String(number).padStart(12, "0"), hash: String(number).padStart(64, "0") }, 1);
+}
+
+const token = tokenOf(0);
+
+test("below level 7 a token command is undecodable, and snapshots keep format 1 until there is a token", () => {
+  const machines = [
+    machineAfter(6, { kind: "create", token }),
+    machineAfter(7),
+    machineAfter(7, { kind: "create", token }),
+  ];
+  expect(machines.map((machine) => machine.undecodable)).toEqual([1, 0, 0]);
+  expect(machines.map((machine) => Buffer.concat([...machine.snapshot()]).readUInt32LE(8))).toEqual([1, 1, 2]);
+});
+
+test("an adopted token does not return after its revocation, a snapshot or a restore", () => {
+  const machine = restored(machineAfter(7, { kind: "adopt", token }, { kind: "revoke", id: token.id }));
+  machine.replaceAccessTokens(tokenOf(1));
+  submit(machine, { type: "access", change: { kind: "adopt", token } });
+  expect(machine.access.tokens).toEqual([tokenOf(1)]);
+});
+
+test("each field of a token enters the state hash and the digest", () => {
+  const variants: Partial<AccessToken>[] = [
+    {},
+    { id: tokenOf(1).id },
+    { hash: tokenOf(1).hash },
+    { label: "b" },
+    { role: "reader" },
+    { allow: ["locks:a"] },
+    { rate: 1 },
+    { createdAtMs: 2 },
+    { expiresAtMs: 2 },
+  ];
+  const machines = variants.map((fields) => machineAfter(7, { kind: "create", token: { ...token, ...fields } }));
+  expect(new Set(machines.flatMap((machine) => [machine.stateHash(), machine.digest()])).size).toBe(
+    2 * variants.length,
+  );
+});
+
+test("a full table of the largest tokens survives a snapshot, and still adopts an admin token", () => {
+  const allow = Array<string>(limits.maxTokenGrants).fill("locks:".padEnd(limits.maxGrantBytes, "x"));
+  const creations = Array.from({ length: limits.maxAccessTokens }, (_, i): AccessChange => ({
+    kind: "create",
+    token: { ...tokenOf(i + 1), allow },
+  }));
+  const machine = machineAfter(7, ...creations, { kind: "confirm", revision: 5 });
+  expect(submit(machine, { type: "access", change: { kind: "create", token } })).toMatchObject({
+    limit: "maxAccessTokens",
+  });
+  expect(submit(machine, { type: "access", change: { kind: "adopt", token } })).toMatchObject({ revision: 1001 });
+  const copy = restored(machine);
+  expect([copy.access, copy.stateHash(), copy.digest()]).toEqual([
+    machine.access,
+    machine.stateHash(),
+    machine.digest(),
+  ]);
+});

@@ -105,6 +105,10 @@ const tokensAboveFlag = {
   placeholder: "N",
 } as const;
 
+const keepAccessTokensFlag = switchFlag(
+  "Keep the clients' tokens, even those revoked later, instead of printing a new admin token",
+);
+
 function parseToken(input: string): number {
   const token = /^\d{1,16}$/.test(input) ? Number(input) : Number.NaN;
   if (token <= MAX_EARLIER_TOKEN) return token;
@@ -129,7 +133,7 @@ function nodeAndData(flags: DataFlags, environment: Environment): NewNode {
 
 /** Describes a new cluster and the commands that start its nodes. @param program see {@link programName} */
 function foundedText(
-  { path, identity, generation, tokenFloor, unnoted }: Founded,
+  { path, identity, generation, tokenFloor, unnoted, adminToken }: Founded,
   listen: HostPort,
   program: string,
 ): string {
@@ -141,6 +145,9 @@ function foundedText(
     `cluster   ${clusterName}, with a new id ${clusterId}: nodes of the old one are refused`,
     `tokens    generation ${generation}: new tokens start above ${tokenFloor}, which no old token exceeds`,
     ...(unnoted === undefined ? [] : [unnotedText(unnoted)]),
+    ...(adminToken === undefined
+      ? []
+      : ["access    all client tokens are void. This new admin token is not shown again:", `          ${adminToken}`]),
     `data      ${path}`,
     "",
     "The cluster has one node. Start it:",
@@ -167,7 +174,7 @@ function countsText({ locks, semaphores, sessions, fences, holds }: Founded["cou
     .join(", ");
 }
 
-function foundedJson({ path, identity, generation, tokenFloor, point, counts }: Founded): object {
+function foundedJson({ path, identity, generation, tokenFloor, point, counts, adminToken }: Founded): object {
   return {
     cluster: identity.clusterName,
     cluster_id: identity.clusterId,
@@ -175,6 +182,7 @@ function foundedJson({ path, identity, generation, tokenFloor, point, counts }: 
     data: path,
     generation,
     token_floor: tokenFloor,
+    ...(adminToken !== undefined && { admin_token: adminToken }),
     last_index: point.index,
     last_term: point.term,
     ...counts,
@@ -184,6 +192,7 @@ function foundedJson({ path, identity, generation, tokenFloor, point, counts }: 
 interface RestoreFlags extends DataFlags {
   readonly cluster?: string;
   readonly tokensAbove?: number;
+  readonly keepAccessTokens: boolean;
   readonly json: boolean;
 }
 
@@ -204,7 +213,7 @@ export const restoreCommand = buildCommand<RestoreFlags, [file: string], CliCont
     ],
     json:
       "{cluster, cluster_id, node_id, data, generation, token_floor, last_index, last_term, locks, semaphores, " +
-      "holds, waiters, sessions, fences, taken_at, version}",
+      "holds, waiters, sessions, fences, taken_at, version}, and admin_token if client tokens were voided",
     exitCodes: "0 restored, 65 not a valid backup for this version, 78 --data is not empty, in use or on a full disk",
   }),
   parameters: {
@@ -216,14 +225,18 @@ export const restoreCommand = buildCommand<RestoreFlags, [file: string], CliCont
       ...dataFlags,
       cluster: nameFlag("--cluster", "Name of the new cluster (default: unchanged)", "NAME"),
       tokensAbove: tokensAboveFlag,
+      keepAccessTokens: keepAccessTokensFlag,
       json: jsonFlag,
     },
   },
-  async func({ cluster: clusterName, tokensAbove, json, ...flags }, file) {
+  async func({ cluster: clusterName, tokensAbove, keepAccessTokens, json, ...flags }, file) {
     const { nodeId, dataDirectory, listen } = nodeAndData(flags, this.environment);
     const bar = progressBar(this.process.stderr, "bytes");
     try {
-      const restored = await restoreBackup({ file, dataDirectory, nodeId, clusterName, tokensAbove }, bar.update);
+      const restored = await restoreBackup(
+        { file, dataDirectory, nodeId, clusterName, tokensAbove, keepAccessTokens },
+        bar.update,
+      );
       bar.end();
       const { backup, counts, point } = restored;
       const takenAt = new Date(backup.wallMs).toISOString();
@@ -245,6 +258,7 @@ interface RecoverFlags extends DataFlags {
   readonly fromSurvivor: boolean;
   readonly acceptLoss: boolean;
   readonly tokensAbove?: number;
+  readonly keepAccessTokens: boolean;
   readonly json: boolean;
 }
 
@@ -273,10 +287,11 @@ export const recoverCommand = buildCommand<RecoverFlags, [], CliContext>({
       ...dataFlags,
       acceptLoss: switchFlag("Recover even though acknowledged operations may be lost"),
       tokensAbove: tokensAboveFlag,
+      keepAccessTokens: keepAccessTokensFlag,
       json: jsonFlag,
     },
   },
-  async func({ fromSurvivor, acceptLoss, tokensAbove, json, ...flags }) {
+  async func({ fromSurvivor, acceptLoss, tokensAbove, keepAccessTokens, json, ...flags }) {
     if (!fromSurvivor) {
       throw new CliError("usage", "--from-survivor is missing: it is the only recovery mode.");
     }
@@ -291,7 +306,7 @@ export const recoverCommand = buildCommand<RecoverFlags, [], CliContext>({
         this.process.exitCode = exitCode.failure;
         return;
       }
-      const recovered = await recoverSurvivor(dataDirectory, bar.update, { tokensAbove });
+      const recovered = await recoverSurvivor(dataDirectory, bar.update, { tokensAbove, keepAccessTokens });
       bar.end();
       const { keptAt, point, counts } = recovered;
       const { index, term } = point;

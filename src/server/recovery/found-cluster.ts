@@ -18,6 +18,7 @@ import type { SegmentedLog } from "../../wal/log.ts";
 import { openLog } from "../../wal/open-log.ts";
 import type { LogRecord } from "../../wal/records.ts";
 import { SnapshotWriter } from "../../wal/snapshot-writer.ts";
+import { adminToken, generateToken } from "../access/secret.ts";
 import { CONTROL_GROUP } from "../group-kinds.ts";
 
 /** Reports the progress of a step. `total` may be an estimate. */
@@ -63,6 +64,8 @@ export interface Founded {
   /** The error code if the token floor could not be recorded for the next restore from the same source. */
   readonly unnoted?: string | undefined;
   readonly counts: LockMachine["counts"];
+  /** The only valid bearer token, if those of the old cluster were voided. */
+  readonly adminToken?: string | undefined;
 }
 
 /** The largest token that still leaves room for a new generation above it. */
@@ -91,6 +94,18 @@ export function raiseTokens({ machine, shards }: States, wallMs: number, highest
   throw new StartError(
     "The cluster has used up its token generations and cannot be restored or recovered again: create a new cluster without this state.",
   );
+}
+
+/**
+ * Voids all bearer tokens. ↯ The state predates a revocation, and the new cluster accepts the revoked token again.
+ *
+ * @returns a new admin token, or undefined if the old cluster never had tokens
+ */
+export function voidAccessTokens(machine: LockMachine, wallMs: number): string | undefined {
+  if (machine.access.revision === 0) return undefined;
+  const token = generateToken();
+  machine.replaceAccessTokens(adminToken(token, wallMs));
+  return token.text;
 }
 
 /**

@@ -19,6 +19,7 @@ import {
   noteToken,
   type Progress,
   raiseTokens,
+  voidAccessTokens,
 } from "./found-cluster.ts";
 import { readSurvivor, type SurvivingGroup, type Survivor } from "./survivor.ts";
 
@@ -51,6 +52,8 @@ export interface RecoverOptions {
   readonly wallMs?: number;
   /** See `RestoreOptions`. */
   readonly tokensAbove?: number | undefined;
+  /** See `RestoreOptions`. */
+  readonly keepAccessTokens?: boolean | undefined;
   /** See `RestoreOptions`. */
   readonly machineFor?: MachineFor | undefined;
 }
@@ -104,13 +107,14 @@ export async function recoverSurvivor(
 async function recoverLocked(
   path: string,
   progress: Progress,
-  { wallMs = systemClock.wallMs(), tokensAbove = 0, machineFor }: RecoverOptions,
+  { wallMs = systemClock.wallMs(), tokensAbove = 0, keepAccessTokens = false, machineFor }: RecoverOptions,
 ): Promise<Recovered> {
   const lock = lockSurvivor(path);
   try {
     const survivor = readSurvivor(path, progress, machineFor);
     const note = join(path, NOTE);
     raiseTokens(survivor, wallMs, Math.max(tokensAbove, notedToken(note)));
+    const adminToken = keepAccessTokens ? undefined : voidAccessTokens(survivor.machine, wallMs);
     const directory = new NewDataDirectory(path + ASIDE);
     try {
       const founded = await foundCluster(directory, inheritedFrom(survivor), progress);
@@ -119,7 +123,7 @@ async function recoverLocked(
       rename(path, () => moveDirectory(path, keptAt));
       directory.moveTo(path);
       directory.finish();
-      return { ...founded, unnoted, path, keptAt };
+      return { ...founded, unnoted, adminToken, path, keptAt };
     } finally {
       directory.close();
     }

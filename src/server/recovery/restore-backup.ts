@@ -19,6 +19,7 @@ import {
   noteToken,
   type Progress,
   raiseTokens,
+  voidAccessTokens,
 } from "./found-cluster.ts";
 
 export interface RestoreOptions {
@@ -30,6 +31,8 @@ export interface RestoreOptions {
   readonly clusterName: string | undefined;
   /** The largest fencing token that resources are known to have seen. All new tokens will be larger. */
   readonly tokensAbove?: number | undefined;
+  /** Keeps the bearer tokens instead of voiding them. */
+  readonly keepAccessTokens?: boolean | undefined;
   /** Defaults to the system clock. */
   readonly wallMs?: number;
   /** Defaults to the standard machine for each group number. */
@@ -67,6 +70,7 @@ export async function restoreBackup(options: RestoreOptions, progress: Progress)
   const backup = readBackup(file, progress, machineFor);
   const note = file + NOTE;
   raiseTokens(backup, wallMs, Math.max(tokensAbove, notedToken(note)));
+  const adminToken = options.keepAccessTokens === true ? undefined : voidAccessTokens(backup.machine, wallMs);
   const directory = new NewDataDirectory(dataDirectory);
   try {
     const { head, snapshot, machine, shards } = backup;
@@ -79,7 +83,7 @@ export async function restoreBackup(options: RestoreOptions, progress: Progress)
     // Record the floor before a node can start and issue tokens.
     const unnoted = noteToken(note, founded.tokenFloor);
     directory.finish();
-    return { ...founded, unnoted, backup: head };
+    return { ...founded, unnoted, adminToken, backup: head };
   } finally {
     directory.close();
   }

@@ -11,10 +11,17 @@ async function documentOf(url: string): Promise<ApiDocument> {
   return (await (await fetch(`${url}/openapi.json`)).json()) as ApiDocument;
 }
 
-await using cluster = await ProcessCluster.start({ size: 3, program: sourceProgram, ledger: true, flags: ["--chaos"] });
+await using cluster = await ProcessCluster.start({
+  size: 3,
+  program: sourceProgram,
+  ledger: true,
+  tokens: "require",
+  flags: ["--chaos"],
+});
 const [first = ""] = cluster.ids;
-const examples = await tourOf(cluster.url(first), await documentOf(cluster.url(first)));
-let text = JSON.stringify(examples, null, 2);
+const examples = await tourOf(cluster.url(first), await documentOf(cluster.url(first)), cluster.adminToken);
+// The example token is revoked, but a secret scanner would still report it.
+let text = JSON.stringify(examples, null, 2).replace(/(mfk_\w{12}_)\w{64}/, "$1…");
 for (const [index, { clientPort, peerPort }] of cluster.nodes.entries()) {
   text = text.replaceAll(String(clientPort), String(8001 + index)).replaceAll(String(peerPort), String(9001 + index));
 }

@@ -21,7 +21,7 @@ const FILES = {
   queues: /^(queues|schedules)\./,
   cache: /^cache\./,
   ledger: /^ledger\./,
-  cluster: /^(cluster|node)\./,
+  cluster: /^(cluster|node|tokens)\./,
 };
 
 /** The generated files by path, formatted. */

@@ -13,6 +13,7 @@ import { routedPath, shownPattern } from "./input.ts";
 import { lockRoutes } from "./locks.ts";
 import { pbftRoutes } from "./pbft.ts";
 import { queueRoutes } from "./queues.ts";
+import { tokenRoutes } from "./tokens.ts";
 
 /**
  * Builds the HTTP application; `app.fetch(request, server)` serves one request.
@@ -22,9 +23,10 @@ import { queueRoutes } from "./queues.ts";
  * Web-standard interfaces, so the edge gateway runs it too.
  */
 export function createApp(options: ApplicationOptions): Hono<HttpEnv> {
-  const { run, status, metrics, backups, assets, statistics = new HttpStatistics() } = options;
+  const { access, status, metrics, backups, assets, statistics = new HttpStatistics() } = options;
+  const run = access?.guard(options.run) ?? options.run;
   const guard = createGuard(options.allowedHosts);
-  const tools: EndpointTools = { run, guard, statistics, withoutHead: new Set(), served: [] };
+  const tools: EndpointTools = { run, guard, access, statistics, withoutHead: new Set(), served: [] };
   const api = new Hono<HttpEnv>({ getPath: routedPath });
   operationRoutes(api, tools, options.cache);
   if (backups !== undefined) backupRoutes(api, tools, backups);
@@ -57,7 +59,8 @@ export function createApp(options: ApplicationOptions): Hono<HttpEnv> {
   if (options.cache !== undefined) {
     const { fetch } = app;
     const fastPath = new CacheFastPath(tools, options.cache, { fetch, refuse });
-    app.fetch = (request, ...rest) => fastPath.answer(request) ?? fetch(request, ...rest);
+    app.fetch = (request, ...rest) =>
+      fastPath.answer(request, rest[0] as HttpEnv["Bindings"] | undefined) ?? fetch(request, ...rest);
   }
   return app;
 }
@@ -69,6 +72,7 @@ export function operationRoutes(api: Hono<HttpEnv>, tools: EndpointTools, cache:
   if (cache !== undefined) cacheRoutes(api, tools, cache);
   pbftRoutes(api, tools);
   clusterRoutes(api, tools);
+  tokenRoutes(api, tools);
 }
 
 /** Treats `/v1/` as `/v1`, where Hono mounts the root route. */

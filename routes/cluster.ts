@@ -47,7 +47,17 @@ export function backupRoutes(
   const handlers = endpoint(tools, BackupQuery, "GET", pattern, { withoutHead: true }, async (c, { group }) => {
     c.env?.timeout?.(c.req.raw, SILENCE_SECONDS);
     const headers = { "Content-Type": "application/octet-stream", "Cache-Control": "no-store" };
-    return c.body(await backups.open(c.req.raw.signal, group), 200, headers);
+    const requester = c.get("requester");
+    const stream = await backups.open(c.req.raw.signal, group, requester?.token);
+    if (requester?.rights === undefined) return c.body(stream, 200, headers);
+    // A download can outlast its token.
+    const whileAllowed = new TransformStream<Uint8Array, Uint8Array>({
+      transform(bytes, controller) {
+        tools.access?.recheck("cluster.backup", requester);
+        controller.enqueue(bytes);
+      },
+    });
+    return c.body(stream.pipeThrough(whileAllowed), 200, headers);
   });
   api.get(pattern, ...handlers);
 }

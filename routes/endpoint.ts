@@ -8,11 +8,13 @@ import type { Operation, OperationInput } from "../src/api/operation.ts";
 import { assert } from "../src/kernel/assert.ts";
 import { limits } from "../src/kernel/limits.ts";
 import { utf8Length } from "../src/kernel/utf8.ts";
+import type { AccessGate, Requester } from "../src/server/access/gate.ts";
+import { type Fields, routeName } from "../src/server/access/policy.ts";
 import type { RequestControls } from "../src/server/application.ts";
 import type { HttpStatistics } from "../src/server/http-statistics.ts";
 import type { RunContext } from "../src/server/operations/handler.ts";
 import type { Run } from "../src/server/run.ts";
-import type { Guard } from "./guard.ts";
+import { bearerToken, type Guard } from "./guard.ts";
 import {
   add,
   hasBody,
@@ -31,11 +33,15 @@ import {
 /** What the HTTP server passes with each request. Serverless platforms pass none of it. */
 export interface HttpEnv extends Env {
   Bindings: Partial<RequestControls>;
+  /** Set only on a node that checks tokens. */
+  Variables: { requester?: Requester };
 }
 
 export interface EndpointTools {
   readonly run: Run;
   readonly guard: Guard;
+  /** Undefined if the node does not check tokens. Otherwise `run` is already guarded by it. */
+  readonly access?: AccessGate | undefined;
   readonly statistics: HttpStatistics;
   /** Patterns whose GET has side effects. They reject HEAD, which Hono would serve through GET. */
   readonly withoutHead: Set<string>;
@@ -119,11 +125,11 @@ export function serve<O extends Operation>(
     if (operation.insteadOfKey !== undefined) refuseKey(c.req.raw, operation.insteadOfKey);
     const wait = waitMs?.(input) ?? 0;
     if (wait > 0) c.env?.timeout?.(c.req.raw, Math.ceil(wait / 1000) + SLACK_SECONDS);
-    const reply = await tools.run(operation, input, new HttpContext(c.req.raw, tools.statistics));
+    const reply = await tools.run(operation, input, contextOf(c, tools, wait > 0));
     const output = isOfFirstRelease(c.req.raw.headers) ? asInFirstRelease(operation.name, reply) : reply;
     return new Response(options.keepsJson === true ? printJson(output) : JSON.stringify(output), init);
   };
-  const handlers = endpoint<O["input"]>(tools, operation.input, method, pattern, options, respond);
+  const handlers = chain<O["input"]>(tools, operation.name, operation.input, method, pattern, options, respond);
   api.on(method, pattern, ...handlers);
   // Report an empty name as an invalid name rather than an unknown path.
   if (/\/:\w+$/.test(pattern)) api.on(method, pattern.slice(0, pattern.lastIndexOf("/") + 1), ...handlers);
@@ -131,7 +137,9 @@ export function serve<O extends Operation>(
 
 type Respond<Input> = (c: Context<HttpEnv>, input: Input) => Promise<Response>;
 
-/** The Hono chain of one route: a middleware that admits, validates and counts the request, then the handler. */
+type Chain<Input> = [MiddlewareHandler<HttpEnv>, Handler<HttpEnv, string, { out: { param: Input } }>];
+
+/** The chain of a route that builds its own response. The access policy applies to it as to an operation. */
 export function endpoint<Schema extends z.ZodType>(
   tools: EndpointTools,
   schema: Schema,
@@ -139,8 +147,26 @@ export function endpoint<Schema extends z.ZodType>(
   pattern: string,
   options: RouteOptions,
   respond: Respond<z.output<Schema>>,
-): [MiddlewareHandler<HttpEnv>, Handler<HttpEnv, string, { out: { param: z.output<Schema> } }>] {
-  const { guard, statistics, withoutHead } = tools;
+): Chain<z.output<Schema>> {
+  const { access } = tools;
+  const name = routeName(method, pattern);
+  if (access === undefined) return chain(tools, name, schema, method, pattern, options, respond);
+  return chain(tools, name, schema, method, pattern, options, (c, input) =>
+    access.serve(name, c.get("requester"), input as Fields, () => respond(c, input)),
+  );
+}
+
+/** The Hono chain of one route: a middleware that admits, validates and counts the request, then the handler. */
+function chain<Schema extends z.ZodType>(
+  tools: EndpointTools,
+  name: string,
+  schema: Schema,
+  method: string,
+  pattern: string,
+  options: RouteOptions,
+  respond: Respond<z.output<Schema>>,
+): Chain<z.output<Schema>> {
+  const { guard, access, statistics, withoutHead } = tools;
   const route = statistics.route(method, shownPattern(pattern));
   const takesBody = method !== "GET";
   const maxInFlight = (options.reserved ?? false) === false ? UNRESERVED_REQUESTS : limits.maxPendingRequests;
@@ -155,6 +181,10 @@ export function endpoint<Schema extends z.ZodType>(
     statistics.inFlight++;
     try {
       guard(request, needsHost);
+      if (access !== undefined) {
+        const requester = access.authenticate(name, bearerToken(request), () => c.env?.addressOf?.(request));
+        c.set("requester", requester instanceof Promise ? await requester : requester);
+      }
       if (refusesHead && request.method === "HEAD") {
         throw new ApiError("method_not_allowed", { details: { allow: method } });
       }
@@ -232,6 +262,7 @@ class HttpContext implements RunContext {
   constructor(
     readonly request: Request,
     private readonly statistics: HttpStatistics,
+    readonly requester: Requester | undefined,
   ) {}
 
   get isBusy(): boolean {
@@ -249,6 +280,31 @@ class HttpContext implements RunContext {
   get signal(): AbortSignal {
     return this.request.signal;
   }
+}
+
+/** The context of a wait that also ends with its token. */
+class CancellableContext extends HttpContext {
+  private readonly controller = new AbortController();
+
+  constructor(request: Request, statistics: HttpStatistics, requester: Requester) {
+    super(request, statistics, requester);
+    if (request.signal.aborted) this.cancel();
+    else request.signal.addEventListener("abort", () => this.cancel());
+  }
+
+  override get signal(): AbortSignal {
+    return this.controller.signal;
+  }
+
+  cancel(): void {
+    this.controller.abort();
+  }
+}
+
+function contextOf(c: Context<HttpEnv>, { access, statistics }: EndpointTools, mayWait: boolean): RunContext {
+  const requester = access && c.get("requester");
+  if (mayWait && requester?.rights !== undefined) return new CancellableContext(c.req.raw, statistics, requester);
+  return new HttpContext(c.req.raw, statistics, requester);
 }
 
 /** Turns validation issues into one error that names the first ten invalid fields. */
@@ -275,6 +331,11 @@ export function errorResponse(error: ApiError): Response {
 
 function headersOf(error: ApiError): Record<string, string> {
   if (error.code === "method_not_allowed") return { Allow: String(error.details?.["allow"]) };
+  if (error.code === "unauthorized") {
+    // A request without a token gets no error code (RFC 6750 §3.1).
+    const fault = error.details?.["reason"] === "missing" ? "" : ', error="invalid_token"';
+    return { ...NO_STORE, "WWW-Authenticate": `Bearer realm="mufakat"${fault}` };
+  }
   // The rest of the body is unread, so the connection cannot be reused.
   if (error.code === "too_large") return { Connection: "close" };
   return suggestsRetry(error) ? { ...NO_STORE, "Retry-After": RETRY_AFTER_SECONDS } : NO_STORE;

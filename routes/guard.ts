@@ -52,6 +52,12 @@ export function createGuard(allowedHosts: readonly string[]): Guard {
   };
 }
 
+/** Another scheme counts as no token, since a proxy in front of the node may use it. */
+export function bearerToken({ headers }: Request): string | undefined {
+  const value = headers.get("authorization");
+  return value !== null && /^bearer(?: |$)/i.test(value) ? value.slice("bearer ".length).trimStart() : undefined;
+}
+
 function foreignHost(host: string): ApiError {
   const message =
     host === ""

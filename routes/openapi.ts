@@ -2,6 +2,8 @@ import { z } from "zod";
 import { BackupQuery, MetricsQuery } from "../src/api/cluster.ts";
 import { type ErrorCode, errorCodes } from "../src/api/errors.ts";
 import { examples } from "../src/api/examples.ts";
+import { assert } from "../src/kernel/assert.ts";
+import { policy } from "../src/server/access/policy.ts";
 import { version } from "../src/server/version.ts";
 import type { ServedOperation } from "./endpoint.ts";
 import { shownPattern } from "./input.ts";
@@ -13,6 +15,17 @@ export type Schema = Readonly<Record<string, unknown>> & {
 
 /** Errors that any request can return. */
 const COMMON: readonly ErrorCode[] = ["bad_request", "forbidden", "too_large", "limit", "internal"];
+
+/** Errors of any request that needs a token. */
+const OF_TOKENS: readonly ErrorCode[] = ["unauthorized", "no_leader"];
+
+const TOKEN_SCHEME = {
+  type: "http",
+  scheme: "bearer",
+  description:
+    "A token from `mufakat token create`. Each role includes those before it: reader, writer, operator, admin. " +
+    "A node with `--tokens off` needs none.",
+};
 
 const errorBody = {
   type: "object",
@@ -84,7 +97,11 @@ export function openApi(served: readonly ServedOperation[]) {
     },
     servers: [{ url: "/" }],
     paths,
-    components: { schemas: { Error: errorBody }, examples: refusalExamples() },
+    components: {
+      securitySchemes: { token: TOKEN_SCHEME },
+      schemas: { Error: errorBody },
+      examples: refusalExamples(),
+    },
   };
 }
 
@@ -142,6 +159,7 @@ function described({ method, operation, options }: ServedOperation, path: string
   return {
     operationId: operation.name,
     summary: operation.summary,
+    ...describedAccess(operation.name),
     tags: [operation.name.split(".")[0]],
     ...(parameters.length + headers.length === 0 ? {} : { parameters: [...parameters, ...headers] }),
     ...(asBody ? { requestBody: requestBody(input, others, { whole, mediaType }, example?.input) } : {}),
@@ -151,7 +169,7 @@ function described({ method, operation, options }: ServedOperation, path: string
         content: { ...json(output, example?.output), ...(options.otherReply !== undefined && { "*/*": {} }) },
       },
       ...unchanged,
-      ...refusals(operation.errors),
+      ...refusals(operation.name, operation.errors),
     },
   };
 }
@@ -164,8 +182,19 @@ function describedStream({ operationId, summary, query, mediaTypes, errors }: St
   }));
   const content = Object.fromEntries(mediaTypes.map((type) => [type, {}]));
   const tags = [operationId.split(".")[0]];
-  const responses = { 200: { description: "Done.", content }, ...refusals(errors) };
-  return { operationId, summary, tags, parameters, responses };
+  const responses = { 200: { description: "Done.", content }, ...refusals(operationId, errors) };
+  return { operationId, summary, ...describedAccess(operationId), tags, parameters, responses };
+}
+
+function describedAccess(name: string): object {
+  const rule = policy.get(name);
+  assert(rule !== undefined, `the access policy has no rule for ${name}`);
+  const { role, scope, raised } = rule;
+  if (role === "none") return { description: "Needs no token.", security: [] };
+  const grant =
+    scope === "status" ? "" : scope === "all" ? " and an unrestricted token" : ` and access to \`${scope}\``;
+  const more = raised === undefined ? "" : ` ${raised.what} needs the role \`${raised.role}\`.`;
+  return { description: `Needs the role \`${role}\`${grant}.${more}`, security: [{ token: [role] }] };
 }
 
 function requestBody(
@@ -183,8 +212,8 @@ function requestBody(
 }
 
 /** One response per status, listing every error code with that status. */
-function refusals(own: readonly ErrorCode[]): Record<string, object> {
-  const codes = [...new Set([...own, ...COMMON])];
+function refusals(name: string, own: readonly ErrorCode[]): Record<string, object> {
+  const codes = [...new Set([...own, ...COMMON, ...(policy.get(name)?.role === "none" ? [] : OF_TOKENS)])];
   const byStatus = Map.groupBy(codes, (code) => errorCodes[code].status);
   const responses = [...byStatus].map(([status, sharing]) => {
     const shown = sharing.map((code) => [code, { $ref: `#/components/examples/${code}` }]);

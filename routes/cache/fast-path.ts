@@ -3,13 +3,16 @@ import { limits } from "../../src/kernel/limits.ts";
 import type { CacheApi } from "../../src/server/cache/cache-api.ts";
 import type { RouteStatistics } from "../../src/server/http-statistics.ts";
 import { keptValue } from "../../src/server/operations/cache.ts";
-import { countedStatus, type EndpointTools, UNRESERVED_REQUESTS } from "../endpoint.ts";
+import { countedStatus, type EndpointTools, type HttpEnv, UNRESERVED_REQUESTS } from "../endpoint.ts";
+import { bearerToken } from "../guard.ts";
 import { bodyFields } from "../input.ts";
 import { entryHeaders, entryReply, entryText, writtenReply } from "./entry-reply.ts";
 
+type Controls = HttpEnv["Bindings"] | undefined;
+
 /** The router and its error handler, which the fast path falls back on. */
 export interface Application {
-  fetch(request: Request): Response | Promise<Response>;
+  fetch(request: Request, controls: Controls): Response | Promise<Response>;
   refuse(error: unknown, endpoint: () => string): Response;
 }
 
@@ -38,18 +41,19 @@ export class CacheFastPath {
   }
 
   /** @returns undefined if the request must go through the router */
-  answer(request: Request): Response | Promise<Response> | undefined {
+  answer(request: Request, controls: Controls): Response | Promise<Response> | undefined {
     const { method } = request;
     if (method !== "GET" && method !== "POST") return undefined;
     const key = plainKey(request.url);
     if (key === undefined) return undefined;
     const startMs = performance.now();
-    return method === "GET" ? this.read(request, key, startMs) : this.write(request, key, startMs);
+    return method === "GET" ? this.read(request, key, startMs) : this.write(request, key, startMs, controls);
   }
 
   private read(request: Request, key: string, startMs: number): Response | Promise<Response> | undefined {
     const { headers } = request;
     if (headers.has("if-none-match") || headers.has("if-match") || !this.isAllowed(request)) return undefined;
+    if (this.tools.access?.admits("cache.read", bearerToken(request), { key }) === false) return undefined;
     const { cache, reads } = this;
     const reply = readyReply(cache, key) ?? this.printed(key);
     if (reply === undefined) return this.isFree ? this.readElsewhere(request, key, startMs) : undefined;
@@ -81,23 +85,28 @@ export class CacheFastPath {
     return response;
   }
 
-  private write(request: Request, key: string, startMs: number): Promise<Response> | undefined {
+  private write(request: Request, key: string, startMs: number, controls: Controls): Promise<Response> | undefined {
     const { headers } = request;
     const length = Number(headers.get("content-length") ?? 0);
     const isPlain = length > 0 && length <= limits.maxBodyBytes && !WRITE_HEADERS.some((name) => headers.has(name));
-    return isPlain && this.isFree && this.isAllowed(request) ? this.writeBody(request, key, startMs) : undefined;
+    if (!isPlain || !this.isFree || !this.isAllowed(request)) return undefined;
+    return this.tools.access?.knows(bearerToken(request)) === false
+      ? undefined
+      : this.writeBody(request, key, startMs, controls);
   }
 
-  private async writeBody(request: Request, key: string, startMs: number): Promise<Response> {
+  private async writeBody(request: Request, key: string, startMs: number, controls: Controls): Promise<Response> {
     const { cache, writes, tools, application } = this;
     let response: Response;
     tools.statistics.inFlight++;
     try {
       const body = await request.arrayBuffer();
       const data = plainData(new Uint8Array(body));
-      if (data === undefined) {
+      // The token is checked after the body, which a client could delay until after a revocation.
+      if (data === undefined || tools.access?.admits("cache.write", bearerToken(request), { key }) === false) {
         // The body is consumed, so the router gets a copy of the request. The route records it in the metrics.
-        return await application.fetch(new Request(request.url, { method: "POST", headers: request.headers, body }));
+        const copy = new Request(request.url, { method: "POST", headers: request.headers, body });
+        return await application.fetch(copy, { addressOf: () => controls?.addressOf?.(request) });
       }
       const asked = cache.backend.write(key, keptValue(data, "application/json"));
       const written = asked instanceof Promise ? await cache.explained(asked) : asked;

@@ -14,6 +14,7 @@ export interface OfferedOperation {
 /** One request of a connection, from its arrival until its reply is written. */
 export class Call implements RunContext {
   idempotencyKey: string | undefined;
+  requester: RunContext["requester"];
   timer: ReturnType<typeof setTimeout> | undefined;
   /** The reply. The status is 0 until there is one. */
   status = 0;

@@ -2,6 +2,8 @@ import { closeCodes, RequestOptions, stoppingError } from "../../src/api/connect
 import { ApiError, errorCodes } from "../../src/api/errors.ts";
 import { shownName } from "../../src/api/names.ts";
 import { limits } from "../../src/kernel/limits.ts";
+import { utf8Length } from "../../src/kernel/utf8.ts";
+import type { Requester, Watch } from "../../src/server/access/gate.ts";
 import type { ClientSocket, SocketHandler } from "../../src/server/application.ts";
 import { CLIENT_CLOSED_REQUEST, type EndpointTools, suggestsRetry } from "../endpoint.ts";
 import { badField } from "../input.ts";
@@ -11,7 +13,7 @@ import { Outbox } from "./outbox.ts";
 
 /** What the connections of a node share. */
 export interface ConnectionHost {
-  readonly tools: Pick<EndpointTools, "run" | "statistics">;
+  readonly tools: Pick<EndpointTools, "run" | "access" | "statistics">;
   readonly operations: ReadonlyMap<string, OfferedOperation>;
   readonly onInternalError: ((error: unknown, operation: string) => void) | undefined;
   /** Sends the welcome, and later announcements. */
@@ -25,20 +27,24 @@ const CLEAN: ReadonlySet<number> = new Set([1000, 1001, 1005]);
 /** A stopping node takes a request that is unanswered for this long for a waiting one. */
 const FINISH_MS = 500;
 const POLL_MS = 5;
+/** The name of the hello in the access policy. */
+const CONNECT = "node.connect";
 
 /**
- * One client's WebSocket (docs/connection.md). It is *greeting* until the client's first frame, then *open*, then
- * possibly *stopping* with its node, and finally *closed*.
+ * One client's WebSocket (docs/connection.md). It is *greeting* until the client's first frame, *verifying* while
+ * the node looks up a token that is new to it, then *open*, possibly *stopping* with its node, and finally *closed*.
  *
  * Each request is validated and run exactly as its HTTP route would do it. The engine's next turn comes after all
  * frames that have arrived, so their requests share one write to the log. While the client does not read, its further
  * frames are held back.
  */
 export class Connection implements SocketHandler {
-  private state: "greeting" | "open" | "stopping" | "closed" = "greeting";
+  private state: "greeting" | "verifying" | "open" | "stopping" | "closed" = "greeting";
   /** The calls whose final reply has not been written. */
   private readonly calls = new Map<number, Call>();
   private readonly outbox: Outbox;
+  private requester: Requester | undefined;
+  private watch: Watch | undefined;
   private heldBack: string[] = [];
   private heldBackLength = 0;
   /** The deadline for the hello, for a stalled reader, or for the waiters of a broken connection. */
@@ -54,7 +60,12 @@ export class Connection implements SocketHandler {
       paused: () => this.setTimer(limits.maxStallMs, slowReader),
       dropped: slowReader,
     });
-    this.setTimer(limits.helloTimeoutMs, () => this.reject(closeCodes.noHello, "the client must speak first"));
+    this.setTimer(limits.helloTimeoutMs, () =>
+      this.reject(
+        closeCodes.noHello,
+        this.state === "greeting" ? "the client must speak first" : "the token was not verified in time",
+      ),
+    );
   }
 
   received(frame: string | Uint8Array): void {
@@ -62,6 +73,7 @@ export class Connection implements SocketHandler {
     try {
       if (typeof frame !== "string") throw new ProtocolError(closeCodes.binary, "frames must be text");
       if (this.state === "greeting") this.greet(frame);
+      else if (this.state === "verifying") this.holdUnverified(frame);
       else if (this.outbox.isPaused || this.heldBack.length > 0) this.holdBack(frame);
       else this.startAll(new RequestFrame(frame));
     } catch (error) {
@@ -74,11 +86,7 @@ export class Connection implements SocketHandler {
     if (this.state === "closed" || !this.outbox.isPaused) return;
     clearTimeout(this.timer);
     this.outbox.resume();
-    if (this.outbox.isPaused) return;
-    const frames = this.heldBack;
-    this.heldBack = [];
-    this.heldBackLength = 0;
-    for (const frame of frames) this.received(frame);
+    if (!this.outbox.isPaused) this.startHeldBack();
   }
 
   /** Standing receives end at once. After an unclean close, waiters for locks stay until their client can retry. */
@@ -88,6 +96,7 @@ export class Connection implements SocketHandler {
     this.state = "closed";
     clearTimeout(this.timer);
     this.heldBack = [];
+    if (this.watch !== undefined) this.host.tools.access?.watches.delete(this.watch);
     this.outbox.close();
     this.host.leave(this.outbox);
     this.abandon((call) => !mayRetry || !call.isAcquire);
@@ -106,10 +115,64 @@ export class Connection implements SocketHandler {
   }
 
   private greet(frame: string): void {
-    readHello(frame);
+    const { token } = readHello(frame);
+    this.state = "verifying";
+    this.heldBackLength = utf8Length(frame);
+    void this.authenticate(token ?? undefined);
+  }
+
+  /** Opens the connection. Only a token that is new to this node makes that asynchronous. */
+  private async authenticate(token: string | undefined): Promise<void> {
+    const { access } = this.host.tools;
+    try {
+      const address = access && this.socket.remoteAddress;
+      const found = access?.authenticate(CONNECT, token, () => address);
+      this.requester = found instanceof Promise ? await found : found;
+    } catch (thrown) {
+      return this.refuse(this.apiErrorOf(thrown, CONNECT));
+    }
+    if (this.state !== "verifying") return;
+    const rights = this.requester?.rights;
+    this.watch = rights && { operation: CONNECT, rights, end: (refusal) => void this.expel(refusal) };
+    if (this.watch !== undefined) access?.watches.add(this.watch);
     clearTimeout(this.timer);
     this.state = "open";
     this.host.join(this.outbox);
+    this.startHeldBack();
+  }
+
+  /** The gate already refuses new requests and ends waits. Others get their replies, such as the revocation itself. */
+  private async expel(refusal: ApiError): Promise<void> {
+    await this.whileCallsRemain(limits.revocationWaitMs + FINISH_MS);
+    this.refuse(refusal);
+  }
+
+  /** The reason of a close frame is too short for an error, so a frame of its own precedes it. */
+  private refuse(error: ApiError): void {
+    if (this.state === "closed") return;
+    this.outbox.announce(JSON.stringify({ type: "refused", status: error.status, error: errorReply(error) }));
+    if (error.code === "unauthorized") this.reject(closeCodes.unauthorized, "the token is missing or not valid");
+    else this.reject(closeCodes.unverified, "the node cannot verify the token");
+  }
+
+  private apiErrorOf(thrown: unknown, operation: string): ApiError {
+    if (thrown instanceof ApiError) return thrown;
+    this.host.onInternalError?.(thrown, operation);
+    return new ApiError("internal");
+  }
+
+  private holdUnverified(frame: string): void {
+    this.heldBack.push(frame);
+    this.heldBackLength += Math.max(1, utf8Length(frame));
+    if (this.heldBackLength <= limits.maxHelloBytes) return;
+    throw new ProtocolError(closeCodes.tooLarge, `a client may send ${limits.maxHelloBytes} bytes before the welcome`);
+  }
+
+  private startHeldBack(): void {
+    const frames = this.heldBack;
+    this.heldBack = [];
+    this.heldBackLength = 0;
+    for (const frame of frames) this.received(frame);
   }
 
   private holdBack(frame: string): void {
@@ -127,6 +190,7 @@ export class Connection implements SocketHandler {
       if (calls.has(id)) throw new ProtocolError(closeCodes.malformed, `request ${id} is already under way`);
       const isCrowded = calls.size >= UNRESERVED_CALLS;
       const call = new Call(id, host.operations.get(name), isCrowded, host.tools.statistics, this.reportWaiting);
+      call.requester = this.requester;
       calls.set(id, call);
       void this.serve(call, frame, at, startMs);
     });
@@ -143,9 +207,8 @@ export class Connection implements SocketHandler {
       call.body = await run(offered.operation, input, call);
       call.status = 200;
     } catch (thrown) {
-      if (!(thrown instanceof ApiError)) this.host.onInternalError?.(thrown, name);
-      const error = thrown instanceof ApiError ? thrown : new ApiError("internal");
-      call.body = { ...error.body().error, outcome: errorCodes[error.code].outcome, retry: suggestsRetry(error) };
+      const error = this.apiErrorOf(thrown, name);
+      call.body = errorReply(error);
       call.status = error.status;
     }
     statistics.inFlight--;
@@ -197,6 +260,10 @@ export class Connection implements SocketHandler {
     const untilMs = performance.now() + maxMs;
     while (this.calls.size > 0 && performance.now() < untilMs) await new Promise((done) => setTimeout(done, POLL_MS));
   }
+}
+
+function errorReply(error: ApiError): object {
+  return { ...error.body().error, outcome: errorCodes[error.code].outcome, retry: suggestsRetry(error) };
 }
 
 function applyOptions(call: Call, { operation }: OfferedOperation, options: unknown): void {

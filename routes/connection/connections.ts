@@ -41,7 +41,7 @@ export class Connections implements ConnectionHost {
 
   /** @param tools with all routes registered */
   constructor(
-    readonly tools: Pick<EndpointTools, "run" | "statistics" | "served">,
+    readonly tools: Pick<EndpointTools, "run" | "access" | "statistics" | "served">,
     private readonly status: () => NodeStatus,
     readonly onInternalError: ConnectionHost["onInternalError"],
   ) {

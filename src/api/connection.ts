@@ -28,8 +28,10 @@ export const closeCodes = {
   binary: 1003,
   tooLarge: 1009,
   malformed: 4400,
+  unauthorized: 4401,
   noHello: 4408,
   slowReader: 4429,
+  unverified: 4503,
 } as const;
 
 /** A definite error: the request was not started. */

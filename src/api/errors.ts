@@ -6,6 +6,7 @@ import { limits } from "../kernel/limits.ts";
  */
 export const errorCodes = {
   bad_request: { status: 400, outcome: "definite", message: "The request is invalid." },
+  unauthorized: { status: 401, outcome: "definite", message: "The token is missing, malformed, revoked or expired." },
   forbidden: { status: 403, outcome: "definite", message: "The request is not allowed." },
   not_owner: { status: 403, outcome: "definite", message: "The lock is held by another client." },
   not_found: { status: 404, outcome: "definite", message: "The requested resource does not exist." },
@@ -166,7 +167,7 @@ export const errorCodes = {
   feature_level: {
     status: 503,
     outcome: "definite",
-    message: "Some nodes run a version without this feature: upgrade them first.",
+    message: "Some nodes run a version without this feature, or hold the level: upgrade them, and remove --hold-level.",
   },
   backup_under_way: {
     status: 409,
@@ -297,6 +298,7 @@ const adviceByLimit: Readonly<Record<string, LimitAdvice>> = {
   maxRequestResults: transient(
     `The shard already stores ${limits.maxRequestResults} results for request ids: raise the floor in request_id as answers arrive.`,
   ),
+  maxAccessTokens: persistent(`The cluster has ${limits.maxAccessTokens} tokens: revoke expired or unused ones first.`),
   maxLocks: persistent(`${limits.maxLocks} locks and semaphores are in use: release some first.`),
   maxHolds: persistent(`${limits.maxHolds} locks and permits are held: release some first.`),
   maxSessions: persistent(

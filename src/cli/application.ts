@@ -36,6 +36,7 @@ import { ringShowCommand } from "./ring-show.ts";
 import { serveCommand } from "./serve.ts";
 import { simCommand } from "./sim.ts";
 import { statusCommand } from "./status.ts";
+import { tokenRoutes } from "./token.ts";
 import { upCommand } from "./up.ts";
 import { licensesCommand, versionCommand } from "./version.ts";
 
@@ -55,6 +56,7 @@ export const commands = buildRouteMap({
     ring: buildRouteMap({ routes: { show: ringShowCommand }, docs: { brief: "Show shard placement" } }),
     init: initCommand,
     certs: certsRoutes,
+    token: tokenRoutes,
     backup: backupCommand,
     restore: restoreCommand,
     recover: recoverCommand,

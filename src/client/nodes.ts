@@ -56,6 +56,9 @@ export class Nodes {
   failure(): MufakatError {
     if (this.isClosed) return closedError();
     const failures = this.nodes.map(({ url, failure }) => failure ?? connectionError(url, "no reply yet", "definite"));
+    // All nodes have the same tokens, so waiting for another node would not help.
+    const unauthorized = failures.find(({ code }) => code === "unauthorized");
+    if (unauthorized !== undefined) return unauthorized;
     const retryable = failures.some((failure) => failure.retryable);
     const told = failures.find(({ code }) => code !== "no_connection");
     const { code = "no_connection", status, details, url } = told ?? failures[0] ?? {};

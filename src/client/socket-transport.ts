@@ -27,6 +27,7 @@ interface SocketOptions {
 
 type Reply = readonly [id: number, status: number, body: unknown];
 type Announcement = ClusterView & { readonly type: string; readonly abilities: readonly string[] };
+type Refused = { readonly type: "refused"; readonly status: number; readonly error: Refusal };
 
 /** A frame is sent before it exceeds this many characters, unless it has only one request. */
 const FRAME_LENGTH = 256 * 1024;
@@ -56,7 +57,9 @@ export function socketTransport({ clock, WebSocket, token }: SocketOptions): Tra
       socket.addEventListener("message", ({ data }) => {
         try {
           if (link !== undefined) return link.receive(data as string);
-          link = new SocketLink(url, socket, JSON.parse(data as string) as Announcement, clock, events);
+          const first = JSON.parse(data as string) as Announcement | Refused;
+          if ("error" in first) return reject(refusalError(url, first.status, first.error));
+          link = new SocketLink(url, socket, first, clock, events);
           resolve(link);
         } catch (error) {
           fail(`it sent a malformed frame (${messageOf(error)})`);

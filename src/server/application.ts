@@ -1,3 +1,4 @@
+import type { AccessGate } from "./access/gate.ts";
 import type { CacheApi } from "./cache/cache-api.ts";
 import type { NodeStatus } from "./control-group.ts";
 import type { HttpStatistics } from "./http-statistics.ts";
@@ -7,6 +8,8 @@ import type { Run } from "./run.ts";
 /** The dependencies of the HTTP application. */
 export interface ApplicationOptions {
   readonly run: Run;
+  /** Enables token checks. */
+  readonly access?: AccessGate | undefined;
   /** Enables `/connect`, which announces the members and leaders. */
   readonly status?: () => NodeStatus;
   /** Enables `/metrics`. */
@@ -17,7 +20,7 @@ export interface ApplicationOptions {
   /** Enables `/cluster/backup`. */
   readonly backups?: {
     /** Streams a backup of the cluster, or of one group. @throws {ApiError} */
-    open(signal: AbortSignal, only?: number): Promise<ReadableStream<Uint8Array>>;
+    open(signal: AbortSignal, only?: number, token?: string): Promise<ReadableStream<Uint8Array>>;
   };
   /** Enables `/docs` by supplying its static files. */
   readonly assets?: (name: string) => Blob | undefined;
@@ -31,6 +34,8 @@ export interface ApplicationOptions {
 export interface RequestControls {
   /** Extends the idle timeout of the request's connection. */
   timeout(request: Request, seconds: number): void;
+  /** The client's IP address, while it is connected. */
+  addressOf?(request: Request): string | undefined;
   /** Switches to WebSocket; the server then ignores the response. @returns false if the handshake is invalid */
   upgrade(request: Request, protocol: string, accept: AcceptSocket): boolean;
 }
@@ -39,6 +44,7 @@ export type AcceptSocket = (socket: ClientSocket) => SocketHandler;
 
 /** The node's end of a WebSocket. */
 export interface ClientSocket {
+  readonly remoteAddress?: string;
   /** @returns −1 if the frame was queued behind unread ones, 0 if it was dropped, and otherwise its size */
   send(text: string): number;
   close(code: number, reason: string): void;

@@ -6,6 +6,7 @@ import type { GroupId, Snapshot } from "../raft/types.ts";
 import { BackupWriter } from "../wal/backup-format.ts";
 import { BackupReader } from "../wal/backup-reader.ts";
 import type { SnapshotStore } from "../wal/snapshot-store.ts";
+import { bearerHeaders } from "./access/secret.ts";
 import { apiErrorOf, type ControlGroup, GroupError } from "./control-group.ts";
 import { version } from "./version.ts";
 
@@ -51,10 +52,11 @@ export class Backups {
   /**
    * @param signal aborts when the client disconnects
    * @param only a single local group, requested for another node's backup; allowed while a full backup is in progress
+   * @param token the client's token, with which the other nodes are asked
    * @returns a stream that is produced as fast as it is read
    * @throws {ApiError} if no backup can be made now
    */
-  async open(signal: AbortSignal, only?: GroupId): Promise<ReadableStream<Uint8Array>> {
+  async open(signal: AbortSignal, only?: GroupId, token?: string): Promise<ReadableStream<Uint8Array>> {
     const isWhole = only === undefined;
     if (isWhole && this.inProgress) throw new ApiError("backup_under_way");
     if (isWhole) this.inProgress = true;
@@ -71,7 +73,7 @@ export class Backups {
         held.push(await this.hold(source));
         if (signal.aborted) throw new GroupError("aborted");
       }
-      return streamOf(this.pieces(held, askedAtMs), signal, end);
+      return streamOf(this.pieces(held, askedAtMs, token), signal, end);
     } catch (error) {
       end();
       throw apiErrorOf(error, this.options.group);
@@ -96,13 +98,17 @@ export class Backups {
     return { group, snapshot, release: this.options.store.pin(group, snapshot) };
   }
 
-  private async *pieces(groups: readonly Held[], wallMs: number): AsyncGenerator<Uint8Array, void> {
+  private async *pieces(
+    groups: readonly Held[],
+    wallMs: number,
+    token: string | undefined,
+  ): AsyncGenerator<Uint8Array, void> {
     const { clusterName, clusterId } = this.options.cluster();
     const writer = new BackupWriter();
     yield writer.head({ clusterName, clusterId, version, wallMs, groups: groups.length });
     for (const held of groups) {
       if ("remoteUrl" in held) {
-        yield* fetchGroupState(held.remoteUrl, held.group, writer);
+        yield* fetchGroupState(held.remoteUrl, held.group, writer, token);
         continue;
       }
       yield writer.group(held.group, held.snapshot);
@@ -203,8 +209,13 @@ const SILENCE_MS = 120_000;
  * @param url a node that replicates the group
  * @throws {Error} if the download fails or is incomplete
  */
-async function* fetchGroupState(url: string, group: GroupId, writer: BackupWriter): AsyncGenerator<Uint8Array, void> {
-  const response = await answerOf(`${url}/cluster/backup?group=${group}`);
+async function* fetchGroupState(
+  url: string,
+  group: GroupId,
+  writer: BackupWriter,
+  token: string | undefined,
+): AsyncGenerator<Uint8Array, void> {
+  const response = await answerOf(`${url}/cluster/backup?group=${group}`, token);
   try {
     let pieces: Uint8Array[] = [];
     const reader = new BackupReader({
@@ -222,9 +233,9 @@ async function* fetchGroupState(url: string, group: GroupId, writer: BackupWrite
   }
 }
 
-function answerOf(url: string): Promise<IncomingMessage> {
+function answerOf(url: string, token: string | undefined): Promise<IncomingMessage> {
   const { promise, resolve, reject } = Promise.withResolvers<IncomingMessage>();
-  const request = send(url, { method: "GET", agent: false });
+  const request = send(url, { method: "GET", agent: false, headers: bearerHeaders(token) });
   request.setTimeout(SILENCE_MS, () => request.destroy(new Error(`no data received for ${SILENCE_MS / 1000} s`)));
   request.on("response", (response) => {
     if (response.statusCode === 200) resolve(response);

@@ -54,6 +54,7 @@ export function startHttpServer(
   let lastRequestMs = Number.NEGATIVE_INFINITY;
   const sockets = new Set<SocketHandler>();
   const controls: RequestControls = {
+    addressOf: (request) => server.requestIP(request)?.address,
     upgrade: (request, protocol, accept) =>
       server.upgrade(request, { headers: { "Sec-WebSocket-Protocol": protocol }, data: { accept } }),
     // ↯ The timeout stays in force until the next request, so lowering it could close the connection as that one

@@ -13,6 +13,7 @@ export interface MetricsSources {
   readonly queues?: (() => QueueCounts) | undefined;
   readonly cache?: CacheApi | undefined;
   readonly ledger?: LedgerService | undefined;
+  readonly denials?: ReadonlyMap<string, number> | undefined;
 }
 
 /** Totals over the shards that this node replicates. */

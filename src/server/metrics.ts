@@ -23,6 +23,7 @@ export class Metrics {
     for (const figure of this.figures) this.registerFigure(figure, () => figure[3](sources));
     if (sources.cache !== undefined) this.registerCache(sources.cache);
     if (sources.ledger !== undefined) this.registerLedger(sources.ledger);
+    if (sources.denials !== undefined) this.registerDenials(sources.denials);
     this.registerHistogram("mufakat_log_fsync_seconds", "Duration of fdatasync of the log in seconds.", () => [
       { labels: {}, durationsMs: sources.statistics().fsyncMs },
     ]);
@@ -150,6 +151,19 @@ export class Metrics {
       collect() {
         this.reset();
         for (const [labels, times] of suspicionsOf(service)) this.inc(labels, times);
+      },
+    });
+  }
+
+  private registerDenials(denials: ReadonlyMap<string, number>): void {
+    new Counter({
+      name: "mufakat_access_denials_total",
+      help: "Requests and connections refused because of their token, by reason.",
+      labelNames: ["reason"],
+      registers: [this.registry],
+      collect() {
+        this.reset();
+        for (const [reason, count] of denials) this.inc({ reason }, count);
       },
     });
   }

@@ -24,6 +24,10 @@ import type { Configuration, GroupId, NodeFacts, ReplicaId } from "../raft/types
 import { SnapshotFormatError } from "../wal/errors.ts";
 import type { SegmentedLog } from "../wal/log.ts";
 import type { SnapshotStore } from "../wal/snapshot-store.ts";
+import { firstTokenOf } from "./access/first-token.ts";
+import type { AccessGate } from "./access/gate.ts";
+import { openAccess } from "./access/open-access.ts";
+import type { HashedToken } from "./access/secret.ts";
 import type { CreateApplication } from "./application.ts";
 import { Backups } from "./backups.ts";
 import { NodeCache } from "./cache/node-cache.ts";
@@ -120,6 +124,7 @@ class Node implements RunningNode {
   private groups: HostedGroups | undefined;
   private readonly turnWarnings: TurnWarnings;
   private readonly leaderChanges: LeaderChangeLogger;
+  private readonly firstToken: HashedToken | undefined;
   private readonly stores: StoreAgreement;
   private readonly tls: NodeTls | undefined;
   /** Whether other nodes exist from which a damaged log could be repaired. */
@@ -139,6 +144,7 @@ class Node implements RunningNode {
     };
     this.turnWarnings = new TurnWarnings(parts.log, () => systemClock.monotonicMs());
     this.leaderChanges = new LeaderChangeLogger(parts.log, configuration.nodeId);
+    this.firstToken = configuration.security && firstTokenOf(configuration.security, parts.log);
     this.bootstrap = new ClusterBootstrap(configuration, parts.log, parts.signal);
     const connected = () => this.started?.network.connectedPeers() ?? [];
     this.stores = new StoreAgreement(configuration.redis?.shown ?? EMBEDDED, parts.log, connected);
@@ -196,7 +202,8 @@ class Node implements RunningNode {
     });
     const metrics = new HttpStatistics();
     const counts = redis === undefined ? shards.counts : undefined;
-    const app = this.createApp({ group, queues, counts, cache, ledger }, backups, metrics, () =>
+    const access = this.openAccess(directory, group);
+    const app = this.createApp({ group, queues, counts, cache, ledger, access }, backups, metrics, () =>
       nodeStatistics({
         engine,
         groups,
@@ -473,6 +480,14 @@ class Node implements RunningNode {
     return this.explaining(directory, () => openLedger(directory.path, { identity, chaos }, parts));
   }
 
+  private openAccess({ path: directory }: DataDirectory, group: EngineControlGroup): AccessGate | undefined {
+    const step = this.configuration.security?.tokens ?? "off";
+    if (step === "off") return undefined;
+    const { log } = this.parts;
+    const options = { group, machine: group.state, clock: systemClock, first: this.firstToken, directory, log };
+    return openAccess(step === "require", options, (close) => this.opened.push(close));
+  }
+
   /** The membership to use until the log or a snapshot provides one. */
   private membershipOf({ identity }: DataDirectory): Configuration {
     return identity.membership ?? this.bootstrap.first;
@@ -513,23 +528,31 @@ class Node implements RunningNode {
 
   private createApp(
     served: Pick<Started, "group" | "queues" | "cache"> &
-      Pick<QueueShards, "counts"> & { ledger: LedgerService | undefined },
+      Pick<QueueShards, "counts"> & { ledger: LedgerService | undefined; access: AccessGate | undefined },
     backups: Backups,
     statistics: HttpStatistics,
     nodeFigures: () => ReturnType<typeof nodeStatistics>,
   ): ReturnType<CreateApplication> {
     const { advertise, hostNames = [], listen } = this.configuration;
-    const { group, queues, counts, ledger } = served;
+    const { group, queues, counts, ledger, access } = served;
     const parts = { group, ledger, cache: served.cache.api };
     return this.parts.createApp({
       run: createRun({
         ...{ ...parts, queues },
         queueConflict: () => this.stores.conflict(),
+        tokens: access?.store,
         randomId,
         loopbackOnly: !this.configuration.insecure,
       }),
-      metrics: new Metrics({ ...parts, statistics: nodeFigures, http: statistics, queues: counts }),
+      metrics: new Metrics({
+        ...parts,
+        statistics: nodeFigures,
+        http: statistics,
+        queues: counts,
+        denials: access?.denials,
+      }),
       ...{ statistics, cache: parts.cache, backups, assets: pageAsset },
+      access,
       status: group.status,
       allowedHosts: [advertise.host, listen.host, ...hostNames],
       onInternalError: this.internalError,

@@ -9,6 +9,7 @@ import { lockOperations } from "./operations/locks.ts";
 import { memberOperations } from "./operations/members.ts";
 import { queueOperations } from "./operations/queues.ts";
 import { queueApiError } from "./operations/queues/store.ts";
+import { tokenOperations } from "./operations/tokens.ts";
 
 /**
  * Executes an operation whose input has been validated.
@@ -37,6 +38,7 @@ export function createRun(tools: HandlerTools): Run {
   queueOperations(register, tools);
   cacheOperations(register, tools);
   ledgerOperations(register, tools);
+  tokenOperations(register, tools);
 
   return async (operation, input, context) => {
     const handler = handlers.get(operation.name);

@@ -3,10 +3,10 @@ import { type ApiDocument, tourOf } from "../support/api-tour.ts";
 import { ProcessCluster } from "../support/process-cluster.ts";
 
 test("a client can call every operation from /openapi.json alone, and /docs needs no external assets", async () => {
-  await using cluster = await ProcessCluster.start({ size: 3, ledger: true, flags: ["--chaos"] });
+  await using cluster = await ProcessCluster.start({ size: 3, ledger: true, tokens: "require", flags: ["--chaos"] });
   const url = cluster.url("node2");
   const document = (await (await fetch(`${url}/openapi.json`)).json()) as ApiDocument;
-  expect(Object.keys(await tourOf(url, document)).length).toBeGreaterThanOrEqual(40);
+  expect(Object.keys(await tourOf(url, document, cluster.adminToken)).length).toBeGreaterThanOrEqual(40);
 
   const page = await fetch(`${url}/docs`);
   expect(page.headers.get("content-security-policy")).toContain("default-src 'self'");

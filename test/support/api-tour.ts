@@ -1,3 +1,4 @@
+import { bearerHeaders } from "../../src/server/access/secret.ts";
 import { eventually } from "./eventually.ts";
 
 /** The parts of an OpenAPI operation that a client needs. */
@@ -105,6 +106,9 @@ const stops: readonly (readonly [string, (earlier: Outputs) => Example["input"]]
   ["ledger.evidence", () => ({})],
   ["ledger.misbehave", () => ({ behavior_type: "none" })],
   ["cluster.status", () => ({})],
+  ["tokens.create", () => ({ role: "writer", label: "billing", allow: ["locks:billing.*"], expires: 7_776_000 })],
+  ["tokens.list", () => ({})],
+  ["tokens.revoke", (earlier) => ({ id: text(earlier["tokens.create"], "id") })],
   ["cluster.transfer", () => ({})],
   ["cluster.add", () => ({ node_id: "node4", peer_address: "127.0.0.1:9004" })],
   ["cluster.remove", () => ({ node_id: "node4" })],
@@ -113,13 +117,15 @@ const stops: readonly (readonly [string, (earlier: Outputs) => Example["input"]]
 /**
  * Calls every operation on a cluster, building each request from the OpenAPI document alone.
  *
+ * @param token an admin token; without one, the operations on tokens are left out
  * @returns the input and output of each operation, by name
  */
-export async function tourOf(url: string, document: ApiDocument): Promise<Outputs> {
+export async function tourOf(url: string, document: ApiDocument, token?: string): Promise<Outputs> {
   const seen: Record<string, Example> = {};
   for (const [name, inputOf] of stops) {
+    if (token === undefined && name.startsWith("tokens.")) continue;
     const input = inputOf(seen);
-    const reply = await eventually(() => ask(url, document, name, input), { deadlineMs: 30_000, what: name });
+    const reply = await eventually(() => ask(url, document, name, input, token), { deadlineMs: 30_000, what: name });
     if (!reply.ok) throw new Error(`${name}: ${reply.said}`);
     seen[name] = { input, output: JSON.parse(reply.said) as unknown };
   }
@@ -135,9 +141,19 @@ const fixedExamples: Outputs = {
 };
 
 /** @returns undefined after a 503, so that the caller retries */
-async function ask(url: string, document: ApiDocument, name: string, input: Example["input"]) {
+async function ask(
+  url: string,
+  document: ApiDocument,
+  name: string,
+  input: Example["input"],
+  token: string | undefined,
+) {
   const { method, target, body } = requestOf(document, name, input);
-  const response = await fetch(`${url}${target}`, { method, ...(body === undefined ? {} : { body }) });
+  const response = await fetch(`${url}${target}`, {
+    method,
+    headers: bearerHeaders(token),
+    ...(body === undefined ? {} : { body }),
+  });
   const said = await response.text();
   return response.status === 503 ? undefined : { ok: response.ok, said };
 }

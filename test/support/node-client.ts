@@ -11,6 +11,7 @@ import type {
 import type { OperationOutput } from "../../src/api/operation.ts";
 import type { acquirePermits, inspectSemaphore, releasePermits } from "../../src/api/semaphores.ts";
 import type { closeSession, openSession } from "../../src/api/sessions.ts";
+import { bearerHeaders } from "../../src/server/access/secret.ts";
 
 /** A success or an error reply. Check `status` first. */
 export interface Reply<Body> {
@@ -80,7 +81,10 @@ export async function call<Body = unknown>(
 
 /** A test client for one node. It never retries and does not throw on error statuses. */
 export class NodeClient {
-  constructor(readonly url: string) {}
+  constructor(
+    readonly url: string,
+    private readonly token?: string,
+  ) {}
 
   acquire(lock: string, fields: AcquireFields = {}, options?: CallOptions) {
     return this.call<OperationOutput<typeof acquireLock>>("POST", `/lock/${segment(lock)}${query(fields)}`, options);
@@ -145,7 +149,8 @@ export class NodeClient {
   }
 
   call<Body>(method: string, path: string, options?: CallOptions): Promise<Reply<Body>> {
-    return call<Body>(method, `${this.url}${path}`, options);
+    const headers = { ...bearerHeaders(this.token), ...options?.headers };
+    return call<Body>(method, `${this.url}${path}`, { ...options, headers });
   }
 }
 

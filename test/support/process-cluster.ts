@@ -1,7 +1,9 @@
-import { existsSync, mkdtempSync, rmSync } from "node:fs";
+import { existsSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { CACHE_LEVEL } from "../../src/kernel/feature-level.ts";
+import { writeFirstToken } from "../../src/server/access/first-token.ts";
+import { bearerHeaders } from "../../src/server/access/secret.ts";
 import { type SecurityConfiguration, tlsFileName } from "../../src/server/configuration.ts";
 import { GENESIS_FILE, secretsFile, writeGenesis } from "../../src/server/ledger/genesis.ts";
 import { writeCertificates } from "../../src/server/tls/key-directory.ts";
@@ -40,6 +42,8 @@ export interface ClusterOptions {
   readonly environment?: (id: string) => Readonly<Record<string, string>>;
   /** Makes every node a ledger validator. */
   readonly ledger?: boolean;
+  /** Makes the nodes check tokens, starting with {@link ProcessCluster.adminToken}. */
+  readonly tokens?: "accept" | "require";
   /** Gives every node a certificate in {@link ProcessCluster.keys}, and this value of `--peer-tls`. */
   readonly peerTls?: SecurityConfiguration["peerTls"];
   /** The nodes to start, by default all founders. `start` waits for a leader only if they are a majority. */
@@ -84,6 +88,8 @@ export class ProcessCluster implements AsyncDisposable {
 
   /** The program for nodes that start from now on. */
   program: Program;
+  /** The token that this class and its clients send. */
+  adminToken: string | undefined;
 
   private constructor(private readonly options: ClusterOptions) {
     this.directory = options.directory ?? mkdtempSync(join(DATA_ROOT, "mufakat-cluster-"));
@@ -120,8 +126,8 @@ export class ProcessCluster implements AsyncDisposable {
     return join(this.keys, GENESIS_FILE);
   }
 
-  client(id: string): NodeClient {
-    return new NodeClient(this.url(id));
+  client(id: string, token: string | undefined = this.adminToken): NodeClient {
+    return new NodeClient(this.url(id), token);
   }
 
   get ids(): string[] {
@@ -161,6 +167,7 @@ export class ProcessCluster implements AsyncDisposable {
       "--peer-listen": `${host}:${node.peerPort}`,
       "--peers": peers.join(","),
       ...(isFounder ? {} : { "--join": this.url("node1") }),
+      ...(this.options.tokens && { "--tokens": this.options.tokens, "--access": join(this.directory, "access.json") }),
       "--log-format": "json",
       ...(this.options.peerTls && { "--peer-tls": this.options.peerTls, "--tls": join(this.keys, tlsFileName(id)) }),
       ...changed,
@@ -222,7 +229,10 @@ export class ProcessCluster implements AsyncDisposable {
 
   async root(id: string, timeoutMs = 1_000): Promise<RootStatus | undefined> {
     try {
-      const response = await fetch(`${this.url(id)}/`, { signal: AbortSignal.timeout(timeoutMs) });
+      const response = await fetch(`${this.url(id)}/`, {
+        headers: bearerHeaders(this.adminToken),
+        signal: AbortSignal.timeout(timeoutMs),
+      });
       // A node that is still reading its disk replies with an error.
       return response.ok ? ((await response.json()) as RootStatus) : undefined;
     } catch {
@@ -248,7 +258,9 @@ export class ProcessCluster implements AsyncDisposable {
   async featureLevelRaised(): Promise<void> {
     const isRaised = async () => {
       const pages = await Promise.all(
-        this.runningIds.map(async (id) => (await fetch(`${this.url(id)}/metrics`)).text()),
+        this.runningIds.map(async (id) =>
+          (await fetch(`${this.url(id)}/metrics`, { headers: bearerHeaders(this.adminToken) })).text(),
+        ),
       );
       const levels = pages.join("").matchAll(/^mufakat_feature_level\{group="(\d+)"\} (\d+)$/gm);
       const groups = [...Map.groupBy(levels, ([, group]) => group).values()];
@@ -328,6 +340,9 @@ export class ProcessCluster implements AsyncDisposable {
     const { network, proxied, ledger } = this.options;
     const addresses = this.nodes.map(({ id, peerPort }) => [id, { host: "127.0.0.1", port: peerPort }] as const);
     if (ledger === true) writeGenesis(this.keys, "test", new Map(addresses));
+    if (this.options.tokens !== undefined) {
+      this.adminToken = readFileSync(writeFirstToken(this.directory).token, "utf8").trim();
+    }
     if (network !== undefined) this.network = network(this.nodes);
     else if (proxied === true) this.network = new ProxyNetwork(this.nodes);
   }

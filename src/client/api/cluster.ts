@@ -118,6 +118,48 @@ export interface ClusterOperations {
     input: { shard: number; accept_loss: boolean };
     output: { status: "recovered"; shard: number; node_id: string };
   };
+  /** Create a bearer token. Only this reply shows it. */
+  "tokens.create": {
+    input: {
+      role: "reader" | "writer" | "operator" | "admin";
+      label?: string | undefined;
+      allow?: readonly string[] | undefined;
+      /** In seconds. */
+      expires?: number | undefined;
+      rate?: number | undefined;
+    };
+    output: {
+      id: string;
+      label: string;
+      role: "reader" | "writer" | "operator" | "admin";
+      allow: readonly string[] | null;
+      rate: number | null;
+      created_at_ms: number;
+      expires_at_ms: number | null;
+      token: string;
+    };
+  };
+  /** List the tokens that are not revoked, oldest first, without their secrets. */
+  "tokens.list": {
+    input: Record<string, never>;
+    output: {
+      tokens: readonly {
+        id: string;
+        label: string;
+        role: "reader" | "writer" | "operator" | "admin";
+        allow: readonly string[] | null;
+        rate: number | null;
+        created_at_ms: number;
+        expires_at_ms: number | null;
+        expired: boolean;
+      }[];
+    };
+  };
+  /** Revoke a token, and wait until all reachable nodes refuse it. */
+  "tokens.revoke": {
+    input: { id: string };
+    output: { status: "revoked"; id: string; unconfirmed: readonly string[] };
+  };
 }
 
 export const clusterRoutes: Record<keyof ClusterOperations, Route> = {
@@ -129,4 +171,7 @@ export const clusterRoutes: Record<keyof ClusterOperations, Route> = {
   "cluster.add": { method: "POST", path: "/cluster/nodes" },
   "cluster.remove": { method: "DELETE", path: "/cluster/nodes/{node_id}" },
   "cluster.recoverShard": { method: "POST", path: "/cluster/shards/{shard}/recover" },
+  "tokens.create": { method: "POST", path: "/tokens" },
+  "tokens.list": { method: "GET", path: "/tokens", isRead: true },
+  "tokens.revoke": { method: "DELETE", path: "/tokens/{id}" },
 };

@@ -1,6 +1,20 @@
-import { writeFileSync } from "node:fs";
+import { existsSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { generateToken } from "./secret.ts";
+import { z } from "zod";
+import { TokenId } from "../../api/tokens.ts";
+import { StartError } from "../../kernel/start-error.ts";
+import { TextError } from "../../text/decode.ts";
+import { readFileWithin } from "../../text/read-file.ts";
+import { ACCESS_FILE, type SecurityConfiguration } from "../configuration.ts";
+import type { Logger } from "../running-node.ts";
+import { generateToken, type HashedToken } from "./secret.ts";
+
+export const TOKEN_FILE = "admin.token";
+const MAX_FILE_BYTES = 4096;
+const AccessFile = z.strictObject({
+  format: z.literal(1),
+  admin: z.strictObject({ id: TokenId, sha256: z.string().regex(/^[0-9a-f]{64}$/) }),
+});
 
 /**
  * Writes a new admin token to `admin.token`, and its hash to `access.json`, from which the nodes adopt it.
@@ -10,9 +24,37 @@ import { generateToken } from "./secret.ts";
  */
 export function writeFirstToken(directory: string): { readonly token: string; readonly access: string } {
   const { id, hash, text } = generateToken();
-  const paths = { token: join(directory, "admin.token"), access: join(directory, "access.json") };
+  const paths = { token: join(directory, TOKEN_FILE), access: join(directory, ACCESS_FILE) };
   const content = { format: 1, admin: { id, sha256: hash } };
   writeFileSync(paths.token, `${text}\n`, { flag: "wx", mode: 0o600 });
   writeFileSync(paths.access, `${JSON.stringify(content, undefined, 2)}\n`, { flag: "wx", mode: 0o644 });
   return paths;
+}
+
+/** @throws {StartError} without quoting the file, which may be `admin.token` by mistake */
+export function readFirstToken(path: string): HashedToken {
+  const refusal = (fault: string): StartError =>
+    new StartError(
+      `The access file ${path} ${fault}: give --access the access.json of \`mufakat init\` or \`mufakat token bootstrap\`.`,
+    );
+  let bytes: Uint8Array;
+  try {
+    bytes = readFileWithin(path, MAX_FILE_BYTES);
+  } catch (error) {
+    throw error instanceof TextError ? refusal(error.message) : error;
+  }
+  try {
+    const { id, sha256 } = AccessFile.parse(JSON.parse(new TextDecoder().decode(bytes))).admin;
+    return { id, hash: sha256 };
+  } catch {
+    throw refusal("does not hold the hash of a token");
+  }
+}
+
+/** The token that the node offers to its cluster. A cluster that has tokens no longer needs the file. */
+export function firstTokenOf({ tokens, accessFile }: SecurityConfiguration, log: Logger): HashedToken | undefined {
+  if (tokens === "off" || accessFile === undefined) return undefined;
+  if (existsSync(accessFile)) return readFirstToken(accessFile);
+  log.info({ file: accessFile }, "there is no access file: only tokens that the cluster already has will work");
+  return undefined;
 }

@@ -1,6 +1,8 @@
 import type { z } from "zod";
 import type { Operation } from "../../api/operation.ts";
 import type { QueueBackend } from "../../engine/shards/queue-backend.ts";
+import type { Requester } from "../access/gate.ts";
+import type { TokenStore } from "../access/token-store.ts";
 import type { CacheApi } from "../cache/cache-api.ts";
 import type { ControlGroup } from "../control-group.ts";
 import type { LedgerService } from "../ledger/ledger-service.ts";
@@ -10,6 +12,10 @@ export interface RunContext {
   readonly idempotencyKey?: string | undefined;
   /** Aborts when the client disconnects. */
   readonly signal?: AbortSignal | undefined;
+  /** Aborts `signal`. A request that has a token and may wait must have it. */
+  cancel?(): void;
+  /** Undefined if the node does not check tokens. */
+  readonly requester?: Requester | undefined;
   /** Only reserved capacity is left: see `SubmitOptions`. */
   readonly isBusy?: boolean | undefined;
   /** Tells the client that the request was applied and now waits. Absent if the transport has only final replies. */
@@ -37,6 +43,8 @@ export interface HandlerTools {
   readonly queueConflict?: (() => string | undefined) | undefined;
   /** Undefined if the ledger is disabled. */
   readonly ledger?: LedgerService | undefined;
+  /** Undefined if the node does not check tokens. */
+  readonly tokens?: TokenStore | undefined;
   /** Returns 128 cryptographically random bits as URL-safe text. */
   readonly randomId: () => string;
   /** Reject members on other machines, because there is no TLS. */

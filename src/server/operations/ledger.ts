@@ -14,6 +14,7 @@ import type { OperationOutput } from "../../api/operation.ts";
 import { limits } from "../../kernel/limits.ts";
 import type { EntryProof } from "../../ledger/proof.ts";
 import type { Client } from "../../pbft/types.ts";
+import { bearerHeaders } from "../access/secret.ts";
 import type { ControlGroup } from "../control-group.ts";
 import { httpRequest } from "../http-request.ts";
 import type { LedgerService } from "../ledger/ledger-service.ts";
@@ -71,11 +72,11 @@ export function ledgerOperations(register: Register, { group, ledger }: HandlerT
     return { cluster_id: host.settings.realm.clusterId, evidence };
   });
 
-  register(simulateByzantine, async ({ behavior_type: wanted, node_id: liar }) => {
+  register(simulateByzantine, async ({ behavior_type: wanted, node_id: liar }, { requester }) => {
     const { host, adversaries } = served();
     if (adversaries === undefined) throw new ApiError("chaos_disabled");
     if (liar !== undefined && liar !== host.settings.validators[host.settings.self]) {
-      return forwardMisbehavior(group, liar, wanted);
+      return forwardMisbehavior(group, liar, wanted, requester?.token);
     }
     const name = ALIASES[wanted] ?? wanted;
     const make = Object.hasOwn(adversaries, name) ? adversaries[name] : undefined;
@@ -94,14 +95,20 @@ export function ledgerOperations(register: Register, { group, ledger }: HandlerT
 }
 
 /** Forwards the request to the node that should misbehave, since only that node has its signing key. */
-async function forwardMisbehavior(group: ControlGroup, nodeId: string, behavior: string): Promise<Misbehaved> {
+async function forwardMisbehavior(
+  group: ControlGroup,
+  nodeId: string,
+  behavior: string,
+  token: string | undefined,
+): Promise<Misbehaved> {
   const { members } = group.status();
   const address = members.find((member) => member.nodeId === nodeId)?.address;
   if (address === undefined) {
     throw new ApiError("unknown_node", { details: { nodes: members.map((member) => member.nodeId) } });
   }
   const url = `http://${address}/pbft/simulate-byzantine?behavior_type=${encodeURIComponent(behavior)}`;
-  const { status, body } = await httpRequest("POST", url, { timeoutMs: PASS_ON_MS }).catch(() => {
+  const options = { timeoutMs: PASS_ON_MS, headers: bearerHeaders(token) };
+  const { status, body } = await httpRequest("POST", url, options).catch(() => {
     throw new ApiError("outcome_unknown", { message: `${nodeId} does not answer.` });
   });
   if (status === 200) return body as Misbehaved;

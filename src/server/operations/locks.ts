@@ -179,11 +179,12 @@ function lockReadOperations(register: Register, { group }: HandlerTools): void {
     return lockOutput(group.state.view(lock), group.leaseTimeMs(), index);
   });
 
-  register(listLocks, async ({ prefix, after, limit, consistency }) => {
+  register(listLocks, async ({ prefix, after, limit, consistency }, { requester }) => {
     const index = await readIndex(group, consistency);
     const { shown, last } = readPage(group.state, prefix, after, limit);
     const nowMs = group.leaseTimeMs();
     const locks = Object.fromEntries(shown.map((view) => [view.lock, lockState(view, nowMs)]));
+    const isGranted = ({ lock }: WaitEdge): boolean => requester?.rights?.allows("locks", lock) !== false;
     const { nodeId, role, leader } = group.status();
     return {
       node_id: nodeId,
@@ -193,7 +194,7 @@ function lockReadOperations(register: Register, { group }: HandlerTools): void {
       is_leader: role === "leader",
       locks,
       lock_table: locks,
-      wait_for_graph: waitForGraph(group.state.waitForGraph(MAX_WAIT_EDGES)),
+      wait_for_graph: waitForGraph(group.state.waitForGraph(MAX_WAIT_EDGES).filter(isGranted)),
       ...(last === undefined ? {} : { next: last.lock }),
       as_of_index: index,
     };

@@ -1,0 +1,118 @@
+import { readiness } from "../../api/cluster.ts";
+import { ApiError } from "../../api/errors.ts";
+import { listLocks } from "../../api/locks.ts";
+import type { Operation } from "../../api/operation.ts";
+import { listQueues } from "../../api/queues/views.ts";
+import { assert } from "../../kernel/assert.ts";
+import type { RunContext } from "../operations/handler.ts";
+import type { Run } from "../run.ts";
+import { reportIfAdministrative } from "./acts.ts";
+import type { AccessGate, Requester, Watch } from "./gate.ts";
+import { grantedCycle, grantedLocks, grantedQueues } from "./listings.ts";
+import { ownInput, ownKey } from "./namespaces.ts";
+import { type Fields, policy } from "./policy.ts";
+import { overRate } from "./refusals.ts";
+import type { Rights } from "./rights.ts";
+
+/** See `AccessGate.guard`. */
+export function guardedRun(gate: AccessGate, run: Run): Run {
+  const guarded = async (operation: Operation, input: Fields, context: RunContext): Promise<unknown> => {
+    const { name } = operation;
+    const { requester } = context;
+    assert(requester !== undefined, "a transport authenticates each request");
+    const isWithinRate = gate.authorize(name, requester, input);
+    if (name === readiness.name) return checkReadiness(gate, run, context);
+    const { rights } = requester;
+    const execute = (): Promise<unknown> =>
+      rights === undefined
+        ? run(operation, input, context)
+        : runConfined(gate, run, operation, input, new TokenContext(name, requester, rights, isWithinRate, context));
+    return await reportIfAdministrative(gate.observer, name, requester, input, execute);
+  };
+  // The cast is safe: every path returns the output of the operation that it was given.
+  return guarded as Run;
+}
+
+/** A node that only accepts tokens is ready without them, so that a rolling upgrade can reach their feature level. */
+async function checkReadiness({ isRequired, store }: AccessGate, run: Run, context: RunContext): Promise<unknown> {
+  const output = await run(readiness, {}, context);
+  const obstacle = isRequired ? store.obstacle : undefined;
+  if (obstacle !== undefined) throw new ApiError("not_ready", { details: { reasons: [obstacle] } });
+  return output;
+}
+
+async function runConfined(
+  gate: AccessGate,
+  run: Run,
+  operation: Operation,
+  input: Fields,
+  context: TokenContext,
+): Promise<unknown> {
+  const { rights } = context;
+  if (rights.isRestricted && operation.name === listLocks.name)
+    return grantedLocks(run, rights, input as never, context);
+  if (rights.isRestricted && operation.name === listQueues.name)
+    return grantedQueues(run, rights, input as never, context);
+  const mayWait = (input.timeout ?? input.wait ?? 0) > 0;
+  if (mayWait) gate.watches.add(context);
+  try {
+    return await run(operation, ownInput(rights, input), context);
+  } catch (error) {
+    throw error instanceof ApiError ? explained(gate, context, error) : error;
+  } finally {
+    if (mayWait) gate.watches.delete(context);
+  }
+}
+
+function explained(gate: AccessGate, context: TokenContext, error: ApiError): ApiError {
+  const { operation, requester, rights, refusal, isWithinRate } = context;
+  if (error.code === "deadlock") return grantedCycle(rights, error);
+  if (error.code === "limit" && !isWithinRate) return gate.denied(operation, requester, overRate(rights.token));
+  if (error.code !== "outcome_unknown" || refusal === undefined) return error;
+  gate.denied(operation, requester, refusal);
+  if (policy.get(operation)?.role === "reader") return refusal;
+  // A 401 would claim that the request had no effect, but it may have renewed a hold or acked messages (rule Q2).
+  const why = refusal.code === "unauthorized" ? refusal.message : "This node has lost its leader: try another node.";
+  return new ApiError("outcome_unknown", { message: `The wait was cancelled. ${why}`, details: refusal.details ?? {} });
+}
+
+/** The transport's context as a handler sees it for a request with a token. It stays as lazy as the original. */
+class TokenContext implements RunContext, Watch {
+  /** Why the gate has ended the request's wait. */
+  refusal: ApiError | undefined;
+
+  constructor(
+    readonly operation: string,
+    readonly requester: Requester,
+    readonly rights: Rights,
+    readonly isWithinRate: boolean,
+    private readonly transport: RunContext,
+  ) {}
+
+  get idempotencyKey(): string | undefined {
+    const key = this.transport.idempotencyKey;
+    return key === undefined ? undefined : ownKey(this.rights, key);
+  }
+
+  /** Above its rate a token gets what every client gets from a busy node: renewals and acks only (rule R9). */
+  get isBusy(): boolean {
+    return !this.isWithinRate || this.transport.isBusy === true;
+  }
+
+  get signal(): RunContext["signal"] {
+    return this.transport.signal;
+  }
+
+  get onWaiting(): RunContext["onWaiting"] {
+    return this.transport.onWaiting;
+  }
+
+  get onGranted(): RunContext["onGranted"] {
+    return this.transport.onGranted;
+  }
+
+  end(refusal: ApiError): void {
+    this.refusal = refusal;
+    this.transport.cancel?.();
+  }
+}

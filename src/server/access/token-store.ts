@@ -1,0 +1,206 @@
+import { ApiError } from "../../api/errors.ts";
+import { CLIENT_LEVEL } from "../../kernel/feature-level.ts";
+import { limits } from "../../kernel/limits.ts";
+import { type AccessChange, type AccessToken, confirmedBy } from "../../locks/access/table.ts";
+import type { LockMachine } from "../../locks/lock-machine.ts";
+import type { ControlGroup } from "../control-group.ts";
+import { expectResult } from "../operations/lock-replies.ts";
+import type { Logger } from "../running-node.ts";
+import { Rights } from "./rights.ts";
+import { loadTokens, type SavedTokens, saveTokens } from "./saved-tokens.ts";
+import { adminToken, generateToken, type HashedToken } from "./secret.ts";
+
+export interface TokenStoreOptions {
+  readonly group: Pick<ControlGroup, "nodeId" | "submit" | "readBarrier" | "status">;
+  readonly machine: Pick<LockMachine, "access" | "featureLevel">;
+  readonly clock: { monotonicMs(): number; wallMs(): number };
+  /** The token of the access file, if the node has one. */
+  readonly first: HashedToken | undefined;
+  /** The data directory. */
+  readonly directory: string;
+  readonly log: Pick<Logger, "info" | "warn">;
+}
+
+interface TokenRequest extends Pick<AccessToken, "role" | "allow" | "rate"> {
+  readonly label: string | undefined;
+  readonly lifeMs: number | undefined;
+}
+
+const VERIFY_EVERY_MS = 1_000;
+const POLL_MS = 10;
+
+/**
+ * One node's view of the cluster's tokens.
+ *
+ * The view is *current* for ten seconds from the start of a successful read barrier, and the node passes one every
+ * second. A heartbeat would not do: a node may hear its leader and still be far behind. After each change the node
+ * confirms the table's revision through the log, which shows where a revocation is in force.
+ */
+export class TokenStore {
+  onAdopted: (id: string) => void = () => {};
+  private byHash = new Map<string, Rights>();
+  private revision = 0;
+  private savedRevision = 0;
+  private verifiedAtMs = Number.NEGATIVE_INFINITY;
+  private barrier: Promise<boolean> | undefined;
+  private nextBarrier: Promise<boolean> | undefined;
+  private isSubmitting = false;
+
+  constructor(private readonly options: TokenStoreOptions) {
+    try {
+      const saved = loadTokens(options.directory);
+      if (saved !== undefined) this.index(saved);
+    } catch (error) {
+      options.log.warn(
+        { error: String(error) },
+        "cannot read the saved tokens: all are refused until there is a leader",
+      );
+      this.revision = Number.POSITIVE_INFINITY;
+    }
+    this.savedRevision = this.revision;
+  }
+
+  /** The hash is the key, so the time of a lookup reveals nothing about a secret. */
+  find(hash: string): Rights | undefined {
+    this.follow();
+    return this.byHash.get(hash);
+  }
+
+  /** Catches up with the applied state, and marks the rights of revoked tokens. */
+  follow(): void {
+    const { access } = this.options.machine;
+    if (access.revision > this.revision) this.index(access);
+  }
+
+  isCurrent(nowMs: number): boolean {
+    return nowMs - this.verifiedAtMs < limits.maxTokenStalenessMs;
+  }
+
+  isExpired({ expiresAtMs }: AccessToken): boolean {
+    return expiresAtMs !== 0 && this.options.clock.wallMs() >= expiresAtMs;
+  }
+
+  /** The token of the access file, until the cluster has adopted it. */
+  get unadopted(): HashedToken | undefined {
+    const { first, machine } = this.options;
+    const { adopted, tokens } = machine.access;
+    if (first === undefined || adopted.length >= limits.maxAdoptedTokens) return undefined;
+    return adopted.includes(first.id) || tokens.some(({ id }) => id === first.id) ? undefined : first;
+  }
+
+  /** Why tokens do not work on this node yet, if they do not. */
+  get obstacle(): string | undefined {
+    const { machine, clock } = this.options;
+    if (!this.isCurrent(clock.monotonicMs())) return "the node has not verified its tokens with a leader";
+    if (machine.featureLevel < CLIENT_LEVEL) {
+      return `tokens need feature level ${CLIENT_LEVEL}: start every node once with this release, and remove --hold-level`;
+    }
+    if (this.unadopted !== undefined) return "the token of the access file is not stored yet";
+    return machine.access.revision === 0 ? "the cluster has no token: start a node with --access FILE" : undefined;
+  }
+
+  /** Catches up with all changes made before the call. Concurrent calls share a barrier. @returns false on failure */
+  verify(): Promise<boolean> {
+    if (this.barrier === undefined)
+      return (this.barrier = this.passBarrier().finally(() => (this.barrier = undefined)));
+    return (this.nextBarrier ??= this.barrier.then((hasPassed) => {
+      this.nextBarrier = undefined;
+      return hasPassed && this.verify();
+    }));
+  }
+
+  /** Call several times a second, after ending the requests of revoked tokens. */
+  tick(): void {
+    const nowMs = this.options.clock.monotonicMs();
+    if (this.barrier === undefined && nowMs - this.verifiedAtMs >= VERIFY_EVERY_MS) void this.verify();
+    if (this.revision !== this.savedRevision) this.save();
+    const change = this.isSubmitting || !this.isCurrent(nowMs) ? undefined : this.dueChange();
+    if (change !== undefined) void this.submitDue(change);
+  }
+
+  async create({ label, lifeMs, ...terms }: TokenRequest): Promise<{ text: string; token: AccessToken }> {
+    const createdAtMs = Math.floor(this.options.clock.wallMs());
+    const expiresAtMs = lifeMs === undefined ? 0 : createdAtMs + lifeMs;
+    for (;;) {
+      const { id, hash, text } = generateToken();
+      const token = { id, hash, label: label ?? id, ...terms, createdAtMs, expiresAtMs };
+      // The table stays unchanged only if the random id is taken.
+      if ((await this.submit({ kind: "create", token })) > 0) return { text, token };
+    }
+  }
+
+  async list(): Promise<readonly AccessToken[]> {
+    await this.options.group.readBarrier();
+    return this.options.machine.access.tokens;
+  }
+
+  /** @returns the nodes that have not confirmed the revocation */
+  async revoke(id: string): Promise<string[]> {
+    const { group, machine, clock } = this.options;
+    const revision = await this.submit({ kind: "revoke", id });
+    if (revision === 0) {
+      const message = `No token has the id ${id}. It may be revoked already: see \`mufakat token ls\`.`;
+      throw new ApiError("not_found", { message });
+    }
+    const untilMs = clock.monotonicMs() + limits.revocationWaitMs;
+    for (;;) {
+      const others = group.status().members.filter(({ nodeId }) => confirmedBy(machine.access, nodeId) < revision);
+      const isOver = others.every(({ connected }) => !connected) || clock.monotonicMs() >= untilMs;
+      if (isOver) return others.map(({ nodeId }) => nodeId);
+      await new Promise((resolve) => setTimeout(resolve, POLL_MS));
+    }
+  }
+
+  private index({ revision, tokens }: SavedTokens): void {
+    const before = this.byHash;
+    this.byHash = new Map(tokens.map((token) => [token.hash, before.get(token.hash) ?? new Rights(token)]));
+    for (const [hash, rights] of before) rights.isRevoked = !this.byHash.has(hash);
+    this.revision = revision;
+  }
+
+  private async passBarrier(): Promise<boolean> {
+    const { group, machine, clock } = this.options;
+    const startMs = clock.monotonicMs();
+    try {
+      await group.readBarrier();
+    } catch {
+      return false;
+    }
+    // From the first barrier on, the saved copy no longer counts, whatever revision it claims.
+    if (this.verifiedAtMs === Number.NEGATIVE_INFINITY) this.index(machine.access);
+    this.verifiedAtMs = startMs;
+    return true;
+  }
+
+  private save(): void {
+    const { directory, log } = this.options;
+    this.savedRevision = this.revision;
+    try {
+      saveTokens(directory, { revision: this.revision, tokens: [...this.byHash.values()].map(({ token }) => token) });
+    } catch (error) {
+      log.warn({ error: String(error) }, "cannot save the tokens: after a restart, status may need a leader");
+    }
+  }
+
+  private dueChange(): AccessChange | undefined {
+    const { group, machine, clock } = this.options;
+    const { unadopted, revision } = this;
+    if (machine.featureLevel < CLIENT_LEVEL) return undefined;
+    if (unadopted !== undefined) return { kind: "adopt", token: adminToken(unadopted, clock.wallMs()) };
+    return confirmedBy(machine.access, group.nodeId) < revision ? { kind: "confirm", revision } : undefined;
+  }
+
+  private async submitDue(change: AccessChange): Promise<void> {
+    this.isSubmitting = true;
+    // After a failure the change is still due, so the next tick repeats it.
+    const revision = await this.submit(change).catch(() => 0);
+    this.isSubmitting = false;
+    if (change.kind !== "adopt" || revision === 0) return;
+    this.options.log.info({ id: change.token.id }, "adopted the admin token of the access file");
+    this.onAdopted(change.token.id);
+  }
+
+  private async submit(change: AccessChange): Promise<number> {
+    return expectResult(await this.options.group.submit({ type: "access", change }), "accessChanged").revision;
+  }
+}

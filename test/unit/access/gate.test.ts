@@ -1,0 +1,162 @@
+import { afterEach, beforeEach, expect, test } from "bun:test";
+import { writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { readFirstToken, writeFirstToken } from "../../../src/server/access/first-token.ts";
+import { generateToken, hashToken } from "../../../src/server/access/secret.ts";
+import { TokenStore } from "../../../src/server/access/token-store.ts";
+import { ask } from "../../support/app.ts";
+import { eventually } from "../../support/eventually.ts";
+import { GuardedApp, idOf } from "../../support/guarded-app.ts";
+
+let node: GuardedApp;
+beforeEach(async () => void (node = await GuardedApp.start()));
+afterEach(() => node[Symbol.asyncDispose]());
+
+test("each bad token gets a 401 with its reason, which is counted and reported without the token", async () => {
+  const expired = await node.token("admin", { lifeMs: 1_000 });
+  node.nowMs += 1_000;
+  const tokens = { missing: undefined, malformed: expired.slice(0, -1), unknown: generateToken().text, expired };
+  for (const [reason, token] of Object.entries(tokens)) {
+    const { body, response } = await node.ask(token, "POST /cache/k", { data: 1 });
+    expect(body.error).toMatchObject({ code: "unauthorized", details: { reason } });
+    expect(response.headers.get("www-authenticate")).toStartWith('Bearer realm="mufakat"');
+    expect(node.denials.at(-1)).toMatchObject({ reason, operation: "cache.write", address: "127.0.0.7" });
+    expect(JSON.stringify([body, node.denials])).not.toMatch(/[0-9a-f]{32}/);
+    const metrics = await (await node.ask(node.first.text, "GET /metrics")).response.text();
+    expect(metrics).toContain(`mufakat_access_denials_total{reason="${reason}"} 1`);
+    expect(await node.status(token, "GET /healthz")).toBe(200);
+  }
+});
+
+test("a node whose clock is a day ahead shows its time in the refusal", async () => {
+  const token = await node.token("reader", { lifeMs: 3_600_000 });
+  node.nowMs += 86_400_000;
+  expect((await node.ask(token, "GET /")).body.detail).toMatch(/2027-01-01T01.*clock shows 2027-01-02T00/);
+});
+
+test("a request without a token never manages tokens, although an accepting node serves its other requests", async () => {
+  await using accepting = await GuardedApp.start(false);
+  expect(await accepting.status(undefined, "POST /lock/x")).toBe(200);
+  expect(await accepting.status(generateToken().text, "GET /cache/k")).toBe(401);
+  expect(await accepting.status(undefined, "POST /tokens?role=admin")).toBe(401);
+  expect((await ask(node.group, "POST", "/tokens?role=admin")).body.detail).toContain("Tokens are off");
+});
+
+test("a new cluster is ready only once its first token works", async () => {
+  await using fresh = new GuardedApp();
+  const statuses = async () => [
+    await fresh.status(undefined, "GET /readyz"),
+    await fresh.status(fresh.first.text, "GET /locks"),
+  ];
+  expect(await statuses()).toEqual([503, 503]);
+  await fresh.gate.store.verify();
+  expect(await statuses()).toEqual([503, 503]);
+  fresh.gate.tick();
+  expect(await statuses()).toEqual([200, 200]);
+});
+
+test("ten seconds without a leader leave status, metrics and health to known tokens", async () => {
+  const token = await node.token("writer");
+  await node.ask(token, "POST /cache/k", { data: 1 });
+  node.group.readBarrier = () => Promise.reject(new Error("no leader"));
+  node.nowMs = 9_999;
+  node.gate.tick();
+  expect(await node.status(token, "GET /cache/k")).toBe(200);
+  node.nowMs = 10_000;
+  for (const line of ["GET /cache/k", "GET /locks?consistency=local", "POST /session"]) {
+    const { status, response } = await node.ask(token, line);
+    expect([line, status, response.headers.get("retry-after")]).toEqual([line, 503, "1"]);
+  }
+  for (const line of ["GET /", "GET /metrics", "GET /cluster?consistency=local"]) {
+    expect([line, await node.status(token, line), await node.status(generateToken().text, line)]).toEqual([
+      line,
+      200,
+      503,
+    ]);
+  }
+});
+
+test("a restarted node trusts its saved tokens over an older snapshot, and no token if they are damaged", async () => {
+  const revoked = await node.token("reader");
+  const snapshot = { access: node.options.machine.access, featureLevel: 7 };
+  await node.revoke(revoked);
+  const created = await node.token("reader");
+  node.gate.tick();
+  const known = (store: TokenStore) => [revoked, created].map((token) => store.find(hashToken(token)) !== undefined);
+  expect(known(new TokenStore({ ...node.options, machine: snapshot }))).toEqual([false, true]);
+  writeFileSync(join(node.options.directory, "known-tokens"), "AAAAAAAAAAAA");
+  const store = new TokenStore(node.options);
+  expect(known(store)).toEqual([false, false]);
+  await store.verify();
+  expect(known(store)).toEqual([false, true]);
+});
+
+test.each(["revoked", "expired"])("waits and downloads end when their token is %s", async (fate) => {
+  const token = await node.token("operator", { lifeMs: 5_000 });
+  await node.ask(node.first.text, "POST /lock/x");
+  const waits = ["POST /lock/x?timeout=60", "GET /queue/q?wait=60", "GET /lock/y?wait=60&after=0"].map((line) =>
+    node.ask(token, line),
+  );
+  const download = (await node.ask(token, "GET /cluster/backup")).response;
+  await eventually(() => node.gate.watches.size === 3 && node.group.observers.count === 1, { what: "the waits" });
+  if (fate === "revoked") await node.revoke(token);
+  else node.nowMs += 5_000;
+  node.gate.tick();
+  for (const { body } of await Promise.all(waits)) expect(body.detail).toContain(fate);
+  expect(await download.bytes().catch(String)).toContain(fate);
+  expect([node.group.state.counts.waiters, node.gate.watches.size]).toEqual([0, 0]);
+});
+
+test("a rate limit refuses new work until the budget refills, but no keepalive, ack or release", async () => {
+  const token = await node.token("writer", { rate: 4 });
+  const session = String((await node.ask(token, "POST /session")).body["session"]);
+  await node.ask(token, `POST /lock/x?session=${session}`);
+  await node.ask(token, "POST /queue/q", {});
+  const receipt = String((await node.ask(token, "GET /queue/q")).body["ack_token"]);
+  for (const line of ["GET /cache/k", "POST /queue/q/subscribe?subscription=1&epoch=1&credit=1"]) {
+    expect((await node.ask(token, line)).body.error).toMatchObject({ code: "limit", details: { limit: "tokenRate" } });
+  }
+  for (const line of [`PUT /session/${session}`, `POST /queue/ack/${receipt}`, `DELETE /lock/x?session=${session}`]) {
+    expect([line, await node.status(token, line)]).toEqual([line, 200]);
+  }
+  node.nowMs += 250;
+  expect([await node.status(token, "GET /locks"), await node.status(token, "GET /locks")]).toEqual([200, 429]);
+});
+
+test("the observer learns of administrative acts only, without secrets", async () => {
+  const admin = node.first.text;
+  const token = String((await node.ask(admin, "POST /tokens?role=writer&label=s")).body["token"]);
+  await node.ask(token, "POST /lock/x?owner=w");
+  for (const line of ["GET /locks", "DELETE /lock/x?owner=s/w", "DELETE /lock/x", "GET /cluster/backup"])
+    await node.ask(admin, line);
+  expect(node.acts).toMatchObject([
+    { operation: "tokens.adopt", input: { id: idOf(admin) } },
+    { operation: "tokens.create", tokenId: idOf(admin), address: "127.0.0.7", output: { id: idOf(token) } },
+    { operation: "locks.release", input: { owner: "s/w" }, result: "ok" },
+    { operation: "locks.release", result: "not_held" },
+    { operation: "cluster.backup", result: "ok" },
+  ]);
+  expect(JSON.stringify(node.acts)).not.toContain("mfk_");
+});
+
+test.each<object>([
+  { role: "root" },
+  { allow: [] },
+  { allow: ["lock:a"] },
+  { allow: ["locks:"] },
+  { allow: ["locks:*.a"] },
+  { allow: ["ledger:a"] },
+  { allow: ["locks:a"], role: "admin" },
+  { label: "a/b" },
+  { expires: 0 },
+  { rate: 0 },
+])("a token with %j is refused by the field's name", async (fields) => {
+  const { body } = await node.ask(node.first.text, "POST /tokens", { role: "reader", ...fields });
+  expect(body.detail).toStartWith(Object.keys(fields)[0]!);
+});
+
+test("a token file given as the access file is refused without being quoted", () => {
+  const { token, access } = writeFirstToken(node.options.directory);
+  expect(readFirstToken(access).hash).toHaveLength(64);
+  expect(() => readFirstToken(token)).toThrow(/^(?!.*mfk_).*does not hold the hash of a token/);
+});

@@ -1,19 +1,18 @@
 /** `--hold-level` keeps the way back to the last release open. */
 import { describe, expect, test } from "bun:test";
+import { existsSync } from "node:fs";
 import { FEATURE_LEVEL } from "../../src/kernel/feature-level.ts";
-import { limits } from "../../src/kernel/limits.ts";
 import { earlierExecutable, hasEarlierSource } from "../support/earlier-executable.ts";
 import { eventually } from "../support/eventually.ts";
 import { success } from "../support/node-client.ts";
 import { defaultProgram, ProcessCluster, type Program } from "../support/process-cluster.ts";
 import { hasRedisServer, RedisServer } from "../support/redis-server.ts";
 
-const LARGE = "x".repeat(250_000);
-
 async function restart(cluster: ProcessCluster, id: string, program: Program, hold?: number): Promise<void> {
   await cluster.stop(id);
   cluster.program = program;
-  cluster.startNode(id, hold === undefined ? {} : { "--hold-level": String(hold) });
+  // A node that accepts tokens writes an audit log, and anchors it in the ledger.
+  cluster.startNode(id, hold === undefined ? {} : { "--hold-level": String(hold), "--tokens": "accept" });
   await cluster.ready(id);
 }
 
@@ -57,24 +56,26 @@ describe.skipIf(!hasEarlierSource())("a held feature level", () => {
     await call("POST", "/queue/q?group=g&dedupe_id=first", "first");
     const { ack_token } = await call<{ ack_token: string }>("GET", "/queue/q?wait=10&visibility=600");
     await call("PUT", "/queue/q/schedules/yearly", { cron: "0 0 29 2 *", data: "report" });
-    await call("POST", "/queue/other/pause");
-    const count = Math.ceil(limits.snapshotEveryBytes / LARGE.length) + 1;
-    await Promise.all(
-      Array.from({ length: 4 }, async (_, lane) => {
-        for (let sent = lane; sent < count; sent += 4) await call("POST", "/queue/q", LARGE);
-      }),
-    );
-    await until("a snapshot", () => cluster.nodes.some(({ output }) => output.includes("snapshot taken")));
-    await call("POST", "/pbft/request", { operation: "held" });
+    await call("POST", "/queue/q", "in a snapshot");
+    // A backup makes a node take a snapshot of each of its groups.
+    for (const id of cluster.runningIds) {
+      await (await fetch(`${cluster.url(id)}/cluster/backup`)).bytes();
+      await until("snapshots", () => /"group":0,.*snapshot taken/.test(cluster.node(id).output));
+      await until("snapshots of shards", () => /"group":[1-8],.*snapshot taken/.test(cluster.node(id).output));
+    }
+    await call("POST", "/queue/q", "in the log");
+    const { sequence } = await call<{ sequence: number }>("POST", "/pbft/request", { operation: "held" });
     expect(await levels(cluster)).toEqual([former]);
 
     for (const id of cluster.ids.toReversed()) await restart(cluster, id, earlier);
     expect(success(await node.locks()).locks).toMatchObject({ kept: { fencing_token } });
     await call("POST", `/queue/ack/${ack_token}`);
-    expect(await call("GET", "/queue/q/stats")).toMatchObject({ ready: count, in_flight: 0 });
-    expect(await call("GET", "/queue/q?wait=10")).toMatchObject({ data: LARGE });
+    expect(await call("GET", "/queue/q/stats")).toMatchObject({ ready: 2, in_flight: 0 });
+    expect(await call("GET", "/queue/q?wait=10")).toMatchObject({ data: "in a snapshot" });
     expect(await call("GET", "/queue/q/schedules")).toMatchObject({ schedules: [{ cron: "0 0 29 2 *" }] });
-    expect(await call("POST", "/pbft/request", { operation: "back" })).toMatchObject({ sequence: 2 });
+    await call("POST", "/pbft/request", { operation: "back" });
+    expect(await call("GET", `/pbft/log/${sequence}`)).toMatchObject({ operation: { operation: "held" } });
+    expect(cluster.ids.filter((id) => existsSync(`${cluster.node(id).dataDirectory}/audit`))).toEqual(["node4"]);
     for (const { output } of cluster.nodes) expect(output).not.toMatch(/damaged|"level":"error"/);
 
     await Promise.all(cluster.ids.map((id) => restart(cluster, id, current)));

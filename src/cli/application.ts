@@ -15,6 +15,7 @@ import {
 } from "@stricli/core";
 import { StartError } from "../kernel/start-error.ts";
 import { version } from "../server/version.ts";
+import { auditRoutes } from "./audit.ts";
 import { benchRoutes } from "./bench.ts";
 import { cacheRoutes } from "./cache.ts";
 import { certsRoutes } from "./certs.ts";
@@ -57,6 +58,7 @@ export const commands = buildRouteMap({
     init: initCommand,
     certs: certsRoutes,
     token: tokenRoutes,
+    audit: auditRoutes,
     backup: backupCommand,
     restore: restoreCommand,
     recover: recoverCommand,

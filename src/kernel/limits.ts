@@ -298,4 +298,13 @@ export const limits = {
   /** The id of a node, and a host in an address, in bytes. */
   maxNodeIdBytes: 64,
   maxHostBytes: 253,
+  /** The size at which the audit log starts a new file, and the files that it keeps. */
+  auditFileBytes: 4 * 1024 * 1024,
+  maxAuditFiles: 32,
+  /** Audit events that wait in memory while the log cannot be written. */
+  maxPendingAuditEvents: 1_024,
+  /** Separate sums in one minute's denials. */
+  maxAuditDenialSums: 16,
+  /** Findings that `audit verify` lists. */
+  maxAuditFindings: 100,
 } as const;

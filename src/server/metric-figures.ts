@@ -13,6 +13,7 @@ export interface MetricsSources {
   readonly queues?: (() => QueueCounts) | undefined;
   readonly cache?: CacheApi | undefined;
   readonly ledger?: LedgerService | undefined;
+  readonly audit?: readonly Figure[];
   readonly denials?: ReadonlyMap<string, number> | undefined;
 }
 

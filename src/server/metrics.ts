@@ -48,7 +48,7 @@ export class Metrics {
   }
 
   private get figures(): readonly Figure[] {
-    return [...figures, ...certificateFigures(this.sources)];
+    return [...figures, ...certificateFigures(this.sources), ...(this.sources.audit ?? [])];
   }
 
   get contentType(): string {

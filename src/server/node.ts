@@ -29,6 +29,7 @@ import type { AccessGate } from "./access/gate.ts";
 import { openAccess } from "./access/open-access.ts";
 import type { HashedToken } from "./access/secret.ts";
 import type { CreateApplication } from "./application.ts";
+import { openAudit } from "./audit/open-audit.ts";
 import { Backups } from "./backups.ts";
 import { NodeCache } from "./cache/node-cache.ts";
 import { openCacheStore, type OpenStore } from "./cache/open-store.ts";
@@ -535,6 +536,8 @@ class Node implements RunningNode {
   ): ReturnType<CreateApplication> {
     const { advertise, hostNames = [], listen } = this.configuration;
     const { group, queues, counts, ledger, access } = served;
+    const opened = (close: () => void): void => void this.opened.push(close);
+    const audit = openAudit(this.configuration, { access, ledger, log: this.parts.log, opened });
     const parts = { group, ledger, cache: served.cache.api };
     return this.parts.createApp({
       run: createRun({
@@ -550,6 +553,7 @@ class Node implements RunningNode {
         http: statistics,
         queues: counts,
         denials: access?.denials,
+        audit,
       }),
       ...{ statistics, cache: parts.cache, backups, assets: pageAsset },
       access,

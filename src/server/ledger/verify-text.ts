@@ -44,9 +44,13 @@ export class TextVerifier {
    * Verifies a reply of `POST /pbft/request`, `GET /pbft/log/N`, `/pbft/proof/N` or `/pbft/evidence`, or a log from
    * `mufakat ledger export`. The JSON may have been reformatted.
    *
+   * @param onBatch receives each batch of a log. The batches are proven only once the promise resolves
    * @throws {NotProvenError}
    */
-  async verify(chunks: AsyncIterable<Uint8Array | string>): Promise<Proven> {
+  async verify(
+    chunks: AsyncIterable<Uint8Array | string>,
+    onBatch?: (batch: z.output<typeof BatchText>) => void,
+  ): Promise<Proven> {
     let document: unknown;
     let log: { readonly verifier: LogVerifier; batches: number } | undefined;
     for await (const value of valuesOf(chunks)) {
@@ -60,6 +64,7 @@ export class TextVerifier {
       log ??= { verifier: new LogVerifier(this.verifier, this.verification), batches: 0 };
       log.batches++;
       this.addBatch(log.verifier, batch, log.batches);
+      onBatch?.(batch);
     }
     if (document === undefined && log === undefined) throw new NotProvenError("this is empty: nothing is proven.");
     if (log === undefined) return this.verifyDocument(document);

@@ -3,20 +3,20 @@ import { jsonText } from "../../src/api/json-text.ts";
 import type { OperationName } from "../../src/client/operations.ts";
 import { limits } from "../../src/kernel/limits.ts";
 import type { Run } from "../../src/server/run.ts";
-import { forward } from "./forward.ts";
+import { forward, type Upstream } from "./forward.ts";
 
-/** A public gateway does not forward cluster administration. */
-const PRIVATE = /^cluster\.(?!status$)/;
+/** The gateway forwards only these operations, so it refuses administration even if its token would allow it. */
+const PUBLIC = /^(locks|semaphores|sessions|fences|queues|schedules|cache|ledger|node)\.|^cluster\.status$/;
 
 /**
  * Runs operations by forwarding them to a cluster with `fetch`.
  *
  * @param copies maps each incoming request to a clone whose body is unread
  */
-export function clusterRun(nodes: readonly string[], copies: WeakMap<Request, Request>): Run {
+export function clusterRun(upstream: Upstream, copies: WeakMap<Request, Request>): Run {
   return async (operation, input, { request, idempotencyKey }) => {
     const copy = request === undefined ? undefined : copies.get(request);
-    if (copy === undefined || PRIVATE.test(operation.name)) throw new ApiError("forbidden");
+    if (copy === undefined || !PUBLIC.test(operation.name)) throw new ApiError("forbidden");
     const name = operation.name as OperationName;
     const {
       timeout = 0,
@@ -28,7 +28,7 @@ export function clusterRun(nodes: readonly string[], copies: WeakMap<Request, Re
     // All attempts share one key or one request id, so the operation runs at most once. A node refuses both together.
     const key = idempotencyKey ?? (repeatable && id === undefined ? crypto.randomUUID() : undefined);
     const headers = key === undefined ? {} : { "Idempotency-Key": key };
-    const reply = await forward(nodes, copy, { name, headers, waitMs: Math.max(timeout, wait), repeatable });
+    const reply = await forward(upstream, copy, { name, headers, waitMs: Math.max(timeout, wait), repeatable });
     const bytes = new Uint8Array(await reply.arrayBuffer());
     if (!reply.ok) throw refusalOf(bytes);
     // Return the raw reply, because parsing could alter a message's JSON.
@@ -46,12 +46,12 @@ const CACHE_HEADERS = [
 /**
  * Forwards a cache request unchanged. A write with an unknown outcome is not retried: it could overwrite a newer value.
  */
-export async function forwardCacheRequest(nodes: readonly string[], request: Request): Promise<Response> {
+export async function forwardCacheRequest(upstream: Upstream, request: Request): Promise<Response> {
   const headers = [...request.headers].filter(([name]) => CACHE_HEADERS.includes(name));
   const name = request.method === "GET" || request.method === "HEAD" ? "cache.read" : "cache.write";
   // The gateway does not parse the request, so it allows a fill the longest wait.
   const waitMs = /^(\/v1)?\/cache-fill\//.test(new URL(request.url).pathname) ? limits.maxWaitMs : 0;
-  return forward(nodes, request, { name, headers, waitMs, repeatable: false });
+  return forward(upstream, request, { name, headers, waitMs, repeatable: false });
 }
 
 function refusalOf(bytes: Uint8Array): ApiError {

@@ -8,6 +8,13 @@ import type { OperationName } from "../../src/client/operations.ts";
 import type { Link } from "../../src/client/transport.ts";
 import { limits } from "../../src/kernel/limits.ts";
 
+export interface Upstream {
+  /** Client addresses of nodes, such as `https://10.0.0.1:8001`, tried in order. */
+  readonly nodes: readonly string[];
+  /** The gateway's own token for the cluster. Its role and grants bound what the gateway's clients can do. */
+  readonly clusterToken?: string | undefined;
+}
+
 interface Forwarding {
   /** The operation whose retry rules apply. */
   readonly name: OperationName;
@@ -28,8 +35,10 @@ const SLACK_MS = 10_000;
  * @returns a node's reply, which may be a refusal
  * @throws {ApiError} if no node answers, or the outcome is unknown
  */
-export async function forward(urls: readonly string[], request: Request, forwarding: Forwarding): Promise<Response> {
-  const { name, headers, waitMs, repeatable } = forwarding;
+export async function forward({ nodes: urls, clusterToken }: Upstream, request: Request, forwarding: Forwarding): Promise<Response> {
+  const { name, waitMs, repeatable } = forwarding;
+  const headers = new Headers(forwarding.headers);
+  if (clusterToken !== undefined) headers.set("authorization", `Bearer ${clusterToken}`);
   const { method, url, signal } = request;
   const body = method === "GET" || method === "HEAD" ? null : await bodyBytes(request);
   const relay = new Relay(name, url.slice(new URL(url).origin.length), { method, headers, body });
@@ -44,11 +53,17 @@ export async function forward(urls: readonly string[], request: Request, forward
       repeatable,
       signal,
     });
-    return reply as Response;
+    if ((reply as Response).status !== 401) return reply as Response;
+    // A forwarded 401 would blame the client's token.
+    throw new ApiError("not_ready", {
+      message: "The cluster does not accept the gateway's token: its operator must set a valid GATEWAY_CLUSTER_TOKEN.",
+    });
   } catch (error) {
     if (!(error instanceof MufakatError)) throw error;
     const refusal = relay.refusalFor(error);
     if (refusal !== undefined) return refusal;
+    // The reason names private addresses, so only the gateway's log gets it.
+    if (error.code !== "aborted") console.warn(error.message);
     throw new ApiError(error.outcome === "unknown" ? "outcome_unknown" : "no_leader");
   } finally {
     await caller.close();
@@ -91,7 +106,7 @@ class Relay {
     let response: Response;
     let bytes: Uint8Array<ArrayBuffer>;
     try {
-      response = await fetch(new URL(url).origin + target, init);
+      response = await fetch(new URL(url).origin + target, { ...init, redirect: "manual" });
       bytes = new Uint8Array(await response.arrayBuffer());
     } catch (error) {
       throw fetchFailure(url, error);

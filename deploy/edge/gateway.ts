@@ -3,11 +3,10 @@ import type { ContentfulStatusCode } from "hono/utils/http-status";
 import { createApp } from "../../routes/app.ts";
 import { ApiError } from "../../src/api/errors.ts";
 import { clusterRun, forwardCacheRequest } from "./cluster-run.ts";
+import type { Upstream } from "./forward.ts";
 
-export interface GatewayOptions {
-  /** Client addresses of nodes, such as `http://10.0.0.1:8001`, tried in order. */
-  readonly nodes: readonly string[];
-  /** The bearer token that clients must send. The cluster itself has no authentication. */
+export interface GatewayOptions extends Upstream {
+  /** The bearer token that clients must send. It is not forwarded. */
   readonly token: string;
   /** The host names of this gateway. */
   readonly hosts: readonly string[];
@@ -19,16 +18,20 @@ const CACHE = /^(?:\/v1)?\/cache(?:-fill)?(?:\/|$)/;
  * Creates a stateless gateway that serves the HTTP API: it validates each request and forwards it to a cluster. It
  * needs only `fetch` and Web Crypto, so it runs on serverless platforms.
  */
-export function createGateway({ nodes, token, hosts }: GatewayOptions): Hono {
+export function createGateway({ token, hosts, ...upstream }: GatewayOptions): Hono {
+  if (upstream.clusterToken === token) {
+    throw new Error("GATEWAY_TOKEN must differ from GATEWAY_CLUSTER_TOKEN, or clients could bypass the gateway.");
+  }
+  if (!/^[!-~]*$/.test(upstream.clusterToken ?? "")) throw new Error("GATEWAY_CLUSTER_TOKEN must hold one token and nothing else.");
   const copies = new WeakMap<Request, Request>();
-  const app = createApp({ run: clusterRun(nodes, copies), allowedHosts: hosts });
+  const app = createApp({ run: clusterRun(upstream, copies), allowedHosts: hosts });
   const gateway = new Hono();
   gateway.all("*", async (c) => {
     const request = c.req.raw;
     if (!(await isEqual(request.headers.get("authorization") ?? "", `Bearer ${token}`))) {
       return c.json(new ApiError("forbidden").body(), 401, { "WWW-Authenticate": "Bearer" });
     }
-    if (CACHE.test(c.req.path)) return forwardCacheRequest(nodes, request);
+    if (CACHE.test(c.req.path)) return forwardCacheRequest(upstream, request);
     // Validation consumes the body, so keep a clone to forward.
     copies.set(request, request.clone());
     return app.fetch(request);

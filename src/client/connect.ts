@@ -9,6 +9,11 @@ import type { Transport } from "./transport.ts";
 export interface ConnectOptions {
   /** A bearer token. Defaults to MUFAKAT_TOKEN. */
   readonly token?: string | undefined;
+  /**
+   * The text of the cluster's `ca.pem`, to trust instead of the public CAs. Only Bun supports it: Node reads the file
+   * that NODE_EXTRA_CA_CERTS names, and Deno that of DENO_CERT.
+   */
+  readonly ca?: string | undefined;
   /** How long a call may take with its retries, on top of any wait that it asks for. Defaults to 15,000. */
   readonly timeoutMs?: number | undefined;
   /** By default the client uses the connection, or HTTP if the runtime or a proxy lacks WebSocket. */
@@ -50,8 +55,28 @@ export function connect(
   const options = (isOptions ? (first as ConnectOptions) : second) ?? {};
   const given = isOptions ? undefined : (first as string | URL | undefined)?.toString();
   const urls = parseUrls(given ?? variable("MUFAKAT_URL") ?? DEFAULT_URL);
-  const { clock = systemClock } = options;
-  return clusterOver(new Caller({ ...options, urls, clock, transport: transportOf(options, clock) }));
+  const { clock = systemClock, ca } = options;
+  if (ca !== undefined && urls.some((url) => url.startsWith("http:"))) throw badOption("`ca` needs https:// addresses.");
+  return clusterOver(new Caller({ ...options, urls, clock, transport: transportOf(trusting(options), clock) }));
+}
+
+/** Applies `ca` through the `tls` option of Bun's `fetch` and `WebSocket`. The standard interfaces have none. */
+function trusting(options: ConnectOptions): ConnectOptions {
+  if (options.ca === undefined) return options;
+  if (!("Bun" in globalThis)) {
+    throw badOption("Only Bun supports `ca`: name the cluster's ca.pem in NODE_EXTRA_CA_CERTS (Deno: DENO_CERT).");
+  }
+  if (!options.ca.includes("-----BEGIN")) throw badOption("`ca` must be the text of ca.pem, not its path.");
+  const tls = { ca: options.ca };
+  return {
+    ...options,
+    fetch: (url, init) => (options.fetch ?? fetch)(url, { ...init, tls } as RequestInit),
+    WebSocket: options.WebSocket ?? class extends (WebSocket as SocketClass) {
+      constructor(url: string, protocol: string) {
+        super(url, { protocol, tls } as never);
+      }
+    },
+  };
 }
 
 function transportOf(options: ConnectOptions, clock: Clock): Transport {
@@ -66,7 +91,12 @@ function transportOf(options: ConnectOptions, clock: Clock): Transport {
   if (transport !== "connection") throw badOption('transport must be "http" or "connection".');
   if (socket === undefined)
     throw badOption("This runtime has no WebSocket: pass the one of the `ws` package, or use HTTP.");
-  return socket;
+  return (url, events) =>
+    socket(url, events).catch(async (error: MufakatError) => {
+      // Only HTTP can tell why a TLS handshake failed.
+      if (url.startsWith("https:") && error.code === "no_connection") await http(url, events);
+      throw error;
+    });
 }
 
 /** HTTP also explains a failure, which the WebSocket interface does not. */

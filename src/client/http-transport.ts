@@ -43,12 +43,12 @@ export function httpTransport(options: HttpOptions): Transport {
 
 async function readView(url: string, options: HttpOptions, signal: AbortSignal): Promise<ClusterView> {
   const call = { route: routes["cluster.status"], input: { consistency: "local" } };
-  const view = (await exchange(url, call, options, signal)) as ClusterView;
+  const view = (await exchange(url, call, options, signal, openingFailure)) as ClusterView;
   if (Array.isArray(view.members) && Array.isArray(view.groups)) return view;
   throw foreignReply(url, 200);
 }
 
-async function exchange(url: string, call: HttpCall, options: HttpOptions, signal: AbortSignal): Promise<unknown> {
+async function exchange(url: string, call: HttpCall, options: HttpOptions, signal: AbortSignal, classify: typeof fetchFailure = fetchFailure): Promise<unknown> {
   const { target, ...request } = requestOf(call, options.token);
   let response: Response;
   let bytes: Uint8Array;
@@ -56,7 +56,7 @@ async function exchange(url: string, call: HttpCall, options: HttpOptions, signa
     response = await (options.fetch ?? fetch)(url + target, { ...request, signal, redirect: "manual" });
     bytes = new Uint8Array(await response.arrayBuffer());
   } catch (error) {
-    throw fetchFailure(url, error);
+    throw classify(url, error);
   }
   const { status, headers } = response;
   if (headers.has("mufakat-served-by")) return contentOutput(call.input["key"], headers, bytes);
@@ -68,8 +68,35 @@ async function exchange(url: string, call: HttpCall, options: HttpOptions, signa
 
 /** Classifies an error that `fetch` threw. */
 export function fetchFailure(url: string, error: unknown): MufakatError {
-  if (isRefused(error)) return connectionError(url, "connection refused", "definite");
-  return connectionError(url, messageOf((error as Error).cause ?? error), "unknown");
+  const text = errorText(error);
+  // In these cases the request was never sent.
+  const why = /connection ?refused|ECONNREFUSED/i.test(text) ? "connection refused" : certificateFault(text);
+  return connectionError(url, why ?? messageOf((error as Error).cause ?? error), why ? "definite" : "unknown");
+}
+
+/** Classifies the failure of a first request. Waiting does not cure a wrong certificate or scheme. */
+export function openingFailure(url: string, error: unknown): MufakatError {
+  const text = errorText(error);
+  const why = /WRONG_VERSION|EPROTO|InvalidContentType/.test(text)
+    ? "this port has no TLS; use http://, or the node's TLS port"
+    : certificateFault(text);
+  if (why) return new MufakatError("no_connection", `${url} failed the TLS handshake: ${why}.`, { url });
+  return url.startsWith("http:") && /ECONNRESET|UND_ERR_SOCKET/.test(text)
+    ? connectionError(url, "it closed the connection; if it requires TLS, use https://", "definite")
+    : fetchFailure(url, error);
+}
+
+/** Matches the codes of Node and Bun, and the messages of Deno. */
+function certificateFault(text: string): string | undefined {
+  if (/CERT_ALTNAME|not valid for name/.test(text)) {
+    return 'its certificate lacks this host name; add it with "mufakat certs renew --names"';
+  }
+  if (/CERT_HAS_EXPIRED|CERT_NOT_YET|certificate expired/.test(text)) {
+    return "its certificate has expired or is not valid yet; renew it, or correct this machine's clock";
+  }
+  return /UNABLE_TO_(VERIFY|GET_ISSUER)|SELF_SIGNED_CERT|CERT_SIGNATURE|invalid peer certificate/.test(text)
+    ? "its certificate is not trusted; name the cluster's ca.pem in NODE_EXTRA_CA_CERTS (Deno: DENO_CERT; CLI: --ca)"
+    : undefined;
 }
 
 /** Classifies a response that has no output. */
@@ -166,8 +193,11 @@ function foreignReply(url: string, status: number): MufakatError {
   return new MufakatError("bad_reply", message, { url, outcome: "unknown", retryable: status >= 500 });
 }
 
-/** Detects a refused connection, which each runtime reports differently. The request was then never sent. */
-function isRefused(error: unknown): boolean {
+/**
+ * Joins the codes and messages of an error and its causes, which each runtime fills differently.
+ * ↯ A message may quote the URL, in which a lock's name could make a lost reply look like a refused connection.
+ */
+function errorText(error: unknown): string {
   const { code = "", message = "", cause } = (error ?? {}) as { code?: string; message?: string; cause?: unknown };
-  return /connection ?refused|ECONNREFUSED/i.test(`${code} ${message}`) || (cause !== undefined && isRefused(cause));
+  return `${code} ${message} ${cause ? errorText(cause) : ""}`.replace(/https?:\S+/g, "");
 }

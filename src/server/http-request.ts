@@ -1,5 +1,7 @@
-import { type Agent, type ClientRequest, type IncomingMessage, request as send, type RequestOptions } from "node:http";
+import { type Agent, type ClientRequest, type IncomingMessage, request as send, } from "node:http";
+import { request as sendSecurely, type RequestOptions } from "node:https";
 import { parseExactly } from "../text/exact-json.ts";
+import type { Credentials } from "./credentials.ts";
 import { version } from "./version.ts";
 
 /** A node's response. `body` is undefined if it is not JSON. */
@@ -10,6 +12,13 @@ export interface HttpAnswer {
   readonly text?: string;
 }
 
+interface Dialing extends Credentials {
+  /** By default each request has its own connection, so a node that is down gives a definite failure. */
+  readonly agent?: Agent;
+  /** False accepts any certificate. Never combine it with a token. */
+  readonly rejectUnauthorized?: boolean;
+}
+
 /** A node never sends a longer reply. */
 const MAX_REPLY_BYTES = 16 * 1024 * 1024;
 
@@ -17,8 +26,13 @@ const MAX_REPLY_BYTES = 16 * 1024 * 1024;
  * Starts every HTTP request that this program sends to a node. Uses `node:http` because Bun's `fetch` sends even
  * loopback requests through `HTTP_PROXY`. Without the `User-Agent`, a node would answer as it does to release 0.1.0.
  */
-function startRequest(url: string, options: RequestOptions, headers: Record<string, string> = {}): ClientRequest {
-  return send(url, { agent: false, ...options, headers: { "user-agent": `mufakat/${version}`, ...headers } });
+export function startRequest(
+  url: string,
+  { token, ...options }: Dialing & Pick<RequestOptions, "method">,
+  headers: Record<string, string> = {},
+): ClientRequest {
+  const own = { "user-agent": `mufakat/${version}`, ...(token !== undefined && { authorization: `Bearer ${token}` }) };
+  return (url.startsWith("https:") ? sendSecurely : send)(url, { agent: false, ...options, headers: { ...own, ...headers } });
 }
 
 /**
@@ -26,16 +40,15 @@ function startRequest(url: string, options: RequestOptions, headers: Record<stri
  * client has stopped waiting.
  *
  * @param init its body must be bytes, and its headers a plain object
- * @param agent by default each request has its own connection, so a node that is down gives a definite failure
  * @throws {Error} with the system's error code if the connection fails
  */
-export async function directFetch(url: string, init: RequestInit, agent: Agent | false = false): Promise<Response> {
+export async function directFetch(url: string, init: RequestInit, dialing: Dialing = {}): Promise<Response> {
   const { method, signal } = init;
   signal?.throwIfAborted();
   const body = (init.body ?? undefined) as Uint8Array | undefined;
   const length = body === undefined ? {} : { "content-length": String(body.length) };
   const headers = { accept: "application/json", ...length, ...(init.headers as Record<string, string>) };
-  const request = startRequest(url, { method, agent }, headers);
+  const request = startRequest(url, { ...dialing, method }, headers);
   const { promise, resolve, reject } = Promise.withResolvers<IncomingMessage>();
   // Reject explicitly: destroying a request that has not connected yet may emit no error.
   const cut = (error: unknown): void => {
@@ -70,13 +83,13 @@ export async function directFetch(url: string, init: RequestInit, agent: Agent |
 export async function httpRequest(
   method: "GET" | "POST" | "PUT" | "DELETE",
   url: string,
-  { timeoutMs, body }: { readonly timeoutMs: number; readonly body?: Uint8Array<ArrayBuffer> | undefined },
+  { timeoutMs, body, ...dialing }: Dialing & { readonly timeoutMs: number; readonly body?: Uint8Array<ArrayBuffer> | undefined },
 ): Promise<HttpAnswer> {
   const deadline = new AbortController();
   const timer = setTimeout(() => deadline.abort(new Error(`no answer within ${timeoutMs} ms`)), timeoutMs);
   const content = body === undefined ? {} : { body, headers: { "content-type": "application/json" } };
   try {
-    const response = await directFetch(url, { method, signal: deadline.signal, ...content });
+    const response = await directFetch(url, { method, signal: deadline.signal, ...content }, dialing);
     const text = await response.text();
     return { status: response.status, body: parseJson(text), text };
   } finally {
@@ -109,10 +122,10 @@ const MAX_REFUSAL_CHARACTERS = 65_536;
  */
 export function httpDownload(
   url: string,
-  { silenceMs, take }: { readonly silenceMs: number; readonly take: (bytes: Uint8Array) => void },
+  { silenceMs, take, ...credentials }: Credentials & { readonly silenceMs: number; readonly take: (bytes: Uint8Array) => void },
 ): Promise<HttpAnswer> {
   const { promise, resolve, reject } = Promise.withResolvers<HttpAnswer>();
-  const request = startRequest(url, { method: "GET" });
+  const request = startRequest(url, { ...credentials, method: "GET" });
   const cut = (error: unknown): void => {
     reject(error);
     request.destroy();

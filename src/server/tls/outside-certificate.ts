@@ -1,0 +1,36 @@
+import type { X509Certificate } from "node:crypto";
+import { certifiedHosts, validityFault } from "../../io/certificates.ts";
+import { StartError } from "../../kernel/start-error.ts";
+import { certificatesPem, checkKeyFileMode, keyPem, readPemFile } from "./pem-file.ts";
+
+/** The paths of `--client-cert` and `--client-key`. They may name the same file. */
+export interface OutsideFiles {
+  readonly cert: string;
+  readonly key: string;
+}
+
+/** A certificate for the client port that the cluster's CA did not issue. It holds the key, so it must never be logged. */
+export interface OutsideCertificate {
+  readonly pem: { readonly key: string; readonly cert: string };
+  readonly certificate: X509Certificate;
+  readonly hosts: readonly string[];
+}
+
+export const OUTSIDE_RENEWAL = "get a new one from its issuer and restart the node";
+
+/** @throws {StartError} if the key is not private, or if every client would refuse the certificate */
+export function readOutsideCertificate(files: OutsideFiles, nowMs: number = Date.now()): OutsideCertificate {
+  const remedy = "Give --client-cert the certificate followed by its intermediates, and --client-key its key, both as PEM.";
+  const { certificates } = readPemFile(files.cert, remedy);
+  const [certificate] = certificates;
+  if (certificate === undefined) throw new StartError(`The file ${files.cert} has no certificate. ${remedy}`);
+  const [key] = readPemFile(files.key, remedy).keys;
+  if (key === undefined) throw new StartError(`The file ${files.key} has no private key. ${remedy}`);
+  checkKeyFileMode(files.key);
+  if (!certificate.checkPrivateKey(key)) {
+    throw new StartError(`The key in ${files.key} does not match the first certificate in ${files.cert}. ${remedy}`);
+  }
+  const fault = validityFault(certificate, nowMs, OUTSIDE_RENEWAL);
+  if (fault !== undefined) throw new StartError(`The certificate in ${files.cert} ${fault.text}.`);
+  return { pem: { key: keyPem(key), cert: certificatesPem(certificates) }, certificate, hosts: certifiedHosts(certificate) };
+}

@@ -8,7 +8,7 @@ import { kebabCase } from "../src/cli/configuration/definitions.ts";
 import { SETTINGS_HELP } from "../src/cli/configuration/load-settings.ts";
 import type { CliContext } from "../src/cli/context.ts";
 import { exitCode, exitCodeMeanings } from "../src/cli/exit-code.ts";
-import { jsonFlag, urlFlag, urlsFlag } from "../src/cli/flags.ts";
+import { caFlag, jsonFlag, tokenFileFlag, urlFlag, urlsFlag } from "../src/cli/flags.ts";
 import { CLIENT_EXIT_CODES, USAGE_EXIT_CODE } from "../src/cli/help.ts";
 import { serveCommand } from "../src/cli/serve.ts";
 import { upCommand } from "../src/cli/up.ts";
@@ -20,7 +20,7 @@ type CliCommand = Command<CliContext>;
 const CODE =
   /"(mufakat [a-z ]+)"|\[?\{(?:[^{}]|\{(?:[^{}]|\{[^{}]*\})*\})*\}\]?|--[a-z-]+|MUFAKAT_\w+|[\w[\]]+:\/\/[^\s)]+/g;
 
-const commonFlags = [flagRow("json", jsonFlag), flagRow("url", urlFlag), flagRow("url", urlsFlag)];
+const commonFlags = [flagRow("json", jsonFlag), flagRow("url", urlFlag), flagRow("url", urlsFlag), flagRow("ca", caFlag), flagRow("tokenFile", tokenFileFlag)];
 const sharedSettings = flagRows(upCommand).filter((row) => flagRows(serveCommand).includes(row));
 
 /** Returns the contents of docs/cli.md. */

@@ -5,7 +5,7 @@ import { StartError } from "../kernel/start-error.ts";
 import { type BenchFlags, runBench } from "./bench/run-bench.ts";
 import { cacheWorkload, ledgerWorkload, lockWorkload, MIN_PAYLOAD_BYTES, queueWorkload } from "./bench/workloads.ts";
 import type { CliContext } from "./context.ts";
-import { integerBetween, jsonFlag, secondsBetween, urlsFlag } from "./flags.ts";
+import { clusterFlags, integerBetween, jsonFlag, secondsBetween } from "./flags.ts";
 import { help } from "./help.ts";
 
 type CommonFlags = Omit<BenchFlags, "batch">;
@@ -32,7 +32,7 @@ const common = {
     brief: "http or connection",
     placeholder: "NAME",
   },
-  url: urlsFlag,
+  ...clusterFlags,
   json: jsonFlag,
 } as const;
 

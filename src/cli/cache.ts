@@ -4,28 +4,18 @@ import { isJsonType } from "../api/cache/content.ts";
 import { deleteEntry, writeContent } from "../api/cache/entries.ts";
 import type { Caller } from "../client/caller.ts";
 import type { Output } from "../client/operations.ts";
-import { formatHostPort } from "../kernel/addresses.ts";
-import { callNode } from "../server/node-client.ts";
+import { callNode, type NodeTarget } from "../server/node-client.ts";
 import { CliError, type CliErrorCode, errorText } from "./cli-error.ts";
-import { ask, askCluster, clientAddress, clusterClient } from "./cluster-client.ts";
+import { ask, askCluster, clusterClient, memberTarget } from "./cluster-client.ts";
 import type { CliContext } from "./context.ts";
 import { exitCode } from "./exit-code.ts";
-import {
-  type ClientFlags,
-  fieldFlag,
-  jsonFlag,
-  numberFlag,
-  secondsBetween,
-  textFlag,
-  urlFlag,
-  urlsFlag,
-} from "./flags.ts";
+import { type ClientFlags, clusterFlags, fieldFlag, jsonFlag, nodeFlags, numberFlag, secondsBetween, textFlag } from "./flags.ts";
 import { help } from "./help.ts";
 import { jsonOf, readAll } from "./input.ts";
-import { nodeUrl, nodeUrls } from "./node-url.ts";
 import { jsonLine, jsonText, plain, printExactly, tableText } from "./output.ts";
 import { validKey } from "./names.ts";
 import { pause } from "./pause.ts";
+import { clusterTarget, nodeTarget } from "./target.ts";
 
 const keyParameter = { parse: String, brief: "Cache key", placeholder: "KEY" } as const;
 
@@ -40,11 +30,11 @@ const getCommand = buildCommand<ClientFlags, [string], CliContext>({
   }),
   parameters: {
     positional: { kind: "tuple", parameters: [keyParameter] },
-    flags: { url: urlsFlag, json: jsonFlag },
+    flags: { ...clusterFlags, json: jsonFlag },
   },
-  async func({ url, json }, key) {
+  async func({ json, ...flags }, key) {
     validKey(key);
-    const found = await readValue(clusterClient(nodeUrls(url, this.environment)), key);
+    const found = await readValue(clusterClient(clusterTarget(flags, this.environment)), key);
     if (found instanceof CliError) throw found;
     printValue(this, found, json);
   },
@@ -84,17 +74,17 @@ const setCommand = buildCommand<SetFlags, [string, string?], CliContext>({
         "VERSION",
       ),
       type: textFlag("Content type of a non-JSON value, such as text/plain", "TYPE"),
-      url: urlsFlag,
+      ...clusterFlags,
       json: jsonFlag,
     },
   },
-  async func({ ttl, ifVersion, type = JSON_TYPE, url, json }, key, value) {
+  async func({ ttl, ifVersion, type = JSON_TYPE, json, ...flags }, key, value) {
     validKey(key);
     const given = value === undefined ? await readAll(this.input(), "the value") : new TextEncoder().encode(value);
     const remedy = "Other content needs --type, such as --type text/plain.";
     const body = isJsonType(type) ? jsonOf(given, "the value", { remedy }).text : given;
     const content = { type, base64: Buffer.from(body).toString("base64") };
-    const client = clusterClient(nodeUrls(url, this.environment));
+    const client = clusterClient(clusterTarget(flags, this.environment));
     const written = await ask(client, "cache.writeContent", { key, content, ttl, if_version: ifVersion });
     this.process.stdout.write(json ? jsonText(written) : `${written.version}\n`);
   },
@@ -114,13 +104,13 @@ const delCommand = buildCommand<DelFlags, [string], CliContext>({
     positional: { kind: "tuple", parameters: [keyParameter] },
     flags: {
       ifVersion: fieldFlag(deleteEntry.input, "if_version", "Delete only if the value has this version", "VERSION"),
-      url: urlsFlag,
+      ...clusterFlags,
       json: jsonFlag,
     },
   },
-  async func({ ifVersion, url, json }, key) {
+  async func({ ifVersion, json, ...flags }, key) {
     validKey(key);
-    const client = clusterClient(nodeUrls(url, this.environment));
+    const client = clusterClient(clusterTarget(flags, this.environment));
     const deleted = await ask(client, "cache.delete", { key, if_version: ifVersion });
     const text = deleted.status === "deleted" ? plain`deleted ${key}\n` : plain`there was no value for ${key}\n`;
     this.process.stdout.write(json ? jsonText(deleted) : text);
@@ -149,7 +139,7 @@ const watchCommand = buildCommand<WatchFlags, [string], CliContext>({
         brief: "Polling interval in seconds",
         placeholder: "SECONDS",
       },
-      url: urlsFlag,
+      ...clusterFlags,
       json: jsonFlag,
     },
   },
@@ -168,7 +158,7 @@ const watchCommand = buildCommand<WatchFlags, [string], CliContext>({
 });
 
 async function watch(context: CliContext, flags: WatchFlags, key: string, signal: AbortSignal): Promise<void> {
-  const client = clusterClient(nodeUrls(flags.url, context.environment));
+  const client = clusterClient(clusterTarget(flags, context.environment));
   const { stderr } = context.process;
   let shown: string | undefined;
   while (!signal.aborted) {
@@ -230,14 +220,12 @@ const statsCommand = buildCommand<ClientFlags, [], CliContext>({
     brief: "Show each node's cache statistics",
     details: ["Counters reset when a node restarts. M, E and S count modified, exclusive and shared lines."],
   }),
-  parameters: { flags: { url: urlFlag, json: jsonFlag } },
+  parameters: { flags: { ...nodeFlags, json: jsonFlag } },
   async func(flags) {
-    const url = nodeUrl(flags.url, this.environment);
-    const cluster = await askCluster(url, TIMEOUT_MS);
-    if (typeof cluster === "string") throw new CliError("unreachable", cluster);
+    const first = nodeTarget(flags, this.environment);
+    const cluster = await askCluster(first, TIMEOUT_MS);
     const asked = cluster.members.map(async (member) => {
-      const address = clientAddress(member);
-      const at = member.node_id === cluster.node_id ? url : address && `http://${formatHostPort(address)}`;
+      const at = memberTarget(first, cluster, member);
       const statistics = at === undefined ? undefined : await statisticsOf(at);
       // A guessed address may belong to a different node.
       return { node: member.node_id, statistics: statistics?.node === member.node_id ? statistics : undefined };
@@ -253,8 +241,8 @@ const statsCommand = buildCommand<ClientFlags, [], CliContext>({
   },
 });
 
-function statisticsOf(url: string): Promise<Statistics | undefined> {
-  return callNode(url, "cache.statistics", {}, { timeoutMs: TIMEOUT_MS }).catch(() => undefined);
+function statisticsOf(node: NodeTarget): Promise<Statistics | undefined> {
+  return callNode(node, "cache.statistics", {}, { timeoutMs: TIMEOUT_MS }).catch(() => undefined);
 }
 
 function cells({ entries, bytes, states, hits, misses, invalidations, evictions, has_lease }: Statistics): string[] {

@@ -5,14 +5,16 @@ import type { OperationOutput } from "../api/operation.ts";
 import { Caller, type CallOptions } from "../client/caller.ts";
 import { systemClock } from "../client/clock.ts";
 import { messageOf, MufakatError } from "../client/errors.ts";
+import { memberUrl } from "../client/member-url.ts";
 import type { Input, OperationName, Output } from "../client/operations.ts";
 import type { ClusterView, Link, LinkEvents } from "../client/transport.ts";
 import { formatHostPort, type HostPort } from "../kernel/addresses.ts";
 import { limits } from "../kernel/limits.ts";
-import { callNode, nodeTransport } from "../server/node-client.ts";
+import { callNode, type NodeTarget, nodeTransport } from "../server/node-client.ts";
 import { CliError } from "./cli-error.ts";
 import { parseHostPort, PEER_PORT_OFFSET } from "./configuration/addresses.ts";
 import { exitCode } from "./exit-code.ts";
+import type { ClusterTarget } from "./target.ts";
 
 export type ClusterStatus = OperationOutput<typeof clusterStatus>;
 
@@ -25,19 +27,20 @@ const CLUSTER_CHANGE_TIMEOUT_MS = 20_000;
  * Creates the client of a command. It stays on the first node that works, and fails over to the other members. Each
  * call bounds its time with `attemptMs` and `retryMs`, so that every node is tried.
  */
-export function clusterClient(urls: readonly string[]): Caller {
+export function clusterClient({ urls, ...credentials }: ClusterTarget): Caller {
   return new Caller({
     urls,
-    transport: openLink,
+    transport: (url, events) => openLink({ url, ...credentials }, events),
     clock: systemClock,
     followLeaders: false,
     timeoutMs: limits.maxRetryMs,
   });
 }
 
-async function openLink(url: string, events: LinkEvents): Promise<Link> {
+async function openLink({ url, ...credentials }: NodeTarget, events: LinkEvents): Promise<Link> {
   const onView = (view: ClusterView): void => events.onView(withGuessedAddresses(view));
-  const link = await nodeTransport(url, { ...events, onView }).catch((error: unknown) => {
+  const link = await nodeTransport(credentials)(url, { ...events, onView }).catch((error: unknown) => {
+    if (isTokenRefused(error)) throw error;
     throw new MufakatError("no_connection", unusableText(error), { url, retryable: true });
   });
   return {
@@ -113,6 +116,7 @@ export function failureText({ url, status, message }: MufakatError): string {
 function unusableText(error: unknown): string {
   if (!(error instanceof MufakatError)) return messageOf(error);
   if (error.code !== "no_connection") return failureText(error);
+  if (error.message.includes(" TLS")) return error.message;
   return error.message.replace(/: (.*)\.$/, " ($1): start it, or choose another node with --url.");
 }
 
@@ -122,12 +126,12 @@ function unusableText(error: unknown): string {
  * @throws {CliError} with the node's error code, or `unreachable`
  */
 export async function askNode<Name extends OperationName>(
-  url: string,
+  node: NodeTarget,
   name: Name,
   input: Input<Name>,
 ): Promise<Output<Name>> {
   try {
-    return await callNode(url, name, input, { timeoutMs: CLUSTER_CHANGE_TIMEOUT_MS });
+    return await callNode(node, name, input, { timeoutMs: CLUSTER_CHANGE_TIMEOUT_MS });
   } catch (error) {
     if (!(error instanceof MufakatError)) throw error;
     const { message, details, status } = error;
@@ -136,19 +140,32 @@ export async function askNode<Name extends OperationName>(
   }
 }
 
-/** Fetches a node's local view of the cluster, which needs no leader. On failure, returns the reason. */
-export async function askCluster(url: string, timeoutMs: number): Promise<ClusterStatus | string> {
-  const call = (input: Input<"cluster.status">) => callNode(url, "cluster.status", input, { timeoutMs });
+/** Fetches a node's local view of the cluster, which needs no leader. @throws {CliError} */
+export async function askCluster(node: NodeTarget, timeoutMs: number): Promise<ClusterStatus> {
+  const call = (input: Input<"cluster.status">) => callNode(node, "cluster.status", input, { timeoutMs });
   try {
     const status = await call({ consistency: "local", detail: "full" }).catch((error: unknown) => {
       // Earlier releases refuse `detail`.
       if (error instanceof MufakatError && error.code === "bad_request") return call({ consistency: "local" });
       throw error;
     });
-    return clusterStatus.output.safeParse(status).data ?? `${url} answered 200, but is not a compatible mufakat node.`;
+    const parsed = clusterStatus.output.safeParse(status);
+    if (parsed.success) return parsed.data;
   } catch (error) {
-    return unusableText(error);
+    throw isTokenRefused(error) ? commandError(error) : new CliError("unreachable", unusableText(error));
   }
+  throw new CliError("unreachable", `${node.url} answered 200, but is not a compatible mufakat node.`);
+}
+
+function isTokenRefused(error: unknown): error is MufakatError {
+  return error instanceof MufakatError && error.status === 401;
+}
+
+/** Addresses another member with the scheme and credentials that reached the first node. */
+export function memberTarget(first: NodeTarget, cluster: ClusterStatus, member: ClusterStatus["members"][number]): NodeTarget | undefined {
+  if (member.node_id === cluster.node_id) return first;
+  const address = clientAddress(member);
+  return address && { ...first, url: memberUrl(formatHostPort(address), first.url.startsWith("https:"), cluster) };
 }
 
 /**
@@ -157,7 +174,7 @@ export async function askCluster(url: string, timeoutMs: number): Promise<Cluste
  *
  * @returns undefined if the peer port is too low to derive a client port
  */
-export function clientAddress(member: ClusterStatus["members"][number]): HostPort | undefined {
+function clientAddress(member: ClusterStatus["members"][number]): HostPort | undefined {
   if (member.address !== null) return parseHostPort(member.address, "address");
   const peer = parseHostPort(member.peer_address, "peer_address");
   return peer.port > PEER_PORT_OFFSET ? { host: peer.host, port: peer.port - PEER_PORT_OFFSET } : undefined;

@@ -8,10 +8,10 @@ import { CliError } from "./cli-error.ts";
 import { askCluster, askNode } from "./cluster-client.ts";
 import type { CliContext } from "./context.ts";
 import { exitCode } from "./exit-code.ts";
-import { type ClientFlags, fieldParser, jsonFlag, switchFlag, urlFlag } from "./flags.ts";
+import { type ClientFlags, fieldParser, jsonFlag, nodeFlags, switchFlag } from "./flags.ts";
 import { help } from "./help.ts";
-import { nodeUrl } from "./node-url.ts";
 import { jsonText, plain } from "./output.ts";
+import { nodeTarget } from "./target.ts";
 
 const clusterAddCommand = buildCommand<ClientFlags, [node: string, address: string], CliContext>({
   docs: help({
@@ -34,16 +34,16 @@ const clusterAddCommand = buildCommand<ClientFlags, [node: string, address: stri
         },
       ],
     },
-    flags: { url: urlFlag, json: jsonFlag },
+    flags: { ...nodeFlags, json: jsonFlag },
   },
   async func(flags, node, address) {
-    const url = nodeUrl(flags.url, this.environment);
-    const added = await askNode(url, "cluster.add", { node_id: node, peer_address: address });
+    const target = nodeTarget(flags, this.environment);
+    const added = await askNode(target, "cluster.add", { node_id: node, peer_address: address });
     const { status, node_id: id, replica } = added;
     const text =
       status === "unchanged"
         ? plain`${id} was already added as replica ${replica}`
-        : plain`${id} was added as replica ${replica}: start it with --join ${url} and an empty --data`;
+        : plain`${id} was added as replica ${replica}: start it with --join ${target.url} and an empty --data`;
     this.process.stdout.write(flags.json ? jsonText(added) : `${text}\n`);
   },
 });
@@ -59,11 +59,11 @@ const clusterRemoveCommand = buildCommand<ClientFlags, [node: string], CliContex
   }),
   parameters: {
     positional: { kind: "tuple", parameters: [{ brief: "Node to remove", placeholder: "NODE", parse: String }] },
-    flags: { url: urlFlag, json: jsonFlag },
+    flags: { ...nodeFlags, json: jsonFlag },
   },
   async func(flags, node) {
-    const url = nodeUrl(flags.url, this.environment);
-    const removed = await askNode(url, "cluster.remove", { node_id: node });
+    const target = nodeTarget(flags, this.environment);
+    const removed = await askNode(target, "cluster.remove", { node_id: node });
     this.process.stdout.write(flags.json ? jsonText(removed) : plain`${removed.node_id} was removed\n`);
   },
 });
@@ -84,7 +84,7 @@ const clusterReplaceCommand = buildCommand<ReplaceFlags, [node: string], CliCont
   parameters: {
     positional: { kind: "tuple", parameters: [{ brief: "Node to replace", placeholder: "NODE", parse: String }] },
     flags: {
-      url: urlFlag,
+      ...nodeFlags,
       at: {
         kind: "parsed",
         parse: fieldParser("--at", addNode.input.shape.peer_address),
@@ -96,10 +96,10 @@ const clusterReplaceCommand = buildCommand<ReplaceFlags, [node: string], CliCont
     },
   },
   async func(flags, node) {
-    const url = nodeUrl(flags.url, this.environment);
-    const replaced = await askNode(url, "cluster.add", { node_id: node, replace: true, peer_address: flags.at });
+    const target = nodeTarget(flags, this.environment);
+    const replaced = await askNode(target, "cluster.add", { node_id: node, replace: true, peer_address: flags.at });
     const { node_id: id, replica } = replaced;
-    const text = plain`${id} can rejoin as replica ${replica}: start it with --join ${url} and an empty --data`;
+    const text = plain`${id} can rejoin as replica ${replica}: start it with --join ${target.url} and an empty --data`;
     this.process.stdout.write(flags.json ? jsonText(replaced) : `${text}\n`);
   },
 });
@@ -119,13 +119,13 @@ const clusterTransferCommand = buildCommand<ClientFlags, [node?: string], CliCon
       parameters: [{ brief: "The new leader", placeholder: "NODE", parse: String, optional: true }],
     },
     flags: {
-      url: urlFlag,
+      ...nodeFlags,
       json: jsonFlag,
     },
   },
   async func(flags, node) {
-    const url = nodeUrl(flags.url, this.environment);
-    const transferred = await askNode(url, "cluster.transfer", { to: node });
+    const target = nodeTarget(flags, this.environment);
+    const transferred = await askNode(target, "cluster.transfer", { to: node });
     const { status, leader, term } = transferred;
     const text =
       status === "unchanged"
@@ -160,22 +160,21 @@ const clusterRecoverCommand = buildCommand<RecoverFlags, [shard: number], CliCon
       parameters: [{ brief: "Shard number", placeholder: "SHARD", parse: parseShard }],
     },
     flags: {
-      url: urlFlag,
+      ...nodeFlags,
       acceptLoss: switchFlag("Recover even though acknowledged messages may be lost"),
       json: jsonFlag,
     },
   },
-  async func({ acceptLoss, json, url: asked }, shard) {
-    const url = nodeUrl(asked, this.environment);
+  async func({ acceptLoss, json, ...flags }, shard) {
+    const target = nodeTarget(flags, this.environment);
     const { stdout } = this.process;
     if (acceptLoss) {
-      const recovered = await askNode(url, "cluster.recoverShard", { shard, accept_loss: true });
+      const recovered = await askNode(target, "cluster.recoverShard", { shard, accept_loss: true });
       const text = plain`shard ${shard} was recovered from ${recovered.node_id} and is being copied to other nodes\n`;
       stdout.write(json ? jsonText(recovered) : text);
       return;
     }
-    const status = await askCluster(url, TIMEOUT_MS);
-    if (typeof status === "string") throw new CliError("unreachable", status);
+    const status = await askCluster(target, TIMEOUT_MS);
     const group = status.groups.find((each) => each.group === shard && each.group > 0);
     if (group === undefined)
       throw new CliError("usage", `there is no shard ${shard}: \`mufakat ring show\` lists them.`);

@@ -5,9 +5,15 @@ import { StartError } from "../kernel/start-error.ts";
 import { checkName } from "./configuration/addresses.ts";
 import { kebabCase } from "./configuration/definitions.ts";
 
-/** The flags that every client command has. */
-export interface ClientFlags {
+/** The flags that say how to reach a cluster. */
+export interface TargetFlags {
   readonly url?: string;
+  readonly ca?: string;
+  readonly tokenFile?: string;
+}
+
+/** The flags that every client command has. */
+export interface ClientFlags extends TargetFlags {
   readonly json: boolean;
 }
 
@@ -23,6 +29,18 @@ export const urlFlag = textFlag("Address of any node (default http://127.0.0.1:8
 
 /** `--url` for commands that fail over between nodes. */
 export const urlsFlag = textFlag("Comma-separated node addresses (default http://127.0.0.1:8001)", "URL,URL…");
+
+export const caFlag = textFlag("CA certificate for https, such as ca.pem (or MUFAKAT_CA)", "FILE");
+export const tokenFileFlag = textFlag("File with an access token (or MUFAKAT_TOKEN_FILE, MUFAKAT_TOKEN)", "FILE");
+
+export const nodeFlags = { url: urlFlag, ca: caFlag, tokenFile: tokenFileFlag } as const;
+export const clusterFlags = { ...nodeFlags, url: urlsFlag } as const;
+
+/** Removes the {@link TargetFlags}, for a command that sends its other flags to the node. */
+export function ownFlags<Flags extends TargetFlags>(flags: Flags): Omit<Flags, keyof TargetFlags> {
+  const { url: _url, ca: _ca, tokenFile: _tokenFile, ...own } = flags;
+  return own;
+}
 
 /** An optional, unvalidated flag. Its value is checked later, by the code that also checks its variable. */
 export function textFlag(brief: string, placeholder: string) {

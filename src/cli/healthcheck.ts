@@ -1,25 +1,29 @@
 import { buildCommand } from "@stricli/core";
-import { httpGet } from "../server/http-request.ts";
-import type { CliContext } from "./context.ts";
+import { messageOf } from "../client/errors.ts";
+import { httpRequest, tlsFault } from "../server/http-request.ts";
+import type { NodeTarget } from "../server/node-client.ts";
+import type { CliContext, Environment } from "./context.ts";
 import { exitCode } from "./exit-code.ts";
-import { type ClientFlags, jsonFlag, urlFlag } from "./flags.ts";
+import { caFlag, type ClientFlags, jsonFlag, urlFlag } from "./flags.ts";
 import { help } from "./help.ts";
-import { nodeUrl } from "./node-url.ts";
+import { nodeUrls } from "./node-url.ts";
 import { jsonText } from "./output.ts";
+import { isLocal, nodeTarget } from "./target.ts";
 
 const TIMEOUT_MS = 2_000;
 
-export const healthcheckCommand = buildCommand<ClientFlags, [], CliContext>({
+export const healthcheckCommand = buildCommand<Omit<ClientFlags, "tokenFile">, [], CliContext>({
   docs: help({
     brief: "Check whether a node is alive",
-    details: ["Requests /healthz once. Intended for container health checks."],
+    details: ["Requests /healthz, which needs no token. Intended for container health checks: without an address, it asks the " +
+"local node with or without TLS, and accepts any certificate."],
     json: "{url, alive, reason}, on standard output even on failure",
     exitCodes: "0 alive, 1 unhealthy or unreachable",
   }),
-  parameters: { flags: { url: urlFlag, json: jsonFlag } },
+  parameters: { flags: { url: urlFlag, ca: caFlag, json: jsonFlag } },
   async func(flags) {
-    const url = nodeUrl(flags.url, this.environment);
-    const problem = await healthProblem(url);
+    const environment = { ...this.environment, MUFAKAT_TOKEN: undefined, MUFAKAT_TOKEN_FILE: undefined };
+    const { url, problem } = await (isLocal(flags, environment) && flags.ca === undefined ? checkLocal(environment) : check(nodeTarget(flags, environment)));
     const text = problem === undefined ? `${url} is alive\n` : `${url} ${problem}\n`;
     this.process.stdout.write(
       flags.json ? jsonText({ url, alive: problem === undefined, reason: problem ?? null }) : text,
@@ -28,12 +32,26 @@ export const healthcheckCommand = buildCommand<ClientFlags, [], CliContext>({
   },
 });
 
-/** @returns undefined if the node is alive */
-async function healthProblem(url: string): Promise<string | undefined> {
+interface Health {
+  readonly url: string;
+  /** Undefined if the node is alive. */
+  readonly problem: string | undefined;
+  readonly mayNeedTls?: boolean;
+}
+
+/** The node's flags are not visible here, and its certificate need not name a loopback address. */
+async function checkLocal(environment: Environment): Promise<Health> {
+  const [url = ""] = nodeUrls(undefined, environment);
+  const plain = await check({ url });
+  return plain.mayNeedTls === true ? check({ url: url.replace("http:", "https:") }, false) : plain;
+}
+
+async function check({ url, ca }: NodeTarget, rejectUnauthorized: boolean = true): Promise<Health> {
   try {
-    const { status } = await httpGet(`${url}/healthz`, TIMEOUT_MS);
-    return status === 200 ? undefined : `is not healthy: it answered ${status}`;
+    const { status } = await httpRequest("GET", `${url}/healthz`, { timeoutMs: TIMEOUT_MS, ca, rejectUnauthorized });
+    return { url, problem: status === 200 ? undefined : `is not healthy: it answered ${status}` };
   } catch (error) {
-    return `does not answer: ${error instanceof Error ? error.message : String(error)}`;
+    const fault = tlsFault(url, error)?.slice(url.length + 1);
+    return { url, problem: fault ?? `does not answer: ${messageOf(error)}`, mayNeedTls: fault !== undefined };
   }
 }

@@ -13,21 +13,12 @@ import { readFault } from "../text/read-file.ts";
 import { CliError } from "./cli-error.ts";
 import { ask, clusterClient } from "./cluster-client.ts";
 import type { CliContext } from "./context.ts";
-import {
-  type ClientFlags,
-  fieldFlag,
-  fieldParser,
-  jsonFlag,
-  numberFlag,
-  switchFlag,
-  textFlag,
-  urlsFlag,
-} from "./flags.ts";
+import { type ClientFlags, clusterFlags, fieldFlag, fieldParser, jsonFlag, numberFlag, switchFlag, textFlag } from "./flags.ts";
 import { help } from "./help.ts";
 import { jsonOf } from "./input.ts";
-import { nodeUrls } from "./node-url.ts";
 import { exactJson, jsonLine, jsonText, plain, printable, printExactly } from "./output.ts";
 import { pause } from "./pause.ts";
+import { clusterTarget } from "./target.ts";
 
 interface SubmitFlags extends ClientFlags {
   readonly client?: string;
@@ -58,13 +49,13 @@ const submitCommand = buildCommand<SubmitFlags, [string], CliContext>({
         "Must increase with each request of a client (default: the time in µs)",
         "N",
       ),
-      url: urlsFlag,
+      ...clusterFlags,
       json: jsonFlag,
     },
   },
-  async func({ client: name = CLIENT, timestamp = Date.now() * 1000, url, json }, text) {
+  async func({ client: name = CLIENT, timestamp = Date.now() * 1000, json, ...flags }, text) {
     const operation = jsonOf(new TextEncoder().encode(text), "the entry");
-    const client = clusterClient(nodeUrls(url, this.environment));
+    const client = clusterClient(clusterTarget(flags, this.environment));
     // The ledger deduplicates by client and timestamp.
     const options = { attemptMs: SUBMIT_MS, repeatable: true };
     const output = await ask(client, "ledger.submit", { operation, client: name, timestamp }, options);
@@ -94,10 +85,10 @@ const getCommand = buildCommand<ClientFlags, [string], CliContext>({
         },
       ],
     },
-    flags: { url: urlsFlag, json: jsonFlag },
+    flags: { ...clusterFlags, json: jsonFlag },
   },
-  async func({ url, json }, sequence) {
-    const client = clusterClient(nodeUrls(url, this.environment));
+  async func({ json, ...flags }, sequence) {
+    const client = clusterClient(clusterTarget(flags, this.environment));
     const output = await ask(client, "ledger.entry", { sequence: Number(sequence) });
     if (json) return printExactly(this, `${printJson(output, { operation: true, result: true })}\n`);
     const { certificate, operation, result } = output;
@@ -123,12 +114,12 @@ const tailCommand = buildCommand<ClientFlags & { readonly from?: number; readonl
     flags: {
       from: numberFlag(listEntries.input, "from", "First sequence number (default: the last ten entries)", "SEQUENCE"),
       follow: switchFlag("Keep printing new entries"),
-      url: urlsFlag,
+      ...clusterFlags,
       json: jsonFlag,
     },
   },
-  async func({ from, follow, url, json }) {
-    const client = clusterClient(nodeUrls(url, this.environment));
+  async func({ from, follow, json, ...flags }) {
+    const client = clusterClient(clusterTarget(flags, this.environment));
     for (let next = from ?? (await lastTen(client)); ;) {
       const page = await ask(client, "ledger.entries", { from: next, limit: PAGE });
       printExactly(this, page.entries.map((entry) => (json ? `${exactJson(entry)}\n` : entryLine(entry))).join(""));
@@ -153,9 +144,9 @@ const exportCommand = buildCommand<ClientFlags, [], CliContext>({
     brief: "Print the whole ledger with its proofs",
     details: ['Prints one batch per line, always as JSON. "mufakat ledger verify" checks the output.'],
   }),
-  parameters: { flags: { url: urlsFlag, json: jsonFlag } },
-  async func({ url }) {
-    const client = clusterClient(nodeUrls(url, this.environment));
+  parameters: { flags: { ...clusterFlags, json: jsonFlag } },
+  async func(flags) {
+    const client = clusterClient(clusterTarget(flags, this.environment));
     for (let next: number | undefined = 1; next !== undefined;) {
       const page: Output<"ledger.batches"> = await ask(client, "ledger.batches", {
         from: next,
@@ -173,9 +164,9 @@ const ledgerStatusCommand = buildCommand<ClientFlags, [], CliContext>({
     brief: "Show the ledger's primary, validators and faulty nodes",
     json: "the reply of GET /pbft/status",
   }),
-  parameters: { flags: { url: urlsFlag, json: jsonFlag } },
-  async func({ url, json }) {
-    const client = clusterClient(nodeUrls(url, this.environment));
+  parameters: { flags: { ...clusterFlags, json: jsonFlag } },
+  async func({ json, ...flags }) {
+    const client = clusterClient(clusterTarget(flags, this.environment));
     const status = await ask(client, "ledger.status", {});
     this.process.stdout.write(json ? jsonText(status) : statusText(status));
   },
@@ -205,9 +196,9 @@ const evidenceCommand = buildCommand<ClientFlags, [], CliContext>({
     brief: "Show evidence against Byzantine nodes",
     json: '{cluster_id, evidence}, a proof for "mufakat ledger verify"',
   }),
-  parameters: { flags: { url: urlsFlag, json: jsonFlag } },
-  async func({ url, json }) {
-    const client = clusterClient(nodeUrls(url, this.environment));
+  parameters: { flags: { ...clusterFlags, json: jsonFlag } },
+  async func({ json, ...flags }) {
+    const client = clusterClient(clusterTarget(flags, this.environment));
     const output = await ask(client, "ledger.evidence", {});
     if (json) return printExactly(this, `${jsonLine(output)}\n`);
     const lines = output.evidence.map(({ node, first, second }) => {

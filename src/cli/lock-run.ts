@@ -6,21 +6,20 @@ import { CliError } from "./cli-error.ts";
 import { clusterClient, failureText } from "./cluster-client.ts";
 import type { CliContext, StopSignal } from "./context.ts";
 import { exitCode } from "./exit-code.ts";
-import { secondsBetween, switchFlag, urlsFlag } from "./flags.ts";
+import { clusterFlags, secondsBetween, switchFlag, type TargetFlags } from "./flags.ts";
 import { help } from "./help.ts";
 import { Child, NotStarted, signalExitCode } from "./lock-run/child.ts";
 import { takeLock, type Taken } from "./lock-run/take-lock.ts";
-import { nodeUrls } from "./node-url.ts";
 import { plain, shortDuration } from "./output.ts";
 import { validName } from "./names.ts";
+import { clusterTarget } from "./target.ts";
 
-interface LockRunFlags {
+interface LockRunFlags extends TargetFlags {
   readonly shared: boolean;
   readonly ttl: number;
   readonly wait?: number;
   readonly grace?: number;
   readonly conflictExitCode?: number;
-  readonly url?: string;
 }
 
 type Granted = Extract<Taken, { type: "granted" }>;
@@ -84,7 +83,7 @@ export const lockRunCommand = buildCommand<LockRunFlags, [string], CliContext>({
         brief: "Exit code to use instead of 74, like flock -E",
         placeholder: "CODE",
       },
-      url: urlsFlag,
+      ...clusterFlags,
     },
   },
   async func(flags, name) {
@@ -96,7 +95,7 @@ async function lockRun(context: CliContext, flags: LockRunFlags, name: string): 
   const command = context.childCommand ?? [];
   const graceMs = flags.grace ?? Math.min(DEFAULT_GRACE_MS, flags.ttl / 4);
   if (graceMs > flags.ttl / 2) throw new CliError("usage", "--grace must be at most half of --ttl.");
-  const client = clusterClient(nodeUrls(flags.url, context.environment));
+  const client = clusterClient(clusterTarget(flags, context.environment));
   const signals = new Signals(context);
   try {
     const taken = await takeLock({

@@ -6,12 +6,12 @@ import type { Input, Output } from "../client/operations.ts";
 import { CliError } from "./cli-error.ts";
 import { ask, clusterClient, once } from "./cluster-client.ts";
 import type { CliContext } from "./context.ts";
-import { type ClientFlags, fieldFlag, fieldParser, jsonFlag, urlsFlag } from "./flags.ts";
+import { type ClientFlags, clusterFlags, fieldFlag, fieldParser, jsonFlag } from "./flags.ts";
 import { help } from "./help.ts";
 import { lockRunCommand } from "./lock-run.ts";
-import { nodeUrls } from "./node-url.ts";
 import { jsonText, plain, shortDuration, tableText } from "./output.ts";
 import { validName } from "./names.ts";
+import { clusterTarget } from "./target.ts";
 
 interface LockLsFlags extends ClientFlags {
   readonly prefix?: string;
@@ -34,12 +34,12 @@ const lockLsCommand = buildCommand<LockLsFlags, [], CliContext>({
   parameters: {
     flags: {
       prefix: fieldFlag(listLocks.input, "prefix", "List only names with this prefix", "PREFIX"),
-      url: urlsFlag,
+      ...clusterFlags,
       json: jsonFlag,
     },
   },
   async func(flags) {
-    const client = clusterClient(nodeUrls(flags.url, this.environment));
+    const client = clusterClient(clusterTarget(flags, this.environment));
     const locks = await allLocks(client, flags.prefix ?? "");
     this.process.stdout.write(flags.json ? locksJson(locks) : locksText(this, locks));
   },
@@ -134,11 +134,11 @@ const lockReleaseCommand = buildCommand<ClientFlags & ReleaseFlags, [string], Cl
   }),
   parameters: {
     positional: { kind: "tuple", parameters: [{ parse: String, brief: "Name of the lock", placeholder: "NAME" }] },
-    flags: { ...releaseFlags, url: urlsFlag, json: jsonFlag },
+    flags: { ...releaseFlags, ...clusterFlags, json: jsonFlag },
   },
-  async func({ url, json, ...flags }, name) {
+  async func({ json, ...flags }, name) {
     const input = { lock_name: validName("lock", name), ...grantFields("lock release", flags) };
-    const client = clusterClient(nodeUrls(url, this.environment));
+    const client = clusterClient(clusterTarget(flags, this.environment));
     const released = await ask(client, "locks.release", input, once());
     const next = released.granted_to === null ? "" : `; granted to ${released.granted_to.join(", ")}`;
     const text = plain`${name} was released by ${released.released_by}${next}\n`;
@@ -159,12 +159,12 @@ const sessionLsCommand = buildCommand<ClientFlags, [], CliContext>({
   }),
   parameters: {
     flags: {
-      url: urlsFlag,
+      ...clusterFlags,
       json: jsonFlag,
     },
   },
   async func(flags) {
-    const sessions = await allSessions(clusterClient(nodeUrls(flags.url, this.environment)));
+    const sessions = await allSessions(clusterClient(clusterTarget(flags, this.environment)));
     this.process.stdout.write(flags.json ? jsonText({ sessions }) : sessionsText(this, sessions));
   },
 });
@@ -203,10 +203,10 @@ const sessionCloseCommand = buildCommand<ClientFlags, [string], CliContext>({
       kind: "tuple",
       parameters: [{ parse: String, brief: 'Session name from "session ls", or session id', placeholder: "SESSION" }],
     },
-    flags: { url: urlsFlag, json: jsonFlag },
+    flags: { ...clusterFlags, json: jsonFlag },
   },
-  async func({ url, json }, session) {
-    const client = clusterClient(nodeUrls(url, this.environment));
+  async func({ json, ...flags }, session) {
+    const client = clusterClient(clusterTarget(flags, this.environment));
     const closed = await ask(client, "sessions.close", { session: validName("session", session) }, once());
     const held = [...closed.released, ...closed.released_semaphores.map((name) => `permits of ${name}`)];
     const text = plain`${session} was closed, and released ${held.length === 0 ? "nothing" : held.join(", ")}\n`;
@@ -225,9 +225,9 @@ const semaphoreShowCommand = buildCommand<ClientFlags, [string], CliContext>({
     details: ["Durations are in lease time, which stops while there is no leader."],
     json: "{semaphore, limit, available, holders, queue, as_of_index}",
   }),
-  parameters: { positional: semaphoreName, flags: { url: urlsFlag, json: jsonFlag } },
+  parameters: { positional: semaphoreName, flags: { ...clusterFlags, json: jsonFlag } },
   async func(flags, name) {
-    const client = clusterClient(nodeUrls(flags.url, this.environment));
+    const client = clusterClient(clusterTarget(flags, this.environment));
     const shown = await ask(client, "semaphores.inspect", { semaphore: validName("semaphore", name) });
     this.process.stdout.write(flags.json ? jsonText(shown) : semaphoreText(this, shown));
   },
@@ -239,10 +239,10 @@ const semaphoreReleaseCommand = buildCommand<ClientFlags & ReleaseFlags, [string
     details: ['Releases all permits of one grant, identified as for "mufakat lock release".'],
     json: "{status, semaphore, released_by, fencing_token, granted_to}",
   }),
-  parameters: { positional: semaphoreName, flags: { ...releaseFlags, url: urlsFlag, json: jsonFlag } },
-  async func({ url, json, ...flags }, name) {
+  parameters: { positional: semaphoreName, flags: { ...releaseFlags, ...clusterFlags, json: jsonFlag } },
+  async func({ json, ...flags }, name) {
     const input = { ...grantFields("semaphore release", flags), semaphore: validName("semaphore", name) };
-    const client = clusterClient(nodeUrls(url, this.environment));
+    const client = clusterClient(clusterTarget(flags, this.environment));
     const released = await ask(client, "semaphores.release", input, once());
     const next = released.granted_to === null ? "" : `; granted to ${released.granted_to.join(", ")}`;
     const text = plain`permits of ${name} were released by ${released.released_by}${next}\n`;

@@ -4,11 +4,11 @@ import { shardOf } from "../ring/shard-of.ts";
 import { CliError } from "./cli-error.ts";
 import { ask, clusterClient } from "./cluster-client.ts";
 import type { CliContext } from "./context.ts";
-import { type ClientFlags, jsonFlag, urlsFlag } from "./flags.ts";
+import { type ClientFlags, clusterFlags, jsonFlag } from "./flags.ts";
 import { help } from "./help.ts";
-import { nodeUrls } from "./node-url.ts";
 import { jsonText, plain, tableText } from "./output.ts";
 import { validName } from "./names.ts";
+import { clusterTarget } from "./target.ts";
 
 type Group = Output<"cluster.status">["groups"][number];
 
@@ -30,13 +30,13 @@ export const ringShowCommand = buildCommand<ClientFlags, [queue?: string], CliCo
       parameters: [{ brief: "Show only this queue's shard", placeholder: "QUEUE", parse: String, optional: true }],
     },
     flags: {
-      url: urlsFlag,
+      ...clusterFlags,
       json: jsonFlag,
     },
   },
   async func(flags, queue) {
     if (queue !== undefined) validName("queue", queue);
-    const client = clusterClient(nodeUrls(flags.url, this.environment));
+    const client = clusterClient(clusterTarget(flags, this.environment));
     const { groups, members } = await ask(client, "cluster.status", { consistency: "local" });
     const elsewhere = members.find(({ queue_store: store = "embedded" }) => store !== "embedded")?.queue_store;
     if (queue !== undefined && elsewhere !== undefined) {

@@ -1,16 +1,15 @@
 import { buildCommand } from "@stricli/core";
 import Table from "cli-table3";
-import { formatHostPort } from "../kernel/addresses.ts";
 import { firstTermOf, generationOf } from "../kernel/group-generation.ts";
-import { CliError } from "./cli-error.ts";
-import { askCluster, clientAddress, type ClusterStatus } from "./cluster-client.ts";
+import type { NodeTarget } from "../server/node-client.ts";
+import { askCluster, type ClusterStatus, memberTarget } from "./cluster-client.ts";
 import { type CliContext, usesColour } from "./context.ts";
 import { exitCode } from "./exit-code.ts";
-import { type ClientFlags, jsonFlag, urlFlag } from "./flags.ts";
+import { type ClientFlags, jsonFlag, nodeFlags } from "./flags.ts";
 import { help } from "./help.ts";
-import { nodeUrl } from "./node-url.ts";
 import { jsonText, plain, printable } from "./output.ts";
 import { type TlsReport, tlsText } from "./status-tls.ts";
+import { nodeTarget } from "./target.ts";
 
 /** A row of the status table. Fields are null if the node did not answer. */
 interface NodeRow {
@@ -56,16 +55,15 @@ export const statusCommand = buildCommand<ClientFlags, [], CliContext>({
   }),
   parameters: {
     flags: {
-      url: urlFlag,
+      ...nodeFlags,
       json: jsonFlag,
     },
   },
   async func(flags) {
-    const url = nodeUrl(flags.url, this.environment);
-    const asked = await askCluster(url, TIMEOUT_MS);
-    if (typeof asked === "string") throw new CliError("unreachable", asked);
+    const first = nodeTarget(flags, this.environment);
+    const asked = await askCluster(first, TIMEOUT_MS);
     const leader = asked.groups[0]?.leader ?? null;
-    const answers = await Promise.all(asked.members.map((member) => askMember(member, asked, url)));
+    const answers = await Promise.all(asked.members.map((member) => askMember(member, asked, first)));
     const nodes = answers.map(({ row: each }) => each);
     const shards = shardsOf(answers.map(({ status }) => status));
     const colour = usesColour(this.process.stdout, this.environment);
@@ -79,10 +77,10 @@ export const statusCommand = buildCommand<ClientFlags, [], CliContext>({
   },
 });
 
-/** Unlike `URL.host`, includes port 80. */
+/** Unlike `URL.host`, includes a default port. */
 function hostPortOf(url: string): string {
-  const { hostname, port } = new URL(url);
-  return `${hostname}:${port === "" ? 80 : port}`;
+  const { protocol, hostname, port } = new URL(url);
+  return `${hostname}:${port || (protocol === "https:" ? 443 : 80)}`;
 }
 
 /** A member's table row and its own status reply. */
@@ -91,14 +89,14 @@ interface Answer {
   readonly status: ClusterStatus | undefined;
 }
 
-async function askMember(member: ClusterStatus["members"][number], asked: ClusterStatus, url: string): Promise<Answer> {
-  if (member.node_id === asked.node_id) return { row: row(member, hostPortOf(url), asked), status: asked };
-  const guess = clientAddress(member);
-  const address = guess === undefined ? "unknown" : formatHostPort(guess);
-  const answer = guess === undefined ? "has no known address." : await askCluster(`http://${address}`, TIMEOUT_MS);
+async function askMember(member: ClusterStatus["members"][number], asked: ClusterStatus, first: NodeTarget): Promise<Answer> {
+  if (member.node_id === asked.node_id) return { row: row(member, hostPortOf(first.url), asked), status: asked };
+  const target = memberTarget(first, asked, member);
+  const address = target === undefined ? "unknown" : hostPortOf(target.url);
+  const answer = target && await askCluster(target, TIMEOUT_MS).catch(() => undefined);
   // A guessed address may belong to a node of another cluster.
   const ours =
-    typeof answer !== "string" && answer.node_id === member.node_id && answer.cluster_id === asked.cluster_id;
+    answer?.node_id === member.node_id && answer.cluster_id === asked.cluster_id;
   const status = ours ? answer : undefined;
   return { row: row(member, address, status), status };
 }

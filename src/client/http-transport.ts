@@ -42,7 +42,9 @@ export function httpTransport(options: HttpOptions): Transport {
 }
 
 async function readView(url: string, options: HttpOptions, signal: AbortSignal): Promise<ClusterView> {
-  const call = { route: routes["cluster.status"], input: { consistency: "local" } };
+  // Releases without TLS refuse `detail`, which adds the TLS port.
+  const detail = url.startsWith("https:") ? "full" : undefined;
+  const call = { route: routes["cluster.status"], input: { consistency: "local", detail } };
   const view = (await exchange(url, call, options, signal, openingFailure)) as ClusterView;
   if (Array.isArray(view.members) && Array.isArray(view.groups)) return view;
   throw foreignReply(url, 200);

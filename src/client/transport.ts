@@ -22,9 +22,9 @@ export interface Route {
 export interface ClusterView {
   readonly cluster_id: string;
   readonly node_id: string;
-  readonly members: readonly { readonly node_id: string; readonly address: string | null;
-/** Where it serves TLS while its cluster has a second port for that. */
-readonly tls_address?: string | undefined }[];
+  readonly members: readonly { readonly node_id: string; readonly address: string | null }[];
+  /** The distance from each client port to its second port for TLS, if the nodes have one. */
+  readonly tls_port_offset?: number | undefined;
   /** The control group, then the queue shards in order. */
   readonly groups: readonly { readonly leader: string | null; readonly term: number }[];
 }

@@ -7,7 +7,8 @@ import type { Input, OperationName } from "../client/operations.ts";
 import { formatHostPort, type HostPort, readHostPort } from "../kernel/addresses.ts";
 import { StartError } from "../kernel/start-error.ts";
 import type { Configuration, NodeFacts, ReplicaId } from "../raft/types.ts";
-import { callNode } from "./node-client.ts";
+import type { Credentials } from "./credentials.ts";
+import { callNode, type NodeTarget } from "./node-client.ts";
 import type { Logger } from "./running-node.ts";
 
 /** The result of joining a cluster. */
@@ -33,6 +34,8 @@ export class ExistingCluster {
     private readonly url: string,
     private readonly log: Logger,
     private readonly signal: AbortSignal | undefined,
+    /** Called only when needed, because a member may have lost the token with which it joined. */
+    private readonly credentials: () => Credentials = () => ({}),
   ) {}
 
   /** Retries until the node answers. @throws {StartError} if the reply is not from a compatible node */
@@ -43,7 +46,8 @@ export class ExistingCluster {
   /** Tries once. @returns undefined if no node answers */
   async look(): Promise<ClusterStatus | undefined> {
     const options = { timeoutMs: LOOK_MS, signal: this.signal };
-    const answer = await callNode(this.url, "cluster.status", { consistency: "local" }, options).catch(() => undefined);
+    const call = async () => callNode(this.target(), "cluster.status", { consistency: "local" }, options);
+    const answer = await call().catch(() => undefined);
     this.signal?.throwIfAborted();
     return clusterStatus.output.safeParse(answer).data;
   }
@@ -70,6 +74,10 @@ export class ExistingCluster {
     return { replica: added.replica, membership: { voters: [], learners: [], facts } };
   }
 
+  private target(): NodeTarget {
+ return { url: this.url, ...this.credentials() };
+}
+
   /** Waits without a deadline and logs each new reason, because the remedy may need an operator. */
   private async ask<Name extends OperationName, Reply>(
     name: Name,
@@ -77,11 +85,12 @@ export class ExistingCluster {
     reply: z.ZodType<Reply>,
   ): Promise<Reply> {
     const { url, signal } = this;
+    const target = this.target();
     let told = "";
     for (let retryMs = FIRST_RETRY_MS; ; retryMs = Math.min(2 * retryMs, LAST_RETRY_MS)) {
       try {
         // The reply is stored in the data directory, so check it first.
-        const parsed = reply.safeParse(await callNode(url, name, input, { timeoutMs: TIMEOUT_MS, signal }));
+        const parsed = reply.safeParse(await callNode(target, name, input, { timeoutMs: TIMEOUT_MS, signal }));
         if (parsed.success) return parsed.data;
         throw new StartError(`${url} answered 200, but is not a compatible mufakat node: check --join.`);
       } catch (error) {
@@ -96,9 +105,14 @@ export class ExistingCluster {
   }
 
   /** @throws {StartError} */
-  private refusal({ code, message, retryable }: MufakatError): string {
+  private refusal({ code, message, retryable, status }: MufakatError): string {
     // A load balancer's 5xx is retryable: it has no healthy backend yet.
     if (code === "bad_reply" && !retryable) throw new StartError(`${message.replace(/\.$/, "")}: check --join.`);
+    // Only a failed TLS handshake is a connection error that waiting cannot cure.
+    if (code === "no_connection" && !retryable) throw new StartError(`${message} Check --join and --tls.`);
+    if (status === 401) {
+      throw new StartError(`${this.url} rejected the request to join: ${message} Joining needs an admin token in --token-file or MUFAKAT_TOKEN.`);
+    }
     if (FINAL_CODES.has(code)) {
       const remedy =
         code === "wrong_cluster" ? " The data directory was created for another cluster: empty it to join." : "";

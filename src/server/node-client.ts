@@ -4,19 +4,27 @@ import { systemClock } from "../client/clock.ts";
 import { httpTransport } from "../client/http-transport.ts";
 import type { Input, OperationName, Output } from "../client/operations.ts";
 import type { Transport } from "../client/transport.ts";
+import type { Credentials } from "./credentials.ts";
 import { directFetch } from "./http-request.ts";
 
+/** One node, and the credentials for it. */
+export interface NodeTarget extends Credentials {
+  readonly url: string;
+}
+
 /** HTTP, because nodes of earlier releases have no other transport. */
-export const nodeTransport: Transport = httpTransport({ clock: systemClock, fetch: directFetch });
+export function nodeTransport({ token, ca }: Credentials): Transport {
+ return httpTransport({ clock: systemClock, token, fetch: (url, init) => directFetch(url, init, { ca }) });
+}
 
 /** Runs an operation on the given node only. It tries once, unless `retryMs` is given. @throws {MufakatError} */
 export async function callNode<Name extends OperationName>(
-  url: string,
+  node: NodeTarget,
   name: Name,
   input: Input<Name>,
   options: CallOptions,
 ): Promise<Output<Name>> {
-  const caller = nodeCaller(url);
+  const caller = nodeCaller(node);
   try {
     return await caller.call(name, input, { retryMs: 0, ...options });
   } finally {
@@ -25,10 +33,10 @@ export async function callNode<Name extends OperationName>(
 }
 
 /** A client that stays on the given node. */
-export function nodeCaller(url: string): Caller {
+export function nodeCaller(node: NodeTarget): Caller {
   return new Caller({
-    urls: [url],
-    transport: nodeTransport,
+    urls: [node.url],
+    transport: nodeTransport(node),
     clock: systemClock,
     discover: false,
     followLeaders: false,

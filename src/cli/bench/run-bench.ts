@@ -1,4 +1,5 @@
 import { Agent } from "node:http";
+import { Agent as SecureAgent } from "node:https";
 import { messageOf } from "../../client/errors.ts";
 import { type Cluster, connect, MufakatError } from "../../client/index.ts";
 import { directFetch } from "../../server/http-request.ts";
@@ -7,9 +8,9 @@ import { commandError } from "../cluster-client.ts";
 import type { CliContext } from "../context.ts";
 import { exitCode } from "../exit-code.ts";
 import type { ClientFlags } from "../flags.ts";
-import { nodeUrls } from "../node-url.ts";
 import { jsonText, plain } from "../output.ts";
 import { pause } from "../pause.ts";
+import { clusterTarget } from "../target.ts";
 import { ClosedLoop } from "./closed-loop.ts";
 import { figuresOf, figuresText } from "./report.ts";
 import type { Load, Workload } from "./workloads.ts";
@@ -38,11 +39,16 @@ const CONNECT_MS = 2_000;
 /** Runs one benchmark, prints its figures and sets the exit code. @throws {CliError} if it cannot start */
 export async function runBench(context: CliContext, flags: BenchFlags, benchmark: Benchmark): Promise<void> {
   const load = loadOf(flags);
+  const { urls, token, ca } = clusterTarget(flags, context.environment);
+  const isSecure = (url: string): boolean => url.startsWith("https:");
   // Reuse connections, as an application's `fetch` does.
-  const agent = new Agent({ keepAlive: true, maxFreeSockets: 2 * flags.outstanding });
-  const cluster = connect(nodeUrls(flags.url, context.environment), {
+  const pooling = { keepAlive: true, maxFreeSockets: 2 * flags.outstanding };
+  const [agent, secureAgent] = [new Agent(pooling), new SecureAgent({ ...pooling, ca })];
+  const cluster = connect(urls, {
+    token,
+    ca: urls.some(isSecure) ? ca : undefined,
     transport: flags.transport,
-    fetch: (url, init) => directFetch(url, init, agent),
+    fetch: (url, init) => directFetch(url, init, { agent: isSecure(url) ? secureAgent : agent }),
   });
   try {
     await cluster.status({ timeoutMs: CONNECT_MS });
@@ -53,6 +59,7 @@ export async function runBench(context: CliContext, flags: BenchFlags, benchmark
   } finally {
     await cluster.close();
     agent.destroy();
+secureAgent.destroy();
   }
 }
 

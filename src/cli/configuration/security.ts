@@ -1,7 +1,10 @@
 /** Reads the settings for TLS and tokens. */
+import { existsSync } from "node:fs";
 import { dirname, join } from "node:path";
+import { isLoopback } from "../../kernel/addresses.ts";
 import { StartError } from "../../kernel/start-error.ts";
 import { ACCESS_FILE, type SecurityConfiguration, tlsFileName } from "../../server/configuration.ts";
+import { listenAddress } from "./addresses.ts";
 import type { nodeSettings } from "./definitions.ts";
 import type { Settings } from "./settings.ts";
 
@@ -19,7 +22,7 @@ export function readSecurity(settings: NodeSettings, nodeId: string, isExposed: 
     peerTls: settings.choice("peerTls") ?? fallback,
     clientTls: settings.choice("clientTls") ?? fallback,
     tokens: settings.choice("tokens") ?? fallback,
-    tlsFile: pathOf(settings, "tls") ?? beside(pathOf(settings, "secrets"), tlsFileName(nodeId)),
+    tlsFile: tlsFileOf(settings, nodeId),
     accessFile:
       pathOf(settings, "access") ?? beside(pathOf(settings, "secrets") ?? pathOf(settings, "tls"), ACCESS_FILE),
   };
@@ -35,6 +38,19 @@ export function readSecurity(settings: NodeSettings, nodeId: string, isExposed: 
     );
   }
   return security;
+}
+
+/** Returns the local node's certificate file if its settings put TLS on its client port. The file includes the CA. */
+export function localTlsFile(settings: NodeSettings): string | undefined {
+  const isExposed = !settings.switch("insecure") && !isLoopback(listenAddress(settings.find("listen")).host);
+  const step = settings.choice("clientTls") ?? (isExposed ? "require" : "off");
+  const path = step === "require" ? tlsFileOf(settings, settings.find("id")?.text ?? "node1") : undefined;
+  // The node may have got --insecure as a flag, which this process cannot see.
+  return path !== undefined && existsSync(path) ? path : undefined;
+}
+
+function tlsFileOf(settings: NodeSettings, nodeId: string): string | undefined {
+  return pathOf(settings, "tls") ?? beside(pathOf(settings, "secrets"), tlsFileName(nodeId));
 }
 
 function pathOf(settings: NodeSettings, name: "tls" | "access" | "secrets"): string | undefined {

@@ -4,15 +4,15 @@ import type { Input, OperationName, Output } from "../../client/operations.ts";
 import { CliError } from "../cli-error.ts";
 import { ask, clusterClient, once } from "../cluster-client.ts";
 import type { CliContext } from "../context.ts";
-import { type ClientFlags, jsonFlag, numberFlag, switchFlag, urlsFlag } from "../flags.ts";
+import { type ClientFlags, clusterFlags, jsonFlag, numberFlag, ownFlags, switchFlag } from "../flags.ts";
 import { help } from "../help.ts";
-import { nodeUrls } from "../node-url.ts";
 import { jsonText, plain } from "../output.ts";
 import { validName } from "../names.ts";
+import { clusterTarget } from "../target.ts";
 import { messageParameter, queueParameter } from "./queue-flags.ts";
 
 const positional = { kind: "tuple", parameters: [queueParameter] } as const;
-const common = { url: urlsFlag, json: jsonFlag };
+const common = { ...clusterFlags, json: jsonFlag };
 
 export const purgeCommand = buildCommand<ClientFlags & { readonly dead: boolean }, [string], CliContext>({
   docs: help({ brief: "Delete a queue's ready and delayed messages", details: ["Messages in flight are kept."] }),
@@ -139,11 +139,12 @@ export const settingsCommand = buildCommand<SettingsFlags, [string], CliContext>
       ...common,
     },
   },
-  async func({ url, json, ...given }, queue) {
+  async func({ json, ...flags }, queue) {
+const given = ownFlags(flags);
     const changes = Object.entries(given).filter(([, value]) => value !== undefined);
     const fields = Object.fromEntries(changes.map(([name, value]) => [snakeCase(name), value]));
     validName("queue", queue);
-    const client = clusterClient(nodeUrls(url, this.environment));
+    const client = clusterClient(clusterTarget(flags, this.environment));
     const settings =
       changes.length === 0
         ? await ask(client, "queues.settings", { queue })
@@ -155,12 +156,12 @@ export const settingsCommand = buildCommand<SettingsFlags, [string], CliContext>
 /** Sends one change with an idempotency key, so that retries are safe. With --json, prints the reply. */
 async function change<Name extends OperationName>(
   context: CliContext,
-  { url, json }: ClientFlags,
+  { json, ...flags }: ClientFlags,
   name: Name,
   input: Input<Name> & { readonly queue: string },
 ): Promise<Output<Name>> {
   validName("queue", input.queue);
-  const done = await ask(clusterClient(nodeUrls(url, context.environment)), name, input, once());
+  const done = await ask(clusterClient(clusterTarget(flags, context.environment)), name, input, once());
   if (json) context.process.stdout.write(jsonText(done));
   return done;
 }

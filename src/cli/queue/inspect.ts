@@ -4,11 +4,11 @@ import type { Caller } from "../../client/caller.ts";
 import type { Input, Output } from "../../client/operations.ts";
 import { ask, clusterClient } from "../cluster-client.ts";
 import type { CliContext } from "../context.ts";
-import { type ClientFlags, fieldFlag, jsonFlag, numberFlag, urlsFlag } from "../flags.ts";
+import { type ClientFlags, clusterFlags, fieldFlag, jsonFlag, numberFlag } from "../flags.ts";
 import { help } from "../help.ts";
-import { nodeUrls } from "../node-url.ts";
 import { jsonLine, jsonText, plain, printExactly, shortDuration, tableText } from "../output.ts";
 import { validName } from "../names.ts";
+import { clusterTarget } from "../target.ts";
 import { messageParameter, queueParameter } from "./queue-flags.ts";
 import { messageLine } from "./receive.ts";
 
@@ -32,13 +32,13 @@ export const peekCommand = buildCommand<
       state: fieldFlag(browseMessages.input, "state", "ready, delayed, in_flight or dead (default ready)", "STATE"),
       after: fieldFlag(browseMessages.input, "after", "Start after this message id", "ID"),
       limit: numberFlag(browseMessages.input, "limit", "Maximum number of messages, up to 1000 (default 100)", "N"),
-      url: urlsFlag,
+      ...clusterFlags,
       json: jsonFlag,
     },
   },
   async func({ state, after, limit, ...flags }, queue) {
     validName("queue", queue);
-    const client = clusterClient(nodeUrls(flags.url, this.environment));
+    const client = clusterClient(clusterTarget(flags, this.environment));
     const input = { queue, state: state as Input<"queues.browse">["state"], after, limit };
     const output = await ask(client, "queues.browse", input);
     if (flags.json) return printExactly(this, output.messages.map(messageLine).join(""));
@@ -73,10 +73,10 @@ export const showCommand = buildCommand<ClientFlags, [string, string], CliContex
   docs: help({ brief: "Show one message without receiving it" }),
   parameters: {
     positional: { kind: "tuple", parameters: [queueParameter, messageParameter] },
-    flags: { url: urlsFlag, json: jsonFlag },
+    flags: { ...clusterFlags, json: jsonFlag },
   },
   async func(flags, queue, id) {
-    const client = clusterClient(nodeUrls(flags.url, this.environment));
+    const client = clusterClient(clusterTarget(flags, this.environment));
     const output = await ask(client, "queues.message", { queue: validName("queue", queue), id });
     if (flags.json) return printExactly(this, messageLine(output));
     const rows = {
@@ -100,11 +100,11 @@ export const statsCommand = buildCommand<ClientFlags, [string], CliContext>({
   docs: help({ brief: "Show a queue's statistics" }),
   parameters: {
     positional: { kind: "tuple", parameters: [queueParameter] },
-    flags: { url: urlsFlag, json: jsonFlag },
+    flags: { ...clusterFlags, json: jsonFlag },
   },
   async func(flags, queue) {
     validName("queue", queue);
-    const client = clusterClient(nodeUrls(flags.url, this.environment));
+    const client = clusterClient(clusterTarget(flags, this.environment));
     const statistics = await ask(client, "queues.stats", { queue });
     this.process.stdout.write(flags.json ? jsonText(statistics) : statisticsText(statistics));
   },
@@ -115,12 +115,12 @@ export const queueLsCommand = buildCommand<ClientFlags & { readonly prefix?: str
   parameters: {
     flags: {
       prefix: fieldFlag(listQueues.input, "prefix", "List only names with this prefix", "PREFIX"),
-      url: urlsFlag,
+      ...clusterFlags,
       json: jsonFlag,
     },
   },
   async func(flags) {
-    const client = clusterClient(nodeUrls(flags.url, this.environment));
+    const client = clusterClient(clusterTarget(flags, this.environment));
     const queues = await allQueues(client, flags.prefix);
     this.process.stdout.write(flags.json ? jsonText({ queues }) : queuesText(this, queues));
   },

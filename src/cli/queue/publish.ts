@@ -7,12 +7,12 @@ import { withoutMark } from "../../text/decode.ts";
 import { CliError } from "../cli-error.ts";
 import { ask, clusterClient } from "../cluster-client.ts";
 import type { CliContext } from "../context.ts";
-import { fieldFlag, jsonFlag, switchFlag, urlsFlag } from "../flags.ts";
+import { clusterFlags, fieldFlag, jsonFlag, switchFlag } from "../flags.ts";
 import { help } from "../help.ts";
 import { jsonOf, readAll } from "../input.ts";
-import { nodeUrls } from "../node-url.ts";
 import { jsonText, plain, progressBar } from "../output.ts";
 import { validName } from "../names.ts";
+import { clusterTarget } from "../target.ts";
 import { checkExpiry, messageFlags, type MessageFlags, queueParameter } from "./queue-flags.ts";
 
 type PublishFlags = MessageFlags & {
@@ -49,7 +49,7 @@ export const publishCommand = buildCommand<PublishFlags, [string, string?], CliC
         "ID",
       ),
       ndjson: switchFlag("Publish each line of standard input as a message"),
-      url: urlsFlag,
+      ...clusterFlags,
       json: jsonFlag,
     },
   },
@@ -69,7 +69,7 @@ async function publishOne(context: CliContext, flags: PublishFlags, queue: strin
     message === undefined ? await readAll(context.input(), "the message") : new TextEncoder().encode(message);
   const data = jsonOf(given, "the message");
   const input = { queue, data, dedupe_id: dedupeId, delay, priority, group, expires, echo: false };
-  const client = clusterClient(nodeUrls(flags.url, context.environment));
+  const client = clusterClient(clusterTarget(flags, context.environment));
   const published = await ask(client, "queues.publish", input, { repeatable: true }).catch((error: unknown) => {
     throw flags.dedupeId === undefined ? withRetryAdvice(error, dedupeId) : error;
   });
@@ -80,7 +80,7 @@ async function publishOne(context: CliContext, flags: PublishFlags, queue: strin
 async function publishLines(context: CliContext, flags: PublishFlags, queue: string) {
   const { delay, priority, group, expires, dedupeId: dedupePrefix = crypto.randomUUID() } = flags;
   validName("queue", queue);
-  const client = clusterClient(nodeUrls(flags.url, context.environment));
+  const client = clusterClient(clusterTarget(flags, context.environment));
   const { stderr, stdout } = context.process;
   const bar = progressBar(stderr, "bytes", context.inputBytes !== undefined);
   const done = { published: 0, duplicates: 0 };

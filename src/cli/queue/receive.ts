@@ -8,20 +8,11 @@ import { CliError } from "../cli-error.ts";
 import { ask, clusterClient, once } from "../cluster-client.ts";
 import type { CliContext } from "../context.ts";
 import { exitCode } from "../exit-code.ts";
-import {
-  type ClientFlags,
-  fieldFlag,
-  integerBetween,
-  jsonFlag,
-  numberFlag,
-  secondsBetween,
-  switchFlag,
-  urlsFlag,
-} from "../flags.ts";
+import { type ClientFlags, clusterFlags, fieldFlag, integerBetween, jsonFlag, numberFlag, secondsBetween, switchFlag } from "../flags.ts";
 import { help } from "../help.ts";
-import { nodeUrls } from "../node-url.ts";
 import { jsonLine, jsonText, printExactly } from "../output.ts";
 import { validName } from "../names.ts";
+import { clusterTarget } from "../target.ts";
 import { queueParameter } from "./queue-flags.ts";
 
 interface ReceiveFlags extends ClientFlags {
@@ -72,7 +63,7 @@ export const receiveCommand = buildCommand<ReceiveFlags, [string], CliContext>({
       ),
       ack: switchFlag("Ack each message once it is printed"),
       follow: switchFlag("Keep receiving until SIGINT or SIGTERM"),
-      url: urlsFlag,
+      ...clusterFlags,
       json: jsonFlag,
     },
   },
@@ -105,7 +96,7 @@ class Receiver {
     queue: string,
   ) {
     this.queue = validName("queue", queue);
-    this.client = clusterClient(nodeUrls(flags.url, context.environment));
+    this.client = clusterClient(clusterTarget(flags, context.environment));
   }
 
   async run(signal: AbortSignal): Promise<void> {
@@ -178,7 +169,7 @@ const positional = {
   parameter: { parse: String, brief: 'Ack token printed by "queue receive"', placeholder: "ACK_TOKEN" },
   minimum: 1,
 } as const;
-const common = { url: urlsFlag, json: jsonFlag };
+const common = { ...clusterFlags, json: jsonFlag };
 
 export const ackCommand = buildCommand<ClientFlags, string[], CliContext>({
   docs: help({ brief: "Acknowledge messages", details: ["Fails if any token is stale or unknown."] }),
@@ -244,7 +235,7 @@ async function settle<Name extends "queues.ack" | "queues.nack" | "queues.extend
   name: Name,
   input: Input<Name>,
 ): Promise<void> {
-  const client = clusterClient(nodeUrls(flags.url, context.environment));
+  const client = clusterClient(clusterTarget(flags, context.environment));
   const settled: { status: string; results?: readonly string[] } = await ask(client, name, input, once());
   const { status, results = [] } = settled;
   if (status === "partial") {

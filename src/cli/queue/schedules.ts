@@ -3,16 +3,16 @@ import { setSchedule } from "../../api/queues/schedules.ts";
 import type { Input } from "../../client/operations.ts";
 import { ask, clusterClient, once } from "../cluster-client.ts";
 import type { CliContext } from "../context.ts";
-import { type ClientFlags, fieldFlag, fieldParser, jsonFlag, urlsFlag } from "../flags.ts";
+import { type ClientFlags, clusterFlags, fieldFlag, fieldParser, jsonFlag, ownFlags } from "../flags.ts";
 import { help } from "../help.ts";
 import { jsonOf } from "../input.ts";
-import { nodeUrls } from "../node-url.ts";
 import { jsonText, plain, tableText } from "../output.ts";
 import { validName } from "../names.ts";
+import { clusterTarget } from "../target.ts";
 import { checkExpiry, messageFlags, type MessageFlags, queueParameter } from "./queue-flags.ts";
 
 const scheduleParameter = { parse: String, brief: "Name of the schedule", placeholder: "SCHEDULE" } as const;
-const common = { url: urlsFlag, json: jsonFlag };
+const common = { ...clusterFlags, json: jsonFlag };
 
 type SetFlags = ClientFlags &
   MessageFlags & { readonly cron: string; readonly zone?: string; readonly missed?: string };
@@ -40,10 +40,11 @@ export const scheduleSetCommand = buildCommand<SetFlags, [string, string, string
       ...common,
     },
   },
-  async func({ url, json, ...fields }, queue, schedule, message) {
+  async func({ json, ...flags }, queue, schedule, message) {
+const fields = ownFlags(flags);
     checkExpiry(fields);
     const data = jsonOf(new TextEncoder().encode(message), "the message");
-    const client = clusterClient(nodeUrls(url, this.environment));
+    const client = clusterClient(clusterTarget(flags, this.environment));
     const missed = fields.missed as Input<"schedules.set">["missed"];
     const input = { queue: validName("queue", queue), schedule, data, ...fields, missed };
     const set = await ask(client, "schedules.set", input, { repeatable: true });
@@ -56,7 +57,7 @@ export const scheduleLsCommand = buildCommand<ClientFlags, [string], CliContext>
   docs: help({ brief: "List a queue's schedules" }),
   parameters: { positional: { kind: "tuple", parameters: [queueParameter] }, flags: common },
   async func(flags, queue) {
-    const client = clusterClient(nodeUrls(flags.url, this.environment));
+    const client = clusterClient(clusterTarget(flags, this.environment));
     const listed = await ask(client, "schedules.list", { queue: validName("queue", queue) });
     if (flags.json) return this.process.stdout.write(jsonText(listed));
     if (listed.schedules.length === 0) return this.process.stdout.write(plain`${queue} has no schedule\n`);
@@ -71,7 +72,7 @@ export const scheduleRmCommand = buildCommand<ClientFlags, [string, string], Cli
   docs: help({ brief: "Remove a schedule", details: ["Messages that it already published are kept."] }),
   parameters: { positional: { kind: "tuple", parameters: [queueParameter, scheduleParameter] }, flags: common },
   async func(flags, queue, schedule) {
-    const client = clusterClient(nodeUrls(flags.url, this.environment));
+    const client = clusterClient(clusterTarget(flags, this.environment));
     const removed = await ask(client, "schedules.remove", { queue: validName("queue", queue), schedule }, once());
     this.process.stdout.write(flags.json ? jsonText(removed) : plain`${schedule} was removed\n`);
   },

@@ -46,7 +46,7 @@ function checkEntry(key: string, value: Uint8Array): void {
  * @returns undefined on success, or a message about the first failed key, where seeding stopped
  */
 export async function seedCache(port: number, seed: CacheSeed, ended: AbortSignal): Promise<string | undefined> {
-  const client = nodeCaller(`http://127.0.0.1:${port}`);
+  const client = nodeCaller({ url: `http://127.0.0.1:${port}` });
   // Even with a leader, the nodes may still be agreeing on the cache's membership.
   const retries = { timeoutMs: RETRY_WINDOW_MS, attemptMs: ATTEMPT_MS, repeatable: true, signal: ended };
   for (const [key, value] of seed) {

@@ -6,12 +6,13 @@ import { StartError } from "../../kernel/start-error.ts";
 import type { Snapshot } from "../../raft/types.ts";
 import type { BackupHead } from "../../wal/backup-format.ts";
 import { BackupReader } from "../../wal/backup-reader.ts";
+import type { Credentials } from "../credentials.ts";
 import { CONTROL_GROUP } from "../group-kinds.ts";
-import { type HttpAnswer, httpDownload } from "../http-request.ts";
+import { type HttpAnswer, httpDownload, tlsFault } from "../http-request.ts";
 import { forEachPiece } from "./file-pieces.ts";
 import type { Progress } from "./found-cluster.ts";
 
-export interface SaveOptions {
+export interface SaveOptions extends Credentials {
   /** A node's client URL, without a trailing slash. */
   readonly url: string;
   readonly file: string;
@@ -80,7 +81,8 @@ function requireNew({ file, replaces }: SaveOptions): void {
 }
 
 /** Downloads to the descriptor, then syncs and closes it. */
-async function download({ url, silenceMs }: SaveOptions, descriptor: number, progress: Progress): Promise<void> {
+async function download(options: SaveOptions, descriptor: number, progress: Progress): Promise<void> {
+const { url } = options;
   try {
     let total = 0;
     let done = 0;
@@ -93,7 +95,7 @@ async function download({ url, silenceMs }: SaveOptions, descriptor: number, pro
     };
     // The node makes a snapshot first.
     progress("waiting", 0, 1);
-    const answer = await asked(url, silenceMs ?? SILENCE_MS, take);
+    const answer = await asked(options, take);
     if (answer.status !== 200) throw new NoBackupError(`${url} answered ${answer.status}`, answer);
     if (done === 0) throw new NoBackupError(`${url} sent an empty reply: it is not a mufakat node`);
     reader.finish();
@@ -103,9 +105,11 @@ async function download({ url, silenceMs }: SaveOptions, descriptor: number, pro
   }
 }
 
-async function asked(url: string, silenceMs: number, take: (bytes: Uint8Array) => void): Promise<HttpAnswer> {
+async function asked({ url, token, ca, silenceMs = SILENCE_MS }: SaveOptions, take: (bytes: Uint8Array) => void): Promise<HttpAnswer> {
   let failure: unknown;
+let hasBegun = false;
   const guarded = (bytes: Uint8Array): void => {
+hasBegun = true;
     try {
       take(bytes);
     } catch (error) {
@@ -114,9 +118,11 @@ async function asked(url: string, silenceMs: number, take: (bytes: Uint8Array) =
     }
   };
   try {
-    return await httpDownload(`${url}/cluster/backup`, { silenceMs, take: guarded });
+    return await httpDownload(`${url}/cluster/backup`, { token, ca, silenceMs, take: guarded });
   } catch (error) {
     if (failure !== undefined) throw failure;
+    const fault = hasBegun ? undefined : tlsFault(url, error);
+    if (fault !== undefined) throw new NoBackupError(fault);
     const why = error instanceof Error ? error.message : String(error);
     throw new NoBackupError(`${url} does not answer, or the connection was lost: ${why}`);
   }

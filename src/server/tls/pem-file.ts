@@ -61,10 +61,10 @@ export function certificatesPem(certificates: readonly X509Certificate[]): strin
  *
  * @throws {StartError}
  */
-export function checkKeyFileMode(path: string): void {
+export function checkKeyFileMode(path: string, secret: "key" | "token" = "key"): void {
   const mode = (statSync(path, { throwIfNoEntry: false })?.mode ?? 0) & 0o777;
   if ((mode & 0o006) === 0) return;
   throw new StartError(
-    `The key in ${path} is open to all users of this machine (mode ${mode.toString(8)}): run chmod 600 on the file. For a Kubernetes secret, set defaultMode: 0400 and fsGroup.`,
+    `The ${secret} in ${path} is open to all users of this machine (mode ${mode.toString(8)}): run chmod 600 on the file. For a Kubernetes secret, set defaultMode: 0400 and fsGroup.`,
   );
 }

@@ -46,7 +46,7 @@ const call = (client: Caller, retryMs = 0) =>
 describe("the client of the commands", () => {
   test("stays with the node that answers", async () => {
     const [one, two] = [fake("node1"), fake("node2")];
-    const client = clusterClient([one.url, two.url]);
+    const client = clusterClient({ urls: [one.url, two.url] });
     for (let i = 0; i < 3; i++) expect((await call(client)).session).toBe("node1");
     expect(two.asked).toEqual([]);
   });
@@ -55,7 +55,7 @@ describe("the client of the commands", () => {
     const one = fake("node1");
     const two = fake("node2", { answer: () => refusal("no_leader") });
     const three = fake("node3");
-    const client = clusterClient([one.url, two.url, three.url]);
+    const client = clusterClient({ urls: [one.url, two.url, three.url] });
     await call(client);
     await one.stop();
     expect((await call(client)).session).toBe("node3");
@@ -69,7 +69,7 @@ describe("the client of the commands", () => {
     const members = { node1: first, node2: second };
     const one = fake("node1", { port: first, members });
     fake("node2", { port: second, members });
-    const client = clusterClient([one.url]);
+    const client = clusterClient({ urls: [one.url] });
     await call(client);
     await one.stop();
     expect((await call(client)).session).toBe("node2");
@@ -79,7 +79,7 @@ describe("the client of the commands", () => {
     const [first = 0, second = 0] = freePorts(2);
     const one = fake("node1", { port: first, members: { node1: first, node2: second } });
     const stranger = fake("node2", { port: second, clusterId: "c2" });
-    const client = clusterClient([one.url]);
+    const client = clusterClient({ urls: [one.url] });
     await call(client);
     await one.stop();
     await expect(call(client)).rejects.toMatchObject({ code: "unreachable", exitCode: 69 });
@@ -91,10 +91,10 @@ describe("the client of the commands", () => {
     const one = fake("node1", {
       answer: () => (failures-- > 0 ? refusal("outcome_unknown") : refusal("lock_held")),
     });
-    await expect(call(clusterClient([one.url]), 5_000)).rejects.toMatchObject({ code: "lock_held", exitCode: 1 });
+    await expect(call(clusterClient({ urls: [one.url] }), 5_000)).rejects.toMatchObject({ code: "lock_held", exitCode: 1 });
     expect(new Set(one.asked)).toEqual(new Set(["DELETE /session/x k"]));
     failures = 100;
-    await expect(call(clusterClient([one.url]))).rejects.toThrow("answered 504");
+    await expect(call(clusterClient({ urls: [one.url] }))).rejects.toThrow("answered 504");
   });
 
   test("reports a node's error in preference to a connection failure", async () => {
@@ -106,7 +106,7 @@ describe("the client of the commands", () => {
       [one.url, gone.url],
       [gone.url, one.url],
     ]) {
-      const failure = call(clusterClient(urls));
+      const failure = call(clusterClient({ urls }));
       await expect(failure).rejects.toThrow(`${one.url} answered 503: No leader.`);
       await expect(failure).rejects.toMatchObject({ code: "no_leader", exitCode: 69 });
     }

@@ -129,7 +129,7 @@ describe("lock run on a held lock", () => {
   test("keeps its queue position across requests", async () => {
     success(await node.client.acquire("steps", { owner: "a" }));
     const taking = takeLock({
-      client: clusterClient([node.url]),
+      client: clusterClient({ urls: [node.url] }),
       name: "steps",
       lockType: "exclusive",
       ttlMs: 10_000,

@@ -20,7 +20,13 @@ type CliCommand = Command<CliContext>;
 const CODE =
   /"(mufakat [a-z ]+)"|\[?\{(?:[^{}]|\{(?:[^{}]|\{[^{}]*\})*\})*\}\]?|--[a-z-]+|MUFAKAT_\w+|[\w[\]]+:\/\/[^\s)]+/g;
 
-const commonFlags = [flagRow("json", jsonFlag), flagRow("url", urlFlag), flagRow("url", urlsFlag), flagRow("ca", caFlag), flagRow("tokenFile", tokenFileFlag)];
+const commonFlags = [
+  flagRow("json", jsonFlag),
+  flagRow("url", urlFlag),
+  flagRow("url", urlsFlag),
+  flagRow("ca", caFlag),
+  flagRow("tokenFile", tokenFileFlag),
+];
 const sharedSettings = flagRows(upCommand).filter((row) => flagRows(serveCommand).includes(row));
 
 /** Returns the contents of docs/cli.md. */

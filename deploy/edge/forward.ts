@@ -35,7 +35,11 @@ const SLACK_MS = 10_000;
  * @returns a node's reply, which may be a refusal
  * @throws {ApiError} if no node answers, or the outcome is unknown
  */
-export async function forward({ nodes: urls, clusterToken }: Upstream, request: Request, forwarding: Forwarding): Promise<Response> {
+export async function forward(
+  { nodes: urls, clusterToken }: Upstream,
+  request: Request,
+  forwarding: Forwarding,
+): Promise<Response> {
   const { name, waitMs, repeatable } = forwarding;
   const headers = new Headers(forwarding.headers);
   if (clusterToken !== undefined) headers.set("authorization", `Bearer ${clusterToken}`);

@@ -22,7 +22,8 @@ export function createGateway({ token, hosts, ...upstream }: GatewayOptions): Ho
   if (upstream.clusterToken === token) {
     throw new Error("GATEWAY_TOKEN must differ from GATEWAY_CLUSTER_TOKEN, or clients could bypass the gateway.");
   }
-  if (!/^[!-~]*$/.test(upstream.clusterToken ?? "")) throw new Error("GATEWAY_CLUSTER_TOKEN must hold one token and nothing else.");
+  if (!/^[!-~]*$/.test(upstream.clusterToken ?? ""))
+    throw new Error("GATEWAY_CLUSTER_TOKEN must hold one token and nothing else.");
   const copies = new WeakMap<Request, Request>();
   const app = createApp({ run: clusterRun(upstream, copies), allowedHosts: hosts });
   const gateway = new Hono();

@@ -87,10 +87,11 @@ export class Connections implements ConnectionHost {
   }
 }
 
-function viewOf({ clusterId, nodeId, members, groups }: NodeStatus): object {
+function viewOf({ clusterId, nodeId, members, groups, clientPort }: NodeStatus): object {
   return {
     cluster_id: clusterId,
     node_id: nodeId,
+    tls_port_offset: clientPort?.tlsPortOffset,
     members: members.map((member) => ({ node_id: member.nodeId, address: member.address ?? null })),
     groups: groups.map(({ leader, term }) => ({ leader: leader ?? null, term })),
   };

@@ -47,6 +47,8 @@ export const clusterStatus = operation({
     version: z.string(),
     /** The replication factor of queues, given enough nodes. Earlier releases omit it. */
     queue_replicas: z.int().optional(),
+    /** The certificate of `--client-cert`, if one is set. Only with `detail=full`. */
+    client_certificate: z.strictObject({ expires_at_ms: z.int(), needs_restart: z.boolean() }).optional(),
     /** Add this to a member's client port to get its `--tls-port`, if one is set. Only with `detail=full`. */
     tls_port_offset: z.int().optional(),
     /** This node's certificate, if it uses one. Only with `detail=full`. */

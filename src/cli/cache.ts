@@ -9,7 +9,16 @@ import { CliError, type CliErrorCode, errorText } from "./cli-error.ts";
 import { ask, askCluster, clusterClient, memberTarget } from "./cluster-client.ts";
 import type { CliContext } from "./context.ts";
 import { exitCode } from "./exit-code.ts";
-import { type ClientFlags, clusterFlags, fieldFlag, jsonFlag, nodeFlags, numberFlag, secondsBetween, textFlag } from "./flags.ts";
+import {
+  type ClientFlags,
+  clusterFlags,
+  fieldFlag,
+  jsonFlag,
+  nodeFlags,
+  numberFlag,
+  secondsBetween,
+  textFlag,
+} from "./flags.ts";
 import { help } from "./help.ts";
 import { jsonOf, readAll } from "./input.ts";
 import { jsonLine, jsonText, plain, printExactly, tableText } from "./output.ts";

@@ -162,7 +162,11 @@ function isTokenRefused(error: unknown): error is MufakatError {
 }
 
 /** Addresses another member with the scheme and credentials that reached the first node. */
-export function memberTarget(first: NodeTarget, cluster: ClusterStatus, member: ClusterStatus["members"][number]): NodeTarget | undefined {
+export function memberTarget(
+  first: NodeTarget,
+  cluster: ClusterStatus,
+  member: ClusterStatus["members"][number],
+): NodeTarget | undefined {
   if (member.node_id === cluster.node_id) return first;
   const address = clientAddress(member);
   return address && { ...first, url: memberUrl(formatHostPort(address), first.url.startsWith("https:"), cluster) };

@@ -15,15 +15,19 @@ const TIMEOUT_MS = 2_000;
 export const healthcheckCommand = buildCommand<Omit<ClientFlags, "tokenFile">, [], CliContext>({
   docs: help({
     brief: "Check whether a node is alive",
-    details: ["Requests /healthz, which needs no token. Intended for container health checks: without an address, it asks the " +
-"local node with or without TLS, and accepts any certificate."],
+    details: [
+      "Requests /healthz, which needs no token. Intended for container health checks: without an address, it asks the " +
+        "local node with or without TLS, and accepts any certificate.",
+    ],
     json: "{url, alive, reason}, on standard output even on failure",
     exitCodes: "0 alive, 1 unhealthy or unreachable",
   }),
   parameters: { flags: { url: urlFlag, ca: caFlag, json: jsonFlag } },
   async func(flags) {
     const environment = { ...this.environment, MUFAKAT_TOKEN: undefined, MUFAKAT_TOKEN_FILE: undefined };
-    const { url, problem } = await (isLocal(flags, environment) && flags.ca === undefined ? checkLocal(environment) : check(nodeTarget(flags, environment)));
+    const { url, problem } = await (isLocal(flags, environment) && flags.ca === undefined
+      ? checkLocal(environment)
+      : check(nodeTarget(flags, environment)));
     const text = problem === undefined ? `${url} is alive\n` : `${url} ${problem}\n`;
     this.process.stdout.write(
       flags.json ? jsonText({ url, alive: problem === undefined, reason: problem ?? null }) : text,

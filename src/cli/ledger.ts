@@ -13,7 +13,16 @@ import { readFault } from "../text/read-file.ts";
 import { CliError } from "./cli-error.ts";
 import { ask, clusterClient } from "./cluster-client.ts";
 import type { CliContext } from "./context.ts";
-import { type ClientFlags, clusterFlags, fieldFlag, fieldParser, jsonFlag, numberFlag, switchFlag, textFlag } from "./flags.ts";
+import {
+  type ClientFlags,
+  clusterFlags,
+  fieldFlag,
+  fieldParser,
+  jsonFlag,
+  numberFlag,
+  switchFlag,
+  textFlag,
+} from "./flags.ts";
 import { help } from "./help.ts";
 import { jsonOf } from "./input.ts";
 import { exactJson, jsonLine, jsonText, plain, printable, printExactly } from "./output.ts";

@@ -18,10 +18,10 @@ import { loadSettings } from "./configuration/load-settings.ts";
 import { checkWorkingDirectory } from "./configuration/working-directory.ts";
 import type { CliContext, Environment } from "./context.ts";
 import { exitCode } from "./exit-code.ts";
-import { type ClientFlags, jsonFlag, nameFlag, switchFlag, textFlag, urlFlag } from "./flags.ts";
+import { type ClientFlags, jsonFlag, nameFlag, nodeFlags, switchFlag, textFlag } from "./flags.ts";
 import { help } from "./help.ts";
-import { nodeUrl } from "./node-url.ts";
 import { jsonText, plain, printable, programName, progressBar, shellWord } from "./output.ts";
+import { nodeTarget } from "./target.ts";
 
 interface BackupFlags extends ClientFlags {
   readonly force: boolean;
@@ -43,16 +43,16 @@ export const backupCommand = buildCommand<BackupFlags, [file: string], CliContex
   parameters: {
     positional: { kind: "tuple", parameters: [{ brief: "Backup file to write", placeholder: "FILE", parse: String }] },
     flags: {
-      url: urlFlag,
+      ...nodeFlags,
       force: switchFlag("Overwrite an existing file"),
       json: jsonFlag,
     },
   },
   async func({ force, json, ...flags }, file) {
-    const url = nodeUrl(flags.url, this.environment);
+    const target = nodeTarget(flags, this.environment);
     const bar = progressBar(this.process.stderr, "bytes");
     try {
-      const { head, snapshot, bytes } = await saveBackup({ url, file, replaces: force }, bar.update);
+      const { head, snapshot, bytes } = await saveBackup({ ...target, file, replaces: force }, bar.update);
       bar.end();
       const { clusterName, clusterId, wallMs, version } = head;
       const { index, term } = snapshot;

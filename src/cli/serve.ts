@@ -5,6 +5,7 @@ import { planStart, type StartPlan } from "../server/cluster-bootstrap.ts";
 import { DEFAULT_CACHE, type NodeConfiguration } from "../server/configuration.ts";
 import { probeStores, type RedisProbe, type RedisProbes } from "../server/redis/probe.ts";
 import type { RunningNode } from "../server/running-node.ts";
+import { ClientPort } from "../server/tls/client-port.ts";
 import { NodeTls } from "../server/tls/node-tls.ts";
 import { CliError, supervised } from "./cli-error.ts";
 import { nodeSettings } from "./configuration/definitions.ts";
@@ -63,7 +64,8 @@ export const serveCommand = buildCommand<ServeFlags, [], CliContext>({
     const checked = nodeConfiguration(flags, this.environment);
     if (flags.check) {
       const { configuration } = checked;
-      const warnings: string[] = NodeTls.open(configuration)?.warnings() ?? [];
+      const tls = NodeTls.open(configuration);
+      const warnings: string[] = [...(tls?.warnings() ?? []), ...new ClientPort(configuration, tls).warnings()];
       const plan = await planStart(configuration, (warning) => warnings.push(warning));
       const probes = await probeStores(configuration, plan.clusterName);
       const report = { ...checked, notices: [...checked.notices, ...warnings], plan, probes };

@@ -1,27 +1,46 @@
 import type { z } from "zod";
 import type { clusterStatus } from "../api/cluster.ts";
 import { expiryWarning } from "../server/tls/expiry.ts";
+import { OUTSIDE_RENEWAL } from "../server/tls/outside-certificate.ts";
 import { printable } from "./output.ts";
 
 export type TlsReport = z.output<typeof clusterStatus.output>["tls"];
+
+export type OutsideReport = z.output<typeof clusterStatus.output>["client_certificate"];
 
 interface NodeWithTls {
   readonly node_id: string;
   readonly reachable: boolean;
   readonly tls?: TlsReport;
+  readonly client_certificate?: OutsideReport;
 }
 
 /** The lines of `mufakat status` about certificates. It has none if no node has a certificate. */
 export function tlsText(nodes: readonly NodeWithTls[], nowMs: number): string {
-  if (nodes.every(({ tls }) => tls === undefined)) return "";
-  const lines = nodes.filter(({ reachable }) => reachable).flatMap((node) => linesOf(node, nowMs));
+  if (nodes.every((node) => (node.tls ?? node.client_certificate) === undefined)) return "";
+  const lines = nodes
+    .filter(({ reachable }) => reachable)
+    .flatMap((node) => [...linesOf(node, nowMs), ...outsideLines(node, nowMs)]);
   return lines.map((line) => `${printable(line)}\n`).join("");
+}
+
+function day(ms: number): string {
+  return new Date(ms).toISOString().slice(0, 10);
+}
+
+function outsideLines({ node_id: id, client_certificate: outside }: NodeWithTls, nowMs: number): string[] {
+  if (outside === undefined) return [];
+  return [
+    `${id}: --client-cert until ${day(outside.expires_at_ms)}`,
+    outside.needs_restart
+      ? `${id} needs a restart: its --client-cert file has changed`
+      : expiryWarning(`The --client-cert of ${id}`, false, outside.expires_at_ms, nowMs, OUTSIDE_RENEWAL),
+  ].filter((line) => line !== undefined);
 }
 
 function linesOf({ node_id: id, tls }: NodeWithTls, nowMs: number): string[] {
   if (tls === undefined) return [`${id}: peer TLS off`];
   const { peer_tls: step, expires_at_ms: ownMs, ca_expires_at_ms: caMs } = tls;
-  const day = (ms: number): string => new Date(ms).toISOString().slice(0, 10);
   return [
     `${id}: peer TLS ${step}, certificate until ${day(ownMs)}, CA until ${day(caMs)}`,
     tls.needs_restart

@@ -8,7 +8,7 @@ import { exitCode } from "./exit-code.ts";
 import { type ClientFlags, jsonFlag, nodeFlags } from "./flags.ts";
 import { help } from "./help.ts";
 import { jsonText, plain, printable } from "./output.ts";
-import { type TlsReport, tlsText } from "./status-tls.ts";
+import { type OutsideReport, type TlsReport, tlsText } from "./status-tls.ts";
 import { nodeTarget } from "./target.ts";
 
 /** A row of the status table. Fields are null if the node did not answer. */
@@ -35,6 +35,7 @@ interface NodeRow {
   readonly unreached: readonly string[];
   /** Absent if the node uses no certificate. */
   readonly tls?: TlsReport;
+  readonly client_certificate?: OutsideReport;
 }
 
 const TIMEOUT_MS = 2_000;
@@ -89,14 +90,17 @@ interface Answer {
   readonly status: ClusterStatus | undefined;
 }
 
-async function askMember(member: ClusterStatus["members"][number], asked: ClusterStatus, first: NodeTarget): Promise<Answer> {
+async function askMember(
+  member: ClusterStatus["members"][number],
+  asked: ClusterStatus,
+  first: NodeTarget,
+): Promise<Answer> {
   if (member.node_id === asked.node_id) return { row: row(member, hostPortOf(first.url), asked), status: asked };
   const target = memberTarget(first, asked, member);
   const address = target === undefined ? "unknown" : hostPortOf(target.url);
-  const answer = target && await askCluster(target, TIMEOUT_MS).catch(() => undefined);
+  const answer = target && (await askCluster(target, TIMEOUT_MS).catch(() => undefined));
   // A guessed address may belong to a node of another cluster.
-  const ours =
-    answer?.node_id === member.node_id && answer.cluster_id === asked.cluster_id;
+  const ours = answer?.node_id === member.node_id && answer.cluster_id === asked.cluster_id;
   const status = ours ? answer : undefined;
   return { row: row(member, address, status), status };
 }
@@ -124,6 +128,7 @@ function row(
     stopped: group?.stopped?.message ?? null,
     unreached: (status?.members ?? []).filter((other) => !other.connected).map((other) => other.node_id),
     tls: status?.tls,
+    client_certificate: status?.client_certificate,
   };
 }
 

@@ -20,7 +20,11 @@ export function clusterTarget(flags: TargetFlags, environment: Environment): Clu
     findVariable(environment, "MUFAKAT_CA")?.text ??
     (isLocal(flags, environment) ? localTlsFile(loadLocalSettings(environment)) : undefined);
   const ca = caFile === undefined ? undefined : readCaFile(caFile);
-  return { urls: nodeUrls(flags.url, environment, ca === undefined ? "http" : "https"), ca, token: tokenOf(flags, environment) };
+  return {
+    urls: nodeUrls(flags.url, environment, ca === undefined ? "http" : "https"),
+    ca,
+    token: tokenOf(flags, environment),
+  };
 }
 
 /** The first node of {@link clusterTarget}, for commands that ask one node. */

@@ -13,10 +13,19 @@ import { writing } from "../server/tls/key-directory.ts";
 import { ask, clusterClient } from "./cluster-client.ts";
 import { checkWorkingDirectory } from "./configuration/working-directory.ts";
 import type { CliContext } from "./context.ts";
-import { type ClientFlags, fieldFlag, fieldParser, jsonFlag, numberFlag, textFlag, urlsFlag } from "./flags.ts";
+import {
+  type ClientFlags,
+  clusterFlags,
+  fieldFlag,
+  fieldParser,
+  jsonFlag,
+  ownFlags,
+  numberFlag,
+  textFlag,
+} from "./flags.ts";
 import { help } from "./help.ts";
-import { nodeUrls } from "./node-url.ts";
 import { jsonText, plain, shellWord, tableText } from "./output.ts";
+import { clusterTarget } from "./target.ts";
 
 interface CreateFlags extends ClientFlags {
   readonly role: AccessRole;
@@ -26,7 +35,7 @@ interface CreateFlags extends ClientFlags {
   readonly rate?: number;
 }
 
-const common = { url: urlsFlag, json: jsonFlag };
+const common = { ...clusterFlags, json: jsonFlag };
 const { shape } = createToken.input;
 const DAY_SECONDS = 86_400;
 const UNIT_SECONDS: Readonly<Record<string, number>> = { s: 1, m: 60, h: 3_600, d: DAY_SECONDS };
@@ -63,8 +72,9 @@ const createCommand = buildCommand<CreateFlags, [], CliContext>({
       ...common,
     },
   },
-  async func({ url, json, ...input }) {
-    const created = await ask(clusterClient(nodeUrls(url, this.environment)), "tokens.create", input);
+  async func({ json, ...flags }) {
+    const input = ownFlags(flags);
+    const created = await ask(clusterClient(clusterTarget(flags, this.environment)), "tokens.create", input);
     if (json) return this.process.stdout.write(jsonText(created));
     this.process.stderr.write(plain`Created the ${created.role} token ${created.id}. It is not shown again.\n`);
     this.process.stdout.write(plain`${created.token}\n`);
@@ -87,8 +97,8 @@ const lsCommand = buildCommand<ClientFlags, [], CliContext>({
     json: "{tokens: [{id, label, role, allow, rate, created_at_ms, expires_at_ms, expired}]}",
   }),
   parameters: { flags: common },
-  async func({ url, json }) {
-    const listed = await ask(clusterClient(nodeUrls(url, this.environment)), "tokens.list", {});
+  async func({ json, ...flags }) {
+    const listed = await ask(clusterClient(clusterTarget(flags, this.environment)), "tokens.list", {});
     const head = ["id", "label", "role", "allow", "rate", "expires"];
     this.process.stdout.write(json ? jsonText(listed) : tableText(this, head, listed.tokens.map(rowOf)));
   },
@@ -110,8 +120,8 @@ const revokeCommand = buildCommand<ClientFlags, [string], CliContext>({
     positional: { kind: "tuple", parameters: [{ parse: parseId, brief: "Id of the token", placeholder: "ID" }] },
     flags: common,
   },
-  async func({ url, json }, id) {
-    const revoked = await ask(clusterClient(nodeUrls(url, this.environment)), "tokens.revoke", { id });
+  async func({ json, ...flags }, id) {
+    const revoked = await ask(clusterClient(clusterTarget(flags, this.environment)), "tokens.revoke", { id });
     this.process.stdout.write(json ? jsonText(revoked) : revokedText(revoked));
   },
 });

@@ -56,7 +56,8 @@ export function connect(
   const given = isOptions ? undefined : (first as string | URL | undefined)?.toString();
   const urls = parseUrls(given ?? variable("MUFAKAT_URL") ?? DEFAULT_URL);
   const { clock = systemClock, ca } = options;
-  if (ca !== undefined && urls.some((url) => url.startsWith("http:"))) throw badOption("`ca` needs https:// addresses.");
+  if (ca !== undefined && urls.some((url) => url.startsWith("http:")))
+    throw badOption("`ca` needs https:// addresses.");
   return clusterOver(new Caller({ ...options, urls, clock, transport: transportOf(trusting(options), clock) }));
 }
 
@@ -71,11 +72,13 @@ function trusting(options: ConnectOptions): ConnectOptions {
   return {
     ...options,
     fetch: (url, init) => (options.fetch ?? fetch)(url, { ...init, tls } as RequestInit),
-    WebSocket: options.WebSocket ?? class extends (WebSocket as SocketClass) {
-      constructor(url: string, protocol: string) {
-        super(url, { protocol, tls } as never);
-      }
-    },
+    WebSocket:
+      options.WebSocket ??
+      class extends (WebSocket as SocketClass) {
+        constructor(url: string, protocol: string) {
+          super(url, { protocol, tls } as never);
+        }
+      },
   };
 }
 

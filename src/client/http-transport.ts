@@ -50,7 +50,13 @@ async function readView(url: string, options: HttpOptions, signal: AbortSignal):
   throw foreignReply(url, 200);
 }
 
-async function exchange(url: string, call: HttpCall, options: HttpOptions, signal: AbortSignal, classify: typeof fetchFailure = fetchFailure): Promise<unknown> {
+async function exchange(
+  url: string,
+  call: HttpCall,
+  options: HttpOptions,
+  signal: AbortSignal,
+  classify: typeof fetchFailure = fetchFailure,
+): Promise<unknown> {
   const { target, ...request } = requestOf(call, options.token);
   let response: Response;
   let bytes: Uint8Array;

@@ -1,6 +1,7 @@
 import { shardOf } from "../ring/shard-of.ts";
 import type { Clock } from "./clock.ts";
 import { closedError, connectionError, MufakatError } from "./errors.ts";
+import { memberUrl } from "./member-url.ts";
 import { RemoteNode } from "./remote-node.ts";
 import type { ClusterView, Transport } from "./transport.ts";
 
@@ -126,14 +127,16 @@ export class Nodes {
         ? known
         : group;
     });
-    if (this.options.discover !== false) this.discover(url.slice(0, url.indexOf(":")), view);
+    if (this.options.discover !== false) this.discover(view);
   }
 
-  private discover(scheme: string, { members }: ClusterView): void {
-    const ids = new Map(
-      members.flatMap(({ node_id, address }) => (address ? [[`${scheme}://${address}`, node_id]] : [])),
-    );
+  private discover(view: ClusterView): void {
     const { urls } = this.options;
+    // ↯ With a mixed list, a plain node's view could otherwise send the token unencrypted to any address.
+    const isSecure = urls.some((url) => url.startsWith("https:"));
+    const ids = new Map(
+      view.members.flatMap(({ node_id, address }) => (address ? [[memberUrl(address, isSecure, view), node_id]] : [])),
+    );
     const left = this.nodes.filter(({ url, failure }) => failure !== undefined && !ids.has(url) && !urls.includes(url));
     for (const node of left) node.drop(connectionError(node.url, "it has left the cluster", "unknown"));
     this.nodes = this.nodes.filter((node) => !left.includes(node));

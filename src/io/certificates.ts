@@ -47,7 +47,11 @@ export interface ValidityFault {
 }
 
 /** Checks the validity period. The text quotes the clock, because a wrong clock looks like a bad certificate. */
-export function validityFault(certificate: X509Certificate, nowMs: number, renewal?: string): ValidityFault | undefined {
+export function validityFault(
+  certificate: X509Certificate,
+  nowMs: number,
+  renewal?: string,
+): ValidityFault | undefined {
   const { validFromDate: from, validToDate: to, ca } = certificate;
   const clock = `this machine's clock reads ${new Date(nowMs).toISOString()}`;
   const own = `run "mufakat certs renew${ca ? " --ca" : ""}" and install the new file`;

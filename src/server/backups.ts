@@ -1,4 +1,4 @@
-import { type IncomingMessage, request as send } from "node:http";
+import type { IncomingMessage } from "node:http";
 import { ApiError } from "../api/errors.ts";
 import type { SnapshotFailure, SnapshotMade } from "../engine/snapshots/snapshot-maker.ts";
 import { limits } from "../kernel/limits.ts";
@@ -6,8 +6,9 @@ import type { GroupId, Snapshot } from "../raft/types.ts";
 import { BackupWriter } from "../wal/backup-format.ts";
 import { BackupReader } from "../wal/backup-reader.ts";
 import type { SnapshotStore } from "../wal/snapshot-store.ts";
-import { bearerHeaders } from "./access/secret.ts";
 import { apiErrorOf, type ControlGroup, GroupError } from "./control-group.ts";
+import type { Credentials } from "./credentials.ts";
+import { type DialMember, dialPlainly, startRequest } from "./http-request.ts";
 import { version } from "./version.ts";
 
 /** One group's contribution to a backup. */
@@ -29,6 +30,7 @@ type Held =
   | { readonly group: GroupId; readonly remoteUrl: string; readonly release: () => void };
 
 export interface BackupsOptions {
+  readonly dial?: DialMember;
   readonly group: ControlGroup;
   /** All groups, by number. */
   readonly sources: readonly BackupSource[];
@@ -108,7 +110,10 @@ export class Backups {
     yield writer.head({ clusterName, clusterId, version, wallMs, groups: groups.length });
     for (const held of groups) {
       if ("remoteUrl" in held) {
-        yield* fetchGroupState(held.remoteUrl, held.group, writer, token);
+        const { dial = dialPlainly } = this.options;
+        const path = `/cluster/backup?group=${held.group}`;
+        const response = await dial(held.remoteUrl, (url, ca) => answerOf(url + path, { token, ca }));
+        yield* fetchGroupState(response, writer);
         continue;
       }
       yield writer.group(held.group, held.snapshot);
@@ -206,16 +211,10 @@ const SILENCE_MS = 120_000;
  * Fetches a single-group backup from another node, verifies it while streaming, and re-encodes it as part of this
  * node's backup. It reads no faster than its consumer.
  *
- * @param url a node that replicates the group
+ * @param response from a node that replicates the group
  * @throws {Error} if the download fails or is incomplete
  */
-async function* fetchGroupState(
-  url: string,
-  group: GroupId,
-  writer: BackupWriter,
-  token: string | undefined,
-): AsyncGenerator<Uint8Array, void> {
-  const response = await answerOf(`${url}/cluster/backup?group=${group}`, token);
+async function* fetchGroupState(response: IncomingMessage, writer: BackupWriter): AsyncGenerator<Uint8Array, void> {
   try {
     let pieces: Uint8Array[] = [];
     const reader = new BackupReader({
@@ -233,9 +232,9 @@ async function* fetchGroupState(
   }
 }
 
-function answerOf(url: string, token: string | undefined): Promise<IncomingMessage> {
+function answerOf(url: string, credentials: Credentials): Promise<IncomingMessage> {
   const { promise, resolve, reject } = Promise.withResolvers<IncomingMessage>();
-  const request = send(url, { method: "GET", agent: false, headers: bearerHeaders(token) });
+  const request = startRequest(url, { ...credentials, method: "GET" });
   request.setTimeout(SILENCE_MS, () => request.destroy(new Error(`no data received for ${SILENCE_MS / 1000} s`)));
   request.on("response", (response) => {
     if (response.statusCode === 200) resolve(response);

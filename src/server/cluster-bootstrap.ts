@@ -13,6 +13,7 @@ import { assert } from "../kernel/assert.ts";
 import { StartError } from "../kernel/start-error.ts";
 import type { Configuration, NodeFacts, ReplicaId } from "../raft/types.ts";
 import { DEFAULT_CLUSTER_NAME, type NodeConfiguration } from "./configuration.ts";
+import { joinCredentials } from "./credentials.ts";
 import { type ClusterStatus, ExistingCluster } from "./join-cluster.ts";
 import { checkLedger, missingKeys } from "./ledger/open-ledger.ts";
 import { clusterId, firstConfiguration } from "./membership.ts";
@@ -249,7 +250,7 @@ export class ClusterBootstrap {
   }
 
   private existing(url: string): ExistingCluster {
-    return new ExistingCluster(url, this.log, this.signal);
+    return new ExistingCluster(url, this.log, this.signal, () => joinCredentials(this.configuration));
   }
 }
 

@@ -2,6 +2,7 @@ import type { Adversaries } from "./ledger/ledger-service.ts";
 import type { LedgerIdentity } from "./ledger/genesis.ts";
 import type { RedisAddress } from "../io/redis/connection.ts";
 import type { HostPort } from "../kernel/addresses.ts";
+import type { OutsideFiles } from "./tls/outside-certificate.ts";
 
 export const DEFAULT_CLUSTER_NAME = "mufakat";
 
@@ -34,9 +35,22 @@ export interface SecurityConfiguration {
   readonly tlsFile?: string | undefined;
   /** The path of the first admin token's hash. The file need not exist. */
   readonly accessFile?: string | undefined;
+  /** A second client port, which serves TLS. */
+  readonly tlsPort?: number | undefined;
+  /** Replaces the node's certificate on the client port. */
+  readonly outsideFiles?: OutsideFiles | undefined;
+  /** The path of the CA that issued the other nodes' outside certificates. */
+  readonly caFile?: string | undefined;
+  /** Reads the token for `--join`. @throws {StartError} */
+  readonly joinToken?: (() => string) | undefined;
 }
 
 export const NO_SECURITY: SecurityConfiguration = { peerTls: "off", clientTls: "off", tokens: "off" };
+
+/** Whether the node may use addresses beyond loopback without `--insecure`. */
+export function isProtected({ peerTls, clientTls, tokens }: SecurityConfiguration = NO_SECURITY): boolean {
+  return peerTls === "require" && clientTls === "require" && tokens === "require";
+}
 
 export const ACCESS_FILE = "access.json";
 

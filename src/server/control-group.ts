@@ -6,6 +6,7 @@ import type { ShardTarget } from "../engine/shards/desired-placement.ts";
 import type { LockCommand, LockResult, LockView, SemaphoreView, SessionView, WaitEdge } from "../locks/types.ts";
 import type { Role } from "../raft/types.ts";
 import type { StoppedGroup } from "./stopped-group.ts";
+import type { ClientPortStatus } from "./tls/client-port.ts";
 import type { TlsStatus } from "./tls/node-tls.ts";
 
 /** A request ended without a result from the state machine. */
@@ -175,6 +176,7 @@ export interface GroupStatus extends Leadership {
 export interface NodeStatus extends GroupStatus {
   /** Undefined if the node uses no certificate. */
   readonly tls?: TlsStatus | undefined;
+  readonly clientPort?: ClientPortStatus | undefined;
   readonly nodeId: string;
   readonly clusterName: string;
   readonly clusterId: string;

@@ -1,14 +1,41 @@
 /** What this program presents and trusts when it is the client of a node. */
+import { statSync } from "node:fs";
+import { rootCertificates } from "node:tls";
+import { limits } from "../kernel/limits.ts";
 import { StartError } from "../kernel/start-error.ts";
 import { decodeText, TextError, withoutMark } from "../text/decode.ts";
 import { readFileWithin } from "../text/read-file.ts";
-import { limits } from "../kernel/limits.ts";
+import { NO_SECURITY, type NodeConfiguration, type SecurityConfiguration } from "./configuration.ts";
 import { certificatesPem, checkKeyFileMode, readPemFile } from "./tls/pem-file.ts";
 
 export interface Credentials {
   readonly token?: string | undefined;
   /** The PEM certificates to trust instead of the public CAs. */
   readonly ca?: string | undefined;
+}
+
+/**
+ * The CAs that a node trusts on other nodes' client ports: the cluster's, and that of `--ca`. With `--client-cert`,
+ * the latter defaults to the public ones.
+ *
+ * @throws {StartError}
+ */
+export function trustedByNode({ tlsFile, caFile, outsideFiles }: SecurityConfiguration): string | undefined {
+  const own =
+    tlsFile !== undefined && statSync(tlsFile, { throwIfNoEntry: false })?.isFile() === true
+      ? [readCaFile(tlsFile)]
+      : [];
+  const fallback = outsideFiles === undefined ? [] : rootCertificates;
+  return [...own, ...(caFile === undefined ? fallback : [readCaFile(caFile)])].join("\n") || undefined;
+}
+
+/** @throws {StartError} */
+export function joinCredentials({ join = "", insecure, security = NO_SECURITY }: NodeConfiguration): Credentials {
+  const isSecure = join.startsWith("https:");
+  if (!isSecure && !insecure && security.clientTls === "require") {
+    throw new StartError(`This node requires TLS, so --join must begin with https://, not "${join}".`);
+  }
+  return { token: security.joinToken?.(), ca: isSecure ? trustedByNode(security) : undefined };
 }
 
 /** @throws {StartError} */

@@ -1,4 +1,4 @@
-import { type Agent, type ClientRequest, type IncomingMessage, request as send, } from "node:http";
+import { type Agent, type ClientRequest, type IncomingMessage, request as send } from "node:http";
 import { request as sendSecurely, type RequestOptions } from "node:https";
 import { openingFailure } from "../client/http-transport.ts";
 import { parseExactly } from "../text/exact-json.ts";
@@ -12,6 +12,14 @@ export interface HttpAnswer {
   /** The unparsed body. */
   readonly text?: string;
 }
+
+/** Runs a request against a member's client port, at the URL and with the CA that this node's TLS settings imply. */
+export type DialMember = <Answer>(
+  plainUrl: string,
+  attempt: (url: string, ca: string | undefined) => Promise<Answer>,
+) => Promise<Answer>;
+
+export const dialPlainly: DialMember = (url, attempt) => attempt(url, undefined);
 
 interface Dialing extends Credentials {
   /** By default each request has its own connection, so a node that is down gives a definite failure. */
@@ -33,7 +41,11 @@ export function startRequest(
   headers: Record<string, string> = {},
 ): ClientRequest {
   const own = { "user-agent": `mufakat/${version}`, ...(token !== undefined && { authorization: `Bearer ${token}` }) };
-  return (url.startsWith("https:") ? sendSecurely : send)(url, { agent: false, ...options, headers: { ...own, ...headers } });
+  return (url.startsWith("https:") ? sendSecurely : send)(url, {
+    agent: false,
+    ...options,
+    headers: { ...own, ...headers },
+  });
 }
 
 /**
@@ -84,7 +96,11 @@ export async function directFetch(url: string, init: RequestInit, dialing: Diali
 export async function httpRequest(
   method: "GET" | "POST" | "PUT" | "DELETE",
   url: string,
-  { timeoutMs, body, ...dialing }: Dialing & { readonly timeoutMs: number; readonly body?: Uint8Array<ArrayBuffer> | undefined },
+  {
+    timeoutMs,
+    body,
+    ...dialing
+  }: Dialing & { readonly timeoutMs: number; readonly body?: Uint8Array<ArrayBuffer> | undefined },
 ): Promise<HttpAnswer> {
   const deadline = new AbortController();
   const timer = setTimeout(() => deadline.abort(new Error(`no answer within ${timeoutMs} ms`)), timeoutMs);
@@ -129,7 +145,11 @@ const MAX_REFUSAL_CHARACTERS = 65_536;
  */
 export function httpDownload(
   url: string,
-  { silenceMs, take, ...credentials }: Credentials & { readonly silenceMs: number; readonly take: (bytes: Uint8Array) => void },
+  {
+    silenceMs,
+    take,
+    ...credentials
+  }: Credentials & { readonly silenceMs: number; readonly take: (bytes: Uint8Array) => void },
 ): Promise<HttpAnswer> {
   const { promise, resolve, reject } = Promise.withResolvers<HttpAnswer>();
   const request = startRequest(url, { ...credentials, method: "GET" });

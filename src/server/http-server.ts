@@ -19,6 +19,20 @@ export interface HttpServer {
 
 export type Fetch = (request: Request, server: RequestControls) => Response | Promise<Response>;
 
+export interface ClientTls {
+  readonly pem: { readonly key: string; readonly cert: string };
+  /** Whether the main port serves TLS instead of plain HTTP. */
+  readonly isRequired: boolean;
+  /** A further port, which always serves TLS. */
+  readonly secondPort: number | undefined;
+}
+
+interface Port extends HostPort {
+  readonly pem?: ClientTls["pem"] | undefined;
+  /** The flag that sets it, for error messages. */
+  readonly flag: string;
+}
+
 interface SocketData {
   readonly accept: AcceptSocket;
   handler?: SocketHandler;
@@ -48,6 +62,29 @@ export function startHttpServer(
   fetch: Fetch,
   onInternalError: (error: unknown) => void,
   idleSeconds: number = DEFAULT_IDLE_SECONDS,
+  tls?: ClientTls,
+): HttpServer {
+  const open = (port: Port): HttpServer => openPort(port, fetch, onInternalError, idleSeconds);
+  const main = open({ ...listen, pem: tls?.isRequired === true ? tls.pem : undefined, flag: "--listen HOST:PORT" });
+  if (tls?.secondPort === undefined) return main;
+  try {
+    const both = [main, open({ host: listen.host, port: tls.secondPort, pem: tls.pem, flag: "--tls-port PORT" })];
+    return {
+      address: main.address,
+      answerWith: (next) => both.forEach((server) => server.answerWith(next)),
+      stop: async (graceMs) => void (await Promise.all(both.map((server) => server.stop(graceMs)))),
+    };
+  } catch (error) {
+    void main.stop(0);
+    throw error;
+  }
+}
+
+function openPort(
+  listen: Port,
+  fetch: Fetch,
+  onInternalError: (error: unknown) => void,
+  idleSeconds: number,
 ): HttpServer {
   let current = fetch;
   let stopped: Promise<void> | undefined;
@@ -122,7 +159,7 @@ function socketEvents(sockets: Set<SocketHandler>): WebSocketHandler<SocketData>
 }
 
 function serve(
-  listen: HostPort,
+  listen: Port,
   fetch: (request: Request) => Response | Promise<Response>,
   websocket: WebSocketHandler<SocketData>,
   onInternalError: (error: unknown) => void,
@@ -133,6 +170,7 @@ function serve(
       Bun.serve({
         hostname,
         port: listen.port,
+        ...(listen.pem !== undefined && { tls: listen.pem }),
         idleTimeout,
         maxRequestBodySize: HARD_BODY_LIMIT_BYTES,
         development: false,
@@ -151,19 +189,19 @@ function serve(
   }
 }
 
-function startError({ host, port }: HostPort, error: unknown): StartError {
+function startError({ host, port, flag }: Port, error: unknown): StartError {
   const address = host.includes(":") ? `[${host}]:${port}` : `${host}:${port}`;
   const code = error instanceof Error && "code" in error ? String(error.code) : "";
   switch (code) {
     case "EADDRINUSE":
       return new PassingStartError(
-        `The address ${address} is in use by another process: choose another one with --listen HOST:PORT.`,
+        `The address ${address} is in use by another process: choose another one with ${flag}.`,
       );
     case "EACCES":
-      return new StartError(`No permission to listen on ${address}: choose a port above 1023 with --listen HOST:PORT.`);
+      return new StartError(`No permission to listen on ${address}: choose a port above 1023 with ${flag}.`);
     default:
       return new PassingStartError(
-        `Cannot listen on ${address} (${code || "unknown error"}): choose another address with --listen HOST:PORT.`,
+        `Cannot listen on ${address} (${code || "unknown error"}): choose another address with ${flag}.`,
       );
   }
 }

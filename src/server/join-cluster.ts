@@ -75,8 +75,8 @@ export class ExistingCluster {
   }
 
   private target(): NodeTarget {
- return { url: this.url, ...this.credentials() };
-}
+    return { url: this.url, ...this.credentials() };
+  }
 
   /** Waits without a deadline and logs each new reason, because the remedy may need an operator. */
   private async ask<Name extends OperationName, Reply>(
@@ -111,7 +111,9 @@ export class ExistingCluster {
     // Only a failed TLS handshake is a connection error that waiting cannot cure.
     if (code === "no_connection" && !retryable) throw new StartError(`${message} Check --join and --tls.`);
     if (status === 401) {
-      throw new StartError(`${this.url} rejected the request to join: ${message} Joining needs an admin token in --token-file or MUFAKAT_TOKEN.`);
+      throw new StartError(
+        `${this.url} rejected the request to join: ${message} Joining needs an admin token in --token-file or MUFAKAT_TOKEN.`,
+      );
     }
     if (FINAL_CODES.has(code)) {
       const remedy =

@@ -14,7 +14,7 @@ export interface NodeTarget extends Credentials {
 
 /** HTTP, because nodes of earlier releases have no other transport. */
 export function nodeTransport({ token, ca }: Credentials): Transport {
- return httpTransport({ clock: systemClock, token, fetch: (url, init) => directFetch(url, init, { ca }) });
+  return httpTransport({ clock: systemClock, token, fetch: (url, init) => directFetch(url, init, { ca }) });
 }
 
 /** Runs an operation on the given node only. It tries once, unless `retryMs` is given. @throws {MufakatError} */

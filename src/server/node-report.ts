@@ -43,6 +43,7 @@ export interface ReportSources {
   readonly advertised: HostPort;
   readonly startedAtMs: number;
   readonly tls?: NodeStatus["tls"];
+  readonly clientPort?: NodeStatus["clientPort"];
   /** The control group first. */
   readonly groups: readonly GroupSources[];
   readonly disk: Pick<DiskWatch, "report" | "peerReport">;
@@ -77,6 +78,7 @@ export function nodeStatus(sources: ReportSources): NodeStatus {
     ready: raft.leader !== 0 && ingress.isRegistered && control.stopped === undefined && !raft.repairing,
     startedAtMs: sources.startedAtMs,
     tls: sources.tls,
+    clientPort: sources.clientPort,
   };
 }
 

@@ -34,7 +34,7 @@ import { Backups } from "./backups.ts";
 import { NodeCache } from "./cache/node-cache.ts";
 import { openCacheStore, type OpenStore } from "./cache/open-store.ts";
 import { ClusterBootstrap } from "./cluster-bootstrap.ts";
-import { DEFAULT_CACHE, type NodeConfiguration } from "./configuration.ts";
+import { DEFAULT_CACHE, isProtected, type NodeConfiguration } from "./configuration.ts";
 import { EngineControlGroup } from "./engine-control-group.ts";
 import { CONTROL_GROUP, groupsOf } from "./group-kinds.ts";
 import { HostedGroups, shardDefinitions } from "./hosted-groups.ts";
@@ -57,6 +57,7 @@ import { createRun } from "./run.ts";
 import type { Logger, RunningNode } from "./running-node.ts";
 import { answerStarting, runWithPauses } from "./starting.ts";
 import { StoreAgreement } from "./store-agreement.ts";
+import { ClientPort } from "./tls/client-port.ts";
 import { NodeTls } from "./tls/node-tls.ts";
 import { commit, version } from "./version.ts";
 
@@ -128,6 +129,7 @@ class Node implements RunningNode {
   private readonly firstToken: HashedToken | undefined;
   private readonly stores: StoreAgreement;
   private readonly tls: NodeTls | undefined;
+  private readonly clientPort: ClientPort;
   /** Whether other nodes exist from which a damaged log could be repaired. */
   private canRepair = (): boolean => false;
   /** Set after a fatal error. Shutdown then skips the leadership transfer. */
@@ -150,6 +152,8 @@ class Node implements RunningNode {
     const connected = () => this.started?.network.connectedPeers() ?? [];
     this.stores = new StoreAgreement(configuration.redis?.shown ?? EMBEDDED, parts.log, connected);
     this.tls = NodeTls.open(configuration);
+    this.clientPort = new ClientPort(configuration, this.tls);
+    this.opened.push(this.clientPort.follow(parts.log));
     if (this.tls !== undefined) this.opened.push(this.tls.follow(parts.log));
   }
 
@@ -200,6 +204,7 @@ class Node implements RunningNode {
     const backups = new Backups({
       ...{ group, sources: groups.backupSources(group), store: snapshots.store, wallMs: () => systemClock.wallMs() },
       cluster: () => directory.identity,
+      dial: this.clientPort.dial,
     });
     const metrics = new HttpStatistics();
     const counts = redis === undefined ? shards.counts : undefined;
@@ -502,6 +507,7 @@ class Node implements RunningNode {
       advertised: this.advertised,
       startedAtMs: this.startedAtMs,
       tls: this.tls?.status(),
+      clientPort: this.clientPort.status(),
       groups: groups.sources(),
       disk: engine.disk,
       isConnected: (replica: number) => network.isConnected(replica),
@@ -518,7 +524,7 @@ class Node implements RunningNode {
   private listenForClients(): HttpServer {
     if (this.http !== undefined) return this.http;
     const { listen, idleSeconds } = this.configuration;
-    const http = startHttpServer(listen, answerStarting, this.internalError, idleSeconds);
+    const http = startHttpServer(listen, answerStarting, this.internalError, idleSeconds, this.clientPort.tls);
     this.http = http;
     this.opened.push(() => http.stop(0));
     return http;
@@ -545,7 +551,8 @@ class Node implements RunningNode {
         queueConflict: () => this.stores.conflict(),
         tokens: access?.store,
         randomId,
-        loopbackOnly: !this.configuration.insecure,
+        loopbackOnly: !this.configuration.insecure && !isProtected(this.configuration.security),
+        dial: this.clientPort.dial,
       }),
       metrics: new Metrics({
         ...parts,
@@ -558,7 +565,7 @@ class Node implements RunningNode {
       ...{ statistics, cache: parts.cache, backups, assets: pageAsset },
       access,
       status: group.status,
-      allowedHosts: [advertise.host, listen.host, ...hostNames],
+      allowedHosts: [advertise.host, listen.host, ...hostNames, ...this.clientPort.hosts],
       onInternalError: this.internalError,
     });
   }

@@ -21,6 +21,7 @@ export interface Reply<Body> {
 }
 
 export interface CallOptions {
+  readonly ca?: string | undefined;
   readonly body?: unknown;
   readonly headers?: Record<string, string>;
   readonly signal?: AbortSignal;
@@ -64,13 +65,14 @@ const DEFAULT_TIMEOUT_MS = 30_000;
 export async function call<Body = unknown>(
   method: string,
   url: string,
-  { body, headers = {}, signal, timeoutMs = DEFAULT_TIMEOUT_MS }: CallOptions = {},
+  { body, ca, headers = {}, signal, timeoutMs = DEFAULT_TIMEOUT_MS }: CallOptions = {},
 ): Promise<Reply<Body>> {
   const timeout = AbortSignal.timeout(timeoutMs);
   const response = await fetch(url, {
     method,
     headers,
     keepalive: false,
+    ...(ca !== undefined && { tls: { ca } }),
     signal: signal === undefined ? timeout : AbortSignal.any([signal, timeout]),
     ...(body === undefined ? {} : { body: JSON.stringify(body) }),
   });
@@ -84,6 +86,7 @@ export class NodeClient {
   constructor(
     readonly url: string,
     private readonly token?: string,
+    private readonly ca?: string,
   ) {}
 
   acquire(lock: string, fields: AcquireFields = {}, options?: CallOptions) {
@@ -150,7 +153,7 @@ export class NodeClient {
 
   call<Body>(method: string, path: string, options?: CallOptions): Promise<Reply<Body>> {
     const headers = { ...bearerHeaders(this.token), ...options?.headers };
-    return call<Body>(method, `${this.url}${path}`, { ...options, headers });
+    return call<Body>(method, `${this.url}${path}`, { ca: this.ca, ...options, headers });
   }
 }
 

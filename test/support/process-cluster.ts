@@ -5,6 +5,7 @@ import { CACHE_LEVEL } from "../../src/kernel/feature-level.ts";
 import { writeFirstToken } from "../../src/server/access/first-token.ts";
 import { bearerHeaders } from "../../src/server/access/secret.ts";
 import { type SecurityConfiguration, tlsFileName } from "../../src/server/configuration.ts";
+import type { Credentials } from "../../src/server/credentials.ts";
 import { GENESIS_FILE, secretsFile, writeGenesis } from "../../src/server/ledger/genesis.ts";
 import { writeCertificates } from "../../src/server/tls/key-directory.ts";
 import { type ClusterNetwork, LoopbackNetwork, type NetworkFactory, ProxyNetwork } from "./cluster-network.ts";
@@ -42,6 +43,8 @@ export interface ClusterOptions {
   readonly environment?: (id: string) => Readonly<Record<string, string>>;
   /** Makes every node a ledger validator. */
   readonly ledger?: boolean;
+  /** Requires TLS on all ports, and tokens. Clients need {@link ProcessCluster.credentials}. */
+  readonly secure?: boolean;
   /** Makes the nodes check tokens, starting with {@link ProcessCluster.adminToken}. */
   readonly tokens?: "accept" | "require";
   /** Gives every node a certificate in {@link ProcessCluster.keys}, and this value of `--peer-tls`. */
@@ -90,6 +93,8 @@ export class ProcessCluster implements AsyncDisposable {
   program: Program;
   /** The token that this class and its clients send. */
   adminToken: string | undefined;
+  /** The text of `ca.pem`, in a secure cluster. */
+  ca: string | undefined;
 
   private constructor(private readonly options: ClusterOptions) {
     this.directory = options.directory ?? mkdtempSync(join(DATA_ROOT, "mufakat-cluster-"));
@@ -97,11 +102,13 @@ export class ProcessCluster implements AsyncDisposable {
   }
 
   /** Starts the nodes and waits until they agree on a leader. */
-  static async start(options: ClusterOptions): Promise<ProcessCluster> {
+  static async start(given: ClusterOptions): Promise<ProcessCluster> {
+    const options: ClusterOptions = given.secure === true ? { ...given, peerTls: "require", tokens: "require" } : given;
     const cluster = new ProcessCluster(options);
     try {
       cluster.allocate();
       if (options.peerTls !== undefined) await cluster.certify();
+      if (options.secure === true) cluster.ca = readFileSync(cluster.caFile, "utf8");
       const first = options.startOnly ?? cluster.ids.slice(0, options.founders);
       for (const id of first) cluster.startNode(id);
       if (first.length > (options.founders ?? options.size) / 2) await cluster.leader(cluster.runningIds, START_MS);
@@ -113,12 +120,21 @@ export class ProcessCluster implements AsyncDisposable {
   }
 
   url(id: string): string {
-    return `http://${this.network.host(id)}:${this.node(id).clientPort}`;
+    return `${this.options.secure === true ? "https" : "http"}://${this.network.host(id)}:${this.node(id).clientPort}`;
   }
 
   /** The directory of the nodes' keys and certificates. */
   get keys(): string {
     return join(this.directory, "keys");
+  }
+
+  get caFile(): string {
+    return join(this.keys, "ca.pem");
+  }
+
+  /** The options for `connect`. */
+  get credentials(): Credentials {
+    return { token: this.adminToken, ca: this.ca };
   }
 
   /** The path of the genesis file, which lists the ledger's validators. */
@@ -127,7 +143,7 @@ export class ProcessCluster implements AsyncDisposable {
   }
 
   client(id: string, token: string | undefined = this.adminToken): NodeClient {
-    return new NodeClient(this.url(id), token);
+    return new NodeClient(this.url(id), token, this.ca);
   }
 
   get ids(): string[] {
@@ -168,6 +184,10 @@ export class ProcessCluster implements AsyncDisposable {
       "--peers": peers.join(","),
       ...(isFounder ? {} : { "--join": this.url("node1") }),
       ...(this.options.tokens && { "--tokens": this.options.tokens, "--access": join(this.directory, "access.json") }),
+      ...(this.options.secure === true && {
+        "--client-tls": "require",
+        "--token-file": join(this.directory, "admin.token"),
+      }),
       "--log-format": "json",
       ...(this.options.peerTls && { "--peer-tls": this.options.peerTls, "--tls": join(this.keys, tlsFileName(id)) }),
       ...changed,
@@ -176,7 +196,7 @@ export class ProcessCluster implements AsyncDisposable {
       Object.assign(flags, { "--genesis": this.genesis, "--secrets": join(this.keys, secretsFile(id)) });
     }
     const program = this.network.programAt(id, this.program);
-    const others = [...this.network.flags, ...(this.options.flags ?? [])];
+    const others = [...(this.options.secure === true ? [] : this.network.flags), ...(this.options.flags ?? [])];
     return [...program, "serve", ...Object.entries(flags).flat(), ...others];
   }
 
@@ -231,6 +251,7 @@ export class ProcessCluster implements AsyncDisposable {
     try {
       const response = await fetch(`${this.url(id)}/`, {
         headers: bearerHeaders(this.adminToken),
+        tls: { ca: this.ca },
         signal: AbortSignal.timeout(timeoutMs),
       });
       // A node that is still reading its disk replies with an error.
@@ -259,7 +280,9 @@ export class ProcessCluster implements AsyncDisposable {
     const isRaised = async () => {
       const pages = await Promise.all(
         this.runningIds.map(async (id) =>
-          (await fetch(`${this.url(id)}/metrics`, { headers: bearerHeaders(this.adminToken) })).text(),
+          (
+            await fetch(`${this.url(id)}/metrics`, { headers: bearerHeaders(this.adminToken), tls: { ca: this.ca } })
+          ).text(),
         ),
       );
       const levels = pages.join("").matchAll(/^mufakat_feature_level\{group="(\d+)"\} (\d+)$/gm);

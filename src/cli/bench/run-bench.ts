@@ -59,7 +59,7 @@ export async function runBench(context: CliContext, flags: BenchFlags, benchmark
   } finally {
     await cluster.close();
     agent.destroy();
-secureAgent.destroy();
+    secureAgent.destroy();
   }
 }
 

@@ -144,6 +144,22 @@ const security = {
     choices: ["off", "accept", "require"],
     brief: "TLS for clients: off, accept or require (default: require beyond loopback)",
   },
+  tlsPort: {
+    type: "integer",
+    placeholder: "PORT",
+    minimum: 0,
+    maximum: 65_535,
+    default: 0,
+    brief: "Second client port with TLS, which --client-tls accept needs (default 0: none)",
+  },
+  clientCert: {
+    type: "text",
+    placeholder: "FILE",
+    brief: "Certificate chain for the client port (default: that of --tls)",
+  },
+  clientKey: { type: "text", placeholder: "FILE", brief: "Private key of --client-cert" },
+  ca: { type: "text", placeholder: "FILE", brief: "CA of the nodes' --client-cert (default: the public CAs)" },
+  tokenFile: { type: "text", placeholder: "FILE", brief: "File with an admin token for --join (or MUFAKAT_TOKEN)" },
   tokens: {
     type: "choice",
     placeholder: "STEP",
@@ -234,7 +250,7 @@ export const nodeSettings = {
   ...security,
   holdLevel,
   chaos,
-  insecure: { type: "switch", brief: "Allow non-loopback addresses, although there is no TLS yet" },
+  insecure: { type: "switch", brief: "Allow non-loopback addresses without TLS and tokens" },
   ...times,
   logFormat: {
     type: "choice",

@@ -60,9 +60,6 @@ export function nodeConfiguration(flags: NodeFlags, environment: Environment): C
   const ledger = readLedger(settings, nodeId, [listen, peerListen]);
   const members = readMembers(settings, nodeId) ?? genesisMembers(ledger, settings.find("join"));
   if (members !== undefined) checkMembers(members, nodeId, peerListen, settings);
-  if (!insecure) refuseBeyondLoopback(listen, peerListen, members, settings);
-  const isExposed =
-    !insecure && [listen, peerListen, ...(members?.values() ?? [])].some(({ host }) => !isLoopback(host));
   const data = settings.find("data")?.text ?? `.mufakat/${nodeId}`;
   if (data === "" || data.includes("\0")) {
     throw new StartError(`${settings.source("data")} must be the path of a directory.`);
@@ -70,7 +67,10 @@ export function nodeConfiguration(flags: NodeFlags, environment: Environment): C
   checkWorkingDirectory(data);
   const advertise = readAdvertise(settings, listen, members?.get(nodeId));
   const peerHost = isWildcard(peerListen.host) ? advertise.host : peerListen.host;
-  const security = readSecurity(settings, nodeId, isExposed);
+  const peerAddress = members?.get(nodeId) ?? { host: peerHost, port: peerListen.port };
+  const cause = insecure ? undefined : beyondLoopback(listen, peerListen, members, settings);
+  const exposure = cause === undefined ? undefined : { cause, nodes: members ?? new Map([[nodeId, peerAddress]]) };
+  const security = readSecurity(settings, nodeId, exposure, environment);
   const configuration: NodeConfiguration = {
     nodeId,
     clusterName,
@@ -80,9 +80,9 @@ export function nodeConfiguration(flags: NodeFlags, environment: Environment): C
     advertise,
     hostNames: readHosts(settings),
     ...(idleSeconds !== DEFAULT_IDLE_SECONDS && { idleSeconds }),
-    peerAddress: members?.get(nodeId) ?? { host: peerHost, port: peerListen.port },
+    peerAddress,
     members,
-    join: readJoin(settings),
+    join: readJoin(settings, security.clientTls === "require"),
     dataDirectory: data,
     redis: readRedis(redisSetting(settings, environment)),
     cache: readCache(settings, environment),
@@ -135,10 +135,10 @@ function readHosts(settings: NodeSettings): string[] | undefined {
   throw new StartError(`${setting.source} must be names without ports, such as locks.example.com, not "${odd}".`);
 }
 
-function readJoin(settings: NodeSettings): string | undefined {
+function readJoin(settings: NodeSettings, requiresTls: boolean): string | undefined {
   const setting = settings.find("join");
   if (setting === undefined) return undefined;
-  return parseUrl(setting.text, setting.source);
+  return parseUrl(setting.text, setting.source, requiresTls ? "https" : "http");
 }
 
 function readMembers(settings: NodeSettings, nodeId: string): Map<string, HostPort> | undefined {
@@ -171,26 +171,25 @@ function checkMembers(
   );
 }
 
-function refuseBeyondLoopback(
+/** Describes the first address that other machines can reach, if there is one. */
+function beyondLoopback(
   listen: HostPort,
   peerListen: HostPort,
   members: ReadonlyMap<string, HostPort> | undefined,
   settings: NodeSettings,
-): void {
-  const remedy = "use a loopback address, or add --insecure if the network is trusted: there is no TLS yet";
+): string | undefined {
   for (const [name, address] of [
     ["listen", listen],
     ["peerListen", peerListen],
   ] as const) {
     if (isLoopback(address.host)) continue;
-    throw new StartError(`${settings.source(name)} opens ${formatHostPort(address)} to other machines: ${remedy}.`);
+    return `${settings.source(name)} opens ${formatHostPort(address)} to other machines`;
   }
   for (const [id, address] of members ?? []) {
     if (isLoopback(address.host)) continue;
-    throw new StartError(
-      `${settings.source("peers")} has ${id} on another machine, ${formatHostPort(address)}: ${remedy}.`,
-    );
+    return `${settings.source("peers")} has ${id} on another machine, ${formatHostPort(address)}`;
   }
+  return undefined;
 }
 
 function readTimes(settings: NodeSettings): { heartbeatIntervalMs: number; electionTimeoutMs: number } {
@@ -221,6 +220,7 @@ function storeNotices({ redis, cache, members, nodeId }: NodeConfiguration, envi
 /** Variables that other parts of this program read. */
 const OTHER_VARIABLES = [
   "MUFAKAT_URL",
+  "MUFAKAT_TOKEN",
   "MUFAKAT_CONFIG",
   // `lock run` sets these for its command, which may be a node.
   "MUFAKAT_LOCK",

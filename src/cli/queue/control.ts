@@ -140,7 +140,7 @@ export const settingsCommand = buildCommand<SettingsFlags, [string], CliContext>
     },
   },
   async func({ json, ...flags }, queue) {
-const given = ownFlags(flags);
+    const given = ownFlags(flags);
     const changes = Object.entries(given).filter(([, value]) => value !== undefined);
     const fields = Object.fromEntries(changes.map(([name, value]) => [snakeCase(name), value]));
     validName("queue", queue);

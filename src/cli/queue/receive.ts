@@ -8,7 +8,16 @@ import { CliError } from "../cli-error.ts";
 import { ask, clusterClient, once } from "../cluster-client.ts";
 import type { CliContext } from "../context.ts";
 import { exitCode } from "../exit-code.ts";
-import { type ClientFlags, clusterFlags, fieldFlag, integerBetween, jsonFlag, numberFlag, secondsBetween, switchFlag } from "../flags.ts";
+import {
+  type ClientFlags,
+  clusterFlags,
+  fieldFlag,
+  integerBetween,
+  jsonFlag,
+  numberFlag,
+  secondsBetween,
+  switchFlag,
+} from "../flags.ts";
 import { help } from "../help.ts";
 import { jsonLine, jsonText, printExactly } from "../output.ts";
 import { validName } from "../names.ts";

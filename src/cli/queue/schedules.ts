@@ -41,7 +41,7 @@ export const scheduleSetCommand = buildCommand<SetFlags, [string, string, string
     },
   },
   async func({ json, ...flags }, queue, schedule, message) {
-const fields = ownFlags(flags);
+    const fields = ownFlags(flags);
     checkExpiry(fields);
     const data = jsonOf(new TextEncoder().encode(message), "the message");
     const client = clusterClient(clusterTarget(flags, this.environment));

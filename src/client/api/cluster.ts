@@ -40,6 +40,8 @@ export interface ClusterOperations {
       incarnation: string;
       version: string;
       queue_replicas?: number;
+      client_certificate?: { expires_at_ms: number; needs_restart: boolean };
+      tls_port_offset?: number;
       tls?: {
         peer_tls: "off" | "accept" | "dial" | "require";
         expires_at_ms: number;

@@ -123,8 +123,13 @@ function clusterView(status: NodeStatus) {
   };
 }
 
-function detailView({ tls }: NodeStatus) {
-  return { ...(tls !== undefined && { tls: tlsView(tls) }) };
+function detailView({ clientPort, tls }: NodeStatus) {
+  const { tlsPortOffset, outside } = clientPort ?? {};
+  return {
+    ...(tlsPortOffset !== undefined && { tls_port_offset: tlsPortOffset }),
+    ...(outside && { client_certificate: { expires_at_ms: outside.expiresAtMs, needs_restart: outside.needsRestart } }),
+    ...(tls !== undefined && { tls: tlsView(tls) }),
+  };
 }
 
 function tlsView({ peerTls, expiresAtMs, caExpiresAtMs, needsRestart, problem }: TlsStatus) {

@@ -5,6 +5,7 @@ import type { Requester } from "../access/gate.ts";
 import type { TokenStore } from "../access/token-store.ts";
 import type { CacheApi } from "../cache/cache-api.ts";
 import type { ControlGroup } from "../control-group.ts";
+import type { DialMember } from "../http-request.ts";
 import type { LedgerService } from "../ledger/ledger-service.ts";
 
 /** What the transport knows about a request besides its input. `signal` may be created lazily. */
@@ -49,4 +50,5 @@ export interface HandlerTools {
   readonly randomId: () => string;
   /** Reject members on other machines, because there is no TLS. */
   readonly loopbackOnly?: boolean;
+  readonly dial?: DialMember;
 }

@@ -14,9 +14,8 @@ import type { OperationOutput } from "../../api/operation.ts";
 import { limits } from "../../kernel/limits.ts";
 import type { EntryProof } from "../../ledger/proof.ts";
 import type { Client } from "../../pbft/types.ts";
-import { bearerHeaders } from "../access/secret.ts";
 import type { ControlGroup } from "../control-group.ts";
-import { httpRequest } from "../http-request.ts";
+import { type DialMember, dialPlainly, httpRequest } from "../http-request.ts";
 import type { LedgerService } from "../ledger/ledger-service.ts";
 import { statusOf } from "../ledger/status.ts";
 import { clientText } from "../ledger/texts.ts";
@@ -30,7 +29,7 @@ type Misbehaved = OperationOutput<typeof simulateByzantine>;
 /** A reply gets no more batches once its requests reach this size. */
 const MAX_LISTED_BYTES = 4 * 1024 * 1024;
 
-export function ledgerOperations(register: Register, { group, ledger }: HandlerTools): void {
+export function ledgerOperations(register: Register, { group, ledger, dial = dialPlainly }: HandlerTools): void {
   const served = (): LedgerService => {
     if (ledger === undefined) throw new ApiError("no_ledger");
     return ledger;
@@ -76,7 +75,7 @@ export function ledgerOperations(register: Register, { group, ledger }: HandlerT
     const { host, adversaries } = served();
     if (adversaries === undefined) throw new ApiError("chaos_disabled");
     if (liar !== undefined && liar !== host.settings.validators[host.settings.self]) {
-      return forwardMisbehavior(group, liar, wanted, requester?.token);
+      return forwardMisbehavior(group, dial, liar, wanted, requester?.token);
     }
     const name = ALIASES[wanted] ?? wanted;
     const make = Object.hasOwn(adversaries, name) ? adversaries[name] : undefined;
@@ -97,6 +96,7 @@ export function ledgerOperations(register: Register, { group, ledger }: HandlerT
 /** Forwards the request to the node that should misbehave, since only that node has its signing key. */
 async function forwardMisbehavior(
   group: ControlGroup,
+  dial: DialMember,
   nodeId: string,
   behavior: string,
   token: string | undefined,
@@ -106,9 +106,10 @@ async function forwardMisbehavior(
   if (address === undefined) {
     throw new ApiError("unknown_node", { details: { nodes: members.map((member) => member.nodeId) } });
   }
-  const url = `http://${address}/pbft/simulate-byzantine?behavior_type=${encodeURIComponent(behavior)}`;
-  const options = { timeoutMs: PASS_ON_MS, headers: bearerHeaders(token) };
-  const { status, body } = await httpRequest("POST", url, options).catch(() => {
+  const path = `/pbft/simulate-byzantine?behavior_type=${encodeURIComponent(behavior)}`;
+  const post = (url: string, ca: string | undefined) =>
+    httpRequest("POST", url + path, { timeoutMs: PASS_ON_MS, token, ca });
+  const { status, body } = await dial(`http://${address}`, post).catch(() => {
     throw new ApiError("outcome_unknown", { message: `${nodeId} does not answer.` });
   });
   if (status === 200) return body as Misbehaved;

@@ -210,7 +210,10 @@ function unknownNode(nodeId: string, members: readonly MemberStatus[], advice?: 
 /** The same check as at startup: without TLS, addresses beyond loopback require `--insecure`. */
 function refuseBeyondLoopback({ peer_address: address }: NewNode): void {
   if (address === undefined || isLoopback(address.host)) return;
-  throw badAddress(address, "is on another machine: start the nodes with --insecure if the network is trusted");
+  throw badAddress(
+    address,
+    "is on another machine: start the nodes with --peer-tls, --client-tls and --tokens set to require, or with --insecure if the network is trusted",
+  );
 }
 
 function refuseTaken({ node_id: nodeId, peer_address: address }: NewNode, members: readonly MemberStatus[]): void {

@@ -82,7 +82,7 @@ function requireNew({ file, replaces }: SaveOptions): void {
 
 /** Downloads to the descriptor, then syncs and closes it. */
 async function download(options: SaveOptions, descriptor: number, progress: Progress): Promise<void> {
-const { url } = options;
+  const { url } = options;
   try {
     let total = 0;
     let done = 0;
@@ -105,11 +105,14 @@ const { url } = options;
   }
 }
 
-async function asked({ url, token, ca, silenceMs = SILENCE_MS }: SaveOptions, take: (bytes: Uint8Array) => void): Promise<HttpAnswer> {
+async function asked(
+  { url, token, ca, silenceMs = SILENCE_MS }: SaveOptions,
+  take: (bytes: Uint8Array) => void,
+): Promise<HttpAnswer> {
   let failure: unknown;
-let hasBegun = false;
+  let hasBegun = false;
   const guarded = (bytes: Uint8Array): void => {
-hasBegun = true;
+    hasBegun = true;
     try {
       take(bytes);
     } catch (error) {

@@ -43,8 +43,9 @@ export class NodeTls {
 
   /** @returns undefined if no port uses the node's certificate @throws {StartError} */
   static open({ nodeId, security }: Pick<NodeConfiguration, "nodeId" | "security">): NodeTls | undefined {
-    if (security?.tlsFile === undefined || (security.peerTls === "off" && security.clientTls === "off"))
-      return undefined;
+    if (security?.tlsFile === undefined) return undefined;
+    const servesClients = security.clientTls !== "off" && security.outsideFiles === undefined;
+    if (security.peerTls === "off" && !servesClients) return undefined;
     return new NodeTls(security.peerTls, security.tlsFile, nodeId);
   }
 
@@ -121,7 +122,7 @@ export class NodeTls {
 }
 
 /** Changes with the file's content or mode. Undefined for a pipe, which cannot be read again. */
-function stampOf(path: string): string | undefined {
+export function stampOf(path: string): string | undefined {
   try {
     const file = statSync(path);
     return file.isFile() ? [file.ino, file.size, file.mode, file.ctimeMs].join() : undefined;

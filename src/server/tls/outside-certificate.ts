@@ -20,7 +20,8 @@ export const OUTSIDE_RENEWAL = "get a new one from its issuer and restart the no
 
 /** @throws {StartError} if the key is not private, or if every client would refuse the certificate */
 export function readOutsideCertificate(files: OutsideFiles, nowMs: number = Date.now()): OutsideCertificate {
-  const remedy = "Give --client-cert the certificate followed by its intermediates, and --client-key its key, both as PEM.";
+  const remedy =
+    "Give --client-cert the certificate followed by its intermediates, and --client-key its key, both as PEM.";
   const { certificates } = readPemFile(files.cert, remedy);
   const [certificate] = certificates;
   if (certificate === undefined) throw new StartError(`The file ${files.cert} has no certificate. ${remedy}`);
@@ -32,5 +33,9 @@ export function readOutsideCertificate(files: OutsideFiles, nowMs: number = Date
   }
   const fault = validityFault(certificate, nowMs, OUTSIDE_RENEWAL);
   if (fault !== undefined) throw new StartError(`The certificate in ${files.cert} ${fault.text}.`);
-  return { pem: { key: keyPem(key), cert: certificatesPem(certificates) }, certificate, hosts: certifiedHosts(certificate) };
+  return {
+    pem: { key: keyPem(key), cert: certificatesPem(certificates) },
+    certificate,
+    hosts: certifiedHosts(certificate),
+  };
 }

@@ -29,9 +29,19 @@ const tlsFigures: readonly Figure[] = [
   ],
 ];
 
+const outsideFigures: readonly Figure[] = [
+  [
+    "mufakat_client_certificate_expiry_timestamp_seconds",
+    "gauge",
+    "When the certificate of --client-cert expires, in seconds since the Unix epoch.",
+    (s) => (s.group.status().clientPort?.outside?.expiresAtMs ?? 0) / 1000,
+  ],
+];
+
 /** A node without a certificate omits these metrics, because an expiry of 0 would raise alerts. */
 export function certificateFigures({ group }: MetricsSources): readonly Figure[] {
-  return group.status().tls === undefined ? [] : tlsFigures;
+  const { tls, clientPort } = group.status();
+  return [...(tls === undefined ? [] : tlsFigures), ...(clientPort?.outside === undefined ? [] : outsideFigures)];
 }
 
 export function registerPeerRefusals(registry: Registry, { statistics }: MetricsSources): void {

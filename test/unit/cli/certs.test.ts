@@ -198,7 +198,12 @@ describe("a node", () => {
 
   test("requires every step beyond loopback, and finds its files beside --secrets", () => {
     const security = (flags: object, isExposed: boolean) =>
-      readSecurity(loadSettings("serve", flags, {}).settings, "node1", isExposed);
+      readSecurity(
+        loadSettings("serve", flags, {}).settings,
+        "node1",
+        isExposed ? { cause: "", nodes: new Map() } : undefined,
+        {},
+      );
     const secrets = at("node1.secrets.json");
     expect(security({ secrets }, false)).toMatchObject({
       ...NO_SECURITY,

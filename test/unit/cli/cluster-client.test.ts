@@ -91,7 +91,10 @@ describe("the client of the commands", () => {
     const one = fake("node1", {
       answer: () => (failures-- > 0 ? refusal("outcome_unknown") : refusal("lock_held")),
     });
-    await expect(call(clusterClient({ urls: [one.url] }), 5_000)).rejects.toMatchObject({ code: "lock_held", exitCode: 1 });
+    await expect(call(clusterClient({ urls: [one.url] }), 5_000)).rejects.toMatchObject({
+      code: "lock_held",
+      exitCode: 1,
+    });
     expect(new Set(one.asked)).toEqual(new Set(["DELETE /session/x k"]));
     failures = 100;
     await expect(call(clusterClient({ urls: [one.url] }))).rejects.toThrow("answered 504");

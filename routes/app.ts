@@ -1,7 +1,9 @@
-import { Hono } from "hono";
+import { type Context, Hono } from "hono";
 import { ApiError } from "../src/api/errors.ts";
+import { isOfFirstRelease } from "../src/api/first-release.ts";
 import type { ApplicationOptions } from "../src/server/application.ts";
 import { HttpStatistics } from "../src/server/http-statistics.ts";
+import { parseTraceparent } from "../src/server/tracing/trace.ts";
 import { cacheRoutes } from "./cache.ts";
 import { CacheFastPath } from "./cache/fast-path.ts";
 import { backupRoutes, clusterRoutes, metricsRoutes, nodeRoutes } from "./cluster.ts";
@@ -26,7 +28,17 @@ export function createApp(options: ApplicationOptions): Hono<HttpEnv> {
   const { access, status, metrics, backups, assets, statistics = new HttpStatistics() } = options;
   const run = access?.guard(options.run) ?? options.run;
   const guard = createGuard(options.allowedHosts);
-  const tools: EndpointTools = { run, guard, access, statistics, withoutHead: new Set(), served: [] };
+  const { tracer, onTracedError } = options;
+  const tools: EndpointTools = {
+    run,
+    tracer,
+    onTracedError,
+    guard,
+    access,
+    statistics,
+    withoutHead: new Set(),
+    served: [],
+  };
   const api = new Hono<HttpEnv>({ getPath: routedPath });
   operationRoutes(api, tools, options.cache);
   if (backups !== undefined) backupRoutes(api, tools, backups);
@@ -47,13 +59,13 @@ export function createApp(options: ApplicationOptions): Hono<HttpEnv> {
       message: "Unknown path. A name must be a single path segment, with / written as %2F.",
     });
   });
-  const refuse = (error: unknown, endpoint: () => string): Response => {
-    if (error instanceof ApiError) return errorResponse(error);
-    options.onInternalError?.(error, endpoint());
-    return errorResponse(new ApiError("internal"));
+  const refuse = (error: unknown, endpoint: () => string, traceId?: string): Response => {
+    if (!(error instanceof ApiError)) options.onInternalError?.(error, endpoint(), traceId);
+    else if (traceId !== undefined) onTracedError?.(error.code, endpoint(), traceId);
+    return errorResponse(error instanceof ApiError ? error : new ApiError("internal"), traceId);
   };
   app.onError((error, c) => {
-    const refused = refuse(error, () => `${c.req.method} ${c.req.routePath}`);
+    const refused = refuse(error, () => `${c.req.method} ${c.req.routePath}`, traceIdOf(c));
     return c.req.method === "HEAD" ? withContentLength(refused) : refused;
   });
   if (options.cache !== undefined) {
@@ -73,6 +85,11 @@ export function operationRoutes(api: Hono<HttpEnv>, tools: EndpointTools, cache:
   pbftRoutes(api, tools);
   clusterRoutes(api, tools);
   tokenRoutes(api, tools);
+}
+
+function traceIdOf(c: Context<HttpEnv>): string | undefined {
+  const traceId = c.get("traceId") ?? parseTraceparent(c.req.header("traceparent"))?.traceId;
+  return traceId === undefined || isOfFirstRelease(c.req.raw.headers) ? undefined : traceId;
 }
 
 /** Treats `/v1/` as `/v1`, where Hono mounts the root route. */

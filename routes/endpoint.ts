@@ -10,10 +10,11 @@ import { limits } from "../src/kernel/limits.ts";
 import { utf8Length } from "../src/kernel/utf8.ts";
 import type { AccessGate, Requester } from "../src/server/access/gate.ts";
 import { type Fields, routeName } from "../src/server/access/policy.ts";
-import type { RequestControls } from "../src/server/application.ts";
-import type { HttpStatistics } from "../src/server/http-statistics.ts";
+import type { ApplicationOptions, RequestControls } from "../src/server/application.ts";
+import type { HttpStatistics, RouteStatistics } from "../src/server/http-statistics.ts";
 import type { RunContext } from "../src/server/operations/handler.ts";
 import type { Run } from "../src/server/run.ts";
+import { hasSpans } from "../src/server/tracing/trace.ts";
 import { bearerToken, type Guard } from "./guard.ts";
 import {
   add,
@@ -33,11 +34,15 @@ import {
 /** What the HTTP server passes with each request. Serverless platforms pass none of it. */
 export interface HttpEnv extends Env {
   Bindings: Partial<RequestControls>;
-  /** Set only on a node that checks tokens. */
-  Variables: { requester?: Requester };
+  Variables: {
+    /** Set only on a node that checks tokens. */
+    requester?: Requester;
+    /** Set only if the request has a span. */
+    traceId?: string;
+  };
 }
 
-export interface EndpointTools {
+export interface EndpointTools extends Pick<ApplicationOptions, "tracer" | "onTracedError"> {
   readonly run: Run;
   readonly guard: Guard;
   /** Undefined if the node does not check tokens. Otherwise `run` is already guarded by it. */
@@ -167,7 +172,7 @@ function chain<Schema extends z.ZodType>(
   respond: Respond<z.output<Schema>>,
 ): Chain<z.output<Schema>> {
   const { guard, access, statistics, withoutHead } = tools;
-  const route = statistics.route(method, shownPattern(pattern));
+  const route = statistics.route(method, shownPattern(pattern), name);
   const takesBody = method !== "GET";
   const maxInFlight = (options.reserved ?? false) === false ? UNRESERVED_REQUESTS : limits.maxPendingRequests;
   const segments = segmentsOf(pattern, options.segment);
@@ -216,7 +221,34 @@ function chain<Schema extends z.ZodType>(
       statistics.inFlight--;
     }
   };
-  return [admit, (c) => respond(c, c.req.valid("param"))];
+  return [withSpan(tools, route, admit), (c) => respond(c, c.req.valid("param"))];
+}
+
+/** Wraps a route's middleware in the request's span. A node without a tracer gets the middleware itself. */
+function withSpan(
+  { tracer }: EndpointTools,
+  route: RouteStatistics,
+  admit: MiddlewareHandler<HttpEnv>,
+): MiddlewareHandler<HttpEnv> {
+  if (tracer === undefined || !hasSpans(route.operation)) return admit;
+  const attributes = { "mufakat.transport": "http", "http.request.method": route.method, "http.route": route.pattern };
+  return async (c, next) => {
+    const trace = tracer.start(route.operation, c.req.header("traceparent"), attributes);
+    c.set("traceId", trace.traceId);
+    const failed = (error: unknown): void => {
+      const { status, code } = error instanceof ApiError ? error : new ApiError("internal");
+      trace.end(countedStatus(status, c.req.raw), code);
+    };
+    try {
+      await trace.run(() => admit(c, next));
+      // Hono catches the handler's errors, but not those of the middleware.
+      if (c.error === undefined) trace.end(c.res.status, undefined);
+      else failed(c.error);
+    } catch (error) {
+      failed(error);
+      throw error;
+    }
+  };
 }
 
 function rejectInvalid(result: { success: true } | { success: false; error: z.core.$ZodError }): void {
@@ -325,8 +357,8 @@ export function invalidInput(issues: readonly z.core.$ZodIssue[]): ApiError {
 const RETRY_AFTER_SECONDS = "1";
 
 /** The HTTP response for an error. */
-export function errorResponse(error: ApiError): Response {
-  return Response.json(error.body(), { status: error.status, headers: headersOf(error) });
+export function errorResponse(error: ApiError, traceId?: string): Response {
+  return Response.json(error.body(traceId), { status: error.status, headers: headersOf(error) });
 }
 
 function headersOf(error: ApiError): Record<string, string> {

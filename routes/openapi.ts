@@ -39,6 +39,7 @@ const errorBody = {
         code: { type: "string", enum: Object.keys(errorCodes) },
         message: { type: "string" },
         details: { type: "object", additionalProperties: true },
+        trace_id: { type: "string", description: "The W3C trace id, if the request is part of a trace." },
       },
     },
   },
@@ -59,7 +60,7 @@ const streams: readonly (Stream & { readonly path: string })[] = [
     operationId: "node.metrics",
     summary: "Get this node's metrics, in Prometheus format or as JSON.",
     query: MetricsQuery,
-    mediaTypes: ["text/plain", "application/json"],
+    mediaTypes: ["text/plain", "application/openmetrics-text", "application/json"],
     errors: [],
   },
   {

@@ -3,6 +3,7 @@ import { limits } from "../../src/kernel/limits.ts";
 import type { CacheApi } from "../../src/server/cache/cache-api.ts";
 import type { RouteStatistics } from "../../src/server/http-statistics.ts";
 import { keptValue } from "../../src/server/operations/cache.ts";
+import { parseTraceparent } from "../../src/server/tracing/trace.ts";
 import { countedStatus, type EndpointTools, type HttpEnv, UNRESERVED_REQUESTS } from "../endpoint.ts";
 import { bearerToken } from "../guard.ts";
 import { bodyFields } from "../input.ts";
@@ -13,7 +14,7 @@ type Controls = HttpEnv["Bindings"] | undefined;
 /** The router and its error handler, which the fast path falls back on. */
 export interface Application {
   fetch(request: Request, controls: Controls): Response | Promise<Response>;
-  refuse(error: unknown, endpoint: () => string): Response;
+  refuse(error: unknown, endpoint: () => string, traceId?: string): Response;
 }
 
 const PREFIX = "/cache/";
@@ -46,6 +47,7 @@ export class CacheFastPath {
     if (method !== "GET" && method !== "POST") return undefined;
     const key = plainKey(request.url);
     if (key === undefined) return undefined;
+    if (this.tools.tracer !== undefined && request.headers.has("traceparent")) return undefined;
     const startMs = performance.now();
     return method === "GET" ? this.read(request, key, startMs) : this.write(request, key, startMs, controls);
   }
@@ -77,7 +79,7 @@ export class CacheFastPath {
     try {
       response = entryReply(key, await cache.read(key, request.signal), false);
     } catch (error) {
-      response = application.refuse(error, () => "GET /cache/:key");
+      response = application.refuse(error, () => "GET /cache/:key", traceIdOf(request));
     } finally {
       tools.statistics.inFlight--;
     }
@@ -112,7 +114,7 @@ export class CacheFastPath {
       const written = asked instanceof Promise ? await cache.explained(asked) : asked;
       response = writtenReply(key, written, cache.confirmed(), data);
     } catch (error) {
-      response = application.refuse(error, () => "POST /cache/:key");
+      response = application.refuse(error, () => "POST /cache/:key", traceIdOf(request));
     } finally {
       tools.statistics.inFlight--;
     }
@@ -132,6 +134,10 @@ export class CacheFastPath {
       return false;
     }
   }
+}
+
+function traceIdOf({ headers }: Request): string | undefined {
+  return parseTraceparent(headers.get("traceparent"))?.traceId;
 }
 
 /** The key of a `/cache/KEY` URL that has no query and no escapes. */

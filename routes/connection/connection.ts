@@ -5,17 +5,18 @@ import { limits } from "../../src/kernel/limits.ts";
 import { utf8Length } from "../../src/kernel/utf8.ts";
 import type { Requester, Watch } from "../../src/server/access/gate.ts";
 import type { ClientSocket, SocketHandler } from "../../src/server/application.ts";
+import { hasSpans, parseTraceparent } from "../../src/server/tracing/trace.ts";
 import { CLIENT_CLOSED_REQUEST, type EndpointTools, suggestsRetry } from "../endpoint.ts";
-import { badField } from "../input.ts";
+import { badField, isObject } from "../input.ts";
 import { Call, type OfferedOperation } from "./call.ts";
 import { ProtocolError, readHello, RequestFrame, validated } from "./frames.ts";
 import { Outbox } from "./outbox.ts";
 
 /** What the connections of a node share. */
 export interface ConnectionHost {
-  readonly tools: Pick<EndpointTools, "run" | "access" | "statistics">;
+  readonly tools: Pick<EndpointTools, "run" | "access" | "statistics" | "tracer" | "onTracedError">;
   readonly operations: ReadonlyMap<string, OfferedOperation>;
-  readonly onInternalError: ((error: unknown, operation: string) => void) | undefined;
+  readonly onInternalError: ((error: unknown, operation: string, traceId?: string) => void) | undefined;
   /** Sends the welcome, and later announcements. */
   join(outbox: Outbox): void;
   leave(outbox: Outbox): void;
@@ -29,6 +30,7 @@ const FINISH_MS = 500;
 const POLL_MS = 5;
 /** The name of the hello in the access policy. */
 const CONNECT = "node.connect";
+const SPAN_ATTRIBUTES = { "mufakat.transport": "connection" };
 
 /**
  * One client's WebSocket (docs/connection.md). It is *greeting* until the client's first frame, *verifying* while
@@ -155,9 +157,9 @@ export class Connection implements SocketHandler {
     else this.reject(closeCodes.unverified, "the node cannot verify the token");
   }
 
-  private apiErrorOf(thrown: unknown, operation: string): ApiError {
+  private apiErrorOf(thrown: unknown, operation: string, traceId?: string): ApiError {
     if (thrown instanceof ApiError) return thrown;
-    this.host.onInternalError?.(thrown, operation);
+    this.host.onInternalError?.(thrown, operation, traceId);
     return new ApiError("internal");
   }
 
@@ -197,24 +199,32 @@ export class Connection implements SocketHandler {
   }
 
   private async serve(call: Call, frame: RequestFrame, at: number, startMs: number): Promise<void> {
-    const { run, statistics } = this.host.tools;
+    const { run, statistics, tracer, onTracedError } = this.host.tools;
     const [, name = "", , options] = frame.requests[at] ?? [];
+    const traceparent = isObject(options) ? options["traceparent"] : undefined;
+    // An unknown name is the client's input, which stays out of spans and logs.
+    const known = call.offered === undefined ? "(none)" : name;
+    const trace = tracer && hasSpans(known) ? tracer.start(known, traceparent, SPAN_ATTRIBUTES) : undefined;
+    let error: ApiError | undefined;
     statistics.inFlight++;
     try {
       const offered = this.admit(call, name);
       const input = validated(offered.operation.input, frame.input(at, offered.options));
       if (options !== undefined && options !== null) applyOptions(call, offered, options);
-      call.body = await run(offered.operation, input, call);
+      call.body = await (trace?.run(() => run(offered.operation, input, call)) ?? run(offered.operation, input, call));
       call.status = 200;
     } catch (thrown) {
-      const error = this.apiErrorOf(thrown, name);
-      call.body = errorReply(error);
+      const traceId = trace?.traceId ?? parseTraceparent(traceparent)?.traceId;
+      error = this.apiErrorOf(thrown, known, traceId);
+      if (traceId !== undefined && error === thrown) onTracedError?.(error.code, known, traceId);
+      call.body = errorReply(error, traceId);
       call.status = error.status;
     }
     statistics.inFlight--;
     clearTimeout(call.timer);
     const counted = call.isCancelled && call.status === 504 ? CLIENT_CLOSED_REQUEST : call.status;
     (call.offered?.statistics ?? statistics.route("WS", "(none)")).observe(counted, performance.now() - startMs);
+    trace?.end(counted, error?.code);
     if (this.state !== "closed") this.outbox.add(call);
   }
 
@@ -262,8 +272,8 @@ export class Connection implements SocketHandler {
   }
 }
 
-function errorReply(error: ApiError): object {
-  return { ...error.body().error, outcome: errorCodes[error.code].outcome, retry: suggestsRetry(error) };
+function errorReply(error: ApiError, traceId?: string): object {
+  return { ...error.body(traceId).error, outcome: errorCodes[error.code].outcome, retry: suggestsRetry(error) };
 }
 
 function applyOptions(call: Call, { operation }: OfferedOperation, options: unknown): void {

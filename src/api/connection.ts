@@ -17,6 +17,8 @@ export const Hello = z.strictObject({
 export const RequestOptions = z.strictObject({
   timeoutMs: integer(1, limits.maxRetryMs).optional(),
   idempotencyKey: text(limits.maxIdempotencyKeyBytes).optional(),
+  /** An invalid value is ignored, as the header is. */
+  traceparent: z.unknown().optional(),
 });
 
 /** The status of an interim reply: the request was applied and now waits. */

@@ -209,6 +209,7 @@ export interface ErrorBody {
     readonly code: ErrorCode;
     readonly message: string;
     readonly details?: Readonly<Record<string, unknown>>;
+    readonly trace_id?: string;
   };
 }
 
@@ -247,9 +248,10 @@ export class ApiError extends Error {
     return errorCodes[this.code].status;
   }
 
-  body(): ErrorBody {
+  body(traceId?: string): ErrorBody {
     const { code, message, details } = this;
-    return { detail: message, error: details === undefined ? { code, message } : { code, message, details } };
+    const error = details === undefined ? { code, message } : { code, message, details };
+    return { detail: message, error: traceId === undefined ? error : { ...error, trace_id: traceId } };
   }
 }
 

@@ -4,6 +4,7 @@ import type { NodeStatus } from "./control-group.ts";
 import type { HttpStatistics } from "./http-statistics.ts";
 import type { Metrics } from "./metrics.ts";
 import type { Run } from "./run.ts";
+import type { Tracer } from "./tracing/trace.ts";
 
 /** The dependencies of the HTTP application. */
 export interface ApplicationOptions {
@@ -27,7 +28,11 @@ export interface ApplicationOptions {
   /** Accepted `Host` names, without port, in addition to IP literals and `localhost`. */
   readonly allowedHosts: readonly string[];
   /** Receives unexpected errors. The client sees only `internal`. */
-  readonly onInternalError?: (error: unknown, route: string) => void;
+  readonly onInternalError?: (error: unknown, route: string, traceId?: string) => void;
+  /** Receives the other errors of requests that are part of a trace. */
+  readonly onTracedError?: ((code: string, route: string, traceId: string) => void) | undefined;
+  /** Enables spans. */
+  readonly tracer?: Tracer | undefined;
 }
 
 /** What the HTTP server lets the application do with a request. */

@@ -40,6 +40,11 @@ export function parseTraceparent(value: unknown): TraceParent | undefined {
   return version === "00" && more !== "" ? undefined : { traceId, spanId, traceFlags: Number.parseInt(flags, 16) };
 }
 
+/** Health checks and scrapes would outnumber the other traces. */
+export function hasSpans(operation: string): boolean {
+  return !operation.startsWith("node.");
+}
+
 let findTrace: (() => RequestTrace | undefined) | undefined;
 
 /** Installs the lookup behind {@link currentTrace}. It is process-wide, like the asynchronous context that it reads. */

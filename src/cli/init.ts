@@ -2,7 +2,7 @@ import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { buildCommand } from "@stricli/core";
 import { StartError } from "../kernel/start-error.ts";
-import { writeFirstToken } from "../server/access/first-token.ts";
+import { TOKEN_FILE, writeFirstToken } from "../server/access/first-token.ts";
 import { ACCESS_FILE, DEFAULT_CLUSTER_NAME, tlsFileName } from "../server/configuration.ts";
 import {
   GENESIS_FILE,
@@ -20,8 +20,6 @@ import type { CliContext } from "./context.ts";
 import { jsonFlag, nameFlag, switchFlag } from "./flags.ts";
 import { help } from "./help.ts";
 import { jsonText, printable, programName, shellWord } from "./output.ts";
-
-const TOKEN_FILE = "admin.token";
 
 interface InitFlags extends CertificateFlags {
   readonly nodes: ReturnType<typeof parsePeers>;

@@ -57,6 +57,40 @@ test("a token works on every node as soon as it is created, and on none as soon 
   }
 });
 
+test("the command line creates, lists and revokes a token", async () => {
+  const environment = { MUFAKAT_URL: nodes.url("node2"), MUFAKAT_TOKEN: nodes.adminToken };
+  const run = (line: string) => cli(["token", ...line.split(" ")], { environment });
+  const created = await run(
+    "create --role reader --label shop --allow locks:a.* --allow cache:k --expires 90d --rate 50",
+  );
+  const token = created.stdout.trim();
+  expect(await statusOf("node3", token)).toBe(200);
+  const plain = JSON.parse((await run("create --role writer --json")).stdout) as object;
+  expect(plain).toMatchObject({ allow: null, rate: null, expires_at_ms: null });
+  expect((await run("ls")).stdout).toMatch(/shop +reader +locks:a\.\* cache:k +50\/s +\d{4}-/);
+  const badFlags = ["--expires 90", "--expires 0d", "--allow locks", "--rate 0", "--allow locks:a"];
+  for (const line of [...badFlags.map((flags) => `create --role admin ${flags}`), "create", `revoke ${token}`]) {
+    const { code, stderr } = await run(line);
+    expect([line, code, stderr.includes("mfk_")]).toEqual([line, 64, false]);
+  }
+  expect((await run(`revoke ${idOf(token)}`)).stdout).toContain("revoked on all nodes");
+  expect((await run(`revoke ${idOf(token)}`)).code).toBe(1);
+});
+
+test.each(["http", "connection"] as const)("a restricted writer's client works over %s", async (transport) => {
+  const name = `shop.${transport}`;
+  const allow = ["locks", "queues", "cache"].map((subsystem) => `${subsystem}:${name}`);
+  await using client = connect(nodes.url("node3"), { token: await create({ role: "writer", allow }), transport });
+  const lock = await client.lock(name);
+  expect((await nodes.client("node1").inspect(name)).body.owners).toEqual([lock.owner]);
+  expect(await lock.release()).toBe(true);
+  const queue = client.queue(name);
+  await queue.publish(1);
+  queue.work(() => {});
+  await eventually(async () => (await queue.stats()).acked === 1, { what: "the ack" });
+  expect(await client.call("cache.beginFill", { key: name })).toMatchObject({ status: "granted" });
+});
+
 test("a connection has its token's rights, and ends with its waits when the token is revoked", async () => {
   const token = await create({ role: "writer", allow: ["locks:held"] });
   const admin = nodes.client("node1");

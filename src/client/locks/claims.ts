@@ -4,6 +4,8 @@ import type { Caller, CallOptions } from "../caller.ts";
 export interface Grant {
   readonly key: string;
   readonly token: number;
+  /** The owner as the cluster lists it, which may start with the label of the client's token. */
+  readonly owner: string;
   readonly slot?: number;
 }
 
@@ -34,9 +36,10 @@ export function lockClaim(caller: Caller, requests: readonly LockRequest[], valu
     async acquire({ owner, ttl, timeout }, options) {
       const input = only && { lock_name: only.name, lock_type: only.lock_type, value, owner, ttl, timeout };
       const granted = input
-        ? [await caller.call("locks.acquire", input, options)]
-        : (await caller.call("locks.acquireAll", { locks, owner, ttl, timeout }, options)).locks;
-      return granted.map((lock) => ({ key: `:${lock.lock_name}`, token: lock.fencing_token }));
+        ? await caller.call("locks.acquire", input, options)
+        : await caller.call("locks.acquireAll", { locks, owner, ttl, timeout }, options);
+      const all = "locks" in granted ? granted.locks : [granted];
+      return all.map((lock) => ({ key: `:${lock.lock_name}`, token: lock.fencing_token, owner: granted.owner }));
     },
     release: (lock_name, owner, options) => caller.call("locks.release", { lock_name, owner }, options),
   };
@@ -47,7 +50,8 @@ export function permitClaim(caller: Caller, semaphore: string, limit: number, pe
     names: [semaphore],
     async acquire(terms, options) {
       const granted = await caller.call("semaphores.acquire", { semaphore, limit, permits, ...terms }, options);
-      return granted.slots.map((slot) => ({ key: `${slot}:${semaphore}`, token: granted.fencing_token, slot }));
+      const { slots, fencing_token: token, owner } = granted;
+      return slots.map((slot) => ({ key: `${slot}:${semaphore}`, token, owner, slot }));
     },
     release: (_name, owner, options) => caller.call("semaphores.release", { semaphore, owner }, options),
   };

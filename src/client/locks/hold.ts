@@ -28,7 +28,7 @@ export class Hold implements Lock, LockSet, Permits {
   ) {}
 
   get owner(): string {
-    return this.principal.id;
+    return this.lease.answer.grants[0]?.owner ?? this.principal.id;
   }
 
   get fencingToken(): number {

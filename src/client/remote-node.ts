@@ -51,6 +51,7 @@ export class RemoteNode {
 
   /** Resolves when the link is open or has failed. */
   open(): Promise<void> {
+    if (this.isOpen) return Promise.resolve();
     return (this.opening ??= this.openLink().finally(() => (this.opening = undefined)));
   }
 

@@ -16,16 +16,18 @@ function scripted(behaviours: Record<"a" | "b" | "c", Behaviour>, options: Conne
   const clock = new Timeline(new Prng(1));
   const sent: { node: string; input: Record<string, unknown> }[] = [];
   const breaks = new Map<string, (why: string) => void>();
+  const links = { open: 0 };
   const transport: Transport = async (url, { onBroken }) => {
     const node = new URL(url).hostname as "a";
     if (behaviours[node] === "down") throw connectionError(url, "connection refused", "definite");
     if (behaviours[node] === "unroutable") await new Promise(() => {});
     breaks.set(node, onBroken);
+    links.open++;
     const members = Object.keys(behaviours).map((id) => ({ node_id: id, address: `${id}:1` }));
     const groups = ["c", "b"].map((leader) => ({ leader, term: 1 }));
     return {
       view: { cluster_id: behaviours[node] === "foreign" ? "theirs" : "ours", node_id: node, members, groups },
-      close() {},
+      close: () => void links.open--,
       send({ name, input, resolve, reject }) {
         const code = behaviours[node] as ErrorCode;
         const isProbe = name === "node.health";
@@ -39,7 +41,7 @@ function scripted(behaviours: Record<"a" | "b" | "c", Behaviour>, options: Conne
   };
   const cluster = connect(urls, { transport, clock, followLeaders: false, ...options });
   const end = (call: Promise<unknown>) => clock.run(call.catch((error: unknown) => error));
-  return { cluster, clock, sent, end, breaks, behaviours, route: () => sent.map(({ node }) => node).join("") };
+  return { cluster, clock, sent, end, breaks, links, behaviours, route: () => sent.map(({ node }) => node).join("") };
 }
 
 const write = { key: "k", data: 1 };
@@ -49,6 +51,20 @@ describe("a call", () => {
   test("moves to a discovered node after a definite failure", async () => {
     const { cluster, end } = scripted({ a: "not_ready", b: "down", c: "ok" });
     expect(await end(cluster.call("cache.write", write))).toEqual({ node: "c" });
+  });
+
+  test("leaves no second link to a leader that opened and failed while another address was tried", async () => {
+    const { cluster, clock, end, links } = scripted(
+      { a: "not_ready", b: "unroutable", c: "not_ready" },
+      { followLeaders: true },
+    );
+    const calls: Promise<unknown>[] = [cluster.call("cache.write", write, { timeoutMs: 1_000 })];
+    for (const delayMs of [100, 150]) {
+      calls.push(sleep(clock, delayMs).then(() => cluster.lock("l", { timeoutMs: 1_000 })));
+    }
+    await end(Promise.allSettled(calls));
+    await end(cluster.close());
+    expect(links.open).toBe(0);
   });
 
   test("is not repeated after an unknown outcome, even with a key that the cache would ignore", async () => {

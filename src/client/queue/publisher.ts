@@ -24,10 +24,13 @@ interface Outbox {
   readonly busy: Set<string>;
   requests: number;
   isDeferred: boolean;
+  stopSweep?: () => void;
 }
 
 /** Requests under way per queue. Further publishes wait and then share a request. */
 const MAX_REQUESTS = 16;
+/** The interval of the check for overdue calls, and the time that a request gets to report its own error first. */
+const SWEEP_MS = 500;
 
 /**
  * Combines one client's publishes into a request per queue and turn of the event loop. A group is in at most one
@@ -119,7 +122,21 @@ export class Publisher {
         void this.sendInOrder(outbox, batch);
       }
       outbox.isDeferred = false;
-      if (outbox.requests === 0) this.outboxes.delete(outbox.queue);
+      if (outbox.requests > 0) outbox.stopSweep ??= this.sweepLater(outbox);
+      else {
+        outbox.stopSweep?.();
+        this.outboxes.delete(outbox.queue);
+      }
+    });
+  }
+
+  /** A call with the default timeout has no timer, but may share or wait for a request with a longer timeout. */
+  private sweepLater(outbox: Outbox): () => void {
+    const { clock } = this.caller;
+    return clock.after(SWEEP_MS, () => {
+      const overdueMs = clock.monotonicMs() - SWEEP_MS;
+      for (const publish of outbox.publishes) if (publish.deadlineMs < overdueMs) timeOut(publish);
+      outbox.stopSweep = this.sweepLater(outbox);
     });
   }
 

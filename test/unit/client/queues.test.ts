@@ -109,6 +109,16 @@ describe("publishing", () => {
     expect((await world.run(Promise.all(calls))).map((error) => error?.outcome)).toEqual(["unknown", undefined]);
   });
 
+  test.each([0, 100])("a call keeps the default timeout %d ms after a more patient one of its group", async (gapMs) => {
+    const { world, queue } = setUp();
+    world.fate = () => "lostRequest";
+    void failure(queue.publish(1, { group: "g", timeoutMs: 300_000 }));
+    if (gapMs > 0) await world.pass(gapMs);
+    const error = await world.run(failure(queue.publish(2, { group: "g" })));
+    expect(world.clock.monotonicMs()).toBeWithin(15_000, 17_000);
+    expect(error?.outcome).toBe(gapMs > 0 ? "definite" : "unknown");
+  });
+
   test("a failed request cancels the calls that wait in its group", async () => {
     const { world, queue } = setUp();
     world.fate = () => "lostRequest";
@@ -220,6 +230,17 @@ describe("a worker", () => {
     queue.work(() => world.sleep(1_000), { visibilityMs: 100, onError });
     await world.run(queue.publish(1, { delayMs: 8_000 }));
     await world.pass(10_000);
+    expect(errors).toEqual([]);
+    expect(await stats()).toMatchObject({ acked: 1, delivered: 1 });
+  });
+
+  test("keeps its message if every reply takes a fifth of the visibility", async () => {
+    const { world, queue, errors, onError, stats } = setUp();
+    await world.run(queue.publish(1));
+    world.fate = () => "slowReply";
+    world.lateMs = () => 400;
+    queue.work(() => world.sleep(10_000), { visibilityMs: 2_000, onError });
+    await world.pass(12_000);
     expect(errors).toEqual([]);
     expect(await stats()).toMatchObject({ acked: 1, delivered: 1 });
   });

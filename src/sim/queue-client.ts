@@ -1,5 +1,5 @@
 import type { Prng } from "../kernel/prng.ts";
-import type { DeliveryId, QueueCommand, QueueResult } from "../queue/commands.ts";
+import type { BasicCommand, DeliveryId, QueueCommand, QueueResult } from "../queue/commands.ts";
 import type { NewMessage, Settlement } from "../queue/types.ts";
 
 /** A delivery as its client remembers it. */
@@ -22,8 +22,22 @@ const DRAIN_WAIT_MS = 1_000;
 
 const utf8 = new TextEncoder();
 
-/** Generates one client's queue commands. */
-export class QueueClient {
+/** A simulated client of the queues. */
+export interface CommandSource {
+  readonly id: number;
+  readonly requests: number;
+  next(): QueueCommand;
+  /** The next command that helps to empty the queue. */
+  drain(queue: string): QueueCommand;
+  learn(command: QueueCommand, result: QueueResult): void;
+  /** Called instead of `learn` if no result arrives. The command may have executed, or still may. */
+  unanswered?(command: QueueCommand): void;
+}
+
+type Receive = Extract<QueueCommand, { type: "receive" }>;
+
+/** Generates the commands of a client without request ids and subscriptions. */
+export class QueueClient implements CommandSource {
   requests = 0;
   private held: Held[] = [];
   private past: Held[] = [];
@@ -47,6 +61,11 @@ export class QueueClient {
     if (dice < 0.1 && this.past.length > 0) return settle(random.pick(this.past), this.settlement());
     if (dice < 0.45 && this.held.length > 0) return settle(random.pick(this.held), this.settlement());
     if (dice < 0.7) return this.receive(queue, random.pick([0, 30, 400]), random.pick(VISIBILITIES_MS));
+    return this.publish(queue);
+  }
+
+  publish(queue: string): BasicCommand {
+    const { random } = this;
     // Bulk publishes build a backlog whose middle is paged out.
     const isBulk = random.chance(0.1);
     const count = isBulk ? 4 + random.int(10) : 1 + random.int(3);
@@ -54,7 +73,6 @@ export class QueueClient {
     return { type: "publish", queue, wallMs: 1, messages };
   }
 
-  /** The next command that helps to empty the queue. */
   drain(queue: string): QueueCommand {
     this.requests++;
     const held = this.held.find((each) => each.queue === queue);
@@ -82,12 +100,12 @@ export class QueueClient {
     this.past = [...this.held.splice(at, 1), ...this.past].slice(0, PAST_RECEIPTS);
   }
 
-  private receive(queue: string, waitMs: number, visibilityMs: number | undefined): QueueCommand {
+  receive(queue: string, waitMs: number, visibilityMs: number | undefined): Receive {
     const { random } = this;
     return { type: "receive", queue, max: 1 + random.int(3), waitMs, visibilityMs, nonce: random.int(MAX_NONCE) };
   }
 
-  private settlement(): Settlement {
+  settlement(): Settlement {
     const { random } = this;
     const dice = random.next();
     if (dice < 0.65) return { type: "ack" };

@@ -6,24 +6,34 @@ import type { QueueCommand, QueueResult } from "../queue/commands.ts";
 import type { QueueMachine } from "../queue/queue-machine.ts";
 import type { AppliedLog } from "./checks/applied-log.ts";
 import { operationKey } from "./checks/map-keys.ts";
-import { QueueClient, simQueues } from "./queue-client.ts";
+import { type CommandSource, QueueClient, simQueues } from "./queue-client.ts";
 import type { SimNode } from "./sim-node.ts";
 import type { SimShard } from "./sim-process.ts";
 import { check } from "./violation.ts";
+import { WorkerClient } from "./worker-client.ts";
 import type { World } from "./world.ts";
 
 /** One request of a client to one node. */
 interface Attempt {
-  readonly client: QueueClient;
+  readonly client: CommandSource;
   readonly command: QueueCommand;
   readonly idempotencyKey: string | undefined;
   readonly node: SimNode;
   shard: SimShard | undefined;
   /** The sequence number at the ingress, or 0 before submission. */
   sequence: number;
+  /** The client has stopped waiting for it, but the node does not know. */
+  readonly isLate: boolean;
 }
 
 const CLIENTS = 6;
+/** In runs with workers, these clients share the queues with two of the others. */
+const WORKERS = 3;
+const CLIENTS_BESIDE_WORKERS = 2;
+const REQUESTS_PER_WORKER = 3;
+/** The share of a worker's requests that reach their node after the client has given up, and the longest delays. */
+const LATE_REQUESTS = 0.15;
+const LATE_MS = [1, 100, 1_000];
 const RETRIES = 0.7;
 const ABANDONS = 0.06;
 const LOST_ANSWERS = 0.03;
@@ -36,19 +46,25 @@ export class QueueWorkload {
   private readonly attempts = new Set<Attempt>();
   private readonly hash = new Hash();
   private mode: "asking" | "stopped" | "draining" = "asking";
-  private readonly clients: QueueClient[] = [];
+  private readonly clients: CommandSource[] = [];
 
   constructor(
     private readonly world: World,
     private readonly applied: AppliedLog<QueueResult, QueueMachine>,
     private readonly nodes: readonly SimNode[],
     private readonly random: Prng,
+    private awaitsWorkers: boolean,
   ) {
-    for (let id = 1; id <= CLIENTS; id++) {
-      const client = new QueueClient(id, random);
-      this.clients.push(client);
-      this.think(client);
-    }
+    const clients = awaitsWorkers ? CLIENTS_BESIDE_WORKERS : CLIENTS;
+    for (let id = 1; id <= clients; id++) this.add(new QueueClient(id, random), 1);
+  }
+
+  /** Starts the workers, if the run has any. Call it once the shard has reached `CLIENT_LEVEL`. */
+  admitWorkers(): void {
+    if (!this.awaitsWorkers) return;
+    this.awaitsWorkers = false;
+    for (let i = 0; i < WORKERS; i++)
+      this.add(new WorkerClient(this.clients.length + 1, this.random), REQUESTS_PER_WORKER);
   }
 
   /** Number of requests in flight. */
@@ -72,12 +88,18 @@ export class QueueWorkload {
     for (const attempt of this.attempts) if (attempt.node === node) this.end(attempt, "connection lost", true);
   }
 
-  private think(client: QueueClient): void {
+  /** @param requests how many the client keeps under way */
+  private add(client: CommandSource, requests: number): void {
+    this.clients.push(client);
+    for (let i = 0; i < requests; i++) this.think(client);
+  }
+
+  private think(client: CommandSource): void {
     const thinkMs = -Math.log(1 - this.random.next()) * this.world.profile.thinkMs;
     this.world.scheduler.after(thinkMs, 0, () => this.act(client));
   }
 
-  private act(client: QueueClient): void {
+  private act(client: CommandSource): void {
     if (this.mode === "stopped") return;
     const node = this.random.pick(this.nodes);
     const command = this.mode === "draining" ? client.drain(this.random.pick(simQueues)) : client.next();
@@ -86,16 +108,21 @@ export class QueueWorkload {
     this.ask(client, node, command, idempotencyKey);
   }
 
-  private ask(client: QueueClient, node: SimNode, command: QueueCommand, idempotencyKey: string | undefined): void {
+  private ask(client: CommandSource, node: SimNode, command: QueueCommand, idempotencyKey: string | undefined): void {
     if (node.process === undefined) {
       this.count("connection refused");
+      client.unanswered?.(command);
       this.world.scheduler.after(REFUSED_PAUSE_MS, 0, () => this.act(client));
       return;
     }
-    const attempt: Attempt = { client, command, idempotencyKey, node, shard: undefined, sequence: 0 };
+    const isLate = client instanceof WorkerClient && this.mode === "asking" && this.random.chance(LATE_REQUESTS);
+    const attempt: Attempt = { client, command, idempotencyKey, node, shard: undefined, sequence: 0, isLate };
     this.attempts.add(attempt);
     this.world.trace.add(this.world.scheduler.nowMs, node.id, `consumer ${client.id} sends`, command);
-    node.later(0, () => this.submit(attempt));
+    node.later(isLate ? this.random.next() * this.random.pick(LATE_MS) : 0, () => this.submit(attempt));
+    if (!isLate) return;
+    client.unanswered(command);
+    this.think(client);
   }
 
   private submit(attempt: Attempt): void {
@@ -112,7 +139,7 @@ export class QueueWorkload {
         else this.failed(attempt, end.failure);
       }) ?? 0;
     process.engine.wake();
-    if (command.type === "receive" && this.random.chance(ABANDONS)) this.abandonLater(attempt, command.waitMs);
+    if (options.waitMs !== undefined && this.random.chance(ABANDONS)) this.abandonLater(attempt, options.waitMs);
   }
 
   private abandonLater(attempt: Attempt, waitMs: number): void {
@@ -138,9 +165,12 @@ export class QueueWorkload {
     check(first?.hash === this.hash.reset().value(result).finish(), "answers match the log", () => {
       return `${JSON.stringify(command)} returns ${JSON.stringify(result)}`;
     });
-    client.learn(command, result);
+    if (command.type === "subscribe" || command.type === "numbered") {
+      if (shard.host.isOutside) this.count("relayed to a worker");
+      if (attempt.isLate || this.random.chance(LOST_ANSWERS)) return this.end(attempt, "answer lost", false);
+    }
     this.world.trace.add(this.world.scheduler.nowMs, node.id, `consumer ${client.id} receives`, result);
-    this.end(attempt, result.type === "error" ? result.code : result.type, false);
+    this.end(attempt, result.type === "error" ? result.code : result.type, false, result);
   }
 
   private failed(attempt: Attempt, failure: OperationFailure): void {
@@ -152,10 +182,13 @@ export class QueueWorkload {
     this.end(attempt, failure, true);
   }
 
-  private end(attempt: Attempt, how: string, retry: boolean): void {
+  private end(attempt: Attempt, how: string, retry: boolean, result?: QueueResult): void {
     this.attempts.delete(attempt);
     this.count(how);
     const { client, command, idempotencyKey } = attempt;
+    if (attempt.isLate) return;
+    if (result === undefined) client.unanswered?.(command);
+    else client.learn(command, result);
     if (this.mode !== "stopped" && retry && idempotencyKey !== undefined && this.random.chance(RETRIES)) {
       const node = this.random.pick(this.nodes);
       this.world.scheduler.after(this.random.next() * 50, 0, () => {

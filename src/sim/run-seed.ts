@@ -16,6 +16,8 @@ export interface SimOptions {
   readonly events?: number | undefined;
   /** Adds a queue shard and its clients. */
   readonly queues?: boolean | undefined;
+  /** Like `queues`, but most clients use request ids and subscriptions. */
+  readonly workers?: boolean | undefined;
   /** Adds the coherent cache and its clients. */
   readonly cache?: boolean | undefined;
   /** With `queues`: finally destroys a majority of the shard's replicas and accepts the loss. */
@@ -88,14 +90,16 @@ export interface SimFailure {
 /** The length of a failure's `trace`. */
 const TRACE_LINES = 400;
 const DEFAULT_EVENTS = 5_000;
-/** Long enough for cache leases to expire and for excluded nodes to rejoin. */
-const CACHE_EVENTS = 12_000;
+/** Long enough for cache leases to expire, excluded nodes to rejoin and workers to resume. */
+const LONG_EVENTS = 12_000;
 
 export function runSeed(options: SimOptions, hooks?: SimHooks): SimResult {
   const simulation = new Simulation(options.seed, options.nodes, hooks, options);
   let failure: SimFailure | undefined;
   try {
-    simulation.run(options.events ?? (options.cache === true ? CACHE_EVENTS : DEFAULT_EVENTS));
+    simulation.run(
+      options.events ?? (options.cache === true || options.workers === true ? LONG_EVENTS : DEFAULT_EVENTS),
+    );
   } catch (error) {
     failure = describe(error, options, simulation);
   }
@@ -111,6 +115,7 @@ function describe(error: unknown, options: SimOptions, simulation: Simulation): 
   if (options.nodes !== undefined) flags.push(`--nodes ${options.nodes}`);
   if (options.events !== undefined) flags.push(`--events ${options.events}`);
   if (options.queues === true) flags.push("--queues");
+  if (options.workers === true) flags.push("--workers");
   if (options.cache === true) flags.push("--cache");
   if (options.losses === true) flags.push("--losses");
   const lines = simulation.trace.all();

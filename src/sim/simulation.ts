@@ -3,7 +3,7 @@ import { groupOf, readPeerMessages, writePeerMessage } from "../engine/peer-mess
 import { firstShardConfiguration } from "../engine/shards/desired-placement.ts";
 import { assert } from "../kernel/assert.ts";
 import { ByteWriter } from "../kernel/bytes.ts";
-import { CORRECTIONS_LEVEL, FEATURE_LEVEL } from "../kernel/feature-level.ts";
+import { CLIENT_LEVEL, CORRECTIONS_LEVEL, FEATURE_LEVEL } from "../kernel/feature-level.ts";
 import { Hash } from "../kernel/hash.ts";
 import { Prng } from "../kernel/prng.ts";
 import type { GroupId, ReplicaId } from "../raft/types.ts";
@@ -46,6 +46,8 @@ const CACHE_BOUNDS = [
 export interface SimParts {
   /** A shard of queues. */
   readonly queues?: boolean | undefined;
+  /** A shard of queues at the current feature level, with request ids and subscriptions. */
+  readonly workers?: boolean | undefined;
   readonly cache?: boolean | undefined;
   /** Finally destroys a majority of the shard's replicas. */
   readonly losses?: boolean | undefined;
@@ -105,16 +107,17 @@ export class Simulation implements World {
     readonly seed: number,
     nodes: number | undefined,
     readonly hooks: SimHooks = {},
-    { queues: withQueues = false, cache: withCache = false, losses = false }: SimParts = {},
+    { queues = false, workers = false, cache: withCache = false, losses = false }: SimParts = {},
   ) {
+    const withQueues = queues || workers;
     this.losesShard = losses;
     // Separate streams keep one component's draws from shifting another's.
     const stream = (number: number): Prng => new Prng(seed * 8 + number);
     const drawn = drawProfile(stream(0), nodes);
-    const profile = losses ? { ...drawn, upgrades: false } : drawn;
+    const profile = losses || workers ? { ...drawn, upgrades: false } : drawn;
     this.profile = withCache ? profileWithCache(profile, stream(7)) : profile;
     this.random = stream(1);
-    this.firstLevel = firstLevelOf({ queues: withQueues, cache: withCache, losses }, profile.upgrades);
+    this.firstLevel = workers ? FEATURE_LEVEL : firstLevelOf({ queues, cache: withCache, losses }, profile.upgrades);
     if (withCache) this.cacheBounds = stream(7).pick(CACHE_BOUNDS);
     this.network = new SimNetwork(this.scheduler, stream(2), this.profile, this.tap);
     const first = firstConfiguration(this.profile.nodes);
@@ -145,7 +148,7 @@ export class Simulation implements World {
     this.nemesis = new Nemesis(this, this.nodes, this.administrator, stream(3));
     this.workload = new Workload(this, this.nodes, stream(4));
     if (this.shardChecks !== undefined) {
-      this.queues = new QueueWorkload(this, this.shardChecks.applied, this.nodes, stream(6));
+      this.queues = new QueueWorkload(this, this.shardChecks.applied, this.nodes, stream(6), workers);
     }
     if (withCache) this.caches = new CacheWorkload(this, this.nodes, stream(7));
     for (const node of this.nodes) node.start();
@@ -233,6 +236,7 @@ export class Simulation implements World {
     this.hash.integer(event.node).integer(Math.floor(event.atMs * 1000));
     event.run();
     if (this.shardChecks === undefined) return;
+    if (this.shardJudge.level >= CLIENT_LEVEL) this.queues?.admitWorkers();
     this.departures?.observe(this.checks.raft.members.committed, this.shardChecks.raft.members.committed);
   }
 
@@ -266,7 +270,7 @@ export class Simulation implements World {
 
 /** Runs with upgrades begin at the level of the first release, and rise by one. */
 function firstLevelOf({ queues = false, cache = false, losses = false }: SimParts, upgrades: boolean): number {
-  // The queue workload has no command of a higher level, whose longer snapshots would change the course of its seeds.
+  // Only workers need a higher level, whose longer snapshots would change the course of the recorded seeds.
   if (cache || losses || !upgrades) return queues ? CORRECTIONS_LEVEL : FEATURE_LEVEL;
   return CORRECTIONS_LEVEL - 1;
 }

@@ -40,6 +40,7 @@ export const rules: readonly string[] = [
   ...numbered("T", 2),
   ...numbered("L", 8),
   ...numbered("Q", 2),
+  "U4",
   ...numbered("C", 6),
   ...numbered("P", 9),
 ];

@@ -20,6 +20,8 @@ export interface Plant extends SimHooks {
   readonly patches?: readonly Patch[];
   /** Runs with a queue shard. */
   readonly queues?: boolean;
+  /** Runs with a queue shard, request ids and subscriptions. */
+  readonly workers?: boolean;
   /** Finally destroys a majority of the shard's replicas. */
   readonly losses?: boolean;
   /** Runs with the cache. */
@@ -36,13 +38,19 @@ export type Plants = Readonly<Record<string, Plant>>;
 /** Runs one seed with the fault planted. */
 export function runPlanted(options: SimOptions, name: string, plant: Plant): SimResult {
   const result = withPatches(plant.patches ?? [], () =>
-    runSeed({ ...options, queues: plant.queues, cache: plant.cache, losses: plant.losses }, plant),
+    runSeed(
+      { ...options, queues: plant.queues, workers: plant.workers, cache: plant.cache, losses: plant.losses },
+      plant,
+    ),
   );
   const { failure } = result;
   if (failure === undefined) return result;
   return {
     ...result,
-    failure: { ...failure, replay: `${failure.replay.replaceAll(/ --(queues|cache|losses)/g, "")} --plant ${name}` },
+    failure: {
+      ...failure,
+      replay: `${failure.replay.replaceAll(/ --(queues|workers|cache|losses)/g, "")} --plant ${name}`,
+    },
   };
 }
 

@@ -1,9 +1,12 @@
 import { afterAll, describe, expect, setDefaultTimeout, test } from "bun:test";
 import { Simulation } from "../../src/sim/simulation.ts";
 import { Totals } from "../../src/sim/totals.ts";
-import { batches, PATIENCE_MS, run, seeds } from "./runs.ts";
+import { batches, isQuick, PATIENCE_MS, run, seeds } from "./runs.ts";
 
 setDefaultTimeout(PATIENCE_MS);
+
+const WORKER_SEEDS = 10;
+const WORKER_EVENTS = 12_000;
 
 const totals = new Totals();
 afterAll(() => console.log(totals.text()));
@@ -14,6 +17,26 @@ describe("a simulated cluster with queues", () => {
       for (let seed = first; seed <= last; seed++) totals.add(run({ seed, queues: true }));
     });
   }
+
+  test.skipIf(isQuick)(
+    "executes each request id once, and resumes return exactly the lost deliveries (rules Q1, U4)",
+    () => {
+      const covered = new Set<string>();
+      for (let seed = 1; seed <= Math.max(WORKER_SEEDS, seeds / 20); seed++) {
+        const simulation = new Simulation(seed, undefined, {}, { workers: true });
+        const replay = `npm run sim -- --seed ${seed} --events ${WORKER_EVENTS} --workers`;
+        expect(() => simulation.run(WORKER_EVENTS), replay).not.toThrow();
+        const { requestIds, subscriptions } = simulation.shardJudge;
+        const counts = [
+          ...Object.entries({ ...requestIds.counts, ...subscriptions.counts }),
+          ...simulation.queues!.ends,
+        ];
+        for (const [name, count] of counts) if (count > 0) covered.add(name);
+      }
+      const wanted = ["repeats", "belowFloor", "kept", "returned", "late", "partlyAcked", "relayed to a worker"];
+      expect(wanted.filter((name) => !covered.has(name))).toEqual([]);
+    },
+  );
 
   // Rule R6.
   test("survives the permanent loss of a shard's majority, and the shard resumes once an operator accepts the loss", () => {

@@ -10,6 +10,7 @@ export interface SimFlags {
   readonly nodes?: number;
   readonly events?: number;
   readonly queues: boolean;
+  readonly workers: boolean;
   readonly cache: boolean;
   readonly losses: boolean;
   /** Simulate only the ledger, with Byzantine replicas. */
@@ -61,6 +62,7 @@ export const simFlags = {
     placeholder: "COUNT",
   },
   queues: switchFlag("Add a queue shard and its clients"),
+  workers: switchFlag("Like --queues, with request ids and subscriptions"),
   cache: switchFlag("Add the cache and its clients"),
   losses: switchFlag("With --queues: finally destroy a majority of the shard's replicas"),
   pbft: switchFlag("Simulate the ledger instead, with Byzantine replicas"),

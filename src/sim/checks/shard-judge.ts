@@ -1,7 +1,14 @@
 import type { Outcome } from "../../engine/consensus/state-machine.ts";
 import { CORRECTIONS_LEVEL } from "../../kernel/feature-level.ts";
 import { decodeCommand } from "../../queue/codec.ts";
-import type { DeliveryId, QueueCommand, QueueEnvelope, QueueResult, TakenMessage } from "../../queue/commands.ts";
+import type {
+  DeliveryId,
+  QueueCommand,
+  QueueEnvelope,
+  QueueResult,
+  Subscribe,
+  TakenMessage,
+} from "../../queue/commands.ts";
 import type { QueueMachine } from "../../queue/queue-machine.ts";
 import { DEFAULT_SETTINGS } from "../../queue/settings.ts";
 import type { SettlementEnd } from "../../queue/types.ts";
@@ -9,6 +16,8 @@ import type { Entry } from "../../raft/types.ts";
 import { hashBytes } from "../hash-bytes.ts";
 import { check } from "../violation.ts";
 import { operationKey } from "./map-keys.ts";
+import { RequestIdChecks } from "./request-id-checks.ts";
+import { SubscriptionChecks } from "./subscription-checks.ts";
 
 /** A delivery in flight. */
 interface InFlight {
@@ -30,7 +39,7 @@ interface LiveMessage {
   redriven: boolean;
 }
 
-type Receive = Extract<QueueCommand, { type: "receive" }>;
+type Receive = Extract<QueueCommand, { type: "receive" | "subscribe" }>;
 type Settle = Extract<QueueCommand, { type: "settle" }>;
 
 /** Entries between two full counts of the messages. */
@@ -39,7 +48,7 @@ const COUNT_EVERY = 16;
 const ALL = 1_000_000;
 
 /**
- * Checks the queue guarantees (rules U1, U2, U3) from the commands and outcomes in the log, independently of the
+ * Checks the queue guarantees (rules U1, U2, U3, U4) from the commands and outcomes in the log, independently of the
  * machine's implementation.
  */
 export class ShardJudge {
@@ -54,6 +63,10 @@ export class ShardJudge {
   /** The last message published below `CORRECTIONS_LEVEL`. A purge keeps the dedupe ids of messages up to it. */
   private lastEarlier = 0;
   private lastNumber = 0;
+  readonly requestIds = new RequestIdChecks();
+  readonly subscriptions = new SubscriptionChecks();
+  /** The shard's feature level after the last committed entry. */
+  level = 0;
   published = 0;
   deliveries = 0;
   acked = 0;
@@ -69,15 +82,18 @@ export class ShardJudge {
     if (envelope !== undefined) this.asks(envelope);
     // Expire first: one entry may requeue a message and deliver it again.
     if (entry.kind === "time") this.pass(nowMs);
+    if (envelope !== undefined) this.subscribes(envelope, outcomes, nowMs, machine);
     for (const { ingress, sequence, result } of outcomes) {
       const operation = operationKey(ingress, sequence);
-      if (result === undefined || result.type === "error" || this.ended.has(operation)) continue;
+      if (result === undefined || isUnexecuted(result) || this.ended.has(operation)) continue;
       this.ended.add(operation);
       const command = this.asked.get(operation);
       const own = envelope?.ingress === ingress && envelope.sequence === sequence ? envelope : undefined;
       if (command !== undefined) this.ends(operation, command, result, own, nowMs, machine);
     }
     if (machine.featureLevel < CORRECTIONS_LEVEL) this.lastEarlier = this.lastNumber;
+    this.level = machine.featureLevel;
+    this.subscriptions.afterEntry(machine);
     if (entry.index % COUNT_EVERY === 0) this.count(machine);
   }
 
@@ -107,6 +123,35 @@ export class ShardJudge {
     if (command.type === "cancel") this.givenBack(operationKey(command.ingress, command.sequence));
   }
 
+  /** Applies the acks and the resume of a subscribe. They precede the entry's deliveries, even if the request waits. */
+  private subscribes(
+    { ingress, sequence, command }: QueueEnvelope,
+    outcomes: readonly Outcome<QueueResult>[],
+    nowMs: number,
+    machine: QueueMachine,
+  ): void {
+    const operation = operationKey(ingress, sequence);
+    if (command.type !== "subscribe" || this.ended.has(operation) || this.subscriptions.isWaiting(operation)) return;
+    const own = outcomes.find((outcome) => outcome.ingress === ingress && outcome.sequence === sequence);
+    check(own !== undefined, "a subscribe has an outcome", () => JSON.stringify(command));
+    if (own.result?.type === "error") return;
+    const { queue, acks: receipts } = command;
+    const ends = own.result?.type === "partlyAcked" ? own.result.ends : receipts.map(() => "done" as const);
+    this.settles({ type: "settle", queue, receipts, settlement: { type: "ack" } }, ends, nowMs);
+    this.subscriptions.begins(operation, command);
+    if (command.held !== undefined) this.resumes(command, machine);
+  }
+
+  private resumes(resume: Subscribe, machine: QueueMachine): void {
+    for (const live of this.live.values()) {
+      if (live.queue !== resume.queue || live.inFlight === undefined) continue;
+      const asked = this.asked.get(live.inFlight.operation);
+      const owner = asked?.type === "subscribe" ? asked : undefined;
+      if (this.subscriptions.resumes(resume, { ...live, message: live.number }, owner, machine))
+        live.inFlight = undefined;
+    }
+  }
+
   private ends(
     operation: number,
     command: QueueCommand,
@@ -115,12 +160,21 @@ export class ShardJudge {
     nowMs: number,
     machine: QueueMachine,
   ): void {
+    if (command.type === "numbered") {
+      if (this.requestIds.answered(command.id, result))
+        this.ends(operation, command.command, result, own, nowMs, machine);
+      return;
+    }
+    const isReceived = result.type === "received" || result.type === "partlyAcked";
+    if (command.type === "subscribe")
+      this.subscriptions.ends(operation, command, isReceived ? result.messages.length : 0);
+    if (result.type === "error") return;
     const key = own?.idempotencyKey;
     // A retry returns the first result and has no effect.
     if (key !== undefined && this.keys.has(key)) return;
     if (key !== undefined) this.keys.add(key);
     if (command.type === "publish" && result.type === "published") this.publishes(command, result, nowMs);
-    else if (command.type === "receive" && result.type === "received") {
+    else if ((command.type === "receive" || command.type === "subscribe") && isReceived) {
       for (const taken of result.messages)
         this.delivers(operation, command, taken, nowMs + result.visibilityMs, nowMs, machine);
     } else if (command.type === "settle" && result.type === "settled") this.settles(command, result.ends, nowMs);
@@ -258,6 +312,12 @@ export class ShardJudge {
     const message = this.live.get(number);
     return message?.attempt === attempt && message.nonce === nonce ? message : undefined;
   }
+}
+
+/** Whether the machine refused this copy of an operation, so that another copy may still execute. */
+function isUnexecuted(result: QueueResult): boolean {
+  if (result.type !== "error") return false;
+  return result.code === "stale_operation" || (result.code === "limit" && result.limit === "maxOperationWindow");
 }
 
 interface First {

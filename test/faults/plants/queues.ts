@@ -14,7 +14,7 @@ import { patch } from "../patch.ts";
 import { type RewriteQueueCommand, rewritten, takeAnyReceipt } from "../queue-commands.ts";
 import type { Plants } from "../plant.ts";
 
-/** Faults in queues (rules U1–U3) and in shard moves (rule R6). All nodes have the same fault. */
+/** Faults in queues (rules U1–U4) and in shard moves (rule R6). All nodes have the same fault. */
 export const queuePlants: Plants = {
   "ack-of-any-attempt": {
     queues: true,
@@ -174,6 +174,61 @@ export const queuePlants: Plants = {
         };
       }),
     ],
+  },
+  "retry-publishes-again": {
+    workers: true,
+    rules: ["Q1"],
+    breaks: "a new leader forgets the results of request ids",
+    check: "Q1 a request id executes once",
+    queueMachine: (machine) =>
+      atNoop(machine, ({ clients }) => {
+        for (const { window } of clients.ordered()) window["results"].clear();
+      }),
+  },
+  "floor-ignored": {
+    workers: true,
+    rules: ["Q1"],
+    breaks: "a late copy of an abandoned request is accepted",
+    check: "Q1 exactly the requests below the floor are stale",
+    queueMachine: (machine) =>
+      rewriting(machine, (command) =>
+        command.type === "numbered" ? { ...command, id: { ...command.id, floor: 1 } } : command,
+      ),
+  },
+  "resume-of-own-epoch": {
+    workers: true,
+    rules: ["U4"],
+    breaks: "a late copy of a resume returns the deliveries made since",
+    check: "U4 a resume returns no other delivery",
+    queueMachine: (machine) =>
+      rewriting(machine, (command, { inFlight }) => {
+        if (command.type !== "subscribe" || command.held === undefined) return command;
+        for (const message of inFlight.values()) {
+          const { subscriber } = message;
+          if (subscriber?.subscription.id === command.subscription) message.subscriber = { ...subscriber, epoch: 1 };
+        }
+        return command;
+      }),
+  },
+  "resume-returns-nothing": {
+    workers: true,
+    rules: ["U4"],
+    breaks: "deliveries whose reply was lost stay in flight after a resume",
+    check: "U4 a resume returns the lost deliveries",
+    queueMachine: (machine) =>
+      rewriting(machine, (command) => (command.type === "subscribe" ? { ...command, held: undefined } : command)),
+  },
+  "epoch-forgotten": {
+    workers: true,
+    rules: ["U4"],
+    breaks: "a request that a resume has overtaken still gets messages",
+    check: "U4 an ended epoch neither waits nor receives",
+    queueMachine: (machine) =>
+      rewriting(machine, (command, { queues }) => {
+        if (command.type !== "subscribe") return command;
+        for (const subscription of queues.find(command.queue)?.subscriptions.values() ?? []) subscription.epoch = 0;
+        return command;
+      }),
   },
 };
 

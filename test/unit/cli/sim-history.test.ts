@@ -20,7 +20,16 @@ function historyOf(seed: number): HistoryRecord[] {
 }
 
 const host: SimHost = { run: (options) => runSeed(options), command: "sim", write: () => {} };
-const flags = { seed: 7, events: EVENTS, queues: false, cache: false, losses: false, pbft: false, json: false };
+const flags = {
+  seed: 7,
+  events: EVENTS,
+  queues: false,
+  workers: false,
+  cache: false,
+  losses: false,
+  pbft: false,
+  json: false,
+};
 
 describe("the history of a simulated run", () => {
   test("passes the torture checker's linearizability and API checks", () => {

@@ -1,0 +1,74 @@
+import type { DeliveryId, Subscribe } from "../../queue/commands.ts";
+import type { QueueMachine } from "../../queue/queue-machine.ts";
+import { check } from "../violation.ts";
+
+/** Checks the epochs, waits and resumes of workers (rule U4). Assumes that subscription ids differ across queues. */
+export class SubscriptionChecks {
+  readonly counts = { kept: 0, returned: 0, late: 0 };
+  /** The epoch of each subscription's latest resume. */
+  private readonly epochs = new Map<number, number>();
+  /** The applied requests without a result, by operation. */
+  private readonly waiting = new Map<number, Subscribe>();
+
+  isWaiting(operation: number): boolean {
+    return this.waiting.has(operation);
+  }
+
+  begins(operation: number, request: Subscribe): void {
+    this.waiting.set(operation, request);
+    if (this.isLate(request)) this.counts.late++;
+    else if (request.held !== undefined) this.epochs.set(request.subscription, request.epoch);
+  }
+
+  /**
+   * Checks what a resume did to one delivery of its queue.
+   *
+   * @param owner the request that got the delivery, unless that was a receive
+   * @returns whether the resume returned it
+   */
+  resumes(resume: Subscribe, delivery: DeliveryId, owner: Subscribe | undefined, machine: QueueMachine): boolean {
+    const { message, attempt } = delivery;
+    const isOlder = !this.isLate(resume) && owner?.subscription === resume.subscription && owner.epoch < resume.epoch;
+    const isLost =
+      isOlder && resume.held?.some((held) => held.message === message && held.attempt === attempt) === false;
+    const found = machine.message(resume.queue, message);
+    const isReturned = found?.state !== "in_flight" || found.attempt !== attempt;
+    const rule = isLost ? "U4 a resume returns the lost deliveries" : "U4 a resume returns no other delivery";
+    check(isReturned === isLost, rule, () => `message ${message} of epoch ${owner?.epoch}: ${JSON.stringify(resume)}`);
+    if (isOlder) this.counts[isLost ? "returned" : "kept"]++;
+    return isLost;
+  }
+
+  ends(operation: number, request: Subscribe, messages: number): void {
+    this.waiting.delete(operation);
+    check(messages <= request.max, "U4 credit limits deliveries", () => `${messages} for ${JSON.stringify(request)}`);
+    if (messages > 0) this.checkCurrent(request);
+  }
+
+  afterEntry(machine: QueueMachine): void {
+    const queues = new Set<string>();
+    for (const request of this.waiting.values()) {
+      this.checkCurrent(request);
+      queues.add(request.queue);
+    }
+    for (const queue of queues) {
+      const { paused, ready } = machine.view(queue);
+      if (paused || ready === 0) continue;
+      // A message of a group may have to wait for its predecessor.
+      const free = machine.messages(queue, "ready", 0, ready).find(({ groupKey }) => groupKey === undefined);
+      check(
+        free === undefined,
+        "no worker waits while a message is ready",
+        () => `message ${free?.message} of ${queue}`,
+      );
+    }
+  }
+
+  private checkCurrent(request: Subscribe): void {
+    check(!this.isLate(request), "U4 an ended epoch neither waits nor receives", () => JSON.stringify(request));
+  }
+
+  private isLate({ subscription, epoch }: Subscribe): boolean {
+    return epoch < (this.epochs.get(subscription) ?? 0);
+  }
+}

@@ -1,4 +1,5 @@
 import type { Hono } from "hono";
+import { parseAccept } from "hono/utils/accept";
 import {
   BackupQuery,
   clusterStatus,
@@ -11,6 +12,7 @@ import {
 import { addNode, recoverShard, removeNode } from "../src/api/members.ts";
 import type { ApplicationOptions } from "../src/server/application.ts";
 import type { Metrics } from "../src/server/metrics.ts";
+import { contentTypes, type TextFormat } from "../src/server/metrics/exposition.ts";
 import { endpoint, type EndpointTools, type HttpEnv, serve } from "./endpoint.ts";
 
 export function clusterRoutes(api: Hono<HttpEnv>, tools: EndpointTools): void {
@@ -66,13 +68,22 @@ export function metricsRoutes(api: Hono<HttpEnv>, tools: EndpointTools, metrics:
   const pattern = "/metrics";
   const handlers = endpoint(tools, MetricsQuery, "GET", pattern, {}, async (c, { format }) => {
     c.header("Cache-Control", "no-store");
-    if ((format ?? wanted(c.req.header("accept"))) === "json") return c.json(metrics.json());
-    return c.body(await metrics.text(), 200, { "Content-Type": metrics.contentType });
+    const chosen = format ?? wanted(c.req.header("accept"));
+    if (chosen === "json") return c.json(metrics.json());
+    const rights = c.get("requester")?.rights;
+    const text = await metrics.text(chosen, (queue) => rights?.allows("queues", queue) ?? true);
+    return c.body(text, 200, { "Content-Type": contentTypes[chosen] });
   });
   api.get(pattern, ...handlers);
 }
 
+const OPENMETRICS = "application/openmetrics-text";
+
 /** Picks JSON only if the client accepts JSON and no text type. Browsers, `curl` and Prometheus get text. */
-function wanted(accept: string | undefined): "json" | "prometheus" {
-  return accept?.includes("application/json") === true && !accept.includes("text/") ? "json" : "prometheus";
+function wanted(accept: string = ""): "json" | TextFormat {
+  const best = parseAccept(accept.toLowerCase()).find(
+    ({ type, q }) => q > 0 && (type === OPENMETRICS || type === "text/plain"),
+  );
+  if (best?.type === OPENMETRICS) return "openmetrics";
+  return accept.includes("application/json") && !accept.includes("text/") ? "json" : "prometheus";
 }

@@ -198,7 +198,9 @@ export const readiness = operation({
 
 /** The input of `GET /metrics`, which is not an operation because it replies in Prometheus format. */
 export const MetricsQuery = z.strictObject({
-  format: z.enum(["prometheus", "json"], { error: 'must be "prometheus" or "json"' }).optional(),
+  format: z
+    .enum(["prometheus", "openmetrics", "json"], { error: 'must be "prometheus", "openmetrics" or "json"' })
+    .optional(),
 });
 
 /** The input of `GET /cluster/backup`, which is not an operation because it streams a file. */

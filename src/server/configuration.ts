@@ -26,6 +26,8 @@ export const DEFAULT_CACHE: CacheConfiguration = { maxEntries: 1_000_000, maxByt
  */
 export const DEFAULT_IDLE_SECONDS = 240;
 
+export const DEFAULT_METRICS_QUEUES = 100;
+
 /** How a node protects its ports. A running cluster moves through the values of each step from left to right. */
 export interface SecurityConfiguration {
   readonly peerTls: "off" | "accept" | "dial" | "require";
@@ -97,6 +99,10 @@ export interface NodeConfiguration {
   readonly holdLevel?: number;
   /** Allows addresses beyond loopback without TLS. */
   readonly insecure: boolean;
+  /** How many queues get metrics of their own. */
+  readonly metricsQueues?: number;
+  /** Where the node posts its spans. Absent if tracing is off. */
+  readonly tracesUrl?: string;
   readonly heartbeatIntervalMs: number;
   /** Election timeouts are drawn from [this, 2 × this). */
   readonly electionTimeoutMs: number;

@@ -264,6 +264,8 @@ export interface NodeStatistics {
   readonly observers: number;
   /** Durations of fdatasync in ms, as a cumulative histogram. */
   readonly fsyncMs: Histogram;
+  /** Times from submitting a command until it is applied. */
+  readonly replicationMs: Histogram;
   /** Lengths of engine turns in ms (rule D10). */
   readonly turnMs: Histogram;
   readonly longestTurnMs: number;

@@ -3,6 +3,8 @@ import type { CacheApi } from "./cache/cache-api.ts";
 import type { ControlGroup, GroupStatus, NodeStatistics } from "./control-group.ts";
 import type { HttpStatistics } from "./http-statistics.ts";
 import type { LedgerService } from "./ledger/ledger-service.ts";
+import type { QueueSurvey } from "./metrics/queue-survey.ts";
+import type { SpanCounts } from "./tracing/otlp-tracer.ts";
 
 /** The objects that metrics are read from at scrape time. */
 export interface MetricsSources {
@@ -11,6 +13,8 @@ export interface MetricsSources {
   readonly http: HttpStatistics;
   /** This and the following sources are absent if the node does not run the subsystem. */
   readonly queues?: (() => QueueCounts) | undefined;
+  readonly queueSurvey?: QueueSurvey | undefined;
+  readonly spans?: SpanCounts | undefined;
   readonly cache?: CacheApi | undefined;
   readonly ledger?: LedgerService | undefined;
   readonly audit?: readonly Figure[];

@@ -1,72 +1,51 @@
-import { Counter, Gauge, type Metric, Registry } from "prom-client";
+import { REFUSAL_REASONS } from "../io/peer-options.ts";
 import type { CacheApi } from "./cache/cache-api.ts";
 import { cacheFigures, cacheJson, cacheLatencies } from "./cache/cache-figures.ts";
-import type { GroupStatus, Histogram } from "./control-group.ts";
+import type { GroupStatus, NodeStatistics, NodeStatus } from "./control-group.ts";
 import { ledgerFigures, suspicionsOf } from "./ledger/ledger-figures.ts";
 import type { LedgerService } from "./ledger/ledger-service.ts";
-import { type Figure, figures, type GroupFigure, groupFigures, type MetricsSources } from "./metric-figures.ts";
-import { certificateFigures, registerPeerRefusals } from "./tls/tls-metrics.ts";
+import { type Figure, figures, groupFigures, type MetricsSources } from "./metric-figures.ts";
+import { Exposition, labels, NO_LABELS, seriesBy, type TextFormat } from "./metrics/exposition.ts";
+import { addQueues } from "./metrics/queue-metrics.ts";
+import { addRequests } from "./metrics/request-metrics.ts";
+import { certificateFigures } from "./tls/tls-metrics.ts";
 
-interface Series {
-  readonly labels: Readonly<Record<string, string>>;
-  readonly durationsMs: Histogram;
-}
-
-type Plain = readonly [name: Figure[0], type: Figure[1], help: Figure[2], ...unknown[]];
-
-/** The node's metrics. All values are computed at scrape time. */
+/** The node's metrics. The subsystems count in plain fields, which only a scrape reads. */
 export class Metrics {
-  private readonly registry = new Registry();
+  constructor(private readonly sources: MetricsSources) {}
 
-  constructor(private readonly sources: MetricsSources) {
-    for (const figure of groupFigures) this.registerGroupFigure(figure);
-    for (const figure of this.figures) this.registerFigure(figure, () => figure[3](sources));
-    if (sources.cache !== undefined) this.registerCache(sources.cache);
-    if (sources.ledger !== undefined) this.registerLedger(sources.ledger);
-    if (sources.denials !== undefined) this.registerDenials(sources.denials);
-    this.registerHistogram("mufakat_log_fsync_seconds", "Duration of fdatasync of the log in seconds.", () => [
-      { labels: {}, durationsMs: sources.statistics().fsyncMs },
-    ]);
-    this.registerHistogram("mufakat_engine_turn_seconds", "Length of a turn of the consensus loop in seconds.", () => [
-      { labels: {}, durationsMs: sources.statistics().turnMs },
-    ]);
-    this.registerHistogram(
-      "mufakat_engine_turn_wait_seconds",
-      "Delay between a turn becoming due and starting, in seconds. Mostly time spent serving HTTP.",
-      () => [{ labels: {}, durationsMs: sources.statistics().turnWaitMs }],
-    );
-    const help = "Time from request to reply in seconds, including waits for locks.";
-    this.registerHistogram("mufakat_http_request_seconds", help, () =>
-      [...sources.http.routes]
-        .map((route) => ({ labels: { method: route.method, route: route.pattern }, durationsMs: route.durationsMs() }))
-        .filter(({ durationsMs }) => durationsMs.count > 0),
-    );
-    this.registerRequests();
-    this.registerLongTurns();
-    this.registerBuild();
-    registerPeerRefusals(this.registry, sources);
-  }
-
-  private get figures(): readonly Figure[] {
-    return [...figures, ...certificateFigures(this.sources), ...(this.sources.audit ?? [])];
-  }
-
-  get contentType(): string {
-    return this.registry.contentType;
-  }
-
-  /** Renders the Prometheus text format. */
-  text(): Promise<string> {
-    return this.registry.metrics();
+  /** @param mayShow whether the scraper may see a queue's name */
+  async text(format: TextFormat = "prometheus", mayShow: (queue: string) => boolean = () => true): Promise<string> {
+    const { cache, ledger, denials, spans, queueSurvey } = this.sources;
+    const report = await queueSurvey?.report();
+    const sources = this.snapshot();
+    const page = new Exposition(format);
+    addStatus(page, sources.group.status());
+    for (const [name, type, help, read] of plainFigures(sources)) page.add(name, type, help, read(sources));
+    addEngine(page, sources.statistics());
+    addRequests(page, sources.http);
+    if (queueSurvey !== undefined) addQueues(page, report, mayShow);
+    if (cache !== undefined) addCache(page, cache);
+    if (ledger !== undefined) addLedger(page, ledger);
+    if (denials !== undefined) {
+      const help = "Requests and connections refused because of their token, by reason.";
+      page.add("mufakat_access_denials_total", "counter", help, seriesBy("reason", denials));
+    }
+    if (spans !== undefined) {
+      page.add("mufakat_trace_spans_total", "counter", "Sampled spans that have ended.", spans.ended);
+      page.add("mufakat_trace_spans_exported_total", "counter", "Spans that the collector accepted.", spans.exported);
+    }
+    return page.finish();
   }
 
   /**
    * The metrics as JSON, without histograms. Top-level group metrics describe the control group; `groups` has them all.
    */
   json(): Record<string, unknown> {
-    const { nodeId, role, leader, version, groups } = this.sources.group.status();
-    const { cache } = this.sources;
-    const values = this.figures.map(([name, , , read]) => [jsonName(name), read(this.sources)]);
+    const sources = this.snapshot();
+    const { nodeId, role, leader, version, groups } = sources.group.status();
+    const { cache } = sources;
+    const values = plainFigures(sources).map(([name, , , read]) => [jsonName(name), read(sources)]);
     const [control] = groups.map(jsonFigures);
     return {
       ...{ node_id: nodeId, role, leader: leader ?? null, version, ...control },
@@ -76,155 +55,85 @@ export class Metrics {
     };
   }
 
-  private registerGroupFigure([name, type, help, read]: GroupFigure): void {
+  /** Builds the status and the statistics once, instead of once per metric. */
+  private snapshot(): MetricsSources {
     const { group } = this.sources;
-    const hasLabel = group.status().groups.length > 1;
-    const options = { name, help, registers: [this.registry], labelNames: hasLabel ? ["group"] : [] };
-    const collected = (): [labels: Record<string, number>, value: number][] =>
-      group.status().groups.map((each) => [hasLabel ? { group: each.group } : {}, read(each)]);
-    if (type === "gauge") {
-      new Gauge({
-        ...options,
-        collect() {
-          for (const [labels, value] of collected()) this.set(labels, value);
-        },
-      });
-    } else {
-      new Counter({
-        ...options,
-        collect() {
-          this.reset();
-          for (const [labels, value] of collected()) this.inc(labels, value);
-        },
-      });
-    }
+    const status = group.status();
+    const statistics = this.sources.statistics();
+    return { ...this.sources, group: { state: group.state, status: () => status }, statistics: () => statistics };
   }
+}
 
-  private registerFigure([name, type, help]: Plain, read: () => number): void {
-    const registers = [this.registry];
-    if (type === "gauge") {
-      new Gauge({
-        name,
-        help,
-        registers,
-        collect() {
-          this.set(read());
-        },
-      });
-    } else {
-      new Counter({
-        name,
-        help,
-        registers,
-        collect() {
-          this.reset();
-          this.inc(read());
-        },
-      });
-    }
-  }
+function plainFigures(sources: MetricsSources): readonly Figure[] {
+  return [...figures, ...certificateFigures(sources), ...(sources.audit ?? [])];
+}
 
-  private registerCache(cache: CacheApi): void {
-    for (const figure of cacheFigures) this.registerFigure(figure, () => figure[3](cache.backend.statistics()));
-    new Gauge({
-      name: "mufakat_cache_lines",
-      help: "Cache lines by state: M modified, E exclusive, S shared, I being fetched.",
-      labelNames: ["state"],
-      registers: [this.registry],
-      collect() {
-        for (const [state, count] of Object.entries(cache.backend.statistics().states)) this.set({ state }, count);
-      },
-    });
-    const help = "Latency of local cache hits and of cache requests to other nodes, in seconds.";
-    this.registerHistogram("mufakat_cache_seconds", help, () =>
-      cacheLatencies(cache).map(([step, durationsMs]) => ({ labels: { step }, durationsMs })),
+function addStatus(page: Exposition, { nodeId, version, groups }: NodeStatus): void {
+  const series = groups.map((each) => [groups.length > 1 ? labels({ group: each.group }) : NO_LABELS, each] as const);
+  for (const [name, type, help, read] of groupFigures) {
+    page.add(
+      name,
+      type,
+      help,
+      series.map(([pairs, group]) => [pairs, read(group)]),
     );
   }
+  const build = labels({ node: nodeId, version });
+  page.add("mufakat_build_info", "gauge", "Always 1. The labels give the node id and version.", [[build, 1]]);
+}
 
-  private registerLedger(service: LedgerService): void {
-    for (const figure of ledgerFigures) this.registerFigure(figure, () => figure[3](service));
-    new Counter({
-      name: "mufakat_ledger_suspicions_total",
-      help: "Suspicious but unprovable behaviour, by validator and reason.",
-      labelNames: ["validator", "reason"],
-      registers: [this.registry],
-      collect() {
-        this.reset();
-        for (const [labels, times] of suspicionsOf(service)) this.inc(labels, times);
-      },
-    });
-  }
+function addEngine(page: Exposition, statistics: NodeStatistics): void {
+  const { fsyncMs, replicationMs, turnMs, turnWaitMs, longTurns, peerRefusals } = statistics;
+  page.histogram("mufakat_log_fsync_seconds", "Duration of fdatasync of the log in seconds.", fsyncMs);
+  page.histogram(
+    "mufakat_replication_duration_seconds",
+    "Time from submitting a command on this node until it is committed and applied, in seconds.",
+    replicationMs,
+  );
+  page.histogram("mufakat_engine_turn_seconds", "Length of a turn of the consensus loop in seconds.", turnMs);
+  page.histogram(
+    "mufakat_engine_turn_wait_seconds",
+    "Delay between a turn becoming due and starting, in seconds. Mostly time spent serving HTTP.",
+    turnWaitMs,
+  );
+  page.add(
+    "mufakat_engine_long_turns_total",
+    "counter",
+    "Turns of the consensus loop over 20 ms, by the phase that took longest.",
+    seriesBy("phase", Object.entries(longTurns)),
+  );
+  page.add(
+    "mufakat_peer_refusals_total",
+    "counter",
+    "Peer connections that this node refused, dialed or accepted.",
+    REFUSAL_REASONS.map((reason) => [labels({ reason }), peerRefusals?.[reason] ?? 0]),
+  );
+}
 
-  private registerDenials(denials: ReadonlyMap<string, number>): void {
-    new Counter({
-      name: "mufakat_access_denials_total",
-      help: "Requests and connections refused because of their token, by reason.",
-      labelNames: ["reason"],
-      registers: [this.registry],
-      collect() {
-        this.reset();
-        for (const [reason, count] of denials) this.inc({ reason }, count);
-      },
-    });
-  }
+function addCache(page: Exposition, cache: CacheApi): void {
+  const statistics = cache.backend.statistics();
+  for (const [name, type, help, read] of cacheFigures) page.add(name, type, help, read(statistics));
+  page.add(
+    "mufakat_cache_lines",
+    "gauge",
+    "Cache lines by state: M modified, E exclusive, S shared, I being fetched.",
+    seriesBy("state", Object.entries(statistics.states)),
+  );
+  page.histogram(
+    "mufakat_cache_seconds",
+    "Latency of local cache hits and of cache requests to other nodes, in seconds.",
+    seriesBy("step", cacheLatencies(cache)),
+  );
+}
 
-  private registerRequests(): void {
-    const { http } = this.sources;
-    new Counter({
-      name: "mufakat_http_requests_total",
-      help: "HTTP requests answered, by route and status.",
-      labelNames: ["method", "route", "status"],
-      registers: [this.registry],
-      collect() {
-        this.reset();
-        for (const route of http.routes) {
-          for (const [status, count] of route.statuses()) {
-            this.inc({ method: route.method, route: route.pattern, status }, count);
-          }
-        }
-      },
-    });
-  }
-
-  private registerLongTurns(): void {
-    const { statistics } = this.sources;
-    new Counter({
-      name: "mufakat_engine_long_turns_total",
-      help: "Turns of the consensus loop over 20 ms, by the phase that took longest.",
-      labelNames: ["phase"],
-      registers: [this.registry],
-      collect() {
-        this.reset();
-        for (const [phase, count] of Object.entries(statistics().longTurns)) this.inc({ phase }, count);
-      },
-    });
-  }
-
-  private registerBuild(): void {
-    const { group } = this.sources;
-    new Gauge({
-      name: "mufakat_build_info",
-      help: "Always 1. The labels give the node id and version.",
-      labelNames: ["node", "version"],
-      registers: [this.registry],
-      collect() {
-        const { nodeId, version } = group.status();
-        this.set({ node: nodeId, version }, 1);
-      },
-    });
-  }
-
-  /** prom-client's histogram cannot take existing counts, so this registers an object with only its read interface. */
-  private registerHistogram(name: string, help: string, read: () => Series[]): void {
-    const get = async () => ({
-      name,
-      help,
-      type: "histogram",
-      aggregator: "sum",
-      values: read().flatMap((series) => samples(name, series)),
-    });
-    this.registry.registerMetric({ name, help, get, reset: () => undefined } as unknown as Metric<string>);
-  }
+function addLedger(page: Exposition, service: LedgerService): void {
+  for (const [name, type, help, read] of ledgerFigures) page.add(name, type, help, read(service));
+  page.add(
+    "mufakat_ledger_suspicions_total",
+    "counter",
+    "Suspicious but unprovable behaviour, by validator and reason.",
+    Array.from(suspicionsOf(service), ([pairs, times]) => [labels(pairs), times]),
+  );
 }
 
 function jsonName(name: string): string {
@@ -233,20 +142,4 @@ function jsonName(name: string): string {
 
 function jsonFigures(group: GroupStatus): Record<string, number> {
   return Object.fromEntries(groupFigures.map(([name, , , read]) => [jsonName(name), read(group)]));
-}
-
-/** Converts a histogram in ms to Prometheus' cumulative buckets in seconds. */
-function samples(name: string, { labels, durationsMs }: Series) {
-  const { bounds, buckets, count, sum } = durationsMs;
-  let below = 0;
-  const cumulative = bounds.map((bound, i) => {
-    below += buckets[i] ?? 0;
-    return { metricName: `${name}_bucket`, labels: { ...labels, le: bound / 1000 }, value: below };
-  });
-  return [
-    ...cumulative,
-    { metricName: `${name}_bucket`, labels: { ...labels, le: "+Inf" }, value: count },
-    { metricName: `${name}_sum`, labels, value: sum / 1000 },
-    { metricName: `${name}_count`, labels, value: count },
-  ];
 }

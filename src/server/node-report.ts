@@ -199,6 +199,7 @@ export function nodeStatistics({
     outstandingOperations: groups.outstandingCount,
     observers,
     fsyncMs: engine.flushMs,
+    replicationMs: engine.replicationMs,
     turnMs: turns.durationMs,
     longestTurnMs: turns.longestMs,
     longTurns: turns.overBudget,

@@ -34,7 +34,7 @@ import { Backups } from "./backups.ts";
 import { NodeCache } from "./cache/node-cache.ts";
 import { openCacheStore, type OpenStore } from "./cache/open-store.ts";
 import { ClusterBootstrap } from "./cluster-bootstrap.ts";
-import { DEFAULT_CACHE, isProtected, type NodeConfiguration } from "./configuration.ts";
+import { DEFAULT_CACHE, DEFAULT_METRICS_QUEUES, isProtected, type NodeConfiguration } from "./configuration.ts";
 import { EngineControlGroup } from "./engine-control-group.ts";
 import { CONTROL_GROUP, groupsOf } from "./group-kinds.ts";
 import { HostedGroups, shardDefinitions } from "./hosted-groups.ts";
@@ -46,6 +46,8 @@ import { logLevelHold } from "./level-log.ts";
 import { LeaderChangeLogger, TurnWarnings, whileRunning } from "./logging.ts";
 import { membersOf } from "./membership.ts";
 import { Metrics } from "./metrics.ts";
+import { redisSource } from "./metrics/queue-sources.ts";
+import { type QueueSource, QueueSurvey } from "./metrics/queue-survey.ts";
 import { nodeStatistics, nodeStatus } from "./node-report.ts";
 import { explainDamage, logRepairEnd, openNodeLog } from "./open-node-log.ts";
 import { logSnapshotEvent, openSnapshots } from "./open-snapshots.ts";
@@ -59,6 +61,7 @@ import { answerStarting, runWithPauses } from "./starting.ts";
 import { StoreAgreement } from "./store-agreement.ts";
 import { ClientPort } from "./tls/client-port.ts";
 import { NodeTls } from "./tls/node-tls.ts";
+import type { OtlpTracer } from "./tracing/otlp-tracer.ts";
 import { commit, version } from "./version.ts";
 
 export interface NodeParts {
@@ -121,6 +124,7 @@ class Node implements RunningNode {
   private readonly opened: (() => void | Promise<void>)[] = [];
   private listensAt: HostPort | undefined;
   private http: HttpServer | undefined;
+  private tracer: OtlpTracer | undefined;
   private started: Started | undefined;
   private stopping: Promise<void> | undefined;
   private groups: HostedGroups | undefined;
@@ -166,6 +170,7 @@ class Node implements RunningNode {
   }
 
   async start(): Promise<void> {
+    this.tracer = await this.openTracer();
     if (this.bootstrap.waitsForCluster) this.listenForClients();
     const directory = await this.bootstrap.openDirectory();
     this.opened.push(() => directory.close());
@@ -208,8 +213,9 @@ class Node implements RunningNode {
     });
     const metrics = new HttpStatistics();
     const counts = redis === undefined ? shards.counts : undefined;
+    const reported = redis === undefined ? shards.metricsSource(engine) : redisSource(redis);
     const access = this.openAccess(directory, group);
-    const app = this.createApp({ group, queues, counts, cache, ledger, access }, backups, metrics, () =>
+    const app = this.createApp({ group, queues, counts, cache, reported, ledger, access }, backups, metrics, () =>
       nodeStatistics({
         engine,
         groups,
@@ -418,6 +424,16 @@ class Node implements RunningNode {
     return queues;
   }
 
+  /** Opened first and so closed last, after the spans of all requests have ended. */
+  private async openTracer(): Promise<OtlpTracer | undefined> {
+    const { tracesUrl, nodeId } = this.configuration;
+    if (tracesUrl === undefined) return undefined;
+    const otlp = await import("./tracing/otlp-tracer.ts");
+    const tracer = new otlp.OtlpTracer(tracesUrl, nodeId, this.parts.log);
+    this.opened.push(() => tracer.close());
+    return tracer;
+  }
+
   private async openCacheBacking({ identity }: DataDirectory): Promise<OpenStore | undefined> {
     const { cache, nodeId } = this.configuration;
     if (cache?.behind === undefined) return undefined;
@@ -530,17 +546,21 @@ class Node implements RunningNode {
     return http;
   }
 
-  private readonly internalError = (error: unknown, route = ""): void =>
-    this.parts.log.error({ error: String(error), route }, "internal error");
+  private readonly internalError = (error: unknown, route = "", traceId?: string): void =>
+    this.parts.log.error({ error: String(error), route, trace_id: traceId }, "internal error");
 
   private createApp(
     served: Pick<Started, "group" | "queues" | "cache"> &
-      Pick<QueueShards, "counts"> & { ledger: LedgerService | undefined; access: AccessGate | undefined },
+      Pick<QueueShards, "counts"> & {
+        reported: QueueSource;
+        ledger: LedgerService | undefined;
+        access: AccessGate | undefined;
+      },
     backups: Backups,
     statistics: HttpStatistics,
     nodeFigures: () => ReturnType<typeof nodeStatistics>,
   ): ReturnType<CreateApplication> {
-    const { advertise, hostNames = [], listen } = this.configuration;
+    const { advertise, hostNames = [], listen, metricsQueues = DEFAULT_METRICS_QUEUES } = this.configuration;
     const { group, queues, counts, ledger, access } = served;
     const opened = (close: () => void): void => void this.opened.push(close);
     const audit = openAudit(this.configuration, { access, ledger, log: this.parts.log, opened });
@@ -559,6 +579,8 @@ class Node implements RunningNode {
         statistics: nodeFigures,
         http: statistics,
         queues: counts,
+        queueSurvey: metricsQueues === 0 ? undefined : new QueueSurvey(served.reported, metricsQueues),
+        spans: this.tracer?.counts,
         denials: access?.denials,
         audit,
       }),
@@ -567,6 +589,9 @@ class Node implements RunningNode {
       status: group.status,
       allowedHosts: [advertise.host, listen.host, ...hostNames, ...this.clientPort.hosts],
       onInternalError: this.internalError,
+      onTracedError: (code, route, traceId) =>
+        this.parts.log.debug({ code, route, trace_id: traceId }, "request failed"),
+      tracer: this.tracer,
     });
   }
 

@@ -158,7 +158,9 @@ describe.concurrent("the connection", () => {
     const slow = await unreadSocket(nodes.url("node3"), reads);
     const stalled = await unreadSocket(nodes.url("node3"), reads);
     const page = async () => (await fetch(`${nodes.url("node3")}/metrics`)).text();
-    await eventually(async () => (await page()).includes('route="cache.read",status="200"} 80'), { what: "the reads" });
+    await eventually(async () => (await page()).includes('"cache.read",transport="connection",status="200"} 80'), {
+      what: "the reads",
+    });
     slow.resume();
     await eventually(() => slow.bytesRead > 40_000_000, { what: "every reply" });
     const isClosed = async () => (await metric("node3", "connections_rejected_total")) === 1;

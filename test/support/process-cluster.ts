@@ -375,7 +375,7 @@ export class ProcessCluster implements AsyncDisposable {
 export function cleanEnvironment(): Record<string, string> {
   const kept: Record<string, string> = {};
   for (const [name, value] of Object.entries(process.env)) {
-    if (value !== undefined && !/^(MUFAKAT_|PORT$|NODE_ID$|ALL_NODES$|REDIS_)/.test(name)) kept[name] = value;
+    if (value !== undefined && !/^(MUFAKAT_|PORT$|NODE_ID$|ALL_NODES$|REDIS_|OTEL_)/.test(name)) kept[name] = value;
   }
   return kept;
 }

@@ -1,6 +1,6 @@
 import { FEATURE_LEVEL, LEDGER_LEVEL } from "../../kernel/feature-level.ts";
 import { limits } from "../../kernel/limits.ts";
-import { DEFAULT_CACHE, DEFAULT_IDLE_SECONDS } from "../../server/configuration.ts";
+import { DEFAULT_CACHE, DEFAULT_IDLE_SECONDS, DEFAULT_METRICS_QUEUES } from "../../server/configuration.ts";
 import { logFormats, logLevels } from "../log.ts";
 
 /**
@@ -28,6 +28,22 @@ export type SettingDefinition = { readonly brief: string } & (
 );
 
 export type SettingDefinitions = Readonly<Record<string, SettingDefinition>>;
+
+const monitoring = {
+  metricsQueues: {
+    type: "integer",
+    placeholder: "N",
+    minimum: 0,
+    maximum: 1_000,
+    default: DEFAULT_METRICS_QUEUES,
+    brief: "Queues with metrics of their own, 0 to 1000 (default 100)",
+  },
+  otlpEndpoint: {
+    type: "text",
+    placeholder: "URL",
+    brief: "OTLP/HTTP collector for traces (default: OTEL_* variables, else none)",
+  },
+} as const;
 
 const times = {
   heartbeatMs: {
@@ -252,6 +268,7 @@ export const nodeSettings = {
   chaos,
   insecure: { type: "switch", brief: "Allow non-loopback addresses without TLS and tokens" },
   ...times,
+  ...monitoring,
   logFormat: {
     type: "choice",
     placeholder: "FORMAT",
@@ -291,6 +308,7 @@ export const clusterSettings = {
   },
   chaos,
   ...times,
+  ...monitoring,
   logFormat: {
     type: "choice",
     placeholder: "FORMAT",

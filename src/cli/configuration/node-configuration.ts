@@ -22,6 +22,7 @@ import { didYouMean } from "./nearest.ts";
 import { readSecurity } from "./security.ts";
 import { findVariable, type Setting, type SettingFlags, type Settings } from "./settings.ts";
 import { readCache, readRedis, redisSetting } from "./stores.ts";
+import { readTraceExport } from "./trace-export.ts";
 import { checkWorkingDirectory } from "./working-directory.ts";
 
 /** The flags of `serve` that configure the node. */
@@ -71,6 +72,7 @@ export function nodeConfiguration(flags: NodeFlags, environment: Environment): C
   const cause = insecure ? undefined : beyondLoopback(listen, peerListen, members, settings);
   const exposure = cause === undefined ? undefined : { cause, nodes: members ?? new Map([[nodeId, peerAddress]]) };
   const security = readSecurity(settings, nodeId, exposure, environment);
+  const traces = readTraceExport(settings.find("otlpEndpoint"), environment);
   const configuration: NodeConfiguration = {
     nodeId,
     clusterName,
@@ -91,13 +93,15 @@ export function nodeConfiguration(flags: NodeFlags, environment: Environment): C
     ...readHoldLevel(settings, security),
     insecure,
     ...readTimes(settings),
+    ...(settings.find("metricsQueues") && { metricsQueues: settings.integer("metricsQueues") }),
+    ...(traces.url !== undefined && { tracesUrl: traces.url }),
   };
   return {
     configuration,
     configurationFile,
     logFormat: settings.choice("logFormat"),
     logLevel: settings.choice("logLevel") ?? "info",
-    notices: notices(configuration, environment),
+    notices: [...notices(configuration, environment), ...traces.notices],
   };
 }
 

@@ -14,7 +14,8 @@ export interface TraceExport {
  *
  * @throws {StartError} if the node's own setting is invalid
  */
-export function readTraceExport(own: Setting | undefined, environment: Environment): TraceExport {
+export function readTraceExport(setting: Setting | undefined, environment: Environment): TraceExport {
+  const own = setting?.text === "" ? undefined : setting;
   const find = (name: string): Setting | undefined => findVariable(environment, `OTEL_${name}`);
   const off = (why: string): TraceExport => ({ notices: [`Tracing is off: ${why}`] });
   if (own !== undefined && !isHttp(own)) throw new StartError(notHttp(own));

@@ -87,6 +87,8 @@ function sharedInputs(settings: ClusterSettings): string[] {
     "cacheStore",
     "cacheStaleIfError",
     "cacheAbsentTtl",
+    "metricsQueues",
+    "otlpEndpoint",
   ] as const) {
     const setting = settings.find(flag);
     if (setting !== undefined) inputs.push(`--${kebabCase(flag)}`, setting.text);

@@ -20,6 +20,7 @@ import type { LedgerService } from "../ledger/ledger-service.ts";
 import { statusOf } from "../ledger/status.ts";
 import { clientText } from "../ledger/texts.ts";
 import type { HandlerTools, Register } from "./handler.ts";
+import { asStep } from "../tracing/trace.ts";
 
 /** Legacy names of Byzantine behaviours. */
 const ALIASES: Readonly<Record<string, string>> = { conflicting_prepare: "twoFacedVoter", invalid_signature: "forger" };
@@ -42,7 +43,10 @@ export function ledgerOperations(register: Register, { group, ledger, dial = dia
     if (bytes.length > limits.maxLedgerOperationBytes) {
       throw new ApiError("too_large", { details: { max_bytes: limits.maxLedgerOperationBytes } });
     }
-    const proof = await service.submit({ operation: bytes, client: clientOf(client, key, signature), timestamp });
+    const proof = await asStep(
+      "pbft.commit",
+      service.submit({ operation: bytes, client: clientOf(client, key, signature), timestamp }),
+    );
     return { status: "executed" as const, ...certified(service, proof) };
   });
 

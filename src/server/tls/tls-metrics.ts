@@ -1,5 +1,3 @@
-import { Counter, type Registry } from "prom-client";
-import { REFUSAL_REASONS } from "../../io/peer-options.ts";
 import type { Figure, MetricsSources } from "../metric-figures.ts";
 
 const tlsFigures: readonly Figure[] = [
@@ -42,18 +40,4 @@ const outsideFigures: readonly Figure[] = [
 export function certificateFigures({ group }: MetricsSources): readonly Figure[] {
   const { tls, clientPort } = group.status();
   return [...(tls === undefined ? [] : tlsFigures), ...(clientPort?.outside === undefined ? [] : outsideFigures)];
-}
-
-export function registerPeerRefusals(registry: Registry, { statistics }: MetricsSources): void {
-  new Counter({
-    name: "mufakat_peer_refusals_total",
-    help: "Peer connections that this node refused, dialed or accepted.",
-    labelNames: ["reason"],
-    registers: [registry],
-    collect() {
-      const { peerRefusals } = statistics();
-      this.reset();
-      for (const reason of REFUSAL_REASONS) this.inc({ reason }, peerRefusals?.[reason] ?? 0);
-    },
-  });
 }

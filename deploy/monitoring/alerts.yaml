@@ -1,0 +1,182 @@
+# Prometheus alert rules. docs/operations.md says what to do about each alert.
+# They expect one scrape job per cluster, with "mufakat" in its name.
+groups:
+  - name: mufakat
+    rules:
+      - alert: MufakatNodeDown
+        expr: up{job=~".*mufakat.*"} == 0
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: "Prometheus cannot scrape {{ $labels.instance }}."
+      - alert: MufakatNoLeader
+        expr: max by (job, group) (mufakat_raft_is_leader) == 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "Group {{ $labels.group }} has no leader."
+      - alert: MufakatUnderReplicated
+        expr: max by (job, group) (mufakat_replicas_in_sync) < max by (job, group) (mufakat_replicas_wanted)
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "Group {{ $labels.group }} has too few replicas in sync."
+      - alert: MufakatMembersUnreached
+        expr: mufakat_members_unreached > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} cannot reach every member."
+      - alert: MufakatFrequentElections
+        expr: sum by (job) (increase(mufakat_raft_elections_total[10m])) > 3
+        for: 30m
+        labels: { severity: warning }
+        annotations:
+          summary: "Nodes keep starting elections."
+      - alert: MufakatShardLost
+        expr: max by (job, group) (mufakat_shard_lost) > 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "Queue shard {{ $labels.group }} has lost its majority."
+      - alert: MufakatGroupStopped
+        expr: mufakat_group_stopped > 0
+        labels: { severity: critical }
+        annotations:
+          summary: "Group {{ $labels.group }} has stopped on {{ $labels.instance }}."
+      - alert: MufakatDiskFull
+        expr: mufakat_disk_full > 0
+        labels: { severity: critical }
+        annotations:
+          summary: "The disk of {{ $labels.instance }} is full."
+      - alert: MufakatDiskDamaged
+        expr: max by (job, instance) (mufakat_repairs_total > 0 or mufakat_repairing > 0 or mufakat_snapshots_damaged > 0)
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} found damaged data at startup."
+      - alert: MufakatSlowDisk
+        expr: histogram_quantile(0.99, rate(mufakat_log_fsync_seconds_bucket[5m])) > 0.1
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "The p99 of fdatasync on {{ $labels.instance }} is above 100 ms."
+      - alert: MufakatSlowReplication
+        expr: histogram_quantile(0.99, rate(mufakat_replication_duration_seconds_bucket[5m])) > 0.5
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "The p99 of replication on {{ $labels.instance }} is above 500 ms."
+      - alert: MufakatLongTurns
+        expr: sum by (job, instance) (rate(mufakat_engine_long_turns_total[5m])) > 1
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "The loop of {{ $labels.instance }} often exceeds its time budget."
+      - alert: MufakatSnapshotsFailing
+        expr: increase(mufakat_snapshots_failed_total[30m]) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} failed to take a snapshot."
+      - alert: MufakatServerErrors
+        expr: sum by (job) (rate(mufakat_requests_total{status=~"5..",operation!~"node.*"}[5m])) / sum by (job) (rate(mufakat_requests_total{operation!~"node.*"}[5m])) > 0.05
+        for: 5m
+        labels: { severity: critical }
+        annotations:
+          summary: "More than 5% of requests fail."
+      - alert: MufakatQueueStalled
+        expr: max by (job, queue) (mufakat_queue_oldest_ready_age_seconds unless mufakat_queue_paused == 1) > 900
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "Queue {{ $labels.queue }} has a ready message older than 15 minutes."
+      - alert: MufakatDeadLetters
+        expr: max by (job, queue) (mufakat_queue_dead_messages) > 0
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "Queue {{ $labels.queue }} has dead letters."
+      - alert: MufakatQueuesOmitted
+        expr: max by (job) (mufakat_queues_omitted) > 0
+        for: 1h
+        labels: { severity: info }
+        annotations:
+          summary: "Some queues have no metrics."
+      - alert: MufakatQueuesUnreadable
+        expr: mufakat_queue_survey_success == 0
+        for: 5m
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.instance }} cannot read its queues."
+      - alert: MufakatLedgerNoQuorum
+        expr: max by (job) (mufakat_ledger_validators_reached - mufakat_ledger_validators_needed) < 0
+        for: 2m
+        labels: { severity: critical }
+        annotations:
+          summary: "The ledger has no quorum."
+      - alert: MufakatLedgerEquivocation
+        expr: max by (job) (mufakat_ledger_liars) > 0
+        labels: { severity: critical }
+        annotations:
+          summary: "A validator signed conflicting messages."
+      - alert: MufakatLedgerNotSigning
+        expr: mufakat_ledger_signs == 0
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} only observes the ledger."
+      - alert: MufakatLedgerViewChanges
+        expr: max by (job) (changes(mufakat_ledger_view[10m])) > 2
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "The ledger keeps changing its primary."
+      - alert: MufakatCertificateExpiring
+        expr: mufakat_certificate_expiry_timestamp_seconds - time() < 14 * 86400
+        labels: { severity: warning }
+        annotations:
+          summary: "The certificate of {{ $labels.instance }} expires within 14 days."
+      - alert: MufakatClientCertificateExpiring
+        expr: mufakat_client_certificate_expiry_timestamp_seconds - time() < 14 * 86400
+        labels: { severity: warning }
+        annotations:
+          summary: "The --client-cert of {{ $labels.instance }} expires within 14 days."
+      - alert: MufakatCaExpiring
+        expr: min by (job) (mufakat_ca_expiry_timestamp_seconds) - time() < 60 * 86400
+        labels: { severity: warning }
+        annotations:
+          summary: "The CA certificate expires within 60 days."
+      - alert: MufakatCertificateNotLoaded
+        expr: mufakat_certificate_file_unusable + mufakat_certificate_restart_needed > 0
+        for: 30m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} does not use its new certificate."
+      - alert: MufakatAccessDenials
+        expr: sum by (job, reason) (rate(mufakat_access_denials_total[5m])) > 1
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "Nodes keep denying requests: {{ $labels.reason }}."
+      - alert: MufakatAuditFailing
+        expr: mufakat_audit_failing > 0 or increase(mufakat_audit_lost_total[15m]) > 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.instance }} cannot write its audit log."
+      - alert: MufakatAuditDamaged
+        expr: mufakat_audit_damaged > 0
+        labels: { severity: critical }
+        annotations:
+          summary: "The audit log of {{ $labels.instance }} was edited or damaged."
+      - alert: MufakatAuditUnanchored
+        expr: mufakat_audit_unanchored > 0 and changes(mufakat_ledger_entries_total[15m]) == 0
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "The audit log of {{ $labels.instance }} is not reaching the ledger."
+      - alert: MufakatSpansDropped
+        expr: rate(mufakat_trace_spans_exported_total[10m]) < 0.9 * rate(mufakat_trace_spans_total[10m])
+        for: 15m
+        labels: { severity: info }
+        annotations:
+          summary: "{{ $labels.instance }} drops more than 10% of its spans."

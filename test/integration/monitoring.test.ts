@@ -1,0 +1,167 @@
+import { afterAll, beforeAll, expect, test } from "bun:test";
+import { readFileSync } from "node:fs";
+import { join } from "node:path";
+import grafana from "../../deploy/monitoring/grafana.json" with { type: "json" };
+import { connect } from "../../src/client/connect.ts";
+import { bearerHeaders } from "../../src/server/access/secret.ts";
+import { eventually } from "../support/eventually.ts";
+import { freePorts } from "../support/free-ports.ts";
+import { type Sample, samplesOf, valuesOf } from "../support/metrics-text.ts";
+import { MockCollector } from "../support/mock-collector.ts";
+import { ProcessCluster } from "../support/process-cluster.ts";
+import { hasRedisServer, RedisServer } from "../support/redis-server.ts";
+
+const read = (path: string): string => readFileSync(join(import.meta.dir, "../..", path), "utf8");
+const { groups } = Bun.YAML.parse(read("deploy/monitoring/alerts.yaml")) as {
+  groups: { rules: { alert: string; expr: string; annotations: { summary: string } }[] }[];
+};
+const rules = groups.flatMap((group) => group.rules);
+const HOSTILE = `<b>"} 1 \\n 😀${"x".repeat(480)}`;
+const READY = "mufakat_queue_ready_messages";
+const AGE = "mufakat_queue_oldest_ready_age_seconds";
+
+const collector = new MockCollector();
+let nodes: ProcessCluster;
+
+beforeAll(async () => {
+  const flags = ["--otlp-endpoint", collector.url];
+  nodes = await ProcessCluster.start({
+    size: 3,
+    ledger: true,
+    peerTls: "require",
+    tokens: "require",
+    flags,
+    startOnly: [],
+  });
+  for (const id of nodes.ids) {
+    const pem = join(nodes.keys, `${id}.tls.pem`);
+    nodes.startNode(id, {
+      "--client-tls": "accept",
+      "--tls-port": String(freePorts(1)[0]),
+      "--client-cert": pem,
+      "--client-key": pem,
+    });
+  }
+  for (const id of nodes.ids) await nodes.ready(id);
+  for (const transport of ["http", "connection"] as const) {
+    await using cluster = connect(nodes.url("node1"), { transport, token: nodes.adminToken });
+    for (const queue of ["orders", HOSTILE]) await cluster.queue(queue).publish(1);
+  }
+}, 120_000);
+
+afterAll(async () => {
+  await nodes[Symbol.asyncDispose]();
+  await collector[Symbol.asyncDispose]();
+});
+
+async function scrape(cluster: ProcessCluster, token = cluster.adminToken): Promise<Sample[]> {
+  const pages = cluster.ids.map(async (id) =>
+    (await fetch(`${cluster.url(id)}/metrics`, { headers: bearerHeaders(token) })).text(),
+  );
+  return (await Promise.all(pages)).flatMap(samplesOf);
+}
+
+/** Waits out elections, during which a shard's queues have no series. */
+function scrapeWith(queues: number, cluster = nodes, token?: string): Promise<Sample[]> {
+  const probe = () => scrape(cluster, token).then((samples) => valuesOf(samples, READY).length === queues && samples);
+  return eventually(probe, { what: `${queues} series of backlogs` });
+}
+
+function metricsIn(text: string): string[] {
+  return text.match(/\b(mufakat|process)_\w+/g) ?? [];
+}
+
+/** The labels that a query selects or groups by, or that its template prints, apart from those that Prometheus adds. */
+function labelsIn(text: string): string[] {
+  const found = text.matchAll(/(\w+)(?:=~?|![=~])"|by \(([^)]*)\)|\{\{ ?(?:\$labels\.)?(\w+)/g);
+  return [...found]
+    .flatMap((match) => match.slice(1).join("").split(", "))
+    .filter((label) => label !== "job" && label !== "instance");
+}
+
+test("every metric and label of the alerts, the dashboard and the manual exists", async () => {
+  const samples = await scrapeWith(2);
+  const queries = [
+    ...rules.map(({ expr, annotations }) => `${expr} ${annotations.summary}`),
+    ...grafana.panels.flatMap(({ targets = [] }) => targets.map((target) => Object.values(target).join(" "))),
+    ...grafana.templating.list.map(({ query }) => query),
+  ];
+  expect(queries.flatMap(labelsIn)).toContainValues(["le", "status", "queue", "reason"]);
+  for (const query of queries) {
+    for (const metric of metricsIn(query)) {
+      const sample = samples.find(({ name }) => name === metric);
+      expect(sample, metric).toBeDefined();
+      expect(
+        labelsIn(query).filter((label) => !(label in sample!.labels)),
+        query,
+      ).toEqual([]);
+    }
+  }
+  const names = new Set(samples.map(({ name }) => name.replace(/_bucket$/, "")));
+  expect(metricsIn(read("docs/monitoring.md")).filter((name) => !names.has(name))).toEqual([]);
+});
+
+test("every alert has a line in the runbook", () => {
+  const lines = read("docs/operations.md").matchAll(/^\| `(Mufakat\w+)` \| .+ \|$/gm);
+  expect([...lines].map(([, alert]) => alert)).toEqual(rules.map(({ alert }) => alert));
+});
+
+test("one node reports each queue, and only to tokens with a grant", async () => {
+  const samples = await scrapeWith(2);
+  expect(valuesOf(samples, READY, { queue: HOSTILE })).toEqual([2]);
+  expect(valuesOf(samples, AGE, { queue: "orders" })[0]).toBeWithin(0.001, 600);
+  await using cluster = connect(nodes.url("node1"), { token: nodes.adminToken });
+  const { token } = await cluster.call("tokens.create", { role: "reader", allow: ["queues:ord*"] });
+  expect(valuesOf(await scrapeWith(1, nodes, token), READY, { queue: "orders" })).toEqual([2]);
+});
+
+test("histograms cover both transports and replication", async () => {
+  const samples = await scrape(nodes);
+  for (const transport of ["http", "connection"]) {
+    expect(
+      valuesOf(samples, "mufakat_request_duration_seconds_count", { operation: "queues.publishBatch", transport }),
+    ).not.toBeEmpty();
+  }
+  expect(
+    valuesOf(samples, "mufakat_replication_duration_seconds_count").reduce((a, b) => a + b),
+  ).toBeGreaterThanOrEqual(4);
+});
+
+test.each([
+  ["text/plain;q=0.5,application/openmetrics-text;version=1.0.0", true],
+  ["application/openmetrics-text;q=0.2,text/plain", false],
+  ["application/openmetrics-text;q=0", false],
+])("Accept: %s gets its format, with conventional names", async (accept, isOpen) => {
+  const reply = await fetch(`${nodes.url("node1")}/metrics`, {
+    headers: { accept, ...bearerHeaders(nodes.adminToken) },
+  });
+  const text = await reply.text();
+  expect(reply.headers.get("content-type")).toStartWith(isOpen ? "application/openmetrics-text" : "text/plain");
+  expect(text.endsWith("\n# EOF\n")).toBe(isOpen);
+  expect(text).not.toMatch(/\n\n|# HELP .*["\\]/);
+  const families = [...text.matchAll(/^# TYPE (\w+) (\w+)$/gm)];
+  expect(new Set(families.map(([, name]) => name)).size).toBe(families.length);
+  for (const [, name = "", type] of families) {
+    expect(name.endsWith("_total"), name).toBe(type === "counter" && !isOpen);
+    expect(name).not.toMatch(/_(ms|us|mib|count|sum|bucket)(_total)?$/);
+  }
+});
+
+test.if(hasRedisServer("queue metrics on Redis"))(
+  "Redis queues are reported up to the limit, and vanish with Redis",
+  async () => {
+    await using redis = await RedisServer.start();
+    await using alone = await ProcessCluster.start({
+      size: 1,
+      flags: ["--queue-store", "redis", "--redis", redis.url, "--metrics-queues", "2"],
+    });
+    await using cluster = connect(alone.url("node1"));
+    for (const queue of [HOSTILE, "small", "large", "large"]) await cluster.queue(queue).publish(1);
+    const samples = await scrapeWith(2, alone);
+    expect(valuesOf(samples, READY, { queue: "large" })).toEqual([2]);
+    expect(valuesOf(samples, AGE, { queue: HOSTILE })[0]).toBeWithin(0.001, 600);
+    expect(valuesOf(samples, "mufakat_queues_omitted")).toEqual([1]);
+    await redis.kill();
+    expect(valuesOf(await scrapeWith(0, alone), "mufakat_queue_survey_success")).toEqual([0]);
+  },
+);

@@ -7,9 +7,12 @@ services:
       context: ..
       dockerfile: deploy/Dockerfile
     environment:
-      # There is no TLS yet, so non-loopback addresses need this opt-in. Any container on this network can take locks
-      # and impersonate a node: keep the network private.
-      MUFAKAT_INSECURE: "1"
+      # Nodes require TLS and tokens. Set these only while moving a cluster that has neither (docs/deployment.md).
+      MUFAKAT_INSECURE: ${MUFAKAT_INSECURE:-}
+      MUFAKAT_PEER_TLS: ${MUFAKAT_PEER_TLS:-}
+      MUFAKAT_CLIENT_TLS: ${MUFAKAT_CLIENT_TLS:-}
+      MUFAKAT_TLS_PORT: ${MUFAKAT_TLS_PORT:-}
+      MUFAKAT_TOKENS: ${MUFAKAT_TOKENS:-}
     # Restarts a crashed node. After `docker kill` or `docker stop`, it stays down until `up -d`.
     restart: unless-stopped
     # Leaves time to transfer leadership and shut down.

@@ -1,9 +1,13 @@
 # Three nodes on three machines, each with its own volume:
 #
+#   mufakat init keys --names mufakat,mufakat.default.svc,mufakat.default.svc.cluster.local \
+#     --nodes mufakat-0=mufakat-0.mufakat-nodes:9001,mufakat-1=mufakat-1.mufakat-nodes:9001,mufakat-2=mufakat-2.mufakat-nodes:9001
+#   kubectl create secret generic mufakat --from-file=keys/access.json \
+#     --from-file=keys/mufakat-0.tls.pem --from-file=keys/mufakat-1.tls.pem --from-file=keys/mufakat-2.tls.pem
 #   kubectl apply -f deploy/kubernetes.yaml
 #
-# Push the image to your registry and set its name below. In-cluster clients use http://mufakat:8001.
-# See docs/deployment.md for adding nodes.
+# Replace `default` with your namespace. Push the image to your registry and set its name below. In-cluster clients use
+# https://mufakat:8001 with keys/ca.pem and a token. See docs/deployment.md for adding nodes.
 
 # Balances client requests over the ready nodes.
 apiVersion: v1
@@ -40,7 +44,7 @@ spec:
   selector:
     matchLabels: { app.kubernetes.io/name: mufakat }
 ---
-# There is no TLS yet, so only nodes may reach the peer port. To reach the client port, a pod or its namespace needs
+# Only nodes may reach the peer port. To reach the client port, a pod or its namespace needs
 # the label `mufakat-client: "true"`:
 #
 #   kubectl label namespace monitoring mufakat-client=true
@@ -113,8 +117,7 @@ spec:
             # Accepted host names. Each is also accepted with the suffix `.svc` or `.svc.cluster.local`.
             - name: MUFAKAT_HOSTS
               value: "mufakat,mufakat.$(NAMESPACE),$(MUFAKAT_ID).mufakat-nodes.$(NAMESPACE)"
-            # The network policy above restricts access.
-            - { name: MUFAKAT_INSECURE, value: "1" }
+            - { name: MUFAKAT_TLS, value: /etc/mufakat/tls.pem }
           # Keep serving until services and load balancers have dropped the pod. Needs Kubernetes 1.30.
           lifecycle:
             preStop: { sleep: { seconds: 5 } }
@@ -124,16 +127,16 @@ spec:
           # A node is live if it answers, even while loading data, and ready if it has a leader. An election must not
           # cause a restart.
           startupProbe:
-            httpGet: { path: /healthz, port: clients }
+            httpGet: { path: /healthz, port: clients, scheme: HTTPS }
             periodSeconds: 1
             failureThreshold: 120
           livenessProbe:
-            httpGet: { path: /healthz, port: clients }
+            httpGet: { path: /healthz, port: clients, scheme: HTTPS }
             periodSeconds: 10
             timeoutSeconds: 5
             failureThreshold: 6
           readinessProbe:
-            httpGet: { path: /readyz, port: clients }
+            httpGet: { path: /readyz, port: clients, scheme: HTTPS }
             periodSeconds: 2
             timeoutSeconds: 2
           resources:
@@ -145,6 +148,12 @@ spec:
             capabilities: { drop: [ALL] }
           volumeMounts:
             - { name: data, mountPath: /var/lib/mufakat }
+            # The container sees only its own key. Such mounts are not updated, so restart the pods after a renewal.
+            - { name: keys, mountPath: /etc/mufakat/tls.pem, subPathExpr: $(MUFAKAT_ID).tls.pem, readOnly: true }
+            - { name: keys, mountPath: /etc/mufakat/access.json, subPath: access.json, readOnly: true }
+      volumes:
+        # 288 is mode 0440. The files belong to root and to the fsGroup.
+        - { name: keys, secret: { secretName: mufakat, defaultMode: 288 } }
   volumeClaimTemplates:
     - metadata:
         name: data

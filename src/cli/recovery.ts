@@ -154,6 +154,11 @@ function foundedText(
     command(nodeId, path, formatHostPort(listen)),
     "Then start the others, each with its own empty --data:",
     command(nodeId === "node2" ? "node1" : "node2", "DIR", "HOST:PORT", "--join", `http://${join}`),
+    ...(adminToken === undefined
+      ? []
+      : [
+          "Add each node's settings for TLS and tokens. --join needs the new token in MUFAKAT_TOKEN, and https:// under TLS.",
+        ]),
     "",
   ]
     .map(printable)

@@ -1,4 +1,4 @@
-/** Starts the Compose files in deploy/ with an image of the built executable, and tests them over HTTP. */
+/** Starts the Compose files in deploy/ with an image of the built executable, and tests them over HTTPS. */
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import { buildImage } from "../../deploy/build-image.ts";
 import { ComposeProject, hasCompose } from "../support/compose.ts";
@@ -8,7 +8,7 @@ import { type NodeClient, success } from "../support/node-client.ts";
 
 const available = hasDocker() && hasCompose();
 if (!available) {
-  console.warn("SKIPPED test/integration/compose.test.ts: it needs a Docker daemon and docker-compose.");
+  console.warn("SKIPPED test/integration/compose.test.ts: it needs root, a Docker daemon and docker-compose.");
 }
 
 const IMAGE = `mufakat-test/compose:${process.pid}`;
@@ -21,6 +21,7 @@ describe.skipIf(!available)("Compose brings up", () => {
 
   test("three nodes that restart after a crash, and two more that join the running cluster", async () => {
     await using project = new ComposeProject("compose.yaml", IMAGE);
+    await project.init("node4", "node5");
     const startMs = performance.now();
     await project.run("up", "--detach");
     await firstLock(project.client(1));
@@ -38,6 +39,9 @@ describe.skipIf(!available)("Compose brings up", () => {
     await project.run("kill", "node3");
     expect((await project.state("node3")).health).toBe("exited");
     expect(success(await project.client(2).inspect("orders")).owners).toEqual(["a"]);
+    expect((await project.client(2).call("GET", "/locks", { headers: { authorization: "" } })).status).toBe(401);
+    const created = await project.client(1).call<{ token: string }>("POST", "/tokens", { body: { role: "admin" } });
+    project.variables = { JOIN_TOKEN: success(created).token };
     await project.run("--profile", "five", "up", "--detach");
     await project.healthy(5);
     const members = async () => {
@@ -56,6 +60,7 @@ describe.skipIf(!available)("Compose brings up", () => {
     "%s: %i nodes that grant a lock and deliver a message",
     async (file, nodes, services, durability) => {
       await using project = new ComposeProject(file, IMAGE);
+      await project.init();
       await project.run("up", "--detach");
       await project.healthy(services);
       await firstLock(project.client(nodes));
@@ -75,9 +80,6 @@ describe.skipIf(!available)("Compose brings up", () => {
       const entry = await project.client(2).call("POST", "/pbft/request", { body: { operation: "transfer" } });
       if (file === "compose.redis.yaml") expect(entry.status).toBe(503);
       else expect(success(entry)).toMatchObject({ status: "executed", sequence: 1 });
-      // A second `up` must work: the one-time setup services find their earlier output.
-      await project.run("up", "--detach");
-      await project.healthy(services);
     },
     180_000,
   );

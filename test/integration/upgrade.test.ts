@@ -12,7 +12,7 @@ import { success } from "../support/node-client.ts";
 const available = hasDocker() && hasCompose() && hasEarlierSource();
 if (!available) {
   console.warn(
-    "SKIPPED test/integration/upgrade.test.ts: it needs Docker, docker-compose and the history of this checkout.",
+    "SKIPPED test/integration/upgrade.test.ts: it needs root, Docker, docker-compose and the history of this checkout.",
   );
 }
 
@@ -34,6 +34,8 @@ test.skipIf(!available)(
   "three nodes upgrade from the earlier image under load, and no operation fails",
   async () => {
     await using project = new ComposeProject("compose.yaml", EARLIER);
+    project.variables = { MUFAKAT_INSECURE: "1" };
+    await project.init();
     await project.run("up", "--detach");
     await Promise.all(NODES.map((node) => takesRequests(project, node)));
     const kept = success(await project.client(1).acquire("kept", { owner: "a", ttl: 3_600 }));

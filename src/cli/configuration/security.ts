@@ -71,9 +71,11 @@ function unprotected(settings: NodeSettings, nodeId: string, { cause, nodes }: E
   const path = (name: string): string => shellWord(join(directory, name));
   const list = shellWord([...nodes].map(([id, address]) => `${id}=${formatHostPort(address)}`).join(","));
   const file = path(tlsFileName(nodeId));
+  // A node that listens on a wildcard address may not know its public name.
+  const names = isLoopback(nodes.get(nodeId)?.host ?? "") ? " --names HOSTNAME" : "";
   const steps =
     settings.find("join") === undefined
-      ? `Run "mufakat init ${shellWord(directory)} --if-missing --nodes ${list}" once for the cluster, copy ${file} and ${path(ACCESS_FILE)} here, and add "--tls ${file}".`
+      ? `Run "mufakat init ${shellWord(directory)} --if-missing --nodes ${list}${names}" once for the cluster, copy ${file} and ${path(ACCESS_FILE)} here, and add "--tls ${file}".`
       : `Run "mufakat certs issue ${nodeId} --dir ${shellWord(directory)} --names ${nodes.get(nodeId)?.host ?? "HOST"}" where the CA's key is, copy ${file} here, and add "--tls ${file} --token-file FILE" with an admin token.`;
   return new StartError(
     `${cause}, which needs TLS and tokens. ${steps} Commands then need "--ca ${path("ca.pem")} --token-file ${path("admin.token")}". ` +

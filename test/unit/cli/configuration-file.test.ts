@@ -218,7 +218,7 @@ describe("a configuration file is refused for", () => {
     [
       "an address beyond loopback",
       'listen = "0.0.0.0:1"',
-      /^listen in FILE:1 opens 0\.0\.0\.0:1 to other machines: .*--insecure/,
+      /^listen in FILE:1 opens 0\.0\.0\.0:1 to other machines, .*--insecure/,
     ],
     ["peers as text", 'peers = "a=b:1"', /^peers in FILE:1 must be a table of ids with one address each/],
     [

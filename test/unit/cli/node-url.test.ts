@@ -16,7 +16,7 @@ describe("the address of a node", () => {
     expect(parseUrl(text, "--url")).toBe(origin);
   });
 
-  test.each(["nonsense", "", "127.0.0.1:99999", "ftp://127.0.0.1:8001", "https://127.0.0.1:8001", "8001"])(
+  test.each(["nonsense", "", "127.0.0.1:99999", "ftp://127.0.0.1:8001", "wss://127.0.0.1:8001", "8001"])(
     "is not %p",
     (text) => expect(() => parseUrl(text, "--url")).toThrow(/^--url must /),
   );

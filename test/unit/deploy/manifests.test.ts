@@ -1,12 +1,13 @@
 /** Checks the files in deploy/ without deploying them: they must be well-formed and match the program's settings. */
 import { describe, expect, test } from "bun:test";
-import { mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { chmodSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import packageJson from "../../../package.json" with { type: "json" };
 import { createGuard } from "../../../routes/guard.ts";
 import { nodeVariables } from "../../../src/cli/configuration/node-configuration.ts";
 import { cli } from "../../support/cli-context.ts";
 import { projectRoot } from "../../support/source-files.ts";
+import { temporaryDirectory } from "../../support/temporary-directory.ts";
 
 const deploy = (name: string) => readFileSync(join(projectRoot, "deploy", name), "utf8");
 
@@ -90,14 +91,51 @@ describe("deploy/kubernetes.yaml", () => {
     }
   });
 
-  test("gives each node a valid configuration", async () => {
+  test("gives each node a valid configuration with the keys that its header creates", async () => {
+    using keys = temporaryDirectory();
+    const flags = [...deploy("kubernetes.yaml").matchAll(/--(?:names|nodes) \S+/g)].flatMap(([flag]) =>
+      flag.split(" "),
+    );
+    expect((await cli(["init", keys.path, ...flags])).code).toBe(0);
     expect(image).toBe(`mufakat:${packageJson.version}`);
     for (let node = 0; node < set.spec.replicas; node++) {
       const variables = variablesOf({ "metadata.name": `mufakat-${node}`, "metadata.namespace": "default" });
-      const environment = { ...variables, MUFAKAT_LISTEN: "[::]:8001", MUFAKAT_PEER_LISTEN: "[::]:9001" };
+      const own = `mufakat-${node}.tls.pem`;
+      expect(deploy("kubernetes.yaml")).toContain(`--from-file=keys/${own}`);
+      expect(deploy("kubernetes.yaml")).toContain(
+        `mountPath: ${variables["MUFAKAT_TLS"]}, subPathExpr: $(MUFAKAT_ID).tls.pem`,
+      );
+      chmodSync(join(keys.path, own), Number(/defaultMode: (\d+)/.exec(deploy("kubernetes.yaml"))?.[1]));
+      const environment = {
+        ...variables,
+        MUFAKAT_TLS: join(keys.path, own),
+        MUFAKAT_LISTEN: "[::]:8001",
+        MUFAKAT_PEER_LISTEN: "[::]:9001",
+      };
       const { code, stdout, stderr } = await cli(["serve", "--check"], { environment });
       expect({ code, stderr }).toEqual({ code: 0, stderr: "" });
       expect(stdout).toContain("quorum    2 of 3");
+    }
+  });
+});
+
+describe("as shipped", () => {
+  const composeFiles = ["compose.yaml", "compose.four.yaml", "compose.five.yaml", "compose.redis.yaml"];
+
+  test.each([...composeFiles, "compose.node.yaml", "kubernetes.yaml", "mufakat.service", "Dockerfile"])(
+    "%s is not insecure, and gives no node the CA's key or the admin token",
+    (name) => {
+      const active = deploy(name)
+        .replaceAll(/#.*/g, "")
+        .replace(/MUFAKAT_INSECURE: \$\{MUFAKAT_INSECURE:-\}/, "");
+      expect(active).not.toMatch(/insecure|ca\.key|admin\.token|httpGet(?!.*HTTPS)/i);
+    },
+  );
+
+  test.each(composeFiles)("%s gives each node only its own keys", (name) => {
+    const { services } = Bun.YAML.parse(deploy(name)) as { services: Record<string, { secrets: string[] }> };
+    for (const [id, { secrets }] of Object.entries(services).filter(([service]) => service !== "redis")) {
+      expect(new Set(secrets.join().match(/node\d/g))).toEqual(new Set([id]));
     }
   });
 });

@@ -27,7 +27,11 @@ export function clusterRun(upstream: Upstream, copies: WeakMap<Request, Request>
     const repeatable = operation.insteadOfKey === undefined && name !== "queues.subscribe";
     // All attempts share one key or one request id, so the operation runs at most once. A node refuses both together.
     const key = idempotencyKey ?? (repeatable && id === undefined ? crypto.randomUUID() : undefined);
-    const headers = key === undefined ? {} : { "Idempotency-Key": key };
+    const traceparent = copy.headers.get("traceparent");
+    const headers = {
+      ...(key !== undefined && { "Idempotency-Key": key }),
+      ...(traceparent !== null && { traceparent }),
+    };
     const reply = await forward(upstream, copy, { name, headers, waitMs: Math.max(timeout, wait), repeatable });
     const bytes = new Uint8Array(await reply.arrayBuffer());
     if (!reply.ok) throw refusalOf(bytes);
@@ -38,7 +42,7 @@ export function clusterRun(upstream: Upstream, copies: WeakMap<Request, Request>
 
 /** The headers that are forwarded with cache requests. */
 const CACHE_HEADERS = [
-  ...["cache-control", "content-type", "if-match", "if-none-match"],
+  ...["cache-control", "content-type", "if-match", "if-none-match", "traceparent"],
   // ↯ Without these, the node would store a partial or compressed body as the whole value instead of rejecting it.
   ...["content-encoding", "content-range"],
 ];

@@ -31,7 +31,14 @@ export interface CallOptions extends RequestOptions {
   readonly onWaiting?: (() => void) | undefined;
 }
 
+/** Wraps a call and its retries. It must invoke `call` once, before any `await`, so that requests keep their order. */
+export type TraceHook = <Result>(
+  operation: OperationName,
+  call: (traceparent?: string) => Promise<Result>,
+) => Promise<Result>;
+
 export interface CallerOptions extends NodeOptions {
+  readonly trace?: TraceHook | undefined;
   readonly timeoutMs?: number | undefined;
   readonly parse?: ((text: string) => unknown) | undefined;
   readonly stringify?: ((value: unknown) => string) | undefined;
@@ -71,10 +78,16 @@ export class Caller {
   }
 
   /** A retry of an operation that waits asks only for the rest of the wait. @throws {MufakatError} */
-  async call<Name extends OperationName>(
+  call<Name extends OperationName>(name: Name, input: Input<Name>, options?: CallOptions): Promise<Output<Name>> {
+    const call = (traceparent?: string): Promise<Output<Name>> => this.run(name, input, options, traceparent);
+    return this.options.trace === undefined ? call() : this.options.trace(name, call);
+  }
+
+  private async run<Name extends OperationName>(
     name: Name,
     given: Input<Name>,
     options: CallOptions = {},
+    traceparent?: string,
   ): Promise<Output<Name>> {
     const { clock, nodes, ids } = this;
     const { signal, idempotencyKey, onWaiting, attemptMs = Infinity, retryMs = Infinity } = options;
@@ -104,7 +117,11 @@ export class Caller {
           if (sequence !== undefined) input = { ...input, request_id: ids.print(sequence) };
           options.onSend?.();
           const timeoutMs = Math.min(budgetMs - elapsedMs, restMs + attemptMs);
-          const output = await node.send({ name, route, input, idempotencyKey, onWaiting }, timeoutMs, signal);
+          const output = await node.send(
+            { name, route, input, idempotencyKey, traceparent, onWaiting },
+            timeoutMs,
+            signal,
+          );
           return output as Output<Name>;
         } catch (cause) {
           const error =

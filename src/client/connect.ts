@@ -1,4 +1,4 @@
-import { Caller } from "./caller.ts";
+import { Caller, type TraceHook } from "./caller.ts";
 import { type Clock, systemClock } from "./clock.ts";
 import { type Cluster, clusterOver } from "./cluster.ts";
 import { MufakatError } from "./errors.ts";
@@ -26,6 +26,8 @@ export interface ConnectOptions {
   readonly parse?: ((text: string) => unknown) | undefined;
   /** Replaces `JSON.stringify` for them. It must return JSON. */
   readonly stringify?: ((value: unknown) => string) | undefined;
+  /** Wraps each call in a span, and supplies its W3C `traceparent`: see docs/monitoring.md. */
+  readonly trace?: TraceHook | undefined;
   readonly fetch?: Fetch | undefined;
   /** For Node 20, which has none of its own: pass the class of the `ws` package. */
   readonly WebSocket?: SocketClass | undefined;

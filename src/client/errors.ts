@@ -23,6 +23,7 @@ export interface ErrorFacts {
   readonly status?: number | undefined;
   readonly details?: Readonly<Record<string, unknown>> | undefined;
   readonly url?: string | undefined;
+  readonly traceId?: string | undefined;
   readonly cause?: unknown;
 }
 
@@ -38,6 +39,8 @@ export class MufakatError extends Error {
   readonly details: Readonly<Record<string, unknown>> | undefined;
   /** The node that returned the error or failed to answer. */
   readonly url: string | undefined;
+  /** The trace that the node's reply named. */
+  readonly traceId: string | undefined;
 
   constructor(
     readonly code: ErrorCode | ClientErrorCode,
@@ -50,6 +53,7 @@ export class MufakatError extends Error {
     this.status = facts.status;
     this.details = facts.details;
     this.url = facts.url;
+    this.traceId = facts.traceId;
   }
 }
 
@@ -60,13 +64,18 @@ export interface Refusal {
   readonly details?: Readonly<Record<string, unknown>>;
   /** The node suggests a retry, as `Retry-After` does over HTTP. */
   readonly retry?: boolean;
+  readonly trace_id?: string;
 }
 
 /** Converts a node's error reply. Only 500 and 504 leave the outcome unknown (rule Q2). */
-export function refusalError(url: string, status: number, { code, message, details, retry }: Refusal): MufakatError {
+export function refusalError(
+  url: string,
+  status: number,
+  { code, message, details, retry, trace_id: traceId }: Refusal,
+): MufakatError {
   const outcome = status === 500 || status === 504 ? "unknown" : "definite";
   const retryable = status >= 500 || retry === true || code === "cancelled" || code === "unreachable";
-  return new MufakatError(code, message, { status, details, url, outcome, retryable });
+  return new MufakatError(code, message, { status, details, url, outcome, retryable, traceId });
 }
 
 export function connectionError(url: string, why: string, outcome: MufakatError["outcome"]): MufakatError {

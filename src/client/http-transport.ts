@@ -13,7 +13,7 @@ interface HttpOptions {
   readonly token?: string | undefined;
 }
 
-type HttpCall = Pick<Attempt, "route" | "input" | "idempotencyKey">;
+type HttpCall = Pick<Attempt, "route" | "input" | "idempotencyKey" | "traceparent">;
 
 /** HTTP announces no leader changes, so a link in use asks again this often. */
 const VIEW_MS = 10_000;
@@ -114,7 +114,7 @@ export function replyFailure(url: string, { status, headers }: Response, bytes: 
   return refusalError(url, status, { ...error, retry: headers.has("retry-after") });
 }
 
-function requestOf({ route, input, idempotencyKey }: HttpCall, token: string | undefined) {
+function requestOf({ route, input, idempotencyKey, traceparent }: HttpCall, token: string | undefined) {
   const { method } = route;
   const fields = { ...input };
   const take = (name: string): unknown => {
@@ -125,6 +125,7 @@ function requestOf({ route, input, idempotencyKey }: HttpCall, token: string | u
   const headers: Record<string, string> = {};
   if (token !== undefined) headers["authorization"] = `Bearer ${token}`;
   if (idempotencyKey !== undefined) headers["idempotency-key"] = idempotencyKey;
+  if (traceparent !== undefined) headers["traceparent"] = traceparent;
   const hasQuery = route.body !== undefined || method === "GET" || method === "DELETE";
   let body: Uint8Array<ArrayBuffer> | null = null;
   if (route.body === "content") {

@@ -1,5 +1,5 @@
 // The public interface of the `mufakat` package.
-export type { CallOptions, RequestOptions } from "./caller.ts";
+export type { CallOptions, RequestOptions, TraceHook } from "./caller.ts";
 export type { Clock } from "./clock.ts";
 export type { Cluster } from "./cluster.ts";
 export { connect, type ConnectOptions } from "./connect.ts";

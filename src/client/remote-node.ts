@@ -70,12 +70,13 @@ export class RemoteNode {
         reject(error);
       };
       const aborted = (): void => signal && giveUp(abortError(signal, "unknown"));
-      const { name, route, input, idempotencyKey, onWaiting } = request;
+      const { name, route, input, idempotencyKey, traceparent, onWaiting } = request;
       const withdraw = this.link.send({
         name,
         route,
         input,
         idempotencyKey,
+        traceparent,
         onWaiting,
         resolve: (output) => {
           end();

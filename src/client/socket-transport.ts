@@ -94,13 +94,14 @@ class SocketLink implements Link {
   }
 
   send(attempt: Attempt): () => void {
-    const { name, route, input, idempotencyKey } = attempt;
+    const { name, route, input, idempotencyKey, traceparent } = attempt;
     const { url } = this;
     if (!this.abilities.has(name)) {
       throw new MufakatError("feature_level", `${url} does not support ${name}: upgrade it.`, { url, retryable: true });
     }
     const id = ++this.lastId;
-    const options = idempotencyKey === undefined ? "" : `,${JSON.stringify({ idempotencyKey })}`;
+    const options =
+      (idempotencyKey ?? traceparent) === undefined ? "" : `,${JSON.stringify({ idempotencyKey, traceparent })}`;
     const request = `[${id},"${name}",${printJson(input, route.sends)}${options}]`;
     // An oversized frame would close the connection under all other requests.
     if (request.length > FRAME_LENGTH && encoder.encode(request).length + 2 > limits.maxRequestFrameBytes)

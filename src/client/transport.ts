@@ -35,6 +35,7 @@ export interface Attempt {
   readonly route: Route;
   readonly input: Readonly<Record<string, unknown>>;
   readonly idempotencyKey?: string | undefined;
+  readonly traceparent?: string | undefined;
   readonly onWaiting?: (() => void) | undefined;
   readonly resolve: (output: unknown) => void;
   readonly reject: (error: MufakatError) => void;

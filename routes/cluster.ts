@@ -69,8 +69,12 @@ export function metricsRoutes(api: Hono<HttpEnv>, tools: EndpointTools, metrics:
   const handlers = endpoint(tools, MetricsQuery, "GET", pattern, {}, async (c, { format }) => {
     c.header("Cache-Control", "no-store");
     const chosen = format ?? wanted(c.req.header("accept"));
-    if (chosen === "json") return c.json(metrics.json());
     const rights = c.get("requester")?.rights;
+    if (chosen === "json") {
+      // A node that may have missed a revocation still serves its metrics, but cache keys are data.
+      const isVerified = tools.access?.store.obstacle === undefined;
+      return c.json(metrics.json((key) => rights === undefined || (isVerified && rights.allows("cache", key))));
+    }
     const text = await metrics.text(chosen, (queue) => rights?.allows("queues", queue) ?? true);
     return c.body(text, 200, { "Content-Type": contentTypes[chosen] });
   });

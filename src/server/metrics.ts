@@ -40,8 +40,10 @@ export class Metrics {
 
   /**
    * The metrics as JSON, without histograms. Top-level group metrics describe the control group; `groups` has them all.
+   *
+   * @param mayShow whether the scraper may see a cache key
    */
-  json(): Record<string, unknown> {
+  json(mayShow: (key: string) => boolean = () => true): Record<string, unknown> {
     const sources = this.snapshot();
     const { nodeId, role, leader, version, groups } = sources.group.status();
     const { cache } = sources;
@@ -50,7 +52,7 @@ export class Metrics {
     return {
       ...{ node_id: nodeId, role, leader: leader ?? null, version, ...control },
       ...Object.fromEntries(values),
-      ...(cache !== undefined && cacheJson(cache)),
+      ...(cache !== undefined && cacheJson(cache, mayShow)),
       ...(groups.length > 1 && { groups: groups.map((group) => ({ group: group.group, ...jsonFigures(group) })) }),
     };
   }

@@ -45,7 +45,7 @@ export class GuardedApp implements AsyncDisposable {
       access,
       cache,
       status: () => group.status(),
-      metrics: new Metrics({ group, statistics: () => emptyStatistics, http, denials: access.denials }),
+      metrics: new Metrics({ group, statistics: () => emptyStatistics, http, cache, denials: access.denials }),
       // The backup is endless.
       backups: { open: async () => new ReadableStream({ pull: (stream) => stream.enqueue(new Uint8Array(1)) }) },
       assets: () => new Blob(["asset"]),

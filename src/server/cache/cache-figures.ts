@@ -64,9 +64,9 @@ export function cacheLatencies({ localHits, backend }: CacheApi): readonly (read
 }
 
 /** The cache's part of the JSON metrics. That format has no state E, which is reported as S. */
-export function cacheJson({ backend }: CacheApi): Record<string, unknown> {
+export function cacheJson({ backend }: CacheApi, mayShow: (key: string) => boolean): Record<string, unknown> {
   const { hits, misses, invalidations, evictions, entries, maxEntries, bytes, states } = backend.statistics();
-  const lines = backend.lines(limits.maxShownLines);
+  const lines = backend.lines(limits.maxShownLines).filter(({ key }) => mayShow(key));
   return {
     cache_hits: hits,
     cache_misses: misses,

@@ -169,3 +169,13 @@ test("a key or request id returns its result only to the same token or its repla
   for (const results of [sessions, messages])
     expect(results.map((each) => results.indexOf(each))).toEqual([0, 0, 2, 3]);
 });
+
+test("the JSON metrics name only granted cache keys, and none while a revocation may be unknown", async () => {
+  for (const key of ["mine", "theirs"]) await node.ask(node.first.text, `POST /cache/${key}`, { data: 1 });
+  const token = await node.token("reader", { allow: ["cache:mine"] });
+  const shown = async () =>
+    JSON.stringify((await node.ask(token, "GET /metrics?format=json")).body["cache_stats"]).match(/mine|theirs/g);
+  expect(await shown()).toEqual(["mine"]);
+  node.nowMs = 10_000;
+  expect(await shown()).toBeNull();
+});

@@ -3,7 +3,7 @@ import type { ErrorBody } from "../../src/api/errors.ts";
 import type { AccessRole } from "../../src/kernel/roles.ts";
 import { AccessGate } from "../../src/server/access/gate.ts";
 import type { AdministrativeAct, Denial } from "../../src/server/access/observer.ts";
-import { bearerHeaders, generateToken } from "../../src/server/access/secret.ts";
+import { adminToken, bearerHeaders, generateToken } from "../../src/server/access/secret.ts";
 import { TokenStore, type TokenStoreOptions } from "../../src/server/access/token-store.ts";
 import { CacheApi } from "../../src/server/cache/cache-api.ts";
 import { HttpStatistics } from "../../src/server/http-statistics.ts";
@@ -32,7 +32,8 @@ export class GuardedApp implements AsyncDisposable {
   private readonly queues = localQueues();
 
   constructor(isRequired: boolean = true) {
-    const { group, first, queues } = this;
+    const { group, queues } = this;
+    const first = adminToken(this.first, Date.UTC(2027, 0));
     const clock = { monotonicMs: () => this.nowMs, wallMs: () => Date.UTC(2027, 0) + this.nowMs };
     const log = { info() {}, warn() {} };
     this.options = { group, machine: group["machine"], clock, first, directory: this.directory.path, log };

@@ -17,7 +17,7 @@ const KINDS: readonly AccessChange["kind"][] = ["create", "adopt", "revoke", "co
 const ID_BYTES = 12;
 const HASH_BYTES = 64;
 /** The last instant that a `Date` can show. */
-const MAX_TIME_MS = 8.64e15;
+export const MAX_TIME_MS = 8.64e15;
 
 export function writeAccessChange(writer: ByteWriter, change: AccessChange): void {
   writer.u8(KINDS.indexOf(change.kind));
@@ -35,6 +35,7 @@ export function readAccessChange(reader: ByteReader): AccessChange {
 
 export function* writeAccessTable(out: BlockWriter, table: AccessTable): Pieces {
   out.bytes.varint(table.revision);
+  writeUpTo(out.bytes, table.voidedAtMs ?? 0, MAX_TIME_MS);
   yield* writeList(out, table.tokens, writeAccessToken);
   yield* writeList(out, table.adopted, writeId);
   yield* writeList(out, table.confirmed, (bytes, [node, revision]) => {
@@ -45,11 +46,12 @@ export function* writeAccessTable(out: BlockWriter, table: AccessTable): Pieces 
 
 export function* readAccessTable(input: BlockReader): Steps<AccessTable> {
   const revision = readPositive(input.bytes);
+  const voidedAtMs = readUpTo(input.bytes, MAX_TIME_MS);
   const tokens = yield* readList(input, readAccessToken);
   demand(new Set(tokens.map(({ id }) => id)).size === tokens.length, "duplicate access token");
   const adopted = yield* readList(input, readId);
   const confirmed = yield* readList(input, (bytes) => [bytes.string(), readUpTo(bytes, revision)] as const);
-  return { revision, tokens, adopted, confirmed };
+  return { revision, tokens, adopted, confirmed, ...(voidedAtMs > 0 && { voidedAtMs }) };
 }
 
 export function writeAccessToken(writer: ByteWriter, token: AccessToken): void {

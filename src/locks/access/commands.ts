@@ -21,7 +21,13 @@ export function changeAccess(state: LockState, operation: LockOperation, change:
 export function replaceAccessTokens(state: LockState, token: AccessToken): void {
   const { revision, adopted } = state.access;
   assert(revision > 0, "only a state with tokens has the level to store them");
-  install(state, { revision: revision + 1, tokens: [token], adopted, confirmed: [] }, { kind: "create", token });
+  // A snapshot stores 0 for "never".
+  const voidedAtMs = Math.max(1, token.createdAtMs);
+  install(
+    state,
+    { revision: revision + 1, tokens: [token], adopted, confirmed: [], voidedAtMs },
+    { kind: "create", token },
+  );
 }
 
 function install(state: LockState, table: AccessTable, change: AccessChange): void {

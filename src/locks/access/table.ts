@@ -28,6 +28,11 @@ export interface AccessTable {
   readonly adopted: readonly string[];
   /** The newest revision that each node has reported to enforce. */
   readonly confirmed: readonly (readonly [node: string, revision: number])[];
+  /**
+   * The wall time at which a restore or recovery last voided all tokens. ↯ Without it, the new cluster adopts an access
+   * file whose token the old one adopted and revoked after the backup.
+   */
+  readonly voidedAtMs?: number;
 }
 
 export type AccessChange =
@@ -52,7 +57,7 @@ export function accessAfter(
       if (tokens.length >= limits.maxAccessTokens) return "maxAccessTokens";
       return { ...table, revision, tokens: [...tokens, change.token] };
     case "adopt":
-      if (adopted.includes(change.token.id) || hasToken(table, change.token.id)) return table;
+      if (hasSeen(table, change.token.id) || isVoided(table, change.token)) return table;
       // A full table does not refuse this token, since it may be the only way to revoke the others.
       if (adopted.length >= limits.maxAdoptedTokens) return "maxAdoptedTokens";
       return { ...table, revision, tokens: [...tokens, change.token], adopted: [...adopted, change.token.id] };
@@ -69,6 +74,15 @@ export function accessAfter(
 
 export function confirmedBy({ confirmed }: AccessTable, node: string): number {
   return confirmed.find(([other]) => other === node)?.[1] ?? 0;
+}
+
+/** Whether the token of an access file is stored, or once was. */
+export function hasSeen(table: AccessTable, id: string): boolean {
+  return table.adopted.includes(id) || hasToken(table, id);
+}
+
+export function isVoided({ voidedAtMs = 0 }: AccessTable, { createdAtMs }: AccessToken): boolean {
+  return createdAtMs < voidedAtMs;
 }
 
 function hasToken({ tokens }: AccessTable, id: string): boolean {

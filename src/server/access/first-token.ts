@@ -3,17 +3,23 @@ import { join } from "node:path";
 import { z } from "zod";
 import { TokenId } from "../../api/tokens.ts";
 import { StartError } from "../../kernel/start-error.ts";
+import { MAX_TIME_MS } from "../../locks/access/codec.ts";
+import type { AccessToken } from "../../locks/access/table.ts";
 import { TextError } from "../../text/decode.ts";
 import { readFileWithin } from "../../text/read-file.ts";
 import { ACCESS_FILE, type SecurityConfiguration } from "../configuration.ts";
 import type { Logger } from "../running-node.ts";
-import { generateToken, type HashedToken } from "./secret.ts";
+import { adminToken, generateToken } from "./secret.ts";
 
 export const TOKEN_FILE = "admin.token";
 const MAX_FILE_BYTES = 4096;
 const AccessFile = z.strictObject({
   format: z.literal(1),
-  admin: z.strictObject({ id: TokenId, sha256: z.string().regex(/^[0-9a-f]{64}$/) }),
+  admin: z.strictObject({
+    id: TokenId,
+    sha256: z.string().regex(/^[0-9a-f]{64}$/),
+    created_at_ms: z.int().min(0).max(MAX_TIME_MS),
+  }),
 });
 
 /**
@@ -25,14 +31,14 @@ const AccessFile = z.strictObject({
 export function writeFirstToken(directory: string): { readonly token: string; readonly access: string } {
   const { id, hash, text } = generateToken();
   const paths = { token: join(directory, TOKEN_FILE), access: join(directory, ACCESS_FILE) };
-  const content = { format: 1, admin: { id, sha256: hash } };
+  const content = { format: 1, admin: { id, sha256: hash, created_at_ms: Date.now() } };
   writeFileSync(paths.token, `${text}\n`, { flag: "wx", mode: 0o600 });
   writeFileSync(paths.access, `${JSON.stringify(content, undefined, 2)}\n`, { flag: "wx", mode: 0o644 });
   return paths;
 }
 
 /** @throws {StartError} without quoting the file, which may be `admin.token` by mistake */
-export function readFirstToken(path: string): HashedToken {
+export function readFirstToken(path: string): AccessToken {
   const refusal = (fault: string): StartError =>
     new StartError(
       `The access file ${path} ${fault}: give --access the access.json of \`mufakat init\` or \`mufakat token bootstrap\`.`,
@@ -44,15 +50,19 @@ export function readFirstToken(path: string): HashedToken {
     throw error instanceof TextError ? refusal(error.message) : error;
   }
   try {
-    const { id, sha256 } = AccessFile.parse(JSON.parse(new TextDecoder().decode(bytes))).admin;
-    return { id, hash: sha256 };
+    const {
+      id,
+      sha256,
+      created_at_ms: createdAtMs,
+    } = AccessFile.parse(JSON.parse(new TextDecoder().decode(bytes))).admin;
+    return adminToken({ id, hash: sha256 }, createdAtMs);
   } catch {
     throw refusal("does not hold the hash of a token");
   }
 }
 
 /** The token that the node offers to its cluster. A cluster that has tokens no longer needs the file. */
-export function firstTokenOf({ tokens, accessFile }: SecurityConfiguration, log: Logger): HashedToken | undefined {
+export function firstTokenOf({ tokens, accessFile }: SecurityConfiguration, log: Logger): AccessToken | undefined {
   if (tokens === "off" || accessFile === undefined) return undefined;
   if (existsSync(accessFile)) return readFirstToken(accessFile);
   log.info({ file: accessFile }, "there is no access file: only tokens that the cluster already has will work");

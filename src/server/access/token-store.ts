@@ -1,21 +1,21 @@
 import { ApiError } from "../../api/errors.ts";
 import { CLIENT_LEVEL } from "../../kernel/feature-level.ts";
 import { limits } from "../../kernel/limits.ts";
-import { type AccessChange, type AccessToken, confirmedBy } from "../../locks/access/table.ts";
+import { type AccessChange, type AccessToken, confirmedBy, hasSeen, isVoided } from "../../locks/access/table.ts";
 import type { LockMachine } from "../../locks/lock-machine.ts";
 import type { ControlGroup } from "../control-group.ts";
 import { expectResult } from "../operations/lock-replies.ts";
 import type { Logger } from "../running-node.ts";
 import { Rights } from "./rights.ts";
 import { loadTokens, type SavedTokens, saveTokens } from "./saved-tokens.ts";
-import { adminToken, generateToken, type HashedToken } from "./secret.ts";
+import { generateToken } from "./secret.ts";
 
 export interface TokenStoreOptions {
   readonly group: Pick<ControlGroup, "nodeId" | "submit" | "readBarrier" | "status">;
   readonly machine: Pick<LockMachine, "access" | "featureLevel">;
   readonly clock: { monotonicMs(): number; wallMs(): number };
   /** The token of the access file, if the node has one. */
-  readonly first: HashedToken | undefined;
+  readonly first: AccessToken | undefined;
   /** The data directory. */
   readonly directory: string;
   readonly log: Pick<Logger, "info" | "warn">;
@@ -81,11 +81,11 @@ export class TokenStore {
   }
 
   /** The token of the access file, until the cluster has adopted it. */
-  get unadopted(): HashedToken | undefined {
+  get unadopted(): AccessToken | undefined {
     const { first, machine } = this.options;
-    const { adopted, tokens } = machine.access;
-    if (first === undefined || adopted.length >= limits.maxAdoptedTokens) return undefined;
-    return adopted.includes(first.id) || tokens.some(({ id }) => id === first.id) ? undefined : first;
+    const { access } = machine;
+    if (first === undefined || access.adopted.length >= limits.maxAdoptedTokens) return undefined;
+    return hasSeen(access, first.id) || isVoided(access, first) ? undefined : first;
   }
 
   /** Why tokens do not work on this node yet, if they do not. */
@@ -167,9 +167,21 @@ export class TokenStore {
       return false;
     }
     // From the first barrier on, the saved copy no longer counts, whatever revision it claims.
-    if (this.verifiedAtMs === Number.NEGATIVE_INFINITY) this.index(machine.access);
+    if (this.verifiedAtMs === Number.NEGATIVE_INFINITY) {
+      this.index(machine.access);
+      this.warnIfVoided();
+    }
     this.verifiedAtMs = startMs;
     return true;
+  }
+
+  private warnIfVoided(): void {
+    const { first, machine, log } = this.options;
+    if (first === undefined || hasSeen(machine.access, first.id) || !isVoided(machine.access, first)) return;
+    log.warn(
+      { id: first.id, created_at_ms: first.createdAtMs, voided_at_ms: machine.access.voidedAtMs },
+      'the access file is ignored, because it predates a restore or recovery: use the token printed then, or check the clock and run "mufakat token bootstrap"',
+    );
   }
 
   private save(): void {
@@ -183,10 +195,10 @@ export class TokenStore {
   }
 
   private dueChange(): AccessChange | undefined {
-    const { group, machine, clock } = this.options;
+    const { group, machine } = this.options;
     const { unadopted, revision } = this;
     if (machine.featureLevel < CLIENT_LEVEL) return undefined;
-    if (unadopted !== undefined) return { kind: "adopt", token: adminToken(unadopted, clock.wallMs()) };
+    if (unadopted !== undefined) return { kind: "adopt", token: unadopted };
     return confirmedBy(machine.access, group.nodeId) < revision ? { kind: "confirm", revision } : undefined;
   }
 

@@ -2,7 +2,7 @@ import { afterEach, beforeEach, expect, test } from "bun:test";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { readFirstToken, writeFirstToken } from "../../../src/server/access/first-token.ts";
-import { generateToken, hashToken } from "../../../src/server/access/secret.ts";
+import { adminToken, generateToken, hashToken } from "../../../src/server/access/secret.ts";
 import { TokenStore } from "../../../src/server/access/token-store.ts";
 import { ask } from "../../support/app.ts";
 import { eventually } from "../../support/eventually.ts";
@@ -159,4 +159,16 @@ test("a token file given as the access file is refused without being quoted", ()
   const { token, access } = writeFirstToken(node.options.directory);
   expect(readFirstToken(access).hash).toHaveLength(64);
   expect(() => readFirstToken(token)).toThrow(/^(?!.*mfk_).*does not hold the hash of a token/);
+});
+
+test("a restored node ignores an older access file, says so once, and is ready", async () => {
+  const first = readFirstToken(writeFirstToken(node.options.directory).access);
+  node.group["machine"].replaceAccessTokens(adminToken(generateToken(), Date.now() + 1));
+  const warnings: string[] = [];
+  const store = new TokenStore({ ...node.options, first, log: { info() {}, warn: (_, text) => warnings.push(text) } });
+  await store.verify();
+  await store.verify();
+  store.tick();
+  expect([store.find(first.hash), store.obstacle]).toEqual([undefined, undefined]);
+  expect(warnings).toEqual([expect.stringContaining("token bootstrap")]);
 });

@@ -100,3 +100,14 @@ test("a full table of the largest tokens survives a snapshot, and still adopts a
     machine.digest(),
   ]);
 });
+
+test("a restore also voids an access file that its state has never seen, but not a later one", () => {
+  const before = machineAfter(7, { kind: "adopt", token });
+  before.replaceAccessTokens({ ...tokenOf(1), createdAtMs: 100 });
+  const machine = restored(before);
+  expect(machine.digest()).toEqual(before.digest());
+  for (const createdAtMs of [99, 101]) {
+    submit(machine, { type: "access", change: { kind: "adopt", token: { ...tokenOf(createdAtMs), createdAtMs } } });
+  }
+  expect(machine.access.tokens.map(({ createdAtMs }) => createdAtMs)).toEqual([100, 101]);
+});

@@ -8,9 +8,10 @@ import { cacheRoutes } from "./cache.ts";
 import { CacheFastPath } from "./cache/fast-path.ts";
 import { backupRoutes, clusterRoutes, metricsRoutes, nodeRoutes } from "./cluster.ts";
 import { connectionRoutes, Connections } from "./connection/connections.ts";
+import { dashboardRoutes, monitorRoutes } from "./dashboard.ts";
 import { docsRoutes } from "./docs.ts";
 import { type EndpointTools, errorResponse, type HttpEnv, withContentLength } from "./endpoint.ts";
-import { createGuard } from "./guard.ts";
+import { createGuard, isFromMember, isNavigation } from "./guard.ts";
 import { routedPath, shownPattern } from "./input.ts";
 import { lockRoutes } from "./locks.ts";
 import { pbftRoutes } from "./pbft.ts";
@@ -43,7 +44,12 @@ export function createApp(options: ApplicationOptions): Hono<HttpEnv> {
   operationRoutes(api, tools, options.cache);
   if (backups !== undefined) backupRoutes(api, tools, backups);
   if (metrics !== undefined) metricsRoutes(api, tools, metrics);
-  if (status !== undefined) connectionRoutes(api, tools, new Connections(tools, status, options.onInternalError));
+  const { dashboard, allowedHosts } = options;
+  const forMembers = createGuard(allowedHosts, (request) => isFromMember(request, dashboard?.addresses() ?? []));
+  if (status !== undefined)
+    connectionRoutes(api, { ...tools, guard: forMembers }, new Connections(tools, status, options.onInternalError));
+  if (dashboard !== undefined)
+    dashboardRoutes(api, { ...tools, guard: createGuard(allowedHosts, isNavigation) }, dashboard);
   docsRoutes(api, tools, assets);
 
   const app = new Hono<HttpEnv>({ getPath: versionedPath });
@@ -85,6 +91,7 @@ export function operationRoutes(api: Hono<HttpEnv>, tools: EndpointTools, cache:
   pbftRoutes(api, tools);
   clusterRoutes(api, tools);
   tokenRoutes(api, tools);
+  monitorRoutes(api, tools);
 }
 
 function traceIdOf(c: Context<HttpEnv>): string | undefined {

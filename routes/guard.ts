@@ -10,6 +10,7 @@ export interface Guard {
 }
 
 const ipv4 = /^\d{1,3}(\.\d{1,3}){3}$/;
+const loopbackUrl = /^https?:\/\/127(\.\d+){3}([:/]|$)/;
 const ipv6 = /^\[[0-9a-f:.]+\]$/;
 /** The suffix that Kubernetes appends to a service name. No public name ends this way. */
 const inCluster = /\.[^.]+\.svc(\.cluster\.local)?$/;
@@ -22,8 +23,9 @@ const inCluster = /\.[^.]+\.svc(\.cluster\.local)?$/;
  * with side effects needs no CORS preflight.
  *
  * @param allowedHosts host names without port, in addition to IP literals and `localhost`
+ * @param isExempt admits a request from another origin. Its `Host` is still checked.
  */
-export function createGuard(allowedHosts: readonly string[]): Guard {
+export function createGuard(allowedHosts: readonly string[], isExempt?: (request: Request) => boolean): Guard {
   const names = new Set(allowedHosts.map(plainName));
   // Nearly all requests use the same host.
   let lastGoodHost: string | undefined;
@@ -35,21 +37,48 @@ export function createGuard(allowedHosts: readonly string[]): Guard {
       if (!isOurs(host, names)) throw foreignHost(host);
       lastGoodHost = host;
     }
-    const site = headers.get("sec-fetch-site");
-    if (site !== null && site !== "same-origin" && site !== "none") {
-      throw new ApiError("forbidden", {
-        message: "Cross-site requests are not allowed.",
-        details: { header: "Sec-Fetch-Site" },
-      });
-    }
-    const origin = headers.get("origin");
-    if (origin !== null && origin !== `http://${host}` && origin !== `https://${host}`) {
-      throw new ApiError("forbidden", {
-        message: "Cross-origin requests are not allowed.",
-        details: { header: "Origin" },
-      });
-    }
+    const refusal = foreignSender(headers, host);
+    if (refusal !== undefined && isExempt?.(request) !== true) throw refusal;
   };
+}
+
+/** Whether the user follows a link. The linking page cannot read the reply. */
+export function isNavigation({ headers }: Request): boolean {
+  return headers.get("sec-fetch-mode") === "navigate" && headers.get("sec-fetch-dest") === "document";
+}
+
+/** Whether a member served the page that sent the request. @param addresses the members' `HOST:PORT` */
+export function isFromMember({ headers, url }: Request, addresses: readonly string[]): boolean {
+  const origin = withoutLocalhost(headers.get("origin") ?? "");
+  // A page that arrived without TLS may have been altered, so it cannot use a node with TLS.
+  const schemes = url.startsWith("https:") ? ["https"] : ["http", "https"];
+  // ↯ A remote member advertises 127.0.0.1:8001, which on the user's machine is any program.
+  if (loopbackUrl.test(origin) && !loopbackUrl.test(withoutLocalhost(url))) return false;
+  return schemes.some((scheme) =>
+    addresses.some((address) => URL.parse(withoutLocalhost(`${scheme}://${address}`))?.origin === origin),
+  );
+}
+
+function withoutLocalhost(url: string): string {
+  return url.replace(/^(https?:\/\/)localhost(?=[:/]|$)/, (_, scheme: string) => `${scheme}127.0.0.1`);
+}
+
+function foreignSender(headers: Headers, host: string): ApiError | undefined {
+  const site = headers.get("sec-fetch-site");
+  if (site !== null && site !== "same-origin" && site !== "none") {
+    return new ApiError("forbidden", {
+      message: "Cross-site requests are not allowed.",
+      details: { header: "Sec-Fetch-Site" },
+    });
+  }
+  const origin = headers.get("origin");
+  if (origin !== null && origin !== `http://${host}` && origin !== `https://${host}`) {
+    return new ApiError("forbidden", {
+      message: "Cross-origin requests are not allowed.",
+      details: { header: "Origin" },
+    });
+  }
+  return undefined;
 }
 
 /** Another scheme counts as no token, since a proxy in front of the node may use it. */

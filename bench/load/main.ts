@@ -19,12 +19,14 @@ import { benchRestart } from "./restart.ts";
 import { benchRolling } from "./rolling.ts";
 import { benchSaturation } from "./saturation.ts";
 import { benchSnapshots } from "./snapshots.ts";
+import { benchUi } from "./ui.ts";
 
 const USAGE = `npm run bench:load -- compare [--quick] [--parts rates,failovers,scale] [--runs 5] [--seconds 2] [--samples 10] [--write] [--json FILE]
 npm run bench:load -- queue [--quick] [--outstanding 1,64,256] [--batches 1,10,100] [--bodies 100,10000] [--queues 1] [--stores embedded,redis] [--runs 3] [--seconds 2] [--json FILE]
 npm run bench:load -- cache [--quick] [--runs 5] [--seconds 2] [--samples 1000] [--json FILE]
 npm run bench:load -- ledger [--quick] [--sizes 4,5,7] [--outstanding 1,64,256,1024] [--bodies 128,4096] [--faults crashed,silent] [--runs 3] [--seconds 2] [--samples 5] [--json FILE]
 npm run bench:load -- client [--parts locks,queues] [--warm 30] [--runs 5] [--seconds 10] [--json FILE]
+npm run bench:load -- ui [--runs 5] [--seconds 8] [--json FILE]
 npm run bench:load -- mixed [--seconds 15] [--write] [--json FILE]
 npm run bench:load -- locks|failover|rolling|saturation|idle|endurance|restart|snapshots|backlog [--size 3] [--runs 5] [--seconds 4] [--kills 20] [--rounds 2] [--outstanding 1,64,256] [--operations 5000000] [--holds 200000] [--messages 2000000] [--json FILE]`;
 
@@ -120,6 +122,8 @@ async function run(scenario: string | undefined): Promise<Record<string, Summary
       return benchSnapshots({ program, size, holds: Number(values.holds), snapshots: Number(values.runs ?? 20) });
     case "mixed":
       return benchMixed(program, seconds ?? 15, values.write);
+    case "ui":
+      return benchUi({ program, size, runs: rounds.rounds, seconds: seconds ?? 8 });
     case "idle":
       return benchIdle({ program, size, seconds: seconds ?? 30 });
     default:

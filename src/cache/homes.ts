@@ -10,6 +10,12 @@ interface Epoch extends Roster {
   readonly homes: readonly NodeId[];
 }
 
+/** A member that is leaving is a home only if all are leaving. */
+export function homesOf({ members }: Roster): NodeId[] {
+  const staying = members.filter(({ isLeaving }) => !isLeaving);
+  return (staying.length > 0 ? staying : members).map(({ node }) => node);
+}
+
 /** Tracks each key's home across epochs. An old epoch is kept for as long as a message from it can arrive. */
 export class Homes {
   /** Consecutive epochs, oldest first. */
@@ -20,9 +26,7 @@ export class Homes {
   enter(roster: Roster): void {
     const before = this.epochs.at(-1);
     assert(before === undefined || before.epoch + 1 === roster.epoch, "epochs must be consecutive");
-    const staying = roster.members.filter(({ isLeaving }) => !isLeaving);
-    const homes = (staying.length > 0 ? staying : roster.members).map(({ node }) => node);
-    this.epochs = [...this.epochs, { ...roster, homes }];
+    this.epochs = [...this.epochs, { ...roster, homes: homesOf(roster) }];
   }
 
   /** Call once no message from an earlier epoch can arrive. */

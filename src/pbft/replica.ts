@@ -110,6 +110,16 @@ export class Replica {
     return this.core.window.executed;
   }
 
+  /** The highest batch that has reached each phase. */
+  get progress(): { readonly proposed: number; readonly prepared: number; readonly committed: number } {
+    const slots = this.core.window.all();
+    const highest = (proof: "proposal" | "prepared" | "decided", atLeast: number): number =>
+      Math.max(atLeast, slots.findLast((slot) => slot[proof] !== undefined)?.batch ?? 0);
+    const committed = highest("decided", this.executed);
+    const prepared = highest("prepared", committed);
+    return { proposed: highest("proposal", prepared), prepared, committed };
+  }
+
   /** The newest stable checkpoint, if any. */
   get checkpoint(): ExecutedCertificate | undefined {
     return this.core.window.checkpoint;

@@ -1,6 +1,7 @@
 import type { AccessGate } from "./access/gate.ts";
 import type { CacheApi } from "./cache/cache-api.ts";
 import type { NodeStatus } from "./control-group.ts";
+import type { DashboardPage } from "./dashboard/page.ts";
 import type { HttpStatistics } from "./http-statistics.ts";
 import type { Metrics } from "./metrics.ts";
 import type { Run } from "./run.ts";
@@ -25,6 +26,8 @@ export interface ApplicationOptions {
   };
   /** Enables `/docs` by supplying its static files. */
   readonly assets?: (name: string) => Blob | undefined;
+  /** Enables `/ui`. A page from one of the members' `addresses` may open a connection. */
+  readonly dashboard?: { page(): Promise<DashboardPage>; addresses(): readonly string[] };
   /** Accepted `Host` names, without port, in addition to IP literals and `localhost`. */
   readonly allowedHosts: readonly string[];
   /** Receives unexpected errors. The client sees only `internal`. */

@@ -73,6 +73,8 @@ export interface NodeConfiguration {
   readonly advertise: HostPort;
   /** Further host names that clients use for this node. */
   readonly hostNames?: readonly string[] | undefined;
+  /** The client addresses at which browsers reach members, where they differ from the advertised ones. */
+  readonly published?: ReadonlyMap<string, HostPort> | undefined;
   /** The idle timeout of client connections, or 0 for none. Defaults to {@link DEFAULT_IDLE_SECONDS}. */
   readonly idleSeconds?: number;
   /** The peer address announced to other nodes. */

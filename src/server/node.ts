@@ -35,6 +35,8 @@ import { NodeCache } from "./cache/node-cache.ts";
 import { openCacheStore, type OpenStore } from "./cache/open-store.ts";
 import { ClusterBootstrap } from "./cluster-bootstrap.ts";
 import { DEFAULT_CACHE, DEFAULT_METRICS_QUEUES, isProtected, type NodeConfiguration } from "./configuration.ts";
+import { Monitor } from "./dashboard/monitor.ts";
+import { dashboardPage } from "./dashboard/page.ts";
 import { EngineControlGroup } from "./engine-control-group.ts";
 import { CONTROL_GROUP, groupsOf } from "./group-kinds.ts";
 import { HostedGroups, shardDefinitions } from "./hosted-groups.ts";
@@ -127,6 +129,7 @@ class Node implements RunningNode {
   private tracer: OtlpTracer | undefined;
   private started: Started | undefined;
   private stopping: Promise<void> | undefined;
+  private monitor: Monitor | undefined;
   private groups: HostedGroups | undefined;
   private readonly turnWarnings: TurnWarnings;
   private readonly leaderChanges: LeaderChangeLogger;
@@ -243,8 +246,10 @@ class Node implements RunningNode {
       groupStopped: (group, stop) => this.groupStopped(group, stop),
       repaired: (group, index) => logRepairEnd(this.parts.log, group, index),
       turnTooLong: (turn) => this.turnTooLong(turn),
-      leaderChanged: (group, term, leader, wasHandedOver) =>
-        this.leaderChanges.changed({ group, term, leader: this.nodeIdOf(leader), wasHandedOver }),
+      leaderChanged: (group, term, leader, wasHandedOver) => {
+        this.leaderChanges.changed({ group, term, leader: this.nodeIdOf(leader), wasHandedOver });
+        this.monitor?.leaderChanged();
+      },
       handingOver: (group, term, to) => this.handingOver(group, term, to),
       diskChanged: (state, refusal) => this.diskChanged(directory.path, state, refusal),
       snapshotNews: (group, news) => logSnapshotEvent(this.parts.log, group, news),
@@ -565,9 +570,13 @@ class Node implements RunningNode {
     const opened = (close: () => void): void => void this.opened.push(close);
     const audit = openAudit(this.configuration, { access, ledger, log: this.parts.log, opened });
     const parts = { group, ledger, cache: served.cache.api };
+    const { published } = this.configuration;
+    const sources = { status: group.status, statistics: nodeFigures, http: statistics, cache: served.cache.host };
+    const monitor = (this.monitor = new Monitor({ ...sources, ledger, published }));
+    opened(() => monitor.stop());
     return this.parts.createApp({
       run: createRun({
-        ...{ ...parts, queues },
+        ...{ ...parts, queues, monitor },
         queueConflict: () => this.stores.conflict(),
         tokens: access?.store,
         randomId,
@@ -587,6 +596,7 @@ class Node implements RunningNode {
       ...{ statistics, cache: parts.cache, backups, assets: pageAsset },
       access,
       status: group.status,
+      dashboard: { page: dashboardPage, addresses: () => Object.values(monitor.addresses()) },
       allowedHosts: [advertise.host, listen.host, ...hostNames, ...this.clientPort.hosts],
       onInternalError: this.internalError,
       onTracedError: (code, route, traceId) =>

@@ -7,6 +7,7 @@ import type { HandlerTools, Register, RunContext } from "./operations/handler.ts
 import { ledgerOperations } from "./operations/ledger.ts";
 import { lockOperations } from "./operations/locks.ts";
 import { memberOperations } from "./operations/members.ts";
+import { monitorOperations } from "./operations/monitor.ts";
 import { queueOperations } from "./operations/queues.ts";
 import { queueApiError } from "./operations/queues/store.ts";
 import { tokenOperations } from "./operations/tokens.ts";
@@ -39,8 +40,9 @@ export function createRun(tools: HandlerTools): Run {
   cacheOperations(register, tools);
   ledgerOperations(register, tools);
   tokenOperations(register, tools);
+  monitorOperations(register, tools, (operation, input) => run(operation, input, {}));
 
-  return async (operation, input, context) => {
+  const run: Run = async (operation, input, context) => {
     const handler = handlers.get(operation.name);
     assert(handler !== undefined, `no handler for ${operation.name}`);
     try {
@@ -49,4 +51,5 @@ export function createRun(tools: HandlerTools): Run {
       throw queueApiError(apiErrorOf(error, tools.group));
     }
   };
+  return run;
 }

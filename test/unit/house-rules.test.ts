@@ -63,6 +63,7 @@ const allowed: Readonly<Record<string, readonly string[]>> = {
     "server",
     "routes",
   ],
+  ui: ["kernel", "ring", "client"],
   main: ["cli", "server", "routes"],
 };
 const pureFolders = ["kernel", "raft", "wal", "machine", "locks", "queue", "cache", "ring", "pbft", "ledger"];

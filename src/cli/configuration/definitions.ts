@@ -220,6 +220,11 @@ export const nodeSettings = {
     placeholder: "HOST:PORT",
     brief: "Client address to advertise (default: --listen)",
   },
+  published: {
+    type: "text",
+    placeholder: "ID=HOST:PORT,…",
+    brief: "Members' addresses for the dashboard, if browsers cannot reach the advertised ones",
+  },
   hosts: {
     type: "text",
     placeholder: "NAME,…",

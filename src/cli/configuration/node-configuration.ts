@@ -81,6 +81,7 @@ export function nodeConfiguration(flags: NodeFlags, environment: Environment): C
     peerListen,
     advertise,
     hostNames: readHosts(settings),
+    published: readPublished(settings),
     ...(idleSeconds !== DEFAULT_IDLE_SECONDS && { idleSeconds }),
     peerAddress,
     members,
@@ -137,6 +138,18 @@ function readHosts(settings: NodeSettings): string[] | undefined {
   const odd = names.find((name) => !/^[A-Za-z0-9]([A-Za-z0-9.-]*[A-Za-z0-9])?\.?$/.test(name));
   if (odd === undefined) return names;
   throw new StartError(`${setting.source} must be names without ports, such as locks.example.com, not "${odd}".`);
+}
+
+/** The list may name nodes that have not joined yet, so two entries may have the same address. */
+function readPublished(settings: NodeSettings): Map<string, HostPort> | undefined {
+  const setting = settings.find("published");
+  if (setting === undefined || setting.text === "") return undefined;
+  return new Map(
+    splitList(setting.text).flatMap((text) => {
+      if (text.includes("=")) return [...parsePeers({ ...setting, text })];
+      throw new StartError(`${setting.source} must list ID=HOST:PORT, such as node1=127.0.0.1:8001, not "${text}".`);
+    }),
+  );
 }
 
 function readJoin(settings: NodeSettings, requiresTls: boolean): string | undefined {

@@ -47,6 +47,8 @@ export function greeting(plan: ClusterPlan, leader: KnownLeader, program: string
     `mufakat is up: ${nodes.length} ${nodes.length === 1 ? "node" : "nodes"}, ${leader.id} leads in term ${leader.term}.`,
     ...nodes.map((node) => `  ${node.id}  http://127.0.0.1:${node.port}${node.id === leader.id ? "  leader" : ""}`),
     "",
+    `Dashboard: http://127.0.0.1:${first}/ui`,
+    "",
     "Try, in another terminal:",
     `  curl -X POST 'localhost:${second}/lock/orders?lock_type=exclusive&owner=a&ttl=60'`,
     `  curl localhost:${third}/lock/orders`,

@@ -213,6 +213,15 @@ export interface CacheOperations {
     input: { key: string; fill_token: string };
     output: { status: "cancelled" | "absent"; key: string };
   };
+  /** Get a key's state on this node, without fetching the value or counting as a use. */
+  "cache.line": {
+    input: { key: string };
+    output: {
+      state: string;
+      meaning: string;
+      copy: { version: string; bytes: number; expires_in_ms: number | null } | null;
+    };
+  };
 }
 
 export const cacheRoutes: Record<keyof CacheOperations, Route> = {
@@ -232,4 +241,5 @@ export const cacheRoutes: Record<keyof CacheOperations, Route> = {
   "cache.completeFill": { method: "PUT", path: "/cache-fill/{key}", sends: { data: true } },
   "cache.extendFill": { method: "POST", path: "/cache-fill/{key}/extend" },
   "cache.cancelFill": { method: "DELETE", path: "/cache-fill/{key}" },
+  "cache.line": { method: "GET", path: "/monitor/cache/{key}", isRead: true },
 };

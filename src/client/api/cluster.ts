@@ -162,6 +162,163 @@ export interface ClusterOperations {
     input: { id: string };
     output: { status: "revoked"; id: string; unconfirmed: readonly string[] };
   };
+  /** Get this node's status, counters and histograms, as sampled within the last half second. */
+  "node.figures": {
+    input: Record<string, never>;
+    output: {
+      started_at_ms: number;
+      uptime_ms: number;
+      cpu_ms: number;
+      resident_bytes: number;
+      connections: number;
+      last_event: number;
+      cluster: {
+        cluster_name: string;
+        cluster_id: string;
+        node_id: string;
+        incarnation: string;
+        version: string;
+        queue_replicas?: number;
+        client_certificate?: { expires_at_ms: number; needs_restart: boolean };
+        tls_port_offset?: number;
+        tls?: {
+          peer_tls: "off" | "accept" | "dial" | "require";
+          expires_at_ms: number;
+          ca_expires_at_ms: number;
+          needs_restart: boolean;
+          problem?: string;
+        };
+        members: readonly {
+          node_id: string;
+          replica: number;
+          role: "voter" | "learner" | "leaving";
+          peer_address: string;
+          address: string | null;
+          connected: boolean;
+          is_leader: boolean;
+          queue_store?: string;
+          disk: "ok" | "full" | "exhausted" | null;
+          match_index: number | null;
+        }[];
+        groups: readonly {
+          group: number;
+          role: "leader" | "follower" | "candidate" | "learner" | "none";
+          leader: string | null;
+          term: number;
+          commit_index: number;
+          applied_index: number;
+          snapshot_index: number;
+          compacted_index: number;
+          voters?: readonly string[];
+          learners?: readonly string[];
+          replicas_wanted?: number;
+          in_sync?: readonly string[];
+          lost?: readonly { node: string; last_index: number; last_term: number; is_damaged: boolean }[];
+          preferred_leader?: string;
+          ring_order?: readonly string[];
+          ring_offers?: readonly { node: string; verdict: "taken" | "full" | "kept" }[];
+          damaged_snapshots?: number;
+          transferring_to?: string;
+          repair?: { until_index: number | null; until_term: number };
+          stopped?: { reason: "poisoned" | "diverged" | "split" | "outdated"; index: number; message: string };
+        }[];
+        lease_time_ms: number;
+        as_of_index: number;
+      };
+      published: Record<string, string>;
+      requests: readonly {
+        bounds_ms: readonly number[];
+        counts: readonly number[];
+        route: string;
+        subsystem: "locks" | "queues" | "cache" | "ledger";
+        failed: number;
+      }[];
+      fsync: { bounds_ms: readonly number[]; counts: readonly number[] };
+      turns: { bounds_ms: readonly number[]; counts: readonly number[] };
+      cache: {
+        node: string;
+        hits: number;
+        misses: number;
+        invalidations: number;
+        evictions: number;
+        write_backs: number;
+        stale_messages: number;
+        entries: number;
+        bytes: number;
+        max_entries: number;
+        max_bytes: number;
+        states: { M: number; E: number; S: number; I: number };
+        has_lease: boolean;
+        epoch: number;
+      };
+      cache_ring: { replicas: readonly number[]; virtual_nodes: number };
+      ledger: {
+        node_id: string;
+        view: number;
+        sequence: number;
+        primary: string;
+        is_primary: boolean;
+        f: number;
+        quorum_size: number;
+        last_executed: number;
+        executed_count: number;
+        byzantine_nodes: readonly string[];
+        suspicious_nodes: Record<string, number>;
+        suspicions: Record<string, Record<string, number>>;
+        validators: readonly string[];
+        reachable: number;
+        tolerated_silent: number;
+        changing_view: boolean;
+        batch: number;
+        checkpoint: number;
+        signs: boolean;
+        cluster_id: string;
+        notices: readonly string[];
+        proposed: number;
+        prepared: number;
+        committed: number;
+      } | null;
+    };
+  };
+  /** List the latest elections and faults that this node has seen since it started, oldest first. */
+  "node.timeline": {
+    input: Record<string, never>;
+    output: {
+      node_id: string;
+      events: readonly {
+        id: number;
+        at_ms: number;
+        kind:
+          | "started"
+          | "elected"
+          | "leaderless"
+          | "connected"
+          | "disconnected"
+          | "removed"
+          | "disk_full"
+          | "disk_ok"
+          | "stopped"
+          | "repairing"
+          | "repaired"
+          | "primary"
+          | "convicted";
+        node?: string;
+        group?: number;
+        term?: number;
+      }[];
+    };
+  };
+  /** Get the role and grants of the request's own token, or null if it needed none. */
+  "node.rights": {
+    input: Record<string, never>;
+    output: {
+      token: {
+        label: string;
+        role: "reader" | "writer" | "operator" | "admin";
+        allow: readonly string[] | null;
+      } | null;
+    };
+  };
 }
 
 export const clusterRoutes: Record<keyof ClusterOperations, Route> = {
@@ -176,4 +333,7 @@ export const clusterRoutes: Record<keyof ClusterOperations, Route> = {
   "tokens.create": { method: "POST", path: "/tokens" },
   "tokens.list": { method: "GET", path: "/tokens", isRead: true },
   "tokens.revoke": { method: "DELETE", path: "/tokens/{id}" },
+  "node.figures": { method: "GET", path: "/monitor/figures", isRead: true },
+  "node.timeline": { method: "GET", path: "/monitor/timeline", isRead: true },
+  "node.rights": { method: "GET", path: "/monitor/rights", isRead: true },
 };

@@ -254,6 +254,32 @@ export interface LockOperations {
     input: { resource: string; token: number };
     output: { accepted: true; highest: number };
   };
+  /** Get the first page of locks, as sampled within the last half second. */
+  "locks.overview": {
+    input: Record<string, never>;
+    output: {
+      locks: Record<
+        string,
+        {
+          status: "available" | "held";
+          type?: "exclusive" | "shared";
+          owners: readonly string[];
+          waiters: readonly (readonly [string, "exclusive" | "shared"])[];
+          fencing_token: number | null;
+          holders: readonly {
+            owner: string;
+            lock_type: "exclusive" | "shared";
+            held_for_ms: number;
+            expires_in_ms: number;
+          }[];
+          queue: readonly { owner: string; lock_type: "exclusive" | "shared"; waiting_for_ms: number }[];
+          revision: number;
+        }
+      >;
+      wait_for_graph: Record<string, readonly string[]>;
+      next?: string;
+    };
+  };
 }
 
 export const lockRoutes: Record<keyof LockOperations, Route> = {
@@ -270,4 +296,5 @@ export const lockRoutes: Record<keyof LockOperations, Route> = {
   "sessions.close": { method: "DELETE", path: "/session/{session}" },
   "sessions.list": { method: "GET", path: "/sessions", isRead: true },
   "fences.check": { method: "POST", path: "/fence/{resource}" },
+  "locks.overview": { method: "GET", path: "/monitor/locks", isRead: true },
 };

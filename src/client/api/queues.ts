@@ -548,6 +548,37 @@ export interface QueueOperations {
       id: string;
     };
   };
+  /** Get the first page of queues, as sampled within the last half second. */
+  "queues.overview": {
+    input: Record<string, never>;
+    output: {
+      queues: readonly {
+        queue: string;
+        paused: boolean;
+        ready: number;
+        delayed: number;
+        in_flight: number;
+        dead: number;
+        bytes: number;
+        receivers: number;
+        oldest_ready_ms: number | null;
+        published: number;
+        duplicates: number;
+        delivered: number;
+        acked: number;
+        nacked: number;
+        timed_out: number;
+        returned: number;
+        dead_lettered: number;
+        redriven: number;
+        purged: number;
+      }[];
+      next?: string;
+      node: string;
+      durability: "majority_disk" | "redis_always" | "redis_everysec" | "redis_memory";
+      age_ms: number;
+    };
+  };
 }
 
 export const queueRoutes: Record<keyof QueueOperations, Route> = {
@@ -612,4 +643,5 @@ export const queueRoutes: Record<keyof QueueOperations, Route> = {
   "queues.message": { method: "GET", path: "/queue/{queue}/messages/{id}", isRead: true, returns: { data: true } },
   "queues.drop": { method: "DELETE", path: "/queue/{queue}/messages/{id}", takesId: true },
   "queues.redriveMessage": { method: "POST", path: "/queue/{queue}/messages/{id}/redrive", takesId: true },
+  "queues.overview": { method: "GET", path: "/monitor/queues", isRead: true },
 };

@@ -1,5 +1,6 @@
 import type { CacheEffect, CacheOptions } from "../../cache/cache-context.ts";
 import { CacheNode } from "../../cache/cache-node.ts";
+import { homesOf } from "../../cache/homes.ts";
 import type { Loaded } from "../../cache/directory-entry.ts";
 import { Lease, LEASE_MS } from "../../cache/lease.ts";
 import type { SaveEnd } from "../../cache/line-controller.ts";
@@ -142,6 +143,11 @@ export class CacheHost {
   get hasLease(): boolean {
     const { clock } = this.options;
     return this.self !== undefined && this.lease.isAlive(clock.monotonicMs(), clock.wallMs());
+  }
+
+  /** The inputs of the current {@link homeRing}. */
+  get ring(): { readonly nodes: readonly ReplicaId[]; readonly virtualNodes: number } {
+    return { nodes: homesOf(this.roster), virtualNodes: VIRTUAL_NODES };
   }
 
   get staleMessages(): number {

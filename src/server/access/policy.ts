@@ -69,11 +69,15 @@ export const policy: ReadonlyMap<string, Rule> = new Map(
     "node.health": open,
     "node.readiness": open,
     "node.docs": open,
+    "node.dashboard": open,
     // The token of a connection arrives after the upgrade, in its hello.
     "node.upgrade": open,
     "node.connect": status,
     "node.status": status,
     "node.metrics": status,
+    "node.figures": status,
+    "node.timeline": status,
+    "node.rights": status,
     // A client reads this before it sends a renewal to another node.
     "cluster.status": { ...status, spared: true },
     "cluster.transfer": { role: "operator", scope: "all" },
@@ -87,6 +91,8 @@ export const policy: ReadonlyMap<string, Rule> = new Map(
     "tokens.revoke": { role: "admin", scope: "all", spared: true },
 
     "locks.inspect": { role: "reader", ...lock },
+    // All readers share an overview, so it cannot be filtered by grants.
+    "locks.overview": { role: "reader", scope: "locks", names: () => [undefined] },
     "locks.list": { role: "reader", scope: "locks" },
     "locks.acquire": { role: "writer", ...lock, spared: "renewals" },
     "locks.acquireAll": { role: "writer", ...lockSet, spared: "renewals" },
@@ -100,6 +106,7 @@ export const policy: ReadonlyMap<string, Rule> = new Map(
     "sessions.close": { role: "writer", ...session, raised: forcedClose, spared: true },
     "fences.check": { role: "writer", scope: "locks", names: (input) => [input.resource] },
 
+    "queues.overview": { role: "reader", scope: "queues", names: () => [undefined] },
     "queues.list": { role: "reader", scope: "queues" },
     "queues.stats": { role: "reader", ...queue },
     "queues.browse": { role: "reader", ...queue },
@@ -126,6 +133,7 @@ export const policy: ReadonlyMap<string, Rule> = new Map(
     "schedules.remove": { role: "writer", ...queue },
 
     "cache.statistics": status,
+    "cache.line": { role: "reader", ...key },
     "cache.read": { role: "reader", ...key },
     "cache.batch": { role: "reader", ...keys, raised: writingBatch },
     "cache.write": { role: "writer", ...key },
@@ -155,6 +163,7 @@ const ROUTES: Readonly<Record<string, string>> = {
   "GET /metrics": "node.metrics",
   "GET /connect": "node.upgrade",
   "GET /openapi.json": "node.docs",
+  "GET /ui": "node.dashboard",
   "GET /docs": "node.docs",
   "GET /docs/:file": "node.docs",
 };

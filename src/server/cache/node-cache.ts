@@ -20,7 +20,7 @@ const POLL_MS = 5;
 /** Connects a node's cache to its engine, its backend and the API. */
 export class NodeCache {
   readonly api: CacheApi;
-  private readonly host: CacheHost;
+  readonly host: CacheHost;
 
   constructor(
     engine: Engine,

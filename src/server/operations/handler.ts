@@ -6,6 +6,7 @@ import type { TokenStore } from "../access/token-store.ts";
 import type { CacheApi } from "../cache/cache-api.ts";
 import type { ControlGroup } from "../control-group.ts";
 import type { DialMember } from "../http-request.ts";
+import type { Monitor } from "../dashboard/monitor.ts";
 import type { LedgerService } from "../ledger/ledger-service.ts";
 
 /** What the transport knows about a request besides its input. `signal` may be created lazily. */
@@ -46,6 +47,8 @@ export interface HandlerTools {
   readonly ledger?: LedgerService | undefined;
   /** Undefined if the node does not check tokens. */
   readonly tokens?: TokenStore | undefined;
+  /** Undefined without a running node. */
+  readonly monitor?: Monitor | undefined;
   /** Returns 128 cryptographically random bits as URL-safe text. */
   readonly randomId: () => string;
   /** Reject members on other machines, because there is no TLS. */

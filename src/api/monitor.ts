@@ -1,0 +1,127 @@
+import { z } from "zod";
+import { CacheKey } from "./cache/fields.ts";
+import { cacheStatistics } from "./cache/statistics.ts";
+import { clusterStatus } from "./cluster.ts";
+import { ledgerStatus } from "./ledger/operations.ts";
+import { listLocks } from "./locks.ts";
+import { operation } from "./operation.ts";
+import { listQueues } from "./queues/views.ts";
+
+const Nothing = z.strictObject({});
+const Numbers = z.array(z.number()).readonly();
+/** `counts` are not cumulative, and have one more element for durations above the last bound. */
+const Durations = z.strictObject({ bounds_ms: Numbers, counts: Numbers });
+
+export const nodeFigures = operation({
+  name: "node.figures",
+  summary: "Get this node's status, counters and histograms, as sampled within the last half second.",
+  input: Nothing,
+  output: z.strictObject({
+    started_at_ms: z.number(),
+    /** The time of the sample, on a monotonic clock. */
+    uptime_ms: z.number(),
+    cpu_ms: z.number(),
+    resident_bytes: z.number(),
+    connections: z.int(),
+    /** The id of the timeline's newest event. */
+    last_event: z.int(),
+    cluster: clusterStatus.output,
+    /** The members' client addresses as a browser reaches them. */
+    published: z.record(z.string(), z.string()),
+    requests: z.array(
+      Durations.extend({
+        route: z.string(),
+        subsystem: z.enum(["locks", "queues", "cache", "ledger"]),
+        /** Replies with status 429 or 5xx. */
+        failed: z.int(),
+      }),
+    ),
+    fsync: Durations,
+    turns: Durations,
+    cache: cacheStatistics.output.omit({ latency: true }),
+    cache_ring: z.strictObject({ replicas: Numbers, virtual_nodes: z.int() }),
+    /** Includes the highest batch that has reached each phase. */
+    ledger: ledgerStatus.output.extend({ proposed: z.int(), prepared: z.int(), committed: z.int() }).nullable(),
+  }),
+  errors: ["not_found"],
+});
+
+export const nodeTimeline = operation({
+  name: "node.timeline",
+  summary: "List the latest elections and faults that this node has seen since it started, oldest first.",
+  input: Nothing,
+  output: z.strictObject({
+    node_id: z.string(),
+    events: z.array(
+      z.strictObject({
+        id: z.int(),
+        at_ms: z.number(),
+        kind: z.enum([
+          "started",
+          "elected",
+          "leaderless",
+          "connected",
+          "disconnected",
+          "removed",
+          "disk_full",
+          "disk_ok",
+          "stopped",
+          "repairing",
+          "repaired",
+          "primary",
+          "convicted",
+        ]),
+        node: z.string().optional(),
+        group: z.int().optional(),
+        /** The Raft term, or the ledger's view. */
+        term: z.int().optional(),
+      }),
+    ),
+  }),
+  errors: ["not_found"],
+});
+
+export const ownRights = operation({
+  name: "node.rights",
+  summary: "Get the role and grants of the request's own token, or null if it needed none.",
+  input: Nothing,
+  output: z.strictObject({
+    token: z
+      .strictObject({
+        label: z.string(),
+        role: z.enum(["reader", "writer", "operator", "admin"]),
+        allow: z.array(z.string()).readonly().nullable(),
+      })
+      .nullable(),
+  }),
+  errors: [],
+});
+
+export const lockOverview = operation({
+  name: "locks.overview",
+  summary: "Get the first page of locks, as sampled within the last half second.",
+  input: Nothing,
+  output: listLocks.output.pick({ locks: true, wait_for_graph: true, next: true }),
+  errors: listLocks.errors,
+});
+
+export const queueOverview = operation({
+  name: "queues.overview",
+  summary: "Get the first page of queues, as sampled within the last half second.",
+  input: Nothing,
+  output: listQueues.output.extend({ age_ms: z.number() }),
+  errors: listQueues.errors,
+});
+
+export const cacheLine = operation({
+  name: "cache.line",
+  summary: "Get a key's state on this node, without fetching the value or counting as a use.",
+  input: z.strictObject({ key: CacheKey }),
+  output: z.strictObject({
+    state: z.string(),
+    meaning: z.string(),
+    /** Null without an unexpired value. */
+    copy: z.strictObject({ version: z.string(), bytes: z.int(), expires_in_ms: z.number().nullable() }).nullable(),
+  }),
+  errors: ["not_found"],
+});

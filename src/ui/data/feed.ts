@@ -1,0 +1,93 @@
+import { Caller } from "../../client/caller.ts";
+import { systemClock as clock } from "../../client/clock.ts";
+import type { MufakatError } from "../../client/errors.ts";
+import type { Output } from "../../client/operations.ts";
+import { socketTransport } from "../../client/socket-transport.ts";
+import type { Transport } from "../../client/transport.ts";
+import { type Figures, type Rates, ratesBetween } from "./rates.ts";
+
+/** A poll is not retried, because the next one follows. A node that is silent for this long loses its figures. */
+export const POLL = { timeoutMs: 3_000, retryMs: 0 } as const;
+/** Rates over a shorter time would jump. */
+const MIN_RATE_MS = 450;
+
+/** The page's connection to one node. It has either that node's current figures or none. */
+export class Feed {
+  readonly caller: Caller;
+  /** Kept after a failure. */
+  nodeId: string | undefined;
+  figures: Figures | undefined;
+  rates: Rates | undefined;
+  rights: Output<"node.rights"> | undefined;
+  error: MufakatError | undefined;
+  private baseline: Figures | undefined;
+  private state: "idle" | "polling" | "outdated" = "idle";
+
+  /** @param onNews is called when the node announces other leaders, or the connection breaks */
+  constructor(
+    url: string,
+    token: string | undefined,
+    private readonly onChange: () => void,
+    onNews: () => void,
+  ) {
+    const open = socketTransport({ clock, WebSocket, token });
+    const transport: Transport = (address, events) =>
+      open(address, {
+        signal: events.signal,
+        onView: (view) => {
+          events.onView(view);
+          onNews();
+        },
+        onBroken: (why) => {
+          events.onBroken(why);
+          if (this.figures === undefined) return;
+          this.forget();
+          onNews();
+        },
+      });
+    this.caller = new Caller({ urls: [url], clock, transport, discover: false, followLeaders: false });
+  }
+
+  /** During a poll, this asks for one more after it. */
+  poll(): void {
+    // A refused token stays refused, and each try would count as a denial.
+    if (this.error?.status === 401) return;
+    const wasIdle = this.state === "idle";
+    this.state = wasIdle ? "polling" : "outdated";
+    if (wasIdle) void this.read();
+  }
+
+  private async read(): Promise<void> {
+    try {
+      const [figures, rights] = await Promise.all([
+        this.caller.call("node.figures", {}, POLL),
+        this.rights ?? this.caller.call("node.rights", {}, POLL),
+      ]);
+      this.rights = rights;
+      this.accept(figures);
+    } catch (error) {
+      this.error = error as MufakatError;
+      this.forget();
+    }
+    const isOutdated = this.state === "outdated";
+    this.state = "idle";
+    if (isOutdated && this.error === undefined) this.poll();
+  }
+
+  private accept(figures: Figures): void {
+    const { baseline } = this;
+    this.figures = figures;
+    this.nodeId = figures.cluster.node_id;
+    this.error = undefined;
+    if (baseline === undefined || Math.abs(figures.uptime_ms - baseline.uptime_ms) >= MIN_RATE_MS) {
+      this.rates = baseline && ratesBetween(baseline, figures);
+      this.baseline = figures;
+    }
+    this.onChange();
+  }
+
+  private forget(): void {
+    this.figures = this.rates = this.baseline = this.rights = undefined;
+    this.onChange();
+  }
+}

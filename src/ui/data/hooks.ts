@@ -1,0 +1,70 @@
+import { createContext } from "preact";
+import { useContext, useEffect, useRef, useState } from "preact/hooks";
+import { messageOf } from "../../client/errors.ts";
+import { assert } from "../../kernel/assert.ts";
+import { TICK_MS, type View } from "./live.ts";
+
+export const ViewContext = createContext<View | undefined>(undefined);
+
+export function useView(): View {
+  const view = useContext(ViewContext);
+  assert(view !== undefined, "pages are shown only while a node answers");
+  return view;
+}
+
+/** Both fields are absent while the first read is under way. */
+export interface Reading<Value> {
+  readonly value?: Value;
+  readonly error?: string;
+}
+
+/**
+ * Reads at every tick. A failure replaces the value, so that old numbers never look current.
+ *
+ * @param subject the inputs of `read`; a change discards the value
+ * @param revision if given, a successful read is repeated only when this changes
+ */
+export function useReading<Value>(
+  read: () => Promise<Value>,
+  subject: readonly unknown[],
+  revision?: string | number,
+): Reading<Value> {
+  const { caller, isPaused } = useView();
+  const key = JSON.stringify(subject);
+  const [reading, setReading] = useState<Reading<Value> & { key?: string }>({});
+  const latest = useRef({ read, revision, isPaused });
+  latest.current = { read, revision, isPaused };
+  const wake = useRef<() => void>(undefined);
+  useEffect(() => {
+    let [isWanted, isBusy] = [true, false];
+    let known: typeof revision;
+    const poll = async (): Promise<void> => {
+      const wanted = latest.current.revision;
+      if (isBusy || (wanted !== undefined && wanted === known)) return;
+      isBusy = true;
+      const result = await latest.current.read().then(
+        (value) => ({ value }),
+        (error: unknown) => ({ error: messageOf(error) }),
+      );
+      isBusy = false;
+      known = "value" in result ? wanted : undefined;
+      if (isWanted) setReading({ ...result, key });
+    };
+    wake.current = () => void poll();
+    wake.current();
+    const timer = setInterval(() => void (document.hidden || latest.current.isPaused || poll()), TICK_MS);
+    return () => {
+      isWanted = false;
+      clearInterval(timer);
+    };
+  }, [key, caller]);
+  useEffect(() => wake.current?.(), [revision]);
+  return reading.key === key ? reading : {};
+}
+
+export function useEvent(target: EventTarget, type: string, listener: (event: Event) => void): void {
+  useEffect(() => {
+    target.addEventListener(type, listener);
+    return () => target.removeEventListener(type, listener);
+  }, [target, type, listener]);
+}

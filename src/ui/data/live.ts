@@ -1,0 +1,174 @@
+import type { Caller } from "../../client/caller.ts";
+import type { MufakatError } from "../../client/errors.ts";
+import type { Output } from "../../client/operations.ts";
+import { Feed } from "./feed.ts";
+import type { Figures, Rates } from "./rates.ts";
+
+export const TICK_MS = 1_000;
+/** The length of a chart, in ticks. */
+export const MAX_POINTS = 300;
+
+export type Group = Figures["cluster"]["groups"][number];
+
+export interface Member {
+  readonly id: string;
+  readonly facts: Figures["cluster"]["members"][number];
+  readonly address: string | undefined;
+  /** `unseen`: it does not answer this browser, but other nodes are connected to it. */
+  readonly state: "up" | "connecting" | "unseen" | "gone";
+  /** Defined only while it is up. */
+  readonly feed: Feed | undefined;
+}
+
+export interface Moment {
+  readonly atMs: number;
+  readonly nodes: ReadonlyMap<string, Rates>;
+}
+
+/** The cluster as the nodes that answer describe it. */
+export interface View {
+  /** The node that serves the page's listings and actions. */
+  readonly caller: Caller;
+  readonly figures: Figures;
+  readonly token: Output<"node.rights">["token"];
+  readonly members: readonly Member[];
+  readonly groups: readonly Group[];
+  readonly history: readonly Moment[];
+  readonly isPaused: boolean;
+}
+
+/**
+ * Keeps one {@link Feed} per member, starting with the node that served the page. It polls them at every tick, and at
+ * once when one of them has news. A hidden or paused page does not poll.
+ */
+export class Live {
+  isPaused = false;
+  private readonly feeds = new Map<string, Feed>();
+  private readonly home: Feed;
+  private current: Feed;
+  private clusterId: string | undefined;
+  private history: readonly Moment[] = [];
+  private readonly timer = setInterval(() => this.tick(), TICK_MS);
+
+  constructor(
+    private readonly url: string,
+    private readonly token: string | undefined,
+    private readonly onChange: () => void,
+  ) {
+    this.home = this.current = this.open(url);
+  }
+
+  /** Why there is no view. A node's own explanation comes first. */
+  get error(): MufakatError | undefined {
+    return [...this.feeds.values()].find(({ error }) => error?.status !== undefined)?.error ?? this.home.error;
+  }
+
+  view(): View | undefined {
+    const { caller, figures, rights } = this.current;
+    if (figures === undefined) return undefined;
+    const answering = this.answering();
+    const clusters = answering.flatMap((feed) => feed.figures?.cluster ?? []);
+    const members = figures.cluster.members.map((facts): Member => {
+      const id = facts.node_id;
+      const address = figures.published[id];
+      const feed = answering.find(({ nodeId }) => nodeId === id);
+      const isConnected = clusters.some((cluster) =>
+        cluster.members.some((each) => each.node_id === id && each.connected),
+      );
+      const isTrying = address !== undefined && this.feeds.get(this.urlOf(address))?.error === undefined;
+      const absence = isTrying && this.history.length < 3 ? "connecting" : "unseen";
+      return { id, facts, address, feed, state: feed !== undefined ? "up" : isConnected ? absence : "gone" };
+    });
+    const groups = figures.cluster.groups.map((own, at) => {
+      const group = clusters.flatMap((cluster) => cluster.groups[at] ?? []).reduce(betterInformed, own);
+      return members.some(({ id, state }) => id === group.leader && state === "gone")
+        ? { ...group, leader: null }
+        : group;
+    });
+    return {
+      caller,
+      figures,
+      token: rights?.token ?? null,
+      members,
+      groups,
+      history: this.history,
+      isPaused: this.isPaused,
+    };
+  }
+
+  togglePause(): void {
+    this.isPaused = !this.isPaused;
+    this.pollAll();
+    this.onChange();
+  }
+
+  close(): void {
+    clearInterval(this.timer);
+    for (const { caller } of this.feeds.values()) void caller.close();
+    this.feeds.clear();
+  }
+
+  private answering(): Feed[] {
+    return [...this.feeds.values()].filter(
+      ({ figures }) => figures !== undefined && figures.cluster.cluster_id === this.clusterId,
+    );
+  }
+
+  private tick(): void {
+    if (this.isPaused || globalThis.document?.hidden) return;
+    const nodes = new Map(
+      this.answering().flatMap(({ nodeId = "", rates }) => (rates ? [[nodeId, rates] as const] : [])),
+    );
+    this.history = [...this.history.slice(1 - MAX_POINTS), { atMs: Date.now(), nodes }];
+    this.pollAll();
+  }
+
+  private pollAll(): void {
+    if (!this.isPaused) for (const feed of this.feeds.values()) feed.poll();
+  }
+
+  private changed(): void {
+    if (this.feeds.size === 0) return;
+    // ↯ A member's address leads to another cluster from here, and a purge hits that one.
+    this.clusterId = this.home.figures?.cluster.cluster_id ?? this.clusterId;
+    const answering = this.answering().sort((a, b) => Number(b === this.current) - Number(a === this.current));
+    this.current = answering.find(({ figures }) => figures?.cluster.groups[0]?.leader) ?? answering[0] ?? this.home;
+    if (this.current.figures !== undefined) this.follow(this.current.figures);
+    this.onChange();
+  }
+
+  private follow({ published }: Figures): void {
+    const urls = Object.entries(published).flatMap(([id, address]) =>
+      id === this.home.nodeId ? [] : this.urlOf(address),
+    );
+    for (const url of urls) if (!this.feeds.has(url)) this.open(url);
+    for (const [url, feed] of this.feeds) {
+      if (feed === this.home || feed === this.current || urls.includes(url)) continue;
+      this.feeds.delete(url);
+      void feed.caller.close();
+    }
+  }
+
+  private urlOf(address: string): string {
+    return `${new URL(this.url).protocol}//${address}`;
+  }
+
+  private open(url: string): Feed {
+    const feed = new Feed(
+      url,
+      this.token,
+      () => this.changed(),
+      () => this.pollAll(),
+    );
+    this.feeds.set(url, feed);
+    feed.poll();
+    return feed;
+  }
+}
+
+/** Prefers the higher term, then the leader's own report, then one that names a leader. */
+function betterInformed(a: Group, b: Group): Group {
+  const rank = ({ term, role, leader }: Group): number =>
+    3 * term + Number(role === "leader") + Number(leader !== null);
+  return rank(b) > rank(a) ? b : a;
+}

@@ -1,0 +1,44 @@
+export type Format = (value: number | null | undefined) => string;
+
+const whole = new Intl.NumberFormat("en", { maximumFractionDigits: 0 });
+const short = new Intl.NumberFormat("en", { maximumSignificantDigits: 3 });
+const compact = new Intl.NumberFormat("en", { maximumSignificantDigits: 3, notation: "compact" });
+const time = new Intl.DateTimeFormat("en-GB", { timeStyle: "medium" });
+const day = new Intl.DateTimeFormat("en-GB", { day: "numeric", month: "short" });
+
+/** An unknown value is a dash, never a zero. */
+function known(print: (value: number) => string): Format {
+  return (value) => (typeof value === "number" && Number.isFinite(value) ? print(value) : "–");
+}
+
+/** @param units their sizes, ascending */
+function scaled(units: Readonly<Record<string, number>>): Format {
+  return known((value) => {
+    const [unit, size = 1] = Object.entries(units).findLast(([, each], at) => at === 0 || value >= each) ?? [];
+    return `${short.format(value / size)} ${unit}`;
+  });
+}
+
+export const count: Format = known((value) => whole.format(value));
+export const amount: Format = known((value) => compact.format(Math.round(value * 100) / 100));
+export const rate: Format = known((value) => `${amount(value)}/s`);
+export const percent: Format = known((value) => `${short.format(Math.round(value * 1000) / 10)}%`);
+export const duration: Format = scaled({ ms: 1, s: 1_000, min: 60_000, h: 3_600_000, d: 86_400_000 });
+export const bytes: Format = scaled({ B: 1, KiB: 2 ** 10, MiB: 2 ** 20, GiB: 2 ** 30 });
+export const clockTime: Format = known((atMs) =>
+  day.format(atMs) === day.format() ? time.format(atMs) : `${day.format(atMs)} ${time.format(atMs)}`,
+);
+
+export function plural(number: number, noun: string): string {
+  return `${count(number)} ${noun}${number === 1 ? "" : "s"}`;
+}
+
+/** Spells out control characters and direction overrides, which could make one name look like another. */
+export function visible(text: string, maxLength = Infinity): string {
+  const cut = text.length > maxLength ? `${text.slice(0, maxLength).replace(/[\ud800-\udbff]$/, "")}…` : text;
+  return cut.replace(/[\p{Cc}\p{Bidi_Control}]/gu, (unit) => `\\u${unit.charCodeAt(0).toString(16).padStart(4, "0")}`);
+}
+
+export function linkTo(page: string, name: string): string {
+  return `#${page}?${new URLSearchParams({ name })}`;
+}

@@ -1,0 +1,150 @@
+import { render, type VNode } from "preact";
+import { useEffect, useErrorBoundary, useMemo, useState } from "preact/hooks";
+import { messageOf } from "../client/errors.ts";
+import { useEvent, ViewContext } from "./data/hooks.ts";
+import { Live, type View } from "./data/live.ts";
+import { CachePage } from "./pages/cache.tsx";
+import { ClusterPage } from "./pages/cluster.tsx";
+import { LedgerPage } from "./pages/ledger.tsx";
+import { LocksPage } from "./pages/locks.tsx";
+import { PerformancePage } from "./pages/performance.tsx";
+import { QueuePage } from "./pages/queue.tsx";
+import { QueuesPage } from "./pages/queues.tsx";
+import { Confirmations } from "./parts/actions.tsx";
+import { Faults, HealthBadge } from "./parts/health.tsx";
+import { Empty, Notice, type Parent } from "./parts/layout.tsx";
+import { SignIn, useToken } from "./parts/sign-in.tsx";
+
+/** Each icon is a path in a square of 24. */
+const PAGES = [
+  { title: "Cluster", Page: ClusterPage, icon: "M9 3h6v6H9zM2 16h6v5H2zM16 16h6v5h-6zM12 9v3M5 16v-4h14v4" },
+  { title: "Locks", Page: LocksPage, icon: "M5 11h14v10H5zM8 11V7a4 4 0 0 1 8 0v4M12 15v2" },
+  { title: "Queues", Page: QueuesPage, icon: "M3 6v12M8 6v12M13 6v12M18 8l4 4-4 4" },
+  { title: "Cache", Page: CachePage, icon: "M14 2 5 14h6l-1 8 9-12h-6z" },
+  { title: "Ledger", Page: LedgerPage, icon: "M5 3h14v18H5zM9 8h6M9 14l2 2 4-4" },
+  { title: "Performance", Page: PerformancePage, icon: "M3 4v16h18M7 15l4-5 4 3 5-7" },
+] as const;
+
+/** Keeps the path prefix of a reverse proxy. */
+const NODE_URL = location.origin + location.pathname.replace(/\/ui\/?$/, "");
+
+function App(): VNode {
+  const [token, setToken] = useToken();
+  const live = useLive(token);
+  const [hash, setHash] = useState(location.hash);
+  useEvent(window, "hashchange", () => {
+    setHash(location.hash);
+    document.querySelector("h1")?.focus();
+    scrollTo(0, 0);
+  });
+  const [path, query] = hash.slice(1).split("?");
+  const { title, Page } = PAGES.find((page) => page.title.toLowerCase() === path) ?? PAGES[0];
+  const name = new URLSearchParams(query).get("name");
+  const view = live.view();
+  document.title = `${title} · mufakat`;
+  return (
+    <Confirmations caller={view?.caller}>
+      <Navigation current={title} view={view} />
+      <main>
+        <div class="row spread">
+          <div class="row">
+            <h1 tabIndex={-1}>{title}</h1>
+            <span role="status">{view && <HealthBadge view={view} />}</span>
+          </div>
+          <div class="row">
+            {view?.token && (
+              <span class="muted">
+                {view.token.label} ({view.token.role})
+              </span>
+            )}
+            {token !== undefined && <button onClick={() => setToken(undefined)}>Sign out</button>}
+            {(view !== undefined || live.isPaused) && (
+              <button aria-pressed={live.isPaused} onClick={() => live.togglePause()}>
+                Freeze view
+              </button>
+            )}
+          </div>
+        </div>
+        {view === undefined ? (
+          <Disconnected live={live} hasToken={token !== undefined} onToken={setToken} />
+        ) : (
+          <ViewContext.Provider value={view}>
+            <Faults view={view} />
+            <Boundary key={hash}>{Page === QueuesPage && name ? <QueuePage name={name} /> : <Page />}</Boundary>
+          </ViewContext.Provider>
+        )}
+      </main>
+    </Confirmations>
+  );
+}
+
+/** The replies of one frame cause one render. */
+function useLive(token: string | undefined): Live {
+  const [, setFrame] = useState(0);
+  const live = useMemo(() => {
+    let frame = 0;
+    return new Live(NODE_URL, token, () => {
+      cancelAnimationFrame(frame);
+      frame = requestAnimationFrame(setFrame);
+    });
+  }, [token]);
+  useEffect(() => () => live.close(), [live]);
+  return live;
+}
+
+function Navigation({ current, view }: { current: string; view: View | undefined }): VNode {
+  const cluster = view?.figures.cluster;
+  return (
+    <header class="side">
+      <p class="brand">
+        <svg viewBox="0 0 24 24" aria-hidden="true">
+          <circle class="hue-0" cx={12} cy={6} r={5} />
+          <circle class="hue-2" cx={5} cy={18} r={5} />
+          <circle class="hue-1" cx={19} cy={18} r={5} />
+        </svg>
+        mufakat
+      </p>
+      <nav aria-label="Pages">
+        {PAGES.map(({ title, icon }) => (
+          <a key={title} href={`#${title.toLowerCase()}`} aria-current={title === current ? "page" : undefined}>
+            <svg viewBox="0 0 24 24" aria-hidden="true">
+              <path d={icon} />
+            </svg>
+            {title}
+          </a>
+        ))}
+      </nav>
+      {cluster && (
+        <p class="muted">
+          Cluster <b>{cluster.cluster_name}</b>, through {cluster.node_id}
+        </p>
+      )}
+    </header>
+  );
+}
+
+function Disconnected({
+  live: { error },
+  hasToken,
+  onToken,
+}: {
+  live: Live;
+  hasToken: boolean;
+  onToken: (token: string) => void;
+}): VNode {
+  if (error === undefined) return <Empty>Connecting…</Empty>;
+  if (error.status === 401) return <SignIn refusal={hasToken ? error.message : undefined} onToken={onToken} />;
+  return (
+    <Notice tone="bad">
+      {error.status === undefined && "No node answers. "}
+      {error.message} The page keeps trying.
+    </Notice>
+  );
+}
+
+function Boundary({ children }: Parent): VNode {
+  const error: unknown = useErrorBoundary()[0];
+  return error ? <Notice tone="bad">This page failed: {messageOf(error)}. Reload it.</Notice> : <>{children}</>;
+}
+
+render(<App />, document.getElementById("app") ?? document.body);

@@ -1,0 +1,145 @@
+import type { VNode } from "preact";
+import { useState } from "preact/hooks";
+import { type Feed, POLL } from "../data/feed.ts";
+import { useReading, useView } from "../data/hooks.ts";
+import type { Member } from "../data/live.ts";
+import { type Figures, sum } from "../data/rates.ts";
+import { bytes, count, duration, percent, rate } from "../format.ts";
+import { Badge, Card, Empty, Loaded, MemberName, Stats } from "../parts/layout.tsx";
+import { type Column, Search, Table } from "../parts/table.tsx";
+import { Ring } from "../pictures/ring.tsx";
+import { ChartByNode, Latency, overNodes } from "../pictures/traffic.tsx";
+
+const STATES = [
+  ["M", "Modified"],
+  ["E", "Exclusive"],
+  ["S", "Shared"],
+  ["I", "Invalid"],
+] as const;
+const COLUMNS: readonly Column<Member>[] = [
+  [
+    "Node",
+    (member) => (
+      <>
+        <MemberName {...member} />
+        {member.feed?.figures?.cache.has_lease === false && <Badge tone="warn">No lease</Badge>}
+      </>
+    ),
+  ],
+  ["Lines", ({ feed }) => (feed?.figures ? stateBar(feed.figures) : "–")],
+  ...STATES.map(([state, word]): Column<Member> => [
+    word,
+    ({ feed }) => count(feed?.figures?.cache.states[state]),
+    "end",
+  ]),
+  ["Evictions", ({ feed }) => count(feed?.figures?.cache.evictions), "end"],
+  ["Size", ({ feed }) => bytes(feed?.figures?.cache.bytes), "end"],
+];
+
+export function CachePage(): VNode {
+  const { members, history } = useView();
+  const [key, setKey] = useState("");
+  const caches = members.flatMap(({ feed }) => feed?.figures?.cache ?? []);
+  const now = history.at(-1);
+  return (
+    <>
+      <Stats
+        items={[
+          [
+            "Hit ratio",
+            percent(hitRatio([...(now?.nodes.values() ?? [])])),
+            `${percent(hitRatio(caches))} since the nodes started`,
+          ],
+          ["Reads", rate(overNodes(now, ({ hits, misses }) => hits + misses)), "on the nodes that answer"],
+          ["Invalidations", rate(overNodes(now, (rates) => rates.invalidations)), "by other nodes' writes"],
+          [
+            "Copies",
+            count(sum(caches, (cache) => cache.entries)),
+            `${bytes(sum(caches, (cache) => cache.bytes))} of ${bytes(sum(caches, (cache) => cache.max_bytes))}`,
+          ],
+        ]}
+      />
+      <Card title="Hash ring" note="Each key's home tracks the nodes that have a copy" isHalf>
+        <Ring cacheKey={key} />
+      </Card>
+      <Card
+        title="One key across nodes"
+        note="Looking does not change its state"
+        tools={<Search label="Key" value={key} onChange={setKey} />}
+        isHalf
+      >
+        {key === "" ? (
+          <Empty>Type a key to see its home and its copies.</Empty>
+        ) : (
+          <ul class="copies">
+            {members.map((member) => (
+              <li key={member.id}>
+                <div>
+                  <MemberName {...member} />
+                </div>
+                {member.feed && <Line feed={member.feed} cacheKey={key} />}
+              </li>
+            ))}
+          </ul>
+        )}
+      </Card>
+      <ChartByNode
+        title="Hit ratio"
+        note="Reads that a node served from its own memory"
+        read={(rates) => hitRatio([rates])}
+        format={percent}
+      />
+      <Latency subsystem="cache" />
+      <Card
+        title="States by node"
+        tools={
+          <ul class="legend">
+            {STATES.map(([state, word]) => (
+              <li key={state} class={`key state-${state}`}>
+                {word}
+              </li>
+            ))}
+          </ul>
+        }
+      >
+        <Table rows={members} columns={COLUMNS} keyOf={({ id }) => id} />
+      </Card>
+    </>
+  );
+}
+
+function hitRatio(counters: readonly { hits: number; misses: number }[]): number | null {
+  const reads = sum(counters, ({ hits, misses }) => hits + misses);
+  return reads === 0 ? null : sum(counters, ({ hits }) => hits) / reads;
+}
+
+function stateBar({ cache }: Figures): VNode {
+  return (
+    <div class="bar">
+      {STATES.map(([state]) => (
+        <i key={state} class={`state-${state}`} style={{ flexGrow: cache.states[state] }} />
+      ))}
+    </div>
+  );
+}
+
+function Line({ feed, cacheKey: key }: { feed: Feed; cacheKey: string }): VNode {
+  return (
+    <Loaded from={useReading(() => feed.caller.call("cache.line", { key }, POLL), [key])}>
+      {({ state, meaning, copy }) => (
+        <>
+          <Badge tone={copy ? "accent" : "plain"}>{state}</Badge>
+          <div>
+            {meaning}
+            {copy && (
+              <p class="muted">
+                {bytes(copy.bytes)}, version {copy.version}
+                {copy.expires_in_ms !== null && `, expires in ${duration(copy.expires_in_ms)}`}
+              </p>
+            )}
+          </div>
+        </>
+      )}
+    </Loaded>
+  );
+}

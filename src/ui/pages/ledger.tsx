@@ -1,0 +1,173 @@
+import type { VNode } from "preact";
+import type { Caller } from "../../client/caller.ts";
+import { POLL } from "../data/feed.ts";
+import { useReading, useView } from "../data/hooks.ts";
+import type { Member } from "../data/live.ts";
+import type { Figures } from "../data/rates.ts";
+import { clockTime, count, plural, rate } from "../format.ts";
+import { Badge, Card, Empty, Loaded, MemberName, Name, NodeName, Notice, Payload, Stats } from "../parts/layout.tsx";
+import { type Column, Table } from "../parts/table.tsx";
+import { Verifier } from "../parts/verifier.tsx";
+import { ChartByNode, Latency } from "../pictures/traffic.tsx";
+
+interface Validator {
+  readonly caller: Caller;
+  readonly ledger: NonNullable<Figures["ledger"]>;
+}
+
+const PHASES = [
+  ["proposed", "Pre-prepared"],
+  ["prepared", "Prepared"],
+  ["committed", "Committed"],
+  ["batch", "Executed"],
+  ["checkpoint", "Checkpoint"],
+] as const;
+const LATEST = 8;
+
+export function LedgerPage(): VNode {
+  const view = useView();
+  const validators = [view, ...view.members.map(({ feed }) => feed)].flatMap((node) =>
+    node?.figures?.ledger ? [{ caller: node.caller, ledger: node.figures.ledger }] : [],
+  );
+  const [source] = validators;
+  if (source === undefined)
+    return (
+      <Card title="No ledger">
+        <Empty>
+          No node that answers is a validator. Create keys with mufakat init, and start the nodes with --genesis and
+          --secrets.
+        </Empty>
+      </Card>
+    );
+  const { ledger } = source;
+  const columns: Column<Member>[] = [
+    [
+      "Validator",
+      (member) => (
+        <>
+          <MemberName {...member} /> {member.id === ledger.primary && <Badge tone="accent">Primary</Badge>}
+        </>
+      ),
+    ],
+    ["Newest batch", ({ feed }) => (feed?.figures?.ledger ? phaseSteps(feed.figures.ledger) : "–")],
+    ["View", ({ feed }) => count(feed?.figures?.ledger?.view), "end"],
+    ...PHASES.map(([phase, word]): Column<Member> => [
+      word,
+      ({ feed }) => count(feed?.figures?.ledger?.[phase]),
+      "end",
+    ]),
+  ];
+  return (
+    <>
+      {ledger.notices.map((text) => (
+        <Notice key={text} tone="warn">
+          {text}
+        </Notice>
+      ))}
+      <Stats
+        items={[
+          ["Entries", count(ledger.sequence), `up to batch ${count(ledger.batch)}`],
+          ["Primary", ledger.primary, `${ledger.changing_view ? "changing to view" : "view"} ${ledger.view}`],
+          [
+            "Validators",
+            `${ledger.reachable} of ${ledger.validators.length}`,
+            `quorum ${ledger.quorum_size}, tolerates ${plural(ledger.f, "liar")}`,
+          ],
+          [
+            "Stable checkpoint",
+            ledger.checkpoint === 0 ? "None yet" : count(ledger.checkpoint),
+            `batches since: ${count(Math.max(0, ledger.batch - ledger.checkpoint))}`,
+          ],
+        ]}
+      />
+      <Card title="Phases" note="The highest batch in each phase. The nodes are sampled at slightly different times.">
+        <Table
+          rows={view.members.filter(({ id }) => ledger.validators.includes(id))}
+          columns={columns}
+          keyOf={({ id }) => id}
+        />
+      </Card>
+      <ChartByNode
+        title="Executed entries"
+        note="Per second, on each validator"
+        read={(rates) => rates.ledgerEntries}
+        format={rate}
+      />
+      <Latency subsystem="ledger" />
+      <Verifier caller={source.caller} last={ledger.sequence} />
+      <Evidence {...source} />
+      <Entries {...source} />
+    </>
+  );
+}
+
+function phaseSteps(ledger: Validator["ledger"]): VNode {
+  const reached = PHASES.map(([phase]) => ledger.proposed > 0 && ledger[phase] >= ledger.proposed);
+  return (
+    <div class="steps" role="img" aria-label={PHASES[reached.lastIndexOf(true)]?.[1] ?? "No batch"}>
+      {PHASES.map(([phase, word], at) => (
+        <i key={phase} title={word} class={reached[at] ? "reached" : ""} />
+      ))}
+    </div>
+  );
+}
+
+function Entries({ caller, ledger: { sequence: last, node_id: node } }: Validator): VNode {
+  const reading = useReading(
+    () => caller.call("ledger.entries", { from: Math.max(1, last - LATEST + 1), limit: LATEST }, POLL),
+    [],
+    last,
+  );
+  return (
+    <Card title="Latest entries" note={`As ${node} reports them; not verified`}>
+      <Loaded from={reading}>
+        {({ entries }) => (
+          <Table
+            rows={entries.toReversed()}
+            keyOf={({ sequence }) => sequence}
+            empty="The ledger has no entries yet."
+            columns={[
+              ["Entry", ({ sequence }) => sequence],
+              ["Operation", ({ operation }) => <Payload text={operation.text} />],
+              ["Client", (entry) => <Name text={entry.client ?? entry.public_key ?? entry.node} />],
+              ["Batch", ({ batch }) => count(batch), "end"],
+              ["Time", (entry) => clockTime(entry.time_ms), "end"],
+            ]}
+          />
+        )}
+      </Loaded>
+    </Card>
+  );
+}
+
+function Evidence({ caller, ledger }: Validator): VNode {
+  const reading = useReading(() => caller.call("ledger.evidence", {}, POLL), [], ledger.byzantine_nodes.join());
+  return (
+    <Card title="Evidence" note={`As ${ledger.node_id} reports it; a suspicion proves nothing`} isHalf>
+      <Loaded from={reading}>
+        {({ evidence }) =>
+          evidence.length === 0 ? (
+            <Empty>There is no evidence against any validator.</Empty>
+          ) : (
+            <>
+              {evidence.map(({ node, first, second }) => (
+                <Notice key={node} tone="bad">
+                  {node} signed two digests for batch {first.batch} in view {first.view}: {first.digest.slice(0, 12)}… (
+                  {first.type}) and {second.digest.slice(0, 12)}… ({second.type}).
+                </Notice>
+              ))}
+            </>
+          )
+        }
+      </Loaded>
+      {Object.entries(ledger.suspicions).map(([node, reasons]) => (
+        <p key={node}>
+          <NodeName id={node} /> is suspected:{" "}
+          {Object.entries(reasons)
+            .map(([reason, times]) => `${reason} (${count(times)})`)
+            .join(", ")}
+        </p>
+      ))}
+    </Card>
+  );
+}

@@ -1,0 +1,67 @@
+import type { VNode } from "preact";
+import { useState } from "preact/hooks";
+import { limits } from "../../kernel/dashboard-limits.ts";
+import { POLL } from "../data/feed.ts";
+import { useReading, useView } from "../data/hooks.ts";
+import { count, duration, linkTo, rate } from "../format.ts";
+import { Badge, Card, Loaded, Name } from "../parts/layout.tsx";
+import { type Column, Search, Table, usePaging } from "../parts/table.tsx";
+import { QueueFigures, type RatedQueue, useQueueHistory } from "../pictures/queue-figures.tsx";
+
+const COLUMNS: readonly Column<RatedQueue>[] = [
+  [
+    "Queue",
+    ({ queue, paused }) => (
+      <>
+        <a href={linkTo("queues", queue)}>
+          <Name text={queue} />
+        </a>{" "}
+        {paused && <Badge tone="warn">Paused</Badge>}
+      </>
+    ),
+  ],
+  ["Published", ({ rates }) => rate(rates?.published), "end"],
+  ["Acknowledged", ({ rates }) => rate(rates?.acked), "end"],
+  ["Ready", ({ ready }) => count(ready), "end"],
+  ["Oldest", (queue) => duration(queue.oldest_ready_ms), "end"],
+  ["In flight", (queue) => count(queue.in_flight), "end"],
+  ["Dead letters", ({ dead }) => (dead > 0 ? <Badge tone="bad">{count(dead)}</Badge> : "0"), "end"],
+];
+
+export function QueuesPage(): VNode {
+  const { caller, token } = useView();
+  const [prefix, setPrefix] = useState("");
+  const { after, buttons } = usePaging(prefix);
+  const isPart = Boolean(prefix || after || token?.allow);
+  const reading = useReading(async () => {
+    if (isPart)
+      return {
+        ...(await caller.call("queues.list", { prefix, after, limit: limits.overviewRows }, POLL)),
+        atMs: Date.now(),
+      };
+    const page = await caller.call("queues.overview", {}, POLL);
+    return { ...page, atMs: Date.now() - page.age_ms };
+  }, [prefix, after]);
+  const points = useQueueHistory(reading.value, JSON.stringify([prefix, after]));
+  return (
+    <>
+      <QueueFigures
+        points={points}
+        scope={isPart || reading.value?.next ? "in the queues listed below" : "in all queues"}
+      />
+      <Card title="Queues by name" tools={<Search label="Name starts with" value={prefix} onChange={setPrefix} />}>
+        <Loaded from={reading}>
+          {() => (
+            <Table
+              rows={points.at(-1)?.queues ?? []}
+              columns={COLUMNS}
+              keyOf={({ queue }) => queue}
+              empty={prefix ? "No queue has such a name." : "There are no queues yet. Try: mufakat bench queue"}
+            />
+          )}
+        </Loaded>
+        {buttons(reading.value?.next)}
+      </Card>
+    </>
+  );
+}

@@ -1,0 +1,113 @@
+import type { ComponentChildren, VNode } from "preact";
+import { type Reading, useView } from "../data/hooks.ts";
+import type { Member } from "../data/live.ts";
+import { visible } from "../format.ts";
+
+export type Tone = "good" | "warn" | "bad" | "accent" | "plain";
+export interface Parent {
+  readonly children?: ComponentChildren;
+}
+
+export function Card(
+  props: Parent & { title: string; note?: string; tools?: ComponentChildren; isHalf?: boolean },
+): VNode {
+  return (
+    <section class={props.isHalf ? "card half" : "card"} aria-label={props.title}>
+      <header>
+        <div>
+          <h2>{props.title}</h2>
+          {props.note && <p class="muted">{props.note}</p>}
+        </div>
+        {props.tools && <div class="row">{props.tools}</div>}
+      </header>
+      {props.children}
+    </section>
+  );
+}
+
+export function Stats({ items }: { items: readonly (readonly [label: string, value: string, note: string])[] }): VNode {
+  return (
+    <dl class="stats">
+      {items.map(([label, value, note]) => (
+        <div key={label}>
+          <dt>{label}</dt>
+          <dd class="figure">{value}</dd>
+          <dd class="muted">{note}</dd>
+        </div>
+      ))}
+    </dl>
+  );
+}
+
+export function Badge({ tone = "plain", children }: Parent & { tone?: Tone }): VNode {
+  return <span class={`badge ${tone}`}>{children}</span>;
+}
+
+export function Notice({ tone, children }: Parent & { tone: Tone }): VNode {
+  return (
+    <p class={`notice ${tone}`} role={tone === "bad" ? "alert" : "status"}>
+      {children}
+    </p>
+  );
+}
+
+export function Empty({ children }: Parent): VNode {
+  return <p class="empty">{children}</p>;
+}
+
+export function Loaded<Value>({ from, children }: { from: Reading<Value>; children: (value: Value) => VNode }): VNode {
+  if (from.error !== undefined) return <Notice tone="bad">{visible(from.error)}</Notice>;
+  return from.value === undefined ? <Empty>Loading…</Empty> : children(from.value);
+}
+
+/** Text that a client chose. */
+export function Name({ text }: { text: string }): VNode {
+  return (
+    <bdi class="name" title={visible(text)}>
+      {visible(text)}
+    </bdi>
+  );
+}
+
+const SUMMARY_LENGTH = 64;
+const PAYLOAD_LENGTH = 20_000;
+
+export function Payload({ text }: { text: string }): VNode {
+  const line = text.slice(0, PAYLOAD_LENGTH + 1).replace(/[\t\r\n]\s*/g, " ");
+  if (line.length <= SUMMARY_LENGTH) return <bdi>{visible(line)}</bdi>;
+  return (
+    <details>
+      <summary>{visible(line, SUMMARY_LENGTH)}</summary>
+      <p>
+        {visible(line)}
+        {text.length > PAYLOAD_LENGTH && "… (cut off)"}
+      </p>
+    </details>
+  );
+}
+
+/** The class that gives a node the same colour in every picture. */
+export function hueOf(members: readonly Member[], id: string | null): string {
+  const at = members.findIndex((member) => member.id === id);
+  return at < 0 ? "hue-none" : `hue-${at}`;
+}
+
+export function NodeName({ id }: { id: string }): VNode {
+  return <span class={`key ${hueOf(useView().members, id)}`}>{id}</span>;
+}
+
+export const NODE_STATES = {
+  up: ["Up", "good"],
+  connecting: ["Connecting", "plain"],
+  unseen: ["No answer", "warn"],
+  gone: ["Gone", "bad"],
+} as const;
+
+export function MemberName({ id, state }: Member): VNode {
+  const [word, tone] = NODE_STATES[state];
+  return (
+    <>
+      <NodeName id={id} /> {state !== "up" && <Badge tone={tone}>{word}</Badge>}
+    </>
+  );
+}

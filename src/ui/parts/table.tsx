@@ -1,0 +1,94 @@
+import type { ComponentChildren, VNode } from "preact";
+import { useState } from "preact/hooks";
+import { Empty } from "./layout.tsx";
+
+export type Column<Row> = readonly [title: string, cell: (row: Row) => ComponentChildren, align?: "end"];
+
+interface TableProps<Row> {
+  readonly rows: readonly Row[];
+  readonly columns: readonly Column<Row>[];
+  readonly keyOf: (row: Row) => string | number;
+  readonly empty?: string;
+}
+
+/** On a phone each row becomes a block, whose cells carry their column's title. */
+export function Table<Row>({ rows, columns, keyOf, empty }: TableProps<Row>): VNode {
+  if (rows.length === 0) return <Empty>{empty}</Empty>;
+  return (
+    <div class="scroll" tabIndex={0}>
+      <table class="records">
+        <thead>
+          <tr>
+            {columns.map(([title, , align]) => (
+              <th key={title} scope="col" class={align}>
+                {title}
+              </th>
+            ))}
+          </tr>
+        </thead>
+        <tbody>
+          {rows.map((row) => (
+            <tr key={keyOf(row)}>
+              {columns.map(([title, cell, align]) => (
+                <td key={title} class={align} data-title={title}>
+                  {cell(row)}
+                </td>
+              ))}
+            </tr>
+          ))}
+        </tbody>
+      </table>
+    </div>
+  );
+}
+
+export interface Paging {
+  readonly after: string | undefined;
+  readonly buttons: (next: string | undefined) => VNode | null;
+}
+
+/** @param subject a change returns to the first page */
+export function usePaging(subject: string): Paging {
+  const [state, setState] = useState({ subject, cursors: [] as string[] });
+  const cursors = state.subject === subject ? state.cursors : [];
+  return {
+    after: cursors.at(-1),
+    buttons: (next) =>
+      next === undefined && cursors.length === 0 ? null : (
+        <div class="row pager">
+          <span class="muted">Page {cursors.length + 1}</span>
+          <button disabled={cursors.length === 0} onClick={() => setState({ subject, cursors: cursors.slice(0, -1) })}>
+            Previous
+          </button>
+          <button
+            disabled={next === undefined}
+            onClick={() => setState({ subject, cursors: [...cursors, next ?? ""] })}
+          >
+            Next
+          </button>
+        </div>
+      ),
+  };
+}
+
+export function Search({
+  label,
+  value,
+  onChange,
+}: {
+  label: string;
+  value: string;
+  onChange: (text: string) => void;
+}): VNode {
+  return (
+    <input
+      type="search"
+      aria-label={label}
+      placeholder={label}
+      autocapitalize="off"
+      spellcheck={false}
+      value={value}
+      onInput={(event) => onChange(event.currentTarget.value)}
+    />
+  );
+}

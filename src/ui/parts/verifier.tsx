@@ -1,0 +1,66 @@
+import type { VNode } from "preact";
+import { useState } from "preact/hooks";
+import type { Caller } from "../../client/caller.ts";
+import { messageOf } from "../../client/errors.ts";
+import { ledgerMethods } from "../../client/ledger.ts";
+import { jsonOf } from "../../client/ledger/receipt.ts";
+import { visible } from "../format.ts";
+import { Card, Notice, Payload } from "./layout.tsx";
+
+const MAX_GENESIS_BYTES = 64 * 1024;
+
+/** Takes the genesis only from the user: a node that supplied the keys could sign anything with them. */
+export function Verifier({ caller, last }: { caller: Caller; last: number }): VNode {
+  const [verdict, setVerdict] = useState<VNode>();
+  const verify = async (form: FormData): Promise<void> => {
+    const file = form.get("genesis") as File;
+    const sequence = Number(form.get("entry") || Math.max(1, last));
+    setVerdict(<Notice tone="plain">Checking entry {sequence}…</Notice>);
+    try {
+      if (file.size > MAX_GENESIS_BYTES) throw new Error("The file is too large to be a genesis.json.");
+      const { certificate } = await ledgerMethods(caller).ledger.entry(sequence, { genesis: await file.text() });
+      const signers = certificate.commit.signatures.map(({ node }) => node).join(", ");
+      setVerdict(
+        <>
+          <Notice tone="good">
+            Entry {sequence} is verified: {signers} signed it with the keys in your file.
+          </Notice>
+          <Payload text={jsonOf(certificate.operation).text} />
+        </>,
+      );
+    } catch (error) {
+      setVerdict(
+        <Notice tone="bad">
+          Entry {sequence} is not verified. {visible(messageOf(error))}
+        </Notice>,
+      );
+    }
+  };
+  return (
+    <Card title="Verify an entry" note="This browser checks the signatures and Merkle paths" isHalf>
+      <form
+        class="fields"
+        onInput={() => setVerdict(undefined)}
+        onSubmit={(event) => {
+          event.preventDefault();
+          void verify(new FormData(event.currentTarget));
+        }}
+      >
+        <label>
+          Your genesis.json
+          <input type="file" name="genesis" accept=".json" required />
+        </label>
+        <label>
+          Entry
+          <input type="number" name="entry" min={1} placeholder="latest" />
+        </label>
+        <button class="solid accent">Verify</button>
+      </form>
+      {verdict}
+      <p class="muted">
+        The keys come from your file, which is not uploaded. mufakat init writes it; after npm start it is in the data
+        directory. A node served this page, so use mufakat ledger verify if you distrust that node.
+      </p>
+    </Card>
+  );
+}

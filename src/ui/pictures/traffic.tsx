@@ -1,0 +1,70 @@
+import type { VNode } from "preact";
+import { useView } from "../data/hooks.ts";
+import type { Moment } from "../data/live.ts";
+import { quantile, type Rates, type RouteRates, sum, total, withoutLongPolls } from "../data/rates.ts";
+import { duration, rate } from "../format.ts";
+import { Chart, type ChartProps, type Series } from "./chart.tsx";
+
+export function requestsOf(moment: Moment | undefined): RouteRates[] {
+  return [...(moment?.nodes.values() ?? [])].flatMap(({ requests }) => requests);
+}
+
+/** Sums over the nodes that answered. Null if none did. */
+export function overNodes(moment: Moment | undefined, read: (rates: Rates) => number): number | null {
+  return moment === undefined || moment.nodes.size === 0 ? null : sum(moment.nodes.values(), read);
+}
+
+export function latencyOf(moment: Moment | undefined, part: number, only?: string): number | null {
+  return quantile(
+    withoutLongPolls(requestsOf(moment)).filter(({ subsystem }) => subsystem === (only ?? subsystem)),
+    part,
+  );
+}
+
+export function Throughput(): VNode {
+  const series = ["Queues", "Locks", "Cache", "Ledger"].map((label): Series<Moment> => [
+    label,
+    (moment) =>
+      overNodes(moment, ({ requests }) => total(requests.filter(({ subsystem }) => subsystem === label.toLowerCase()))),
+  ]);
+  return (
+    <Chart
+      title="Throughput"
+      note="Requests per second; a batch counts once"
+      points={useView().history}
+      series={series}
+      format={rate}
+    />
+  );
+}
+
+export function Latency({ subsystem }: { subsystem?: string }): VNode {
+  const series = [50, 90, 99].map((rank): Series<Moment> => [
+    `p${rank}`,
+    (moment) => latencyOf(moment, rank / 100, subsystem),
+  ]);
+  return (
+    <Chart
+      title="Latency"
+      note="Inside the nodes, estimated from histograms"
+      points={useView().history}
+      series={series}
+      format={duration}
+    />
+  );
+}
+
+export function ChartByNode({
+  read,
+  ...rest
+}: Omit<ChartProps<Moment>, "points" | "series"> & { read: (rates: Rates) => number | null }): VNode {
+  const { members, history } = useView();
+  const series = members.map(({ id }): Series<Moment> => [
+    id,
+    ({ nodes }) => {
+      const rates = nodes.get(id);
+      return rates && read(rates);
+    },
+  ]);
+  return <Chart {...rest} points={history} series={series} />;
+}

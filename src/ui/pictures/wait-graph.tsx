@@ -1,0 +1,64 @@
+import type { VNode } from "preact";
+import type { Output } from "../../client/operations.ts";
+import { plural, visible } from "../format.ts";
+import { Empty } from "../parts/layout.tsx";
+import { layOutWaits } from "./wait-layout.ts";
+
+const [WIDTH, HEIGHT, COLUMN, ROW, MARGIN] = [184, 52, 248, 76, 16];
+
+export function WaitGraph({ locks, wait_for_graph: graph }: Output<"locks.overview">): VNode {
+  const { places, edges, omittedEdges } = layOutWaits(graph);
+  if (edges.length === 0) return <Empty>No client waits for another.</Empty>;
+  const corner = (owner: string): { x: number; y: number } => ({
+    x: 1 + COLUMN * (places.get(owner)?.column ?? 0),
+    y: MARGIN + ROW * (places.get(owner)?.row ?? 0),
+  });
+  const owners = [...places.keys()];
+  const width = Math.max(...owners.map((owner) => corner(owner).x)) + WIDTH + 1;
+  const height = Math.max(...owners.map((owner) => corner(owner).y)) + HEIGHT + MARGIN;
+  const box = (owner: string): VNode => {
+    const waits = Object.hasOwn(graph, owner);
+    const names = Object.entries(locks)
+      .filter(([, lock]) => (waits ? lock.queue : lock.holders).some((each) => each.owner === owner))
+      .map(([name]) => name)
+      .join(", ");
+    const doing = names === "" ? (waits ? "waits" : "blocks others") : `${waits ? "wants" : "holds"} ${names}`;
+    return (
+      <foreignObject key={owner} {...corner(owner)} width={WIDTH} height={HEIGHT}>
+        <div class={`owner ${waits ? "warn" : "good"}`} title={visible(`${owner} ${doing}`)}>
+          <b>{visible(owner)}</b>
+          <span>{visible(doing)}</span>
+        </div>
+      </foreignObject>
+    );
+  };
+  return (
+    <>
+      <div class="scroll" tabIndex={0}>
+        <svg
+          class="graph"
+          width={width}
+          height={height}
+          role="img"
+          aria-label={edges.map((edge) => edge.map((owner) => visible(owner, 64)).join(" waits for ")).join(". ")}
+        >
+          {edges.map(([waiter, blocker], at) => (
+            <path key={at} d={arrow(corner(waiter), corner(blocker))} />
+          ))}
+          {owners.map(box)}
+        </svg>
+      </div>
+      {omittedEdges > 0 && <p class="muted">Not drawn: at least {plural(omittedEdges, "more wait")}.</p>}
+    </>
+  );
+}
+
+/** An arrow that skips columns runs between two rows. */
+function arrow(from: { x: number; y: number }, to: { x: number; y: number }): string {
+  const gap = COLUMN - WIDTH;
+  const [start, end, lane] = [from.y + HEIGHT / 2, to.y + HEIGHT / 2, from.y - (ROW - HEIGHT) / 2];
+  const bend = (rise: number): string => `c${-gap / 2} 0 ${-gap / 2} ${rise} ${3 - gap} ${rise}`;
+  const way =
+    from.x - to.x === COLUMN ? bend(end - start) : `${bend(lane - start)}H${to.x + COLUMN}${bend(end - lane)}`;
+  return `M${from.x} ${start}${way}m7 -5l-7 5l7 5`;
+}

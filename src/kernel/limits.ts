@@ -240,9 +240,16 @@ export const limits = {
   maxSnapshotWindowBytes: 1024 * 1024,
   /** Snapshot bytes sent per turn, approximately. */
   maxTurnChunkBytes: 512 * 1024,
-  /** A snapshot is taken once this many entries or bytes follow the newest snapshot. */
+  /** Snapshots are taken at multiples of this many entries, and whenever this many bytes follow the previous one. */
   snapshotEveryEntries: 100_000,
   snapshotEveryBytes: 32 * 1024 * 1024,
+  /** A state of this many records takes half as many snapshots, and one of twice as many a quarter. */
+  largeStateRecords: 50_000,
+  /** The largest state that the loop encodes itself (rule D10). */
+  maxCaptureRecords: 3_000,
+  maxCaptureBytes: 1024 * 1024,
+  /** The time between two replicas' starts of the same snapshot. */
+  maxSnapshotSlotMs: 3_000,
   /** Entries and bytes covered by a snapshot that stay in the log for slightly lagging followers. */
   maxTrailingEntries: 10_000,
   maxTrailingBytes: 32 * 1024 * 1024,

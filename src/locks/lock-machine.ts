@@ -102,6 +102,12 @@ export class LockMachine extends ReplicatedMachine<LockTypes, LockState> {
     replaceAccessTokens(this.state, token);
   }
 
+  /** See `StateMachine.records`. */
+  get records(): number {
+    const { ingresses, keys, holds, waitingOperations, sessions, fences } = this.state;
+    return ingresses.results + keys.size + holds + waitingOperations + sessions.size + fences.size;
+  }
+
   digest(): string {
     return digestOf(this.state);
   }

@@ -81,12 +81,22 @@ export class IngressRecord<Result, Wait, Grant> {
 }
 
 /** The ingresses of a group. Each node has one that is *active*, and a bounded number of *retired* predecessors. */
-export class IngressTable<Item extends { readonly id: number; readonly node: string }> {
+export class IngressTable<Item extends IngressRecord<unknown, unknown, unknown>> {
   private readonly activeById = new Map<number, Item>();
   private readonly byNode = new Map<string, { active: Item; retired: Item[] }>();
 
   get nodes(): number {
     return this.byNode.size;
+  }
+
+  /** The number of results in all windows. */
+  get results(): number {
+    let count = 0;
+    for (const { active, retired } of this.byNode.values()) {
+      count += active.window.size;
+      for (const { window } of retired) count += window.size;
+    }
+    return count;
   }
 
   /** Finds only active ingresses. */

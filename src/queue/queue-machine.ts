@@ -97,6 +97,15 @@ export class QueueMachine extends ReplicatedMachine<QueueTypes, QueueState> {
     super(rules, new QueueState(bounds, newPages()));
   }
 
+  /** See `StateMachine.records`. A page counts as one record, and a queue with its many lists as four. */
+  get records(): number {
+    const { state } = this;
+    const pages = Math.ceil((state.messages - state.hotMessages) / this.bounds.pageMessages);
+    const remembered = state.ingresses.results + state.keys.size + state.dedupeIds + state.requestResults;
+    const consumers = state.clients.size + state.subscriptions + state.receivers;
+    return 4 * state.queues.size + state.hotMessages + pages + remembered + consumers;
+  }
+
   /** Checksums the snapshot, which holds exactly what later entries can depend on. */
   digest(): string {
     let crc = 0;

@@ -47,7 +47,10 @@ export function logSnapshotEvent(log: Logger, group: number, news: SnapshotNews)
   switch (news.type) {
     case "taken": {
       const { index, totalBytes: bytes } = news.snapshot;
-      log.info({ group, index, bytes, durationMs: Math.round(news.durationMs) }, "snapshot taken");
+      log.info(
+        { group, index, bytes, durationMs: Math.round(news.durationMs), captured: news.isCaptured },
+        "snapshot taken",
+      );
       return;
     }
     case "installed": {

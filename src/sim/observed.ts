@@ -114,6 +114,10 @@ export class ObservedMachine<
     return this.machine.stateHashFormula;
   }
 
+  get records(): number | undefined {
+    return this.machine.records;
+  }
+
   get featureLevel(): number {
     return this.machine.featureLevel;
   }

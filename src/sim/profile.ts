@@ -1,4 +1,4 @@
-import type { SnapshotPace } from "../engine/snapshots/snapshot-scheduler.ts";
+import type { SnapshotPace } from "../engine/snapshots/snapshot-points.ts";
 import { limits } from "../kernel/limits.ts";
 import type { SnapshotLimits } from "../raft/options.ts";
 import type { Prng } from "../kernel/prng.ts";
@@ -156,5 +156,8 @@ function drawSnapshotLimits(random: Prng): Profile["snapshotLimits"] {
     maxHeldEntries: random.pick([0, 4, 1_000]),
     snapshotEveryEntries: random.pick([3, 4, 8, 1_000_000]),
     snapshotEveryBytes: random.pick([2_000, 1_000_000]),
+    largeStateRecords: random.pick([10, 1_000, 1_000]),
+    maxCaptureRecords: random.pick([0, 20, 1_000]),
+    maxSnapshotSlotMs: random.pick([20, 3_000]),
   };
 }

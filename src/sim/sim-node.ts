@@ -72,7 +72,7 @@ export class SimNode {
   repairs = 0;
   /** Totals over all processes. */
   readonly crashes = { process: 0, power: 0 };
-  readonly snapshots = { taken: 0, failed: 0, installed: 0, refused: 0 };
+  readonly snapshots = { taken: 0, captured: 0, failed: 0, installed: 0, refused: 0 };
   private readonly journal = new MemoryJournal();
   private readonly machines: SimMachines;
   private turnRequested = false;
@@ -485,6 +485,7 @@ export class SimNode {
   private snapshotNews(news: SnapshotNews): void {
     const { trace, scheduler } = this.world;
     this.snapshots[news.type]++;
+    if (news.type === "taken" && news.isCaptured) this.snapshots.captured++;
     trace.add(scheduler.nowMs, this.id, `snapshot ${news.type}`, news);
   }
 

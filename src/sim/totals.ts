@@ -24,6 +24,7 @@ export class Totals {
     this.count("process crashes", crashes.process);
     this.count("power cuts", crashes.power);
     this.count("snapshots", snapshots.taken);
+    this.count("captured snapshots", snapshots.captured);
     this.count("snapshot installs", snapshots.installed);
     this.count("configuration changes", configurationChanges);
     this.count("joins", changes.joins);

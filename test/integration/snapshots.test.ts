@@ -124,7 +124,7 @@ describe("snapshots of a cluster under load", () => {
   }, 600_000);
 
   // Rule D8.
-  test("are taken again after a kill interrupts them", async () => {
+  test("are taken again after a kill interrupts them, and are identical on all nodes", async () => {
     const environment = () => ({ BUN_OPTIONS: `--preload ${join(import.meta.dir, "../support/small-snapshots.ts")}` });
     await using cluster = await ProcessCluster.start({ size: 3, program: sourceProgram, environment });
     const held = success(await cluster.client("node1").acquire("held", { owner: "keeper", ttl: 3_600 }));
@@ -148,7 +148,18 @@ describe("snapshots of a cluster under load", () => {
     const taken = (id: string): Promise<number> => metric(cluster, id, "mufakat_snapshots_taken_total");
     await loadUntil(cluster, cluster.ids, async () => {
       const counts = await Promise.all(cluster.ids.map(taken));
-      return counts.every((count) => count > 0);
+      return counts.every((count) => count > 1);
     });
+    const newest = (id: string): string | undefined =>
+      filesOf(cluster, id, "snapshots")
+        .filter((name) => name.endsWith(".snapshot"))
+        .toSorted()
+        .at(-1);
+    // A file's name contains the snapshot's index and digest.
+    await eventually(() => new Set(cluster.ids.map(newest)).size === 1, {
+      deadlineMs: 60_000,
+      what: () => `the same newest snapshot, not ${cluster.ids.map(newest).join(", ")}`,
+    });
+    expect(cluster.outputs()).toMatch(/captured\W+true/);
   }, 600_000);
 });

@@ -54,6 +54,7 @@ describe("a simulated cluster", () => {
       let handovers = 0;
       let stateChecks = 0;
       let snapshots = 0;
+      let captured = 0;
       let installs = 0;
       const changes = { joins: 0, leaves: 0, replacements: 0 };
       let undecided = 0;
@@ -64,6 +65,7 @@ describe("a simulated cluster", () => {
         handovers += met.handovers;
         stateChecks += met.stateChecks;
         snapshots += met.snapshots.taken;
+        captured += met.snapshots.captured;
         installs += met.snapshots.installed;
         changes.joins += met.changes.joins;
         changes.leaves += met.changes.leaves;
@@ -76,6 +78,7 @@ describe("a simulated cluster", () => {
       expect(handovers).toBeGreaterThan(40);
       expect(stateChecks).toBeGreaterThan(500);
       expect(snapshots).toBeGreaterThan(500);
+      expect(Math.min(captured, snapshots - captured)).toBeGreaterThan(50);
       expect(installs).toBeGreaterThan(30);
       expect(Math.min(changes.joins, changes.leaves)).toBeGreaterThan(15);
       expect(changes.replacements).toBeGreaterThan(0);

@@ -16,7 +16,7 @@ import type {
   SnapshotMaker,
   SnapshotOrder,
 } from "../../src/engine/snapshots/snapshot-maker.ts";
-import type { SnapshotPace } from "../../src/engine/snapshots/snapshot-scheduler.ts";
+import type { SnapshotPace } from "../../src/engine/snapshots/snapshot-points.ts";
 import { SyncTimes } from "../../src/engine/sync-times.ts";
 import type { LongTurn } from "../../src/engine/turn-watch.ts";
 import { ByteWriter, DecodeError } from "../../src/kernel/bytes.ts";
@@ -172,6 +172,7 @@ export class EchoMachine implements StateMachine<string> {
   readonly known = new Set<number>();
   deadlineMs: number | undefined;
   featureLevel = 1;
+  records: number | undefined;
   /** Called for each entry, before it is applied. */
   onApply: (entry: Entry) => void = () => {};
 

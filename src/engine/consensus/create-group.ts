@@ -6,7 +6,7 @@ import type { Configuration, GroupId, HardState } from "../../raft/types.ts";
 import type { WriteAheadLog } from "../../wal/records.ts";
 import type { Random } from "../ports.ts";
 import { restoreNewest } from "../snapshots/restore-newest.ts";
-import type { SnapshotPace } from "../snapshots/snapshot-scheduler.ts";
+import type { SnapshotPace } from "../snapshots/snapshot-points.ts";
 import type { ApplyJournal } from "./apply-journal.ts";
 import { GroupHost } from "./group-host.ts";
 import type { GroupServices } from "./group-services.ts";

@@ -5,7 +5,8 @@ import type { GroupId, ReplicaId, Snapshot, SnapshotChunk } from "../../raft/typ
 import type { GroupMessage } from "../peer-messages.ts";
 import { GroupSnapshots } from "../snapshots/group-snapshots.ts";
 import type { SnapshotMade } from "../snapshots/snapshot-maker.ts";
-import type { SnapshotPace } from "../snapshots/snapshot-scheduler.ts";
+import type { SnapshotPace } from "../snapshots/snapshot-points.ts";
+import { StateCaptures } from "../snapshots/state-captures.ts";
 import { Applier } from "./applier.ts";
 import type { ApplyJournal } from "./apply-journal.ts";
 import { GroupDisks } from "./group-disks.ts";
@@ -64,6 +65,7 @@ export class GroupHost<Command, Result> {
   private readonly applier: Applier<Result>;
   private readonly snapshots: GroupSnapshots;
   private readonly exchange: StateExchange;
+  private readonly captures: StateCaptures;
   private readonly membership: Membership;
   private readonly inForce: MembersInForce;
   private members: Members;
@@ -92,19 +94,25 @@ export class GroupHost<Command, Result> {
       send: (peer, message) => services.send(peer, message),
       onDecided: (stop) => this.applier.stop(stop),
     });
+    this.captures = new StateCaptures({
+      ...{ group, self: services.self, machine, pace },
+      send: (peer, message) => services.send(peer, message),
+    });
     this.applier = new Applier({
       ...{ group, log: raft.log, machine, journal, checkpointEvery: every, supportedLevel: services.features.own },
       onOutcome: this.router.deliverOutcome,
-      onCheckpoint: (index) => this.checkpoint(index),
+      onCheckpoint: (index) => this.exchange.checkpoint(index, machine.stateHash(), raft.log.commitIndex),
+      onApplied: (index, appliedBytes) => this.snapshots.applied(index, appliedBytes),
       onStopped: (stop) => this.stop(stop),
       nowMs: () => services.nowMs(),
     });
     this.exchange.follow(this.members.configuration);
+    this.captures.exchange.follow(this.members.configuration);
     this.disks.follow(this.members.configuration);
     this.membership = new Membership(raft, this.membershipServices(), ingress.identity);
     const { log, snapshots, statistics } = services;
     this.snapshots = new GroupSnapshots({
-      ...{ group, raft, machine, log, pace, statistics, ...snapshots },
+      ...{ group, self: services.self, captures: this.captures, raft, machine, log, pace, statistics, ...snapshots },
       appliedBytes: () => this.applier.appliedBytes,
       nowMs: () => services.nowMs(),
       wake: () => services.wake(),
@@ -120,6 +128,7 @@ export class GroupHost<Command, Result> {
     if (current.configuration !== this.members.configuration) {
       this.services.statistics.configurationChanges++;
       this.exchange.follow(current.configuration);
+      this.captures.exchange.follow(current.configuration);
       this.disks.follow(current.configuration);
     }
     this.members = current;
@@ -171,6 +180,7 @@ export class GroupHost<Command, Result> {
         return;
       case "stateHash":
         this.exchange.heard(peer, message);
+        this.captures.exchange.heard(peer, message);
         return;
       case "transferRequest":
         this.transferFor(peer, message.id, message.to);
@@ -215,6 +225,7 @@ export class GroupHost<Command, Result> {
     // Messages sent while the peer was disconnected were dropped.
     this.raft.disconnected(peer);
     this.exchange.connected(peer);
+    this.captures.exchange.connected(peer);
     if (peer === this.raft.leader) this.membership.leaderChanged(this.services.nowMs());
     this.router.connected(peer, this.services.nowMs());
   }
@@ -383,12 +394,6 @@ export class GroupHost<Command, Result> {
         return to !== 0;
       },
     };
-  }
-
-  private checkpoint(index: number): void {
-    const hash = this.machine.stateHash();
-    this.snapshots.checkpoint(index, hash);
-    this.exchange.checkpoint(index, hash, this.raft.log.commitIndex);
   }
 
   /** Called when a snapshot from the leader has replaced the state. */

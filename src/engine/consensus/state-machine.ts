@@ -36,6 +36,11 @@ export interface StateMachine<Result> {
   /** Part of the state. `feature` entries raise it (rule R7). */
   readonly featureLevel: number;
   /**
+   * A cheap estimate of the records that {@link snapshot} encodes. It is equal on replicas at the same entry. A state
+   * without it is never encoded on the loop.
+   */
+  readonly records?: number | undefined;
+  /**
    * The whole state as of the last applied entry, as pages and pieces of at most `limits.maxSnapshotChunkBytes`. No
    * entry may be applied during iteration. Replicas at the same entry produce the same bytes (`snapshotBytes`), whether
    * they got there by replay or from a snapshot.

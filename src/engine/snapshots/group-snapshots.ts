@@ -1,6 +1,6 @@
 import type { Effects } from "../../raft/outbox.ts";
 import type { Raft } from "../../raft/raft.ts";
-import type { GroupId, Snapshot } from "../../raft/types.ts";
+import type { GroupId, ReplicaId, Snapshot } from "../../raft/types.ts";
 import { LogDamageError } from "../../wal/errors.ts";
 import type { WriteAheadLog } from "../../wal/records.ts";
 import type { SnapshotStore } from "../../wal/snapshot-store.ts";
@@ -8,7 +8,9 @@ import type { StateMachine } from "../consensus/state-machine.ts";
 import type { EngineStatistics } from "../statistics.ts";
 import { SnapshotInstaller } from "./snapshot-installer.ts";
 import type { SnapshotFailure, SnapshotMade, SnapshotMaker } from "./snapshot-maker.ts";
-import { type SnapshotPace, SnapshotScheduler } from "./snapshot-scheduler.ts";
+import { type SnapshotPace, SnapshotPoints } from "./snapshot-points.ts";
+import { SnapshotScheduler } from "./snapshot-scheduler.ts";
+import type { StateCaptures } from "./state-captures.ts";
 
 export interface SnapshotPorts {
   readonly store: SnapshotStore;
@@ -17,7 +19,7 @@ export interface SnapshotPorts {
 
 /** Snapshot events for the operator's log. */
 export type SnapshotNews =
-  | { readonly type: "taken"; readonly snapshot: Snapshot; readonly durationMs: number }
+  | { readonly type: "taken"; readonly snapshot: Snapshot; readonly durationMs: number; readonly isCaptured: boolean }
   | { readonly type: "failed"; readonly index: number; readonly failure: SnapshotFailure }
   | { readonly type: "installed"; readonly snapshot: Snapshot }
   /** A snapshot from the leader was rejected. */
@@ -25,6 +27,8 @@ export type SnapshotNews =
 
 export interface GroupSnapshotsOptions extends SnapshotPorts {
   readonly group: GroupId;
+  readonly self: ReplicaId;
+  readonly captures: StateCaptures;
   readonly raft: Raft;
   readonly machine: StateMachine<unknown>;
   readonly log: WriteAheadLog;
@@ -46,15 +50,17 @@ export interface GroupSnapshotsOptions extends SnapshotPorts {
  * can be compacted. {@link SnapshotInstaller} installs the leader's snapshot when this replica is too far behind.
  */
 export class GroupSnapshots {
+  private readonly points: SnapshotPoints;
   private readonly scheduler: SnapshotScheduler;
   private readonly installer: SnapshotInstaller;
 
   constructor(private readonly options: GroupSnapshotsOptions) {
-    const { machine, raft } = options;
+    const { machine, raft, pace, appliedBytes } = options;
+    this.points = new SnapshotPoints(pace, machine);
     this.scheduler = new SnapshotScheduler({
       ...options,
-      present: () => this.checkpointAt(raft.log.appliedIndex, machine.stateHash()),
-      taken: (snapshot, durationMs) => this.taken(snapshot, durationMs),
+      present: () => ({ index: raft.log.appliedIndex, stateHash: machine.stateHash(), appliedBytes: appliedBytes() }),
+      taken: (snapshot, durationMs, isCaptured) => this.taken(snapshot, durationMs, isCaptured),
       failed: (index, failure, isUnrecoverable) => this.takeFailed(index, failure, isUnrecoverable),
     });
     this.installer = new SnapshotInstaller({
@@ -81,9 +87,9 @@ export class GroupSnapshots {
     this.scheduler.ask(done);
   }
 
-  /** Records the state hash at the entry just applied. */
-  checkpoint(index: number, stateHash: number): void {
-    this.scheduler.reached(this.checkpointAt(index, stateHash));
+  /** Called after each applied entry. */
+  applied(index: number, appliedBytes: number): void {
+    if (this.points.advance(index, appliedBytes)) this.scheduler.reached();
   }
 
   carryOut({ chunksToStore, install }: Effects): void {
@@ -112,15 +118,11 @@ export class GroupSnapshots {
     }
   }
 
-  private checkpointAt(index: number, stateHash: number) {
-    return { index, stateHash, appliedBytes: this.options.appliedBytes() };
-  }
-
-  private taken(snapshot: Snapshot, durationMs: number): void {
+  private taken(snapshot: Snapshot, durationMs: number, isCaptured: boolean): void {
     const { statistics, news, wake } = this.options;
     statistics.snapshotsTaken++;
     this.prune();
-    news({ type: "taken", snapshot, durationMs });
+    news({ type: "taken", snapshot, durationMs, isCaptured });
     wake();
   }
 
@@ -139,6 +141,7 @@ export class GroupSnapshots {
   private installed(snapshot: Snapshot): void {
     const { statistics, news, jumped } = this.options;
     statistics.snapshotsInstalled++;
+    this.points.restart(this.options.appliedBytes());
     this.scheduler.restart();
     this.prune();
     jumped();

@@ -40,7 +40,8 @@ class BuildError extends Error {
 
 /**
  * Builds one snapshot in small steps, on any thread: loads the previous snapshot, applies the entries after it,
- * compares the state hash with the loop's, and writes the result.
+ * compares the state hash with the loop's, and writes the result. A captured state takes the place of the previous
+ * snapshot, so bytes that do not decode never reach the disk.
  */
 export class SnapshotBuild {
   private readonly steps: Iterator<undefined>;
@@ -76,9 +77,12 @@ export class SnapshotBuild {
 
   private *load(): Generator<undefined, void> {
     const { order, parts } = this;
-    const { base, group } = order;
-    if (base === undefined) return;
-    const content = contentOf(parts, group, base, order.baseDatabase);
+    const { base, group, captured } = order;
+    const content =
+      captured === undefined
+        ? base && contentOf(parts, group, base, order.baseDatabase)
+        : { parts: () => captured, pages: undefined };
+    if (content === undefined) return;
     const restoration = parts.machine.restore(content.pages);
     for (const part of content.parts()) {
       takePart(restoration, part);

@@ -11,6 +11,8 @@ export interface SnapshotOrder {
   readonly baseDatabase?: string | undefined;
   /** The database to write to. If absent, the snapshot gets its own file. */
   readonly target?: CheckpointTarget | undefined;
+  /** The encoded state at `point`. If present, there is no `base` and the excerpt is empty. */
+  readonly captured?: readonly Uint8Array[] | undefined;
   /** The entries after `base`, up to `point`. Their segments are pinned until the build ends. */
   readonly excerpt: LogExcerpt;
   readonly point: LogPoint & { readonly configuration: Configuration };

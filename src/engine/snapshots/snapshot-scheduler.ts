@@ -1,20 +1,12 @@
 import { assert } from "../../kernel/assert.ts";
 import { limits } from "../../kernel/limits.ts";
 import type { Raft } from "../../raft/raft.ts";
-import type { GroupId, Snapshot } from "../../raft/types.ts";
+import type { GroupId, ReplicaId, Snapshot } from "../../raft/types.ts";
 import type { WriteAheadLog } from "../../wal/records.ts";
 import type { SnapshotStore } from "../../wal/snapshot-store.ts";
 import type { SnapshotFailure, SnapshotMade, SnapshotMaker, SnapshotOrder } from "./snapshot-maker.ts";
-
-/** The thresholds at which a snapshot is due. They come from `limits`; tests use smaller ones. */
-export interface SnapshotPace {
-  /** The number of entries since the newest snapshot. */
-  readonly snapshotEveryEntries: number;
-  /** The size of the entries since the newest snapshot. */
-  readonly snapshotEveryBytes: number;
-  /** The size of the entries kept for slightly lagging followers. Defaults to `limits`. */
-  readonly maxTrailingBytes?: number;
-}
+import type { SnapshotPace } from "./snapshot-points.ts";
+import type { StateCaptures } from "./state-captures.ts";
 
 /** An applied index with a known state hash. */
 interface Checkpoint {
@@ -24,7 +16,16 @@ interface Checkpoint {
   readonly appliedBytes: number;
 }
 
+/** The newest point that has no snapshot yet. */
+interface Pending extends Checkpoint {
+  readonly captured: readonly Uint8Array[] | undefined;
+  /** When this replica starts to replay, unless a capture has been confirmed by then. */
+  readonly replayAtMs: number;
+}
+
 export interface SchedulerOptions {
+  readonly self: ReplicaId;
+  readonly captures: StateCaptures;
   readonly group: GroupId;
   readonly raft: Raft;
   readonly log: WriteAheadLog;
@@ -34,7 +35,7 @@ export interface SchedulerOptions {
   /** The checkpoint at the last applied entry. */
   readonly present: () => Checkpoint;
   readonly nowMs: () => number;
-  readonly taken: (snapshot: Snapshot, durationMs: number) => void;
+  readonly taken: (snapshot: Snapshot, durationMs: number, isCaptured: boolean) => void;
   /** @param isUnrecoverable neither of the two kept snapshots is usable, because it or the log after it is unreadable */
   readonly failed: (index: number, failure: SnapshotFailure, isUnrecoverable: boolean) => void;
 }
@@ -49,11 +50,13 @@ const LAST_RETRY_MS = 60_000;
 const MAX_REST_MS = 5_000;
 
 /**
- * Decides when to build a group's next snapshot, so that its log stays short. It prefers indexes at which the replicas
- * compare state hashes, so that they all build the same snapshot.
+ * Decides when and how to build the snapshot of a point. A confirmed capture is written at once. Otherwise the worker
+ * replays the log, and the replicas do that one after the other, so that a majority keeps its full speed. A replica
+ * that falls behind skips to the newest point.
  */
 export class SnapshotScheduler {
-  private checkpoint: Checkpoint | undefined;
+  private pending: Pending | undefined;
+  private previousPointMs: number;
   /** `appliedBytes` at the newest snapshot. */
   private snapshotBytes = 0;
   private isMaking = false;
@@ -66,19 +69,38 @@ export class SnapshotScheduler {
   /** A caller waiting for a snapshot at or after `index`. */
   private asked: { readonly index: number; readonly done: SnapshotMade } | undefined;
 
-  constructor(private readonly options: SchedulerOptions) {}
+  constructor(private readonly options: SchedulerOptions) {
+    this.previousPointMs = options.nowMs();
+  }
 
   get making(): boolean {
     return this.isMaking;
   }
 
-  reached(checkpoint: Checkpoint): void {
-    this.checkpoint = checkpoint;
+  /** Called when the entry just applied is a point. */
+  reached(): void {
+    const { raft, self, present, captures, pace } = this.options;
+    const point = present();
+    const { voters } = raft.log.configurations.at(point.index);
+    // ↯ A node that joined later does not know the members before the first change in its log. Its snapshot would pass
+    // an empty configuration to other replicas.
+    if (voters.length === 0) return;
+    // A sole voter has no peer to confirm its capture.
+    const captured = raft.configuration.voters.length > 1 ? captures.take(point.index) : undefined;
+    const nowMs = this.options.nowMs();
+    const { maxSnapshotSlotMs = limits.maxSnapshotSlotMs } = pace;
+    const slotMs = Math.min((nowMs - this.previousPointMs) / voters.length, maxSnapshotSlotMs);
+    // The peers get one slot to confirm a capture.
+    const slots = voters.filter((voter) => voter < self).length + (captured === undefined ? 0 : 1);
+    // ↯ Each new point postpones the replay again, and the log is never compacted.
+    const replayAtMs = Math.min(nowMs + slots * slotMs, this.pending?.replayAtMs ?? Infinity);
+    this.pending = { ...point, captured, replayAtMs };
+    this.previousPointMs = nowMs;
   }
 
   /** Resets the counters after a snapshot from the leader has replaced the state. */
   restart(): void {
-    this.checkpoint = undefined;
+    this.pending = undefined;
     this.snapshotBytes = this.options.present().appliedBytes;
   }
 
@@ -94,21 +116,19 @@ export class SnapshotScheduler {
   }
 
   tick(nowMs: number): void {
-    const { raft, present } = this.options;
+    const { raft, captures } = this.options;
     if (this.isMaking || raft.snapshots.isInstalling) return;
     if (this.asked !== undefined) {
       this.makeAsked(this.asked.index, nowMs);
       return;
     }
-    if (nowMs < this.notBeforeMs) return;
-    const { checkpoint } = this;
-    if (checkpoint !== undefined && this.isDue(checkpoint, 1)) {
-      this.make(checkpoint, nowMs);
-      return;
-    }
-    // A few large entries can fill the log without reaching a checkpoint.
-    const last = present();
-    if (this.isDue(last, 2)) this.make(last, nowMs);
+    const { pending } = this;
+    if (pending === undefined || nowMs < this.notBeforeMs) return;
+    // A retry replays, in case the capture was at fault.
+    const hasFailed = this.retryMs > FIRST_RETRY_MS;
+    if (pending.captured !== undefined && !hasFailed && captures.isConfirmed(pending.index)) {
+      this.make(pending, nowMs, pending.captured);
+    } else if (nowMs >= pending.replayAtMs) this.make(pending, nowMs);
   }
 
   private makeAsked(index: number, nowMs: number): void {
@@ -124,36 +144,33 @@ export class SnapshotScheduler {
     asked?.done(failure, snapshot);
   }
 
-  private isDue({ index, appliedBytes }: Checkpoint, times: number): boolean {
-    const { raft, pace } = this.options;
-    const entries = index - (raft.log.snapshot?.index ?? 0);
-    if (entries <= 0) return false;
-    // ↯ A node that joined later does not know the members before the first change in its log. Its snapshot would pass
-    // an empty configuration to other replicas.
-    if (raft.log.configurations.at(index).voters.length === 0) return false;
-    const bytes = appliedBytes - this.snapshotBytes;
-    return entries >= times * pace.snapshotEveryEntries || bytes >= times * pace.snapshotEveryBytes;
-  }
-
-  private make({ index, stateHash, appliedBytes }: Checkpoint, startMs: number): void {
+  private make(checkpoint: Checkpoint, startMs: number, captured?: readonly Uint8Array[]): void {
     const { group, raft, log, store, maker } = this.options;
-    const base = this.base();
-    const pinned = log.pin(group, (base?.index ?? 0) + 1, index);
+    const { index, stateHash, appliedBytes } = checkpoint;
+    const base = captured === undefined ? this.base() : undefined;
+    const pinned = captured === undefined ? log.pin(group, (base?.index ?? 0) + 1, index) : undefined;
+    const excerpt = pinned?.excerpt ?? { group, from: index + 1, to: index, segments: [], positions: [] };
     const release = base === undefined ? (): void => {} : store.pin(group, base);
     const configuration = raft.log.configurations.at(index);
     assert(configuration.voters.length > 0, "a snapshot's configuration has voters");
     const point = { ...raft.log.point(index), configuration };
     const baseDatabase = base && store.database(group, base);
     const target = store.target(group);
-    const order: SnapshotOrder = { group, base, baseDatabase, target, excerpt: pinned.excerpt, point, stateHash };
+    const order: SnapshotOrder = { group, base, baseDatabase, target, captured, excerpt, point, stateHash };
+    const { pending } = this;
+    this.pending = undefined;
     this.isMaking = true;
     maker.make(order, (failure, snapshot) => {
       this.isMaking = false;
-      pinned.release();
+      pinned?.release();
       release();
       const durationMs = this.options.nowMs() - startMs;
-      if (snapshot === undefined) this.failed(order, failure);
-      else this.made(snapshot, target?.database, appliedBytes, durationMs);
+      if (snapshot !== undefined) return this.made(snapshot, order, appliedBytes, durationMs);
+      // Retry the point, unless an installed snapshot has passed it.
+      if (pending !== undefined && pending.index > (raft.log.snapshot?.index ?? 0)) {
+        this.pending ??= pending;
+      }
+      this.failed(order, failure);
     });
   }
 
@@ -166,9 +183,9 @@ export class SnapshotScheduler {
     return (previous?.index ?? 0) >= raft.log.compacted.index ? previous : newest;
   }
 
-  private made(snapshot: Snapshot, database: string | undefined, appliedBytes: number, durationMs: number): void {
+  private made(snapshot: Snapshot, order: SnapshotOrder, appliedBytes: number, durationMs: number): void {
     const { group, raft, store, nowMs, taken, pace } = this.options;
-    store.adopt(group, snapshot, database);
+    store.adopt(group, snapshot, order.target?.database);
     // Pause for as long as the build took, so that builds use about half a core under full load.
     this.notBeforeMs = nowMs() + Math.min(durationMs, MAX_REST_MS);
     this.retryMs = FIRST_RETRY_MS;
@@ -180,18 +197,18 @@ export class SnapshotScheduler {
     const trailing = Math.floor(maxTrailingBytes / entryBytes);
     if (!raft.snapshots.taken(snapshot, store.compactableIndex(group), trailing)) return;
     this.snapshotBytes = appliedBytes;
-    taken(snapshot, durationMs);
+    taken(snapshot, durationMs, order.captured !== undefined);
   }
 
-  private failed({ base, point }: SnapshotOrder, failure: SnapshotFailure | undefined): void {
+  private failed({ base, point, captured }: SnapshotOrder, failure: SnapshotFailure | undefined): void {
     const { group, store, nowMs, failed } = this.options;
     this.notBeforeMs = nowMs() + this.retryMs;
     this.retryMs = Math.min(2 * this.retryMs, LAST_RETRY_MS);
     const found = failure ?? { reason: "died", message: "the build ended without a result" };
-    if (found.reason === "damaged") {
+    if (found.reason === "damaged") store.closeTarget(group);
+    if (found.reason === "damaged" && captured === undefined) {
       this.damaged = base;
       this.unreadable += 1;
-      store.closeTarget(group);
     }
     failed(point.index, found, this.unreadable > 1);
     this.answer(found, undefined);

@@ -8,6 +8,8 @@ import { operationKey } from "./map-keys.ts";
 /** The parts of a state machine that are compared across replicas. */
 export interface ComparedMachine {
   readonly appliedIndex: number;
+  /** It selects the entries of which replicas take snapshots. */
+  readonly records?: number;
   stateHash(): number;
   digest(): string;
 }
@@ -98,7 +100,7 @@ export class AppliedLog<Result extends { readonly type: string }, Machine extend
 
   compareDigest(node: ReplicaId, index: number, machine: Machine): void {
     if (!this.compares) return;
-    const digest = machine.digest();
+    const digest = `${machine.digest()}/${machine.records}`;
     const known = this.digests.get(index);
     if (known === undefined) this.digests.set(index, digest);
     else check(known === digest, "state equality", () => `node${node} differs from the other replicas at ${index}`);

@@ -1,4 +1,5 @@
 import { describe, expect, test } from "bun:test";
+import { limits as defaults } from "../../../src/kernel/limits.ts";
 import { FakeNode, FakeNodes, nodeFactsOf } from "../../support/engine-fakes.ts";
 
 /** Tiny limits, with a state comparison and a snapshot every ten entries. */
@@ -174,7 +175,100 @@ describe("a node that takes snapshots", () => {
     const { nodes, leader } = started({ ...tiny, snapshotEveryEntries: 1_000, snapshotEveryBytes: 150 });
     run(nodes, leader, 5);
     nodes.pass(10);
-    expect(leader.maker.orders[0]?.order.point.index).toBe(leader.host.raft.log.appliedIndex);
+    expect(leader.maker.orders[0]?.order.point.index).toBeLessThan(10);
+  });
+});
+
+describe("the replicas of a group", () => {
+  /** Runs commands until the leader has applied `index`. */
+  function runTo(nodes: FakeNodes, leader: FakeNode, index: number): void {
+    while (leader.host.raft.log.appliedIndex < index) run(nodes, leader, 1);
+  }
+
+  function withRecords(records: number): { nodes: FakeNodes; leader: FakeNode } {
+    const cluster = started();
+    for (const { machine } of cluster.nodes.nodes) machine.records = records;
+    return cluster;
+  }
+
+  /** Builds each node's snapshot, and expects them to be identical. @returns whether each came from a capture */
+  function buildAll(nodes: FakeNodes): boolean[] {
+    nodes.pass(2_000);
+    for (const { maker } of nodes.nodes) maker.complete();
+    const wanted = nodes.node(1).store.newest(0);
+    expect(wanted).toBeDefined();
+    for (const { store } of nodes.nodes) expect(store.newest(0)).toEqual(wanted);
+    return nodes.nodes.map(({ news }) => news.some((each) => each.type === "taken" && each.isCaptured));
+  }
+
+  test("write a small state as it was at the point, without the log", () => {
+    const { nodes, leader } = withRecords(1);
+    runTo(nodes, leader, 15);
+    nodes.pass(110);
+    expect(nodes.nodes.map(({ maker, log }) => [maker.orders[0]?.order.point.index, log.pins])).toEqual([
+      [10, 0],
+      [10, 0],
+      [10, 0],
+    ]);
+    expect(buildAll(nodes)).toEqual([true, true, true]);
+  });
+
+  test("do not write damaged memory that the state hash misses (rule R8)", () => {
+    const { nodes, leader } = withRecords(1);
+    nodes.node(2).machine.known.add(666);
+    runTo(nodes, leader, 15);
+    expect(buildAll(nodes)).toEqual([true, false, true]);
+  });
+
+  test("replay if there is only one, since no peer confirms a capture", () => {
+    const nodes = new FakeNodes(1, [], tiny);
+    nodes.node(1).machine.records = 1;
+    nodes.pass(1_000);
+    runTo(nodes, nodes.node(1), 15);
+    expect(buildAll(nodes)).toEqual([false]);
+  });
+
+  test("replay after the build of a capture has failed", () => {
+    const { nodes, leader } = withRecords(1);
+    runTo(nodes, leader, 15);
+    nodes.pass(110);
+    nodes.node(1).maker.fail({ reason: "damaged", message: "it does not decode" });
+    expect(buildAll(nodes)).toEqual([false, true, true]);
+  });
+
+  test.each([
+    ["too many records", { records: defaults.maxCaptureRecords + 1 }],
+    ["too many bytes", { snapshot: () => [new Uint8Array(defaults.maxCaptureBytes + 1)] }],
+    ["a page", { snapshot: () => [{ id: 1, load: () => new Uint8Array(1) }] }],
+    ["an encoder that throws", { snapshot: () => [new Uint8Array(-1)] }],
+  ])("replay a state with %s (rule D10)", (_, traits) => {
+    const { nodes, leader } = withRecords(1);
+    for (const { machine } of nodes.nodes) Object.assign(machine, traits);
+    runTo(nodes, leader, 15);
+    expect(buildAll(nodes)).toEqual([false, false, false]);
+  });
+
+  test("replay one after the other", () => {
+    const { nodes, leader } = started();
+    runTo(nodes, leader, 15);
+    const seen = new Set<string>();
+    for (let i = 0; i < 10; i++) {
+      nodes.pass(110);
+      seen.add(nodes.nodes.map(({ maker }) => maker.orders.length).join(""));
+    }
+    expect([...seen]).toEqual(["100", "110", "111"]);
+  });
+
+  test("take the same entry after a backup and a slow build on one of them", () => {
+    const { nodes, leader } = started({ ...tiny, snapshotEveryEntries: 30 });
+    runTo(nodes, leader, 13);
+    leader.host.takeSnapshot(() => {});
+    nodes.pass(110);
+    runTo(nodes, leader, 55);
+    nodes.pass(500);
+    leader.maker.complete();
+    buildAll(nodes);
+    expect(leader.store.newest(0)?.index).toBe(30);
   });
 });
 

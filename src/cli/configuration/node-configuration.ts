@@ -1,7 +1,7 @@
 import { formatHostPort, type HostPort, isLoopback, isWildcard } from "../../kernel/addresses.ts";
 import { limits } from "../../kernel/limits.ts";
 import { StartError } from "../../kernel/start-error.ts";
-import { DEFAULT_IDLE_SECONDS, type NodeConfiguration } from "../../server/configuration.ts";
+import { DEFAULT_IDLE_SECONDS, DEFAULT_METRICS_QUEUES, type NodeConfiguration } from "../../server/configuration.ts";
 import type { Environment } from "../context.ts";
 import type { LogFormat, LogLevel } from "../log.ts";
 import { parseUrl } from "../node-url.ts";
@@ -72,6 +72,7 @@ export function nodeConfiguration(flags: NodeFlags, environment: Environment): C
   const cause = insecure ? undefined : beyondLoopback(listen, peerListen, members, settings);
   const exposure = cause === undefined ? undefined : { cause, nodes: members ?? new Map([[nodeId, peerAddress]]) };
   const security = readSecurity(settings, nodeId, exposure, environment);
+  const metricsQueues = settings.integer("metricsQueues");
   const traces = readTraceExport(settings.find("otlpEndpoint"), environment);
   const configuration: NodeConfiguration = {
     nodeId,
@@ -94,7 +95,7 @@ export function nodeConfiguration(flags: NodeFlags, environment: Environment): C
     ...readHoldLevel(settings, security),
     insecure,
     ...readTimes(settings),
-    ...(settings.find("metricsQueues") && { metricsQueues: settings.integer("metricsQueues") }),
+    ...(metricsQueues !== DEFAULT_METRICS_QUEUES && { metricsQueues }),
     ...(traces.url !== undefined && { tracesUrl: traces.url }),
   };
   return {

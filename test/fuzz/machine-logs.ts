@@ -1,0 +1,80 @@
+/* Short valid logs for both state machines, at each feature level. */
+import { CLIENT_LEVEL, CORRECTIONS_LEVEL, FEATURE_LEVEL } from "../../src/kernel/feature-level.ts";
+import { Prng } from "../../src/kernel/prng.ts";
+import type { AccessChange, AccessToken } from "../../src/locks/access/table.ts";
+import type { LockCommand } from "../../src/locks/types.ts";
+import type { MachineEntry } from "../../src/machine/types.ts";
+import type { QueueCommand } from "../../src/queue/commands.ts";
+import { adminToken } from "../../src/server/access/secret.ts";
+import { COMMANDS } from "../support/queue-commands.ts";
+import { type Given, queueCommand } from "../support/recorded-logs.ts";
+import { type RandomEntry, randomLog, encodeEntry } from "../unit/locks/random-log.ts";
+import { Harness, small, subscribing } from "../unit/queue/harness.ts";
+
+const LENGTH = 40;
+/** Every level once, and the newest three again with other seeds. */
+export const LEVELS = [
+  ...Array.from({ length: FEATURE_LEVEL }, (_, i) => i + 1),
+  ...[2, 1, 0, 0, 0].map((back) => FEATURE_LEVEL - back),
+];
+/** Short logs must reach the paging of messages. */
+export const QUEUE_LIMITS = { ...small, maxHotMessages: 4, pageMessages: 2 };
+
+const admin = adminToken({ id: "0123456789ab", hash: "5".repeat(64) }, 1e12);
+export const TOKENS: readonly AccessToken[] = [
+  admin,
+  { ...admin, id: "ba9876543210", role: "writer", allow: ["locks:billing.*", "ledger:*"], rate: 50, expiresAtMs: 2e12 },
+];
+const ACCESS_CHANGES: readonly AccessChange[] = [
+  { kind: "adopt", token: admin },
+  { kind: "create", token: TOKENS[1]! },
+  { kind: "revoke", id: admin.id },
+  { kind: "confirm", revision: 3 },
+];
+
+export function lockLog(level: number, seed: number): MachineEntry[] {
+  const leaseTimeMs = 1_000;
+  const commands: LockCommand[] = [
+    { type: "registerIngress", node: "node3" },
+    ...["s0", "s1"].map((session) => ({ type: "openSession" as const, session, ttlMs: 5_000 })),
+    ...(level >= CLIENT_LEVEL ? ACCESS_CHANGES : []).map((change) => ({ type: "access" as const, change })),
+  ];
+  const log: RandomEntry[] = [
+    { kind: "feature", leaseTimeMs, level },
+    { kind: "roster", leaseTimeMs, changes: [1, 2].map((node) => ({ type: "join", node, identity: 5 })) },
+    ...commands.map((command, i): RandomEntry => ({
+      kind: "command",
+      leaseTimeMs,
+      envelope: { ingress: 3, sequence: i + 1, floor: 1, idempotencyKey: undefined, command },
+    })),
+    ...randomLog(seed, LENGTH),
+  ];
+  return log.map((entry, i) => encodeEntry(entry, i + 1));
+}
+
+export function queueRun(level: number, seed: number): Harness {
+  const random = new Prng(seed);
+  const harness = new Harness(QUEUE_LIMITS, 7, level);
+  const receipts: Given[] = [];
+  const ask = (command: QueueCommand, queue: string): void => {
+    const result = harness.ask(command, random.chance(0.1) ? `key-${random.int(3)}` : undefined);
+    if (result?.type === "received") receipts.push(...result.messages.map((each) => ({ ...each, queue })));
+  };
+  harness.publish("a", ..."12345678".split(""));
+  while (harness.index < LENGTH) {
+    const isFixed = level >= CORRECTIONS_LEVEL && random.chance(0.2);
+    const command = isFixed
+      ? { ...random.pick(COMMANDS.slice(1)), queue: "a" }
+      : queueCommand(random, harness.sequence, harness.nowMs, receipts);
+    const queue = "queue" in command ? command.queue : "a";
+    const dice = level >= CLIENT_LEVEL ? random.int(5) : -1;
+    if (dice === 0) {
+      const held = random.chance(0.3) ? receipts.slice(-2) : undefined;
+      ask(subscribing({ queue, epoch: 1 + random.int(2), max: 2, waitMs: 500, acks: receipts.slice(-1), held }), queue);
+    } else if (dice === 1 && (command.type === "publish" || command.type === "settle")) {
+      ask({ type: "numbered", id: { client: 9, sequence: 1 + random.int(4), floor: 1 }, command }, queue);
+    } else ask(command, queue);
+    if (random.chance(0.15)) harness.pass(random.int(300));
+  }
+  return harness;
+}

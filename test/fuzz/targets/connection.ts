@@ -1,0 +1,155 @@
+/* The frames that a node reads from a client, and the replies that the client reads. No case opens a socket. */
+import { Hono } from "hono";
+import { operationRoutes } from "../../../routes/app.ts";
+import { ProtocolError, readHello, RequestFrame, validated } from "../../../routes/connection/frames.ts";
+import type { ServedOperation } from "../../../routes/endpoint.ts";
+import { RequestOptions } from "../../../src/api/connection.ts";
+import { ApiError } from "../../../src/api/errors.ts";
+import { examples } from "../../../src/api/examples.ts";
+import { systemClock } from "../../../src/client/clock.ts";
+import { MufakatError } from "../../../src/client/errors.ts";
+import { httpTransport } from "../../../src/client/http-transport.ts";
+import { printJson } from "../../../src/client/json.ts";
+import { type OperationName, routes } from "../../../src/client/operations.ts";
+import { type Socket, socketTransport } from "../../../src/client/socket-transport.ts";
+import type { Link } from "../../../src/client/transport.ts";
+import { crc32c } from "../../../src/kernel/crc32c.ts";
+import { HttpStatistics } from "../../../src/server/http-statistics.ts";
+import { createRun } from "../../../src/server/run.ts";
+import { startMemoryNode } from "../../../src/testing/memory-node.ts";
+import { bytesOf, jsonOf, textOf } from "../inputs.ts";
+import { assertSame, roundTrip, type Subject, type Target, unlessRefused } from "../target.ts";
+
+const NODE_URL = "http://memory.invalid";
+const VIEW = { cluster_id: "c", node_id: "node1", members: [], groups: [{ leader: "node1", term: 1 }] };
+const REFUSAL = new ApiError("no_leader").body();
+/** The operations that have a recorded request and reply. */
+const names = Object.keys(examples).filter((name): name is OperationName => name in routes);
+
+function hellos(): Subject {
+  const codec = roundTrip<ReturnType<typeof readHello>>({
+    values: [{ version: 1 }, { version: 1, token: "mfk_0123" }],
+    encode: jsonOf,
+    decode: (input) => readHello(textOf(input)),
+    refusals: [ProtocolError],
+  });
+  return { ...codec, format: "json" };
+}
+
+async function requests(): Promise<Subject> {
+  const node = startMemoryNode();
+  const served: ServedOperation[] = [];
+  const tools = { run: createRun(node.tools), statistics: new HttpStatistics(), served };
+  operationRoutes(new Hono(), { ...tools, guard() {}, withoutHead: new Set() }, node.tools.cache);
+  await node.stop();
+  const offered = new Map(served.map((each) => [each.operation.name, each]));
+  const read = (frame: RequestFrame): boolean =>
+    frame.requests.every(([, name, , options], at) => {
+      const route = offered.get(name);
+      if (route === undefined) return false;
+      validated(route.operation.input, frame.input(at, route.options));
+      validated(RequestOptions, options ?? {});
+      return true;
+    });
+  const samples = names
+    .filter((name) => offered.has(name))
+    .map((name, id) => {
+      const content = name === "cache.writeContent" && { content: { type: "text/plain", base64: "aGk=" } };
+      const input = printJson({ ...examples[name]!.input, ...content }, routes[name].sends);
+      return bytesOf(`[[${id},"${name}",${input}${id % 4 === 0 ? ',{"timeoutMs":500,"idempotencyKey":"k"}' : ""}]]`);
+    });
+  const run = (input: Uint8Array) =>
+    unlessRefused([ProtocolError, ApiError], () => read(new RequestFrame(textOf(input)))) === true;
+  return { format: "json", samples, run };
+}
+
+/** Resolves to whether the client understood the reply. A call may only fail with a `MufakatError`. */
+function call(link: Link, name: OperationName): Promise<boolean> {
+  return new Promise((resolve, reject) => {
+    const failed = (error: unknown) =>
+      error instanceof MufakatError ? resolve(error.code !== "bad_reply") : reject(error);
+    link.send({
+      name,
+      route: routes[name],
+      input: examples[name]!.input,
+      resolve: () => resolve(true),
+      reject: failed,
+    });
+  });
+}
+
+/** Replies with user JSON take the longest path through the client. */
+const called = names.filter((name) => routes[name].returns !== undefined);
+const replies = called.map((name) => examples[name]!.output);
+
+function socketReplies(): Subject {
+  let deliver = (_event: { data: string }): void => {};
+  class ScriptedSocket implements Socket {
+    send(): void {}
+    close(): void {}
+    addEventListener(type: string, listener: (event: never) => void): void {
+      if (type === "message") deliver = listener as typeof deliver;
+    }
+  }
+  const transport = socketTransport({ clock: { ...systemClock, defer() {} }, WebSocket: ScriptedSocket });
+  const welcome = JSON.stringify({ type: "welcome", ...VIEW, abilities: called });
+  const frames = [
+    ...replies.map((reply, i) => [[i + 1, 200, reply]]),
+    [
+      [1, 102],
+      [2, 503, REFUSAL.error],
+    ],
+    { type: "leaders", ...VIEW },
+  ];
+  return {
+    format: "json",
+    samples: frames.map(jsonOf),
+    async run(input) {
+      let isBroken = false;
+      const opening = transport(NODE_URL, {
+        signal: new AbortController().signal,
+        onView() {},
+        onBroken: () => (isBroken = true),
+      });
+      deliver({ data: welcome });
+      const link = await opening;
+      const ended: string[] = [];
+      for (const name of called)
+        link.send({
+          name,
+          route: routes[name],
+          input: {},
+          resolve: () => ended.push(name),
+          reject: () => ended.push(name),
+        });
+      deliver({ data: textOf(input) });
+      assertSame(new Set(ended).size, ended.length, "a call ended twice");
+      return !isBroken;
+    },
+  };
+}
+
+/** The input is the body, which each case delivers as a success of one operation and as a refusal. */
+async function httpReplies(): Promise<Subject> {
+  let reply = Response.json(VIEW);
+  const transport = httpTransport({ clock: { ...systemClock, monotonicMs: () => 0 }, fetch: async () => reply });
+  const link = await transport(NODE_URL, { signal: new AbortController().signal, onView() {}, onBroken() {} });
+  return {
+    format: "json",
+    samples: [...replies, REFUSAL].map(jsonOf),
+    async run(input) {
+      const name = called[crc32c(input) % called.length]!;
+      reply = new Response(new Uint8Array(input), { status: 503 });
+      await call(link, name);
+      reply = new Response(new Uint8Array(input));
+      return call(link, name);
+    },
+  };
+}
+
+export const connectionTargets: readonly Target[] = [
+  { name: "connection-hellos", weight: 10, open: hellos },
+  { name: "connection-requests", weight: 50, open: requests },
+  { name: "client-frames", weight: 10, open: socketReplies },
+  { name: "client-http-replies", weight: 10, open: httpReplies },
+];

@@ -1,0 +1,191 @@
+/* The commands, results, questions and snapshots of the lock and queue machines. */
+import { ByteReader, DecodeError } from "../../../src/kernel/bytes.ts";
+import { FEATURE_LEVEL } from "../../../src/kernel/feature-level.ts";
+import { BLOCK_LENGTH_BYTES, BlockReader, BlockWriter } from "../../../src/kernel/snapshot-blocks.ts";
+import { snapshotBytes } from "../../../src/kernel/snapshot-pages.ts";
+import { runAtOnce } from "../../../src/kernel/steps.ts";
+import * as lockCodec from "../../../src/locks/codec.ts";
+import { LockMachine } from "../../../src/locks/lock-machine.ts";
+import * as lockResults from "../../../src/locks/snapshot/results.ts";
+import type { LockResult } from "../../../src/locks/types.ts";
+import type { MachineEntry } from "../../../src/machine/types.ts";
+import * as queueCodec from "../../../src/queue/codec.ts";
+import { decodePage, encodePage, type PagedMessage } from "../../../src/queue/pages.ts";
+import { decodeAnswer, decodeQuestion, encodeAnswer, encodeQuestion } from "../../../src/queue/question-codec.ts";
+import { answerTo, type QueueQuestion } from "../../../src/queue/questions.ts";
+import { QueueMachine } from "../../../src/queue/queue-machine.ts";
+import { decodeResult, encodeResult } from "../../../src/queue/result-codec.ts";
+import { joined } from "../../support/backup-file.ts";
+import { COMMANDS } from "../../support/queue-commands.ts";
+import { joinParts, splitParts } from "../inputs.ts";
+import { LEVELS, lockLog, QUEUE_LIMITS, queueRun } from "../machine-logs.ts";
+import { assertSame, encoderOf, roundTrip, type Subject, type Target, unlessRefused } from "../target.ts";
+
+type Machine = LockMachine | QueueMachine;
+
+const KINDS: readonly MachineEntry["kind"][] = ["noop", "command", "time", "feature", "roster"];
+const NOTHING = new Uint8Array(0);
+const STEP_MS = 10;
+const newLocks = (): Machine => new LockMachine();
+const newQueues = (): Machine => new QueueMachine(QUEUE_LIMITS);
+let lockSamples: MachineEntry[][] | undefined;
+let queueSamples: ReturnType<typeof queueRun>[] | undefined;
+const lockLogs = () => (lockSamples ??= LEVELS.map(lockLog));
+const queueRuns = () => (queueSamples ??= LEVELS.map(queueRun));
+const queueLogs = () => queueRuns().map(({ log }) => log);
+
+function apply(machine: Machine, kind: MachineEntry["kind"], afterMs: number, payload: Uint8Array): void {
+  const entry = { index: machine.appliedIndex + 1, kind, leaseTimeMs: machine.leaseTimeMs + afterMs, payload };
+  machine.apply(entry, () => {});
+}
+
+function stateOf(machine: Machine): Uint8Array {
+  return joined([...snapshotBytes(machine.snapshot())]);
+}
+
+function restored(machine: Machine, state: Uint8Array): Machine {
+  const restoration = machine.restore();
+  restoration.take(state);
+  restoration.finish();
+  return machine;
+}
+
+/** The machine's own snapshot must restore, and both copies must then expire the same items. */
+function checkState(machine: Machine, empty: Machine): void {
+  const copy = restored(empty, stateOf(machine));
+  for (const afterMs of [500, 1e9]) for (const each of [machine, copy]) apply(each, "time", afterMs, NOTHING);
+  assertSame(copy.stateHash(), machine.stateHash(), "a restored machine diverged");
+}
+
+/** Each part is an entry: its kind, the time since the previous entry, and its payload. */
+function logs(create: () => Machine, valid: readonly MachineEntry[][]): Subject {
+  const partOf = ({ kind, leaseTimeMs, payload }: MachineEntry, i: number, log: MachineEntry[]): Uint8Array =>
+    Uint8Array.of(KINDS.indexOf(kind), (leaseTimeMs - (log[i - 1]?.leaseTimeMs ?? 0)) / STEP_MS, ...payload);
+  return {
+    samples: valid.map((log) => joinParts(log.map(partOf))),
+    run(input) {
+      const machine = create();
+      for (const part of splitParts(input)) {
+        const kind = KINDS[part[0] ?? 0] ?? "command";
+        apply(machine, kind, (part[1] ?? 0) * STEP_MS, part.subarray(2));
+        // A replica stops at a level that it does not know.
+        if (machine.featureLevel > FEATURE_LEVEL) return false;
+      }
+      checkState(machine, create());
+      return machine.undecodable === 0;
+    },
+  };
+}
+
+/** The parts are the header and the blocks without their lengths. */
+function states(create: () => Machine, valid: readonly MachineEntry[][]): Subject {
+  const samples = valid.map((log) => {
+    const machine = create();
+    for (const entry of log) machine.apply(entry, () => {});
+    return joinParts(
+      [...snapshotBytes(machine.snapshot())].map((piece, i) => piece.subarray(i === 0 ? 0 : BLOCK_LENGTH_BYTES)),
+    );
+  });
+  const seal = encoderOf<Uint8Array[]>((writer, parts) => {
+    for (const [i, part] of parts.entries()) {
+      if (i > 0) writer.u32(part.length);
+      writer.raw(part);
+    }
+  });
+  return {
+    samples,
+    run(input) {
+      const machine = unlessRefused([DecodeError], () => restored(create(), seal(splitParts(input))));
+      if (machine !== undefined) checkState(machine, create());
+      return machine !== undefined;
+    },
+  };
+}
+
+function payloads(valid: readonly MachineEntry[][]): Uint8Array[] {
+  return valid.flat().flatMap(({ kind, payload }) => (kind === "command" ? [payload] : []));
+}
+
+function lockCommands(): Subject {
+  const values = payloads(lockLogs()).map((payload) => lockCodec.decodeCommand(payload));
+  return roundTrip({ values, encode: lockCodec.encodeCommand, decode: lockCodec.decodeCommand });
+}
+
+function queueCommands(): Subject {
+  const values = payloads(queueLogs()).map((payload) => queueCodec.decodeCommand(payload));
+  values.push(...COMMANDS.map((command) => ({ ...values[0]!, command })));
+  return roundTrip({ values, encode: queueCodec.encodeCommand, decode: queueCodec.decodeCommand });
+}
+
+function lockResultCodec(): Subject {
+  const values: LockResult[] = [];
+  for (const log of lockLogs()) {
+    const machine = new LockMachine();
+    for (const entry of log) machine.apply(entry, ({ result }) => result && values.push(result));
+  }
+  const out = new BlockWriter();
+  return roundTrip<LockResult>({
+    values,
+    encode: (result) =>
+      joined([...lockResults.writeResult(out, result), out.take()].map((block) => block.subarray(BLOCK_LENGTH_BYTES))),
+    decode: (input) =>
+      runAtOnce(lockResults.readResult(Object.assign(new BlockReader(), { bytes: new ByteReader(input) }))),
+  });
+}
+
+function queueResults(): Subject {
+  const values = queueRuns().flatMap(({ outcomes }) => outcomes.flatMap(({ result }) => result ?? []));
+  return roundTrip({ values, encode: encodeResult, decode: decodeResult });
+}
+
+const QUESTIONS: readonly QueueQuestion[] = [
+  { type: "queue", queue: "a" },
+  { type: "queues", prefix: "", after: "a", limit: 5 },
+  ...(["ready", "delayed", "in_flight", "dead"] as const).map((state, i) => ({
+    type: "messages" as const,
+    queue: "a",
+    state,
+    after: 0,
+    limit: 3,
+    withReasons: i % 2 === 0,
+  })),
+  { type: "schedules", queue: "a", after: "" },
+  { type: "message", queue: "a", message: 7 },
+  { type: "level" },
+];
+
+function questions(): Subject {
+  const { machine } = queueRuns().at(-1)!;
+  const use = (question: QueueQuestion) => decodeAnswer(machine.answer(encodeQuestion(question), 0));
+  return roundTrip({ values: QUESTIONS, encode: encodeQuestion, decode: decodeQuestion, use });
+}
+
+function answers(): Subject {
+  const values = queueRuns().flatMap(({ machine }) => QUESTIONS.map((question) => answerTo(machine, question, 0)));
+  return roundTrip({ values, encode: encodeAnswer, decode: decodeAnswer });
+}
+
+function pages(): Subject {
+  const views = queueRuns().map(({ machine }) => machine.messages("a", "ready", 0, 3));
+  return roundTrip<PagedMessage[]>({
+    values: views.map((page) =>
+      page.map((view, i) => ({ ...view, number: view.message, reason: i === 0 ? "busy" : undefined })),
+    ),
+    encode: encodePage,
+    decode: (input) => [...decodePage(input)],
+  });
+}
+
+export const machineTargets: readonly Target[] = [
+  { name: "lock-commands", weight: 100, open: lockCommands },
+  { name: "lock-results", weight: 50, open: lockResultCodec },
+  { name: "lock-machine", weight: 4, open: () => logs(newLocks, lockLogs()) },
+  { name: "lock-snapshots", weight: 6, open: () => states(newLocks, lockLogs()) },
+  { name: "queue-commands", weight: 100, open: queueCommands },
+  { name: "queue-results", weight: 50, open: queueResults },
+  { name: "queue-questions", weight: 50, open: questions },
+  { name: "queue-answers", weight: 50, open: answers },
+  { name: "queue-pages", weight: 30, open: pages },
+  { name: "queue-machine", weight: 4, open: () => logs(newQueues, queueLogs()) },
+  { name: "queue-snapshots", weight: 6, open: () => states(newQueues, queueLogs()) },
+];

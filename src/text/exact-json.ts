@@ -31,7 +31,8 @@ function decimalOf(source: string): string {
   const [, sign = "", whole = "", fraction = "", exponent = "0"] =
     /^(-?)(\d+)\.?(\d*)(?:[eE]([+-]?\d+))?$/.exec(source) ?? [];
   const digits = (whole + fraction).replace(/^0+/, "");
-  const significant = digits.replace(/0+$/, "");
+  // Without the lookbehind, the search restarts at each zero of an inner run and takes quadratic time.
+  const significant = digits.replace(/(?<!0)0+$/, "");
   if (significant === "") return source.includes("Infinity") ? source : "0";
   const zeros = digits.length - significant.length;
   return `${sign}${significant}e${BigInt(exponent) - BigInt(fraction.length) + BigInt(zeros)}`;

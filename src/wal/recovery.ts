@@ -37,6 +37,8 @@ export class Recovery implements RecordVisitor {
     this.log.addSegment(segment);
     try {
       readRecords(bytes, frame.bodyStart, frame.bodyEnd, this);
+      // The cleaner would otherwise delete the segment that holds this frame.
+      if (this.oldestNeeded > segment.number) throw new DecodeError("the oldest needed segment is newer than this one");
     } catch (error) {
       if (!(error instanceof DecodeError)) throw error;
       // ↯ Treated as damage, the log would be discarded, and peers would send the same unreadable records again.

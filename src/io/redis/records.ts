@@ -1,3 +1,5 @@
+import { demand } from "../../kernel/bytes.ts";
+import { readUtf8 } from "../../kernel/utf8.ts";
 import type { NewMessage } from "../../queue/types.ts";
 
 /** Header: priority, TTL in ms, group length. Group and body follow. Keep in sync with lua/messages.lua. */
@@ -17,12 +19,16 @@ export function encodeRecord({ priority, expiresMs, groupKey, body }: Recorded):
   return record;
 }
 
+/** @throws {DecodeError} */
 export function decodeRecord(record: Buffer): Recorded {
-  const group = record.readUInt16LE(5);
+  const group = record.length < HEAD_BYTES ? 0 : record.readUInt16LE(5);
+  demand(record.length >= HEAD_BYTES + group, "a message in Redis is truncated");
+  const groupKey = group === 0 ? undefined : readUtf8(record, HEAD_BYTES, HEAD_BYTES + group);
+  demand(group === 0 || groupKey !== undefined, "the group of a message in Redis is not UTF-8");
   return {
     priority: record.readUInt8(0),
     expiresMs: record.readUInt32LE(1),
-    groupKey: group === 0 ? undefined : record.toString("utf8", HEAD_BYTES, HEAD_BYTES + group),
+    groupKey,
     body: record.subarray(HEAD_BYTES + group),
   };
 }

@@ -38,13 +38,20 @@ function parsePem(text: string): PemFile {
     if (label === undefined || body === undefined) throw damaged;
     const pem = `-----BEGIN ${label}-----\n${body.trim().replaceAll(/\s+/g, "\n")}\n-----END ${label}-----\n`;
     try {
-      if (label === "CERTIFICATE") certificates.push(new X509Certificate(pem));
+      if (label === "CERTIFICATE") certificates.push(parseCertificate(pem));
       else if (label.endsWith("PRIVATE KEY")) keys.push(createPrivateKey(pem));
     } catch {
       throw damaged;
     }
   }
   return { keys, certificates };
+}
+
+function parseCertificate(pem: string): X509Certificate {
+  const certificate = new X509Certificate(pem);
+  // The runtime decodes the public key on first use, and throws if it is damaged.
+  void certificate.publicKey;
+  return certificate;
 }
 
 export function keyPem(key: KeyObject): string {

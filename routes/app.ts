@@ -10,7 +10,7 @@ import { backupRoutes, clusterRoutes, metricsRoutes, nodeRoutes } from "./cluste
 import { connectionRoutes, Connections } from "./connection/connections.ts";
 import { dashboardRoutes, monitorRoutes } from "./dashboard.ts";
 import { docsRoutes } from "./docs.ts";
-import { type EndpointTools, errorResponse, type HttpEnv, withContentLength } from "./endpoint.ts";
+import { closeIfSurplus, type EndpointTools, errorResponse, type HttpEnv, withContentLength } from "./endpoint.ts";
 import { createGuard, isFromMember, isNavigation } from "./guard.ts";
 import { routedPath, shownPattern } from "./input.ts";
 import { lockRoutes } from "./locks.ts";
@@ -68,10 +68,12 @@ export function createApp(options: ApplicationOptions): Hono<HttpEnv> {
   const refuse = (error: unknown, endpoint: () => string, traceId?: string): Response => {
     if (!(error instanceof ApiError)) options.onInternalError?.(error, endpoint(), traceId);
     else if (traceId !== undefined) onTracedError?.(error.code, endpoint(), traceId);
+    if (error instanceof ApiError) statistics.countRefusal(error);
     return errorResponse(error instanceof ApiError ? error : new ApiError("internal"), traceId);
   };
   app.onError((error, c) => {
     const refused = refuse(error, () => `${c.req.method} ${c.req.routePath}`, traceIdOf(c));
+    closeIfSurplus(tools, c, refused);
     return c.req.method === "HEAD" ? withContentLength(refused) : refused;
   });
   if (options.cache !== undefined) {

@@ -23,7 +23,13 @@ const START = `SwaggerUIBundle({ url: "openapi.json", dom_id: "#swagger-ui", val
 
 /** Serves the OpenAPI document and Swagger UI. */
 export function docsRoutes(api: Hono<HttpEnv>, tools: EndpointTools, assets: ApplicationOptions["assets"]): void {
-  const document = endpoint(tools, Nothing, "GET", "/openapi.json", {}, async (c) => c.json(openApi(tools.served)));
+  // These routes need no token, so each reply is built once. Slow readers share the bytes of a Blob.
+  let described: Blob | undefined;
+  const loaded = new Map<string, Blob>();
+  const document = endpoint(tools, Nothing, "GET", "/openapi.json", {}, async () => {
+    described ??= new Blob([JSON.stringify(openApi(tools.served))]);
+    return new Response(described, { headers: { "Content-Type": "application/json" } });
+  });
   api.get("/openapi.json", ...document);
   if (assets === undefined) return;
   const page = endpoint(tools, Nothing, "GET", "/docs", {}, async (c) =>
@@ -35,7 +41,8 @@ export function docsRoutes(api: Hono<HttpEnv>, tools: EndpointTools, assets: App
     if (name === "start.js") return c.body(START, 200, { "Content-Type": "text/javascript" });
     const found = assets(name);
     if (found === undefined) throw new ApiError("not_found");
-    return c.body(await found.arrayBuffer(), 200, { "Content-Type": found.type, "Cache-Control": "max-age=3600" });
+    if (!loaded.has(name)) loaded.set(name, new Blob([await found.arrayBuffer()]));
+    return new Response(loaded.get(name), { headers: { "Content-Type": found.type, "Cache-Control": "max-age=3600" } });
   });
   api.get("/docs/:file", ...asset);
 }

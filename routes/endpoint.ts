@@ -9,7 +9,8 @@ import { assert } from "../src/kernel/assert.ts";
 import { limits } from "../src/kernel/limits.ts";
 import { utf8Length } from "../src/kernel/utf8.ts";
 import type { AccessGate, Requester } from "../src/server/access/gate.ts";
-import { type Fields, routeName } from "../src/server/access/policy.ts";
+import { type Fields, policy, routeName } from "../src/server/access/policy.ts";
+import type { TokenShare } from "../src/server/access/token-share.ts";
 import type { ApplicationOptions, RequestControls } from "../src/server/application.ts";
 import type { HttpStatistics, RouteStatistics } from "../src/server/http-statistics.ts";
 import type { RunContext } from "../src/server/operations/handler.ts";
@@ -173,7 +174,9 @@ function chain<Schema extends z.ZodType>(
 ): Chain<z.output<Schema>> {
   const { guard, access, statistics, withoutHead } = tools;
   const route = statistics.route(method, shownPattern(pattern), name);
-  const takesBody = method !== "GET";
+  // A client without a token must not make the node wait for a body.
+  const isPublic = access?.isRequired === true && policy.get(name)?.role === "none";
+  const takesBody = method !== "GET" && !isPublic;
   const maxInFlight = (options.reserved ?? false) === false ? UNRESERVED_REQUESTS : limits.maxPendingRequests;
   const segments = segmentsOf(pattern, options.segment);
   const { tail, ignoresBodyWithTail = false } = options;
@@ -183,24 +186,23 @@ function chain<Schema extends z.ZodType>(
   const admit: MiddlewareHandler<HttpEnv> = async (c, next) => {
     const startMs = performance.now();
     const request = c.req.raw;
+    let share: TokenShare | undefined;
     statistics.inFlight++;
     try {
       guard(request, needsHost);
       if (access !== undefined) {
-        const requester = access.authenticate(name, bearerToken(request), () => c.env?.addressOf?.(request));
-        c.set("requester", requester instanceof Promise ? await requester : requester);
+        const found = access.authenticate(name, bearerToken(request), () => c.env?.addressOf?.(request));
+        const requester = found instanceof Promise ? await found : found;
+        c.set("requester", requester);
+        share = requester.rights?.share;
+        share?.begin(name);
       }
       if (refusesHead && request.method === "HEAD") {
         throw new ApiError("method_not_allowed", { details: { allow: method } });
       }
       if (method === "PUT") refusePart(request);
       if (statistics.inFlight > maxInFlight) throw new ApiError("limit", { details: { limit: "maxPendingRequests" } });
-      const input: RawInput = {};
-      for (const { field, fromEnd } of segments) readSegment(input, field, c.req.path, fromEnd);
-      if (tail !== undefined) readTail(input, tail, request, c.req.path);
-      readQuery(input, request.url);
-      if (options.body !== undefined) refuseInQuery(input, options.body);
-      options.headers?.read?.(input, request.headers);
+      const input = inputOfHead(request, c.req.path, segments, options);
       if (options.content !== undefined) add(input, options.content, await readContent(request));
       else if (takesBody && hasBody(request) && !(ignoresBodyWithTail && tail !== undefined && tail in input)) {
         await readBody(input, request, options.body, options.textBody);
@@ -219,9 +221,45 @@ function chain<Schema extends z.ZodType>(
       throw error;
     } finally {
       statistics.inFlight--;
+      share?.end();
     }
   };
-  return [withSpan(tools, route, admit), (c) => respond(c, c.req.valid("param"))];
+  const answer = isPublic && name !== "node.upgrade" ? withSocketLimit(tools, respond) : respond;
+  return [withSpan(tools, route, admit), (c) => answer(c, c.req.valid("param"))];
+}
+
+/** The fields of the path, the query and the headers. */
+function inputOfHead(
+  request: Request,
+  path: string,
+  segments: ReturnType<typeof segmentsOf>,
+  { tail, body, headers }: RouteOptions,
+): RawInput {
+  const input: RawInput = {};
+  for (const { field, fromEnd } of segments) readSegment(input, field, path, fromEnd);
+  if (tail !== undefined) readTail(input, tail, request, path);
+  readQuery(input, request.url);
+  if (body !== undefined) refuseInQuery(input, body);
+  headers?.read?.(input, request.headers);
+  return input;
+}
+
+function withSocketLimit<Input>(tools: EndpointTools, respond: Respond<Input>): Respond<Input> {
+  return async (c, input) => closeIfSurplus(tools, c, await respond(c, input));
+}
+
+/** Makes the response close its socket if the request has no valid token and too many such sockets are open. */
+export function closeIfSurplus(
+  { access, statistics }: EndpointTools,
+  c: Context<HttpEnv>,
+  response: Response,
+): Response {
+  if (access === undefined || c.get("requester")?.rights !== undefined) return response;
+  const socket = access.knows(bearerToken(c.req.raw)) ? undefined : c.env?.socketOf?.(c.req.raw);
+  if (socket === undefined || access.keepsSocket(socket.address, socket.port)) return response;
+  statistics.countHit("maxAddressSockets");
+  response.headers.set("Connection", "close");
+  return response;
 }
 
 /** Wraps a route's middleware in the request's span. A node without a tracer gets the middleware itself. */

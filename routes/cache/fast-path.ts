@@ -1,5 +1,6 @@
 import { JsonText } from "../../src/api/json-text.ts";
 import { limits } from "../../src/kernel/limits.ts";
+import type { TokenShare } from "../../src/server/access/token-share.ts";
 import type { CacheApi } from "../../src/server/cache/cache-api.ts";
 import type { RouteStatistics } from "../../src/server/http-statistics.ts";
 import { keptValue } from "../../src/server/operations/cache.ts";
@@ -74,14 +75,17 @@ export class CacheFastPath {
 
   private async readElsewhere(request: Request, key: string, startMs: number): Promise<Response> {
     const { cache, reads, tools, application } = this;
+    const share = tools.access?.shareOf(bearerToken(request));
     let response: Response;
     tools.statistics.inFlight++;
     try {
+      share?.begin("cache.read");
       response = entryReply(key, await cache.read(key, request.signal), false);
     } catch (error) {
       response = application.refuse(error, () => "GET /cache/:key", traceIdOf(request));
     } finally {
       tools.statistics.inFlight--;
+      share?.end();
     }
     reads.observe(countedStatus(response.status, request), performance.now() - startMs);
     return response;
@@ -92,16 +96,24 @@ export class CacheFastPath {
     const length = Number(headers.get("content-length") ?? 0);
     const isPlain = length > 0 && length <= limits.maxBodyBytes && !WRITE_HEADERS.some((name) => headers.has(name));
     if (!isPlain || !this.isFree || !this.isAllowed(request)) return undefined;
-    return this.tools.access?.knows(bearerToken(request)) === false
-      ? undefined
-      : this.writeBody(request, key, startMs, controls);
+    const { access } = this.tools;
+    const share = access?.shareOf(bearerToken(request));
+    if (share === undefined && access?.knows(bearerToken(request)) === false) return undefined;
+    return this.writeBody(request, key, startMs, controls, share);
   }
 
-  private async writeBody(request: Request, key: string, startMs: number, controls: Controls): Promise<Response> {
+  private async writeBody(
+    request: Request,
+    key: string,
+    startMs: number,
+    controls: Controls,
+    share: TokenShare | undefined,
+  ): Promise<Response> {
     const { cache, writes, tools, application } = this;
     let response: Response;
     tools.statistics.inFlight++;
     try {
+      share?.begin("cache.write");
       const body = await request.arrayBuffer();
       const data = plainData(new Uint8Array(body));
       // The token is checked after the body, which a client could delay until after a revocation.
@@ -117,6 +129,7 @@ export class CacheFastPath {
       response = application.refuse(error, () => "POST /cache/:key", traceIdOf(request));
     } finally {
       tools.statistics.inFlight--;
+      share?.end();
     }
     writes.observe(response.status, performance.now() - startMs);
     return response;

@@ -3,8 +3,12 @@ import { ApiError, errorCodes } from "../../src/api/errors.ts";
 import { shownName } from "../../src/api/names.ts";
 import { limits } from "../../src/kernel/limits.ts";
 import { utf8Length } from "../../src/kernel/utf8.ts";
+import type { FairPool } from "../../src/server/access/addresses.ts";
 import type { Requester, Watch } from "../../src/server/access/gate.ts";
+import { overLimit } from "../../src/server/access/refusals.ts";
+import type { TokenShare } from "../../src/server/access/token-share.ts";
 import type { ClientSocket, SocketHandler } from "../../src/server/application.ts";
+import type { ClientLimit } from "../../src/server/http-statistics.ts";
 import { hasSpans, parseTraceparent } from "../../src/server/tracing/trace.ts";
 import { CLIENT_CLOSED_REQUEST, type EndpointTools, suggestsRetry } from "../endpoint.ts";
 import { badField, isObject } from "../input.ts";
@@ -17,6 +21,8 @@ export interface ConnectionHost {
   readonly tools: Pick<EndpointTools, "run" | "access" | "statistics" | "tracer" | "onTracedError">;
   readonly operations: ReadonlyMap<string, OfferedOperation>;
   readonly onInternalError: ((error: unknown, operation: string, traceId?: string) => void) | undefined;
+  /** The connections whose required token has not been accepted yet. */
+  readonly greeting: FairPool<Connection>;
   /** Sends the welcome, and later announcements. */
   join(outbox: Outbox): void;
   leave(outbox: Outbox): void;
@@ -46,6 +52,8 @@ export class Connection implements SocketHandler {
   private readonly calls = new Map<number, Call>();
   private readonly outbox: Outbox;
   private requester: Requester | undefined;
+  /** Set once the connection counts towards its token. */
+  private share: TokenShare | undefined;
   private watch: Watch | undefined;
   private heldBack: string[] = [];
   private heldBackLength = 0;
@@ -56,7 +64,7 @@ export class Connection implements SocketHandler {
     private readonly socket: ClientSocket,
     private readonly host: ConnectionHost,
   ) {
-    const slowReader = (): void => this.reject(closeCodes.slowReader, "the client does not read its replies");
+    const slowReader = (): void => this.reject(closeCodes.limit, "the client does not read its replies", "maxStallMs");
     this.outbox = new Outbox(socket, {
       written: (call) => void this.calls.delete(call.id),
       paused: () => this.setTimer(limits.maxStallMs, slowReader),
@@ -66,6 +74,7 @@ export class Connection implements SocketHandler {
       this.reject(
         closeCodes.noHello,
         this.state === "greeting" ? "the client must speak first" : "the token was not verified in time",
+        "helloTimeoutMs",
       ),
     );
   }
@@ -80,7 +89,7 @@ export class Connection implements SocketHandler {
       else this.startAll(new RequestFrame(frame));
     } catch (error) {
       if (!(error instanceof ProtocolError)) throw error;
-      this.reject(error.closeCode, error.message);
+      this.reject(error.closeCode, error.message, error.limit);
     }
   }
 
@@ -88,16 +97,19 @@ export class Connection implements SocketHandler {
     if (this.state === "closed" || !this.outbox.isPaused) return;
     clearTimeout(this.timer);
     this.outbox.resume();
-    if (!this.outbox.isPaused) this.startHeldBack();
+    if (!this.outbox.isPaused) for (const frame of this.takeHeldBack()) this.received(frame);
   }
 
   /** Standing receives end at once. After an unclean close, waiters for locks stay until their client can retry. */
-  closed(code: number): void {
+  closed(code: number, limit?: ClientLimit): void {
     if (this.state === "closed") return;
+    if (limit !== undefined) this.host.tools.statistics.countHit(limit);
     const mayRetry = !CLEAN.has(code) || this.state === "stopping";
     this.state = "closed";
     clearTimeout(this.timer);
-    this.heldBack = [];
+    this.takeHeldBack();
+    this.host.greeting.delete(this);
+    if (this.share !== undefined) this.share.connections--;
     if (this.watch !== undefined) this.host.tools.access?.watches.delete(this.watch);
     this.outbox.close();
     this.host.leave(this.outbox);
@@ -135,12 +147,19 @@ export class Connection implements SocketHandler {
     }
     if (this.state !== "verifying") return;
     const rights = this.requester?.rights;
+    if ((rights?.share.connections ?? 0) >= limits.maxTokenConnections)
+      return this.refuse(overLimit("maxTokenConnections"));
+    // These frames arrived before the token was accepted, so they were never charged to its share.
+    const early = this.takeHeldBack();
+    this.share = rights?.share;
+    if (this.share !== undefined) this.share.connections++;
+    this.host.greeting.delete(this);
     this.watch = rights && { operation: CONNECT, rights, end: (refusal) => void this.expel(refusal) };
     if (this.watch !== undefined) access?.watches.add(this.watch);
     clearTimeout(this.timer);
     this.state = "open";
     this.host.join(this.outbox);
-    this.startHeldBack();
+    for (const frame of early) this.received(frame);
   }
 
   /** The gate already refuses new requests and ends waits. Others get their replies, such as the revocation itself. */
@@ -150,10 +169,12 @@ export class Connection implements SocketHandler {
   }
 
   /** The reason of a close frame is too short for an error, so a frame of its own precedes it. */
-  private refuse(error: ApiError): void {
+  refuse(error: ApiError): void {
     if (this.state === "closed") return;
+    this.host.tools.statistics.countRefusal(error);
     this.outbox.announce(JSON.stringify({ type: "refused", status: error.status, error: errorReply(error) }));
     if (error.code === "unauthorized") this.reject(closeCodes.unauthorized, "the token is missing or not valid");
+    else if (error.code === "limit") this.reject(closeCodes.limit, "a limit is reached");
     else this.reject(closeCodes.unverified, "the node cannot verify the token");
   }
 
@@ -167,21 +188,38 @@ export class Connection implements SocketHandler {
     this.heldBack.push(frame);
     this.heldBackLength += Math.max(1, utf8Length(frame));
     if (this.heldBackLength <= limits.maxHelloBytes) return;
-    throw new ProtocolError(closeCodes.tooLarge, `a client may send ${limits.maxHelloBytes} bytes before the welcome`);
+    throw new ProtocolError(
+      closeCodes.tooLarge,
+      `a client may send ${limits.maxHelloBytes} bytes before the welcome`,
+      "maxHelloBytes",
+    );
   }
 
-  private startHeldBack(): void {
+  private takeHeldBack(): string[] {
+    if (this.share !== undefined) this.share.heldBackBytes -= this.heldBackLength;
     const frames = this.heldBack;
     this.heldBack = [];
     this.heldBackLength = 0;
-    for (const frame of frames) this.received(frame);
+    return frames;
   }
 
   private holdBack(frame: string): void {
     this.heldBack.push(frame);
     this.heldBackLength += frame.length;
+    if (this.share !== undefined) this.share.heldBackBytes += frame.length;
+    if ((this.share?.heldBackBytes ?? 0) > limits.maxTokenHeldBackBytes) {
+      throw new ProtocolError(
+        closeCodes.limit,
+        "the token's clients do not read their replies",
+        "maxTokenHeldBackBytes",
+      );
+    }
     if (this.heldBackLength <= limits.maxHeldBackBytes && this.heldBack.length <= limits.maxConnectionRequests) return;
-    throw new ProtocolError(closeCodes.slowReader, "the client keeps sending but does not read its replies");
+    throw new ProtocolError(
+      closeCodes.limit,
+      "the client keeps sending but does not read its replies",
+      "maxHeldBackBytes",
+    );
   }
 
   private startAll(frame: RequestFrame): void {
@@ -208,6 +246,7 @@ export class Connection implements SocketHandler {
     let error: ApiError | undefined;
     statistics.inFlight++;
     try {
+      this.share?.begin(name);
       const offered = this.admit(call, name);
       const input = validated(offered.operation.input, frame.input(at, offered.options));
       if (options !== undefined && options !== null) applyOptions(call, offered, options);
@@ -217,10 +256,12 @@ export class Connection implements SocketHandler {
       const traceId = trace?.traceId ?? parseTraceparent(traceparent)?.traceId;
       error = this.apiErrorOf(thrown, known, traceId);
       if (traceId !== undefined && error === thrown) onTracedError?.(error.code, known, traceId);
+      statistics.countRefusal(error);
       call.body = errorReply(error, traceId);
       call.status = error.status;
     }
     statistics.inFlight--;
+    this.share?.end();
     clearTimeout(call.timer);
     const counted = call.isCancelled && call.status === 504 ? CLIENT_CLOSED_REQUEST : call.status;
     (call.offered?.statistics ?? statistics.route("WS", "(none)")).observe(counted, performance.now() - startMs);
@@ -254,10 +295,10 @@ export class Connection implements SocketHandler {
     }
   }
 
-  private reject(code: number, reason: string): void {
+  private reject(code: number, reason: string, limit?: ClientLimit): void {
     if (this.state === "closed") return;
     this.host.tools.statistics.rejectedConnections++;
-    this.closed(code);
+    this.closed(code, limit);
     this.socket.close(code, reason);
   }
 

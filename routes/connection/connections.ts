@@ -5,6 +5,8 @@ import { SUBPROTOCOL } from "../../src/api/connection.ts";
 import { ApiError } from "../../src/api/errors.ts";
 import { printJsonText } from "../../src/api/json-text.ts";
 import { limits } from "../../src/kernel/limits.ts";
+import { FairPool } from "../../src/server/access/addresses.ts";
+import { overLimit } from "../../src/server/access/refusals.ts";
 import type { ClientSocket, SocketHandler } from "../../src/server/application.ts";
 import type { NodeStatus } from "../../src/server/control-group.ts";
 import { endpoint, type EndpointTools, type HttpEnv } from "../endpoint.ts";
@@ -35,6 +37,7 @@ export function connectionRoutes(api: Hono<HttpEnv>, tools: EndpointTools, conne
 /** The WebSocket connections of a node: the operations that they offer, and the announcements that they all get. */
 export class Connections implements ConnectionHost {
   readonly operations = new Map<string, OfferedOperation>();
+  readonly greeting: FairPool<Connection> = new FairPool(limits.maxGreetingConnections);
   private readonly listeners = new Set<Outbox>();
   private announced = "";
   private timer: ReturnType<typeof setInterval> | undefined;
@@ -59,7 +62,12 @@ export class Connections implements ConnectionHost {
 
   readonly accept = (socket: ClientSocket): SocketHandler => {
     this.tools.statistics.connections++;
-    return new Connection(socket, this);
+    const connection = new Connection(socket, this);
+    // Refusing the newcomer instead would let silent sockets lock out valid tokens.
+    if (this.tools.access?.isRequired === true) {
+      this.greeting.add(connection, socket.remoteAddress ?? "")?.refuse(overLimit("maxGreetingConnections"));
+    }
+    return connection;
   };
 
   join(outbox: Outbox): void {

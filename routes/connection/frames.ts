@@ -4,6 +4,7 @@ import { ApiError } from "../../src/api/errors.ts";
 import { elementSlices, memberSlice } from "../../src/kernel/json-slices.ts";
 import { limits } from "../../src/kernel/limits.ts";
 import { utf8Length } from "../../src/kernel/utf8.ts";
+import type { ClientLimit } from "../../src/server/http-statistics.ts";
 import { TextError } from "../../src/text/decode.ts";
 import { checkBounds } from "../../src/text/json.ts";
 import { invalidInput, type RouteOptions } from "../endpoint.ts";
@@ -25,6 +26,7 @@ export class ProtocolError extends Error {
   constructor(
     readonly closeCode: number,
     message: string,
+    readonly limit?: ClientLimit,
   ) {
     super(message);
   }
@@ -37,7 +39,11 @@ const encoder = new TextEncoder();
 /** @throws {ProtocolError} */
 export function readHello(text: string): z.output<typeof Hello> {
   if (text.length > limits.maxHelloBytes || utf8Length(text) > limits.maxHelloBytes) {
-    throw new ProtocolError(closeCodes.tooLarge, `the first frame must be at most ${limits.maxHelloBytes} bytes`);
+    throw new ProtocolError(
+      closeCodes.tooLarge,
+      `the first frame must be at most ${limits.maxHelloBytes} bytes`,
+      "maxHelloBytes",
+    );
   }
   const hello = Hello.safeParse(parseFrame(text));
   if (hello.success) return hello.data;
@@ -57,7 +63,11 @@ export class RequestFrame {
       throw new ProtocolError(closeCodes.malformed, "a frame must be a list of [id, operation, input, options]");
     }
     if (requests.length > limits.maxConnectionRequests) {
-      throw new ProtocolError(closeCodes.tooLarge, `a frame may have ${limits.maxConnectionRequests} requests`);
+      throw new ProtocolError(
+        closeCodes.tooLarge,
+        `a frame may have ${limits.maxConnectionRequests} requests`,
+        "maxConnectionRequests",
+      );
     }
     this.requests = requests;
   }

@@ -32,7 +32,7 @@ export const closeCodes = {
   malformed: 4400,
   unauthorized: 4401,
   noHello: 4408,
-  slowReader: 4429,
+  limit: 4429,
   unverified: 4503,
 } as const;
 

@@ -280,6 +280,21 @@ const adviceByLimit: Readonly<Record<string, LimitAdvice>> = {
   maxObservers: busy,
   maxConnections: transient("The node has too many connections: share one client, or try another node."),
   maxConnectionRequests: transient("The connection has too many requests under way: wait for some replies."),
+  maxTokenRequests: transient(
+    `The token has ${limits.maxTokenRequests} requests under way on this node: wait for replies, or use more tokens.`,
+  ),
+  maxTokenConnections: transient(
+    `The token has ${limits.maxTokenConnections} connections to this node: share one client, or use more tokens.`,
+  ),
+  maxGreetingConnections: transient(
+    "Too many connections have not sent their hello: connect again, and send it at once.",
+  ),
+  maxAddressLookups: transient(
+    "This node does not know the token, and your address has sent too many unknown ones: replace revoked tokens, and retry.",
+  ),
+  maxAddressPageRequests: transient(
+    "Your address has requested the dashboard or the API pages too often: retry in a second.",
+  ),
   maxWaiters: transient(`${limits.maxWaiters} requests are already waiting for locks: retry later.`),
   maxWaitersPerLock: transient(`${limits.maxWaitersPerLock} requests are already waiting for this name: retry later.`),
   maxReceivers: transient(

@@ -298,6 +298,25 @@ export const limits = {
   maxTokenRate: 1_000_000,
   /** Requests with an unknown token that wait for a read barrier. */
   maxTokenLookups: 1000,
+  /** Such requests per second from one address, and its requests for the dashboard or API pages without a token. */
+  maxAddressLookups: 50,
+  maxAddressPageRequests: 50,
+  /** Addresses that each of these rates tells apart in one second. */
+  maxRatedAddresses: 1_024,
+  /** HTTP sockets that stay open after a request without a valid token, per address and in all. */
+  maxAddressSockets: 64,
+  maxTokenlessSockets: 1_024,
+  /** Connections whose required token is not accepted yet. A further one displaces one of the busiest address. */
+  maxGreetingConnections: 512,
+  /**
+   * One token's requests under way on a node, and its further renewals and releases (rule R9). The first must stay below
+   * `maxLedgerRequests` and `maxObservers`, and the sum below the unreserved part of `maxOutstandingOperations`.
+   */
+  maxTokenRequests: 7_500,
+  reservedTokenRequests: 2_500,
+  /** One token's connections to a node, and the bytes of requests that they hold back together. */
+  maxTokenConnections: 10_000,
+  maxTokenHeldBackBytes: 64 * 1024 * 1024,
   /** How long a node trusts its tokens without contact with a leader. */
   maxTokenStalenessMs: 10_000,
   /** How long a revocation waits for the confirmations of connected nodes. */

@@ -2,7 +2,7 @@ import type { AccessGate } from "./access/gate.ts";
 import type { CacheApi } from "./cache/cache-api.ts";
 import type { NodeStatus } from "./control-group.ts";
 import type { DashboardPage } from "./dashboard/page.ts";
-import type { HttpStatistics } from "./http-statistics.ts";
+import type { ClientLimit, HttpStatistics } from "./http-statistics.ts";
 import type { Metrics } from "./metrics.ts";
 import type { Run } from "./run.ts";
 import type { Tracer } from "./tracing/trace.ts";
@@ -44,6 +44,8 @@ export interface RequestControls {
   timeout(request: Request, seconds: number): void;
   /** The client's IP address, while it is connected. */
   addressOf?(request: Request): string | undefined;
+  /** The same address, with the port that tells its sockets apart. */
+  socketOf?(request: Request): { readonly address: string; readonly port: number } | undefined;
   /** Switches to WebSocket; the server then ignores the response. @returns false if the handshake is invalid */
   upgrade(request: Request, protocol: string, accept: AcceptSocket): boolean;
 }
@@ -62,7 +64,8 @@ export interface SocketHandler {
   received(frame: string | Uint8Array): void;
   /** The queued frames have been written. */
   drained(): void;
-  closed(code: number): void;
+  /** @param limit the limit that ended the connection, if one did */
+  closed(code: number, limit?: ClientLimit): void;
   /** Refuses new requests, gives those under way `graceMs` to finish, and closes the socket. */
   stop(graceMs: number): Promise<void>;
 }

@@ -7,6 +7,7 @@ import { limits } from "../kernel/limits.ts";
 import { PassingStartError, StartError } from "../kernel/start-error.ts";
 import type { AcceptSocket, RequestControls, SocketHandler } from "./application.ts";
 import { DEFAULT_IDLE_SECONDS } from "./configuration.ts";
+import type { ClientLimit } from "./http-statistics.ts";
 
 export interface HttpServer {
   /** The bound address, with the actual port if 0 was requested. */
@@ -50,6 +51,12 @@ const DRAIN_POLL_MS = 5;
 const QUIET_MS = 50;
 /** Bounds that wait, so that persistent clients cannot block a shutdown. */
 const LINGER_MS = 500;
+/** Bun enforces two limits of a WebSocket itself, and reports them with this code and these reasons. */
+const NO_CLOSE_FRAME = 1006;
+const LIMIT_BY_REASON: ReadonlyMap<string, ClientLimit> = new Map([
+  ["Received too big message", "maxRequestFrameBytes"],
+  ["WebSocket timed out from inactivity", "connectionIdleMs"],
+]);
 
 /**
  * Listens for clients.
@@ -92,6 +99,7 @@ function openPort(
   const sockets = new Set<SocketHandler>();
   const controls: RequestControls = {
     addressOf: (request) => server.requestIP(request)?.address,
+    socketOf: (request) => server.requestIP(request) ?? undefined,
     upgrade: (request, protocol, accept) =>
       server.upgrade(request, { headers: { "Sec-WebSocket-Protocol": protocol }, data: { accept } }),
     // ↯ The timeout stays in force until the next request, so lowering it could close the connection as that one
@@ -150,10 +158,10 @@ function socketEvents(sockets: Set<SocketHandler>): WebSocketHandler<SocketData>
     drain(socket) {
       if (socket.getBufferedAmount() === 0) socket.data.handler?.drained();
     },
-    close({ data: { handler } }, code) {
+    close({ data: { handler } }, code, reason) {
       if (handler === undefined) return;
       sockets.delete(handler);
-      handler.closed(code);
+      handler.closed(code, code === NO_CLOSE_FRAME ? LIMIT_BY_REASON.get(reason) : undefined);
     },
   };
 }

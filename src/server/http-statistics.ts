@@ -1,4 +1,28 @@
+import type { ApiError } from "../api/errors.ts";
+import type { limits } from "../kernel/limits.ts";
 import type { Histogram } from "./control-group.ts";
+
+/** The limits of docs/limits.md that `mufakat_limit_hits_total` counts. */
+const CLIENT_LIMITS = [
+  "helloTimeoutMs",
+  "maxHelloBytes",
+  "maxRequestFrameBytes",
+  "maxConnectionRequests",
+  "maxStallMs",
+  "maxHeldBackBytes",
+  "connectionIdleMs",
+  "maxBodyBytes",
+  "maxAddressLookups",
+  "maxAddressPageRequests",
+  "maxAddressSockets",
+  "maxGreetingConnections",
+  "maxTokenRequests",
+  "maxTokenConnections",
+  "maxTokenHeldBackBytes",
+  "maxConnections",
+  "maxPendingRequests",
+] as const satisfies readonly (keyof typeof limits)[];
+export type ClientLimit = (typeof CLIENT_LIMITS)[number];
 
 /** Bucket bounds in ms, ranging from a local read to the longest wait. */
 const BOUNDS_MS = [0.5, 1, 2.5, 5, 10, 25, 50, 100, 250, 500, 1000, 2500, 5000, 10_000, 30_000, 60_000] as const;
@@ -51,6 +75,17 @@ export class HttpStatistics {
   connections = 0;
   /** Connections that the node closed because the client broke a rule or a limit. */
   rejectedConnections = 0;
+  readonly limitHits: Map<ClientLimit, number> = new Map(CLIENT_LIMITS.map((limit) => [limit, 0]));
+
+  countHit(limit: ClientLimit): void {
+    this.limitHits.set(limit, (this.limitHits.get(limit) ?? 0) + 1);
+  }
+
+  /** Counts the error if one of those limits caused it. */
+  countRefusal({ code, details }: ApiError): void {
+    const limit = (code === "too_large" ? "maxBodyBytes" : details?.["limit"]) as ClientLimit;
+    if (this.limitHits.has(limit)) this.countHit(limit);
+  }
 
   /** Returns a route's counters, creating them on first use. */
   route(method: string, pattern: string, operation: string = method === "WS" ? pattern : "(none)"): RouteStatistics {

@@ -3,13 +3,28 @@ import { assert } from "../../kernel/assert.ts";
 import { limits } from "../../kernel/limits.ts";
 import type { Run } from "../run.ts";
 import { reportIfAdministrative } from "./acts.ts";
+import { AddressRate, TokenlessSockets } from "./addresses.ts";
 import { guardedRun } from "./guarded-run.ts";
 import { type AccessObserver, DENIAL_REASONS, type DenialReason } from "./observer.ts";
 import { type Fields, policy, type Rule } from "./policy.ts";
-import { badToken, expired, lacksGrant, lacksRole, lacksRule, overRate, restricted, unverified } from "./refusals.ts";
+import {
+  badToken,
+  expired,
+  lacksGrant,
+  lacksRole,
+  lacksRule,
+  overLimit,
+  overRate,
+  restricted,
+  unverified,
+} from "./refusals.ts";
 import type { Rights } from "./rights.ts";
 import { hashToken, isWellFormed } from "./secret.ts";
+import type { TokenShare } from "./token-share.ts";
 import type { TokenStore, TokenStoreOptions } from "./token-store.ts";
+
+/** These need no token, and have large replies. */
+const PAGES: ReadonlySet<string> = new Set(["node.docs", "node.dashboard"]);
 
 /** The sender of an HTTP request, or the client of a connection. */
 export interface Requester {
@@ -36,6 +51,9 @@ export class AccessGate {
   readonly denials = new Map<DenialReason, number>(DENIAL_REASONS.map((reason) => [reason, 0]));
   readonly watches = new Set<Watch>();
   private lookups = 0;
+  private readonly lookupRate = new AddressRate(limits.maxAddressLookups);
+  private readonly pageRate = new AddressRate(limits.maxAddressPageRequests);
+  private readonly sockets = new TokenlessSockets();
 
   /** @param isRequired false to serve requests without a token too */
   constructor(
@@ -56,12 +74,18 @@ export class AccessGate {
     address: Requester["address"],
   ): Requester | Promise<Requester> {
     if (token === undefined || policy.get(operation)?.role === "none") {
+      if (PAGES.has(operation) && !this.knows(token) && !this.isWithin(this.pageRate, address)) {
+        throw overLimit("maxAddressPageRequests");
+      }
       return this.recheck(operation, { token: undefined, rights: undefined, address });
     }
     const hash = hashToken(token);
     const requester = { token, rights: this.store.find(hash), address };
     if (requester.rights !== undefined) return this.recheck(operation, requester);
     if (!isWellFormed(token)) throw this.denied(operation, requester, badToken("malformed"));
+    if (!this.isWithin(this.lookupRate, address)) {
+      throw this.denied(operation, requester, overLimit("maxAddressLookups", "unverified"));
+    }
     return this.lookUp(operation, requester, hash);
   }
 
@@ -93,9 +117,20 @@ export class AccessGate {
     return this.refusalOf(operation, rights, nowMs, input) === undefined && rights?.spend(nowMs) !== false;
   }
 
-  /** Whether a fast path may read the body of a request. */
+  /** Whether the token exists and has not expired, or none is sent and none is needed. */
   knows(token: string | undefined): boolean {
-    return token === undefined ? !this.isRequired : this.store.find(hashToken(token)) !== undefined;
+    return token === undefined ? !this.isRequired : this.shareOf(token) !== undefined;
+  }
+
+  /** @returns undefined unless the token exists and has not expired */
+  shareOf(token: string | undefined): TokenShare | undefined {
+    const rights = token === undefined ? undefined : this.store.find(hashToken(token));
+    return rights === undefined || this.store.isExpired(rights.token) ? undefined : rights.share;
+  }
+
+  /** Whether an HTTP socket may stay open after a request without a valid token. */
+  keepsSocket(address: string, port: number): boolean {
+    return this.sockets.keep(address, port, this.clock.monotonicMs());
   }
 
   /** Wraps `run`, so that each operation is authorized, confined to its token's names, and reported. */
@@ -140,6 +175,10 @@ export class AccessGate {
       watch.end(refusal);
     }
     this.store.tick();
+  }
+
+  private isWithin(rate: AddressRate, address: Requester["address"]): boolean {
+    return rate.spend(address() ?? "", this.clock.monotonicMs());
   }
 
   /** Another node may have created the token a moment ago, so only a read barrier proves that it is unknown. */

@@ -11,7 +11,7 @@ import type { AccessGate, Requester, Watch } from "./gate.ts";
 import { grantedCycle, grantedLocks, grantedQueues } from "./listings.ts";
 import { ownInput, ownKey } from "./namespaces.ts";
 import { type Fields, policy } from "./policy.ts";
-import { overRate } from "./refusals.ts";
+import { overLimit, overRate } from "./refusals.ts";
 import type { Rights } from "./rights.ts";
 
 /** See `AccessGate.guard`. */
@@ -68,6 +68,7 @@ function explained(gate: AccessGate, context: TokenContext, error: ApiError): Ap
   const { operation, requester, rights, refusal, isWithinRate } = context;
   if (error.code === "deadlock") return grantedCycle(rights, error);
   if (error.code === "limit" && !isWithinRate) return gate.denied(operation, requester, overRate(rights.token));
+  if (error.code === "limit" && context.isInReserve) return overLimit("maxTokenRequests");
   if (error.code !== "outcome_unknown" || refusal === undefined) return error;
   gate.denied(operation, requester, refusal);
   if (policy.get(operation)?.role === "reader") return refusal;
@@ -80,6 +81,8 @@ function explained(gate: AccessGate, context: TokenContext, error: ApiError): Ap
 class TokenContext implements RunContext, Watch {
   /** Why the gate has ended the request's wait. */
   refusal: ApiError | undefined;
+  /** The request exceeds its token's share of the node. */
+  readonly isInReserve: boolean;
 
   constructor(
     readonly operation: string,
@@ -87,16 +90,18 @@ class TokenContext implements RunContext, Watch {
     readonly rights: Rights,
     readonly isWithinRate: boolean,
     private readonly transport: RunContext,
-  ) {}
+  ) {
+    this.isInReserve = rights.share.isBusy;
+  }
 
   get idempotencyKey(): string | undefined {
     const key = this.transport.idempotencyKey;
     return key === undefined ? undefined : ownKey(this.rights, key);
   }
 
-  /** Above its rate a token gets what every client gets from a busy node: renewals and acks only (rule R9). */
+  /** Above its rate or share a token gets what all clients get from a busy node: renewals and acks only (rule R9). */
   get isBusy(): boolean {
-    return !this.isWithinRate || this.transport.isBusy === true;
+    return !this.isWithinRate || this.isInReserve || this.transport.isBusy === true;
   }
 
   get signal(): RunContext["signal"] {

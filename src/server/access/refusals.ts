@@ -2,9 +2,10 @@ import { ApiError } from "../../api/errors.ts";
 import { shownName } from "../../api/names.ts";
 import type { AccessRole } from "../../kernel/roles.ts";
 import type { AccessToken } from "../../locks/access/table.ts";
+import type { ClientLimit } from "../http-statistics.ts";
 import type { Subsystem } from "./policy.ts";
 
-// Each refusal has a `DenialReason` in `details.reason`. None repeats a token or tells whether a name exists.
+// Each denial has a `DenialReason` in `details.reason`. None repeats a token or tells whether a name exists.
 
 const UNAUTHORIZED = {
   missing: "This request needs a token: send `Authorization: Bearer TOKEN`, or set MUFAKAT_TOKEN.",
@@ -45,6 +46,11 @@ export function restricted(operation: string): ApiError {
 export function overRate({ rate }: AccessToken): ApiError {
   const message = `The token has exceeded its rate of ${rate} per second: slow down, or use a token with a higher --rate.`;
   return new ApiError("limit", { message, details: { reason: "rate", limit: "tokenRate" } });
+}
+
+/** @param reason only for a denial */
+export function overLimit(limit: ClientLimit, reason?: "unverified"): ApiError {
+  return new ApiError("limit", { details: { limit, ...(reason && { reason }) } });
 }
 
 /** Clients retry this error on another node. */

@@ -1,6 +1,7 @@
 import { type AccessRole, ROLES } from "../../kernel/roles.ts";
 import type { AccessToken } from "../../locks/access/table.ts";
 import type { Subsystem } from "./policy.ts";
+import { TokenShare } from "./token-share.ts";
 
 /** One name, or all names that start with it. */
 export interface NameRange {
@@ -10,9 +11,10 @@ export interface NameRange {
 
 const EVERYTHING: readonly NameRange[] = [{ start: "", isPrefix: true }];
 
-/** A token as one node checks it: its parsed grants and its rate limit. */
+/** A token as one node checks it: its parsed grants, its rate limit and its share of the node. */
 export class Rights {
   isRevoked = false;
+  readonly share: TokenShare = new TokenShare();
   readonly isRestricted: boolean;
   /** Equal for a token and its replacement: see namespaces.ts. */
   readonly identity: string;

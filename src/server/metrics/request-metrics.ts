@@ -1,6 +1,6 @@
 import type { Histogram } from "../control-group.ts";
 import type { HttpStatistics, RouteStatistics } from "../http-statistics.ts";
-import { type Exposition, type Labels, labels, type Series } from "./exposition.ts";
+import { type Exposition, type Labels, labels, type Series, seriesBy } from "./exposition.ts";
 
 type Pairs = Readonly<Record<string, string>>;
 
@@ -18,6 +18,8 @@ export function addRequests(page: Exposition, http: HttpStatistics): void {
   const routes = summed(overHttp, ({ method, pattern }) => ({ method, route: pattern }));
   page.add("mufakat_http_requests_total", "counter", "HTTP requests answered, by route and status.", routes.counts);
   page.histogram("mufakat_http_request_seconds", duration, routes.durations);
+  const hits = "Requests refused and connections closed at a limit, by its name.";
+  page.add("mufakat_limit_hits_total", "counter", hits, seriesBy("limit", http.limitHits));
 }
 
 /** Adds up the routes that get the same labels, since several routes may serve one operation. */

@@ -1,0 +1,105 @@
+/** Checks docs/limits.md against the source and against a real node. */
+import { afterAll, beforeAll, expect, test } from "bun:test";
+import { once } from "node:events";
+import { readFileSync } from "node:fs";
+import { createConnection } from "node:net";
+import { peerTimings } from "../../src/io/peer-options.ts";
+import { limits } from "../../src/kernel/limits.ts";
+import { bearerHeaders } from "../../src/server/access/secret.ts";
+import { eventually } from "../support/eventually.ts";
+import { call } from "../support/node-client.ts";
+import { ProcessCluster } from "../support/process-cluster.ts";
+import { WireClient } from "../support/wire-client.ts";
+
+const UNITS: Record<string, number> = { "": 1, s: 1000, KiB: 1024, MiB: 1024 * 1024 };
+const rows = readFileSync(`${import.meta.dir}/../../docs/limits.md`, "utf8")
+  .match(/^\| .*/gm)!
+  .slice(1)
+  .map((line) => {
+    const [, , , values, names, , metric] = line.split("|").map((cell) => cell.replaceAll("`", "").trim());
+    return { values: values!.split("; "), names: names!.split("; ").filter(Boolean), metric: metric! };
+  });
+
+let nodes: ProcessCluster;
+let url: string;
+beforeAll(async () => {
+  nodes = await ProcessCluster.start({ size: 1, tokens: "require" });
+  url = nodes.url("node1");
+});
+afterAll(() => nodes[Symbol.asyncDispose]());
+
+const admin = () => ({ headers: bearerHeaders(nodes.adminToken) });
+const scrape = async () => (await fetch(`${url}/metrics`, admin())).text();
+const hits = (name: string) => `mufakat_limit_hits_total{limit="${name}"}`;
+
+/** Sends text on a new socket, and returns the start of the reply. */
+async function sendRaw(stack: DisposableStack, text: string) {
+  const socket = createConnection(nodes.node("node1").clientPort, "127.0.0.1").on("error", () => {});
+  stack.defer(() => socket.destroy());
+  socket.write(text);
+  return { socket, reply: String(await once(socket, "data")) };
+}
+
+test("the table has the numbers of the source", () => {
+  const documented = rows.flatMap(({ names, values }) =>
+    names.map((name, at) => {
+      const [digits = "", unit = ""] = values[at]!.split(" ");
+      return [name, Number(digits.replaceAll(",", "")) * UNITS[unit]!] as const;
+    }),
+  );
+  expect(documented.length).toBeGreaterThan(20);
+  expect({ ...limits, ...peerTimings }).toMatchObject(Object.fromEntries(documented));
+});
+
+test("a node has every metric of the table, and the table has every limit that a node counts", async () => {
+  const series = (await scrape()).split("\n").map((line) => line.split(" ")[0]!);
+  const documented = rows.map(({ names, metric }) => (metric === "hits" ? hits(names[0]!) : metric));
+  expect(documented.filter((name) => !series.includes(name))).toEqual([]);
+  expect(series.filter((name) => name.startsWith("mufakat_limit_hits") && !documented.includes(name))).toEqual([]);
+});
+
+test("a token with its share of requests under way can only renew and release, and others are unaffected", async () => {
+  const { token } = (await call<{ token: string }>("POST", `${url}/tokens?role=writer`, admin())).body;
+  const [own, other] = [nodes.client("node1", token), nodes.client("node1")];
+  await own.acquire("held", { owner: "me", ttl: 600 });
+  using client = await WireClient.open(url);
+  client.socket.send(JSON.stringify({ version: 1, token }));
+  const wait = (at: number) => [-at, "queues.receiveBatch", { queue: "empty", wait: 60 }];
+  client.socket.send(JSON.stringify(Array.from({ length: limits.maxTokenRequests }, (_, at) => wait(at))));
+  const error = { code: "limit", details: { limit: "maxTokenRequests" } };
+  expect(await client.call("locks.inspect", { lock_name: "held" })).toMatchObject([429, { ...error, retry: true }]);
+  expect(await own.acquire("new", { owner: "me" })).toMatchObject({ status: 429, body: { error } });
+  expect((await other.acquire("new", { owner: "you" })).status).toBe(200);
+  expect((await own.acquire("held", { owner: "me", ttl: 600 })).status).toBe(200);
+  expect((await client.call("locks.release", { lock_name: "held", owner: "me" }))[0]).toBe(200);
+  expect(await scrape()).toContain(`${hits("maxTokenRequests")} 2\n`);
+  client.socket.close();
+  await eventually(async () => (await own.inspect("held")).status === 200, { what: "a free share" });
+});
+
+test.each(["maxHelloBytes", "maxRequestFrameBytes"] as const)("a frame over %s is counted", async (name) => {
+  using client = await WireClient.open(url);
+  client.socket.send(" ".repeat(limits[name] + 1));
+  await client.closed;
+  expect(await scrape()).toContain(`${hits(name)} 1\n`);
+});
+
+test("surplus sockets without a token close after their reply, and those with one stay open", async () => {
+  using stack = new DisposableStack();
+  const get = (path: string, header = "") => sendRaw(stack, `GET ${path} HTTP/1.1\r\nHost: localhost\r\n${header}\r\n`);
+  for (let count = 0; count < limits.maxAddressSockets; count++) await get("/");
+  for (const [path, status] of Object.entries({ "/": 401, "/healthz": 200, "/nothing": 404 })) {
+    const { socket, reply } = await get(path);
+    expect(reply).toStartWith(`HTTP/1.1 ${status}`);
+    await eventually(() => socket.closed, { what: `the close after ${path}` });
+    expect((await get(path, `Authorization: Bearer ${nodes.adminToken}\r\n`)).reply).not.toMatch(/connection: close/i);
+  }
+  expect(await scrape()).not.toContain(`${hits("maxAddressSockets")} 0\n`);
+});
+
+test("the runtime refuses long headers and other protocols", async () => {
+  using stack = new DisposableStack();
+  const long = `GET / HTTP/1.1\r\nHost: localhost\r\nX: ${"x".repeat(16 * 1024)}\r\n\r\n`;
+  expect((await sendRaw(stack, long)).reply).toStartWith("HTTP/1.1 431");
+  expect((await sendRaw(stack, "hello\r\n\r\n")).reply).toStartWith("HTTP/1.1 400");
+});

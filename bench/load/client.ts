@@ -1,4 +1,5 @@
 import { type Cluster, connect } from "../../src/client/index.ts";
+import { bearerHeaders } from "../../src/server/access/secret.ts";
 import { ProcessCluster, type Program } from "../../test/support/process-cluster.ts";
 import { repeat, type Run } from "./drive.ts";
 import { drive, lockPair } from "./locks.ts";
@@ -95,8 +96,9 @@ function workerContender(cluster: Cluster): QueueContender {
 }
 
 /** The client retries refusals, so only the nodes' counters show them. 499 is a poll that a stopping worker ended. */
-async function checkNoRefusal(nodes: ProcessCluster): Promise<void> {
-  const pages = await Promise.all(nodes.ids.map(async (id) => (await fetch(`${nodes.url(id)}/metrics`)).text()));
-  const refused = pages.join("").match(/^mufakat_http_requests_total\{method="WS".*status="(?!200|499).*$/gm);
+export async function checkNoRefusal(nodes: ProcessCluster): Promise<void> {
+  const init = { headers: bearerHeaders(nodes.adminToken), tls: { ca: nodes.ca } };
+  const pages = await Promise.all(nodes.ids.map(async (id) => (await fetch(`${nodes.url(id)}/metrics`, init)).text()));
+  const refused = pages.join("").match(/^mufakat_requests_total\{.*transport="connection".*status="(?!200|499).*$/gm);
   if (refused !== null) throw new Error(`requests were refused:\n${refused.join("\n")}`);
 }

@@ -1,4 +1,5 @@
 import type { Socket } from "bun";
+import type { Credentials } from "../../src/server/credentials.ts";
 
 export interface HttpReply {
   readonly status: number;
@@ -26,21 +27,30 @@ export class HttpConnection {
   private waiting: Waiting | undefined;
   private closed = false;
 
-  private constructor(private readonly host: string) {}
+  private constructor(private readonly headers: string) {}
 
-  static async open(hostname: string, port: number): Promise<HttpConnection> {
-    const connection = new HttpConnection(`${hostname}:${port}`);
+  /** A CA selects TLS. */
+  static async open(hostname: string, port: number, { ca, token }: Credentials = {}): Promise<HttpConnection> {
+    const bearer = token === undefined ? "" : `Authorization: Bearer ${token}\r\n`;
+    const connection = new HttpConnection(`Host: ${hostname}:${port}\r\n${bearer}`);
+    const secured = Promise.withResolvers<void>();
     connection.socket = await Bun.connect({
       hostname,
       port,
+      ...(ca !== undefined && { tls: { ca } }),
       socket: {
+        handshake: () => secured.resolve(),
         data: (_socket, bytes) => connection.onData(bytes),
         drain: () => connection.send(),
-        close: () => connection.onClose(),
+        close() {
+          connection.onClose();
+          secured.resolve();
+        },
         error: () => connection.onClose(),
       },
     });
     connection.socket.setNoDelay(true);
+    if (ca !== undefined) await secured.promise;
     return connection;
   }
 
@@ -56,7 +66,7 @@ export class HttpConnection {
     }
     this.waiting = { done, failed };
     const length = method === "GET" ? "" : `Content-Length: ${body.length}\r\n`;
-    this.unsent = `${method} ${path} HTTP/1.1\r\nHost: ${this.host}\r\n${length}\r\n${body}`;
+    this.unsent = `${method} ${path} HTTP/1.1\r\n${this.headers}${length}\r\n${body}`;
     this.send();
   }
 

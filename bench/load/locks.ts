@@ -1,6 +1,7 @@
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import type { Credentials } from "../../src/server/credentials.ts";
 import { freePorts } from "../../test/support/free-ports.ts";
 import { ProcessCluster, type Program } from "../../test/support/process-cluster.ts";
 import { type Run, repeat } from "./drive.ts";
@@ -97,10 +98,16 @@ export const lockPair: Step = async (connection, client) => {
   if (unlock.status !== 200) throw new Error(`unlock: ${unlock.status} ${unlock.body}`);
 };
 
-export async function drive(ports: readonly number[], outstanding: number, seconds: number, step: Step): Promise<Run> {
+export async function drive(
+  ports: readonly number[],
+  outstanding: number,
+  seconds: number,
+  step: Step,
+  credentials?: Credentials,
+): Promise<Run> {
   const connections = await Promise.all(
     Array.from({ length: outstanding }, (_, client) =>
-      HttpConnection.open("127.0.0.1", ports[client % ports.length] ?? 0),
+      HttpConnection.open("127.0.0.1", ports[client % ports.length] ?? 0, credentials),
     ),
   );
   const run = await repeat(outstanding, seconds, async (client) => {

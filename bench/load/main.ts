@@ -18,6 +18,7 @@ import { benchMixed } from "./mixed/command.ts";
 import { benchRestart } from "./restart.ts";
 import { benchRolling } from "./rolling.ts";
 import { benchSaturation } from "./saturation.ts";
+import { benchSecurity } from "./security.ts";
 import { benchSnapshots } from "./snapshots.ts";
 import { benchUi } from "./ui.ts";
 
@@ -27,6 +28,7 @@ npm run bench:load -- cache [--quick] [--runs 5] [--seconds 2] [--samples 1000] 
 npm run bench:load -- ledger [--quick] [--sizes 4,5,7] [--outstanding 1,64,256,1024] [--bodies 128,4096] [--faults crashed,silent] [--runs 3] [--seconds 2] [--samples 5] [--json FILE]
 npm run bench:load -- client [--parts locks,queues] [--warm 30] [--runs 5] [--seconds 10] [--json FILE]
 npm run bench:load -- ui [--runs 5] [--seconds 8] [--json FILE]
+npm run bench:load -- security [--parts tls,noise] [--warm 30] [--runs 5] [--seconds 10] [--json FILE]
 npm run bench:load -- mixed [--seconds 15] [--write] [--json FILE]
 npm run bench:load -- locks|failover|rolling|saturation|idle|endurance|restart|snapshots|backlog [--size 3] [--runs 5] [--seconds 4] [--kills 20] [--rounds 2] [--outstanding 1,64,256] [--operations 5000000] [--holds 200000] [--messages 2000000] [--json FILE]`;
 
@@ -93,6 +95,8 @@ async function run(scenario: string | undefined): Promise<Record<string, Summary
       });
     case "client":
       return benchClient(program, values.parts ?? "locks,queues", rounds);
+    case "security":
+      return benchSecurity(program, values.parts ?? "tls,noise", rounds);
     case "failover":
       return benchFailover({ program, size, kills: Number(values.kills) });
     case "rolling":

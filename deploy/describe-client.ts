@@ -2,7 +2,7 @@
  * Writes src/client/api/ from the definitions in src/api/ and their routes. The client gets plain types and a route
  * table, so that neither its code nor its declarations depend on Zod. `npm run openapi` runs this script.
  */
-import { writeFileSync } from "node:fs";
+import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { Hono } from "hono";
 import { operationRoutes } from "../routes/app.ts";
@@ -11,6 +11,7 @@ import { pathOf, type Schema, schemaOf } from "../routes/openapi.ts";
 import { readEntry } from "../src/api/cache/entries.ts";
 import type { JsonPlaces } from "../src/client/json.ts";
 import type { Route } from "../src/client/transport.ts";
+import { limits } from "../src/kernel/limits.ts";
 import type { CacheApi } from "../src/server/cache/cache-api.ts";
 import { HttpStatistics } from "../src/server/http-statistics.ts";
 import { root } from "./command.ts";
@@ -26,6 +27,19 @@ const FILES = {
 
 /** The generated files by path, formatted. */
 export function clientFiles(): Map<string, string> {
+  return new Map([...operationFiles(), [join(root, "src/client/api/limits.ts"), limitsFile()]]);
+}
+
+/** A bundler cannot drop unused members of an object, so the client gets only the limits that it names. */
+function limitsFile(): string {
+  const paths = new Bun.Glob("**/*.ts").scanSync({ cwd: join(root, "src/client"), absolute: true });
+  const used = new Set([...paths].flatMap((path) => readFileSync(path, "utf8").match(/(?<=\blimits\.)\w+/g) ?? []));
+  const lines = Object.entries(limits).flatMap(([name, value]) => (used.has(name) ? [`  ${name}: ${value},\n`] : []));
+  const head = "// Generated from src/kernel/limits.ts by `npm run openapi`. Do not edit.";
+  return `${head}\nexport const limits = {\n${lines.join("")}};\n`;
+}
+
+function operationFiles(): Map<string, string> {
   const routes = servedOperations();
   return new Map(
     Object.entries(FILES).map(([area, names]) => {

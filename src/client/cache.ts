@@ -1,4 +1,4 @@
-import { limits } from "../kernel/limits.ts";
+import { limits } from "./api/limits.ts";
 import { type Loader, type LoadOptions, Loads } from "./cache/loads.ts";
 import type { Caller, RequestOptions } from "./caller.ts";
 import { inRange, MufakatError } from "./errors.ts";

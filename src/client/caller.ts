@@ -1,4 +1,4 @@
-import { limits } from "../kernel/limits.ts";
+import { limits } from "./api/limits.ts";
 import { type Clock, sleep } from "./clock.ts";
 import { abortError, closedError, inRange, messageOf, MufakatError } from "./errors.ts";
 import { type RawJson, toRawJson } from "./json.ts";

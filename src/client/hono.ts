@@ -1,6 +1,6 @@
 // The public interface of `mufakat/hono`. It imports only types from Hono.
 import type { Context, MiddlewareHandler, Next } from "hono";
-import { limits } from "../kernel/limits.ts";
+import { limits } from "./api/limits.ts";
 import { systemClock } from "./clock.ts";
 import type { Cluster } from "./cluster.ts";
 import { inRange, MufakatError } from "./errors.ts";

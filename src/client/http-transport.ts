@@ -1,4 +1,4 @@
-import { limits } from "../kernel/limits.ts";
+import { limits } from "./api/limits.ts";
 import type { Clock } from "./clock.ts";
 import { connectionError, messageOf, MufakatError, type Refusal, refusalError } from "./errors.ts";
 import { encoder, keepJson, printJson } from "./json.ts";

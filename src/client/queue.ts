@@ -1,4 +1,4 @@
-import { limits } from "../kernel/limits.ts";
+import { limits } from "./api/limits.ts";
 import type { Caller, RequestOptions } from "./caller.ts";
 import { MufakatError } from "./errors.ts";
 import type { Output } from "./operations.ts";

@@ -1,5 +1,5 @@
 import { elementSlices } from "../kernel/json-slices.ts";
-import { limits } from "../kernel/limits.ts";
+import { limits } from "./api/limits.ts";
 import type { Clock } from "./clock.ts";
 import { connectionError, messageOf, MufakatError, type Refusal, refusalError } from "./errors.ts";
 import { tooLarge } from "./http-transport.ts";

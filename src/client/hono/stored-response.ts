@@ -1,4 +1,4 @@
-import { limits } from "../../kernel/limits.ts";
+import { limits } from "../api/limits.ts";
 import { systemClock } from "../clock.ts";
 
 export interface StoredResponse {

@@ -1,4 +1,4 @@
-import { limits } from "../../kernel/limits.ts";
+import { limits } from "../api/limits.ts";
 import { type Clock, randomId } from "../clock.ts";
 
 /** The ledger executes one request per identity (rule P8). */

@@ -1,4 +1,4 @@
-import { limits } from "../../kernel/limits.ts";
+import { limits } from "../api/limits.ts";
 import type { Clock } from "../clock.ts";
 import { abortError, type MufakatError } from "../errors.ts";
 

@@ -1,5 +1,5 @@
-import { limits } from "../../kernel/limits.ts";
 import { utf8Length } from "../../kernel/utf8.ts";
+import { limits } from "../api/limits.ts";
 import type { Caller } from "../caller.ts";
 import { inRange, MufakatError } from "../errors.ts";
 import type { Input } from "../operations.ts";

@@ -1,4 +1,4 @@
-import { limits } from "../../kernel/limits.ts";
+import { limits } from "../api/limits.ts";
 import type { Caller } from "../caller.ts";
 import { sleep } from "../clock.ts";
 import { asyncDispose } from "../dispose.ts";

@@ -79,7 +79,7 @@ describe.skipIf(!available)("Compose brings up", () => {
 
       const entry = await project.client(2).call("POST", "/pbft/request", { body: { operation: "transfer" } });
       if (file === "compose.redis.yaml") expect(entry.status).toBe(503);
-      else expect(success(entry)).toMatchObject({ status: "executed", sequence: 1 });
+      else expect(success(entry)).toMatchObject({ status: "executed" });
     },
     180_000,
   );

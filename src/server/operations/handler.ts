@@ -51,7 +51,7 @@ export interface HandlerTools {
   readonly monitor?: Monitor | undefined;
   /** Returns 128 cryptographically random bits as URL-safe text. */
   readonly randomId: () => string;
-  /** Reject members on other machines, because there is no TLS. */
+  /** Reject members on other machines, because this node does not require TLS and tokens. */
   readonly loopbackOnly?: boolean;
   readonly dial?: DialMember;
 }

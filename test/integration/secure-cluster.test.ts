@@ -15,7 +15,7 @@ if (missing !== undefined) console.warn(`SKIPPED test/integration/secure-cluster
 const MEMBERS = ["node1", "node2", "node3"];
 const WITH_STRANGER = [...MEMBERS, "node4"];
 const CLIENT = `
-  import { connect } from "./client.mjs";
+  const { connect } = await import(process.argv[2]);
   const cluster = connect();
   console.log(await cluster.withLock("orders", () => "held").catch((error) => error.outcome + ": " + error.message));
   await cluster.close();`;
@@ -90,6 +90,7 @@ describe.skipIf(missing !== undefined)("three nodes in network namespaces", () =
         ...variables,
         runtime,
         at("main.mjs"),
+        at("client.mjs"),
       ]);
       return stdout + stderr;
     };

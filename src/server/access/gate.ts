@@ -192,7 +192,7 @@ export class AccessGate {
     this.lookups--;
     const rights = store.find(hash);
     if (rights !== undefined) return this.recheck(operation, { ...requester, rights });
-    if (!isVerified) throw this.denied(operation, requester, unverified());
+    if (!isVerified) throw this.denied(operation, requester, unverified(store.fault));
     const isEarly = store.unadopted?.hash === hash;
     throw this.denied(operation, requester, isEarly ? unverified(store.obstacle) : badToken("unknown"));
   }
@@ -213,7 +213,8 @@ export class AccessGate {
     if (rights.isRevoked) return badToken("unknown");
     if (store.isExpired(rights.token)) return expired(rights.token, this.clock.wallMs());
     if (!rights.hasRole(rule.role)) return lacksRole(operation, rule.role);
-    if (rule.scope !== "status" && !store.isCurrent(nowMs)) return unverified();
+    if (rule.scope !== "status" && !store.isCurrent(nowMs)) return unverified(store.fault);
+    if (rule.scope !== "status" && store.isProvisional) return unverified(store.obstacle);
     return input && inputRefusal(operation, rule, rights, input);
   }
 }

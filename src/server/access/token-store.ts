@@ -3,7 +3,7 @@ import { CLIENT_LEVEL } from "../../kernel/feature-level.ts";
 import { limits } from "../../kernel/limits.ts";
 import { type AccessChange, type AccessToken, confirmedBy, hasSeen, isVoided } from "../../locks/access/table.ts";
 import type { LockMachine } from "../../locks/lock-machine.ts";
-import type { ControlGroup } from "../control-group.ts";
+import { type ControlGroup, GroupError } from "../control-group.ts";
 import { expectResult } from "../operations/lock-replies.ts";
 import type { Logger } from "../running-node.ts";
 import { Rights } from "./rights.ts";
@@ -28,6 +28,10 @@ interface TokenRequest extends Pick<AccessToken, "role" | "allow" | "rate"> {
 
 const VERIFY_EVERY_MS = 1_000;
 const POLL_MS = 10;
+const FAULTS: Readonly<Record<string, string>> = {
+  disk_full: "its disk is full: free some space, or try another node",
+  group_stopped: "its control group has stopped: see `mufakat status`, and try another node",
+};
 
 /**
  * One node's view of the cluster's tokens.
@@ -38,6 +42,8 @@ const POLL_MS = 10;
  */
 export class TokenStore {
   onAdopted: (id: string) => void = () => {};
+  /** Why the last read barrier failed, if the cause is on this node. */
+  fault: string | undefined;
   private byHash = new Map<string, Rights>();
   private revision = 0;
   private savedRevision = 0;
@@ -74,6 +80,14 @@ export class TokenStore {
 
   isCurrent(nowMs: number): boolean {
     return nowMs - this.verifiedAtMs < limits.maxTokenStalenessMs;
+  }
+
+  /**
+   * The cluster has never had a token, so the access file's cannot have been revoked, and may read the status.
+   * ↯ A missing founder keeps the feature level down, and the operator cannot see which node it is.
+   */
+  get isProvisional(): boolean {
+    return this.revision === 0;
   }
 
   isExpired({ expiresAtMs }: AccessToken): boolean {
@@ -159,16 +173,19 @@ export class TokenStore {
   }
 
   private async passBarrier(): Promise<boolean> {
-    const { group, machine, clock } = this.options;
+    const { group, machine, clock, first } = this.options;
     const startMs = clock.monotonicMs();
     try {
       await group.readBarrier();
-    } catch {
+      this.fault = undefined;
+    } catch (error) {
+      this.fault = error instanceof GroupError || error instanceof ApiError ? FAULTS[error.code] : undefined;
       return false;
     }
     // From the first barrier on, the saved copy no longer counts, whatever revision it claims.
     if (this.verifiedAtMs === Number.NEGATIVE_INFINITY) {
-      this.index(machine.access);
+      const { revision, tokens } = machine.access;
+      this.index({ revision, tokens: revision === 0 && first !== undefined ? [first] : tokens });
       this.warnIfVoided();
     }
     this.verifiedAtMs = startMs;

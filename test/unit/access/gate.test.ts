@@ -1,9 +1,11 @@
 import { afterEach, beforeEach, expect, test } from "bun:test";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { ApiError } from "../../../src/api/errors.ts";
 import { readFirstToken, writeFirstToken } from "../../../src/server/access/first-token.ts";
 import { adminToken, generateToken, hashToken } from "../../../src/server/access/secret.ts";
 import { TokenStore } from "../../../src/server/access/token-store.ts";
+import { GroupError } from "../../../src/server/control-group.ts";
 import { ask } from "../../support/app.ts";
 import { eventually } from "../../support/eventually.ts";
 import { GuardedApp, idOf } from "../../support/guarded-app.ts";
@@ -171,4 +173,27 @@ test("a restored node ignores an older access file, says so once, and is ready",
   store.tick();
   expect([store.find(first.hash), store.obstacle]).toEqual([undefined, undefined]);
   expect(warnings).toEqual([expect.stringContaining("token bootstrap")]);
+});
+
+test("while a founder is missing, the first token shows the status and nothing else", async () => {
+  await using fresh = new GuardedApp();
+  Object.defineProperty(fresh.options.machine, "featureLevel", { value: 1 });
+  expect(await fresh.status(fresh.first.text, "GET /")).toBe(503);
+  await fresh.gate.store.verify();
+  fresh.gate.tick();
+  for (const line of ["GET /cluster", "GET /metrics"]) expect(await fresh.status(fresh.first.text, line)).toBe(200);
+  for (const line of ["GET /cache/k", "POST /tokens?role=admin"]) {
+    expect((await fresh.ask(fresh.first.text, line)).body.detail).toContain("start every node");
+  }
+  expect(await fresh.status(generateToken().text, "GET /")).toBe(401);
+});
+
+test.each([
+  ["disk is full", new GroupError("disk_full")],
+  ["control group has stopped", new ApiError("group_stopped")],
+])("a node whose %s names that cause instead of a missing leader", async (cause, error) => {
+  node.group.readBarrier = () => Promise.reject(error);
+  node.nowMs = 10_000;
+  await node.gate.store.verify();
+  expect((await node.ask(node.first.text, "GET /locks")).body.detail).toContain(cause);
 });

@@ -36,6 +36,9 @@ async function reported<Output>(
   // The address is gone once the client has disconnected.
   const sender = { tokenId: rights?.token.id, label: rights?.token.label, address: address() };
   const act = { ...sender, operation, input: withoutSecrets(input) };
+  // ↯ The node crashes after a new token is committed, and no log shows its creator. An operator's acts do not wait,
+  // because later requests of the same connection would overtake a purge or a release.
+  if (policy.get(operation)?.role === "admin") await observer.acted({ ...act, result: "started" });
   const output = await execute().catch(async (error: unknown) => {
     await observer.acted({ ...act, result: error instanceof ApiError ? error.code : "internal" });
     throw error;

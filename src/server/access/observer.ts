@@ -25,7 +25,8 @@ interface AccessEvent {
 /** A request that only an operator or admin may make. It contains no token and no secret session id. */
 export interface AdministrativeAct extends AccessEvent {
   readonly input: unknown;
-  readonly result: "ok" | ErrorCode;
+  /** An act that needs an admin is reported twice: as `started` before it runs, and with its outcome. */
+  readonly result: "started" | "ok" | ErrorCode;
   readonly output?: unknown;
 }
 

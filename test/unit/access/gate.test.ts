@@ -133,6 +133,7 @@ test("the observer learns of administrative acts only, without secrets", async (
     await node.ask(admin, line);
   expect(node.acts).toMatchObject([
     { operation: "tokens.adopt", input: { id: idOf(admin) } },
+    { operation: "tokens.create", result: "started" },
     { operation: "tokens.create", tokenId: idOf(admin), address: "127.0.0.7", output: { id: idOf(token) } },
     { operation: "locks.release", input: { owner: "s/w" }, result: "ok" },
     { operation: "locks.release", result: "not_held" },
@@ -196,4 +197,17 @@ test.each([
   node.nowMs = 10_000;
   await node.gate.store.verify();
   expect((await node.ask(node.first.text, "GET /locks")).body.detail).toContain(cause);
+});
+
+test("an admin's act waits until its start is recorded", async () => {
+  const seen: [string, number][] = [];
+  node.gate.observer!.acted = async ({ result }) => {
+    await new Promise(setImmediate);
+    seen.push([result, node.options.machine.access.tokens.length]);
+  };
+  await node.ask(node.first.text, "POST /tokens?role=admin");
+  expect(seen).toEqual([
+    ["started", 1],
+    ["ok", 2],
+  ]);
 });

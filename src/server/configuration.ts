@@ -99,7 +99,7 @@ export interface NodeConfiguration {
   readonly security?: SecurityConfiguration;
   /** The feature level past which this node keeps the cluster from rising. */
   readonly holdLevel?: number;
-  /** Allows addresses beyond loopback without TLS. */
+  /** Allows addresses beyond loopback without TLS and tokens. */
   readonly insecure: boolean;
   /** How many queues get metrics of their own. */
   readonly metricsQueues?: number;

@@ -29,10 +29,12 @@ export async function benchClient(program: Program, parts: string, effort: Round
 }
 
 export function driveClientLocks(cluster: Cluster, outstanding: number, seconds: number): Promise<Run> {
-  return repeat(outstanding, seconds, async (client) => {
-    const lock = await cluster.lock(`bench-${client}`, { ttlMs: 60_000, waitMs: 0 });
-    await lock.release();
-  });
+  return repeat(outstanding, seconds, (client) => clientLockPair(cluster, client));
+}
+
+export async function clientLockPair(cluster: Cluster, client: number): Promise<void> {
+  const lock = await cluster.lock(`bench-${client}`, { ttlMs: 60_000, waitMs: 0 });
+  await lock.release();
 }
 
 async function benchLocks(nodes: ProcessCluster, cluster: Cluster, effort: Rounds): Promise<Record<string, Summary>> {
@@ -51,7 +53,7 @@ async function benchQueues(cluster: Cluster, effort: Rounds): Promise<Record<str
   const redis = await RedisServer.start("always");
   const natsProgram = Bun.which("nats-server");
   await using bullmq = redis && bullmqContender("BullMQ, always", redis);
-  await using nats = natsProgram === null ? undefined : await natsContender(natsProgram);
+  await using nats = natsProgram === null ? undefined : await natsContender([natsProgram]);
   if (bullmq === undefined) console.log("SKIPPED, BullMQ: there is no `redis-server` on the PATH");
   if (nats === undefined) console.log("SKIPPED, NATS: there is no `nats-server` on the PATH");
   const rivals = (batch: number, ...others: (QueueContender | undefined)[]): Rivals =>
@@ -74,7 +76,7 @@ async function benchQueues(cluster: Cluster, effort: Rounds): Promise<Record<str
 }
 
 /** A pass ends when the cluster has confirmed the acks, as it does for BullMQ. */
-function workerContender(cluster: Cluster): QueueContender {
+export function workerContender(cluster: Cluster): QueueContender {
   return {
     row: "mufakat",
     async open({ outstanding, batch, bodyBytes }) {
@@ -99,6 +101,11 @@ function workerContender(cluster: Cluster): QueueContender {
 export async function checkNoRefusal(nodes: ProcessCluster): Promise<void> {
   const init = { headers: bearerHeaders(nodes.adminToken), tls: { ca: nodes.ca } };
   const pages = await Promise.all(nodes.ids.map(async (id) => (await fetch(`${nodes.url(id)}/metrics`, init)).text()));
+  checkMetrics(pages);
+}
+
+/** @throws if the pages of `/metrics` count a refusal on a connection */
+export function checkMetrics(pages: readonly string[]): void {
   const refused = pages.join("").match(/^mufakat_requests_total\{.*transport="connection".*status="(?!200|499).*$/gm);
   if (refused !== null) throw new Error(`requests were refused:\n${refused.join("\n")}`);
 }

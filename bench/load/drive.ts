@@ -1,6 +1,6 @@
 import { quantile } from "./samples.ts";
 
-/** The result of a closed-loop run, in which each client has one request in flight. */
+/** The rate and latencies of one period of load. */
 export interface Run {
   readonly perSecond: number;
   readonly p50Ms: number;
@@ -45,7 +45,11 @@ export async function repeatWithCallbacks(
       step(id, done, reject);
     });
   await Promise.all(Array.from({ length: clients }, (_, id) => client(id)));
-  const elapsed = (performance.now() - start) / 1000;
+  return runOf(latencies, (performance.now() - start) / 1000);
+}
+
+/** Summarizes latencies in ms, and sorts them in place. */
+export function runOf(latencies: number[], seconds: number): Run {
   latencies.sort((a, b) => a - b);
-  return { perSecond: latencies.length / elapsed, p50Ms: quantile(latencies, 0.5), p99Ms: quantile(latencies, 0.99) };
+  return { perSecond: latencies.length / seconds, p50Ms: quantile(latencies, 0.5), p99Ms: quantile(latencies, 0.99) };
 }

@@ -1,5 +1,5 @@
 import { ProcessCluster, type Program } from "../../test/support/process-cluster.ts";
-import { processUsage } from "./machine.ts";
+import { cpuSecondsOf } from "./machine.ts";
 import { show, type Summary, summarize } from "./samples.ts";
 
 /** Measures the CPU and memory use of idle nodes. */
@@ -11,15 +11,30 @@ export async function benchIdle(options: {
   await using cluster = await ProcessCluster.start({ size: options.size, program: options.program });
   const pids = cluster.nodes.map((node) => node.process?.pid ?? 0);
   await Bun.sleep(2_000);
-  const before = await Promise.all(pids.map(processUsage));
-  const start = performance.now();
-  await Bun.sleep(options.seconds * 1000);
-  const elapsed = (performance.now() - start) / 1000;
-  const after = await Promise.all(pids.map(processUsage));
-  const cpu = summarize(
-    after.map((usage, i) => (100 * ((usage?.cpuSeconds ?? 0) - (before[i]?.cpuSeconds ?? 0))) / elapsed),
-  );
-  const rss = summarize(after.map((usage) => (usage?.rssBytes ?? 0) / 2 ** 20));
+  const nodes = await idleUsage(pids, options.seconds);
+  const cpu = summarize(nodes.map((node) => node.cpuPercent));
+  const rss = summarize(nodes.map((node) => node.residentMiB));
   console.log(`idle, per node: ${show(cpu, "% of a core", 2)}; ${show(rss, "MiB resident")}`);
   return { "idle cpu, % of a core": cpu, "idle rss, MiB": rss };
+}
+
+export interface IdleUsage {
+  readonly cpuPercent: number;
+  readonly residentMiB: number;
+  /** Anonymous pages. The other resident pages map files, mostly the executable, and processes share them. */
+  readonly privateMiB: number;
+}
+
+/** Each process's CPU use over the next `seconds`, and its memory afterwards. Needs /proc. */
+export function idleUsage(pids: readonly number[], seconds: number): Promise<IdleUsage[]> {
+  return Promise.all(
+    pids.map(async (pid) => {
+      const before = await cpuSecondsOf([pid]);
+      await Bun.sleep(seconds * 1000);
+      const cpuPercent = (100 * ((await cpuSecondsOf([pid])) - before)) / seconds;
+      const status = await Bun.file(`/proc/${pid}/status`).text();
+      const mib = (field: RegExp): number => Number(field.exec(status)?.[1]) / 1024;
+      return { cpuPercent, residentMiB: mib(/VmRSS:\s*(\d+)/), privateMiB: mib(/RssAnon:\s*(\d+)/) };
+    }),
+  );
 }

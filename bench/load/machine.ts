@@ -24,3 +24,19 @@ export async function processUsage(pid: number): Promise<{ cpuSeconds: number; r
     return undefined;
   }
 }
+
+/** The total CPU time of the processes, in steps of 10 ms. */
+export async function cpuSecondsOf(pids: readonly number[]): Promise<number> {
+  const usages = await Promise.all(pids.map(processUsage));
+  return usages.reduce((sum, usage) => sum + (usage?.cpuSeconds ?? 0), 0);
+}
+
+/** Waits until the processes together use less than a quarter of a core, or for `maxSeconds`. */
+export async function untilQuiet(pids: readonly number[], maxSeconds: number): Promise<void> {
+  const stepSeconds = 0.1;
+  for (let waited = 0; waited < maxSeconds; waited += stepSeconds) {
+    const before = await cpuSecondsOf(pids);
+    await Bun.sleep(stepSeconds * 1000);
+    if ((await cpuSecondsOf(pids)) - before < stepSeconds / 4) return;
+  }
+}

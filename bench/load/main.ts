@@ -21,8 +21,11 @@ import { benchSaturation } from "./saturation.ts";
 import { benchSecurity } from "./security.ts";
 import { benchSnapshots } from "./snapshots.ts";
 import { benchUi } from "./ui.ts";
+import { numberFlag, UsageError } from "./usage.ts";
+import { versionsCommand } from "./versions/command.ts";
 
-const USAGE = `npm run bench:load -- compare [--quick] [--parts rates,failovers,scale] [--runs 5] [--seconds 2] [--samples 10] [--write] [--json FILE]
+const USAGE = `npm run bench:load -- compare [--quick] [--parts locks,open-loop,messages,failover,pause,partition,scale] [--disk-ms 0] [--rate N] [--outstanding 64,1] [--warm 3] [--runs 5] [--seconds 2] [--samples 5] [--write] [--json FILE]
+npm run bench:load -- versions --before CHECKOUT [--quick] [--parts inside,cold,http,idle,failover] [--disk-ms 0] [--outstanding 64,256] [--warm 25] [--runs 5] [--seconds 3] [--samples 5] [--queues 10000] [--json FILE]
 npm run bench:load -- queue [--quick] [--outstanding 1,64,256] [--batches 1,10,100] [--bodies 100,10000] [--queues 1] [--stores embedded,redis] [--runs 3] [--seconds 2] [--json FILE]
 npm run bench:load -- cache [--quick] [--runs 5] [--seconds 2] [--samples 1000] [--json FILE]
 npm run bench:load -- ledger [--quick] [--sizes 4,5,7] [--outstanding 1,64,256,1024] [--bodies 128,4096] [--faults crashed,silent] [--runs 3] [--seconds 2] [--samples 5] [--json FILE]
@@ -42,7 +45,10 @@ function readArguments() {
         size: { type: "string", default: "3" },
         runs: { type: "string" },
         seconds: { type: "string" },
-        warm: { type: "string", default: "30" },
+        warm: { type: "string" },
+        before: { type: "string" },
+        rate: { type: "string" },
+        "disk-ms": { type: "string" },
         kills: { type: "string", default: "20" },
         rounds: { type: "string", default: "2" },
         outstanding: { type: "string" },
@@ -62,13 +68,13 @@ function readArguments() {
         json: { type: "string" },
       },
     });
-  } catch {
-    return refuseUsage();
+  } catch (error) {
+    return refuseUsage(`${(error as Error).message}\n${USAGE}`);
   }
 }
 
-function refuseUsage(): never {
-  console.error(USAGE);
+function refuseUsage(message = USAGE): never {
+  console.error(message);
   process.exit(64);
 }
 
@@ -76,7 +82,7 @@ function refuseUsage(): never {
 const program = existsSync(executableProgram[0] ?? "") ? executableProgram : sourceProgram;
 const size = Number(values.size);
 const seconds = values.seconds === undefined ? undefined : Number(values.seconds);
-const rounds = { warmSeconds: Number(values.warm), rounds: Number(values.runs ?? 5), seconds: seconds ?? 10 };
+const rounds = { warmSeconds: Number(values.warm ?? 30), rounds: Number(values.runs ?? 5), seconds: seconds ?? 10 };
 const outstanding = numbers(values.outstanding);
 
 function numbers(list: string | undefined): number[] | undefined {
@@ -136,19 +142,27 @@ async function run(scenario: string | undefined): Promise<Record<string, Summary
 }
 
 async function runComparison(): Promise<never> {
-  const { runs, samples } = values;
-  const comparison = await compareCommand(
-    program,
-    { quick: values.quick, parts: values.parts, write: values.write, json: values.json },
-    {
-      ...(runs !== undefined && { rounds: Number(runs) }),
-      ...(seconds !== undefined && { seconds }),
-      ...(samples !== undefined && { samples: Number(samples) }),
-      ...(outstanding !== undefined && { outstanding }),
-    },
-  );
-  // Exit explicitly: a third-party client keeps timers for a minute after it is closed.
-  return comparison === undefined ? refuseUsage() : process.exit(0);
+  const { quick, parts, write, json, runs, samples, warm, rate, queues } = values;
+  try {
+    const flags = { quick, parts, write, json, diskMs: numberFlag("disk-ms", values["disk-ms"] ?? "0", 0) };
+    const clients = values.outstanding?.split(",").map((text) => numberFlag("outstanding", text, 1));
+    const effort = {
+      ...(runs !== undefined && { rounds: numberFlag("runs", runs, 1) }),
+      ...(values.seconds !== undefined && { seconds: numberFlag("seconds", values.seconds, 0.01) }),
+      ...(warm !== undefined && { warmSeconds: numberFlag("warm", warm, 0.01) }),
+      ...(samples !== undefined && { samples: numberFlag("samples", samples, 1) }),
+      ...(rate !== undefined && { rate: numberFlag("rate", rate, 1) }),
+      ...(queues !== undefined && { queues: numberFlag("queues", queues, 1) }),
+      ...(clients !== undefined && { outstanding: clients }),
+    };
+    if (positionals[0] === "compare") await compareCommand(program, flags, effort);
+    else await versionsCommand(values.before, flags, effort);
+  } catch (error) {
+    if (error instanceof UsageError) refuseUsage(error.message);
+    throw error;
+  }
+  // Exit explicitly: third-party clients keep timers after they are closed.
+  return process.exit(0);
 }
 
 async function runQueue(): Promise<never> {
@@ -205,7 +219,8 @@ async function runLedger(): Promise<void> {
 
 const facts = machineFacts();
 console.log(`${program === executableProgram ? "executable" : "sources"}, ${size} nodes; ${JSON.stringify(facts)}`);
-if (positionals[0] === "compare") await runComparison();
+if (positionals[0] === "compare" || positionals[0] === "versions") await runComparison();
+if (values["disk-ms"] !== undefined) refuseUsage("--disk-ms works only with compare and versions");
 if (positionals[0] === "queue") await runQueue();
 if (positionals[0] === "ledger") await runLedger();
 if (positionals[0] === "cache") await runCache();

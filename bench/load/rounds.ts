@@ -11,13 +11,26 @@ export interface Rounds {
 
 export type Rivals = Record<string, (seconds: number) => Promise<Run>>;
 
+/** Warms up each rival, then runs them in turn. @returns each rival's results, by round */
+export async function alternate<Result>(
+  rivals: Readonly<Record<string, (seconds: number) => Promise<Result>>>,
+  { warmSeconds, rounds, seconds }: Rounds,
+  beforeTurn?: (name: string) => Promise<void>,
+): Promise<Map<string, Result[]>> {
+  if (warmSeconds > 0) for (const measure of Object.values(rivals)) await measure(warmSeconds);
+  const results = new Map<string, Result[]>();
+  for (let round = 0; round < rounds; round++) {
+    for (const [name, measure] of Object.entries(rivals)) {
+      await beforeTurn?.(name);
+      results.set(name, [...(results.get(name) ?? []), await measure(seconds)]);
+    }
+  }
+  return results;
+}
+
 /** Lets the rivals take turns, and prints their rates with the first one's ratio to each, taken round by round. */
 export async function takeTurns(title: string, rivals: Rivals, effort: Rounds): Promise<Record<string, Summary>> {
-  const rows = Object.entries(rivals).map(([name, measure]) => ({ name, measure, runs: [] as Run[] }));
-  for (const { measure } of rows) await measure(effort.warmSeconds);
-  for (let round = 0; round < effort.rounds; round++) {
-    for (const { measure, runs } of rows) runs.push(await measure(effort.seconds));
-  }
+  const rows = [...(await alternate(rivals, effort))].map(([name, runs]) => ({ name, runs }));
   const results: Record<string, Summary> = {};
   const lines = rows.map(({ name, runs }, at) => {
     const rate = summarize(runs.map((run) => run.perSecond));

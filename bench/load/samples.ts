@@ -11,6 +11,11 @@ export function summarize(values: readonly number[]): Summary {
   return { median: quantile(sorted, 0.5), min: sorted[0] ?? 0, max: sorted.at(-1) ?? 0, runs: values.length };
 }
 
+/** Divides round by round, so that drift in the machine's speed cancels out. */
+export function ratioByRound(dividends: readonly number[], divisors: readonly number[]): Summary {
+  return summarize(divisors.map((divisor, round) => (dividends[round] ?? 0) / divisor));
+}
+
 /** @param sorted ascending */
 export function quantile(sorted: readonly number[], q: number): number {
   if (sorted.length === 0) return 0;

@@ -1,53 +1,92 @@
-import { mkdtempSync, readFileSync, rmSync } from "node:fs";
+import { existsSync, mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
-import { join } from "node:path";
-import { describe, expect, test } from "bun:test";
+import { dirname, join } from "node:path";
+import { afterAll, expect, test } from "bun:test";
+import { slowDisk } from "../../bench/load/clusters/slow-disk.ts";
 import type { Comparison } from "../../bench/load/compare/comparison.ts";
+import type { Change } from "../../bench/load/versions/parts.ts";
+import { root } from "../../deploy/command.ts";
 
-const etcd = Bun.which("etcd") !== null;
-const redis = Bun.which("redis-server") !== null;
-if (!etcd || !redis)
-  console.warn(`skipping peers that are not on the PATH; found: etcd ${etcd}, redis-server ${redis}`);
+const directory = mkdtempSync(join(tmpdir(), "mufakat-compare-"));
+afterAll(() => rmSync(directory, { recursive: true, force: true }));
+const isLinux = process.platform === "linux";
 
-describe("the comparison with peers", () => {
-  test("measures mufakat and every installed peer", async () => {
-    const directory = mkdtempSync(join(tmpdir(), "mufakat-compare-"));
-    try {
-      const json = join(directory, "compare.json");
-      const main = join(import.meta.dir, "../../bench/load/main.ts");
-      const child = Bun.spawn([process.execPath, main, "compare", "--quick", "--json", json], {
-        stdout: "pipe",
-        stderr: "pipe",
-      });
-      const [output, errors] = await Promise.all([
-        new Response(child.stdout).text(),
-        new Response(child.stderr).text(),
-      ]);
-      expect([await child.exited, errors]).toEqual([0, ""]);
-      const { rates, failovers, scale, skipped } = JSON.parse(readFileSync(json, "utf8")) as Comparison;
+async function bench(...words: string[]): Promise<[code: number, errors: string]> {
+  const child = Bun.spawn([process.execPath, "bench/load/main.ts", ...words], {
+    cwd: root,
+    stdout: "ignore",
+    stderr: "pipe",
+  });
+  return Promise.all([child.exited, new Response(child.stderr).text()]);
+}
 
-      const systems = ["mufakat", "mufakat at the leader"];
-      if (etcd) systems.push("etcd", "etcd at the leader", "etcd3");
-      if (redis) systems.push("redis");
-      for (const outstanding of [64, 1]) {
-        const rows = rates?.rates.filter((rate) => rate.outstanding === outstanding) ?? [];
-        expect(rows.map(({ row }) => row as string)).toEqual(systems);
-        for (const { pairsPerSecond } of rows) expect(pairsPerSecond.median).toBeGreaterThan(0);
-      }
-      const faults = failovers?.failovers.filter(({ row }) => row === "mufakat") ?? [];
-      expect(faults.map(({ fault }) => fault as string).slice(0, 2)).toEqual(["kill -9", "SIGSTOP"]);
-      for (const { gapMs } of failovers?.failovers ?? []) expect(gapMs.median).toBeGreaterThan(50);
-      expect(failovers?.failovers).toHaveLength(faults.length * (etcd ? 3 : 1));
-      expect(scale?.scale.stages.map(({ holds, waiters }) => [holds, waiters])).toEqual([
-        [0, 0],
-        [2_000, 0],
-        [2_001, 1_000],
-        [2_001, 0],
-      ]);
-      expect(skipped).toHaveLength(Number(!etcd) + Number(!redis));
-      for (const line of skipped ?? []) expect(output).toContain(`SKIPPED, ${line}`);
-    } finally {
-      rmSync(directory, { recursive: true, force: true });
+async function smoke<Results>(command: string, ...flags: string[]): Promise<Results> {
+  const json = join(directory, `${command}.json`);
+  expect(await bench(command, ...flags, "--quick", "--json", json)).toEqual([0, ""]);
+  return (await Bun.file(json).json()) as Results;
+}
+
+test("compare measures mufakat and every installed peer", async () => {
+  const parts = "locks,open-loop,messages,failover,partition,scale";
+  const { rows, scale, skipped } = await smoke<Comparison>("compare", "--parts", parts, "--rate", "100");
+  for (const line of skipped) console.warn(`skipped ${line}`);
+  const locks = ["mufakat", "mufakat", "etcd", "etcd", "Redlock", "Redlock"];
+  for (const [workload, systems] of Object.entries({
+    "lock + unlock, 64 outstanding": locks,
+    "lock + unlock, 1 outstanding": locks,
+    "lock + unlock, open loop at 100/s": ["mufakat"],
+    "single messages, 64 outstanding": ["mufakat", "BullMQ", "NATS", "NATS"],
+    "fail-over after kill -9": ["mufakat", "etcd", "etcd"],
+  })) {
+    const measured = rows.filter((row) => row.workload === workload).map(({ system }) => system.split(",")[0]);
+    expect(measured).toEqual(systems.filter((system) => !skipped.join().includes(system)));
+  }
+  for (const { result, unit } of rows) expect(result.median).toBeGreaterThan(unit === "ms" ? 50 : 0);
+  expect(scale?.stages.map(({ holds, waiters }) => [holds, waiters])).toEqual([
+    [0, 0],
+    [2_000, 0],
+    [2_001, 1_000],
+    [2_001, 0],
+  ]);
+}, 180_000);
+
+test.if(isLinux && existsSync(join(root, "dist/mufakat")))(
+  "versions measures two checkouts",
+  async () => {
+    const { changes } = await smoke<{ changes: Change[] }>("versions", "--before", root, "--parts", "inside,http");
+    for (const figure of ["inside the leader, 64 outstanding: pairs/s", "seconds to 90 %", "CPU µs per request"]) {
+      const change = changes.find(({ what }) => what.includes(figure));
+      expect(change?.before.median).toBeGreaterThan(0);
+      expect(change?.after.median).toBeGreaterThan(0);
     }
-  }, 180_000);
+  },
+  180_000,
+);
+
+test.each([
+  ["compare --parts lock", '"lock" is not one of locks'],
+  ["compare --disk-ms slow", '--disk-ms: "slow" is not a number'],
+  ["versions --before docs", "run `npm run build` in"],
+])("%s is refused with the cause", async (line, cause) => {
+  expect(await bench(...line.split(" "))).toEqual([64, expect.stringContaining(cause)]);
 });
+
+test.if(isLinux && Bun.which("cc") !== null)(
+  "a slow disk delays syncs on any thread, and ends with its server",
+  async () => {
+    const script = `
+    const file = await fs.promises.open("synced", "w");
+    const start = performance.now();
+    fs.fsyncSync(file.fd);
+    await file.datasync();
+    fs.writeSync(1, process.pid + " " + (performance.now() - start));
+    process.kill(process.pid, "SIGKILL");`;
+    const prefix = slowDisk(200);
+    const child = Bun.spawn([...prefix, process.execPath, "-e", script], { cwd: directory });
+    // The delaying process shares the pipe, so the output ends only once it has exited too.
+    const [pid, elapsedMs] = (await new Response(child.stdout).text()).split(" ").map(Number);
+    rmSync(dirname(prefix[0]!), { recursive: true });
+    expect(pid).toBe(child.pid);
+    expect(elapsedMs).toBeGreaterThanOrEqual(400);
+  },
+);

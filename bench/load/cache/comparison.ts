@@ -1,6 +1,5 @@
 import type { Circumstances } from "../compare/comparison.ts";
-import type { Figure } from "../compare/figures.ts";
-import { circumstances as circumstancesLine, figureTable, range, table } from "../compare/markdown.ts";
+import { circumstances as circumstancesLine, type Figure, figureTable, range, table } from "../compare/markdown.ts";
 import type { Summary } from "../samples.ts";
 import type { CacheRow } from "./contenders.ts";
 import type { Outages } from "./kills.ts";

@@ -59,6 +59,11 @@ export class BenchCluster<Kind extends NodeSystem = System> implements AsyncDisp
     return this.places[index] as Place;
   }
 
+  url(index: number): string {
+    const { host, clientPort } = this.place(index);
+    return `http://${host}:${clientPort}`;
+  }
+
   get pids(): number[] {
     return this.nodes.map(({ child }) => child?.pid ?? 0);
   }

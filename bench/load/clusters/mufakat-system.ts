@@ -1,3 +1,4 @@
+import { eventually } from "../../../test/support/eventually.ts";
 import type { Program } from "../../../test/support/process-cluster.ts";
 import { HttpConnection } from "../http-connection.ts";
 import { askNode, type LockClient, type NodeView, type Place, type System } from "./system.ts";
@@ -33,7 +34,14 @@ export class MufakatSystem implements System {
     return root === undefined ? undefined : { id: root.node_id, leader: root.leader ?? undefined };
   }
 
-  async prepare(): Promise<void> {}
+  /** Waits until the node's groups have left feature level 1, at which a new cluster starts. */
+  async prepare({ host, clientPort }: Place): Promise<void> {
+    const isRaised = async (): Promise<boolean> => {
+      const page = await (await fetch(`http://${host}:${clientPort}/metrics`)).text();
+      return !/^mufakat_feature_level\{.*\} [01]$/m.test(page);
+    };
+    await eventually(isRaised, { intervalMs: 200, what: "every group to raise its feature level" });
+  }
 
   async connect({ host, clientPort }: Place): Promise<LockClient> {
     const connection = await HttpConnection.open(host, clientPort);

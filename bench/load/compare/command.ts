@@ -1,51 +1,63 @@
-import { existsSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
+import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import type { Program } from "../../../test/support/process-cluster.ts";
 import { exitOnSignals } from "../clusters/on-exit.ts";
-import { type Comparison, compare, type Effort, type Part, parts, QUICK, WHOLE } from "./comparison.ts";
-import { figuresOf } from "./figures.ts";
-import { markdownOf, pageOf } from "./markdown.ts";
+import { slowDisk } from "../clusters/slow-disk.ts";
+import { chosenParts, UsageError } from "../usage.ts";
+import {
+  circumstances,
+  type Comparison,
+  compare,
+  DEFAULT_PARTS,
+  type Effort,
+  PARTS,
+  QUICK,
+  WHOLE,
+} from "./comparison.ts";
+import { Contenders } from "./contenders.ts";
+import { markdownOf } from "./markdown.ts";
+import { pictureOf } from "./picture.ts";
 
 export interface CompareFlags {
   readonly quick: boolean;
-  /** Comma-separated parts to measure. The default is all. */
+  /** Comma-separated parts to measure. */
   readonly parts: string | undefined;
-  /** Updates the measured parts in {@link RESULTS} and docs/performance.md. */
+  /** Replaces the stored results, and the table and picture of docs/performance.md. */
   readonly write: boolean;
+  readonly diskMs: number;
   readonly json: string | undefined;
 }
 
 const root = join(import.meta.dir, "../../..");
-const RESULTS = join(root, "bench/results/compare.json");
-const PAGE = join(root, "docs/performance.md");
+const PICTURE = "pictures/compare.svg";
 const BEGIN = "<!-- measured by `npm run bench:load -- compare --write` -->";
 const END = "<!-- end of what was measured -->";
 
-/** Compares mufakat with the other systems that are installed. @returns undefined if a part's name is unknown */
-export async function compareCommand(
-  program: Program,
-  flags: CompareFlags,
-  changed: Partial<Effort>,
-): Promise<Comparison | undefined> {
-  const chosen = flags.parts?.split(",") ?? [...parts];
-  if (!chosen.every((name): name is Part => (parts as readonly string[]).includes(name))) return undefined;
+/** Compares mufakat with the other systems that are installed. */
+export async function compareCommand(program: Program, flags: CompareFlags, changed: Partial<Effort>): Promise<void> {
+  const { quick, diskMs } = flags;
+  const chosen = chosenParts(flags.parts ?? DEFAULT_PARTS.join(), PARTS);
+  if (quick && flags.write) throw new UsageError("--write cannot be used with --quick, which is only a smoke test");
   exitOnSignals();
-  const comparison = await compare(program, chosen, { ...(flags.quick ? QUICK : WHOLE), ...changed });
-  console.log(`\n${markdownOf(comparison)}\n`);
-  for (const { what, target, measured, met } of figuresOf(comparison)) {
-    if (!met && !flags.quick) console.log(`MISSED: ${what}: ${measured.toFixed(2)}, wanted ${target}`);
-  }
+  const contenders = new Contenders(program, slowDisk(diskMs), quick ? "working" : "current");
+  for (const line of contenders.skipped) console.log(`SKIPPED, ${line}`);
+  const effort = { ...(quick ? QUICK : WHOLE), ...changed };
+  const comparison = { diskMs, ...(await circumstances(contenders, () => compare(contenders, chosen, effort))) };
+  console.log(`\n${markdownOf(comparison)}`);
   if (flags.json !== undefined) writeJson(flags.json, comparison);
   if (flags.write) writeResults(comparison);
-  return comparison;
 }
 
-function writeResults(comparison: Comparison): void {
-  const before = existsSync(RESULTS) ? (JSON.parse(readFileSync(RESULTS, "utf8")) as Comparison) : {};
-  const merged = { ...before, ...comparison };
-  writeJson(RESULTS, merged);
-  const page = readFileSync(PAGE, "utf8");
-  writeFileSync(PAGE, withMeasured(page, pageOf(merged)));
+export function writeResults(comparison: Comparison): void {
+  writeJson(join(root, "bench/results/compare.json"), comparison);
+  writeFileSync(join(root, "docs", PICTURE), pictureOf(comparison.rows));
+  const page = join(root, "docs/performance.md");
+  writeFileSync(page, withMeasured(readFileSync(page, "utf8"), pageOf(comparison)));
+}
+
+/** The generated part of docs/performance.md. */
+export function pageOf(comparison: Comparison): string {
+  return `${markdownOf(comparison)}\n\n![The table's medians as bars](${PICTURE})`;
 }
 
 /** Replaces the text between the page's two markers. @throws if they are missing */
@@ -56,7 +68,7 @@ export function withMeasured(page: string, measured: string): string {
   return `${page.slice(0, begin + BEGIN.length)}\n\n${measured}\n\n${page.slice(end)}`;
 }
 
-function writeJson(path: string, value: unknown): void {
+export function writeJson(path: string, value: unknown): void {
   mkdirSync(dirname(path), { recursive: true });
   writeFileSync(path, `${JSON.stringify(value, null, 2)}\n`);
 }

@@ -1,13 +1,17 @@
 import { loadavg } from "node:os";
 import { machineFacts } from "../machine.ts";
 import { measureScale, type Scale } from "../scale.ts";
-import { Contenders } from "./contenders.ts";
-import { type Failover, measureFailovers } from "./failovers.ts";
-import { measureRates, type Rate, type RateRatio } from "./rates.ts";
-import type { Program } from "../../../test/support/process-cluster.ts";
+import type { Contenders } from "./contenders.ts";
+import { type Fault, measureFailovers } from "./failovers.ts";
+import { measureRates, type RateEffort } from "./rates.ts";
+import type { Row } from "./rows.ts";
 
-export const parts = ["rates", "failovers", "scale"] as const;
-export type Part = (typeof parts)[number];
+const RATE_PARTS = ["locks", "open-loop", "messages"] as const;
+export const DEFAULT_PARTS = [...RATE_PARTS, "failover"] as const;
+export const PARTS = [...DEFAULT_PARTS, "pause", "partition", "scale"] as const;
+export type Part = (typeof PARTS)[number];
+
+const FAULTS: Partial<Record<Part, Fault>> = { failover: "kill -9", pause: "SIGSTOP", partition: "dropped packets" };
 
 /** The time, machine and software versions of a measurement. */
 export interface Circumstances {
@@ -19,20 +23,18 @@ export interface Circumstances {
   readonly machine: Readonly<Record<string, string | number>>;
 }
 
-/** Results by part. Within a part, the systems took turns in a single run. */
-export interface Comparison {
-  rates?: Circumstances & { readonly rates: readonly Rate[]; readonly ratios: readonly RateRatio[] };
-  failovers?: Circumstances & { readonly network: string; readonly failovers: readonly Failover[] };
-  scale?: Circumstances & { readonly scale: Scale };
-  /** The systems that were skipped, with reasons. */
-  skipped?: readonly string[];
+/** The results of one run, in which the systems took turns. */
+export interface Comparison extends Circumstances {
+  readonly rows: readonly Row[];
+  readonly scale?: Scale;
+  /** The delay that was added to each sync. */
+  readonly diskMs: number;
+  /** The systems and faults that were skipped, with reasons. */
+  readonly skipped: readonly string[];
 }
 
 /** The size and duration of the measurements. */
-export interface Effort {
-  readonly rounds: number;
-  readonly seconds: number;
-  readonly outstanding: readonly number[];
+export interface Effort extends RateEffort {
   readonly samples: number;
   readonly holds: number;
   readonly waiters: number;
@@ -40,10 +42,11 @@ export interface Effort {
 }
 
 export const WHOLE: Effort = {
+  warmSeconds: 3,
   rounds: 5,
   seconds: 2,
   outstanding: [64, 1],
-  samples: 10,
+  samples: 5,
   holds: 200_000,
   waiters: 100_000,
   scaleSeconds: 6,
@@ -51,8 +54,9 @@ export const WHOLE: Effort = {
 
 /** A smoke test; its figures are not meaningful. */
 export const QUICK: Effort = {
+  warmSeconds: 0.05,
   rounds: 1,
-  seconds: 0.3,
+  seconds: 0.2,
   outstanding: [64, 1],
   samples: 1,
   holds: 2_000,
@@ -60,28 +64,21 @@ export const QUICK: Effort = {
   scaleSeconds: 0.5,
 };
 
-export async function compare(program: Program, chosen: readonly Part[], effort: Effort): Promise<Comparison> {
-  const contenders = new Contenders(program);
-  const comparison: Comparison = { skipped: contenders.skipped };
-  for (const part of chosen) {
-    console.log(`\n${part}`);
-    switch (part) {
-      case "rates":
-        comparison.rates = await circumstances(contenders, () => measureRates({ contenders, ...effort }));
-        break;
-      case "failovers":
-        comparison.failovers = await circumstances(contenders, () =>
-          measureFailovers({ contenders, samples: effort.samples }),
-        );
-        break;
-      case "scale":
-        comparison.scale = await circumstances(contenders, async () => ({
-          scale: await measureScale({ program, ...effort, seconds: effort.scaleSeconds }),
-        }));
-        break;
-    }
+export async function compare(
+  contenders: Contenders,
+  chosen: readonly Part[],
+  effort: Effort,
+): Promise<Pick<Comparison, "rows" | "scale" | "skipped">> {
+  const skipped = [...contenders.skipped];
+  const rows = RATE_PARTS.some((part) => chosen.includes(part)) ? await measureRates(contenders, chosen, effort) : [];
+  for (const fault of chosen.flatMap((part) => FAULTS[part] ?? [])) {
+    const measured = await measureFailovers(contenders, fault, effort.samples);
+    if (measured.length === 0) skipped.push(`${fault}: network namespaces are not available`);
+    rows.push(...measured);
   }
-  return comparison;
+  if (!chosen.includes("scale")) return { rows, skipped };
+  const program = [...contenders.disk, ...contenders.program];
+  return { rows, skipped, scale: await measureScale({ program, ...effort, seconds: effort.scaleSeconds }) };
 }
 
 export async function circumstances<Results>(

@@ -1,24 +1,12 @@
 import { BenchCluster } from "../clusters/bench-cluster.ts";
 import { NodeNamespaces } from "../clusters/namespaces.ts";
 import type { System } from "../clusters/system.ts";
-import { show, type Summary, summarize } from "../samples.ts";
+import { summarize } from "../samples.ts";
 import { type Contenders, OUR_TIMES } from "./contenders.ts";
 import { longestGapMs, Probe } from "./probe.ts";
+import type { Row } from "./rows.ts";
 
 export type Fault = "kill -9" | "SIGSTOP" | "dropped packets";
-export type FailoverRow = "mufakat" | "etcd, same timeouts" | "etcd, its defaults";
-
-export interface Failover {
-  readonly row: FailoverRow;
-  readonly fault: Fault;
-  readonly gapMs: Summary;
-  readonly samplesMs: readonly number[];
-}
-
-export interface FailoversOptions {
-  readonly contenders: Contenders;
-  readonly samples: number;
-}
 
 /** Injects a fault into the leader and heals it. */
 interface FaultAct {
@@ -42,54 +30,57 @@ const ACTS: Readonly<Record<Fault, FaultAct>> = {
 };
 
 interface Subject {
-  readonly row: FailoverRow;
+  readonly name: string;
   readonly cluster: BenchCluster;
-  /** How long to observe after the fault: enough for an election without a split vote. */
-  readonly watchMs: number;
+  readonly electionMs: number;
+  readonly gapsMs: number[];
 }
 
 /**
- * Measures the longest gap between grants when the leader is killed, paused or partitioned. The systems take turns
- * under the same clients. Without network namespaces, nodes run on loopback and the partition is skipped.
+ * Measures the longest gap between grants after a fault of the leader. The systems take turns under the same clients.
+ * Nodes run on loopback, except that dropping packets needs network namespaces.
+ *
+ * @returns no rows if it needs namespaces and cannot create them
  */
-export async function measureFailovers({
-  contenders,
-  samples,
-}: FailoversOptions): Promise<{ network: string; failovers: Failover[] }> {
+export async function measureFailovers(contenders: Contenders, fault: Fault, samples: number): Promise<Row[]> {
   await using stack = new AsyncDisposableStack();
-  const systems: (readonly [FailoverRow, System | undefined, number])[] = [
+  const workload = `fail-over after ${fault}`;
+  console.log(workload);
+  const systems: (readonly [string, System | undefined, number])[] = [
     ["mufakat", contenders.mufakat(), OUR_TIMES.electionMs],
-    ["etcd, same timeouts", contenders.etcd("etcd, same timeouts", OUR_TIMES), OUR_TIMES.electionMs],
-    ["etcd, its defaults", contenders.etcd("etcd, its defaults"), 1_000],
+    ["etcd, same timeouts", contenders.etcd(OUR_TIMES), OUR_TIMES.electionMs],
+    ["etcd, its defaults", contenders.etcd(), 1_000],
   ];
-  let faults: Fault[] = ["kill -9", "SIGSTOP", "dropped packets"];
   const subjects: Subject[] = [];
-  for (const [row, system, electionMs] of systems) {
+  for (const [name, system, electionMs] of systems) {
     if (system === undefined) continue;
-    const namespaces = NodeNamespaces.create(3);
-    if (namespaces === undefined) faults = faults.filter((fault) => fault !== "dropped packets");
-    else stack.use(namespaces);
-    const cluster = stack.use(await BenchCluster.start(system, 3, namespaces));
-    subjects.push({ row, cluster, watchMs: 2 * electionMs + 300 });
+    const namespaces = fault === "dropped packets" ? stack.use(NodeNamespaces.create(3)) : undefined;
+    if (fault === "dropped packets" && namespaces === undefined) return [];
+    subjects.push({
+      name,
+      cluster: stack.use(await BenchCluster.start(system, 3, namespaces)),
+      electionMs,
+      gapsMs: [],
+    });
   }
-  const gaps = new Map<string, number[]>();
   for (let sample = 0; sample < samples; sample++) {
-    for (const fault of faults) {
-      for (const subject of subjects) {
-        const gap = await failOver(subject, fault, sample);
-        const key = `${subject.row}/${fault}`;
-        gaps.set(key, [...(gaps.get(key) ?? []), gap]);
-      }
-    }
+    for (const { cluster, electionMs, gapsMs } of subjects)
+      gapsMs.push(await failOver(cluster, electionMs, fault, sample));
   }
-  const network = faults.includes("dropped packets") ? "network namespaces joined by virtual Ethernet" : "loopback";
-  const failovers = faults.flatMap((fault) =>
-    subjects.map(({ row }) => failoverOf(row, fault, gaps.get(`${row}/${fault}`) ?? [])),
-  );
-  return { network, failovers };
+  const oursMs = summarize(subjects[0]?.gapsMs ?? []).median;
+  return subjects.map(({ name, gapsMs }, at) => {
+    const result = summarize(gapsMs);
+    return { workload, system: name, result, unit: "ms", ...(at > 0 && { lead: result.median / oursMs }) };
+  });
 }
 
-async function failOver({ cluster, watchMs }: Subject, fault: Fault, sample: number): Promise<number> {
+/** Injects one fault and heals it. @returns the longest gap between grants, in ms */
+export async function failOver(
+  cluster: BenchCluster,
+  electionMs: number,
+  fault: Fault,
+  sample: number,
+): Promise<number> {
   const leader = await cluster.leader();
   const probe = new Probe(cluster, `${fault.replaceAll(" ", "-")}-${sample}`);
   const act = ACTS[fault];
@@ -97,18 +88,15 @@ async function failOver({ cluster, watchMs }: Subject, fault: Fault, sample: num
     await probe.isSteady(20, 400, 10_000);
     const from = performance.now();
     await act.strike(cluster, leader);
-    await Bun.sleep(watchMs);
+    // Long enough for an election without a split vote.
+    await Bun.sleep(2 * electionMs + 300);
     // Two of three nodes answer.
     await probe.isSteady(10, 250, 30_000);
     return longestGapMs(probe.successes, from, performance.now());
   } finally {
     act.heal(cluster, leader);
     probe.stop();
+    // A restarting node would take processor time from the next system.
+    await cluster.leader();
   }
-}
-
-function failoverOf(row: FailoverRow, fault: Fault, samples: readonly number[]): Failover {
-  const gapMs = summarize(samples);
-  console.log(`${fault}, ${row}: without a grant for ${show(gapMs, "ms")}`);
-  return { row, fault, gapMs, samplesMs: samples.map(Math.round) };
 }

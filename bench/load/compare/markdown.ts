@@ -1,28 +1,20 @@
 import type { Summary } from "../samples.ts";
 import type { Circumstances, Comparison } from "./comparison.ts";
-import { type Figure, figuresOf } from "./figures.ts";
+import type { Row } from "./rows.ts";
 
-type Caption = (part: Circumstances) => string;
+/** A performance target and its measured value. */
+export interface Figure {
+  readonly what: string;
+  readonly target: string;
+  readonly measured: number;
+  readonly met: boolean;
+}
 
-const PARTS = [rates, failovers, scale];
-
-/** The full report for the console, with targets and the circumstances of each part. */
+/** The report, for the console and docs/performance.md alike. */
 export function markdownOf(comparison: Comparison): string {
-  const targets = figureTable(figuresOf(comparison));
-  return joinSections(comparison, [targets, ...PARTS.map((part) => part(comparison, circumstances))]);
-}
-
-/** The generated part of docs/performance.md: measurements and machine, without targets or dates. */
-export function pageOf(comparison: Comparison): string {
-  return joinSections(
-    comparison,
-    PARTS.map((part) => part(comparison, setup)),
-  );
-}
-
-function joinSections(comparison: Comparison, sections: readonly string[]): string {
-  const missing = (comparison.skipped ?? []).map((line) => `Not measured: ${line}.`);
-  return [...missing, ...sections.filter((section) => section !== "")].join("\n\n");
+  const missing = comparison.skipped.map((line) => `Not measured: ${line}.`);
+  const sections = [setup(comparison), rowTable(comparison.rows), scaleTable(comparison), ...missing];
+  return sections.filter((section) => section !== "").join("\n\n");
 }
 
 /** A table of targets and measured values. */
@@ -36,38 +28,23 @@ export function figureTable(figures: readonly Figure[]): string {
   return rows.length === 0 ? "" : table(["figure", "wanted", "measured", "met"], rows);
 }
 
-function rates({ rates: part }: Comparison, caption: Caption): string {
-  if (part === undefined) return "";
-  const rows = part.rates.map(({ row, outstanding, pairsPerSecond, p50Ms, p99Ms }) => [
-    String(outstanding),
-    row,
-    range(pairsPerSecond, 0),
-    p50Ms.median.toFixed(2),
-    p99Ms.median.toFixed(2),
-    part.ratios.find((ratio) => ratio.row === row && ratio.outstanding === outstanding)?.ratio.median.toFixed(2) ?? "",
+function rowTable(rows: readonly Row[]): string {
+  const lines = rows.map(({ workload, system, result, unit, p50Ms, p99Ms, lead }, at) => [
+    workload === rows[at - 1]?.workload ? "" : workload,
+    system,
+    `${range(result, 0)} ${unit}`,
+    p50Ms?.toFixed(1) ?? "",
+    p99Ms?.toFixed(1) ?? "",
+    lead === undefined ? "" : `${lead.toFixed(2)} ×`,
   ]);
-  const head = ["outstanding", "system", "pairs/s", "p50 ms", "p99 ms", "ours / this"];
-  return `### Pairs per second\n\n${caption(part)}\n\n${table(head, rows)}`;
+  const head = ["workload", "system", "median (range)", "p50 ms", "p99 ms", "mufakat's speed"];
+  return rows.length === 0 ? "" : table(head, lines);
 }
 
-function failovers({ failovers: part }: Comparison, caption: Caption): string {
-  if (part === undefined) return "";
-  const rows = part.failovers.map(({ row, fault, gapMs }) => [
-    fault,
-    row,
-    gapMs.median.toFixed(0),
-    gapMs.max.toFixed(0),
-    gapMs.min.toFixed(0),
-    String(gapMs.runs),
-  ]);
-  const head = ["leader fault", "system", "median ms", "worst", "best", "samples"];
-  return `### Fail-over\n\nNodes: ${part.network}. ${caption(part)}\n\n${table(head, rows)}`;
-}
-
-function scale({ scale: part }: Comparison, caption: Caption): string {
-  if (part === undefined) return "";
+function scaleTable({ scale }: Comparison): string {
+  if (scale === undefined) return "";
   const pair = (here: Summary, empty: Summary): string => `${here.median.toFixed(2)}, ${empty.median.toFixed(2)}`;
-  const rows = part.scale.stages.map((row) => [
+  const rows = scale.stages.map((row) => [
     row.stage,
     thousands(row.holds),
     thousands(row.waiters),
@@ -77,7 +54,7 @@ function scale({ scale: part }: Comparison, caption: Caption): string {
     range(row.rssMiB, 0),
   ]);
   const head = [
-    "",
+    `${scale.nodes} nodes`,
     "held locks",
     "waiters",
     "p50 ms: loaded, empty",
@@ -85,13 +62,15 @@ function scale({ scale: part }: Comparison, caption: Caption): string {
     "ratio: p50, p99",
     "MiB per node",
   ];
-  return `### Scale\n\n${part.scale.nodes} nodes. ${caption(part)}\n\n${table(head, rows)}`;
+  return table(head, rows);
 }
 
-function setup({ versions, machine }: Circumstances): string {
+/** The machine, the modelled disk and the versions. */
+export function setup({ versions, machine, diskMs }: Circumstances & { readonly diskMs: number }): string {
+  const disk = diskMs === 0 ? "" : `, ${diskMs} ms added to each sync`;
   const named = Object.entries(versions).map(([name, version]) => `${name} ${version}`);
   const { processors, model, memory_gib } = machine;
-  return `${processors} × ${model}, ${memory_gib} GiB; ${named.join(", ")}.`;
+  return `${processors} × ${model}, ${memory_gib} GiB${disk}; ${named.join(", ")}.`;
 }
 
 export function circumstances({ at, versions, machine, loadBefore }: Circumstances): string {

@@ -1,174 +1,150 @@
-import { mkdtempSync, rmSync } from "node:fs";
-import { tmpdir } from "node:os";
-import { join } from "node:path";
-import { freePorts } from "../../../test/support/free-ports.ts";
+import { type Cluster, connect } from "../../../src/client/index.ts";
+import { checkMetrics, clientLockPair, driveClientLocks, workerContender } from "../client.ts";
 import { BenchCluster } from "../clusters/bench-cluster.ts";
-import type { LockClient } from "../clusters/system.ts";
-import { type Run, repeat } from "../drive.ts";
-import { connectEtcd3 } from "../peers/etcd3-lock.ts";
-import { RedisLock, startRedis } from "../peers/redis-lock.ts";
-import { show, type Summary, summarize } from "../samples.ts";
+import { drivePairs, type Routing, targetsOf } from "../clusters/pairs.ts";
+import { repeat, type Run } from "../drive.ts";
+import { untilQuiet } from "../machine.ts";
+import { arrive } from "../open-loop.ts";
+import { connectEtcdGrpc } from "../peers/etcd-grpc.ts";
+import { connectRedlock } from "../peers/redlock.ts";
+import { bullmqContender } from "../queue/bullmq.ts";
+import { measure } from "../queue/rates.ts";
+import { alternate, type Rivals, type Rounds } from "../rounds.ts";
 import type { Contenders } from "./contenders.ts";
+import { CONNECTION, GATEWAY, HTTP, rateRows, type Row } from "./rows.ts";
 
-/** The measured systems, in their order within a round. */
-export type RateRow = "mufakat" | "mufakat at the leader" | "etcd" | "etcd at the leader" | "etcd3" | "redis";
-
-export interface Rate {
-  readonly row: RateRow;
-  readonly outstanding: number;
-  readonly pairsPerSecond: Summary;
-  readonly p50Ms: Summary;
-  readonly p99Ms: Summary;
-}
-
-/**
- * mufakat's rate divided by another system's. It is computed per round, so that drift in the machine's speed cancels
- * out.
- */
-export interface RateRatio {
-  readonly row: RateRow;
-  readonly outstanding: number;
-  readonly ratio: Summary;
-}
-
-export interface RatesOptions {
-  readonly contenders: Contenders;
+export interface RateEffort extends Rounds {
   readonly outstanding: readonly number[];
-  readonly rounds: number;
-  readonly seconds: number;
+  /** Arrivals per second in the open loop. The default is half of the highest closed-loop rate. */
+  readonly rate?: number;
 }
 
-/** Connects the given number of clients. Each uses its own lock. */
-type Connect = (clients: number) => Promise<LockClient[]>;
+interface Ours {
+  readonly nodes: BenchCluster;
+  readonly client: Cluster;
+}
 
-/** Measures acquire-release pairs per second. The systems take turns. */
-export async function measureRates(options: RatesOptions): Promise<{ rates: Rate[]; ratios: RateRatio[] }> {
-  const { contenders } = options;
+type LockLoad = (outstanding: number, seconds: number) => Promise<Run>;
+type LockLoads = Record<string, LockLoad>;
+
+/** mufakat's servers are JIT-compiled too, so they first get this multiple of the common warm-up. */
+const SERVER_WARM_FACTOR = 3;
+const MESSAGES = { outstanding: 64, batch: 1, bodyBytes: 100, queues: 1 };
+
+/** Measures the chosen ones of `locks`, `open-loop` and `messages` on one mufakat cluster. */
+export async function measureRates(
+  contenders: Contenders,
+  parts: readonly string[],
+  effort: RateEffort,
+): Promise<Row[]> {
+  await using nodes = await BenchCluster.start(contenders.mufakat(), 3);
+  await using client = connect(nodes.url(0), { transport: "connection" });
+  const ours = { nodes, client };
+  await driveClientLocks(client, 64, SERVER_WARM_FACTOR * effort.warmSeconds);
+  const rows: Row[] = [];
+  if (parts.includes("locks")) rows.push(...(await lockRows(ours, contenders, effort)));
+  if (parts.includes("open-loop")) rows.push(...(await openLoopRows(ours, rows, effort)));
+  if (parts.includes("messages")) rows.push(...(await messageRows(ours, contenders, effort)));
+  checkMetrics(await Promise.all(nodes.places.map(async (_, at) => (await fetch(`${nodes.url(at)}/metrics`)).text())));
+  return rows;
+}
+
+async function turns({ nodes }: Ours, workload: string, rivals: Rivals, effort: Rounds): Promise<Row[]> {
+  console.log(workload);
+  // mufakat's unfinished snapshots would slow the next peer.
+  const settle = async (name: string): Promise<void> => {
+    if (!name.startsWith("mufakat")) await untilQuiet(nodes.pids, effort.seconds);
+  };
+  return rateRows(workload, await alternate(rivals, effort, settle));
+}
+
+async function lockRows(ours: Ours, contenders: Contenders, effort: RateEffort): Promise<Row[]> {
   await using stack = new AsyncDisposableStack();
-  const ours = stack.use(await BenchCluster.start(contenders.mufakat(), 3));
-  const etcd = contenders.etcd("etcd");
-  const theirs = etcd === undefined ? undefined : stack.use(await BenchCluster.start(etcd, 3));
-  const redis = await RedisInstance.start();
-  if (redis !== undefined) stack.use(redis);
-
-  const rows: (readonly [RateRow, Connect])[] = [
-    ["mufakat", overAllNodes(ours)],
-    ["mufakat at the leader", atTheLeader(ours)],
-  ];
-  if (theirs !== undefined) {
-    rows.push(["etcd", overAllNodes(theirs)], ["etcd at the leader", atTheLeader(theirs)]);
-    const client = connectEtcd3(theirs.places);
-    stack.defer(() => client.close());
-    rows.push(["etcd3", async (clients) => Array.from({ length: clients }, () => ({ ...client, close: () => {} }))]);
-  }
-  if (redis !== undefined) rows.push(["redis", async (clients) => Array.from({ length: clients }, () => redis.client)]);
-
-  const results = { rates: [] as Rate[], ratios: [] as RateRatio[] };
-  for (const outstanding of options.outstanding) {
-    const runs = await measureRounds(rows, outstanding, options);
-    results.rates.push(...ratesOf(runs, outstanding));
-    results.ratios.push(...ratiosOf(runs, outstanding));
-  }
-  return results;
-}
-
-async function measureRounds(
-  rows: readonly (readonly [RateRow, Connect])[],
-  outstanding: number,
-  { rounds, seconds }: RatesOptions,
-): Promise<Map<RateRow, Run[]>> {
-  const runs = new Map<RateRow, Run[]>(rows.map(([row]) => [row, []]));
-  // The first round warms up.
-  for (let round = 0; round <= rounds; round++) {
-    for (const [row, connect] of rows) {
-      const clients = await connect(outstanding);
-      const run = await repeat(outstanding, seconds, async (id) => clients[id]?.pair(`bench-${id}`));
-      for (const client of clients) client.close();
-      if (round > 0) runs.get(row)?.push(run);
+  const loads: LockLoads = {
+    [CONNECTION]: (outstanding, seconds) => driveClientLocks(ours.client, outstanding, seconds),
+    ...routed(HTTP, (routing, ...load) => drivePairs(ours.nodes, routing, ...load)),
+    ...(await etcdLoads(contenders, stack)),
+    ...(await redlockLoads(contenders, stack)),
+  };
+  const rows: Row[] = [];
+  for (const outstanding of effort.outstanding) {
+    const rivals: Rivals = {};
+    for (const [name, load] of Object.entries(loads)) {
+      if (outstanding > 1 || !name.endsWith("(all nodes)")) rivals[name] = (seconds) => load(outstanding, seconds);
     }
+    const warmSeconds = rows.length === 0 ? effort.warmSeconds : 0;
+    const seconds = outstanding === 1 ? effort.seconds / 2 : effort.seconds;
+    const workload = `lock + unlock, ${outstanding} outstanding`;
+    rows.push(...(await turns(ours, workload, rivals, { ...effort, warmSeconds, seconds })));
   }
-  return runs;
+  return rows;
 }
 
-function ratesOf(runs: ReadonlyMap<RateRow, readonly Run[]>, outstanding: number): Rate[] {
-  return [...runs].map(([row, measured]) => {
-    const rate: Rate = {
-      row,
-      outstanding,
-      pairsPerSecond: summarize(measured.map((run) => run.perSecond)),
-      p50Ms: summarize(measured.map((run) => run.p50Ms)),
-      p99Ms: summarize(measured.map((run) => run.p99Ms)),
-    };
-    console.log(
-      `${row}, ${outstanding} outstanding: ${show(rate.pairsPerSecond, "pairs/s")}; ${show(rate.p50Ms, "ms p50", 2)}`,
-    );
-    return rate;
-  });
-}
-
-/** Compares each row with the mufakat row that routes requests the same way: to the leader, or to all nodes. */
-export function ratiosOf(runs: ReadonlyMap<RateRow, readonly Run[]>, outstanding: number): RateRatio[] {
-  const ratios: RateRatio[] = [];
-  for (const [row, theirs] of runs) {
-    if (row.startsWith("mufakat")) continue;
-    const ours = runs.get(row.endsWith("at the leader") ? "mufakat at the leader" : "mufakat") ?? [];
-    const ratio = summarize(theirs.map((run, round) => (ours[round]?.perSecond ?? 0) / run.perSecond));
-    ratios.push({ row, outstanding, ratio });
-  }
-  return ratios;
-}
-
-function overAllNodes(cluster: BenchCluster): Connect {
-  return (clients) => {
-    const { places } = cluster;
-    const connect = (id: number) => cluster.system.connect(cluster.place(id % places.length));
-    return Promise.all(Array.from({ length: clients }, (_, id) => connect(id)));
+function routed(system: string, drive: (routing: Routing, ...load: Parameters<LockLoad>) => Promise<Run>): LockLoads {
+  return {
+    [`${system} (leader)`]: (...load) => drive("leader", ...load),
+    [`${system} (all nodes)`]: (...load) => drive("all nodes", ...load),
   };
 }
 
-function atTheLeader(cluster: BenchCluster): Connect {
-  return async (clients) => {
-    const place = cluster.place(await cluster.leader());
-    return Promise.all(Array.from({ length: clients }, () => cluster.system.connect(place)));
+async function etcdLoads(contenders: Contenders, stack: AsyncDisposableStack): Promise<LockLoads> {
+  const etcd = contenders.etcd();
+  if (etcd === undefined) return {};
+  const cluster = stack.use(await BenchCluster.start(etcd, 3));
+  const channels = new Map(cluster.places.map((place) => [place, connectEtcdGrpc(place, etcd.lease)]));
+  for (const channel of channels.values()) stack.defer(() => channel.close());
+  return {
+    ...routed("etcd, gRPC", async (routing, outstanding, seconds) => {
+      const clients = (await targetsOf(cluster, routing, outstanding)).map((place) => channels.get(place));
+      return repeat(outstanding, seconds, async (id) => clients[id]?.pair(`bench-${id}`));
+    }),
+    ...routed(GATEWAY, (routing, ...load) => drivePairs(cluster, routing, ...load)),
   };
 }
 
-/** A single Redis without persistence, the common way to lock. */
-class RedisInstance implements AsyncDisposable {
-  readonly client: LockClient;
-
-  private constructor(
-    private readonly server: Bun.Subprocess,
-    private readonly lock: RedisLock,
-    private readonly directory: string,
-  ) {
-    this.client = {
-      async pair(name) {
-        const taken = await lock.acquire(name, name, 60_000);
-        const released = await lock.release(name, name);
-        if (!taken || !released) throw new Error("an uncontended lock was refused");
-      },
-      close: () => {},
-    };
-  }
-
-  static async start(): Promise<RedisInstance | undefined> {
-    const directory = mkdtempSync(join(tmpdir(), "mufakat-bench-redis-"));
-    const [port = 0] = freePorts(1);
-    const server = startRedis(port, directory);
-    if (server === undefined) {
-      rmSync(directory, { recursive: true });
-      return undefined;
+async function redlockLoads(contenders: Contenders, stack: AsyncDisposableStack): Promise<LockLoads> {
+  const loads: LockLoads = {};
+  for (const persistence of ["always", "nothing"] as const) {
+    const ports: number[] = [];
+    while (ports.length < 3) {
+      const server = stack.use(await contenders.redis(persistence));
+      if (server === undefined) return {};
+      ports.push(server.port);
     }
-    const lock = new RedisLock("127.0.0.1", port);
-    await lock.ready();
-    return new RedisInstance(server, lock, directory);
+    const client = stack.adopt(connectRedlock(ports), (opened) => opened.close());
+    const name = persistence === "always" ? "Redlock, appendfsync always" : "Redlock, no persistence";
+    loads[name] = (outstanding, seconds) => repeat(outstanding, seconds, (id) => client.pair(`bench-${id}`));
   }
+  return loads;
+}
 
-  async [Symbol.asyncDispose](): Promise<void> {
-    this.lock.close();
-    this.server.kill();
-    await this.server.exited;
-    rmSync(this.directory, { recursive: true, force: true });
+async function openLoopRows(ours: Ours, closed: readonly Row[], effort: RateEffort): Promise<Row[]> {
+  const peaks = closed.filter(({ system }) => system === CONNECTION).map(({ result }) => result.median);
+  if (peaks.length === 0) peaks.push((await driveClientLocks(ours.client, 64, effort.seconds)).perSecond);
+  const rate = effort.rate ?? Math.ceil(Math.max(...peaks) / 2);
+  const rivals: Rivals = {
+    [CONNECTION]: (seconds) => arrive(rate, seconds, (slot) => clientLockPair(ours.client, slot)),
+  };
+  const workload = `lock + unlock, open loop at ${rate.toLocaleString("en-US")}/s`;
+  return turns(ours, workload, rivals, { ...effort, warmSeconds: effort.seconds });
+}
+
+async function messageRows(ours: Ours, contenders: Contenders, effort: Rounds): Promise<Row[]> {
+  const redis = await contenders.redis("always");
+  await using bullmq = redis && bullmqContender("BullMQ, always", redis);
+  await using nats = await contenders.nats(false);
+  await using syncingNats = await contenders.nats(true);
+  const workers = workerContender(ours.client);
+  const systems = {
+    [CONNECTION]: workers,
+    "BullMQ, appendfsync always": bullmq,
+    "NATS, its defaults": nats,
+    "NATS, sync_interval: always": syncingNats,
+  };
+  const rivals: Rivals = {};
+  for (const [name, system] of Object.entries(systems)) {
+    if (system !== undefined) rivals[name] = (seconds) => measure(system, MESSAGES, seconds);
   }
+  await measure(workers, MESSAGES, SERVER_WARM_FACTOR * effort.warmSeconds);
+  return await turns(ours, `single messages, ${MESSAGES.outstanding} outstanding`, rivals, effort);
 }

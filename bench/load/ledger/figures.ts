@@ -1,4 +1,4 @@
-import type { Figure } from "../compare/figures.ts";
+import type { Figure } from "../compare/markdown.ts";
 import type { WritePath } from "./load.ts";
 import type { LedgerRate } from "./rates.ts";
 import type { ViewChanges } from "./view-changes.ts";

@@ -1,4 +1,4 @@
-import { init } from "echarts";
+import { renderSvg } from "../svg.ts";
 
 export interface Series {
   readonly name: string;
@@ -12,10 +12,7 @@ export function chart(
   labels: readonly (string | number)[],
   series: readonly Series[],
 ): string {
-  const drawing = init(null, null, { renderer: "svg", ssr: true, width: 760, height: 320 });
-  drawing.setOption({
-    animation: false,
-    backgroundColor: "#ffffff",
+  return renderSvg(320, {
     title: { text: title, left: "center", textStyle: { fontSize: 14 } },
     legend: { bottom: 0 },
     grid: { left: 70, right: 20, top: 40, bottom: 55 },
@@ -23,7 +20,4 @@ export function chart(
     yAxis: { type: "value" },
     series: series.map(({ name, values }) => ({ name, type, data: [...values], showSymbol: false })),
   });
-  const svg = drawing.renderToSVGString();
-  drawing.dispose();
-  return `${svg}\n`;
 }

@@ -14,11 +14,11 @@ const LEASE_TTL_SECONDS = 86_400;
  * fsync; only the heartbeat and election timeout can be set.
  */
 export class EtcdSystem implements System {
-  private lease = "";
+  lease = "";
 
   constructor(
     readonly name: string,
-    private readonly program: string,
+    private readonly program: readonly string[],
     private readonly times?: EtcdTimes,
   ) {}
 
@@ -29,7 +29,7 @@ export class EtcdSystem implements System {
     const cluster = places.map((place, i) => `node${i + 1}=http://${place.host}:${place.peerPort}`);
     const { times } = this;
     return [
-      this.program,
+      ...this.program,
       ...["--name", `node${index + 1}`, "--data-dir", directory],
       ...["--listen-client-urls", client, "--advertise-client-urls", client],
       ...["--listen-peer-urls", peer, "--initial-advertise-peer-urls", peer],

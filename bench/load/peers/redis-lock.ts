@@ -42,6 +42,7 @@ export function startRedis(
   port: number,
   directory: string,
   persistence: Persistence = "nothing",
+  prefix: readonly string[] = [],
 ): Bun.Subprocess | undefined {
   const program = Bun.which("redis-server");
   if (program === null) return undefined;
@@ -50,5 +51,5 @@ export function startRedis(
     ...["--port", String(port), "--bind", "127.0.0.1", "--dir", directory],
     ...["--save", "", "--appendonly", ...appendOnly],
   ];
-  return Bun.spawn([program, ...settings], { stdin: "ignore", stdout: "ignore", stderr: "ignore" });
+  return Bun.spawn([...prefix, program, ...settings], { stdin: "ignore", stdout: "ignore", stderr: "ignore" });
 }

@@ -85,7 +85,7 @@ export class QueueContenders implements AsyncDisposable {
   private async addNats(): Promise<void> {
     const program = Bun.which("nats-server");
     if (program === null) this.skip("NATS JetStream: there is no `nats-server` on the PATH");
-    else this.add(await natsContender(program));
+    else this.add(await natsContender([program]));
   }
 
   private add(contender: QueueContender): void {

@@ -1,4 +1,4 @@
-import type { Figure } from "../compare/figures.ts";
+import type { Figure } from "../compare/markdown.ts";
 import type { QueueRow, Shape } from "./contender.ts";
 import type { QueueRate } from "./rates.ts";
 

@@ -3,7 +3,7 @@ import { askNode, type NodeSystem, type NodeView, type Place } from "../clusters
 
 /**
  * NATS JetStream with file storage and default settings. It confirms a message once a majority has it in the page
- * cache, and calls fsync every two minutes. Version 2.9 has no setting for that.
+ * cache, and calls fsync every two minutes, unless `syncsAlways` is set.
  */
 export class NatsSystem implements NodeSystem {
   readonly name = "NATS JetStream";
@@ -11,8 +11,9 @@ export class NatsSystem implements NodeSystem {
   private readonly pages: readonly number[];
 
   constructor(
-    private readonly program: string,
+    private readonly program: readonly string[],
     size: number,
+    private readonly syncsAlways: boolean,
   ) {
     this.pages = freePorts(size);
   }
@@ -21,7 +22,8 @@ export class NatsSystem implements NodeSystem {
     const { host, clientPort, peerPort, directory } = places[index] as Place;
     const routes = places.map((place) => `nats://${place.host}:${place.peerPort}`);
     return [
-      this.program,
+      ...this.program,
+      ...(this.syncsAlways ? ["--config", `${import.meta.dir}/nats-sync.conf`] : []),
       ...["--name", `node${index + 1}`, "--addr", host, "--port", String(clientPort)],
       ...["--http_port", String(this.pages[index])],
       ...["--cluster_name", "bench", "--cluster", `nats://${host}:${peerPort}`, "--routes", routes.join(",")],
@@ -37,5 +39,11 @@ export class NatsSystem implements NodeSystem {
     return { id: `node${index + 1}`, leader: page.meta_cluster?.leader };
   }
 
-  async prepare(): Promise<void> {}
+  async prepare({ host }: Place): Promise<void> {
+    if (!this.syncsAlways) return;
+    const page = (await (await fetch(`http://${host}:${this.pages[0]}/jsz`)).json()) as {
+      config?: { sync_always?: boolean };
+    };
+    if (page.config?.sync_always !== true) throw new Error("NATS did not apply `sync_interval: always`");
+  }
 }

@@ -19,8 +19,8 @@ const MADE_AT_ONCE = 10;
  * `publish` and prefetching `consume`. Unlike the other contenders it does not wait for acks to be confirmed; `ackAck`
  * costs up to 40 % of its rate.
  */
-export async function natsContender(program: string): Promise<QueueContender> {
-  const cluster = await BenchCluster.start(new NatsSystem(program, NODES), NODES);
+export async function natsContender(program: readonly string[], syncsAlways = false): Promise<QueueContender> {
+  const cluster = await BenchCluster.start(new NatsSystem(program, NODES, syncsAlways), NODES);
   const made = new Set<string>();
   return {
     row: "NATS JetStream",

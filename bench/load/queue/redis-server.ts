@@ -15,10 +15,10 @@ export class RedisServer implements AsyncDisposable {
   ) {}
 
   /** Resolves once the server answers. @returns undefined if it is not on the PATH */
-  static async start(persistence: Persistence): Promise<RedisServer | undefined> {
+  static async start(persistence: Persistence, prefix: readonly string[] = []): Promise<RedisServer | undefined> {
     const directory = mkdtempSync(join(tmpdir(), "mufakat-bench-redis-"));
     const [port = 0] = freePorts(1);
-    const process = startRedis(port, directory, persistence);
+    const process = startRedis(port, directory, persistence, prefix);
     const end = onExit(() => {
       process?.kill("SIGKILL");
       rmSync(directory, { recursive: true, force: true });

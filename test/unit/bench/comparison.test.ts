@@ -1,12 +1,13 @@
 import { describe, expect, test } from "bun:test";
-import { withMeasured } from "../../../bench/load/compare/command.ts";
+import { pageOf, withMeasured } from "../../../bench/load/compare/command.ts";
 import type { Comparison } from "../../../bench/load/compare/comparison.ts";
-import { figuresOf } from "../../../bench/load/compare/figures.ts";
-import { markdownOf, pageOf } from "../../../bench/load/compare/markdown.ts";
+import { Contenders } from "../../../bench/load/compare/contenders.ts";
+import { markdownOf } from "../../../bench/load/compare/markdown.ts";
+import { pictureOf } from "../../../bench/load/compare/picture.ts";
 import { longestGapMs } from "../../../bench/load/compare/probe.ts";
-import { type RateRow, ratiosOf } from "../../../bench/load/compare/rates.ts";
+import { CONNECTION, GATEWAY, HTTP, rateRows } from "../../../bench/load/compare/rows.ts";
 import type { Run } from "../../../bench/load/drive.ts";
-import { summarize } from "../../../bench/load/samples.ts";
+import { secondsToFullSpeed } from "../../../bench/load/versions/cold-start.ts";
 
 const circumstances = {
   at: "2026-01-02T03:04:05.000Z",
@@ -18,14 +19,18 @@ const circumstances = {
 
 const runs = (...perSecond: number[]): Run[] => perSecond.map((rate) => ({ perSecond: rate, p50Ms: 1, p99Ms: 2 }));
 
-function failovers(oursMs: number, theirsMs: number, defaultsMs: number): Comparison {
-  const fault = "SIGSTOP";
-  const of = (row: "mufakat" | "etcd, same timeouts" | "etcd, its defaults", gapMs: number) => {
-    return { row, fault, gapMs: summarize([gapMs]), samplesMs: [gapMs] } as const;
-  };
-  const rows = [of("mufakat", oursMs), of("etcd, same timeouts", theirsMs), of("etcd, its defaults", defaultsMs)];
-  return { failovers: { ...circumstances, network: "loopback", failovers: rows } };
-}
+// The machine is twice as fast in the second round, which must not change the ratios.
+const rows = rateRows(
+  "pairs",
+  new Map([
+    [CONNECTION, runs(300, 600)],
+    [`${HTTP} (leader)`, runs(120, 240)],
+    [`${HTTP} (all nodes)`, runs(100, 200)],
+    [`${GATEWAY} (leader)`, runs(30, 60)],
+    [`${GATEWAY} (all nodes)`, runs(60, 120)],
+    ["Redlock", runs(3_000, 6_000)],
+  ]),
+);
 
 describe("the gap between grants", () => {
   test("begins with the last success before the fault and ends with the first after it", () => {
@@ -46,50 +51,43 @@ describe("the gap between grants", () => {
   });
 });
 
-describe("a ratio of rates", () => {
-  test("is computed per round, between rows with the same routing", () => {
-    const measured = new Map<RateRow, Run[]>([
-      // The machine is twice as fast in the second round, which must not change the ratios.
-      ["mufakat", runs(100, 200)],
-      ["mufakat at the leader", runs(120, 240)],
-      ["etcd", runs(50, 100)],
-      ["etcd at the leader", runs(30, 60)],
-      ["redis", runs(1_000, 2_000)],
-    ]);
-    const ratios = ratiosOf(measured, 64).map(({ row, ratio }) => [row, ratio.median]);
-    expect(ratios).toEqual([
-      ["etcd", 2],
-      ["etcd at the leader", 4],
-      ["redis", 0.1],
-    ]);
-  });
+test("each system gets its fastest routing, and is compared with mufakat's matching transport", () => {
+  expect(rows.map(({ system, lead }) => [system, lead])).toEqual([
+    [CONNECTION, undefined],
+    [`${HTTP} (leader)`, undefined],
+    [`${GATEWAY} (all nodes)`, 2],
+    ["Redlock", 0.1],
+  ]);
 });
 
-describe("a target", () => {
-  test("is met or missed according to the measurement", () => {
-    const met = (comparison: Comparison): boolean[] => figuresOf(comparison).map((figure) => figure.met);
-    expect(met(failovers(300, 300, 601))).toEqual([true, true]);
-    expect(met(failovers(310, 300, 601))).toEqual([false, false]);
-    const rates = (ratio: number): Comparison => ({
-      rates: { ...circumstances, rates: [], ratios: [{ row: "etcd3", outstanding: 64, ratio: summarize([ratio]) }] },
-    });
-    expect([met(rates(10)), met(rates(9.9))]).toEqual([[true], [false]]);
-  });
+test("a missing or old peer is skipped by name", () => {
+  const installed: Record<string, string> = { etcd: "3.4.23", "redis-server": "10.0.0" };
+  const contenders = new Contenders([], [], "current", (program) => installed[program]);
+  expect(contenders.skipped).toEqual([
+    "etcd: `etcd` 3.4.23 is older than 3.7",
+    "NATS: there is no `nats-server` on the PATH",
+  ]);
+  expect(contenders.etcd()).toBeUndefined();
+  expect(new Contenders([], [], "working", (program) => installed[program]).etcd()).toBeDefined();
+});
 
-  test("is omitted when the other system was not measured", () => {
-    expect(figuresOf({ rates: { ...circumstances, rates: [], ratios: [] } })).toEqual([]);
-  });
+test("the time to full speed ignores an early spike and a late dip", () => {
+  expect(secondsToFullSpeed([10, 95, 40, 60, 91, 99, 100, 50, 100])).toBe(5);
+  expect(secondsToFullSpeed([100])).toBe(1);
 });
 
 describe("the report", () => {
-  test("lists missed targets, skipped systems and the machine", () => {
-    const page = markdownOf({
-      ...failovers(310, 300, 1_000),
-      skipped: ["Redis: there is no `redis-server` on the PATH"],
-    });
-    expect(page).toContain("| SIGSTOP: our time without a grant / etcd, same timeouts | ≤ 1 | 1.03 | **no** |");
-    expect(page).toContain("Not measured: Redis: there is no `redis-server` on the PATH.");
-    expect(page).toContain("2026-01-02 03:04 UTC; mufakat 1.0.0, etcd 3.4.23; 2 processors (a model), 24 GiB");
+  test("has one table, and names the machine, the disk and the skipped systems", () => {
+    const page = markdownOf({ ...circumstances, rows, diskMs: 2, skipped: ["NATS: too old"] });
+    expect(page.match(/^\| ---/gm)).toHaveLength(1);
+    expect(page).toContain("|  | Redlock | 4,500 (3,000–6,000) /s | 1.0 | 2.0 | 0.10 × |");
+    expect(page).toContain("Not measured: NATS: too old.");
+    expect(page).toContain("2 × a model, 24 GiB, 2 ms added to each sync; mufakat 1.0.0, etcd 3.4.23.");
+  });
+
+  test("has a picture with each system and its median", () => {
+    const picture = pictureOf(rows);
+    for (const text of [CONNECTION, "450", "Redlock", "4,500"]) expect(picture).toContain(`>${text}</text>`);
   });
 
   test("in docs/performance.md matches the stored results", async () => {

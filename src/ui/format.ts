@@ -23,7 +23,12 @@ export const count: Format = known((value) => whole.format(value));
 export const amount: Format = known((value) => compact.format(Math.round(value * 100) / 100));
 export const rate: Format = known((value) => `${amount(value)}/s`);
 export const percent: Format = known((value) => `${short.format(Math.round(value * 1000) / 10)}%`);
-export const duration: Format = scaled({ ms: 1, s: 1_000, min: 60_000, h: 3_600_000, d: 86_400_000 });
+export const duration: Format = known((ms) => {
+  if (ms < 120_000) return scaled({ ms: 1, s: 1_000 })(ms);
+  const [minutes, hours] = [Math.floor(ms / 60_000), Math.floor(ms / 3_600_000)];
+  if (hours === 0) return `${minutes} min`;
+  return hours < 24 ? `${hours} h ${minutes % 60} min` : `${Math.floor(hours / 24)} d ${hours % 24} h`;
+});
 export const bytes: Format = scaled({ B: 1, KiB: 2 ** 10, MiB: 2 ** 20, GiB: 2 ** 30 });
 export const clockTime: Format = known((atMs) =>
   day.format(atMs) === day.format() ? time.format(atMs) : `${day.format(atMs)} ${time.format(atMs)}`,

@@ -15,7 +15,7 @@ const NODE_COLUMNS: readonly Column<Member>[] = [
   ["Address", ({ address }) => address ?? "–"],
   ["Version", ({ feed }) => feed?.figures?.cluster.version ?? "–", "end"],
   ["Uptime", ({ feed }) => duration(feed?.figures?.uptime_ms), "end"],
-  ["Requests", ({ feed }) => rate(feed?.rates && total(feed.rates.requests)), "end"],
+  ["Requests", (member) => <Requests {...member} />, "end"],
   ["CPU", ({ feed }) => percent(feed?.rates?.cores), "end"],
   ["Memory", ({ feed }) => bytes(feed?.figures?.resident_bytes), "end"],
   ["Leadership", (member) => <Leadership {...member} />, "end"],
@@ -53,6 +53,12 @@ export function ClusterPage(): VNode {
       </Card>
     </>
   );
+}
+
+/** Uses the same sample as the cluster's total, so that the column adds up to it. */
+function Requests({ id, feed }: Member): VNode {
+  const rates = useView().history.at(-1)?.nodes.get(id);
+  return <>{rate(feed && rates && total(rates.requests))}</>;
 }
 
 function Leadership({ id, state, facts }: Member): VNode {

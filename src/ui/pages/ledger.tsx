@@ -71,7 +71,7 @@ export function LedgerPage(): VNode {
           [
             "Validators",
             `${ledger.reachable} of ${ledger.validators.length}`,
-            `quorum ${ledger.quorum_size}, tolerates ${plural(ledger.f, "liar")}`,
+            `quorum ${ledger.quorum_size}, tolerates ${plural(ledger.f, "fault")}`,
           ],
           [
             "Stable checkpoint",

@@ -101,7 +101,7 @@ function Messages({ queue, figures }: { queue: string; figures: Queue | undefine
     </button>
   ));
   return (
-    <Card title="Messages" note="Browsing does not deliver them" tools={tabs}>
+    <Card title="Messages" note="Browsing does not deliver them" tools={<div class="tabs">{tabs}</div>}>
       <Loaded from={reading}>
         {({ messages }) => (
           <Table

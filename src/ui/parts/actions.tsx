@@ -2,7 +2,7 @@ import { createContext, type VNode } from "preact";
 import { useContext, useLayoutEffect, useRef, useState } from "preact/hooks";
 import type { Caller } from "../../client/caller.ts";
 import { messageOf, MufakatError } from "../../client/errors.ts";
-import { useView } from "../data/hooks.ts";
+import { useEvent, useView } from "../data/hooks.ts";
 import { visible } from "../format.ts";
 import { Notice, type Parent } from "./layout.tsx";
 
@@ -41,6 +41,7 @@ export function Action(action: ActionProps): VNode {
 export function Confirmations({ children, caller }: Parent & { caller: Caller | undefined }): VNode {
   const [action, setAction] = useState<ActionProps>();
   const [result, setResult] = useState("");
+  useEvent(window, "hashchange", () => setResult(""));
   return (
     <Ask.Provider value={setAction}>
       {children}

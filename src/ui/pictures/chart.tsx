@@ -14,10 +14,13 @@ export interface ChartProps<Point> {
   readonly points: readonly Point[];
   readonly series: readonly Series<Point>[];
   readonly format: Format;
+  /** Keeps the usual values readable beside an outlier. They must be positive. */
+  readonly isLogarithmic?: boolean;
 }
 
 const HEIGHT = 176;
 const MIN_SPAN_MS = 30_000;
+const DECADES = [0.0001, 0.001, 0.01, 0.1, 1, 10, 100, 1_000, 10_000, 100_000];
 const darkScheme = matchMedia("(prefers-color-scheme: dark)");
 
 /** Values over time. The legend gives the latest ones as text, or those under the pointer. */
@@ -27,6 +30,7 @@ export function Chart<Point extends { readonly atMs: number }>({
   points,
   series,
   format,
+  isLogarithmic = false,
 }: ChartProps<Point>): VNode {
   const box = useRef<HTMLDivElement>(null);
   const plot = useRef<uPlot>(undefined);
@@ -42,7 +46,11 @@ export function Chart<Point extends { readonly atMs: number }>({
     const element = box.current;
     if (element === null) return undefined;
     const hooks = { setCursor: [(self: uPlot) => setCursor(self.cursor.idx)] };
-    const made = (plot.current = new uPlot({ ...optionsOf(element, series.length, format), hooks }, [], element));
+    const made = (plot.current = new uPlot(
+      { ...optionsOf(element, series.length, format, isLogarithmic), hooks },
+      [],
+      element,
+    ));
     const observer = new ResizeObserver(() => made.setSize({ width: element.clientWidth, height: HEIGHT }));
     observer.observe(element);
     return () => {
@@ -73,13 +81,18 @@ export function Chart<Point extends { readonly atMs: number }>({
   );
 }
 
-function optionsOf(element: HTMLElement, lines: number, format: Format): uPlot.Options {
+/** uPlot passes null while it has no values. */
+function decadeOf(value: number | null): number {
+  return DECADES.findLast((tick) => tick <= (value ?? 1)) ?? 1;
+}
+
+function optionsOf(element: HTMLElement, lines: number, format: Format, isLogarithmic: boolean): uPlot.Options {
   const style = getComputedStyle(element);
   const colour = (name: string): string => style.getPropertyValue(`--${name}`).trim();
   const axis = { stroke: colour("muted"), font: `12px ${style.fontFamily}`, ticks: { show: false } };
   const line = (at: number): uPlot.Series => ({
     stroke: colour(`hue-${at}`),
-    fill: `${colour(`hue-${at}`)}12`,
+    ...(at === 0 && { fill: `${colour("hue-0")}1a` }),
     width: 1.75,
     points: { show: false },
   });
@@ -97,13 +110,19 @@ function optionsOf(element: HTMLElement, lines: number, format: Format): uPlot.O
           return [Math.max(endMs - MAX_POINTS * TICK_MS, Math.min(times?.[0] ?? endMs, endMs - MIN_SPAN_MS)), endMs];
         },
       },
-      y: { range: (_, _low, high) => [0, high > 0 ? high * 1.1 : 1] },
+      y: isLogarithmic
+        ? { distr: 3, range: (_, low, high) => [decadeOf(low), 10 * decadeOf(high)] }
+        : { range: (_, _low, high) => [0, high > 0 ? high * 1.1 : 1] },
     },
     axes: [
-      { ...axis, size: 26, space: 90, grid: { show: false }, values: (_, ticks) => ticks.map(clockTime) },
+      { ...axis, size: 26, space: 72, grid: { show: false }, values: (_, ticks) => ticks.map(clockTime) },
       {
         ...axis,
         size: 60,
+        ...(isLogarithmic && {
+          splits: (_, _axis, low, high) => DECADES.filter((tick) => tick >= low && tick <= high),
+          filter: (_, ticks) => ticks,
+        }),
         space: 32,
         grid: { stroke: colour("line"), width: 1 },
         values: (_, ticks) => ticks.map(format),

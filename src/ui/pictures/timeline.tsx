@@ -10,6 +10,7 @@ type Line = TimelineEvent & { readonly shards: number[] };
 
 /** Like events of several shards within this time share a line. */
 const MERGE_MS = 2_000;
+const BRIEF_MS = 1_000;
 
 export function Timeline(): VNode {
   const view = useView();
@@ -48,6 +49,10 @@ function linesOf(events: readonly TimelineEvent[]): Line[] {
   const lines: Line[] = [];
   for (const event of events) {
     const { group = 0, kind, node, at_ms: atMs } = event;
+    // Every planned transfer leaves its group without a leader for a moment.
+    const isRefill = (next: TimelineEvent): boolean =>
+      next.id > event.id && next.kind === "elected" && next.group === group && next.at_ms - atMs < BRIEF_MS;
+    if (kind === "leaderless" && events.some(isRefill)) continue;
     // The search ends at the shard's previous event, which keeps its events in order.
     const like = lines.find(
       (line) => line.shards.includes(group) || (line.shards.length > 0 && line.kind === kind && line.node === node),

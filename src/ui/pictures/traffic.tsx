@@ -46,10 +46,11 @@ export function Latency({ subsystem }: { subsystem?: string }): VNode {
   return (
     <Chart
       title="Latency"
-      note="Inside the nodes, estimated from histograms"
+      note="Inside the nodes, on a logarithmic scale"
       points={useView().history}
       series={series}
       format={duration}
+      isLogarithmic
     />
   );
 }

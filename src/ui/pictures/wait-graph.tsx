@@ -4,7 +4,9 @@ import { plural, visible } from "../format.ts";
 import { Empty } from "../parts/layout.tsx";
 import { layOutWaits } from "./wait-layout.ts";
 
-const [WIDTH, HEIGHT, COLUMN, ROW, MARGIN] = [184, 52, 248, 76, 16];
+/** Two columns fit a phone. */
+const [WIDTH, COLUMN] = innerWidth <= 760 ? [144, 176] : [216, 296];
+const [HEIGHT, ROW, MARGIN] = [52, 76, 16];
 
 export function WaitGraph({ locks, wait_for_graph: graph }: Output<"locks.overview">): VNode {
   const { places, edges, omittedEdges } = layOutWaits(graph);

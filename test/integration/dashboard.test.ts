@@ -1,0 +1,253 @@
+import { afterAll, afterEach, beforeAll, describe, expect, test } from "bun:test";
+import { join } from "node:path";
+import axe from "axe-core";
+import type { Browser, Locator, Page } from "playwright-core";
+import type { Cluster } from "../../src/client/cluster.ts";
+import { connect } from "../../src/client/connect.ts";
+import { writeGenesis } from "../../src/server/ledger/genesis.ts";
+import { visible } from "../../src/ui/format.ts";
+import { card, DESKTOP, hasBrowser, launchBrowser, PHONE, visit } from "../support/browser.ts";
+import { eventually } from "../support/eventually.ts";
+import { ProcessCluster } from "../support/process-cluster.ts";
+import { addSampleData, deadLetter } from "../support/sample-data.ts";
+
+const ODD = `<img src=x onerror=alert(1)>"'&amp;%2F#?🎉\u202e`;
+const LONG = ODD.padEnd(500, "w");
+const ESCAPES = `\u001b[31m${ODD}`;
+/** For each page, a card that shows a rate or a duration only while figures arrive. */
+const PAGES = {
+  cluster: "Throughput",
+  locks: "Held locks",
+  queues: "Rates",
+  "queues?name=load": "Rates",
+  cache: "Latency",
+  ledger: "Executed entries",
+  performance: "Operations",
+};
+const LIVE_FIGURE = /[1-9][\d.]*(\/s| ms| min)/;
+
+let cluster: ProcessCluster;
+let client: Cluster;
+let browser: Browser;
+let page: Page;
+let load: ReturnType<typeof setInterval>;
+const faults: string[] = [];
+
+async function shows(where: Locator, text: string | RegExp): Promise<void> {
+  await where
+    .filter({ hasText: text })
+    .first()
+    .waitFor()
+    .catch(async (cause: unknown) => {
+      throw new Error(`no ${String(text)} in: ${await page.innerText("body")}`, { cause });
+    });
+}
+
+function button(name: string, within: Page | Locator = page): Locator {
+  return within.locator(`button:text-is("${name}")`).first();
+}
+
+async function act(name: string, result: string, within: Page | Locator = page): Promise<void> {
+  await button(name, within).press("Enter");
+  await button(name, page.locator("dialog")).press("Enter");
+  await shows(page.locator(".toast"), result);
+}
+
+async function signIn(token: string): Promise<void> {
+  await page.locator("[type=password]").fill(token);
+  await page.keyboard.press("Enter");
+}
+
+async function expectAccessible(): Promise<void> {
+  const { violations } = await page.evaluate<axe.AxeResults>(`axe.run({ reporter: "no-passes", preload: false })`);
+  expect(
+    violations.map(({ id, nodes }) => `${page.url()} ${id}: ${nodes[0]?.html} ${nodes[0]?.failureSummary}`),
+  ).toEqual([]);
+  await expectNoOverflow();
+}
+
+async function expectNoOverflow(): Promise<void> {
+  expect(await page.evaluate(() => document.documentElement.scrollWidth)).toBe(page.viewportSize()!.width);
+}
+
+async function useEverything(): Promise<void> {
+  await Promise.allSettled([
+    client.withLock("load", () => {}),
+    client.call("queues.publish", { queue: "load", data: 1 }),
+    client.call("cache.write", { key: "load", data: 1 }),
+    client.ledger.submit({ load: 1 }),
+  ]);
+}
+
+// The tests share one page, which is never reloaded, and run in order.
+describe.skipIf(!hasBrowser)("the dashboard in Chromium", () => {
+  beforeAll(async () => {
+    cluster = await ProcessCluster.start({ size: 3, ledger: true, tokens: "require" });
+    await cluster.featureLevelRaised();
+    client = connect(
+      cluster.ids.map((id) => cluster.url(id)),
+      cluster.credentials,
+    );
+    browser = await launchBrowser();
+    page = await browser.newPage({ viewport: DESKTOP });
+    const url = `${cluster.url("node1").replace("127.0.0.1", "localhost")}/ui`;
+    await page.setContent(`<a href="${url}">A link from another site</a>`);
+    page.on("pageerror", (error) => faults.push(error.message));
+    page.on("request", (request) => request.url() === url || faults.push(request.url()));
+    page.on("console", (line) => line.text().startsWith("WebSocket connection to") || faults.push(line.text()));
+    await page.click("a");
+    await card(page, "Sign in").waitFor();
+    await page.evaluate(`${axe.source}; undefined`);
+  });
+  afterEach(() => expect(faults.splice(0)).toEqual([]));
+  afterAll(async () => {
+    clearInterval(load);
+    await Promise.all([browser?.close(), cluster?.[Symbol.asyncDispose]()]);
+    await client?.close();
+  });
+
+  test("asks for a token, keeps to its role and grants, and asks again after its revocation", async () => {
+    await signIn("wrong");
+    await shows(page.getByRole("alert"), "token");
+    await expectAccessible();
+    const { id, token } = await client.call("tokens.create", { role: "reader", allow: ["queues:emails"] });
+    await signIn(token);
+    await visit(page, "queues");
+    await shows(card(page, "Queues by name"), "no queues yet");
+    await addSampleData(client);
+    await shows(card(page, "Queues by name"), "emails");
+    expect(await page.innerText("main")).not.toContain("thumbnails");
+    expect((await cluster.client("node1", token).call("GET", "/monitor/queues")).status).toBe(403);
+    await page.click("td a");
+    expect([await button("Purge").isDisabled(), await button("Pause").isDisabled()]).toEqual([true, true]);
+    await visit(page, "locks");
+    await shows(card(page, "Held locks").getByRole("alert"), "token");
+    expect(page.url() + JSON.stringify(await page.context().cookies())).not.toContain(token);
+    await client.call("tokens.revoke", { id });
+    await signIn(cluster.adminToken!);
+    await shows(card(page, "Wait-for graph"), "wants invoices/2041");
+  });
+
+  test("shows odd lock names as text, and releases only the confirmed grant", async () => {
+    await page.setViewportSize(PHONE);
+    const acquire = (owner: string) => client.call("locks.acquire", { lock_name: LONG, owner, ttl: 600, timeout: 60 });
+    await acquire(ODD);
+    const waiting = acquire("__proto__");
+    await shows(card(page, "Wait-for graph"), `${visible(ODD)}holds ${visible(LONG)}`);
+    const row = page.locator("tr", { hasText: visible(LONG) });
+    await button("Release", row).click();
+    await expectAccessible();
+    await client.call("locks.release", { lock_name: LONG, owner: ODD });
+    await waiting;
+    await button("Release", page.locator("dialog")).click();
+    await shows(page.locator("dialog"), "Nothing was changed");
+    await page.keyboard.press("Escape");
+    await act(
+      "Release",
+      "Released the hold of __proto__",
+      row.locator("[data-title=Holders]", { hasText: "__proto__" }),
+    );
+    for (const owner of ["reader-a", "reader-b"])
+      await client.call("locks.acquire", { lock_name: LONG, owner, lock_type: "shared", ttl: 600 });
+    await act("Release", "reader-b", row.locator("li", { hasText: "reader-b" }));
+    expect((await client.call("locks.inspect", { lock_name: LONG })).owners).toEqual(["reader-a"]);
+  });
+
+  test("browses, redrives, pauses and purges a queue with an odd name, by keyboard", async () => {
+    const stats = () => client.call("queues.stats", { queue: LONG });
+    await client.call("queues.publishBatch", {
+      queue: LONG,
+      messages: Array.from({ length: 14 }, () => ({ data: LONG })),
+    });
+    await deadLetter(client, LONG, 3, ESCAPES);
+    await visit(page, "queues");
+    await page.locator("td a", { hasText: visible(LONG) }).press("Enter");
+    await button("Next").press("Enter");
+    await card(page, "Messages").locator("tbody tr:only-child").waitFor();
+    await button("Dead letters").press("Enter");
+    await shows(card(page, "Messages"), visible(ESCAPES));
+    await expectNoOverflow();
+    await act("Drop", "Dropped");
+    await act("Redrive dead letters", "Redrove 2 messages");
+    await act("Pause", "paused");
+    await button("Purge").press("Enter");
+    await shows(page.locator("dialog :focus"), "Cancel");
+    await page.keyboard.press("Enter");
+    expect(await stats()).toMatchObject({ ready: 13, dead: 0, paused: true });
+    await act("Purge", "Purged 13 messages");
+    expect((await stats()).ready).toBe(0);
+  });
+
+  test("shows a key on every node without changing its state", async () => {
+    const path = `/cache/${encodeURIComponent(LONG)}`;
+    await cluster.client("node2").call("POST", path, { body: { data: 1 } });
+    await visit(page, "cache");
+    await page.fill("[type=search]", LONG);
+    const hasStates = (wanted: string) =>
+      eventually(
+        async () => new RegExp(wanted).test((await page.locator(".copies .badge").allTextContents()).join("")),
+        { what: wanted, intervalMs: 250 },
+      );
+    await hasStates("IMI");
+    await cluster.client("node3").call("GET", path);
+    // The home may keep a copy as it passes the value on.
+    await hasStates("[IS]SS");
+    await shows(card(page, "Hash ring"), /node\dis the key's home/);
+  });
+
+  test("verifies an entry with the cluster's genesis, and not with another", async () => {
+    const other = join(cluster.directory, "other");
+    writeGenesis(other, "test", new Map(cluster.ids.map((id) => [id, { host: "127.0.0.1", port: 1 }])));
+    await visit(page, "ledger");
+    await page.fill("[name=entry]", "1");
+    for (const [file, verdict] of [
+      [cluster.genesis, "is verified"],
+      [join(other, "genesis.json"), "is not verified"],
+    ]) {
+      await page.setInputFiles("[type=file]", file!);
+      await button("Verify").press("Enter");
+      await shows(card(page, "Verify an entry"), `Entry 1 ${verdict}`);
+    }
+  });
+
+  test("shows the election when the leader that served it is killed under load", async () => {
+    load = setInterval(() => void useEverything(), 400);
+    await eventually(() => client.call("cluster.transfer", { to: "node1" }), { what: "node1 to lead" });
+    await visit(page, "cluster");
+    await shows(card(page, "Throughput"), LIVE_FIGURE);
+    await cluster.kill("node1");
+    await shows(page.locator(".node.leader"), /node[23]/);
+    await shows(card(page, "Timeline"), "node1 disconnected");
+    const { leader, term } = (await cluster.root(await cluster.leader()))!;
+    await shows(card(page, "Timeline"), `${leader} was elected leader in term ${term}`);
+    await shows(card(page, "Nodes").locator("tr"), /^node1 Gone[\d.:]+–{6}$/);
+  });
+
+  test.each(Object.entries(PAGES))("keeps #%s live without that node, and passes axe-core", async (hash, title) => {
+    await visit(page, hash);
+    await shows(card(page, title), LIVE_FIGURE);
+    await shows(page.locator("main > .notice"), "node1 is gone");
+    // The pages share their styles, so they take turns with the two looks.
+    const isPhone = Object.keys(PAGES).indexOf(hash) % 2 === 1;
+    await page.setViewportSize(isPhone ? PHONE : DESKTOP);
+    await page.emulateMedia({ colorScheme: isPhone ? "dark" : "light" });
+    await expectAccessible();
+  });
+
+  test("shows no figures while no node answers, and recovers", async () => {
+    clearInterval(load);
+    await visit(page, "locks");
+    for (const id of cluster.others("node1")) cluster.signal(id, "SIGSTOP");
+    await shows(page.locator("main"), "No node answers");
+    expect(await page.locator(".stats, .card").count()).toBe(0);
+    for (const id of cluster.others("node1")) cluster.signal(id, "SIGCONT");
+    cluster.startNode("node1", { "--published": "node1=localhost:1,node9=localhost:9" });
+    await shows(page.locator(".badge"), "Healthy");
+  });
+
+  test("accepts the published address of a member as an origin, and not that of another node", async () => {
+    const status = async (origin: string) =>
+      (await fetch(`${cluster.url("node1")}/connect`, { headers: { origin } })).status;
+    expect([await status("http://localhost:1"), await status("http://localhost:9")]).toEqual([400, 403]);
+  });
+});

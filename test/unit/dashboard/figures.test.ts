@@ -1,0 +1,81 @@
+import { expect, test } from "bun:test";
+import { limits } from "../../../src/kernel/dashboard-limits.ts";
+import { SharedSample } from "../../../src/server/dashboard/shared-sample.ts";
+import { type Observation, Timeline } from "../../../src/server/dashboard/timeline.ts";
+import { type Figures, quantile, ratesBetween } from "../../../src/ui/data/rates.ts";
+import { duration, visible } from "../../../src/ui/format.ts";
+import { layOutWaits, MAX_DRAWN_OWNERS } from "../../../src/ui/pictures/wait-layout.ts";
+
+test("readers share a sample for one interval, or while it is being taken", async () => {
+  let [nowMs, taken] = [0, 0];
+  const sample = new SharedSample(
+    async () => ++taken,
+    () => nowMs,
+  );
+  expect([await sample.read(), await sample.read()]).toEqual([1, 1]);
+  nowMs += limits.sampleMs;
+  const slow = sample.read();
+  nowMs += limits.sampleMs;
+  expect([await sample.read(), await slow, await sample.read()]).toEqual([2, 2, 3]);
+  sample.discard();
+  expect(await sample.read()).toBe(4);
+});
+
+test("the timeline records each change once, and keeps the latest", () => {
+  const seen = (leader: string | undefined, term: number, connected: boolean): Observation => ({
+    nodeId: "a",
+    members: [{ nodeId: "b", connected, disk: "ok" }],
+    groups: [{ group: 0, leader, term, stopped: undefined, repair: undefined }],
+  });
+  const timeline = new Timeline();
+  for (const each of [seen("b", 1, true), seen("b", 1, true), seen(undefined, 2, false), seen("a", 2, false)])
+    timeline.observe(each, 0);
+  expect(timeline.events.map(({ kind, node = "" }) => `${kind} ${node}`).join()).toBe(
+    "started a,connected b,elected b,disconnected b,leaderless ,elected a",
+  );
+  for (let term = 3; term <= 1_000; term++) timeline.observe(seen("a", term, false), 0);
+  expect([timeline.events.length, timeline.events.at(-1)?.term]).toEqual([limits.maxTimelineEvents, 1_000]);
+});
+
+test("rates use the node's clock, and do not span a restart", () => {
+  const figures = (started: number, uptime: number, n: number) => {
+    const fsync = { bounds_ms: [1], counts: [n, 0] };
+    return {
+      started_at_ms: started,
+      uptime_ms: uptime,
+      cpu_ms: n,
+      fsync,
+      turns: fsync,
+      cache: { hits: n },
+      requests: [{ route: "r", failed: n, ...fsync }],
+    } as unknown as Figures;
+  };
+  expect(ratesBetween(figures(1, 1_000, 100), figures(1, 3_000, 500))).toMatchObject({
+    hits: 200,
+    cores: 0.2,
+    requests: [{ failed: 200, counts: [200, 0] }],
+  });
+  expect(ratesBetween(figures(1, 1_000, 100), figures(2, 3_000, 5))).toBeUndefined();
+});
+
+test("a quantile spans the nodes' histograms, and is unknown without requests", () => {
+  const nodes = [
+    [50, 0, 0],
+    [0, 40, 10],
+  ].map((counts) => ({ bounds_ms: [10, 20], counts }));
+  expect([0.25, 0.7, 0.99].map((part) => quantile(nodes, part))).toEqual([5, 15, 20]);
+  expect(duration(quantile([], 0.5))).toBe("–");
+});
+
+test("the wait graph follows chains, ends on a cycle of names, and is bounded", () => {
+  const { places } = layOutWaits({ c: ["a", "b"], b: ["a"], x: ["y", "x"], y: ["x"] });
+  expect(["a", "b", "c"].map((owner) => places.get(owner)?.column)).toEqual([0, 1, 2]);
+  expect(new Set([...places.values()].map((place) => JSON.stringify(place))).size).toBe(5);
+  const crowd = layOutWaits({ a: Array.from({ length: 100 }, (_, at) => `b${at}`) });
+  expect([crowd.places.size, crowd.edges.length + crowd.omittedEdges]).toEqual([MAX_DRAWN_OWNERS, 100]);
+});
+
+test("control characters are spelled out, and shortening keeps an emoji whole", () => {
+  expect(visible("\u001b[31m\u202e🎉")).toBe("\\u001b[31m\\u202e🎉");
+  expect([visible("a🎉b", 2), visible("a🎉b", 3)]).toEqual(["a…", "a🎉…"]);
+});

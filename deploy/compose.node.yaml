@@ -7,6 +7,10 @@ services:
       context: ..
       dockerfile: deploy/Dockerfile
     environment:
+      # Where the dashboard, in a browser on the host, reaches the nodes.
+      MUFAKAT_PUBLISHED: >-
+        node1=127.0.0.1:${PORT1:-8001}, node2=127.0.0.1:${PORT2:-8002}, node3=127.0.0.1:${PORT3:-8003},
+        node4=127.0.0.1:${PORT4:-8004}, node5=127.0.0.1:${PORT5:-8005}
       # Nodes require TLS and tokens. Set these only while moving a cluster that has neither (docs/deployment.md).
       MUFAKAT_INSECURE: ${MUFAKAT_INSECURE:-}
       MUFAKAT_PEER_TLS: ${MUFAKAT_PEER_TLS:-}

@@ -281,6 +281,10 @@ export const limits = {
   maxReplicas: 7,
   /** Groups per cluster, excluding the control group. */
   maxShards: 64,
+  /** The dashboard: events in a node's timeline, rows of an overview, and how long readers share a sample. */
+  maxTimelineEvents: 500,
+  overviewRows: 50,
+  sampleMs: 500,
   /** Members of a hash ring, and the weight of one member. */
   maxRingMembers: 64,
   maxRingWeight: 64,

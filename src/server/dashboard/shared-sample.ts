@@ -1,4 +1,4 @@
-import { limits } from "../../kernel/dashboard-limits.ts";
+import { limits } from "../../kernel/limits.ts";
 
 /** Gives all readers of an interval the same result or failure, so that the work does not grow with their number. */
 export class SharedSample<Value> {

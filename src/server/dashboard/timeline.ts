@@ -1,6 +1,6 @@
 import type { nodeTimeline } from "../../api/monitor.ts";
 import type { OperationOutput } from "../../api/operation.ts";
-import { limits } from "../../kernel/dashboard-limits.ts";
+import { limits } from "../../kernel/limits.ts";
 import type { GroupStatus, MemberStatus } from "../control-group.ts";
 
 type TimelineEvent = OperationOutput<typeof nodeTimeline>["events"][number];

@@ -5,7 +5,7 @@ import { listLocks } from "../../api/locks.ts";
 import { cacheLine, lockOverview, nodeFigures, nodeTimeline, ownRights, queueOverview } from "../../api/monitor.ts";
 import type { Operation, OperationInput, OperationOutput } from "../../api/operation.ts";
 import { listQueues } from "../../api/queues/views.ts";
-import { limits } from "../../kernel/dashboard-limits.ts";
+import { limits } from "../../kernel/limits.ts";
 import type { Monitor } from "../dashboard/monitor.ts";
 import { SharedSample } from "../dashboard/shared-sample.ts";
 import type { HandlerTools, Register } from "./handler.ts";

@@ -38,7 +38,6 @@ const COLUMNS: readonly Column<Member>[] = [
 
 export function CachePage(): VNode {
   const { members, history } = useView();
-  const [key, setKey] = useState("");
   const caches = members.flatMap(({ feed }) => feed?.figures?.cache ?? []);
   const now = history.at(-1);
   return (
@@ -59,6 +58,37 @@ export function CachePage(): VNode {
           ],
         ]}
       />
+      <KeyExplorer />
+      <ChartByNode
+        title="Hit ratio"
+        note="Reads that a node served from its own memory"
+        read={(rates) => hitRatio([rates])}
+        format={percent}
+      />
+      <Latency subsystem="cache" />
+      <Card
+        title="States by node"
+        tools={
+          <ul class="legend">
+            {STATES.map(([state, word]) => (
+              <li key={state} class={`key state-${state}`}>
+                {word}
+              </li>
+            ))}
+          </ul>
+        }
+      >
+        <Table rows={members} columns={COLUMNS} keyOf={({ id }) => id} />
+      </Card>
+    </>
+  );
+}
+
+function KeyExplorer(): VNode {
+  const { members } = useView();
+  const [key, setKey] = useState("");
+  return (
+    <>
       <Card title="Hash ring" note="Each key's home tracks the nodes that have a copy" isHalf>
         <Ring cacheKey={key} />
       </Card>
@@ -82,27 +112,6 @@ export function CachePage(): VNode {
             ))}
           </ul>
         )}
-      </Card>
-      <ChartByNode
-        title="Hit ratio"
-        note="Reads that a node served from its own memory"
-        read={(rates) => hitRatio([rates])}
-        format={percent}
-      />
-      <Latency subsystem="cache" />
-      <Card
-        title="States by node"
-        tools={
-          <ul class="legend">
-            {STATES.map(([state, word]) => (
-              <li key={state} class={`key state-${state}`}>
-                {word}
-              </li>
-            ))}
-          </ul>
-        }
-      >
-        <Table rows={members} columns={COLUMNS} keyOf={({ id }) => id} />
       </Card>
     </>
   );

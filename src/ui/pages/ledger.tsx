@@ -40,23 +40,6 @@ export function LedgerPage(): VNode {
       </Card>
     );
   const { ledger } = source;
-  const columns: Column<Member>[] = [
-    [
-      "Validator",
-      (member) => (
-        <>
-          <MemberName {...member} /> {member.id === ledger.primary && <Badge tone="accent">Primary</Badge>}
-        </>
-      ),
-    ],
-    ["Newest batch", ({ feed }) => (feed?.figures?.ledger ? phaseSteps(feed.figures.ledger) : "–")],
-    ["View", ({ feed }) => count(feed?.figures?.ledger?.view), "end"],
-    ...PHASES.map(([phase, word]): Column<Member> => [
-      word,
-      ({ feed }) => count(feed?.figures?.ledger?.[phase]),
-      "end",
-    ]),
-  ];
   return (
     <>
       {ledger.notices.map((text) => (
@@ -83,7 +66,7 @@ export function LedgerPage(): VNode {
       <Card title="Phases" note="The highest batch in each phase. The nodes are sampled at slightly different times.">
         <Table
           rows={view.members.filter(({ id }) => ledger.validators.includes(id))}
-          columns={columns}
+          columns={phaseColumns(ledger.primary)}
           keyOf={({ id }) => id}
         />
       </Card>
@@ -99,6 +82,26 @@ export function LedgerPage(): VNode {
       <Entries {...source} />
     </>
   );
+}
+
+function phaseColumns(primary: string): Column<Member>[] {
+  return [
+    [
+      "Validator",
+      (member) => (
+        <>
+          <MemberName {...member} /> {member.id === primary && <Badge tone="accent">Primary</Badge>}
+        </>
+      ),
+    ],
+    ["Newest batch", ({ feed }) => (feed?.figures?.ledger ? phaseSteps(feed.figures.ledger) : "–")],
+    ["View", ({ feed }) => count(feed?.figures?.ledger?.view), "end"],
+    ...PHASES.map(([phase, word]): Column<Member> => [
+      word,
+      ({ feed }) => count(feed?.figures?.ledger?.[phase]),
+      "end",
+    ]),
+  ];
 }
 
 function phaseSteps(ledger: Validator["ledger"]): VNode {

@@ -2,7 +2,7 @@ import type { VNode } from "preact";
 import { useState } from "preact/hooks";
 import type { Caller } from "../../client/caller.ts";
 import type { Output } from "../../client/operations.ts";
-import { limits } from "../../kernel/dashboard-limits.ts";
+import { limits } from "../../kernel/limits.ts";
 import { POLL } from "../data/feed.ts";
 import { useReading, useView } from "../data/hooks.ts";
 import { sum, total } from "../data/rates.ts";

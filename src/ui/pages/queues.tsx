@@ -1,6 +1,6 @@
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
-import { limits } from "../../kernel/dashboard-limits.ts";
+import { limits } from "../../kernel/limits.ts";
 import { POLL } from "../data/feed.ts";
 import { useReading, useView } from "../data/hooks.ts";
 import { count, duration, linkTo, rate } from "../format.ts";

@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { limits } from "../../../src/kernel/dashboard-limits.ts";
+import { limits } from "../../../src/kernel/limits.ts";
 import { SharedSample } from "../../../src/server/dashboard/shared-sample.ts";
 import { type Observation, Timeline } from "../../../src/server/dashboard/timeline.ts";
 import { type Figures, quantile, ratesBetween } from "../../../src/ui/data/rates.ts";

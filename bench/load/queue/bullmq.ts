@@ -1,4 +1,5 @@
 import { Queue, Worker } from "bullmq";
+import { eventually } from "../../../test/support/eventually.ts";
 import { bodyOf, type QueueContender, type QueueLoad, queueNames, queueTurns, type Shape } from "./contender.ts";
 import { Credits } from "./credits.ts";
 import type { RedisServer } from "./redis-server.ts";
@@ -69,7 +70,8 @@ class WorkedQueue {
     const queue = new Queue(name, { connection, defaultJobOptions: JOB_OPTIONS });
     await queue.addBulk(Array.from({ length: 2 * concurrency }, () => ({ name: "message", data })));
     const worked = new WorkedQueue(queue, connection, concurrency);
-    await worked.worker.waitUntilReady();
+    // The first fetches cost a sync each, which would distort a short run.
+    await eventually(async () => (await queue.getActiveCount()) >= concurrency, { what: "a busy BullMQ worker" });
     return worked;
   }
 

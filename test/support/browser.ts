@@ -3,7 +3,7 @@ import { type Browser, chromium, type Locator, type Page } from "playwright-core
 const executablePath = Bun.which("chromium") ?? "";
 
 export const hasBrowser = executablePath !== "";
-export const DESKTOP = { width: 1280, height: 900 };
+export const DESKTOP = { width: 1280, height: 920 };
 export const PHONE = { width: 390, height: 844 };
 
 export function launchBrowser(): Promise<Browser> {

@@ -29,7 +29,9 @@ export function LedgerPage(): VNode {
   const validators = [view, ...view.members.map(({ feed }) => feed)].flatMap((node) =>
     node?.figures?.ledger ? [{ caller: node.caller, ledger: node.figures.ledger }] : [],
   );
-  const [source] = validators;
+  // A faulty validator could hide the evidence against itself.
+  const accused = validators.flatMap(({ ledger }) => ledger.byzantine_nodes);
+  const source = validators.find(({ ledger }) => !accused.includes(ledger.node_id)) ?? validators[0];
   if (source === undefined)
     return (
       <Card title="No ledger">

@@ -1,7 +1,7 @@
 import type { VNode } from "preact";
 import { useView } from "../data/hooks.ts";
 import { quantile, sum, total } from "../data/rates.ts";
-import { bytes, count, duration, percent, rate } from "../format.ts";
+import { count, duration, percent, rate } from "../format.ts";
 import { Card, Stats } from "../parts/layout.tsx";
 import { Table } from "../parts/table.tsx";
 import { ChartByNode, Latency, overNodes, requestsOf, Throughput } from "../pictures/traffic.tsx";
@@ -42,7 +42,12 @@ export function PerformancePage(): VNode {
         format={duration}
       />
       <ChartByNode title="CPU" note="100% is one core" read={({ cores }) => cores} format={percent} />
-      <ChartByNode title="Memory" note="Resident set" read={({ residentBytes }) => residentBytes} format={bytes} />
+      <ChartByNode
+        title="Memory"
+        note="Resident set in MiB"
+        read={({ residentBytes }) => residentBytes / 2 ** 20}
+        format={count}
+      />
       <Card title="Operations" note="The last ten samples. Durations include any wait that a request asked for.">
         <Table
           rows={routes}

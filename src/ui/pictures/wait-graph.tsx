@@ -4,19 +4,23 @@ import { plural, visible } from "../format.ts";
 import { Empty } from "../parts/layout.tsx";
 import { layOutWaits } from "./wait-layout.ts";
 
-/** Two columns fit a phone. */
-const [WIDTH, COLUMN] = innerWidth <= 760 ? [144, 176] : [216, 296];
 const [HEIGHT, ROW, MARGIN] = [52, 76, 16];
+
+/** Two columns fit a phone. */
+function widths(): readonly [box: number, column: number] {
+  return innerWidth <= 760 ? [144, 176] : [216, 296];
+}
 
 export function WaitGraph({ locks, wait_for_graph: graph }: Output<"locks.overview">): VNode {
   const { places, edges, omittedEdges } = layOutWaits(graph);
   if (edges.length === 0) return <Empty>No client waits for another.</Empty>;
+  const [boxWidth, columnWidth] = widths();
   const corner = (owner: string): { x: number; y: number } => ({
-    x: 1 + COLUMN * (places.get(owner)?.column ?? 0),
+    x: 1 + columnWidth * (places.get(owner)?.column ?? 0),
     y: MARGIN + ROW * (places.get(owner)?.row ?? 0),
   });
   const owners = [...places.keys()];
-  const width = Math.max(...owners.map((owner) => corner(owner).x)) + WIDTH + 1;
+  const width = Math.max(...owners.map((owner) => corner(owner).x)) + boxWidth + 1;
   const height = Math.max(...owners.map((owner) => corner(owner).y)) + HEIGHT + MARGIN;
   const box = (owner: string): VNode => {
     const waits = Object.hasOwn(graph, owner);
@@ -26,7 +30,7 @@ export function WaitGraph({ locks, wait_for_graph: graph }: Output<"locks.overvi
       .join(", ");
     const doing = names === "" ? (waits ? "waits" : "blocks others") : `${waits ? "wants" : "holds"} ${names}`;
     return (
-      <foreignObject key={owner} {...corner(owner)} width={WIDTH} height={HEIGHT}>
+      <foreignObject key={owner} {...corner(owner)} width={boxWidth} height={HEIGHT}>
         <div class={`owner ${waits ? "warn" : "good"}`} title={visible(`${owner} ${doing}`)}>
           <b>{visible(owner)}</b>
           <span>{visible(doing)}</span>
@@ -57,10 +61,13 @@ export function WaitGraph({ locks, wait_for_graph: graph }: Output<"locks.overvi
 
 /** An arrow that skips columns runs between two rows. */
 function arrow(from: { x: number; y: number }, to: { x: number; y: number }): string {
-  const gap = COLUMN - WIDTH;
+  const [boxWidth, columnWidth] = widths();
+  const gap = columnWidth - boxWidth;
   const [start, end, lane] = [from.y + HEIGHT / 2, to.y + HEIGHT / 2, from.y - (ROW - HEIGHT) / 2];
   const bend = (rise: number): string => `c${-gap / 2} 0 ${-gap / 2} ${rise} ${3 - gap} ${rise}`;
   const way =
-    from.x - to.x === COLUMN ? bend(end - start) : `${bend(lane - start)}H${to.x + COLUMN}${bend(end - lane)}`;
+    from.x - to.x === columnWidth
+      ? bend(end - start)
+      : `${bend(lane - start)}H${to.x + columnWidth}${bend(end - lane)}`;
   return `M${from.x} ${start}${way}m7 -5l-7 5l7 5`;
 }

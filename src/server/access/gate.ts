@@ -22,6 +22,7 @@ import type { Rights } from "./rights.ts";
 import { hashToken, isWellFormed } from "./secret.ts";
 import type { TokenShare } from "./token-share.ts";
 import type { TokenStore, TokenStoreOptions } from "./token-store.ts";
+import { Watches } from "./watches.ts";
 
 /** These need no token, and have large replies. */
 const PAGES: ReadonlySet<string> = new Set(["node.docs", "node.dashboard"]);
@@ -49,7 +50,7 @@ export interface Watch {
 export class AccessGate {
   observer: AccessObserver | undefined;
   readonly denials = new Map<DenialReason, number>(DENIAL_REASONS.map((reason) => [reason, 0]));
-  readonly watches = new Set<Watch>();
+  readonly watches: Watches = new Watches();
   private lookups = 0;
   private readonly lookupRate = new AddressRate(limits.maxAddressLookups);
   private readonly pageRate = new AddressRate(limits.maxAddressPageRequests);
@@ -168,12 +169,7 @@ export class AccessGate {
   tick(): void {
     const nowMs = this.clock.monotonicMs();
     this.store.follow();
-    for (const watch of this.watches) {
-      const refusal = this.refusalOf(watch.operation, watch.rights, nowMs);
-      if (refusal === undefined) continue;
-      this.watches.delete(watch);
-      watch.end(refusal);
-    }
+    this.watches.check((operation, rights) => this.refusalOf(operation, rights, nowMs));
     this.store.tick();
   }
 

@@ -1,4 +1,4 @@
-import { describe, expect, test } from "bun:test";
+import { describe, expect, spyOn, test } from "bun:test";
 import { limits } from "../../../src/kernel/limits.ts";
 import { AddressRate, FairPool, TokenlessSockets } from "../../../src/server/access/addresses.ts";
 import { generateToken } from "../../../src/server/access/secret.ts";
@@ -105,6 +105,19 @@ describe("one token", () => {
     using next = await open(node, token);
     expect([last, refused, other, next].map(({ seen }) => seen.code)).toEqual([0, 4429, 0, 0]);
     expect(node.gate.shareOf(token)!.connections).toBe(limits.maxTokenConnections);
+  });
+
+  test("is checked once per tick however many connections it has, and its revocation closes them all", async () => {
+    await using node = await GuardedApp.start();
+    const token = await node.token("reader");
+    const idle = await Promise.all(times(20, () => open(node, token)));
+    const checks = spyOn(node.gate.store, "isExpired");
+    node.gate.tick();
+    expect(checks).toHaveBeenCalledTimes(1);
+    await node.revoke(token);
+    node.gate.tick();
+    await eventually(() => idle.every(({ seen }) => seen.code === 4401), { what: "the closes" });
+    expect(node.gate.watches.size).toBe(0);
   });
 
   test("has one allowance for the frames that its connections hold back", async () => {

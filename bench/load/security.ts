@@ -25,6 +25,11 @@ export async function benchSecurity(program: Program, parts: string, effort: Rou
   if (!/^(tls|noise)(,(tls|noise))?$/.test(parts)) throw new Error("--parts must be tls, noise or tls,noise");
   await using secure = await ProcessCluster.start({ size: 3, program, secure: true });
   await secure.featureLevelRaised();
+  for (const id of secure.ids) {
+    const isReady = async (): Promise<boolean> =>
+      (await call("GET", `${secure.url(id)}/readyz`, { ca: secure.ca })).status === 200;
+    await eventually(isReady, { what: `the admin token on ${id}` });
+  }
   await using client = clientOf(secure);
   const results = {
     ...(parts.includes("tls") && (await benchTls(secure, client, effort))),

@@ -25,6 +25,7 @@ let url: string;
 beforeAll(async () => {
   nodes = await ProcessCluster.start({ size: 1, tokens: "require" });
   url = nodes.url("node1");
+  await eventually(async () => (await fetch(`${url}/readyz`)).ok, { what: "the stored admin token" });
 });
 afterAll(() => nodes[Symbol.asyncDispose]());
 

@@ -94,7 +94,11 @@ describe.skipIf(!hasBrowser)("the dashboard in Chromium", () => {
     await page.setContent(`<a href="${url}">A link from another site</a>`);
     page.on("pageerror", (error) => faults.push(error.message));
     page.on("request", (request) => request.url() === url || faults.push(request.url()));
-    page.on("console", (line) => line.text().startsWith("WebSocket connection to") || faults.push(line.text()));
+    // Chromium logs each failed connection, and a poll that crosses the closing of one.
+    page.on(
+      "console",
+      (line) => /^WebSocket (connection to|is already in CLOSING)/.test(line.text()) || faults.push(line.text()),
+    );
     await page.click("a");
     await card(page, "Sign in").waitFor();
     await page.evaluate(`${axe.source}; undefined`);

@@ -73,12 +73,17 @@ export class ByteWriter {
   varint(value: number): void {
     assert(Number.isSafeInteger(value) && value >= 0, "varint must be an integer in 0…2^53-1");
     this.reserve(8);
-    let rest = value;
-    while (rest >= 0x80) {
-      this.bytes[this.length++] = (rest % 128) | 0x80;
-      rest = rest < 0x80000000 ? rest >>> 7 : Math.floor(rest / 128);
+    const { bytes } = this;
+    let at = this.length;
+    let rest = value | 0;
+    // Split off the low 28 bits of a large value, so that both loops use integer arithmetic.
+    if (value > 0x7fff_ffff) {
+      for (let i = 0; i < 4; i++, rest >>= 7) bytes[at++] = rest | 0x80;
+      rest = (value / 2 ** 28) | 0;
     }
-    this.bytes[this.length++] = rest;
+    for (; rest >= 0x80; rest >>= 7) bytes[at++] = rest | 0x80;
+    bytes[at] = rest;
+    this.length = at + 1;
   }
 
   /** Writes the bytes without a length prefix. */
@@ -141,16 +146,20 @@ export class ByteReader {
   }
 
   varint(): number {
-    let value = 0;
-    let scale = 1;
-    for (let i = 0; i < 8; i++) {
+    // Two halves of 28 bits keep small values integers. A double would slow every map that uses one as a key.
+    let low = 0;
+    for (let shift = 0; shift < 28; shift += 7) {
       const byte = this.u8();
-      value += (byte & 0x7f) * scale;
-      if (byte < 0x80) {
-        if (!Number.isSafeInteger(value)) throw new DecodeError("varint exceeds 2^53-1");
-        return value;
-      }
-      scale *= 128;
+      low |= (byte & 0x7f) << shift;
+      if (byte < 0x80) return low;
+    }
+    let high = 0;
+    for (let shift = 0; shift < 28; shift += 7) {
+      const byte = this.u8();
+      high |= (byte & 0x7f) << shift;
+      if (byte >= 0x80) continue;
+      if (high >= 2 ** 25) throw new DecodeError("varint exceeds 2^53-1");
+      return high * 2 ** 28 + low;
     }
     throw new DecodeError("varint is longer than 8 bytes");
   }
@@ -161,6 +170,11 @@ export class ByteReader {
     const value = this.bytes.subarray(this.offset, this.offset + size);
     this.offset += size;
     return value;
+  }
+
+  /** A view of the bytes that were read from `position` on. */
+  since(position: number): Uint8Array {
+    return this.bytes.subarray(position, this.offset);
   }
 
   /** A view, without a copy. */

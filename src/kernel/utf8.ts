@@ -78,9 +78,24 @@ function isPair(text: string, i: number): boolean {
 /** Code units converted per call. Appending them one at a time would build a long rope. */
 const MAX_UNITS = 64;
 
+/** One reusable list of each length, because growing a new one costs more than decoding a name. */
+const ASCII_UNITS = Array.from({ length: MAX_UNITS + 1 }, (_, length) => Array.from({ length }, () => 0));
+
 /** Decodes UTF-8. Returns undefined for overlong, surrogate, truncated or otherwise malformed sequences. */
 export function readUtf8(source: Uint8Array, start: number, end: number): string | undefined {
   let text = "";
+  for (let at = start; at < end; at += MAX_UNITS) {
+    const units = ASCII_UNITS[Math.min(MAX_UNITS, end - at)] ?? [];
+    let bits = 0;
+    for (let i = 0; i < units.length; i++) bits |= units[i] = source[at + i] ?? 0;
+    if (bits >= 0x80) return readBeyondAscii(text, source, at, end);
+    text += String.fromCharCode.apply(undefined, units);
+  }
+  return text;
+}
+
+function readBeyondAscii(before: string, source: Uint8Array, start: number, end: number): string | undefined {
+  let text = before;
   let units: number[] = [];
   let at = start;
   while (at < end) {

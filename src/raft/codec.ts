@@ -35,6 +35,27 @@ export function writeEntry(writer: ByteWriter, entry: Entry): void {
   writer.blob(entry.payload);
 }
 
+/** Shorter runs of entries are cheaper to encode again. */
+const MIN_RUN = 4;
+/** The last run that was encoded or decoded. Entries are immutable, so their bytes stay valid. */
+let lastRun: { readonly entries: readonly Entry[]; readonly bytes: Uint8Array } | undefined;
+
+/**
+ * Writes consecutive entries. The wire and the log share their format, so a leader encodes a turn's entries once for all
+ * followers and its log, and a follower copies them from the frame to its log.
+ */
+export function writeEntries(writer: ByteWriter, entries: readonly Entry[]): void {
+  let next = 0;
+  if (lastRun !== undefined && lastRun.entries.every((entry, at) => entry === entries[at])) {
+    writer.raw(lastRun.bytes);
+    next = lastRun.entries.length;
+  }
+  const start = writer.length;
+  for (let at = next, entry = entries[at]; entry !== undefined; entry = entries[++at]) writeEntry(writer, entry);
+  if (next > 0 || entries.length < MIN_RUN || writer.length - start > limits.maxAppendBytes) return;
+  lastRun = { entries: entries.slice(), bytes: writer.written().slice(start) };
+}
+
 /** The payload is a view of the reader's bytes. A `configuration` payload is validated. */
 export function readEntry(reader: ByteReader): Entry {
   const kind = ENTRY_KINDS[reader.u8()];
@@ -72,7 +93,7 @@ export function writeMessage(writer: ByteWriter, message: Message): void {
       writer.varint(message.commitIndex);
       writer.varint(message.leaseTimeMs);
       writer.varint(message.entries.length);
-      for (const entry of message.entries) writeEntry(writer, entry);
+      writeEntries(writer, message.entries);
       return;
     case "appendReply":
       writer.u8(message.success ? 1 : 0);
@@ -138,7 +159,7 @@ export function readMessage(reader: ByteReader): Message {
       const commitIndex = reader.varint();
       const leaseTimeMs = reader.varint();
       const entries = readEntries(reader, prevIndex, prevTerm, term);
-      return { type, ...envelope, prevIndex, prevTerm, commitIndex, leaseTimeMs, entries };
+      return { type, group, from, to, term, prevIndex, prevTerm, commitIndex, leaseTimeMs, entries };
     }
     case "appendReply":
     case "repairingAppendReply":
@@ -211,6 +232,7 @@ function readEntries(reader: ByteReader, prevIndex: number, prevTerm: number, ma
   // An entry takes at least five bytes, so a forged count cannot cause a large allocation.
   if (count > reader.remaining / 5) throw new DecodeError("entry count exceeds the remaining bytes");
   const entries: Entry[] = [];
+  const start = reader.position;
   let lastTerm = prevTerm;
   let lastLeaseTimeMs = 0;
   for (let i = 0; i < count; i++) {
@@ -221,6 +243,7 @@ function readEntries(reader: ByteReader, prevIndex: number, prevTerm: number, ma
     lastLeaseTimeMs = entry.leaseTimeMs;
     entries.push(entry);
   }
+  if (count >= MIN_RUN) lastRun = { entries: entries.slice(), bytes: reader.since(start) };
   return entries;
 }
 

@@ -1,6 +1,6 @@
 import { unreachable } from "../kernel/assert.ts";
 import { ByteReader, type ByteWriter, DecodeError, UnknownKindError } from "../kernel/bytes.ts";
-import { readEntry, writeEntry } from "../raft/codec.ts";
+import { readEntry, writeEntries } from "../raft/codec.ts";
 import type { Entry, GroupId, HardState, LogPoint } from "../raft/types.ts";
 import type { LogRecord } from "./records.ts";
 
@@ -55,7 +55,7 @@ export function writeRecord(writer: ByteWriter, record: LogRecord): void {
       writer.varint(first.index);
       writer.varint(record.entries.length);
       const lengthAt = writer.skip(4);
-      for (const entry of record.entries) writeEntry(writer, entry);
+      writeEntries(writer, record.entries);
       writer.patchU32(lengthAt, writer.length - lengthAt - 4);
       return;
     }

@@ -10,6 +10,8 @@ import { errorCode } from "./durable-file.ts";
  * node, and that one stops too.
  */
 export class FileDescriptors {
+  /** In use by another thread, so it is not closed here. ↯ Its number is reused, and the sync reaches another file. */
+  busy: number | undefined;
   private readonly byName = new Map<string, number>();
   private spare: number | undefined = openSync("/dev/null", "r");
 
@@ -40,7 +42,7 @@ export class FileDescriptors {
   }
 
   close(): void {
-    for (const descriptor of this.byName.values()) closeSync(descriptor);
+    for (const descriptor of this.byName.values()) if (descriptor !== this.busy) closeSync(descriptor);
     this.byName.clear();
     if (this.spare !== undefined) closeSync(this.spare);
     this.spare = undefined;
@@ -54,6 +56,7 @@ export class FileDescriptors {
       return true;
     }
     for (const [name, descriptor] of this.byName) {
+      if (descriptor === this.busy) continue;
       this.byName.delete(name);
       closeSync(descriptor);
       return true;

@@ -1,6 +1,7 @@
 import {
   close,
   closeSync,
+  fdatasync,
   fdatasyncSync,
   fstatSync,
   fsync,
@@ -22,6 +23,7 @@ import type { Volume } from "../wal/volume.ts";
 import { copiesOnWrite, overwriteInPlace } from "./copy-on-write.ts";
 import { UNFINISHED } from "./durable-file.ts";
 import { FileDescriptors } from "./file-descriptors.ts";
+import type { SyncPlacement } from "./sync-placement.ts";
 
 /** Zeros are written off the main thread in small chunks, so they do not delay a foreground fdatasync for long. */
 const ZEROS = new Uint8Array(256 * 1024);
@@ -34,6 +36,8 @@ const SPACE_CHECK_MS = 250;
 export interface FileVolumeOptions {
   /** Whether overwrites need new space. Detected from the file system by default. */
   readonly copiesOnWrite?: boolean;
+  /** Without it, every sync runs on the event loop. */
+  readonly placement?: SyncPlacement;
   /** Called with the duration of each fdatasync. */
   readonly onSynced?: (durationMs: number) => void;
 }
@@ -47,8 +51,8 @@ const ABANDONED = new Error("the volume was closed");
 /**
  * A {@link Volume} backed by a directory.
  *
- * `write` and `sync` run on the main thread: a round trip to the thread pool costs more than it saves, and a node
- * cannot reply before its log is durable anyway. `create` is asynchronous.
+ * `write` only reaches the page cache, and runs on the main thread. `sync` runs where its {@link SyncPlacement} says.
+ * `create` is asynchronous.
  */
 export class FileVolume implements Volume {
   private readonly descriptors = new FileDescriptors();
@@ -108,18 +112,38 @@ export class FileVolume implements Volume {
 
   /** Never retries a failed fdatasync: the retry would succeed although the data may be lost (rule D9). */
   sync(name: string, done: Done): void {
+    const { placement, onSynced } = this.options;
     const started = performance.now();
+    const finish = (error: Error | null): void => {
+      this.failure ??= error ?? undefined;
+      if (this.failure !== undefined) return done(this.failure);
+      const durationMs = performance.now() - started;
+      const diskMs = placement?.record(durationMs) ?? durationMs;
+      onSynced?.(diskMs);
+      done();
+    };
+    if (this.failure !== undefined) return done(this.failure);
     try {
-      if (this.failure === undefined) fdatasyncSync(this.descriptor(name));
+      if (placement?.isOffLoop === true && this.descriptors.busy === undefined) return this.syncOffLoop(name, finish);
+      fdatasyncSync(this.descriptor(name));
     } catch (error) {
-      this.failure = error instanceof Error ? error : new Error(String(error));
+      return finish(error instanceof Error ? error : new Error(String(error)));
     }
-    if (this.failure !== undefined) {
-      done(this.failure);
-      return;
-    }
-    this.options.onSynced?.(performance.now() - started);
-    done();
+    finish(null);
+  }
+
+  private syncOffLoop(name: string, finish: (error: Error | null) => void): void {
+    const descriptor = this.descriptor(name);
+    const { promise, resolve } = Promise.withResolvers<void>();
+    this.inFlight.add(promise);
+    this.descriptors.busy = descriptor;
+    fdatasync(descriptor, (error) => {
+      this.descriptors.busy = undefined;
+      this.inFlight.delete(promise);
+      resolve();
+      if (this.closed) closeSync(descriptor);
+      else finish(error);
+    });
   }
 
   create(name: string, size: number, done: Done): void {

@@ -2,6 +2,7 @@ import { LEDGER_GROUP } from "../engine/ledger/ledger-host.ts";
 import { type DataDirectory, refuseDirectory } from "../io/data-directory.ts";
 import { FileVolume } from "../io/file-volume.ts";
 import { systemRandom } from "../io/random.ts";
+import { SyncPlacement } from "../io/sync-placement.ts";
 import { StartError } from "../kernel/start-error.ts";
 import type { Steps } from "../kernel/steps.ts";
 import type { GroupLog } from "../raft/storage.ts";
@@ -48,7 +49,7 @@ export async function openNodeLog(directory: DataDirectory, options: NodeLogOpti
 
 function open(directory: DataDirectory, options: NodeLogOptions): Promise<SegmentedLog> {
   const { logDirectory, votesDirectory, hasMet, isAlone } = directory;
-  const volume = new FileVolume(logDirectory, { onSynced: options.onSynced });
+  const volume = new FileVolume(logDirectory, { placement: new SyncPlacement(), onSynced: options.onSynced });
   options.opened(() => volume.close());
   const votes = new FileVolume(votesDirectory);
   options.opened(() => votes.close());

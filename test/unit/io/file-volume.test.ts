@@ -1,8 +1,9 @@
 import { describe, expect, test } from "bun:test";
-import { existsSync, readdirSync, writeFileSync } from "node:fs";
+import { existsSync, readdirSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { FileReads } from "../../../src/io/file-reads.ts";
 import { FileVolume } from "../../../src/io/file-volume.ts";
+import { SyncPlacement } from "../../../src/io/sync-placement.ts";
 import { ExcerptReader } from "../../../src/wal/entry-source.ts";
 import type { SegmentedLog } from "../../../src/wal/log.ts";
 import { openLog } from "../../../src/wal/open-log.ts";
@@ -25,6 +26,54 @@ function openedLog(volume: FileVolume): Promise<SegmentedLog> {
 function flushed(log: SegmentedLog, ...records: Parameters<SegmentedLog["flush"]>[0]): Promise<void> {
   return new Promise((resolve, reject) => log.flush(records, (error) => (error ? reject(error) : resolve())));
 }
+
+function slowPlacement(): SyncPlacement {
+  const placement = new SyncPlacement();
+  while (!placement.isOffLoop) placement.record(3);
+  return placement;
+}
+
+describe("the log's fdatasync", () => {
+  test("stays on the loop in spite of a few slow ones", () => {
+    const placement = new SyncPlacement();
+    for (let sync = 0; sync < 100; sync++) {
+      placement.record(sync % 3 === 0 ? 50 : 0.3);
+      expect(placement.isOffLoop).toBe(false);
+    }
+  });
+
+  test("returns to the loop when the disk is fast again, however late its callbacks run", () => {
+    const placement = slowPlacement();
+    const reported = Array.from({ length: 600 }, () => placement.record(placement.isOffLoop ? 20 : 0.3));
+    expect(Math.max(...reported)).toBe(3);
+    expect(placement.isOffLoop).toBe(false);
+  });
+
+  test("completes in a later turn on a slow disk, and closing waits for it", async () => {
+    using temporary = temporaryDirectory();
+    const volume = new FileVolume(temporary.path, { placement: slowPlacement() });
+    await created(volume, "a", 4096);
+    const results: unknown[] = [];
+    volume.sync("a", (error) => results.push(error));
+    expect(results).toHaveLength(0);
+    await eventually(() => results.length > 0, { what: "the sync" });
+    volume.sync("a", (error) => results.push(error));
+    await volume.close();
+    expect(results).toStrictEqual([undefined]);
+  });
+
+  test("fails for good after a failure off the loop (rule D9)", async () => {
+    using temporary = temporaryDirectory();
+    // A device cannot be synced.
+    symlinkSync("/dev/null", join(temporary.path, "bad"));
+    const volume = new FileVolume(temporary.path, { placement: slowPlacement() });
+    await created(volume, "good", 4096);
+    const failure = await new Promise((resolve) => volume.sync("bad", resolve));
+    expect(failure).toBeInstanceOf(Error);
+    expect(await new Promise((resolve) => volume.sync("good", resolve))).toBe(failure);
+    await volume.close();
+  });
+});
 
 describe("FileVolume", () => {
   test("creates a zero-filled file that appears only when it is complete", async () => {

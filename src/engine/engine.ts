@@ -7,6 +7,7 @@ import type { FlushMark } from "../raft/raft.ts";
 import type { GroupId, Message, NodeFacts, ReplicaId } from "../raft/types.ts";
 import type { LogRecord, WriteAheadLog } from "../wal/records.ts";
 import type { CacheHost } from "./cache/cache-host.ts";
+import { CommitNotices } from "./commit-notices.ts";
 import { FeatureLevels } from "./consensus/feature-levels.ts";
 import type { AnyGroup } from "./consensus/group-host.ts";
 import type { GroupServices } from "./consensus/group-services.ts";
@@ -117,6 +118,7 @@ export class Engine implements PeerEvents, GroupServices {
   private inbox: { readonly peer: ReplicaId; readonly message: PeerMessage }[] = [];
   private readonly frames = new Map<ReplicaId, ByteWriter>();
   private readonly chunks = new ChunkQueue();
+  private readonly notices = new CommitNotices();
   private waiting: Flush = emptyFlush();
   private flushing: Flush | undefined;
   private durable: Flush[] = [];
@@ -217,6 +219,7 @@ export class Engine implements PeerEvents, GroupServices {
     const writer = this.frames.get(peer);
     if (writer === undefined) return;
     writePeerMessage(writer, message);
+    this.notices.queued(peer, message);
     if (writer.length >= FRAME_BYTES) this.sendFrame(peer, writer);
   }
 
@@ -281,6 +284,7 @@ export class Engine implements PeerEvents, GroupServices {
     const { flushedEntries, appliedEntries } = statistics;
     const startMs = this.nowMs();
     turns.begin(startMs);
+    this.notices.beginTurn(startMs, this.tickDue);
     this.inTurn = true;
     const componentsOnly = this.due.components && !this.due.all;
     this.due.components = this.due.all = false;
@@ -408,6 +412,7 @@ export class Engine implements PeerEvents, GroupServices {
   }
 
   private stepGroup(peer: ReplicaId, message: GroupMessage): void {
+    this.notices.received(peer, message);
     const group = groupOf(message) ?? CONTROL_GROUP;
     const isHeard = message.type !== "raft" || this.groups.get(group)?.enterGeneration(message.message.term) === true;
     if (isHeard) this.groups.get(group)?.receive(peer, message);
@@ -535,6 +540,7 @@ export class Engine implements PeerEvents, GroupServices {
       if (record.type === "entries") this.statistics.flushedEntries += record.entries.length;
     }
     this.disk.handedOver();
+    this.notices.flushed();
     this.ports.log.flush(flush.records, (error) => {
       if (error !== undefined) {
         this.fail(error);
@@ -592,7 +598,9 @@ export class Engine implements PeerEvents, GroupServices {
   }
 
   private sendFrames(): void {
-    for (const [peer, writer] of this.frames) if (writer.length > 0) this.sendFrame(peer, writer);
+    for (const [peer, writer] of this.frames) {
+      if (writer.length > 0 && this.notices.takeUrgency(peer)) this.sendFrame(peer, writer);
+    }
   }
 
   private sendFrame(peer: ReplicaId, writer: ByteWriter): void {

@@ -31,24 +31,47 @@ export interface WorkerAnswer {
 /** Lowers this thread's priority below the main loop's. Only Linux has per-thread niceness. */
 const NICE = 10;
 
+/** A long build rests after each stretch of work, since niceness does not help against a neighbour on the same core. */
+const WORK_MS = 12;
+const REST_MS = 4;
+
+/**
+ * The lock table of the last build, so that the next one only applies the new entries. It goes with the idle worker. A
+ * shard needs none: its checkpoints share their pages.
+ */
+let kept: { readonly of: string; readonly machine: ReturnType<typeof machineOf> } | undefined;
+
+function identityOf(group: number, snapshot: Snapshot | undefined): string {
+  return `${group} ${snapshot?.index} ${snapshot?.term} ${snapshot?.digest}`;
+}
+
 self.onmessage = ({ data }: MessageEvent<WorkerOrder>): void => {
   if (process.platform === "linux") setPriority(0, NICE);
-  const { order, kind, logDirectory, snapshotDirectory } = data;
-  const machine = machineOf(kind, snapshotDirectory);
+  const { kind, logDirectory, snapshotDirectory } = data;
+  const { group, base, captured } = data.order;
+  const loaded = captured === undefined && kept?.of === identityOf(group, base) ? kept.machine : undefined;
+  if (kind === "control") kept = undefined;
+  const order = loaded === undefined ? data.order : { ...data.order, base: undefined };
+  const machine = loaded ?? machineOf(kind, snapshotDirectory);
   const files = new SnapshotDirectory(snapshotDirectory);
   const checkpoints = openCheckpoints(new SqliteCheckpoints(snapshotDirectory));
   const reads = new FileReads(logDirectory);
   const entries = new ExcerptReader(reads, order.excerpt, (name) => `${logDirectory}/${name}`);
   const build = new SnapshotBuild(order, { machine, files, checkpoints, entries }, (failure, snapshot) => {
     reads.close();
-    machine.close?.();
+    if (kind === "control" && snapshot !== undefined) kept = { of: identityOf(group, snapshot), machine };
+    else machine.close?.();
     checkpoints.close();
     const answer: WorkerAnswer = { failure, snapshot };
     void files.close().then(() => {
       self.postMessage(answer);
-      // Free the state now, since the worker may be idle for a while.
+      // Free the garbage now, since the worker may be idle for a while.
       Bun.gc(true);
     });
   });
-  while (build.step());
+  for (let restAtMs = performance.now() + WORK_MS; build.step();) {
+    if (performance.now() < restAtMs) continue;
+    Bun.sleepSync(REST_MS);
+    restAtMs = performance.now() + WORK_MS;
+  }
 };

@@ -11,7 +11,7 @@ import { takePart } from "./restore-newest.ts";
 import type { SnapshotFailure, SnapshotMade, SnapshotOrder } from "./snapshot-maker.ts";
 
 export interface BuildParts extends SnapshotPlaces {
-  /** An empty instance of the state machine that the loop runs. */
+  /** A second instance of the loop's state machine. Without a base, it must be at the entry before the excerpt. */
   readonly machine: StateMachine<unknown>;
   readonly files: SnapshotFiles;
   /** Reads the order's log excerpt. */

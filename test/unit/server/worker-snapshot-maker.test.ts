@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import { mkdirSync } from "node:fs";
+import { mkdirSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import type { SnapshotFailure, SnapshotOrder } from "../../../src/engine/snapshots/snapshot-maker.ts";
 import { FileVolume } from "../../../src/io/file-volume.ts";
@@ -114,6 +114,19 @@ describe("the snapshot worker", () => {
       base = snapshot;
     }
     expect(new SnapshotStore(place.files).newest(0)).toEqual(base);
+    await maker.close();
+  });
+
+  test("continues from its last lock table, and loads the file for any other base", async () => {
+    await using place = new Place();
+    const log = await place.openLog();
+    const maker = place.maker();
+    const { snapshot: first } = await made(maker, orderFor(log, 100));
+    for (const name of place.files.list()) rmSync(join(place.snapshotDirectory, name));
+    const { snapshot: second } = await made(maker, orderFor(log, 200, first));
+    expect(second?.index).toBe(200);
+    expect((await made(maker, orderFor(log, 300, first))).snapshot).toBeUndefined();
+    expect((await made(maker, orderFor(log, 300, second))).snapshot?.index).toBe(300);
     await maker.close();
   });
 

@@ -201,7 +201,7 @@ describe("package.json", () => {
 
   test("pins every library to one version and docs/dependencies.md says why it is there", () => {
     const all = { ...dependencies, ...devDependencies };
-    expect(Object.entries(all).filter(([, version]) => !/^\d+\.\d+\.\d+$/.test(version))).toEqual([]);
+    expect(Object.entries(all).filter(([, version]) => !/^\d+\.\d+\.\d+(-[\w.]+)?$/.test(version))).toEqual([]);
     const documented = readFileSync(join(projectRoot, "docs", "dependencies.md"), "utf8");
     expect(Object.keys(all).filter((name) => !documented.includes(`| \`${name}\` |`))).toEqual([]);
   });

@@ -38,14 +38,16 @@ services:
   node4:
     extends: *node
     profiles: [five]
-    environment: { <<: *joiner, MUFAKAT_PEERS: "node4=node4:9001", MUFAKAT_ID: node4, MUFAKAT_TLS: /run/secrets/node4.tls.pem }
+    environment:
+      { <<: *joiner, MUFAKAT_PEERS: "node4=node4:9001", MUFAKAT_ID: node4, MUFAKAT_TLS: /run/secrets/node4.tls.pem }
     ports: ["127.0.0.1:${PORT4:-8004}:8001"]
     volumes: ["node4:/var/lib/mufakat"]
     secrets: [access.json, node4.tls.pem]
   node5:
     extends: *node
     profiles: [five]
-    environment: { <<: *joiner, MUFAKAT_PEERS: "node5=node5:9001", MUFAKAT_ID: node5, MUFAKAT_TLS: /run/secrets/node5.tls.pem }
+    environment:
+      { <<: *joiner, MUFAKAT_PEERS: "node5=node5:9001", MUFAKAT_ID: node5, MUFAKAT_TLS: /run/secrets/node5.tls.pem }
     ports: ["127.0.0.1:${PORT5:-8005}:8001"]
     volumes: ["node5:/var/lib/mufakat"]
     secrets: [access.json, node5.tls.pem]

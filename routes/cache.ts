@@ -25,8 +25,8 @@ export function cacheRoutes(api: Hono<HttpEnv>, tools: EndpointTools, cache: Cac
   const options = { segment, headers: readHeaders, otherReply };
   const errors = [...readEntry.errors, "version_mismatch"] as const;
   tools.served.push({ method: "GET", pattern, operation: { ...readEntry, input: EntryQuery, errors }, options });
-  api.get(pattern, ...read);
-  api.get("/cache/", ...read);
+  api.get(pattern, read);
+  api.get("/cache/", read);
   const headers = writeHeaders;
   const body = { member: "data" };
   const conditional = { ...tools, run: runUnderConditions(tools.run) };

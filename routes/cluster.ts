@@ -46,7 +46,7 @@ export function backupRoutes(
 ): void {
   const pattern = "/cluster/backup";
   // Hono serves HEAD through GET and drops the body, which would leave a backup open with no reader.
-  const handlers = endpoint(tools, BackupQuery, "GET", pattern, { withoutHead: true }, async (c, { group }) => {
+  const handler = endpoint(tools, BackupQuery, "GET", pattern, { withoutHead: true }, async (c, { group }) => {
     c.env?.timeout?.(c.req.raw, SILENCE_SECONDS);
     const headers = { "Content-Type": "application/octet-stream", "Cache-Control": "no-store" };
     const requester = c.get("requester");
@@ -61,12 +61,12 @@ export function backupRoutes(
     });
     return c.body(stream.pipeThrough(whileAllowed), 200, headers);
   });
-  api.get(pattern, ...handlers);
+  api.get(pattern, handler);
 }
 
 export function metricsRoutes(api: Hono<HttpEnv>, tools: EndpointTools, metrics: Metrics): void {
   const pattern = "/metrics";
-  const handlers = endpoint(tools, MetricsQuery, "GET", pattern, {}, async (c, { format }) => {
+  const handler = endpoint(tools, MetricsQuery, "GET", pattern, {}, async (c, { format }) => {
     c.header("Cache-Control", "no-store");
     const chosen = format ?? wanted(c.req.header("accept"));
     const rights = c.get("requester")?.rights;
@@ -78,7 +78,7 @@ export function metricsRoutes(api: Hono<HttpEnv>, tools: EndpointTools, metrics:
     const text = await metrics.text(chosen, (queue) => rights?.allows("queues", queue) ?? true);
     return c.body(text, 200, { "Content-Type": contentTypes[chosen] });
   });
-  api.get(pattern, ...handlers);
+  api.get(pattern, handler);
 }
 
 const OPENMETRICS = "application/openmetrics-text";

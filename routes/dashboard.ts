@@ -22,7 +22,7 @@ export function dashboardRoutes(
   tools: EndpointTools,
   dashboard: NonNullable<ApplicationOptions["dashboard"]>,
 ): void {
-  const handlers = endpoint(tools, z.object({}), "GET", "/ui", {}, async (c) => {
+  const handler = endpoint(tools, z.object({}), "GET", "/ui", {}, async (c) => {
     const { html, gzipped, policy } = await dashboard.page();
     const members = dashboard.addresses().filter((address) => POLICY_HOST.test(address));
     const sockets = members.flatMap((address) => [`ws://${address}/connect`, `wss://${address}/connect`]);
@@ -37,6 +37,6 @@ export function dashboardRoutes(
     };
     return new Response(isGzip ? gzipped : html, { headers });
   });
-  api.get("/ui", ...handlers);
-  api.get("/ui/", ...handlers);
+  api.get("/ui", handler);
+  api.get("/ui/", handler);
 }

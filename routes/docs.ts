@@ -30,12 +30,12 @@ export function docsRoutes(api: Hono<HttpEnv>, tools: EndpointTools, assets: App
     described ??= new Blob([JSON.stringify(openApi(tools.served))]);
     return new Response(described, { headers: { "Content-Type": "application/json" } });
   });
-  api.get("/openapi.json", ...document);
+  api.get("/openapi.json", document);
   if (assets === undefined) return;
   const page = endpoint(tools, Nothing, "GET", "/docs", {}, async (c) =>
     c.html(PAGE, 200, { "Content-Security-Policy": POLICY }),
   );
-  api.get("/docs", ...page);
+  api.get("/docs", page);
   const asset = endpoint(tools, Nothing, "GET", "/docs/:file", {}, async (c) => {
     const name = c.req.path.slice(c.req.path.lastIndexOf("/") + 1);
     if (name === "start.js") return c.body(START, 200, { "Content-Type": "text/javascript" });
@@ -44,5 +44,5 @@ export function docsRoutes(api: Hono<HttpEnv>, tools: EndpointTools, assets: App
     if (!loaded.has(name)) loaded.set(name, new Blob([await found.arrayBuffer()]));
     return new Response(loaded.get(name), { headers: { "Content-Type": found.type, "Cache-Control": "max-age=3600" } });
   });
-  api.get("/docs/:file", ...asset);
+  api.get("/docs/:file", asset);
 }

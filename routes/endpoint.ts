@@ -1,5 +1,5 @@
 import { zValidator } from "@hono/zod-validator";
-import type { Context, Env, Handler, Hono, MiddlewareHandler } from "hono";
+import type { Context, Env, Hono, MiddlewareHandler } from "hono";
 import type { z } from "zod";
 import { ApiError, limitAdvice } from "../src/api/errors.ts";
 import { asInFirstRelease, isOfFirstRelease } from "../src/api/first-release.ts";
@@ -20,6 +20,7 @@ import { bearerToken, type Guard } from "./guard.ts";
 import {
   add,
   hasBody,
+  invalidInput,
   type KeptJson,
   parseInput,
   type RawInput,
@@ -30,6 +31,7 @@ import {
   readTail,
   refuseInQuery,
   shownPattern,
+  validated,
 } from "./input.ts";
 
 /** What the HTTP server passes with each request. Serverless platforms pass none of it. */
@@ -127,7 +129,9 @@ export function serve<O extends Operation>(
   const { waitMs } = options;
   // Built once per route: `c.json` would build these headers again for every reply.
   const init = { headers: new Headers({ ...JSON_TYPE, ...(method === "GET" && NO_STORE) }) };
-  const respond: Respond<OperationInput<O>> = async (c, input) => {
+  const respond: Respond<RawInput> = async (c, fields) => {
+    // Operations skip the validator middleware, which would decode the path again for each request.
+    const input = validated<O["input"]>(operation.input, fields);
     if (operation.insteadOfKey !== undefined) refuseKey(c.req.raw, operation.insteadOfKey);
     const wait = waitMs?.(input) ?? 0;
     if (wait > 0) c.env?.timeout?.(c.req.raw, Math.ceil(wait / 1000) + SLACK_SECONDS);
@@ -135,17 +139,17 @@ export function serve<O extends Operation>(
     const output = isOfFirstRelease(c.req.raw.headers) ? asInFirstRelease(operation.name, reply) : reply;
     return new Response(options.keepsJson === true ? printJson(output) : JSON.stringify(output), init);
   };
-  const handlers = chain<O["input"]>(tools, operation.name, operation.input, method, pattern, options, respond);
-  api.on(method, pattern, ...handlers);
+  const handler = admitted(tools, operation.name, method, pattern, options, respond);
+  api.on(method, pattern, handler);
   // Report an empty name as an invalid name rather than an unknown path.
-  if (/\/:\w+$/.test(pattern)) api.on(method, pattern.slice(0, pattern.lastIndexOf("/") + 1), ...handlers);
+  if (/\/:\w+$/.test(pattern)) api.on(method, pattern.slice(0, pattern.lastIndexOf("/") + 1), handler);
 }
 
 type Respond<Input> = (c: Context<HttpEnv>, input: Input) => Promise<Response>;
 
-type Chain<Input> = [MiddlewareHandler<HttpEnv>, Handler<HttpEnv, string, { out: { param: Input } }>];
+type RouteHandler = (c: Context<HttpEnv>) => Promise<Response>;
 
-/** The chain of a route that builds its own response. The access policy applies to it as to an operation. */
+/** The handler of a route that builds its own response. The access policy applies to it as to an operation. */
 export function endpoint<Schema extends z.ZodType>(
   tools: EndpointTools,
   schema: Schema,
@@ -153,25 +157,30 @@ export function endpoint<Schema extends z.ZodType>(
   pattern: string,
   options: RouteOptions,
   respond: Respond<z.output<Schema>>,
-): Chain<z.output<Schema>> {
+): RouteHandler {
   const { access } = tools;
   const name = routeName(method, pattern);
-  if (access === undefined) return chain(tools, name, schema, method, pattern, options, respond);
-  return chain(tools, name, schema, method, pattern, options, (c, input) =>
-    access.serve(name, c.get("requester"), input as Fields, () => respond(c, input)),
-  );
+  return admitted(tools, name, method, pattern, options, async (c, fields) => {
+    // Each of Hono's targets reads one source. `validationFunction` lets one schema check the merged input instead.
+    const validate: MiddlewareHandler<HttpEnv> = zValidator("param", schema as z.ZodType, rejectInvalid, {
+      validationFunction: () => parseInput(schema, fields),
+    });
+    await validate(c, async () => {});
+    const input = (c as Context<HttpEnv, string, { out: { param: z.output<Schema> } }>).req.valid("param");
+    if (access === undefined) return respond(c, input);
+    return access.serve(name, c.get("requester"), input as Fields, () => respond(c, input));
+  });
 }
 
-/** The Hono chain of one route: a middleware that admits, validates and counts the request, then the handler. */
-function chain<Schema extends z.ZodType>(
+/** Admits, reads and counts the requests of one route. It is a single handler, so Hono composes no middleware. */
+function admitted(
   tools: EndpointTools,
   name: string,
-  schema: Schema,
   method: string,
   pattern: string,
   options: RouteOptions,
-  respond: Respond<z.output<Schema>>,
-): Chain<z.output<Schema>> {
+  respond: Respond<RawInput>,
+): RouteHandler {
   const { guard, access, statistics, withoutHead } = tools;
   const route = statistics.route(method, shownPattern(pattern), name);
   // A client without a token must not make the node wait for a body.
@@ -183,7 +192,8 @@ function chain<Schema extends z.ZodType>(
   const refusesHead = options.withoutHead === true;
   const needsHost = options.withoutHost !== true;
   if (refusesHead) withoutHead.add(pattern);
-  const admit: MiddlewareHandler<HttpEnv> = async (c, next) => {
+  const answer = isPublic && name !== "node.upgrade" ? withSocketLimit(tools, respond) : respond;
+  const admit: RouteHandler = async (c) => {
     const startMs = performance.now();
     const request = c.req.raw;
     let share: TokenShare | undefined;
@@ -207,14 +217,10 @@ function chain<Schema extends z.ZodType>(
       else if (takesBody && hasBody(request) && !(ignoresBodyWithTail && tail !== undefined && tail in input)) {
         await readBody(input, request, options.body, options.textBody);
       }
-      // Each of Hono's targets reads one source, and its "json" needs a content type and rounds large integers. The
-      // library's `validationFunction` option lets one schema check the merged input instead.
-      const validate: MiddlewareHandler<HttpEnv> = zValidator("param", schema as z.ZodType, rejectInvalid, {
-        validationFunction: () => parseInput(schema, input),
-      });
-      await validate(c, next);
-      if (request.method === "HEAD") await withContentLength(c.res);
-      route.observe(countedStatus(c.res.status, request), performance.now() - startMs);
+      const response = await answer(c, input);
+      if (!takesBody && request.method === "HEAD") await withContentLength(response);
+      route.observe(response.status, performance.now() - startMs);
+      return response;
     } catch (error) {
       const status = error instanceof ApiError ? error.status : 500;
       route.observe(countedStatus(status, request), performance.now() - startMs);
@@ -224,8 +230,7 @@ function chain<Schema extends z.ZodType>(
       share?.end();
     }
   };
-  const answer = isPublic && name !== "node.upgrade" ? withSocketLimit(tools, respond) : respond;
-  return [withSpan(tools, route, admit), (c) => answer(c, c.req.valid("param"))];
+  return withSpan(tools, route, admit);
 }
 
 /** The fields of the path, the query and the headers. */
@@ -262,28 +267,20 @@ export function closeIfSurplus(
   return response;
 }
 
-/** Wraps a route's middleware in the request's span. A node without a tracer gets the middleware itself. */
-function withSpan(
-  { tracer }: EndpointTools,
-  route: RouteStatistics,
-  admit: MiddlewareHandler<HttpEnv>,
-): MiddlewareHandler<HttpEnv> {
+/** Wraps a route's handler in the request's span. A node without a tracer gets the handler itself. */
+function withSpan({ tracer }: EndpointTools, route: RouteStatistics, admit: RouteHandler): RouteHandler {
   if (tracer === undefined || !hasSpans(route.operation)) return admit;
   const attributes = { "mufakat.transport": "http", "http.request.method": route.method, "http.route": route.pattern };
-  return async (c, next) => {
+  return async (c) => {
     const trace = tracer.start(route.operation, c.req.header("traceparent"), attributes);
     c.set("traceId", trace.traceId);
-    const failed = (error: unknown): void => {
+    try {
+      const response = await trace.run(() => admit(c));
+      trace.end(response.status, undefined);
+      return response;
+    } catch (error) {
       const { status, code } = error instanceof ApiError ? error : new ApiError("internal");
       trace.end(countedStatus(status, c.req.raw), code);
-    };
-    try {
-      await trace.run(() => admit(c, next));
-      // Hono catches the handler's errors, but not those of the middleware.
-      if (c.error === undefined) trace.end(c.res.status, undefined);
-      else failed(c.error);
-    } catch (error) {
-      failed(error);
       throw error;
     }
   };
@@ -375,20 +372,6 @@ function contextOf(c: Context<HttpEnv>, { access, statistics }: EndpointTools, m
   const requester = access && c.get("requester");
   if (mayWait && requester?.rights !== undefined) return new CancellableContext(c.req.raw, statistics, requester);
   return new HttpContext(c.req.raw, statistics, requester);
-}
-
-/** Turns validation issues into one error that names the first ten invalid fields. */
-export function invalidInput(issues: readonly z.core.$ZodIssue[]): ApiError {
-  const fields = issues.flatMap((issue) =>
-    issue.code === "unrecognized_keys"
-      ? issue.keys.map((key) => ({ field: [...issue.path, key.slice(0, 64)].join("."), message: "unknown field" }))
-      : [{ field: issue.path.join("."), message: issue.message }],
-  );
-  const shown = fields.slice(0, 10);
-  return new ApiError("bad_request", {
-    message: shown.map(({ field, message }) => `${field}: ${message}`).join("; "),
-    details: { fields: shown },
-  });
 }
 
 /** An election takes about one second. */

@@ -1,4 +1,5 @@
 import type { Operation } from "../../src/api/operation.ts";
+import { type CancelSignal, Interrupt } from "../../src/kernel/interrupt.ts";
 import type { HttpStatistics, RouteStatistics } from "../../src/server/http-statistics.ts";
 import type { RunContext } from "../../src/server/operations/handler.ts";
 import { type RouteOptions, UNRESERVED_REQUESTS } from "../endpoint.ts";
@@ -21,7 +22,7 @@ export class Call implements RunContext {
   body: unknown;
   isCancelled = false;
   private revoke: (() => void) | undefined;
-  private controller: AbortController | undefined;
+  private interrupt: Interrupt | undefined;
 
   /** @param isCrowded only the connection's reserved capacity is left */
   constructor(
@@ -42,8 +43,8 @@ export class Call implements RunContext {
   }
 
   /** Created lazily, since many operations never read it. */
-  get signal(): AbortSignal {
-    return (this.controller ??= new AbortController()).signal;
+  get signal(): CancelSignal {
+    return (this.interrupt ??= new Interrupt());
   }
 
   get onWaiting(): () => void {
@@ -57,7 +58,7 @@ export class Call implements RunContext {
   /** Ends a wait. Other operations finish and reply as usual. */
   cancel(): void {
     this.isCancelled = true;
-    (this.controller ??= new AbortController()).abort();
+    (this.interrupt ??= new Interrupt()).abort();
   }
 
   /** Ends a call whose reply will never be written, and takes back what it was granted (rule L7). */

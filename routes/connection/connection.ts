@@ -11,9 +11,9 @@ import type { ClientSocket, SocketHandler } from "../../src/server/application.t
 import type { ClientLimit } from "../../src/server/http-statistics.ts";
 import { hasSpans, parseTraceparent } from "../../src/server/tracing/trace.ts";
 import { CLIENT_CLOSED_REQUEST, type EndpointTools, suggestsRetry } from "../endpoint.ts";
-import { badField, isObject } from "../input.ts";
+import { badField, isObject, validated } from "../input.ts";
 import { Call, type OfferedOperation } from "./call.ts";
-import { ProtocolError, readHello, RequestFrame, validated } from "./frames.ts";
+import { ProtocolError, readHello, RequestFrame } from "./frames.ts";
 import { Outbox } from "./outbox.ts";
 
 /** What the connections of a node share. */

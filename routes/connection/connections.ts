@@ -20,7 +20,7 @@ const ANNOUNCE_MS = 250;
 /** Serves the upgrade. Like every route, it checks `Host` and `Origin` first (rule Q4). */
 export function connectionRoutes(api: Hono<HttpEnv>, tools: EndpointTools, connections: Connections): void {
   const pattern = "/connect";
-  const handlers = endpoint(tools, z.strictObject({}), "GET", pattern, { withoutHead: true }, async (c) => {
+  const handler = endpoint(tools, z.strictObject({}), "GET", pattern, { withoutHead: true }, async (c) => {
     if (tools.statistics.connections >= limits.maxConnections) {
       const message = `This node already has ${limits.maxConnections} connections: use one client per process.`;
       throw new ApiError("limit", { message, details: { limit: "maxConnections" } });
@@ -31,7 +31,7 @@ export function connectionRoutes(api: Hono<HttpEnv>, tools: EndpointTools, conne
     }
     throw new ApiError("bad_request", { message: `This path needs a WebSocket with the subprotocol ${SUBPROTOCOL}.` });
   });
-  api.get(pattern, ...handlers);
+  api.get(pattern, handler);
 }
 
 /** The WebSocket connections of a node: the operations that they offer, and the announcements that they all get. */

@@ -7,17 +7,8 @@ import { utf8Length } from "../../src/kernel/utf8.ts";
 import type { ClientLimit } from "../../src/server/http-statistics.ts";
 import { TextError } from "../../src/text/decode.ts";
 import { checkBounds } from "../../src/text/json.ts";
-import { invalidInput, type RouteOptions } from "../endpoint.ts";
-import {
-  badField,
-  checkedContent,
-  isObject,
-  keep,
-  type KeptJson,
-  parseInput,
-  type RawInput,
-  tooLarge,
-} from "../input.ts";
+import type { RouteOptions } from "../endpoint.ts";
+import { badField, checkedContent, isObject, keep, type KeptJson, type RawInput, tooLarge } from "../input.ts";
 
 /** The client broke the protocol in a way that no reply can report. The connection closes. */
 export class ProtocolError extends Error {
@@ -87,13 +78,6 @@ export class RequestFrame {
     if (source !== undefined) keepUserJson(input, source, body);
     return input;
   }
-}
-
-/** @throws {ApiError} naming the invalid fields */
-export function validated<Schema extends z.ZodType>(schema: Schema, input: unknown): z.output<Schema> {
-  const result = parseInput(schema, input);
-  if (result.success) return result.data;
-  throw invalidInput(result.error.issues);
 }
 
 function parseFrame(text: string): unknown {

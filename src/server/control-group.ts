@@ -1,3 +1,4 @@
+import type { CancelSignal } from "../kernel/interrupt.ts";
 import { ApiError } from "../api/errors.ts";
 import type { MembershipChange, MembershipEnd } from "../engine/consensus/membership-change.ts";
 import type { TransferEnd } from "../engine/consensus/transfers.ts";
@@ -28,7 +29,7 @@ export class GroupError extends Error {
 export interface SubmitOptions {
   readonly idempotencyKey?: string | undefined;
   /** Aborts when the client disconnects. A log entry then cancels the waiter (rule L7). */
-  readonly signal?: AbortSignal | undefined;
+  readonly signal?: CancelSignal | undefined;
   /** Receives a function that takes the grant back, for a transport that then cannot deliver it (rule L7). */
   readonly onGranted?: ((revoke: () => void) => void) | undefined;
   /** Only reserved capacity is left (rule R9), so an acquire is rejected unless it is a renewal. */
@@ -43,7 +44,7 @@ export interface ObserveOptions {
   /** How long to wait for a change, in ms on this node's clock. */
   readonly waitMs: number;
   /** Aborts when the client disconnects. */
-  readonly signal?: AbortSignal | undefined;
+  readonly signal?: CancelSignal | undefined;
 }
 
 /**

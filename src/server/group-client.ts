@@ -2,6 +2,7 @@ import { ApiError } from "../api/errors.ts";
 import type { GroupHost } from "../engine/consensus/group-host.ts";
 import type { OperationOptions, Settle } from "../engine/consensus/ingress.ts";
 import type { Engine } from "../engine/engine.ts";
+import type { CancelSignal } from "../kernel/interrupt.ts";
 import { limits } from "../kernel/limits.ts";
 import type { GroupId } from "../raft/types.ts";
 import { GroupError, type SubmitOptions } from "./control-group.ts";
@@ -156,7 +157,7 @@ export class GroupClient<Command, Result> {
     return this.host.stopped === undefined ? undefined : this.options.stoppedError();
   }
 
-  private refusal(signal: AbortSignal | undefined, reserved: boolean): GroupError | ApiError | undefined {
+  private refusal(signal: CancelSignal | undefined, reserved: boolean): GroupError | ApiError | undefined {
     if (this.closed) return new GroupError("no_leader");
     if (this.host.stopped !== undefined) return this.stoppedError();
     if (signal?.aborted === true) return new GroupError("aborted");

@@ -267,7 +267,7 @@ export class HttpQueues implements QueueBackend {
     const numbered = { ...fields, request_id: id && `${id.client}:${id.sequence}:${id.floor}` };
     const response = await fetch(`${url}${target}${query(numbered)}`, {
       method,
-      ...(signal === undefined ? {} : { signal }),
+      ...(signal === undefined ? {} : { signal: signal as AbortSignal }),
       ...(body === undefined ? {} : { body: Buffer.from(printJson(body)) }),
       ...(idempotencyKey === undefined ? {} : { headers: { "idempotency-key": idempotencyKey } }),
     }).catch((error: unknown) => {

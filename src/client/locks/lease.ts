@@ -3,7 +3,7 @@ import type { Caller, CallOptions } from "../caller.ts";
 import { sleep } from "../clock.ts";
 import { inRange, MufakatError } from "../errors.ts";
 import type { Claim, Grant } from "./claims.ts";
-import { Interrupt, waitInQueue } from "./waiting.ts";
+import { Withdrawal, waitInQueue } from "./waiting.ts";
 
 const DEFAULT_TTL_MS = 30_000;
 /** A shorter lease would not survive an election. */
@@ -36,7 +36,7 @@ const holders = new Map<string, Map<Lease, number>>();
  */
 export class Lease {
   /** Ends the wait. */
-  readonly waiting = new Interrupt();
+  readonly waiting = new Withdrawal();
   /** Why the lease ended, unless it was released in time. */
   loss: MufakatError | undefined;
   /** Attempts without a known result. Such an attempt may still reach the cluster. */

@@ -1,30 +1,12 @@
+import { Interrupt } from "../../kernel/interrupt.ts";
 import { limits } from "../api/limits.ts";
 import type { Clock } from "../clock.ts";
 import { abortError, type MufakatError } from "../errors.ts";
 
-/** The part of an `AbortController` that `Caller` uses. Every acquire needs one, so it avoids an `EventTarget`. */
-export class Interrupt {
-  aborted = false;
-  reason: unknown;
-  private listeners: (() => void)[] = [];
-
+/** Every acquire needs a signal, and `Caller` uses no more of one than an {@link Interrupt} has. */
+export class Withdrawal extends Interrupt {
   get signal(): AbortSignal {
     return this as unknown as AbortSignal;
-  }
-
-  abort(reason?: unknown): void {
-    if (this.aborted) return;
-    this.aborted = true;
-    this.reason = reason;
-    for (const listener of this.listeners) listener();
-  }
-
-  addEventListener(_type: "abort", listener: () => void): void {
-    this.listeners.push(listener);
-  }
-
-  removeEventListener(_type: "abort", listener: () => void): void {
-    this.listeners = this.listeners.filter((other) => other !== listener);
   }
 }
 
@@ -51,7 +33,7 @@ export function waitInQueue<Result>(
     const join = (): void => {
       const restMs = Math.max(0, endMs - clock.monotonicMs());
       const isLast = restMs <= limits.maxWaitMs;
-      const request = new Interrupt();
+      const request = new Withdrawal();
       const withdraw = (): void => {
         cleanUps.delete(withdraw);
         stopTimer?.();

@@ -1,3 +1,4 @@
+import type { CancelSignal } from "../../kernel/interrupt.ts";
 import type { DurationHistogram } from "../duration-histogram.ts";
 
 /** A value as the client supplied it. It is opaque to the cache. */
@@ -120,7 +121,7 @@ export interface CacheBackend {
    */
   remember(key: string, made: object, bytes: number): void;
 
-  read(key: string, options?: { readonly signal?: AbortSignal | undefined }): Promise<CacheHit | Absence>;
+  read(key: string, options?: { readonly signal?: CancelSignal | undefined }): Promise<CacheHit | Absence>;
 
   /** Completes once no node serves an older value. Synchronous if this node already owns the line exclusively. */
   write(key: string, value: CachedValue, options?: WriteOptions): Written | Promise<Written>;

@@ -1,3 +1,4 @@
+import type { CancelSignal } from "../../kernel/interrupt.ts";
 import type { LineState as InnerState } from "../../cache/line-table.ts";
 import type { Copy, SeenLine } from "../../cache/line.ts";
 import { sizeOf } from "../../cache/lines.ts";
@@ -85,7 +86,10 @@ export class EngineCache implements CacheBackend {
     this.host.remember(key, made, bytes);
   }
 
-  async read(key: string, { signal }: { readonly signal?: AbortSignal | undefined } = {}): Promise<CacheHit | Absence> {
+  async read(
+    key: string,
+    { signal }: { readonly signal?: CancelSignal | undefined } = {},
+  ): Promise<CacheHit | Absence> {
     const end = await this.ask((done) => this.host.read(key, done), signal);
     if (end?.type === "hit") {
       if (end.by === "local") this.hits++;
@@ -155,7 +159,7 @@ export class EngineCache implements CacheBackend {
   }
 
   /** Returns synchronously if `work` completes at once. Resolves to undefined if the signal aborts first. */
-  private ask(work: (done: (end: CacheEnd) => void) => number, signal: AbortSignal | undefined): Ended {
+  private ask(work: (done: (end: CacheEnd) => void) => number, signal: CancelSignal | undefined): Ended {
     let end: CacheEnd | undefined;
     let later: ((end: CacheEnd | undefined) => void) | undefined;
     const id = work((result) => {

@@ -1,4 +1,5 @@
 import type { SeenLine } from "../../cache/line.ts";
+import type { CancelSignal } from "../../kernel/interrupt.ts";
 import { limits } from "../../kernel/limits.ts";
 import {
   type Absence,
@@ -54,7 +55,7 @@ export class OriginCache implements CacheBackend {
     this.inner.remember(key, made, bytes);
   }
 
-  async read(key: string, options?: { readonly signal?: AbortSignal | undefined }): Promise<CacheHit | Absence> {
+  async read(key: string, options?: { readonly signal?: CancelSignal | undefined }): Promise<CacheHit | Absence> {
     const found = await this.inner.read(key, options);
     if (typeof found === "string") return found;
     const hit = shown(found);

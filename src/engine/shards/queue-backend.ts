@@ -1,3 +1,4 @@
+import type { CancelSignal } from "../../kernel/interrupt.ts";
 import type {
   Delivery,
   DropEnd,
@@ -48,7 +49,7 @@ export class QueueError extends Error {
 
 export interface AskOptions {
   /** Aborts when the client disconnects. */
-  readonly signal?: AbortSignal | undefined;
+  readonly signal?: CancelSignal | undefined;
 }
 
 export interface ChangeOptions extends AskOptions {

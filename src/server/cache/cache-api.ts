@@ -1,3 +1,4 @@
+import type { CancelSignal } from "../../kernel/interrupt.ts";
 import type { Durability } from "../../engine/shards/queue-backend.ts";
 import { ApiError } from "../../api/errors.ts";
 import { type CacheBackend, CacheError, type CacheHit } from "../../engine/cache/cache-backend.ts";
@@ -48,7 +49,7 @@ export class CacheApi {
   }
 
   /** @throws {ApiError} on failure, and on a miss: `absent`, `lost` or `unreachable` */
-  async read(key: string, signal: AbortSignal | undefined): Promise<CacheHit> {
+  async read(key: string, signal: CancelSignal | undefined): Promise<CacheHit> {
     const found = await this.explained(this.backend.read(key, { signal }));
     if (typeof found === "string") throw new ApiError(found, { details: { key } });
     return found;

@@ -1,3 +1,4 @@
+import type { CancelSignal } from "../../kernel/interrupt.ts";
 import { ApiError } from "../../api/errors.ts";
 import {
   type CachedValue,
@@ -17,7 +18,7 @@ export interface FillRequest {
   readonly newToken: () => string;
   readonly leaseMs: number;
   readonly waitMs: number;
-  readonly signal?: AbortSignal | undefined;
+  readonly signal?: CancelSignal | undefined;
 }
 
 export type FillStart =
@@ -114,7 +115,7 @@ export class Fills {
   }
 
   /** Resolves when the fill may have ended, the time is up or the signal aborts. */
-  private ended(key: string, token: string, waitMs: number, signal: AbortSignal | undefined): Promise<void> {
+  private ended(key: string, token: string, waitMs: number, signal: CancelSignal | undefined): Promise<void> {
     return new Promise((resolve) => {
       const waiters = this.waiters.get(token) ?? new Set();
       const wake = (): void => {

@@ -9,7 +9,11 @@ export async function bundlePage(): Promise<{ script: string; style: string }> {
 async function bundle(entry: string): Promise<string> {
   const command = [process.execPath, "build", "--production", "--target=browser", `src/ui/${entry}`];
   const child = Bun.spawn(command, { cwd: join(import.meta.dir, "../../.."), stdout: "pipe", stderr: "pipe" });
-  const [text, errors, code] = await Promise.all([new Response(child.stdout).text(), new Response(child.stderr).text(), child.exited]);
+  const [text, errors, code] = await Promise.all([
+    new Response(child.stdout).text(),
+    new Response(child.stderr).text(),
+    child.exited,
+  ]);
   if (code !== 0) throw new Error(`The dashboard cannot be bundled: ${errors}`);
   return text;
 }

@@ -9,6 +9,7 @@ import { JsonText } from "../../api/json-text.ts";
 import type { OperationOutput } from "../../api/operation.ts";
 import type { CachedValue, CacheHit, Precondition, WriteOptions, Written } from "../../engine/cache/cache-backend.ts";
 import type { DurationHistogram } from "../../engine/duration-histogram.ts";
+import type { CancelSignal } from "../../kernel/interrupt.ts";
 import { limits } from "../../kernel/limits.ts";
 import type { CacheApi } from "../cache/cache-api.ts";
 import type { HandlerTools, Register } from "./handler.ts";
@@ -115,7 +116,7 @@ class Batch {
 
   constructor(
     private readonly cache: CacheApi,
-    private readonly signal: AbortSignal | undefined,
+    private readonly signal: CancelSignal | undefined,
   ) {}
 
   run(step: CacheStep): Promise<StepResult> {

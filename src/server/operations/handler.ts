@@ -1,4 +1,5 @@
 import type { z } from "zod";
+import type { CancelSignal } from "../../kernel/interrupt.ts";
 import type { Operation } from "../../api/operation.ts";
 import type { QueueBackend } from "../../engine/shards/queue-backend.ts";
 import type { Requester } from "../access/gate.ts";
@@ -13,7 +14,7 @@ import type { LedgerService } from "../ledger/ledger-service.ts";
 export interface RunContext {
   readonly idempotencyKey?: string | undefined;
   /** Aborts when the client disconnects. */
-  readonly signal?: AbortSignal | undefined;
+  readonly signal?: CancelSignal | undefined;
   /** Aborts `signal`. A request that has a token and may wait must have it. */
   cancel?(): void;
   /** Undefined if the node does not check tokens. */

@@ -42,17 +42,10 @@ function singleLockOperations(register: Register, tools: HandlerTools): void {
   const { group } = tools;
 
   register(acquireLock, async (input, context) => {
-    const result = await group.submit(
-      {
-        type: "acquire",
-        lock: input.lock_name,
-        mode: input.lock_type,
-        ...claimOf(input, tools),
-        waitMs: input.timeout,
-        ...(input.value === undefined ? {} : { value: input.value }),
-      },
-      context,
-    );
+    const { lock_name: lock, lock_type: mode, timeout: waitMs, value } = input;
+    const { principal, ttlMs } = claimOf(input, tools);
+    const command = { type: "acquire", lock, mode, principal, ttlMs, waitMs } as const;
+    const result = await group.submit(value === undefined ? command : { ...command, value }, context);
     return grantOutput(expectGrant(result, "granted", context.idempotencyKey), group.leadership());
   });
 

@@ -1,3 +1,4 @@
+import type { CancelSignal } from "../../kernel/interrupt.ts";
 import type { ReceiveRequest } from "../../engine/shards/queue-backend.ts";
 import type { RedisKeys } from "../../io/redis/keys.ts";
 import type { Delivery } from "../../queue/types.ts";
@@ -19,7 +20,7 @@ export class AllReceivers {
   async receive(
     queue: string,
     request: ReceiveRequest,
-    signal: AbortSignal | undefined,
+    signal: CancelSignal | undefined,
     subscribing?: Subscribing,
   ): Promise<readonly Delivery[]> {
     const key = this.keys.one(queue, "state");

@@ -1,3 +1,4 @@
+import type { CancelSignal } from "../../kernel/interrupt.ts";
 import {
   type AskOptions,
   type BrowseRequest,
@@ -82,7 +83,7 @@ export class RedisQueues implements QueueBackend {
         ? await this.parts.receivers.receive(queue, request, signal)
         : (await this.parts.reception.take(queue, { max, visibilityMs, receivers: NO_WAITERS })).deliveries;
     // The cast undoes type narrowing: the signal may have been aborted during the await.
-    if ((signal as AbortSignal | undefined)?.aborted !== true) return deliveries;
+    if ((signal as CancelSignal | undefined)?.aborted !== true) return deliveries;
     await this.giveBack(deliveries.map(({ receipt }) => receipt));
     throw new QueueError("aborted");
   }

@@ -1,4 +1,5 @@
 import { QueueError } from "../../engine/shards/queue-backend.ts";
+import type { CancelSignal } from "../../kernel/interrupt.ts";
 import { limits } from "../../kernel/limits.ts";
 import type { Delivery, SettlementEnd } from "../../queue/types.ts";
 import type { Asked, Taken, WorkerRequest } from "./reception.ts";
@@ -79,7 +80,7 @@ export class WaitingReceivers {
   async receive(
     name: string,
     { max, waitMs, visibilityMs }: { max: number; waitMs: number; visibilityMs: number | undefined },
-    signal: AbortSignal | undefined,
+    signal: CancelSignal | undefined,
     subscribing?: Subscribing,
   ): Promise<readonly Delivery[]> {
     const worker = subscribing && { ...subscribing.worker, acks: [], held: undefined };
@@ -155,7 +156,7 @@ export class WaitingReceivers {
   private async wait(
     request: WaitRequest,
     heard: number,
-    signal: AbortSignal | undefined,
+    signal: CancelSignal | undefined,
   ): Promise<readonly Delivery[]> {
     const { promise, resolve, reject } = Promise.withResolvers<readonly Delivery[]>();
     const waiting = { ...request, end: resolve, fail: reject };

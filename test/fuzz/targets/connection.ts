@@ -1,7 +1,8 @@
 /* The frames that a node reads from a client, and the replies that the client reads. No case opens a socket. */
 import { Hono } from "hono";
 import { operationRoutes } from "../../../routes/app.ts";
-import { ProtocolError, readHello, RequestFrame, validated } from "../../../routes/connection/frames.ts";
+import { ProtocolError, readHello, RequestFrame } from "../../../routes/connection/frames.ts";
+import { validated } from "../../../routes/input.ts";
 import type { ServedOperation } from "../../../routes/endpoint.ts";
 import { RequestOptions } from "../../../src/api/connection.ts";
 import { ApiError } from "../../../src/api/errors.ts";

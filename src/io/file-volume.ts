@@ -32,6 +32,8 @@ const ZEROS = new Uint8Array(256 * 1024);
 const SPARE_BYTES = 32 * 1024 * 1024;
 /** The interval between checks of free space. */
 const SPACE_CHECK_MS = 250;
+/** A sync off the loop counts as hung after this long. */
+const HUNG_SYNC_MS = 500;
 
 export interface FileVolumeOptions {
   /** Whether overwrites need new space. Detected from the file system by default. */
@@ -137,13 +139,29 @@ export class FileVolume implements Volume {
     const { promise, resolve } = Promise.withResolvers<void>();
     this.inFlight.add(promise);
     this.descriptors.busy = descriptor;
+    const timer = setTimeout(() => this.blockOnDisk(descriptor), HUNG_SYNC_MS);
     fdatasync(descriptor, (error) => {
+      clearTimeout(timer);
       this.descriptors.busy = undefined;
       this.inFlight.delete(promise);
       resolve();
       if (this.closed) closeSync(descriptor);
       else finish(error);
     });
+  }
+
+  /**
+   * Makes the loop wait for a hung disk, so that the peers elect another leader. ↯ The leader keeps sending heartbeats
+   * but applies nothing, so it answers no request and proposes no expiry.
+   */
+  private blockOnDisk(descriptor: number): void {
+    if (this.closed) return;
+    try {
+      fdatasyncSync(descriptor);
+    } catch (error) {
+      // The kernel may report the error to only one of the two syncs.
+      this.failure ??= error instanceof Error ? error : new Error(String(error));
+    }
   }
 
   create(name: string, size: number, done: Done): void {

@@ -1,4 +1,5 @@
-import { describe, expect, test } from "bun:test";
+import { describe, expect, spyOn, test } from "bun:test";
+import * as fs from "node:fs";
 import { existsSync, readdirSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { FileReads } from "../../../src/io/file-reads.ts";
@@ -60,6 +61,21 @@ describe("the log's fdatasync", () => {
     volume.sync("a", (error) => results.push(error));
     await volume.close();
     expect(results).toStrictEqual([undefined]);
+  });
+
+  test("blocks the loop once it hangs, and keeps an error that only the loop sees", async () => {
+    using temporary = temporaryDirectory();
+    symlinkSync("/dev/null", join(temporary.path, "bad"));
+    const volume = new FileVolume(temporary.path, { placement: slowPlacement() });
+    using offLoop = spyOn(fs, "fdatasync").mockReturnValue();
+    using onLoop = spyOn(fs, "fdatasyncSync");
+    const results: unknown[] = [];
+    volume.sync("bad", (error) => results.push(error));
+    await eventually(() => onLoop.mock.calls.length > 0, { what: "a sync on the loop" });
+    expect(results).toHaveLength(0);
+    offLoop.mock.calls[0]?.[1](null);
+    expect(results).toEqual([expect.any(Error)]);
+    await volume.close();
   });
 
   test("fails for good after a failure off the loop (rule D9)", async () => {

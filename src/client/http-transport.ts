@@ -110,7 +110,7 @@ function certificateFault(text: string): string | undefined {
 /** Classifies a response that has no output. */
 export function replyFailure(url: string, { status, headers }: Response, bytes: Uint8Array): MufakatError {
   const error = parseObject(bytes)?.error;
-  if (typeof error?.code !== "string") return foreignReply(url, status);
+  if (typeof error?.code !== "string" || typeof error.message !== "string") return foreignReply(url, status);
   return refusalError(url, status, { ...error, retry: headers.has("retry-after") });
 }
 

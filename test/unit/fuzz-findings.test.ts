@@ -2,6 +2,8 @@ import { expect, test } from "bun:test";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { nearest } from "../../src/cli/configuration/nearest.ts";
+import { replyFailure } from "../../src/client/http-transport.ts";
 import { decodeRecord, encodeRecord } from "../../src/io/redis/records.ts";
 import { ByteWriter, DecodeError } from "../../src/kernel/bytes.ts";
 import { readPemFile } from "../../src/server/tls/pem-file.ts";
@@ -57,4 +59,14 @@ test("a certificate with a damaged public key is refused with its place in the f
   } finally {
     rmSync(directory, { recursive: true });
   }
+});
+
+test("an error reply whose message is not text counts as a foreign reply", () => {
+  const body = Buffer.from('{"error":{"code":"no_leader","message":{"toString":1}}}');
+  expect(replyFailure("http://a:1", new Response(null, { status: 503 }), body).code).toBe("bad_reply");
+});
+
+// Comparing the name with each candidate exceeds the test's deadline.
+test("a huge unknown setting gets no suggestion", () => {
+  expect(nearest("a".repeat(1e6), new Array<string>(10_000).fill("election-timeout-ms"))).toBeUndefined();
 });

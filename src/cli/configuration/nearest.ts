@@ -5,8 +5,10 @@ export function nearest(text: string, candidates: readonly string[]): string | u
   let bestDistance = Number.POSITIVE_INFINITY;
   for (const candidate of candidates) {
     const form = plainForm(candidate);
+    const maxDistance = Math.max(1, Math.floor(form.length / 3));
+    if (plain.length - form.length > maxDistance) continue;
     const distance = editDistance(plain, form);
-    if (distance > Math.max(1, Math.floor(form.length / 3)) || distance >= bestDistance) continue;
+    if (distance > maxDistance || distance >= bestDistance) continue;
     best = candidate;
     bestDistance = distance;
   }

@@ -27,7 +27,7 @@ import { versionsCommand } from "./versions/command.ts";
 const USAGE = `npm run bench:load -- compare [--quick] [--parts locks,open-loop,messages,failover,pause,partition,scale] [--disk-ms 0] [--rate N] [--outstanding 64,1] [--warm 3] [--runs 5] [--seconds 2] [--samples 5] [--write] [--json FILE]
 npm run bench:load -- versions --before CHECKOUT [--quick] [--parts inside,cold,http,idle,failover] [--disk-ms 0] [--outstanding 64,256] [--warm 25] [--runs 5] [--seconds 3] [--samples 5] [--queues 10000] [--json FILE]
 npm run bench:load -- queue [--quick] [--outstanding 1,64,256] [--batches 1,10,100] [--bodies 100,10000] [--queues 1] [--stores embedded,redis] [--runs 3] [--seconds 2] [--json FILE]
-npm run bench:load -- cache [--quick] [--runs 5] [--seconds 2] [--samples 1000] [--json FILE]
+npm run bench:load -- cache [--quick] [--sizes 1,3,5] [--runs 5] [--seconds 2] [--samples 1000] [--json FILE]
 npm run bench:load -- ledger [--quick] [--sizes 4,5,7] [--outstanding 1,64,256,1024] [--bodies 128,4096] [--faults crashed,silent] [--runs 3] [--seconds 2] [--samples 5] [--json FILE]
 npm run bench:load -- client [--parts locks,queues] [--warm 30] [--runs 5] [--seconds 10] [--json FILE]
 npm run bench:load -- ui [--runs 5] [--seconds 8] [--json FILE]
@@ -186,6 +186,7 @@ async function runQueue(): Promise<never> {
 
 async function runCache(): Promise<never> {
   const { runs, samples } = values;
+  const sizes = numbers(values.sizes);
   await cacheCommand(
     program,
     { quick: values.quick, json: values.json },
@@ -193,6 +194,7 @@ async function runCache(): Promise<never> {
       ...(runs !== undefined && { rounds: Number(runs) }),
       ...(seconds !== undefined && { seconds }),
       ...(samples !== undefined && { samples: Number(samples) }),
+      ...(sizes !== undefined && { sizes }),
     },
   );
   return process.exit(0);

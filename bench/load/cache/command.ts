@@ -15,6 +15,8 @@ import { Mix, type MixRun } from "./mix.ts";
 import { ask, connect, latencies, localHits } from "./steps.ts";
 
 interface CacheEffort {
+  /** Unmeasured rounds of the mix, for JIT compilation. */
+  readonly warmRounds: number;
   readonly rounds: number;
   readonly seconds: number;
   readonly sizes: readonly number[];
@@ -26,6 +28,7 @@ interface CacheEffort {
 }
 
 const WHOLE: CacheEffort = {
+  warmRounds: 5,
   rounds: 5,
   seconds: 2,
   sizes: [1, 3, 5],
@@ -35,7 +38,16 @@ const WHOLE: CacheEffort = {
   values: 100_000,
 };
 /** A smoke test; its figures are not meaningful. */
-const QUICK: CacheEffort = { rounds: 1, seconds: 0.3, sizes: [1, 3], samples: 20, keys: 200, kills: 1, values: 2_000 };
+const QUICK: CacheEffort = {
+  warmRounds: 1,
+  rounds: 1,
+  seconds: 0.3,
+  sizes: [1, 3],
+  samples: 20,
+  keys: 200,
+  kills: 1,
+  values: 2_000,
+};
 const OUTSTANDING = 64;
 const VALUE_BYTES = 100;
 
@@ -114,17 +126,17 @@ async function measureMix(
   size: number,
   effort: CacheEffort,
 ): Promise<MixRate[]> {
-  const { rounds, seconds, keys } = effort;
+  const { warmRounds, rounds, seconds, keys } = effort;
   const shape = { outstanding: OUTSTANDING, valueBytes: VALUE_BYTES, seconds, keys };
   const mixes = contenders.map(({ row, ports, pids }) => {
     return { row, pids, mix: new Mix({ ports, ...shape }), runs: [] as MixRun[], cpuMicros: [] as number[] };
   });
   for (const { mix } of mixes) await mix.fill();
-  for (let round = 0; round <= rounds; round++) {
+  for (let round = 0; round < warmRounds + rounds; round++) {
     for (const { mix, runs, pids, cpuMicros } of mixes) {
       const before = await cpuSeconds(pids);
       const run = await mix.run(round);
-      if (round === 0) continue;
+      if (round < warmRounds) continue;
       runs.push(run);
       cpuMicros.push((((await cpuSeconds(pids)) - before) * 1e6) / (run.perSecond * seconds));
     }

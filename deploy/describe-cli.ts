@@ -111,7 +111,7 @@ function usage(path: string, { parameters: { positional, flags = {} } }: CliComm
     words.push(optional === true ? `[${placeholder}${fallback}]` : `${placeholder}`);
   }
   for (const [name, flag] of Object.entries(flags)) {
-    if (name === "url") words.push(`[${flagUsage(name, flag)}]`);
+    if (name === "url" || flag === caFlag || flag === tokenFileFlag) words.push(`[${flagUsage(name, flag)}]`);
     else if (flag.optional !== true && !("default" in flag)) words.push(flagUsage(name, flag));
   }
   if (path === "mufakat lock run") words.push("-- COMMAND [ARG…]");

@@ -129,7 +129,7 @@ describe("every command", () => {
     for (const { name, flags } of tree) {
       const shared = name === "up" || name === "serve" ? ["Settings"] : [];
       const text = [`mufakat ${name}`, ...shared].map(sectionOf).join("\n");
-      const documented = text.match(/(?<=^\| `)--[a-z-]+|(?<=\[)--url/gm) ?? [];
+      const documented = text.match(/(?<=^\| `)--[a-z-]+|(?<=\[)--(?:url|ca|token-file)\b/gm) ?? [];
       const expected = flags.filter((flag) => flag !== "--json");
       expect({ name, flags: documented.toSorted() }).toEqual({ name, flags: expected.toSorted() });
       expect(documentation).toContain(`](#mufakat-${name.replaceAll(" ", "-")})`);

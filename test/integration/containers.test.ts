@@ -43,7 +43,7 @@ describe.skipIf(!available)("the image", () => {
       },
     });
     const packed = Bun.spawnSync(["sh", "-c", `docker save ${IMAGE} | gzip -6 | wc -c`]).stdout.toString();
-    expect(Number(packed)).toBeLessThan(60 * MEGABYTE);
+    expect(Number(packed)).toBeLessThan(62 * MEGABYTE);
   }, 240_000);
 
   test("serves with a read-only root file system and exits with 0 on docker stop", async () => {

@@ -12,6 +12,7 @@ function threeNodes(durability: Durability, options: Omit<ClusterOptions, "size"
     name: `three nodes over HTTP with durability ${durability}`,
     open: async () => {
       const cluster = await ProcessCluster.start({ size: 3, ...options });
+      await cluster.featureLevelRaised();
       const urls = cluster.ids.map((id) => cluster.url(id));
       const queues = new HttpQueues(urls, durability);
       queues.close = () => cluster[Symbol.asyncDispose]();

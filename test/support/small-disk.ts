@@ -47,7 +47,12 @@ export class SmallDisk implements Disposable {
   fill(leftMib = 0): void {
     const { bavail, bsize } = statfsSync(this.path);
     const bytes = bavail * bsize - leftMib * MIB;
-    if (bytes > 0) writeFileSync(this.ballast, Buffer.alloc(bytes, 1));
+    try {
+      if (bytes > 0) writeFileSync(this.ballast, Buffer.alloc(bytes, 1));
+    } catch (error) {
+      // A running node may take some of the space first.
+      if ((error as NodeJS.ErrnoException).code !== "ENOSPC") throw error;
+    }
   }
 
   /** Resizes the disk so that `freeMib` are free. */

@@ -1,5 +1,6 @@
 import { describe, expect, test } from "bun:test";
 import type { Engine } from "../../../src/engine/engine.ts";
+import { EngineStatistics } from "../../../src/engine/statistics.ts";
 import type { GroupHost } from "../../../src/engine/consensus/group-host.ts";
 import type { OperationOptions, Settle } from "../../../src/engine/consensus/ingress.ts";
 import type { LockCommand, LockResult } from "../../../src/locks/types.ts";
@@ -32,7 +33,13 @@ class FullNode {
       },
     } as unknown as GroupHost<LockCommand, LockResult>;
     const shards = { remnantsOf: () => undefined };
-    const engine = { nowMs: () => 0, wake: () => {}, group: () => host, shards } as unknown as Engine;
+    const engine = {
+      nowMs: () => 0,
+      wake: () => {},
+      group: () => host,
+      shards,
+      statistics: new EngineStatistics(),
+    } as unknown as Engine;
     Object.defineProperty(engine, "disk", { get: () => ({ state: this.disk }) });
     const { nodeStatus } = new ScriptedControlGroup();
     const status = () => ({ ...nodeStatus, groups: [groupStatus(0)] });

@@ -91,13 +91,15 @@ class CheckedApi {
   }
 }
 
+const UNKNOWN_TOKEN = `mfk_${"0".repeat(12)}_${"0".repeat(64)}`;
+
 /** Tokens with fewer rights than the admin's, and tokens that the node must refuse. */
 async function otherTokens(cluster: ProcessCluster) {
   const create = async (body: object) =>
     success(await cluster.client("node1").call<{ token: string }>("POST", "/tokens", { body })).token;
   const reader = await create({ role: "reader" });
   const restricted = await create({ role: "writer", allow: ["locks:ord*", "queues:mail", "cache:user:*"] });
-  const refused = [undefined, "malformed", `mfk_${"0".repeat(12)}_${"0".repeat(64)}`];
+  const refused = [undefined, "malformed", UNKNOWN_TOKEN];
   return { reader, refused, all: [reader, restricted, await create({ role: "operator", rate: 1 }), ...refused] };
 }
 
@@ -134,7 +136,9 @@ test.each(["off", "require"] as const)(
             if (others === undefined) return;
             const token = others.all[choice % others.all.length];
             const status = await api.send(operation, request, token);
-            if (role !== undefined && others.refused.includes(token)) expect(status).toBe(401);
+            // A fast machine exceeds `maxAddressLookups`, the limit of unknown tokens per second.
+            const refusals = token === UNKNOWN_TOKEN ? [401, 429] : [401];
+            if (role !== undefined && others.refused.includes(token)) expect(refusals).toContain(status);
             if (role !== undefined && role !== "reader" && token === others.reader)
               expect([400, 403]).toContain(status);
           },

@@ -47,7 +47,8 @@ describe("--cache-seed", () => {
     const server = fakeNode(({ url }) => {
       const key = /(\w)\?if_version=none$/.exec(url)?.[1] ?? url;
       written.push(key);
-      if (key === "a") return Response.json({ error: { code: "version_mismatch" } }, { status: 412 });
+      if (key === "a")
+        return Response.json({ error: { code: "version_mismatch", message: "It exists." } }, { status: 412 });
       if (key === "b") return Response.json({});
       return Response.json({ error: { code: "forbidden", message: "Not this one." } }, { status: 403 });
     });

@@ -217,6 +217,13 @@ export class Leadership {
     return true;
   }
 
+  /** The highest index that every follower has stored. */
+  get replicatedIndex(): number {
+    let index = this.log.lastIndex;
+    for (const { matchIndex } of this.followers.progresses()) index = Math.min(index, matchIndex);
+    return index;
+  }
+
   /** Allows 10 % slack, so a slightly early tick does not delay the heartbeat by a whole tick. */
   isBeatDue(nowMs: number): boolean {
     return nowMs - this.lastRoundMs >= 0.9 * this.options.heartbeatIntervalMs;

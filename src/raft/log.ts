@@ -8,6 +8,8 @@ const MAX_SLICE_ENTRIES = 4096;
 /** The cache size that triggers trimming, and the size that it is trimmed to. */
 const MAX_CACHE_ENTRIES = 65_536;
 const KEPT_CACHE_ENTRIES = 32_768;
+/** The spent entries that stay cached, for a new leader whose followers lag slightly. */
+const KEPT_SPENT_ENTRIES = 256;
 const BEGINNING: LogPoint = { index: 0, term: 0, leaseTimeMs: 0 };
 
 /**
@@ -203,10 +205,7 @@ export class RaftLog {
     this.start = this.point(index);
     this.configurations.compactTo(index);
     this.forgetRuns();
-    let drop = 0;
-    for (; this.cacheFirst + drop <= index; drop++) this.cacheBytes -= this.cache[drop]?.payload.length ?? 0;
-    if (drop > 0) this.cache = this.cache.slice(drop);
-    this.cacheFirst += drop;
+    this.evictTo(index);
   }
 
   /**
@@ -244,6 +243,26 @@ export class RaftLog {
       drop++;
     }
     this.cache = this.cache.slice(drop);
+    this.cacheFirst += drop;
+  }
+
+  /**
+   * Evicts *spent* entries, which are applied here and stored by every follower. They then die young. The garbage
+   * collector would otherwise trace every entry, and free it only in a full collection.
+   *
+   * @param replicatedIndex the highest index that no follower needs from this log
+   */
+  evictSpent(replicatedIndex: number): void {
+    const index = Math.min(this.appliedIndex, this.durableIndex, replicatedIndex) - KEPT_SPENT_ENTRIES;
+    const count = index - this.cacheFirst + 1;
+    // Evicting copies the remaining entries.
+    if (count * 2 >= this.cache.length) this.evictTo(index);
+  }
+
+  private evictTo(index: number): void {
+    let drop = 0;
+    for (; this.cacheFirst + drop <= index; drop++) this.cacheBytes -= this.cache[drop]?.payload.length ?? 0;
+    if (drop > 0) this.cache = this.cache.slice(drop);
     this.cacheFirst += drop;
   }
 

@@ -320,7 +320,7 @@ export class Raft {
   }
 
   /** The leader's scheduling state; undefined on a non-leader. */
-  get leads(): Pick<Leadership, "isBeatDue" | "hasMoreToSend"> | undefined {
+  get leads(): Pick<Leadership, "isBeatDue" | "hasMoreToSend" | "replicatedIndex"> | undefined {
     return this.leadership;
   }
 

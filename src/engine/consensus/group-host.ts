@@ -340,6 +340,7 @@ export class GroupHost<Command, Result> {
     this.services.statistics.appliedEntries += log.appliedIndex - before;
     this.router.flushOutcomes();
     const isSettled = this.snapshots.proceed(share);
+    if (log.appliedIndex > before) log.evictSpent(this.raft.leads?.replicatedIndex ?? log.lastIndex);
     log.trimCache();
     this.router.releaseReads(log.appliedIndex);
     // Reply in this turn: a node that asked for its own removal is disconnected when the turn ends.

@@ -177,6 +177,19 @@ describe("cached entries", () => {
     expect(reads).toHaveLength(1);
   });
 
+  test.each([
+    ["applied", 1_500, 2_000],
+    ["stored by every follower", 2_000, 1_500],
+  ])("are evicted below the limits, but only if they are %s", (_what, applied, replicated) => {
+    const { log, reads } = durableLog(2_000, 0);
+    log.appliedIndex = applied;
+    log.evictSpent(replicated);
+    expect(log.slice(1_400, 2_000, 0)).toHaveLength(601);
+    expect(reads).toEqual([]);
+    log.slice(1_000, 1_001, 0);
+    expect(reads).toEqual([[1_000, 1_001]]);
+  });
+
   test("are dropped when the log is truncated before them", () => {
     const termRuns: TermRun[] = [{ firstIndex: 1, term: 1 }];
     const recovered = { group: 0, hardState: { term: 1, vote: 0 }, lastIndex: 100, termRuns, leaseTimeMs: 80 };

@@ -356,6 +356,9 @@ export class Engine implements PeerEvents, GroupServices {
     this.startFlush();
     this.finishFlushes();
     turns.lap("flush");
+    // Acknowledge before applying, so that the leader's commit does not wait for this node's state machines.
+    this.sendFrames();
+    turns.lap("send");
     this.apply();
     // Applying may have changed the cache roster.
     this.cache?.turn();

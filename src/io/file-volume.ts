@@ -80,8 +80,9 @@ export class FileVolume implements Volume {
 
   /** A cached result, because this is read in every turn. */
   get shortage(): Error | undefined {
+    if (!this.copiesOnWrite) return undefined;
     const nowMs = performance.now();
-    if (this.copiesOnWrite && nowMs - this.checkedAtMs >= SPACE_CHECK_MS) {
+    if (nowMs - this.checkedAtMs >= SPACE_CHECK_MS) {
       this.checkedAtMs = nowMs;
       requireRoom(this.directory, SPARE_BYTES, (error) => (this.lastShortage = error));
     }

@@ -175,13 +175,16 @@ export function readMessage(reader: ByteReader): Message {
     case "heartbeat":
       return {
         type,
-        ...envelope,
+        group,
+        from,
+        to,
+        term,
         round: reader.varint(),
         commitIndex: reader.varint(),
         leaseTimeMs: reader.varint(),
       };
     case "heartbeatReply":
-      return { type, ...envelope, round: reader.varint() };
+      return { type, group, from, to, term, round: reader.varint() };
     case "timeoutNow":
       return { type, ...envelope };
     case "snapshotChunk": {

@@ -454,13 +454,10 @@ export class Leadership {
   private sendHeartbeat(to: ReplicaId, progress: Progress, round: number): void {
     const commitIndex = Math.min(progress.matchIndex, this.log.commitIndex);
     progress.sentCommitIndex = Math.max(progress.sentCommitIndex, commitIndex);
-    this.outbox.send({
-      type: "heartbeat",
-      ...this.envelope(to),
-      round,
-      commitIndex,
-      leaseTimeMs: this.leaseTime.nowMs,
-    });
+    // Heartbeats are most of an idle node's work, and a spread in the middle of an object is slow.
+    const { group, self: from } = this.options;
+    const leaseTimeMs = this.leaseTime.nowMs;
+    this.outbox.send({ type: "heartbeat", group, from, to, term: this.term, round, commitIndex, leaseTimeMs });
   }
 
   private envelope(to: ReplicaId): { group: number; from: ReplicaId; to: ReplicaId; term: number } {

@@ -344,7 +344,7 @@ export class GroupHost<Command, Result> {
     log.trimCache();
     this.router.releaseReads(log.appliedIndex);
     // Reply in this turn: a node that asked for its own removal is disconnected when the turn ends.
-    this.membership.carryOut(this.services.nowMs());
+    if (this.membership.hasWork) this.membership.carryOut(this.services.nowMs());
     const isTimeDue = this.stopped === undefined && this.entries.isTimeDue;
     return isSettled && !this.applier.hasMore && !isTimeDue;
   }

@@ -147,6 +147,11 @@ export class Ingress<Command, Result> {
     return this.queued.size;
   }
 
+  /** Whether {@link pump} may have something to propose. */
+  get hasUnsent(): boolean {
+    return !this.registered || this.unsent.size > 0 || this.cancels.size > 0;
+  }
+
   get isRegistered(): boolean {
     return this.registered;
   }

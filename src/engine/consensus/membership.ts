@@ -216,6 +216,10 @@ export class Membership {
     }
   }
 
+  get hasWork(): boolean {
+    return this.work.length > 0;
+  }
+
   /** @returns the result, or undefined while the change is in progress */
   private step(work: Work, nowMs: number): MembershipEnd | undefined {
     const { raft, services } = this;

@@ -49,6 +49,10 @@ export class ReadBarriers {
     if (!ask(id)) this.askAgain(id);
   }
 
+  get hasUnasked(): boolean {
+    return this.fresh.length > 0;
+  }
+
   answered(id: number, index: number): void {
     const request = this.asked.get(id);
     if (request === undefined) return;

@@ -74,6 +74,7 @@ export class Router<Command, Result> {
   pump(nowMs: number): void {
     const { services, replica } = this;
     this.updateOutside(nowMs);
+    if (!this.ingress.hasUnsent && !this.barriers.hasUnasked && !this.questions.isAsking) return;
     const leader = this.outside?.leader ?? replica.raft.leader;
     if (leader === services.self) this.pumpHere(nowMs);
     else if (leader !== 0 && services.isConnected(leader)) this.pumpTo(leader, nowMs);

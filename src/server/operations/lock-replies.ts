@@ -25,7 +25,8 @@ export function grantOutput(grant: LockGrant, leadership: Leadership) {
     fencing_token: grant.fencingToken,
     session: grant.principalId,
     expires_in_ms: grant.expiresInMs,
-    ...shown(leadership),
+    leader: leadership.leader ?? null,
+    term: leadership.term,
   };
 }
 
@@ -42,7 +43,8 @@ export function grantsOutput({ grants }: Result<"grantedAll">, leadership: Leade
     })),
     owner: first.owner,
     session: first.principalId,
-    ...shown(leadership),
+    leader: leadership.leader ?? null,
+    term: leadership.term,
   };
 }
 
@@ -57,7 +59,8 @@ export function permitsOutput(grant: PermitGrant, leadership: Leadership) {
     fencing_token: grant.fencingToken,
     session: grant.principalId,
     expires_in_ms: grant.expiresInMs,
-    ...shown(leadership),
+    leader: leadership.leader ?? null,
+    term: leadership.term,
   };
 }
 
@@ -138,10 +141,6 @@ export function semaphoreOutput(view: SemaphoreView, nowMs: number, index: numbe
 /** The ms between two lease times, clamped at 0 because a node's lease clock may lag its applied entries. */
 export function since(fromMs: number, toMs: number): number {
   return Math.max(0, toMs - fromMs);
-}
-
-function shown({ leader, term }: Leadership) {
-  return { leader: leader ?? null, term };
 }
 
 /** Narrows a result to the command's success type. @throws {ApiError} if the result is an error */

@@ -1,6 +1,7 @@
 import { closeCodes, RequestOptions, stoppingError } from "../../src/api/connection.ts";
 import { ApiError, errorCodes } from "../../src/api/errors.ts";
 import { shownName } from "../../src/api/names.ts";
+import { ChurnMap } from "../../src/kernel/churn.ts";
 import { limits } from "../../src/kernel/limits.ts";
 import { utf8Length } from "../../src/kernel/utf8.ts";
 import type { FairPool } from "../../src/server/access/addresses.ts";
@@ -49,7 +50,7 @@ const SPAN_ATTRIBUTES = { "mufakat.transport": "connection" };
 export class Connection implements SocketHandler {
   private state: "greeting" | "verifying" | "open" | "stopping" | "closed" = "greeting";
   /** The calls whose final reply has not been written. */
-  private readonly calls = new Map<number, Call>();
+  private readonly calls = new ChurnMap<number, Call>();
   private readonly outbox: Outbox;
   private requester: Requester | undefined;
   /** Set once the connection counts towards its token. */

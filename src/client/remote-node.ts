@@ -1,3 +1,4 @@
+import { ChurnSet } from "../kernel/churn.ts";
 import type { Clock } from "./clock.ts";
 import { abortError, connectionError, messageOf, MufakatError } from "./errors.ts";
 import { routes } from "./operations.ts";
@@ -23,7 +24,7 @@ export class RemoteNode {
   private link: Link | undefined;
   private opening: Promise<void> | undefined;
   /** The unanswered attempts, or the opening. */
-  private readonly pending = new Set<Fail>();
+  private readonly pending = new ChurnSet<Fail>();
   private avoidUntilMs = Number.NEGATIVE_INFINITY;
   private silentTicks = 0;
   private stopTicking: (() => void) | undefined;

@@ -1,3 +1,4 @@
+import { ChurnMap } from "../kernel/churn.ts";
 import { elementSlices } from "../kernel/json-slices.ts";
 import { limits } from "./api/limits.ts";
 import type { Clock } from "./clock.ts";
@@ -76,7 +77,7 @@ function abandon(socket: Socket): void {
 }
 
 class SocketLink implements Link {
-  private readonly attempts = new Map<number, Attempt>();
+  private readonly attempts = new ChurnMap<number, Attempt>();
   private readonly abilities: ReadonlySet<string>;
   private lastId = 0;
   /** The requests of this turn, separated by commas. */

@@ -1,3 +1,4 @@
+import { ChurnMap } from "../kernel/churn.ts";
 import { HashTable, hashText } from "../kernel/hash-table.ts";
 import type { Timed } from "./deadlines.ts";
 import type { TransitionHash } from "./transition-hash.ts";
@@ -15,7 +16,7 @@ export class OperationWindow<Result> {
   /** The ingress has seen all lower sequences applied. Never decreases. */
   floor = 1;
   /** Invariant: every key ≥ floor. */
-  private readonly results = new Map<number, Result>();
+  private readonly results = new ChurnMap<number, Result>();
 
   get size(): number {
     return this.results.size;
@@ -53,7 +54,7 @@ export class OperationWindow<Result> {
 
   /** In unspecified order, which may differ between replicas. */
   entries(): Iterable<[sequence: number, result: Result]> {
-    return this.results;
+    return this.results.entries();
   }
 
   private drop(sequence: number, onDrop: ((result: Result) => void) | undefined): void {
@@ -72,7 +73,7 @@ export class IngressRecord<Result, Wait, Grant> {
   /** Operations without a result yet. They outlive the floor, which tracks what is applied, not what is answered. */
   readonly waiting = new Map<number, Wait>();
   /** Grants that a cancel can still revoke, even after the floor has passed their operation. */
-  readonly granted = new Map<number, Grant>();
+  readonly granted = new ChurnMap<number, Grant>();
 
   constructor(
     readonly id: number,

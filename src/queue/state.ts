@@ -1,3 +1,4 @@
+import { ChurnMap } from "../kernel/churn.ts";
 import { CLIENT_LEVEL, MEMBERSHIP_LEVEL } from "../kernel/feature-level.ts";
 import { HashTable } from "../kernel/hash-table.ts";
 import { LinkedList } from "../kernel/linked-list.ts";
@@ -86,7 +87,7 @@ export class QueueState extends MachineState<QueueTypes> implements PageHost {
   /** The queues that have schedules. */
   readonly scheduled = new Set<Queue>();
   /** By number. */
-  readonly inFlight = new Map<number, Message>();
+  readonly inFlight = new ChurnMap<number, Message>();
 
   /** The queues that the current entry has changed, for `afterEntry`. Empty between entries. */
   readonly touched = new Set<Queue>();

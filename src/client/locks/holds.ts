@@ -1,3 +1,4 @@
+import { ChurnSet } from "../../kernel/churn.ts";
 import type { Caller } from "../caller.ts";
 import { randomId } from "../clock.ts";
 import { abortError, closedError, inRange, MufakatError } from "../errors.ts";
@@ -14,7 +15,7 @@ const MAX_OWNER_NAMES = 1_000;
 export class Holds {
   private readonly prefix = `${randomId().toString(36)}${randomId().toString(36)}-`;
   private count = 0;
-  private readonly leases = new Set<Lease>();
+  private readonly leases = new ChurnSet<Lease>();
   private readonly handlers = new Set<Lease>();
   private onHandlersDone: (() => void) | undefined;
   private isClosed = false;

@@ -1,3 +1,4 @@
+import { ChurnMap } from "../../kernel/churn.ts";
 import { limits } from "../api/limits.ts";
 import type { Caller, CallOptions } from "../caller.ts";
 import { sleep } from "../clock.ts";
@@ -26,7 +27,7 @@ interface Answer {
 }
 
 /** The valid leases of all clients in this process, with their tokens, by {@link Grant.key}. */
-const holders = new Map<string, Map<Lease, number>>();
+const holders = new ChurnMap<string, Map<Lease, number>>();
 
 /**
  * One acquisition from its first request to its release. It waits, then is valid and renews itself, and then ends: it

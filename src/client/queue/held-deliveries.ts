@@ -1,3 +1,4 @@
+import { ChurnSet } from "../../kernel/churn.ts";
 import type { Caller } from "../caller.ts";
 import { MufakatError } from "../errors.ts";
 import { type Delivery, instant, type Job, tokensOf } from "./delivery.ts";
@@ -12,7 +13,7 @@ const RETRY_MS = 250;
  * extended past its deadline too: lease time stops in an outage, so the cluster may not have redelivered it.
  */
 export class HeldDeliveries {
-  readonly all = new Set<Delivery>();
+  readonly all = new ChurnSet<Delivery>();
   private checkAtMs = Infinity;
   private retryAtMs = -Infinity;
   private stopTimer: (() => void) | undefined;

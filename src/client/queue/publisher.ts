@@ -1,3 +1,4 @@
+import { ChurnSet } from "../../kernel/churn.ts";
 import { limits } from "../api/limits.ts";
 import type { Caller, RequestOptions } from "../caller.ts";
 import { abortError, closedError, inRange, MufakatError } from "../errors.ts";
@@ -19,7 +20,7 @@ interface Publish {
 interface Outbox {
   readonly queue: string;
   /** In the order of the calls. */
-  readonly publishes: Set<Publish>;
+  readonly publishes: ChurnSet<Publish>;
   /** The groups that have a request under way. */
   readonly busy: Set<string>;
   requests: number;
@@ -103,7 +104,7 @@ export class Publisher {
   private outboxOf(queue: string): Outbox {
     const outbox = this.outboxes.get(queue) ?? {
       queue,
-      publishes: new Set(),
+      publishes: new ChurnSet(),
       busy: new Set(),
       requests: 0,
       isDeferred: false,

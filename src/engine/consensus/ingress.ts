@@ -1,3 +1,4 @@
+import { ChurnMap } from "../../kernel/churn.ts";
 import { limits } from "../../kernel/limits.ts";
 
 /** One attempt to get an operation into the log. The payload is opaque to the leader; a refusal quotes the ids. */
@@ -109,7 +110,7 @@ const RESERVED_SHARE = 1;
  */
 export class Ingress<Command, Result> {
   /** Operations not yet seen applied, in ascending order of sequence. */
-  private outstanding = new Map<number, PendingOperation<Result>>();
+  private outstanding = new ChurnMap<number, PendingOperation<Result>>();
   /** Operations that were applied and now wait in the state machine. */
   private readonly queued = new Map<number, PendingOperation<Result>>();
   /** Operations for the next pump. Invariant: each is outstanding. */
@@ -268,7 +269,9 @@ export class Ingress<Command, Result> {
       this.unsent.add(operation);
     }
     const asked = waiting.map((operation) => [operation.sequence, operation] as const);
-    this.outstanding = new Map([...asked, ...this.outstanding].toSorted(([one], [other]) => one - other));
+    this.outstanding = new ChurnMap(
+      [...asked, ...this.outstanding.entries()].toSorted(([one], [other]) => one - other),
+    );
   }
 
   /** Handles attempts that the presumed leader refused. Operations that do not fail for it are retried later. */

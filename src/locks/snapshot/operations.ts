@@ -185,7 +185,7 @@ export function* readForgotten(input: BlockReader, known: KnownIngresses): Steps
 
 function forgottenOf({ id, granted }: LockIngress): { readonly sequence: number; readonly together: boolean }[] {
   const forgotten: { readonly sequence: number; readonly together: boolean }[] = [];
-  for (const [sequence, holds] of granted) {
+  for (const [sequence, holds] of granted.entries()) {
     const together = holds instanceof Set;
     const isWhole = together
       ? [...holds].every((hold) => isLinkedTo(hold, id, sequence))

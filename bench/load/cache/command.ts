@@ -6,7 +6,7 @@ import { circumstances } from "../compare/comparison.ts";
 import { ourVersion, versionOf } from "../compare/versions.ts";
 import { processUsage } from "../machine.ts";
 import { show, summarize } from "../samples.ts";
-import { type CacheContender, startOurs, startRedisRoutes, startScript } from "./contenders.ts";
+import { type CacheContender, startConstantRoutes, startOurs, startRedisRoutes, startScript } from "./contenders.ts";
 import { type CacheComparison, cacheMarkdownOf, type MixRate } from "./comparison.ts";
 import { measureHitRatio } from "./hit-ratio.ts";
 import { measureKills } from "./kills.ts";
@@ -110,7 +110,7 @@ async function measureMixes(program: Program, effort: CacheEffort): Promise<MixR
   const rates: MixRate[] = [];
   for (const size of effort.sizes) {
     await using stack = new AsyncDisposableStack();
-    const started = [await startOurs(program, size)];
+    const started = [await startOurs(program, size), await startConstantRoutes(size, VALUE_BYTES)];
     for (const mode of ["plain", "pipelined", "tracking"] as const) {
       const redis = await startRedisRoutes(mode, size);
       if (redis !== undefined) started.push(redis);

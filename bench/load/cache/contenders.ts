@@ -3,7 +3,12 @@ import { onExit } from "../clusters/on-exit.ts";
 import { printedPort } from "../printed-port.ts";
 import { RedisServer } from "../queue/redis-server.ts";
 
-export type CacheRow = "mufakat" | "Redis GET" | "Redis GET, auto-pipelining" | "Redis client-side tracking";
+export type CacheRow =
+  | "mufakat"
+  | "Redis GET"
+  | "Redis GET, auto-pipelining"
+  | "Redis client-side tracking"
+  | "constant replies";
 
 /** A cache served over HTTP by several processes. A write through one should be visible through the others. */
 export interface CacheContender extends AsyncDisposable {
@@ -48,6 +53,20 @@ export async function startRedisRoutes(mode: keyof typeof MODES, size: number): 
     async [Symbol.asyncDispose]() {
       for (const route of routes) await route[Symbol.asyncDispose]();
       await redis[Symbol.asyncDispose]();
+    },
+  };
+}
+
+/** Starts `size` HTTP processes that store nothing. Their rate bounds that of any cache behind HTTP. */
+export async function startConstantRoutes(size: number, valueBytes: number): Promise<CacheContender> {
+  const reply = JSON.stringify({ data: { n: Number.MAX_SAFE_INTEGER, note: "x".repeat(valueBytes) } });
+  const routes = await Promise.all(Array.from({ length: size }, () => startScript("constant-route.ts", [reply])));
+  return {
+    row: "constant replies",
+    ports: routes.map(({ port }) => port),
+    pids: routes.map(({ pid }) => pid),
+    async [Symbol.asyncDispose]() {
+      for (const route of routes) await route[Symbol.asyncDispose]();
     },
   };
 }

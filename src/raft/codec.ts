@@ -172,17 +172,10 @@ export function readMessage(reader: ByteReader): Message {
         hintIndex: reader.varint(),
         ...(type === "repairingAppendReply" && { repairing: true }),
       };
-    case "heartbeat":
-      return {
-        type,
-        group,
-        from,
-        to,
-        term,
-        round: reader.varint(),
-        commitIndex: reader.varint(),
-        leaseTimeMs: reader.varint(),
-      };
+    case "heartbeat": {
+      const round = reader.varint();
+      return { type, group, from, to, term, round, commitIndex: reader.varint(), leaseTimeMs: reader.varint() };
+    }
     case "heartbeatReply":
       return { type, group, from, to, term, round: reader.varint() };
     case "timeoutNow":

@@ -53,7 +53,7 @@ test("compare measures mufakat and every installed peer", async () => {
 test.if(isLinux && existsSync(join(root, "dist/mufakat")))(
   "versions measures two checkouts",
   async () => {
-    const { changes } = await smoke<{ changes: Change[] }>("versions", "--before", root, "--parts", "inside,http");
+    const { changes } = await smoke<{ changes: Change[] }>("versions", "--before", root, "--parts", "inside,cold,http");
     for (const figure of ["inside the leader, 64 outstanding: pairs/s", "seconds to 90 %", "CPU µs per request"]) {
       const change = changes.find(({ what }) => what.includes(figure));
       expect(change?.before.median).toBeGreaterThan(0);

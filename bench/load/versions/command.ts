@@ -13,6 +13,7 @@ import { buildWithInsideLoad } from "./inside.ts";
 import {
   type Both,
   type Change,
+  coldChanges,
   failoverChanges,
   httpChanges,
   idleChanges,
@@ -27,10 +28,19 @@ const WHOLE: VersionsEffort = {
   seconds: 3,
   outstanding: [64, 256],
   samples: 5,
+  coldSeconds: 30,
   queues: 10_000,
 };
 /** A smoke test; its figures are not meaningful. */
-const QUICK: VersionsEffort = { warmSeconds: 0.2, rounds: 1, seconds: 0.1, outstanding: [64], samples: 1, queues: 100 };
+const QUICK: VersionsEffort = {
+  warmSeconds: 0.2,
+  rounds: 1,
+  seconds: 0.1,
+  outstanding: [64],
+  samples: 1,
+  coldSeconds: 1,
+  queues: 100,
+};
 
 /** Lets an older checkout and this one take turns, and prints each figure of both. */
 export async function versionsCommand(
@@ -52,8 +62,7 @@ export async function versionsCommand(
   ];
   const measures: Record<(typeof PARTS)[number], () => Promise<Change[]>> = {
     inside: () => insideChanges(systems(buildWithInsideLoad), effort),
-    // The `http` part begins with a cold start.
-    cold: async () => (parts.includes("http") ? [] : httpChanges(systems(), { ...effort, outstanding: [] })),
+    cold: () => coldChanges(systems(), effort),
     http: () => httpChanges(systems(), effort),
     idle: () => idleChanges(systems(), effort),
     failover: () => failoverChanges(systems(), effort),

@@ -17,8 +17,9 @@ export type Both<Value> = readonly [before: Value, after: Value];
 
 export interface VersionsEffort extends Rounds {
   readonly outstanding: readonly number[];
-  /** The number of fail-overs. */
+  /** The number of fail-overs and cold starts. */
   readonly samples: number;
+  readonly coldSeconds: number;
   readonly queues: number;
 }
 
@@ -50,10 +51,10 @@ async function start(systems: Both<System>, stack: AsyncDisposableStack): Promis
   return [stack.use(await BenchCluster.start(systems[0], 3)), stack.use(await BenchCluster.start(systems[1], 3))];
 }
 
-async function turns<Result>(
-  [before, after]: Both<BenchCluster>,
+async function turns<Version, Result>(
+  [before, after]: Both<Version>,
   effort: Rounds,
-  load: (cluster: BenchCluster, seconds: number) => Promise<Result>,
+  load: (version: Version, seconds: number) => Promise<Result>,
 ): Promise<Both<Result[]>> {
   const rivals = {
     before: (seconds: number) => load(before, seconds),
@@ -73,25 +74,27 @@ export async function insideChanges(systems: Both<System>, effort: Rounds): Prom
   return runChanges("inside the leader, 64 outstanding", runs);
 }
 
-/** Measures one cold start of each version, which is also the warm-up, and then each number of outstanding pairs. */
+/** Each sample starts a new cluster, which has the machine to itself. */
+export async function coldChanges(systems: Both<System>, { samples, coldSeconds }: VersionsEffort): Promise<Change[]> {
+  const starts = await turns(systems, { warmSeconds: 0, rounds: samples, seconds: coldSeconds }, async (system) => {
+    await using cluster = await BenchCluster.start(system, 3);
+    const rates = await rateBySecond(cluster, coldSeconds);
+    console.log(`  ${system === systems[0] ? "before" : "after"}, pairs by second: ${rates.join(" ")}`);
+    return rates;
+  });
+  return [
+    changeOf("cold start: final pairs/s", starts, finalRate),
+    changeOf("cold start: seconds to 90 % of that", starts, secondsToFullSpeed),
+  ];
+}
+
 export async function httpChanges(systems: Both<System>, effort: VersionsEffort): Promise<Change[]> {
   await using stack = new AsyncDisposableStack();
   const clusters = await start(systems, stack);
-  const once = { warmSeconds: 0, rounds: 1, seconds: effort.warmSeconds };
-  const cold = await turns(clusters, once, async (cluster, seconds) => {
-    const rates = await rateBySecond(cluster, seconds);
-    await untilQuiet(cluster.pids, effort.seconds);
-    return rates;
-  });
-  console.log(
-    `pairs by second after a cold start\n  before: ${cold[0].flat().join(" ")}\n  after: ${cold[1].flat().join(" ")}`,
-  );
-  const changes = [
-    changeOf("cold start: final pairs/s", cold, finalRate),
-    changeOf("cold start: seconds to 90 % of that", cold, secondsToFullSpeed),
-  ];
+  const changes: Change[] = [];
   for (const outstanding of effort.outstanding) {
-    const runs = await turns(clusters, { ...effort, warmSeconds: 0 }, async (cluster, seconds) => {
+    const warmSeconds = changes.length === 0 ? effort.warmSeconds : 0;
+    const runs = await turns(clusters, { ...effort, warmSeconds }, async (cluster, seconds) => {
       const cpuBefore = await cpuSecondsOf(cluster.pids);
       let requests = 0;
       const run = await drivePairs(cluster, "all nodes", outstanding, seconds, () => (requests += 2));

@@ -1,3 +1,4 @@
+import { isExecutable } from "./cli/launch.ts";
 import { fstatSync } from "node:fs";
 import { isatty } from "node:tty";
 import { createApp } from "../routes/app.ts";
@@ -7,13 +8,9 @@ import { ignoresSignal, ProcessSignals } from "./cli/process-signals.ts";
 import { outputWritten, StandardStream } from "./cli/standard-stream.ts";
 import { startNode } from "./server/node.ts";
 
-/** True in the executable: `deploy/build.ts` sets it. */
-declare const MUFAKAT_EXECUTABLE: boolean;
-
 /** After a stop signal, how long to wait for a stalled reader of the output. */
 const LAST_OUTPUT_MS = 2_000;
 
-const isExecutable = typeof MUFAKAT_EXECUTABLE === "boolean" && MUFAKAT_EXECUTABLE;
 const signals = new ProcessSignals(process);
 const stdout = new StandardStream(process.stdout);
 const stderr = new StandardStream(process.stderr);

@@ -11,6 +11,7 @@ import type { CliContext, Environment } from "./context.ts";
 import { exitCode } from "./exit-code.ts";
 import { jsonFlag } from "./flags.ts";
 import { help } from "./help.ts";
+import { jitSettings } from "./jit-settings.ts";
 import { programName } from "./output.ts";
 import { UpConsole } from "./up/console.ts";
 import { checkPortsAreFree, type ClusterPlan, planCluster, withLedger } from "./up/plan.ts";
@@ -149,7 +150,7 @@ function childEnvironment(
 ): Record<string, string | undefined> {
   const kept = ([name]: [string, unknown]): boolean =>
     !nodeVariables.includes(name) && !CLUSTER_VARIABLES.includes(name);
-  return { ...Object.fromEntries(Object.entries(environment).filter(kept)), ...secrets };
+  return { ...Object.fromEntries(Object.entries(environment).filter(kept)), ...jitSettings(environment), ...secrets };
 }
 
 /** URLs may contain passwords. Passing them as variables keeps them out of the process list. */

@@ -1,0 +1,9 @@
+// `main.ts` imports this module first, so that a restart does not load the other modules twice.
+import { restartWithJitSettings } from "./jit-settings.ts";
+
+/** True in the executable: `deploy/build.ts` sets it. */
+declare const MUFAKAT_EXECUTABLE: boolean;
+
+export const isExecutable: boolean = typeof MUFAKAT_EXECUTABLE === "boolean" && MUFAKAT_EXECUTABLE;
+
+if (isExecutable && process.argv[2] === "serve") restartWithJitSettings();

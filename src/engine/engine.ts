@@ -122,6 +122,9 @@ export class Engine implements PeerEvents, GroupServices {
   private waiting: Flush = emptyFlush();
   private flushing: Flush | undefined;
   private durable: Flush[] = [];
+  /** Whether the last flush held the loop until it was durable. */
+  private flushBlocks = false;
+  private isFlushPostponed = false;
   private cache: CacheHost | undefined;
   /** Newly connected peers that still need this node's disk report and feature level. */
   private readonly greetings = new Set<ReplicaId>();
@@ -353,7 +356,9 @@ export class Engine implements PeerEvents, GroupServices {
     turns.lap("pump");
     this.sendFrames();
     turns.lap("send");
-    this.startFlush();
+    this.isFlushPostponed = !this.isFlushPostponed && this.shouldReplyFirst();
+    if (this.isFlushPostponed) this.wake();
+    else this.startFlush();
     this.finishFlushes();
     turns.lap("flush");
     // Acknowledge before applying, so that the leader's commit does not wait for this node's state machines.
@@ -527,6 +532,17 @@ export class Engine implements PeerEvents, GroupServices {
     this.greetings.clear();
   }
 
+  /**
+   * Whether the flush should wait for one turn, because it would delay the replies to committed entries and no peer
+   * waits for it. The followers write the new entries meanwhile. To Raft this is only a slower disk.
+   */
+  private shouldReplyFirst(): boolean {
+    const { records, deferred, written } = this.waiting;
+    if (!this.flushBlocks || records.length === 0 || deferred.length > 0 || written.length > 0) return false;
+    for (const group of this.groups.values()) if (group.isApplying) return true;
+    return false;
+  }
+
   /** A flush starts only after the previous one is durable (rule D4). */
   private startFlush(): void {
     if (this.flushing !== undefined) return;
@@ -552,6 +568,7 @@ export class Engine implements PeerEvents, GroupServices {
       this.statistics.flushMs.observe(this.nowMs() - startMs);
       this.flushing = undefined;
       this.durable.push(flush);
+      this.flushBlocks = this.inTurn;
       if (!this.inTurn) this.wake();
     });
   }

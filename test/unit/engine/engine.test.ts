@@ -79,7 +79,30 @@ describe("a follower whose disk is slow", () => {
   });
 });
 
+test("a follower acknowledges new entries before it applies committed ones", () => {
+  const node = followingNode();
+  node.receive(1, append(0, [entry(1, 1), entry(2, 1)], 1));
+  node.turn();
+  expect(node.trace).toEqual(["flush", "durable", "→1", "apply 1"]);
+});
+
 describe("a leader's turn", () => {
+  test.each([
+    ["replies before a flush that would block it", false, ["apply 3", "flush", "durable"]],
+    ["starts a flush off the loop before it replies", true, ["flush", "apply 3"]],
+  ])("%s", (_what, isOffLoop, order) => {
+    const node = leadingNode();
+    node.log.slow = isOffLoop;
+    node.submit("a");
+    node.turn();
+    node.log.complete();
+    node.trace.length = 0;
+    node.submit("b");
+    acknowledge(node);
+    node.turn();
+    expect(node.trace).toEqual(["→2", "→3", ...order]);
+  });
+
   test("sends entries before its own flush, applies after it", () => {
     const node = leadingNode();
     node.submit("a");

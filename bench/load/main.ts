@@ -24,7 +24,7 @@ import { benchUi } from "./ui.ts";
 import { numberFlag, UsageError } from "./usage.ts";
 import { versionsCommand } from "./versions/command.ts";
 
-const USAGE = `npm run bench:load -- compare [--quick] [--parts locks,open-loop,messages,failover,pause,partition,scale] [--disk-ms 0] [--rate N] [--outstanding 64,1] [--warm 3] [--runs 5] [--seconds 2] [--samples 5] [--write] [--json FILE]
+const USAGE = `npm run bench:load -- compare [--quick] [--parts locks,open-loop,messages,failover,pause,partition,scale] [--disk-ms 0] [--rate N] [--outstanding 64,1] [--warm 6] [--runs 5] [--seconds 2] [--samples 5] [--write] [--json FILE]
 npm run bench:load -- versions --before CHECKOUT [--quick] [--parts inside,cold,http,idle,failover] [--disk-ms 0] [--outstanding 64,256] [--warm 25] [--runs 5] [--seconds 3] [--samples 5] [--queues 10000] [--json FILE]
 npm run bench:load -- queue [--quick] [--outstanding 1,64,256] [--batches 1,10,100] [--bodies 100,10000] [--queues 1] [--stores embedded,redis] [--runs 3] [--seconds 2] [--json FILE]
 npm run bench:load -- cache [--quick] [--sizes 1,3,5] [--runs 5] [--seconds 2] [--samples 1000] [--json FILE]

@@ -42,7 +42,7 @@ export interface Effort extends RateEffort {
 }
 
 export const WHOLE: Effort = {
-  warmSeconds: 3,
+  warmSeconds: 6,
   rounds: 5,
   seconds: 2,
   outstanding: [64, 1],

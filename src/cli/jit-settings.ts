@@ -23,7 +23,7 @@ export function jitSettings(environment: Environment, bunVersion: string = Bun.v
 export function restartWithJitSettings(): void {
   const { argv, argv0, env, execPath } = process;
   const settings = jitSettings(env);
-  // A process that was started through a link or a loader would change its name or its program.
+  // Started through a loader or a link with another name, the process would change its program or its name.
   if (settings === undefined || basename(argv0) !== basename(execPath)) return;
   try {
     // ↯ The restart closes the descriptor of `--config <(…)`, or of a wrapper's lock.

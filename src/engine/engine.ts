@@ -99,7 +99,7 @@ function dropHardState(records: LogRecord[], group: GroupId): void {
  *
  * 1. Step incoming messages and timers, then propose or forward client requests.
  * 2. Send the messages that do not depend on unwritten state.
- * 3. Write the records of all groups in one flush.
+ * 3. Write the records of all groups in one flush. This may wait for the next turn: see `shouldReplyFirst`.
  * 4. For each flush that has become durable, release the messages that waited for it.
  * 5. Apply the entries that are committed and locally durable, which answers the clients.
  *

@@ -12,7 +12,7 @@ const MAX_COPIED = 2 * RENEW_EVERY;
 export class ChurnMap<Key, Value> {
   private table: Map<Key, Value>;
   private deletions = 0;
-  /** The table stays while it is iterated, so that the iterators see changes. */
+  /** The table is not replaced while an iterator is open, because the iterator would miss later changes. */
   private iterators = 0;
 
   constructor(entries?: Iterable<readonly [Key, Value]>) {

@@ -247,8 +247,8 @@ export class RaftLog {
   }
 
   /**
-   * Evicts *spent* entries, which are applied here and stored by every follower. They then die young. The garbage
-   * collector would otherwise trace every entry, and free it only in a full collection.
+   * Evicts *spent* entries: those that are applied and that this replica need not send. Otherwise every entry would
+   * survive the young generation, and only a full garbage collection would free it.
    *
    * @param replicatedIndex the highest index that no follower needs from this log
    */

@@ -22,7 +22,7 @@ export class StateCaptures {
   readonly exchange: StateExchange;
 
   constructor(private readonly options: CaptureOptions) {
-    // A difference does not stop the group: the replica builds that snapshot from its disk instead.
+    // A difference does not stop the group: the replica builds that snapshot by replay instead.
     this.exchange = new StateExchange({ ...options, formula: CAPTURE_FORMULA, every: 1, onDecided: () => {} });
   }
 

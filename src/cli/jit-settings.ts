@@ -5,7 +5,7 @@ import type { Environment } from "./context.ts";
 /** Bun refuses to start with an option that it does not know, and does not promise to keep any. */
 const TESTED_BUN = "1.4.5";
 /**
- * How much a function must run before JavaScriptCore's top tier compiles it. At the default of 64,000, hundreds of
+ * How much a function must run before JavaScriptCore's top tier compiles it. At the default of 64,000, many
  * functions qualify in the first seconds of load, and the compiler takes the cores from the requests.
  */
 const THRESHOLD = { name: "BUN_JSC_thresholdForFTLOptimizeAfterWarmUp", value: "500000" };

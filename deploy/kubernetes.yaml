@@ -105,7 +105,7 @@ spec:
         seccompProfile: { type: RuntimeDefault }
       containers:
         - name: mufakat
-          image: mufakat:0.2.0
+          image: mufakat:0.3.0
           env:
             - name: MUFAKAT_ID
               valueFrom: { fieldRef: { fieldPath: metadata.name } }

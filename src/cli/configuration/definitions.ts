@@ -191,7 +191,7 @@ const holdLevel = {
   minimum: LEDGER_LEVEL,
   maximum: FEATURE_LEVEL,
   default: FEATURE_LEVEL,
-  brief: "Hold the feature level, to allow a rollback: 5 for 0.1.0, 6 for 0.2.0",
+  brief: "Hold the feature level, to allow a rollback: 5 for 0.1.0, 7 for 0.2.0",
 } as const;
 
 const logLevel = {

@@ -16,6 +16,7 @@ import {
 import { StartError } from "../kernel/start-error.ts";
 import { version } from "../server/version.ts";
 import { auditRoutes } from "./audit.ts";
+import { backupCommand } from "./backup.ts";
 import { benchRoutes } from "./bench.ts";
 import { cacheRoutes } from "./cache.ts";
 import { certsRoutes } from "./certs.ts";
@@ -32,7 +33,7 @@ import { splitAtSeparator } from "./lock-run.ts";
 import { lockRoutes, semaphoreRoutes, sessionRoutes } from "./lock.ts";
 import { guarded } from "./output.ts";
 import { queueRoutes } from "./queue.ts";
-import { backupCommand, recoverCommand, restoreCommand } from "./recovery.ts";
+import { recoverCommand, restoreCommand } from "./recovery.ts";
 import { ringShowCommand } from "./ring-show.ts";
 import { serveCommand } from "./serve.ts";
 import { simCommand } from "./sim.ts";

@@ -1,90 +1,21 @@
-/**
- * Disaster recovery: `backup`, and the two commands that create a new cluster from old state, `restore` and `recover`.
- */
+/** The two commands that create a new cluster from old state: `restore` and `recover`. */
 import { resolve } from "node:path";
 import { buildCommand } from "@stricli/core";
-import type { ErrorBody } from "../api/errors.ts";
 import { formatHostPort, type HostPort, isWildcard } from "../kernel/addresses.ts";
 import { BackupError } from "../kernel/backup-error.ts";
 import { StartError } from "../kernel/start-error.ts";
 import { type Founded, MAX_EARLIER_TOKEN } from "../server/recovery/found-cluster.ts";
 import { recoverSurvivor, type Survey, surveySurvivor } from "../server/recovery/recover-survivor.ts";
 import { restoreBackup } from "../server/recovery/restore-backup.ts";
-import { NoBackupError, saveBackup } from "../server/recovery/save-backup.ts";
 import { CliError } from "./cli-error.ts";
-import { isApiCode } from "./cluster-client.ts";
 import { checkName, listenAddress } from "./configuration/addresses.ts";
 import { loadSettings } from "./configuration/load-settings.ts";
 import { checkWorkingDirectory } from "./configuration/working-directory.ts";
 import type { CliContext, Environment } from "./context.ts";
 import { exitCode } from "./exit-code.ts";
-import { type ClientFlags, jsonFlag, nameFlag, nodeFlags, switchFlag, textFlag } from "./flags.ts";
+import { jsonFlag, nameFlag, switchFlag, textFlag } from "./flags.ts";
 import { help } from "./help.ts";
 import { jsonText, plain, printable, programName, progressBar, shellWord } from "./output.ts";
-import { nodeTarget } from "./target.ts";
-
-interface BackupFlags extends ClientFlags {
-  readonly force: boolean;
-}
-
-export const backupCommand = buildCommand<BackupFlags, [file: string], CliContext>({
-  docs: help({
-    brief: "Save the cluster's state to a file",
-    details: [
-      "Downloads a consistent snapshot that includes every acknowledged write, while the cluster keeps serving. " +
-        "It is written to FILE.partial and renamed once synced and verified. Keep it private: it contains session " +
-        "ids, which are secrets.",
-    ],
-    json: "{file, bytes, cluster, cluster_id, last_index, last_term, taken_at, version}",
-    exitCodes:
-      "0 saved, 1 refused (for example during another backup), 65 damaged download, 69 node unavailable, 78 the " +
-      "file exists or cannot be written",
-  }),
-  parameters: {
-    positional: { kind: "tuple", parameters: [{ brief: "Backup file to write", placeholder: "FILE", parse: String }] },
-    flags: {
-      ...nodeFlags,
-      force: switchFlag("Overwrite an existing file"),
-      json: jsonFlag,
-    },
-  },
-  async func({ force, json, ...flags }, file) {
-    const target = nodeTarget(flags, this.environment);
-    const bar = progressBar(this.process.stderr, "bytes");
-    try {
-      const { head, snapshot, bytes } = await saveBackup({ ...target, file, replaces: force }, bar.update);
-      bar.end();
-      const { clusterName, clusterId, wallMs, version } = head;
-      const { index, term } = snapshot;
-      const takenAt = new Date(wallMs).toISOString();
-      const shown = { file, bytes, cluster: clusterName, cluster_id: clusterId, last_index: index, last_term: term };
-      this.process.stdout.write(
-        json
-          ? jsonText({ ...shown, taken_at: takenAt, version })
-          : plain`saved ${file}: ${bytes} bytes, cluster ${clusterName} at ${takenAt}, entry ${index} of term ${term}\n`,
-      );
-    } catch (error) {
-      throw explained(error, file);
-    } finally {
-      bar.end();
-    }
-  },
-});
-
-function explained(error: unknown, file: string): unknown {
-  if (error instanceof BackupError) {
-    return new CliError(
-      error.code,
-      `the download for ${file} ${error.message}; it was discarded: retry, or use another node.`,
-    );
-  }
-  if (!(error instanceof NoBackupError)) return error;
-  const { answer, message } = error;
-  const refusal = (answer?.body as Partial<ErrorBody> | undefined)?.error;
-  if (typeof refusal?.message !== "string" || !isApiCode(refusal.code))
-    return new CliError("unreachable", `${message}.`);
-  return new CliError(refusal.code, refusal.message, { details: refusal.details });
-}
 
 /** Flags of the commands that create a data directory. They mean the same as for `serve`. */
 interface DataFlags {

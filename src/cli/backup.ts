@@ -2,13 +2,14 @@ import { buildCommand } from "@stricli/core";
 import type { ErrorBody } from "../api/errors.ts";
 import { BackupError } from "../kernel/backup-error.ts";
 import { NoBackupError, saveBackup } from "../server/recovery/save-backup.ts";
+import { chooseNode } from "./choose-node.ts";
 import { CliError } from "./cli-error.ts";
 import { isApiCode } from "./cluster-client.ts";
 import type { CliContext } from "./context.ts";
-import { type ClientFlags, jsonFlag, nodeFlags, switchFlag } from "./flags.ts";
+import { type ClientFlags, clusterFlags, jsonFlag, switchFlag } from "./flags.ts";
 import { help } from "./help.ts";
 import { jsonText, plain, progressBar } from "./output.ts";
-import { nodeTarget } from "./target.ts";
+import { clusterTarget } from "./target.ts";
 
 interface BackupFlags extends ClientFlags {
   readonly force: boolean;
@@ -30,13 +31,13 @@ export const backupCommand = buildCommand<BackupFlags, [file: string], CliContex
   parameters: {
     positional: { kind: "tuple", parameters: [{ brief: "Backup file to write", placeholder: "FILE", parse: String }] },
     flags: {
-      ...nodeFlags,
+      ...clusterFlags,
       force: switchFlag("Overwrite an existing file"),
       json: jsonFlag,
     },
   },
   async func({ force, json, ...flags }, file) {
-    const target = nodeTarget(flags, this.environment);
+    const target = await chooseNode(clusterTarget(flags, this.environment));
     const bar = progressBar(this.process.stderr, "bytes");
     try {
       const { head, snapshot, bytes } = await saveBackup({ ...target, file, replaces: force }, bar.update);

@@ -5,26 +5,18 @@ import { deleteEntry, writeContent } from "../api/cache/entries.ts";
 import type { Caller } from "../client/caller.ts";
 import type { Output } from "../client/operations.ts";
 import { callNode, type NodeTarget } from "../server/node-client.ts";
+import { firstNode } from "./choose-node.ts";
 import { CliError, type CliErrorCode, errorText } from "./cli-error.ts";
-import { ask, askCluster, clusterClient, memberTarget } from "./cluster-client.ts";
+import { ask, clusterClient, memberTarget } from "./cluster-client.ts";
 import type { CliContext } from "./context.ts";
 import { exitCode } from "./exit-code.ts";
-import {
-  type ClientFlags,
-  clusterFlags,
-  fieldFlag,
-  jsonFlag,
-  nodeFlags,
-  numberFlag,
-  secondsBetween,
-  textFlag,
-} from "./flags.ts";
+import { type ClientFlags, clusterFlags, fieldFlag, jsonFlag, numberFlag, secondsBetween, textFlag } from "./flags.ts";
 import { help } from "./help.ts";
 import { jsonOf, readAll } from "./input.ts";
 import { jsonLine, jsonText, plain, printExactly, tableText } from "./output.ts";
 import { validKey } from "./names.ts";
 import { pause } from "./pause.ts";
-import { clusterTarget, nodeTarget } from "./target.ts";
+import { clusterTarget } from "./target.ts";
 
 const keyParameter = { parse: String, brief: "Cache key", placeholder: "KEY" } as const;
 
@@ -229,10 +221,9 @@ const statsCommand = buildCommand<ClientFlags, [], CliContext>({
     brief: "Show each node's cache statistics",
     details: ["Counters reset when a node restarts. M, E and S count modified, exclusive and shared lines."],
   }),
-  parameters: { flags: { ...nodeFlags, json: jsonFlag } },
+  parameters: { flags: { ...clusterFlags, json: jsonFlag } },
   async func(flags) {
-    const first = nodeTarget(flags, this.environment);
-    const cluster = await askCluster(first, TIMEOUT_MS);
+    const { node: first, status: cluster } = await firstNode(clusterTarget(flags, this.environment));
     const asked = cluster.members.map(async (member) => {
       const at = memberTarget(first, cluster, member);
       const statistics = at === undefined ? undefined : await statisticsOf(at);

@@ -2,6 +2,7 @@
 import { clusterStatus } from "../api/cluster.ts";
 import { type ErrorCode, errorCodes } from "../api/errors.ts";
 import type { OperationOutput } from "../api/operation.ts";
+import { parseReply } from "../api/parse-reply.ts";
 import { Caller, type CallOptions } from "../client/caller.ts";
 import { systemClock } from "../client/clock.ts";
 import { messageOf, MufakatError } from "../client/errors.ts";
@@ -149,7 +150,7 @@ export async function askCluster(node: NodeTarget, timeoutMs: number): Promise<C
       if (error instanceof MufakatError && error.code === "bad_request") return call({ consistency: "local" });
       throw error;
     });
-    const parsed = clusterStatus.output.safeParse(status);
+    const parsed = parseReply(clusterStatus.output, status);
     if (parsed.success) return parsed.data;
   } catch (error) {
     throw isTokenRefused(error) ? commandError(error) : new CliError("unreachable", unusableText(error));

@@ -4,14 +4,15 @@ import type { clusterStatus } from "../api/cluster.ts";
 import { addNode } from "../api/members.ts";
 import type { OperationOutput } from "../api/operation.ts";
 import { StartError } from "../kernel/start-error.ts";
+import { chooseNode, firstNode } from "./choose-node.ts";
 import { CliError } from "./cli-error.ts";
-import { askCluster, askNode } from "./cluster-client.ts";
+import { askNode } from "./cluster-client.ts";
 import type { CliContext } from "./context.ts";
 import { exitCode } from "./exit-code.ts";
-import { type ClientFlags, fieldParser, jsonFlag, nodeFlags, switchFlag } from "./flags.ts";
+import { type ClientFlags, clusterFlags, fieldParser, jsonFlag, switchFlag } from "./flags.ts";
 import { help } from "./help.ts";
 import { jsonText, plain } from "./output.ts";
-import { nodeTarget } from "./target.ts";
+import { clusterTarget } from "./target.ts";
 
 const clusterAddCommand = buildCommand<ClientFlags, [node: string, address: string], CliContext>({
   docs: help({
@@ -34,10 +35,10 @@ const clusterAddCommand = buildCommand<ClientFlags, [node: string, address: stri
         },
       ],
     },
-    flags: { ...nodeFlags, json: jsonFlag },
+    flags: { ...clusterFlags, json: jsonFlag },
   },
   async func(flags, node, address) {
-    const target = nodeTarget(flags, this.environment);
+    const target = await chooseNode(clusterTarget(flags, this.environment));
     const added = await askNode(target, "cluster.add", { node_id: node, peer_address: address });
     const { status, node_id: id, replica } = added;
     const text =
@@ -59,10 +60,10 @@ const clusterRemoveCommand = buildCommand<ClientFlags, [node: string], CliContex
   }),
   parameters: {
     positional: { kind: "tuple", parameters: [{ brief: "Node to remove", placeholder: "NODE", parse: String }] },
-    flags: { ...nodeFlags, json: jsonFlag },
+    flags: { ...clusterFlags, json: jsonFlag },
   },
   async func(flags, node) {
-    const target = nodeTarget(flags, this.environment);
+    const target = await chooseNode(clusterTarget(flags, this.environment), node);
     const removed = await askNode(target, "cluster.remove", { node_id: node });
     this.process.stdout.write(flags.json ? jsonText(removed) : plain`${removed.node_id} was removed\n`);
   },
@@ -84,7 +85,7 @@ const clusterReplaceCommand = buildCommand<ReplaceFlags, [node: string], CliCont
   parameters: {
     positional: { kind: "tuple", parameters: [{ brief: "Node to replace", placeholder: "NODE", parse: String }] },
     flags: {
-      ...nodeFlags,
+      ...clusterFlags,
       at: {
         kind: "parsed",
         parse: fieldParser("--at", addNode.input.shape.peer_address),
@@ -96,7 +97,7 @@ const clusterReplaceCommand = buildCommand<ReplaceFlags, [node: string], CliCont
     },
   },
   async func(flags, node) {
-    const target = nodeTarget(flags, this.environment);
+    const target = await chooseNode(clusterTarget(flags, this.environment), node);
     const replaced = await askNode(target, "cluster.add", { node_id: node, replace: true, peer_address: flags.at });
     const { node_id: id, replica } = replaced;
     const text = plain`${id} can rejoin as replica ${replica}: start it with --join ${target.url} and an empty --data`;
@@ -119,12 +120,12 @@ const clusterTransferCommand = buildCommand<ClientFlags, [node?: string], CliCon
       parameters: [{ brief: "The new leader", placeholder: "NODE", parse: String, optional: true }],
     },
     flags: {
-      ...nodeFlags,
+      ...clusterFlags,
       json: jsonFlag,
     },
   },
   async func(flags, node) {
-    const target = nodeTarget(flags, this.environment);
+    const target = await chooseNode(clusterTarget(flags, this.environment));
     const transferred = await askNode(target, "cluster.transfer", { to: node });
     const { status, leader, term } = transferred;
     const text =
@@ -140,8 +141,6 @@ interface RecoverFlags extends ClientFlags {
 }
 
 type Group = OperationOutput<typeof clusterStatus>["groups"][number];
-
-const TIMEOUT_MS = 2_000;
 
 const clusterRecoverCommand = buildCommand<RecoverFlags, [shard: number], CliContext>({
   docs: help({
@@ -160,21 +159,21 @@ const clusterRecoverCommand = buildCommand<RecoverFlags, [shard: number], CliCon
       parameters: [{ brief: "Shard number", placeholder: "SHARD", parse: parseShard }],
     },
     flags: {
-      ...nodeFlags,
+      ...clusterFlags,
       acceptLoss: switchFlag("Recover even though acknowledged messages may be lost"),
       json: jsonFlag,
     },
   },
   async func({ acceptLoss, json, ...flags }, shard) {
-    const target = nodeTarget(flags, this.environment);
+    const target = clusterTarget(flags, this.environment);
     const { stdout } = this.process;
     if (acceptLoss) {
-      const recovered = await askNode(target, "cluster.recoverShard", { shard, accept_loss: true });
+      const recovered = await askNode(await chooseNode(target), "cluster.recoverShard", { shard, accept_loss: true });
       const text = plain`shard ${shard} was recovered from ${recovered.node_id} and is being copied to other nodes\n`;
       stdout.write(json ? jsonText(recovered) : text);
       return;
     }
-    const status = await askCluster(target, TIMEOUT_MS);
+    const { status } = await firstNode(target);
     const group = status.groups.find((each) => each.group === shard && each.group > 0);
     if (group === undefined)
       throw new CliError("usage", `there is no shard ${shard}: \`mufakat ring show\` lists them.`);

@@ -1,0 +1,33 @@
+import type { z } from "zod";
+
+/**
+ * Parses a node's reply, or a saved copy of one. It drops the fields that the schema lacks, at any depth, because a
+ * later release may add some. The reply itself is not changed.
+ */
+export function parseReply<Reply>(schema: z.ZodType<Reply>, reply: unknown): z.ZodSafeParseResult<Reply> {
+  const parsed = schema.safeParse(reply);
+  const unknown = unknownFields(parsed.error?.issues ?? []);
+  return unknown.length === 0 ? parsed : schema.safeParse(without(reply, unknown));
+}
+
+type Path = readonly PropertyKey[];
+
+function unknownFields(issues: readonly z.core.$ZodIssue[]): Path[] {
+  return issues.flatMap((issue): Path[] => {
+    if (issue.code === "unrecognized_keys") return issue.keys.map((key) => [...issue.path, key]);
+    if (issue.code !== "invalid_union") return [];
+    const fitting = issue.errors.find((option) => option.every((each) => unknownFields([each]).length > 0));
+    return unknownFields(fitting ?? []).map((path) => [...issue.path, ...path]);
+  });
+}
+
+/** Copies only the objects and arrays along the paths. */
+function without(value: unknown, paths: readonly Path[]): unknown {
+  const below = Map.groupBy(paths, ([name]) => String(name));
+  const kept = Object.entries(value as object).flatMap(([name, field]: [string, unknown]): [string, unknown][] => {
+    const rest = below.get(name)?.map((path) => path.slice(1));
+    if (rest === undefined) return [[name, field]];
+    return rest.some((path) => path.length === 0) ? [] : [[name, without(field, rest)]];
+  });
+  return Array.isArray(value) ? kept.map(([, item]) => item) : Object.fromEntries(kept);
+}

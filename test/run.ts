@@ -9,7 +9,7 @@ import { availableParallelism } from "node:os";
 import { type Job, killJobs, type Outcome, runJob } from "./runner/job.ts";
 import { jobsOf, suiteNames } from "./runner/plan.ts";
 import { baseImage, hasDocker, redisImage } from "./support/docker.ts";
-import { earlierExecutable, hasEarlierSource } from "./support/earlier-executable.ts";
+import { executableOf, hasHistory, releases } from "./support/releases.ts";
 import { projectRoot } from "./support/source-files.ts";
 
 /** Integration tests mostly wait for elections and timeouts, so more jobs than cores can run. */
@@ -65,7 +65,7 @@ function keepClusterDataInMemory(): void {
 function buildOnce(): void {
   const built = Bun.spawnSync([process.execPath, "deploy/build.ts", "--if-older"], { cwd: projectRoot });
   if (!built.success) throw new Error(`cannot build the executable: ${built.stderr.toString()}`);
-  if (hasEarlierSource()) earlierExecutable();
+  if (hasHistory()) for (const release of releases) executableOf(release);
   if (!hasDocker()) return;
   baseImage();
   redisImage();

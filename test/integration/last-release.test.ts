@@ -4,7 +4,7 @@ import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import type { ApiDocument, tourOf } from "../support/api-tour.ts";
 import { cli } from "../support/cli-context.ts";
-import { earlierExecutable, earlierSource, hasEarlierSource } from "../support/earlier-executable.ts";
+import { executableOf, sourceOf, hasHistory, releases } from "../support/releases.ts";
 import { freePorts } from "../support/free-ports.ts";
 import { success } from "../support/node-client.ts";
 import { defaultProgram, ProcessCluster } from "../support/process-cluster.ts";
@@ -30,7 +30,12 @@ async function metricNames(cluster: ProcessCluster): Promise<string[]> {
 
 /** Fills a cluster of the last release, replaces its nodes one by one, and uses the old handles. */
 async function upgradeWithHandles(flags: readonly string[]): Promise<void> {
-  await using cluster = await ProcessCluster.start({ size: 3, program: [earlierExecutable()], ledger: true, flags });
+  await using cluster = await ProcessCluster.start({
+    size: 3,
+    program: [executableOf(releases[0]!)],
+    ledger: true,
+    flags,
+  });
   for (const id of cluster.ids) await cluster.ready(id);
   const node = cluster.client("node1");
   const call = async <Body>(method: string, path: string, body?: unknown) =>
@@ -75,15 +80,17 @@ test("the comparison of replies finds missing and changed fields, and allows new
   expect(brokenFields(earlier, { kept: 2, added: 3, list: [{ id: 1 }] }, "r")).toEqual(["r.gone", "r.list[0].id"]);
 });
 
-describe.skipIf(!hasEarlierSource())("the last release", () => {
+describe.skipIf(!hasHistory())("the last release", () => {
   test("has an API tour that still gets every field, status and metric from this version", async () => {
-    const script = (await import(join(earlierSource(), "test/support/api-tour.ts"))) as { tourOf: typeof tourOf };
-    const document = JSON.parse(readFileSync(join(earlierSource(), "docs/openapi.json"), "utf8")) as ApiDocument;
+    const script = (await import(join(sourceOf(releases[0]!), "test/support/api-tour.ts"))) as {
+      tourOf: typeof tourOf;
+    };
+    const document = JSON.parse(readFileSync(join(sourceOf(releases[0]!), "docs/openapi.json"), "utf8")) as ApiDocument;
     const runOn = async (program: readonly string[]) => {
       await using cluster = await ProcessCluster.start({ size: 3, program, ledger: true, flags: ["--chaos"] });
       return { replies: await script.tourOf(cluster.url("node2"), document), metrics: await metricNames(cluster) };
     };
-    const earlier = await runOn([earlierExecutable()]);
+    const earlier = await runOn([executableOf(releases[0]!)]);
     const now = await runOn(defaultProgram());
     const statuses = ({ replies }: typeof now) =>
       Object.entries(replies).map(([name, { output }]) => [name, (output as { status?: string }).status]);
@@ -110,13 +117,13 @@ describe.skipIf(!hasEarlierSource())("the last release", () => {
       "cache get k",
       "cache stats",
     ]) {
-      const run = await runCommand([earlierExecutable(), ...command.split(" "), "--url", cluster.url("node1")]);
+      const run = await runCommand([executableOf(releases[0]!), ...command.split(" "), "--url", cluster.url("node1")]);
       expect(run.code, `${command}: ${run.stderr}`).toBe(0);
     }
   });
 
   test("serves the CLI of this version", async () => {
-    await using cluster = await ProcessCluster.start({ size: 1, program: [earlierExecutable()], ledger: true });
+    await using cluster = await ProcessCluster.start({ size: 1, program: [executableOf(releases[0]!)], ledger: true });
     await cluster.ready("node1");
     const environment = { PATH: process.env["PATH"], MUFAKAT_URL: cluster.url("node1") };
     for (const command of [

@@ -1,6 +1,6 @@
 import { describe, expect, test } from "bun:test";
 import { hasDocker } from "../support/docker.ts";
-import { earlierExecutable, hasEarlierSource } from "../support/earlier-executable.ts";
+import { executableOf, hasHistory, releases } from "../support/releases.ts";
 import { eventually } from "../support/eventually.ts";
 import { success } from "../support/node-client.ts";
 import { defaultProgram, ProcessCluster } from "../support/process-cluster.ts";
@@ -49,11 +49,11 @@ describe.skipIf(!present)("queues in Redis", () => {
     expect(load.repeated).toEqual([]);
   }, 180_000);
 
-  test.skipIf(!hasEarlierSource())(
+  test.skipIf(!hasHistory())(
     "lose nothing while nodes of the last release are upgraded one by one",
     async () => {
       await using redis = await startFaultyRedis("--appendonly", "yes");
-      const program = [earlierExecutable()];
+      const program = [executableOf(releases[0]!)];
       await using cluster = await ProcessCluster.start({ size: 3, program, flags: inRedis(redis.url) });
       const urls = cluster.ids.map((id) => cluster.url(id));
       const load = new QueueLoad({ urls, queue: "load", producers: 6, consumers: 6 });

@@ -2,7 +2,7 @@
 import { describe, expect, test } from "bun:test";
 import { existsSync } from "node:fs";
 import { FEATURE_LEVEL } from "../../src/kernel/feature-level.ts";
-import { earlierExecutable, hasEarlierSource } from "../support/earlier-executable.ts";
+import { executableOf, hasHistory, releases } from "../support/releases.ts";
 import { eventually } from "../support/eventually.ts";
 import { success } from "../support/node-client.ts";
 import { defaultProgram, ProcessCluster, type Program } from "../support/process-cluster.ts";
@@ -33,10 +33,10 @@ function caller(cluster: ProcessCluster) {
     success(await cluster.client("node1").call<Body>(method, path, { body, timeoutMs: 30_000 }));
 }
 
-describe.skipIf(!hasEarlierSource())("a held feature level", () => {
+describe.skipIf(!hasHistory())("a held feature level", () => {
   // Rule R7. With four nodes, node4 lacks a replica of some shards.
   test("on one node lets all nodes return to the last release, and rises once it is lifted", async () => {
-    const [earlier, current] = [[earlierExecutable()], defaultProgram()];
+    const [earlier, current] = [[executableOf(releases[0]!)], defaultProgram()];
     await using cluster = await ProcessCluster.start({ size: 4, program: earlier, ledger: true });
     const call = caller(cluster);
     const node = cluster.client("node1");
@@ -89,7 +89,7 @@ describe.skipIf(!hasEarlierSource())("a held feature level", () => {
     "leaves queues in Redis that the last release serves",
     async () => {
       await using redis = await RedisServer.start();
-      const [program, flags] = [[earlierExecutable()], ["--queue-store", "redis", "--redis", redis.url]];
+      const [program, flags] = [[executableOf(releases[0]!)], ["--queue-store", "redis", "--redis", redis.url]];
       await using cluster = await ProcessCluster.start({ size: 1, program, flags });
       const call = caller(cluster);
       await cluster.featureLevelRaised();

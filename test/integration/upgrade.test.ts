@@ -3,13 +3,13 @@ import { afterAll, beforeAll, expect, test } from "bun:test";
 import { buildImage } from "../../deploy/build-image.ts";
 import { ComposeProject, hasCompose } from "../support/compose.ts";
 import { baseImage, hasDocker, removeImage } from "../support/docker.ts";
-import { earlierExecutable, hasEarlierSource } from "../support/earlier-executable.ts";
+import { executableOf, hasHistory, releases } from "../support/releases.ts";
 import { eventually } from "../support/eventually.ts";
 import { faultsOf } from "../support/lock-history.ts";
 import { LockLoad } from "../support/lock-load.ts";
 import { success } from "../support/node-client.ts";
 
-const available = hasDocker() && hasCompose() && hasEarlierSource();
+const available = hasDocker() && hasCompose() && hasHistory();
 if (!available) {
   console.warn(
     "SKIPPED test/integration/upgrade.test.ts: it needs root, Docker, docker-compose and the history of this checkout.",
@@ -22,7 +22,7 @@ const NODES = [1, 2, 3];
 
 beforeAll(() => {
   if (!available) return;
-  buildImage({ tags: [EARLIER], base: baseImage(), executable: earlierExecutable() });
+  buildImage({ tags: [EARLIER], base: baseImage(), executable: executableOf(releases[0]!) });
   buildImage({ tags: [NEW], base: baseImage() });
 }, 180_000);
 

@@ -3,13 +3,13 @@ import { join } from "node:path";
 import type { QueueBackend } from "../../../src/engine/shards/queue-backend.ts";
 import { Prng } from "../../../src/kernel/prng.ts";
 import type { Delivery, NewMessage } from "../../../src/queue/types.ts";
-import { earlierSource, hasEarlierSource } from "../../support/earlier-executable.ts";
+import { sourceOf, hasHistory, releases } from "../../support/releases.ts";
 import { eventually } from "../../support/eventually.ts";
 import { openRedisQueues } from "../../support/redis-queues.ts";
 import { hasRedisServer, RedisServer } from "../../support/redis-server.ts";
 import { bodyOf, message } from "../queue/harness.ts";
 
-const present = hasRedisServer("queues in a Redis that two releases share") && hasEarlierSource();
+const present = hasRedisServer("queues in a Redis that two releases share") && hasHistory();
 const STEPS = 400;
 
 /** The nodes of a rolling upgrade, in one process. */
@@ -89,12 +89,12 @@ class MixedLoad {
   }
 }
 
-describe.skipIf(!present)("two releases on one Redis", () => {
+describe.skipIf(!present).each(releases)("release $version and this version on one Redis", (release) => {
   let server: RedisServer;
   let nodes: Nodes;
   beforeAll(async () => {
     server = await RedisServer.start();
-    const earlier = (await import(join(earlierSource(), "test/support/redis-queues.ts"))) as {
+    const earlier = (await import(join(sourceOf(release), "test/support/redis-queues.ts"))) as {
       openRedisQueues: typeof openRedisQueues;
     };
     nodes = {

@@ -2,14 +2,15 @@ import { buildCommand } from "@stricli/core";
 import Table from "cli-table3";
 import { firstTermOf, generationOf } from "../kernel/group-generation.ts";
 import type { NodeTarget } from "../server/node-client.ts";
+import { firstNode } from "./choose-node.ts";
 import { askCluster, type ClusterStatus, memberTarget } from "./cluster-client.ts";
 import { type CliContext, usesColour } from "./context.ts";
 import { exitCode } from "./exit-code.ts";
-import { type ClientFlags, jsonFlag, nodeFlags } from "./flags.ts";
+import { type ClientFlags, clusterFlags, jsonFlag } from "./flags.ts";
 import { help } from "./help.ts";
 import { jsonText, plain, printable } from "./output.ts";
 import { type OutsideReport, type TlsReport, tlsText } from "./status-tls.ts";
-import { nodeTarget } from "./target.ts";
+import { clusterTarget } from "./target.ts";
 
 /** A row of the status table. Fields are null if the node did not answer. */
 interface NodeRow {
@@ -56,13 +57,12 @@ export const statusCommand = buildCommand<ClientFlags, [], CliContext>({
   }),
   parameters: {
     flags: {
-      ...nodeFlags,
+      ...clusterFlags,
       json: jsonFlag,
     },
   },
   async func(flags) {
-    const first = nodeTarget(flags, this.environment);
-    const asked = await askCluster(first, TIMEOUT_MS);
+    const { node: first, status: asked } = await firstNode(clusterTarget(flags, this.environment));
     const leader = asked.groups[0]?.leader ?? null;
     const answers = await Promise.all(asked.members.map((member) => askMember(member, asked, first)));
     const nodes = answers.map(({ row: each }) => each);

@@ -1,5 +1,6 @@
 /** Detects that the cluster of `up` has a leader, and announces it. */
 import { nodeStatus } from "../../api/cluster.ts";
+import { parseReply } from "../../api/parse-reply.ts";
 import type { OperationOutput } from "../../api/operation.ts";
 import { httpGet } from "../../server/http-request.ts";
 import { quorum } from "../configuration/node-configuration.ts";
@@ -32,7 +33,7 @@ export async function findLeader(ports: readonly number[]): Promise<KnownLeader 
 async function askNode(port: number): Promise<OperationOutput<typeof nodeStatus> | undefined> {
   try {
     const { body } = await httpGet(`http://127.0.0.1:${port}/`, STATUS_TIMEOUT_MS);
-    return nodeStatus.output.safeParse(body).data;
+    return parseReply(nodeStatus.output, body).data;
   } catch {
     return undefined;
   }

@@ -70,6 +70,13 @@ describe("status", () => {
     expect(stdout).not.toContain("\x1b[");
   });
 
+  test("starts from the next address if the first is down", async () => {
+    const ports = { node1: freePort(), node2: freePort() };
+    const url = serve(ports.node2, () => Response.json(cluster("node2", "node2", ports)));
+    const { code, stdout } = await cli(["status", "--url", `127.0.0.1:${ports.node1},${url}`]);
+    expect([code, stdout]).toEqual([0, expect.stringContaining("1 of 2 nodes answer")]);
+  });
+
   test("shows which node has a full disk", async () => {
     const ports = { node1: freePort() };
     const status = cluster("node1", "node1", ports);

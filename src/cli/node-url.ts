@@ -28,7 +28,8 @@ export function nodeUrls(flag: string | undefined, environment: Environment, sch
   return [`${scheme}://${formatHostPort({ host: isWildcard(host) ? "127.0.0.1" : host, port })}`];
 }
 
-function parseUrls(text: string, source: string, scheme: Scheme): string[] {
+/** Parses a comma-separated list of addresses. @throws {StartError} */
+export function parseUrls(text: string, source: string, scheme: Scheme): string[] {
   const items = text.split(",").filter((item) => item.trim() !== "");
   if (items.length === 0) return [parseUrl(text, source, scheme)];
   return [...new Set(items.map((item) => parseUrl(item, source, scheme)))];

@@ -24,9 +24,20 @@ export function createLogger(options: {
       level: options.level,
       base: { node: options.nodeId },
       timestamp: pino.stdTimeFunctions.isoTime,
-      formatters: { level: (label) => ({ level: label }) },
+      formatters: { level: (label) => ({ level: label }), log: withoutOwnKeys },
     },
     { write },
+  );
+}
+
+/** The keys that the logger writes in every line. */
+const OWN_KEYS: ReadonlySet<string> = new Set(["level", "time", "node", "msg"]);
+
+/** Renames fields that would repeat a key, such as `node` to `field_node`. pino itself would write both. */
+function withoutOwnKeys(fields: Record<string, unknown>): Record<string, unknown> {
+  const freeName = (name: string): string => (Object.hasOwn(fields, name) ? freeName(`field_${name}`) : name);
+  return Object.fromEntries(
+    Object.entries(fields).map(([name, value]) => [OWN_KEYS.has(name) ? freeName(name) : name, value]),
   );
 }
 

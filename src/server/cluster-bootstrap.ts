@@ -212,7 +212,10 @@ export class ClusterBootstrap {
     }
     for (const node of members.keys()) {
       if (known.members.has(node)) continue;
-      this.log.warn({ node }, `${node} is not a member of this cluster: start it with --join, or drop it from --peers`);
+      this.log.warn(
+        { peer: node },
+        `${node} is not a member of this cluster: start it with --join, or drop it from --peers`,
+      );
     }
   }
 

@@ -35,8 +35,11 @@ export const clusterStatus = operation({
   summary: "List the members and consensus groups of the cluster.",
   input: z.strictObject({
     consistency: Consistency.default("linearizable"),
-    /** `full` adds the fields that release 0.2.0 does not know. Its commands and joining nodes would reject them. */
-    detail: z.enum(["full"], { error: 'must be "full"' }).optional(),
+    /**
+     * `all` adds every optional field, including those of later releases, so the caller must ignore unknown ones. `full`
+     * adds only those that release 0.2.0 knows, because its commands reject any other.
+     */
+    detail: z.enum(["full", "all"], { error: 'must be "full" or "all"' }).optional(),
   }),
   output: z.strictObject({
     cluster_name: z.string(),
@@ -47,16 +50,41 @@ export const clusterStatus = operation({
     version: z.string(),
     /** The replication factor of queues, given enough nodes. Earlier releases omit it. */
     queue_replicas: z.int().optional(),
-    /** The certificate of `--client-cert`, if one is set. Only with `detail=full`. */
-    client_certificate: z.strictObject({ expires_at_ms: z.int(), needs_restart: z.boolean() }).optional(),
-    /** Add this to a member's client port to get its `--tls-port`, if one is set. Only with `detail=full`. */
+    /** This node's `--peer-tls`, `--client-tls` and `--tokens`. Only with `detail=all`. */
+    security: z.strictObject({ peer_tls: z.string(), client_tls: z.string(), tokens: z.string() }).optional(),
+    /** Only with `detail=all`. */
+    feature_level: z
+      .strictObject({
+        /** The cluster's level, as far as this node has applied its log. */
+        current: z.int(),
+        /** The highest level of this node's release. */
+        supported: z.int(),
+        /** This node's `--hold-level`. */
+        hold: z.int().nullable(),
+      })
+      .optional(),
+    /** The certificate of `--client-cert`, if one is set. Only with `detail`. */
+    client_certificate: z
+      .strictObject({
+        expires_at_ms: z.int(),
+        needs_restart: z.boolean(),
+        /** When the warnings about its expiry begin. Only with `detail=all`. */
+        renew_at_ms: z.int().optional(),
+        /** Why the node could not start with the changed files. Only with `detail=all`. */
+        problem: z.string().optional(),
+      })
+      .optional(),
+    /** Add this to a member's client port to get its `--tls-port`, if one is set. Only with `detail`. */
     tls_port_offset: z.int().optional(),
-    /** This node's certificate, if it uses one. Only with `detail=full`. */
+    /** This node's certificate, if it uses one. Only with `detail`. */
     tls: z
       .strictObject({
         peer_tls: z.enum(["off", "accept", "dial", "require"]),
         expires_at_ms: z.int(),
         ca_expires_at_ms: z.int(),
+        /** When the warnings about each expiry begin. Only with `detail=all`. */
+        renew_at_ms: z.int().optional(),
+        ca_renew_at_ms: z.int().optional(),
         /** The client port presents a replaced certificate until the node restarts. */
         needs_restart: z.boolean(),
         /** Why the node could not load its changed certificate file. */

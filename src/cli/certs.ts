@@ -3,8 +3,9 @@ import { buildCommand, buildRouteMap } from "@stricli/core";
 import { shownName } from "../api/names.ts";
 import { isWildcard } from "../kernel/addresses.ts";
 import { StartError } from "../kernel/start-error.ts";
+import { APPLE_MAX_DAYS } from "../server/tls/client-objections.ts";
 import { type CertificateDescription, describeCertificates } from "../server/tls/describe-files.ts";
-import { expiryWarning } from "../server/tls/expiry.ts";
+import { expiryOfPeriod, expiryWarning } from "../server/tls/expiry.ts";
 import { CA_DAYS, issueCertificate, renewCertificates } from "../server/tls/key-directory.ts";
 import { checkName, splitList } from "./configuration/addresses.ts";
 import type { CliContext } from "./context.ts";
@@ -48,6 +49,7 @@ const issueCommand = buildCommand<IssueFlags, [string], CliContext>({
   parameters: { positional: { kind: "tuple", parameters: [nodeParameter] }, flags: issueFlags },
   async func({ dir = ".", names = "", days, json }, node) {
     const path = await issueCertificate(dir, node, { names: splitList(names), days });
+    warnOfDays(this, days);
     print(this, [path], json, `Copy ${path} only to ${node}, and name it with --tls.`);
   },
 });
@@ -68,6 +70,7 @@ const renewCommand = buildCommand<IssueFlags & { readonly ca: boolean }, string[
   },
   async func({ dir = ".", names = "", days, ca, json }, ...nodes) {
     const paths = await renewCertificates(dir, nodes, { names: splitList(names), days, ca });
+    warnOfDays(this, days);
     const clients = ca ? ", and ca.pem to the clients" : "";
     print(
       this,
@@ -82,7 +85,8 @@ const showCommand = buildCommand<{ readonly json: boolean }, string[], CliContex
   docs: help({
     brief: "Show and check certificates",
     details: [
-      "Checks each node's file as the node does when it starts, and warns 30 days before a certificate expires.",
+      "Checks each node's file as the node does when it starts, and warns 30 days before a certificate expires, " +
+        "or in the last quarter of a shorter life.",
     ],
     json: JSON_OUTPUT,
     exitCodes: "0 success, 1 a certificate is unusable, 78 a file cannot be read",
@@ -121,8 +125,17 @@ function print(context: CliContext, paths: readonly string[], json: boolean, nex
   if (certificates.some(({ problem }) => problem !== null)) context.process.exitCode = exitCode.failure;
 }
 
-function noteOf({ problem, file, ca, expires_at: expiry }: CertificateDescription): string | undefined {
-  return problem ?? expiryWarning(`The ${ca ? "CA " : ""}certificate in ${file}`, ca, Date.parse(expiry), Date.now());
+function noteOf({ problem, file, ca, valid_from: from, expires_at: to }: CertificateDescription): string | undefined {
+  const expiry = expiryOfPeriod(Date.parse(to), Date.parse(from));
+  return problem ?? expiryWarning(`The ${ca ? "CA " : ""}certificate in ${file}`, ca, expiry, Date.now());
+}
+
+export function warnOfDays({ process }: CliContext, days: number | undefined): void {
+  if (days === undefined || days <= APPLE_MAX_DAYS) return;
+  process.stderr.write(
+    `mufakat: Apple's systems, including Safari, reject a server certificate that is valid for more than ${APPLE_MAX_DAYS} days, whichever CA issued it. ` +
+      `If they connect to the nodes, run "mufakat certs renew --days ${APPLE_MAX_DAYS}".\n`,
+  );
 }
 
 function checkNames(input: string): string {

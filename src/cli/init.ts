@@ -13,7 +13,7 @@ import {
   writeGenesis,
 } from "../server/ledger/genesis.ts";
 import { CA_FILE, CA_KEY_FILE, writeCertificates, writing } from "../server/tls/key-directory.ts";
-import { type CertificateFlags, certificateFlags } from "./certs.ts";
+import { type CertificateFlags, certificateFlags, warnOfDays } from "./certs.ts";
 import { parsePeers, splitList } from "./configuration/addresses.ts";
 import { checkWorkingDirectory } from "./configuration/working-directory.ts";
 import type { CliContext } from "./context.ts";
@@ -63,6 +63,7 @@ export const initCommand = buildCommand<InitFlags, [string], CliContext>({
     if (![ACCESS_FILE, TOKEN_FILE].some((file) => existsSync(join(directory, file)))) {
       writing(directory, () => writeFirstToken(directory));
     }
+    warnOfDays(this, days);
     const written = filesOf(directory, genesis);
     this.process.stdout.write(json ? jsonText(written) : textOf(written, programName(this.selfCommand)));
   },

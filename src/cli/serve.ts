@@ -1,12 +1,11 @@
 import { buildCommand } from "@stricli/core";
 import { formatHostPort } from "../kernel/addresses.ts";
 import { StartError } from "../kernel/start-error.ts";
-import { planStart, type StartPlan } from "../server/cluster-bootstrap.ts";
-import { DEFAULT_CACHE, type NodeConfiguration } from "../server/configuration.ts";
-import { probeStores, type RedisProbe, type RedisProbes } from "../server/redis/probe.ts";
+import { checkStart } from "../server/check-start.ts";
+import type { StartPlan } from "../server/cluster-bootstrap.ts";
+import { DEFAULT_CACHE, NO_SECURITY, type NodeConfiguration } from "../server/configuration.ts";
+import type { RedisProbe, RedisProbes } from "../server/redis/probe.ts";
 import type { RunningNode } from "../server/running-node.ts";
-import { ClientPort } from "../server/tls/client-port.ts";
-import { NodeTls } from "../server/tls/node-tls.ts";
 import { CliError, supervised } from "./cli-error.ts";
 import { nodeSettings } from "./configuration/definitions.ts";
 import { configFlag, flagsOf, SETTINGS_HELP } from "./configuration/load-settings.ts";
@@ -43,14 +42,14 @@ export const serveCommand = buildCommand<ServeFlags, [], CliContext>({
     ],
     json:
       "the log; with --check, {node_id, cluster, cluster_state, listen, peer_listen, advertise, data, members, " +
-      "quorum, configuration_file, notices, …}",
+      "quorum, peer_tls, client_tls, tokens, configuration_file, notices, …}",
     exitCodes: "0 stopped, 1 the node failed, 75 cannot start yet (port in use, disk full), 78 invalid configuration",
   }),
   parameters: {
     flags: {
       ...flagsOf(nodeSettings),
       config: configFlag,
-      check: switchFlag("Validate the configuration, print it and exit"),
+      check: switchFlag("Read everything that a start reads, print the configuration and exit"),
       json: jsonFlag,
       supervised: {
         kind: "boolean",
@@ -63,11 +62,7 @@ export const serveCommand = buildCommand<ServeFlags, [], CliContext>({
   async func(flags) {
     const checked = nodeConfiguration(flags, this.environment);
     if (flags.check) {
-      const { configuration } = checked;
-      const tls = NodeTls.open(configuration);
-      const warnings: string[] = [...(tls?.warnings() ?? []), ...new ClientPort(configuration, tls).warnings()];
-      const plan = await planStart(configuration, (warning) => warnings.push(warning));
-      const probes = await probeStores(configuration, plan.clusterName);
+      const { plan, probes, warnings } = await checkStart(checked.configuration);
       const report = { ...checked, notices: [...checked.notices, ...warnings], plan, probes };
       this.process.stdout.write(flags.json ? checkJson(report) : checkText(report));
       if (!flags.json) this.process.stderr.write(report.notices.map((notice) => `mufakat: ${notice}\n`).join(""));
@@ -149,7 +144,7 @@ interface CheckReport extends CheckedConfiguration {
 }
 
 function checkText({ configuration, configurationFile, plan, probes }: CheckReport): string {
-  const { nodeId } = configuration;
+  const { nodeId, security = NO_SECURITY } = configuration;
   const { members } = plan;
   const needed = quorum(members.size);
   const lines = [
@@ -158,6 +153,7 @@ function checkText({ configuration, configurationFile, plan, probes }: CheckRepo
     `start     ${startText(configuration, plan)}`,
     `clients   ${formatHostPort(configuration.listen)}, advertised as ${formatHostPort(configuration.advertise)}`,
     `peers on  ${formatHostPort(configuration.peerListen)}`,
+    `security  peer TLS ${security.peerTls}, client TLS ${security.clientTls}, tokens ${security.tokens}`,
     `data      ${configuration.dataDirectory}`,
     `queues    ${queuesText(configuration, probes.queues)}`,
     `cache     ${cacheText(configuration, probes.cache)}`,
@@ -222,6 +218,7 @@ function survives(failures: number): string {
 
 function checkJson({ configuration, configurationFile, notices, plan, probes }: CheckReport): string {
   const members = Object.fromEntries([...plan.members].map(([id, at]) => [id, formatHostPort(at)]));
+  const { peerTls, clientTls, tokens } = configuration.security ?? NO_SECURITY;
   const shown = {
     node_id: configuration.nodeId,
     cluster: plan.clusterName,
@@ -240,6 +237,9 @@ function checkJson({ configuration, configurationFile, notices, plan, probes }: 
     ...(probes.queues && { redis: probes.queues }),
     ...(probes.cache && { cache_redis: probes.cache }),
     insecure: configuration.insecure,
+    peer_tls: peerTls,
+    client_tls: clientTls,
+    tokens,
     configuration_file: configurationFile ?? null,
     notices,
   };

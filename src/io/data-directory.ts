@@ -1,4 +1,4 @@
-import { accessSync, constants, existsSync, mkdirSync, readdirSync } from "node:fs";
+import { accessSync, constants, existsSync, mkdirSync, readdirSync, statSync } from "node:fs";
 import { dirname, join, resolve } from "node:path";
 import type { HostPort } from "../kernel/addresses.ts";
 import { PassingStartError, StartError } from "../kernel/start-error.ts";
@@ -147,7 +147,12 @@ export function hasIdentity(dataDirectory: string): boolean {
 export function inspectDataDirectory(dataDirectory: string, wanted: WantedIdentity): InspectedDirectory | undefined {
   const path = resolve(dataDirectory);
   try {
-    if (!existsSync(path)) return undefined;
+    try {
+      statSync(path);
+    } catch (error) {
+      if (["ENOENT", "EACCES"].includes(errorCode(error) ?? "")) return undefined;
+      throw error;
+    }
     refuseForeign(path);
     const names = readdirSync(path);
     if (!STATE.some((name) => names.includes(name))) return undefined;
@@ -157,6 +162,20 @@ export function inspectDataDirectory(dataDirectory: string, wanted: WantedIdenti
     return { path, identity, hasMet: peers.hasMet, knownIncarnation: (replica) => peers.known(replica) };
   } catch (error) {
     throw refuseDirectory(path, error);
+  }
+}
+
+/** Says why this user could not create the data directory or write to it, if so. */
+export function unwritableDirectory(dataDirectory: string): string | undefined {
+  const path = resolve(dataDirectory);
+  let existing = path;
+  while (!existsSync(existing)) existing = dirname(existing);
+  try {
+    accessSync(existing, constants.W_OK | constants.X_OK);
+    return undefined;
+  } catch (error) {
+    const refusal = refuseDirectory(path, error);
+    return refusal instanceof Error ? refusal.message : String(refusal);
   }
 }
 

@@ -19,6 +19,8 @@ export const limits = {
   maxRequestFields: 1_000,
   /** A settings, ledger key or genesis file, in bytes. */
   maxSettingsFileBytes: 64 * 1024,
+  /** A file of CA certificates, in bytes. The bundle of an operating system has a few hundred KiB. */
+  maxCaFileBytes: 4 * 1024 * 1024,
   /** Leases of owners and sessions, in ms. */
   minTtlMs: 100,
   maxTtlMs: 86_400_000,

@@ -148,7 +148,7 @@ export class ClusterBootstrap {
     }
     if (url === undefined) return { clusterName, members: this.addressesOf(this.first), state: "new" };
     const own = [nodeId, peerAddress] as const;
-    const found = await this.existing(url).look();
+    const found = await this.existing(url).probe();
     if (found === undefined) return { clusterName, members: new Map([own]), state: "awaited" };
     this.joiner(found);
     const others = found.members.flatMap(({ node_id: id, peer_address: address }) => {

@@ -6,6 +6,7 @@ import type { DiskReport, DiskState } from "../engine/disk-report.ts";
 import type { ShardTarget } from "../engine/shards/desired-placement.ts";
 import type { LockCommand, LockResult, LockView, SemaphoreView, SessionView, WaitEdge } from "../locks/types.ts";
 import type { Role } from "../raft/types.ts";
+import type { SecurityConfiguration } from "./configuration.ts";
 import type { StoppedGroup } from "./stopped-group.ts";
 import type { ClientPortStatus } from "./tls/client-port.ts";
 import type { TlsStatus } from "./tls/node-tls.ts";
@@ -178,6 +179,11 @@ export interface NodeStatus extends GroupStatus {
   /** Undefined if the node uses no certificate. */
   readonly tls?: TlsStatus | undefined;
   readonly clientPort?: ClientPortStatus | undefined;
+  readonly security?: Pick<SecurityConfiguration, "peerTls" | "clientTls" | "tokens"> | undefined;
+  /** The highest feature level of this node's release. */
+  readonly supportedLevel?: number | undefined;
+  /** The value of `--hold-level`. */
+  readonly holdLevel?: number | undefined;
   readonly nodeId: string;
   readonly clusterName: string;
   readonly clusterId: string;

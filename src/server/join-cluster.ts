@@ -1,6 +1,7 @@
 import type { z } from "zod";
 import { clusterStatus } from "../api/cluster.ts";
 import { addNode } from "../api/members.ts";
+import { parseReply } from "../api/parse-reply.ts";
 import { sleep, systemClock } from "../client/clock.ts";
 import { MufakatError } from "../client/errors.ts";
 import type { Input, OperationName } from "../client/operations.ts";
@@ -50,6 +51,18 @@ export class ExistingCluster {
     const answer = await call().catch(() => undefined);
     this.signal?.throwIfAborted();
     return clusterStatus.output.safeParse(answer).data;
+  }
+
+  /** Like {@link look}, but fails where {@link status} would give up. @throws {StartError} */
+  async probe(): Promise<ClusterStatus | undefined> {
+    try {
+      const answer = await callNode(this.target(), "cluster.status", { consistency: "local" }, { timeoutMs: LOOK_MS });
+      return parseReply(clusterStatus.output, answer).data;
+    } catch (error) {
+      if (!(error instanceof MufakatError)) throw error;
+      this.refusal(error);
+      return undefined;
+    }
   }
 
   /**

@@ -1,5 +1,6 @@
 import { formatHostPort, type HostPort } from "../kernel/addresses.ts";
 import { assert } from "../kernel/assert.ts";
+import type { FeatureLevels } from "../engine/consensus/feature-levels.ts";
 import type { DiskWatch } from "../engine/disk-watch.ts";
 import type { Engine } from "../engine/engine.ts";
 import type { Shards } from "../engine/shards/shards.ts";
@@ -44,6 +45,8 @@ export interface ReportSources {
   readonly startedAtMs: number;
   readonly tls?: NodeStatus["tls"];
   readonly clientPort?: NodeStatus["clientPort"];
+  readonly security?: NodeStatus["security"];
+  readonly levels?: Pick<FeatureLevels, "own" | "policy">;
   /** The control group first. */
   readonly groups: readonly GroupSources[];
   readonly disk: Pick<DiskWatch, "report" | "peerReport">;
@@ -79,6 +82,9 @@ export function nodeStatus(sources: ReportSources): NodeStatus {
     startedAtMs: sources.startedAtMs,
     tls: sources.tls,
     clientPort: sources.clientPort,
+    security: sources.security,
+    supportedLevel: sources.levels?.own,
+    holdLevel: sources.levels?.policy?.hold,
   };
 }
 

@@ -19,13 +19,11 @@ import type { HostPort } from "../kernel/addresses.ts";
 import { assert } from "../kernel/assert.ts";
 import { CORRECTIONS_LEVEL } from "../kernel/feature-level.ts";
 import { StartError } from "../kernel/start-error.ts";
-import type { AccessToken } from "../locks/access/table.ts";
 import { LockMachine } from "../locks/lock-machine.ts";
 import type { Configuration, GroupId, NodeFacts, ReplicaId } from "../raft/types.ts";
 import { SnapshotFormatError } from "../wal/errors.ts";
 import type { SegmentedLog } from "../wal/log.ts";
 import type { SnapshotStore } from "../wal/snapshot-store.ts";
-import { firstTokenOf } from "./access/first-token.ts";
 import type { AccessGate } from "./access/gate.ts";
 import { openAccess } from "./access/open-access.ts";
 import type { CreateApplication } from "./application.ts";
@@ -50,6 +48,7 @@ import { membersOf } from "./membership.ts";
 import { Metrics } from "./metrics.ts";
 import { redisSource } from "./metrics/queue-sources.ts";
 import { type QueueSource, QueueSurvey } from "./metrics/queue-survey.ts";
+import { NodeFiles } from "./node-files.ts";
 import { nodeStatistics, nodeStatus } from "./node-report.ts";
 import { explainDamage, logRepairEnd, openNodeLog } from "./open-node-log.ts";
 import { logSnapshotEvent, openSnapshots } from "./open-snapshots.ts";
@@ -61,8 +60,6 @@ import { createRun } from "./run.ts";
 import type { Logger, RunningNode } from "./running-node.ts";
 import { answerStarting, runWithPauses } from "./starting.ts";
 import { StoreAgreement } from "./store-agreement.ts";
-import { ClientPort } from "./tls/client-port.ts";
-import { NodeTls } from "./tls/node-tls.ts";
 import type { OtlpTracer } from "./tracing/otlp-tracer.ts";
 import { commit, version } from "./version.ts";
 
@@ -133,10 +130,8 @@ class Node implements RunningNode {
   private groups: HostedGroups | undefined;
   private readonly turnWarnings: TurnWarnings;
   private readonly leaderChanges: LeaderChangeLogger;
-  private readonly firstToken: AccessToken | undefined;
   private readonly stores: StoreAgreement;
-  private readonly tls: NodeTls | undefined;
-  private readonly clientPort: ClientPort;
+  private readonly files: NodeFiles;
   /** Whether other nodes exist from which a damaged log could be repaired. */
   private canRepair = (): boolean => false;
   /** Set after a fatal error. Shutdown then skips the leadership transfer. */
@@ -154,14 +149,11 @@ class Node implements RunningNode {
     };
     this.turnWarnings = new TurnWarnings(parts.log, () => systemClock.monotonicMs());
     this.leaderChanges = new LeaderChangeLogger(parts.log, configuration.nodeId);
-    this.firstToken = configuration.security && firstTokenOf(configuration.security, parts.log);
     this.bootstrap = new ClusterBootstrap(configuration, parts.log, parts.signal);
     const connected = () => this.started?.network.connectedPeers() ?? [];
     this.stores = new StoreAgreement(configuration.redis?.shown ?? EMBEDDED, parts.log, connected);
-    this.tls = NodeTls.open(configuration);
-    this.clientPort = new ClientPort(configuration, this.tls);
-    this.opened.push(this.clientPort.follow(parts.log));
-    if (this.tls !== undefined) this.opened.push(this.tls.follow(parts.log));
+    this.files = new NodeFiles(configuration, parts.log);
+    this.opened.push(this.files.follow());
   }
 
   get address(): HostPort {
@@ -212,7 +204,7 @@ class Node implements RunningNode {
     const backups = new Backups({
       ...{ group, sources: groups.backupSources(group), store: snapshots.store, wallMs: () => systemClock.wallMs() },
       cluster: () => directory.identity,
-      dial: this.clientPort.dial,
+      dial: this.files.clientPort.dial,
     });
     const metrics = new HttpStatistics();
     const counts = redis === undefined ? shards.counts : undefined;
@@ -346,7 +338,7 @@ class Node implements RunningNode {
       self: () => this.peerIdentity(directory),
       ...(members !== undefined && { addresses: members }),
       listen: peerListen,
-      tls: this.tls?.forPeers(),
+      tls: this.files.tls?.forPeers(),
       host: {
         knownIncarnation: (peer) => directory.knownIncarnation(peer)?.toString(),
         rememberIncarnation: (peer, incarnation) => directory.rememberIncarnation(peer, Number(incarnation)),
@@ -511,7 +503,7 @@ class Node implements RunningNode {
     const step = this.configuration.security?.tokens ?? "off";
     if (step === "off") return undefined;
     const { log } = this.parts;
-    const options = { group, machine: group.state, clock: systemClock, first: this.firstToken, directory, log };
+    const options = { group, machine: group.state, clock: systemClock, first: this.files.firstToken, directory, log };
     return openAccess(step === "require", options, (close) => this.opened.push(close));
   }
 
@@ -527,8 +519,10 @@ class Node implements RunningNode {
       peerAddress: this.peerAddress,
       advertised: this.advertised,
       startedAtMs: this.startedAtMs,
-      tls: this.tls?.status(),
-      clientPort: this.clientPort.status(),
+      tls: this.files.tls?.status(),
+      clientPort: this.files.clientPort.status(),
+      security: this.configuration.security,
+      levels: engine.features,
       groups: groups.sources(),
       disk: engine.disk,
       isConnected: (replica: number) => network.isConnected(replica),
@@ -545,7 +539,7 @@ class Node implements RunningNode {
   private listenForClients(): HttpServer {
     if (this.http !== undefined) return this.http;
     const { listen, idleSeconds } = this.configuration;
-    const http = startHttpServer(listen, answerStarting, this.internalError, idleSeconds, this.clientPort.tls);
+    const http = startHttpServer(listen, answerStarting, this.internalError, idleSeconds, this.files.clientPort.tls);
     this.http = http;
     this.opened.push(() => http.stop(0));
     return http;
@@ -581,7 +575,7 @@ class Node implements RunningNode {
         tokens: access?.store,
         randomId,
         loopbackOnly: !this.configuration.insecure && !isProtected(this.configuration.security),
-        dial: this.clientPort.dial,
+        dial: this.files.clientPort.dial,
       }),
       metrics: new Metrics({
         ...parts,
@@ -597,7 +591,7 @@ class Node implements RunningNode {
       access,
       status: group.status,
       dashboard: { page: dashboardPage, addresses: () => Object.values(monitor.addresses()) },
-      allowedHosts: [advertise.host, listen.host, ...hostNames, ...this.clientPort.hosts],
+      allowedHosts: [advertise.host, listen.host, ...hostNames, ...this.files.clientPort.hosts],
       onInternalError: this.internalError,
       onTracedError: (code, route, traceId) =>
         this.parts.log.debug({ code, route, trace_id: traceId }, "request failed"),

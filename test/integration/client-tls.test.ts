@@ -3,7 +3,7 @@ import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { connect } from "../../src/client/index.ts";
-import { writeCertificates } from "../../src/server/tls/key-directory.ts";
+import { renewCertificates, writeCertificates } from "../../src/server/tls/key-directory.ts";
 import { describeArea } from "../conformance/client/calls.ts";
 import { cli } from "../support/cli-context.ts";
 import { eventually } from "../support/eventually.ts";
@@ -162,7 +162,7 @@ test("clients that know one address keep working while the nodes move to TLS", a
   expect((await onMain.call("queues.receiveBatch", { queue: "q", max: 100 })).messages).toHaveLength(10);
 });
 
-test("a certificate from outside serves clients, and status and metrics report its expiry", async () => {
+test("a certificate from outside serves clients, and status and metrics report its expiry and renewal", async () => {
   using outside = temporaryDirectory();
   await writeCertificates(outside.path, "other", new Map([["web", { host: "locks.test", port: 1 }]]), { days: 5 });
   const [pem, caFile] = [join(outside.path, "web.tls.pem"), join(outside.path, "ca.pem")];
@@ -175,10 +175,23 @@ test("a certificate from outside serves clients, and status and metrics report i
       intervalMs: 100,
       what: text,
     });
-  await shows("The --client-cert of node1 expires at");
-  const page = await fetch(`${url}/metrics`, { headers: { host: "locks.test" }, tls: { ca: readFileSync(caFile) } });
-  const seconds = /^mufakat_client_certificate_expiry_timestamp_seconds (\d+)/m.exec(await page.text())?.[1];
-  expect((Number(seconds) * 1000 - Date.now()) / 86_400_000).toBeCloseTo(5, 1);
-  writeFileSync(pem, "\n", { flag: "a" });
+  const metrics = async (): Promise<Record<string, number>> => {
+    const page = await fetch(`${url}/metrics`, { headers: { host: "locks.test" }, tls: { ca: readFileSync(caFile) } });
+    const samples = (await page.text()).matchAll(/^mufakat_(\w*certificate\w*) (\S+)/gm);
+    return Object.fromEntries(samples.map(([, name, value]) => [name!, Number(value)]));
+  };
+  await shows("node1: --client-cert until");
+  expect((await cli(["status", "--url", url, "--ca", caFile])).stdout).not.toContain("expires at");
+  const fresh = await metrics();
+  const daysUntil = (name: string) => (fresh[name]! * 1000 - Date.now()) / 86_400_000;
+  expect(daysUntil("client_certificate_expiry_timestamp_seconds")).toBeCloseTo(5, 1);
+  // Its validity began three days ago.
+  expect(daysUntil("client_certificate_renewal_timestamp_seconds")).toBeCloseTo(3, 1);
+  expect(fresh).toMatchObject({ certificate_restart_needed: 0, certificate_file_unusable: 0 });
+  await renewCertificates(outside.path, ["web"]);
   await shows("node1 needs a restart");
+  expect(await metrics()).toMatchObject({ certificate_restart_needed: 1, certificate_file_unusable: 0 });
+  writeFileSync(pem, "");
+  await shows("would not restart");
+  expect(await metrics()).toMatchObject({ certificate_file_unusable: 1 });
 });

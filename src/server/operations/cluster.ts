@@ -2,8 +2,10 @@ import { clusterStatus, health, nodeStatus, readiness, transferLeadership } from
 import { ApiError } from "../../api/errors.ts";
 import type { TransferEnd } from "../../engine/consensus/transfers.ts";
 import { unreachable } from "../../kernel/assert.ts";
+import { NO_SECURITY } from "../configuration.ts";
 import type { ControlGroup, GroupStatus, NodeStatus, RemnantStatus } from "../control-group.ts";
 import { stoppedError } from "../stopped-group.ts";
+import type { OutsideStatus } from "../tls/client-port.ts";
 import type { TlsStatus } from "../tls/node-tls.ts";
 import type { HandlerTools, Register } from "./handler.ts";
 
@@ -33,7 +35,8 @@ export function clusterOperations(register: Register, { group }: HandlerTools): 
     // Unlike `readIndex`, allow local reads on a stopped group: membership does not depend on the applied state.
     const index = consistency === "local" ? group.state.appliedIndex : await group.readBarrier();
     const status = group.status();
-    return { ...clusterView(status), ...(detail === "full" && detailView(status)), as_of_index: index };
+    const details = detail && (detail === "all" ? allView(status) : fullView(status));
+    return { ...clusterView(status), ...details, as_of_index: index };
   });
 
   register(transferLeadership, async ({ to }) => {
@@ -98,6 +101,7 @@ function refused(reason: string, message: string): ApiError {
   return new ApiError("transfer_refused", { message, details: { reason } });
 }
 
+/** The commands and joining nodes of release 0.2.0 reject unknown fields here, so new ones go into {@link allView}. */
 function clusterView(status: NodeStatus) {
   return {
     cluster_name: status.clusterName,
@@ -123,20 +127,41 @@ function clusterView(status: NodeStatus) {
   };
 }
 
-function detailView({ clientPort, tls }: NodeStatus) {
+/** Exactly the details that release 0.2.0 knows. */
+function fullView({ clientPort, tls }: NodeStatus) {
   const { tlsPortOffset, outside } = clientPort ?? {};
   return {
     ...(tlsPortOffset !== undefined && { tls_port_offset: tlsPortOffset }),
-    ...(outside && { client_certificate: { expires_at_ms: outside.expiresAtMs, needs_restart: outside.needsRestart } }),
-    ...(tls !== undefined && { tls: tlsView(tls) }),
+    ...(outside && { client_certificate: outsideView(outside) }),
+    ...(tls && { tls: tlsView(tls) }),
   };
 }
 
-function tlsView({ peerTls, expiresAtMs, caExpiresAtMs, needsRestart, problem }: TlsStatus) {
+/** Its callers ignore unknown fields, so any release may add some. */
+function allView(status: NodeStatus) {
+  const { clientPort, tls, security, featureLevel, supportedLevel = featureLevel, holdLevel = null } = status;
+  const { peerTls, clientTls, tokens } = security ?? NO_SECURITY;
+  const outside = clientPort?.outside;
+  return {
+    ...fullView(status),
+    security: { peer_tls: peerTls, client_tls: clientTls, tokens },
+    feature_level: { current: featureLevel, supported: supportedLevel, hold: holdLevel },
+    ...(outside && {
+      client_certificate: { ...outsideView(outside), renew_at_ms: outside.renewAtMs, problem: outside.problem },
+    }),
+    ...(tls && { tls: { ...tlsView(tls), renew_at_ms: tls.own.renewAtMs, ca_renew_at_ms: tls.ca.renewAtMs } }),
+  };
+}
+
+function outsideView({ expiresAtMs, needsRestart }: OutsideStatus) {
+  return { expires_at_ms: expiresAtMs, needs_restart: needsRestart };
+}
+
+function tlsView({ peerTls, own, ca, needsRestart, problem }: TlsStatus) {
   return {
     peer_tls: peerTls,
-    expires_at_ms: expiresAtMs,
-    ca_expires_at_ms: caExpiresAtMs,
+    expires_at_ms: own.expiresAtMs,
+    ca_expires_at_ms: ca.expiresAtMs,
     needs_restart: needsRestart,
     ...(problem !== undefined && { problem }),
   };

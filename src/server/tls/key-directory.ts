@@ -6,9 +6,11 @@ import { canonicalHost, certifiedHosts, expiryMs, validityFault } from "../../io
 import { makeDirectory } from "../../io/data-directory.ts";
 import { errorCode, UNFINISHED, writeFileDurably } from "../../io/durable-file.ts";
 import type { HostPort } from "../../kernel/addresses.ts";
+import { limits } from "../../kernel/limits.ts";
 import { StartError } from "../../kernel/start-error.ts";
 import { readFault } from "../../text/read-file.ts";
 import { tlsFileName } from "../configuration.ts";
+import { APPLE_MAX_DAYS } from "./client-objections.ts";
 import { DAY_MS } from "./expiry.ts";
 import { certificatesPem, checkKeyFileMode, keyPem, readPemFile } from "./pem-file.ts";
 import { type CertifiedKey, certifyNode, createAuthority, extendAuthority, type Validity } from "./signing.ts";
@@ -110,7 +112,8 @@ export function certifiedNodes(directory: string): string[] {
 function readAuthority(directory: string): Authority {
   const remedy = `Use the directory that "mufakat init" wrote (--dir), with its ${CA_FILE} and ${CA_KEY_FILE}.`;
   const keyPath = join(directory, CA_KEY_FILE);
-  const { certificates } = readPemFile(join(directory, CA_FILE), remedy);
+  // Every node's file gets these certificates, and nodes trust them as issuers of peers.
+  const { certificates } = readPemFile(join(directory, CA_FILE), remedy, limits.maxSettingsFileBytes);
   const [key] = readPemFile(keyPath, remedy).keys;
   if (key?.asymmetricKeyDetails?.namedCurve !== "prime256v1")
     throw new StartError(`The file ${keyPath} has no P-256 key. ${remedy}`);
@@ -144,10 +147,10 @@ async function writeNodeFile(
 
 function validity(days: number, latestMs: number = Infinity): Validity {
   const nowMs = Date.now();
-  return {
-    notBefore: new Date(nowMs - BACKDATED_DAYS * DAY_MS),
-    notAfter: new Date(Math.min(nowMs + days * DAY_MS, latestMs)),
-  };
+  const fromMs = nowMs - BACKDATED_DAYS * DAY_MS;
+  // The backdated days count towards Apple's limit, and so does the last second (RFC 5280, §4.1.2.5).
+  const appleMs = days <= APPLE_MAX_DAYS ? fromMs + APPLE_MAX_DAYS * DAY_MS - 1_000 : Infinity;
+  return { notBefore: new Date(fromMs), notAfter: new Date(Math.min(nowMs + days * DAY_MS, latestMs, appleMs)) };
 }
 
 /** Replaces a file atomically, since a running node may read it. Only the CA certificate is public. */

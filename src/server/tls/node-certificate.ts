@@ -1,5 +1,6 @@
 import type { X509Certificate } from "node:crypto";
 import { certifiedHosts, certifiedNode, issuerAmong, validityFault } from "../../io/certificates.ts";
+import { limits } from "../../kernel/limits.ts";
 import { StartError } from "../../kernel/start-error.ts";
 import { tlsFileName } from "../configuration.ts";
 import { certificatesPem, checkKeyFileMode, keyPem, readPemFile } from "./pem-file.ts";
@@ -24,7 +25,7 @@ export interface NodeCertificate {
 export function readNodeCertificate(path: string, nodeId: string, nowMs: number = Date.now()): NodeCertificate {
   const remedy = `Use the file ${tlsFileName(nodeId)} that "mufakat init" or "mufakat certs issue ${nodeId}" wrote.`;
   const refusal = (cause: string): StartError => new StartError(`The file ${path} ${cause}. ${remedy}`);
-  const { keys, certificates } = readPemFile(path, remedy);
+  const { keys, certificates } = readPemFile(path, remedy, limits.maxSettingsFileBytes);
   const [key] = keys;
   const [certificate, ...authorities] = certificates;
   if (key === undefined) throw refusal("has no private key");

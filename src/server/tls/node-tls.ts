@@ -1,44 +1,43 @@
-import { statSync } from "node:fs";
-import { expiryMs } from "../../io/certificates.ts";
 import type { PeerTls } from "../../io/peer-options.ts";
 import { PEER_SERVER_NAME } from "../../io/peer-tls.ts";
 import { StartError } from "../../kernel/start-error.ts";
 import type { NodeConfiguration, SecurityConfiguration } from "../configuration.ts";
-import type { Logger } from "../running-node.ts";
-import { DAY_MS, expiryWarning } from "./expiry.ts";
+import { type Expiry, expiryOf, expiryWarning } from "./expiry.ts";
+import { FollowedFiles, type RefreshOptions } from "./followed-files.ts";
 import { type NodeCertificate, readNodeCertificate } from "./node-certificate.ts";
 
 export interface TlsStatus {
   readonly peerTls: SecurityConfiguration["peerTls"];
   /** The earliest expiry among the certificates that the ports present. */
-  readonly expiresAtMs: number;
-  readonly caExpiresAtMs: number;
+  readonly own: Expiry;
+  readonly ca: Expiry;
   /** The client port still presents a certificate that the file no longer has. */
   readonly needsRestart: boolean;
   /** Why the file's present content was not loaded. */
   readonly problem: string | undefined;
 }
 
-const REFRESH_MS = 1_000;
+export const RESTART_WARNING = "The client port still has the former certificate: restart this node.";
 
 /**
  * The certificate of a running node. It follows the file, and keeps the last good content if the file becomes unusable.
  * New peer connections use the newest content. The client port cannot, because `Bun.serve` ignores TLS options on reload.
  */
 export class NodeTls {
-  private credentials: NodeCertificate;
+  private readonly file: FollowedFiles<NodeCertificate>;
   private onClientPort: NodeCertificate | undefined;
-  private stamp: string | undefined;
-  private problem: string | undefined;
-  private warnedAtMs = -Infinity;
 
   private constructor(
     private readonly step: SecurityConfiguration["peerTls"],
     private readonly path: string,
     private readonly nodeId: string,
   ) {
-    this.stamp = stampOf(path);
-    this.credentials = this.read();
+    this.file = new FollowedFiles("certificate", [path], () => this.read());
+  }
+
+  /** The last good content of the file. */
+  get credentials(): NodeCertificate {
+    return this.file.latest;
   }
 
   /** @returns undefined if no port uses the node's certificate @throws {StartError} */
@@ -61,55 +60,28 @@ export class NodeTls {
 
   status(): TlsStatus {
     const { credentials, onClientPort = credentials } = this;
+    const [newest, served] = [expiryOf(credentials.certificate), expiryOf(onClientPort.certificate)];
     return {
       peerTls: this.step,
-      expiresAtMs: Math.min(expiryMs(credentials.certificate), expiryMs(onClientPort.certificate)),
-      caExpiresAtMs: expiryMs(credentials.issuer),
+      own: served.expiresAtMs < newest.expiresAtMs ? served : newest,
+      ca: expiryOf(credentials.issuer),
       needsRestart: onClientPort.pem.cert !== credentials.pem.cert,
-      problem: this.problem,
+      problem: this.file.problem,
     };
   }
 
-  warnings(nowMs: number = Date.now()): string[] {
+  warnings(nowMs: number): string[] {
     const { certificate, issuer } = this.credentials;
     return [
-      expiryWarning(`The certificate in ${this.path}`, false, expiryMs(certificate), nowMs),
-      expiryWarning(`The CA certificate in ${this.path}`, true, expiryMs(issuer), nowMs),
-      this.status().needsRestart ? "The client port still has the former certificate: restart this node." : undefined,
+      expiryWarning(`The certificate in ${this.path}`, false, expiryOf(certificate), nowMs),
+      expiryWarning(`The CA certificate in ${this.path}`, true, expiryOf(issuer), nowMs),
+      this.status().needsRestart ? RESTART_WARNING : undefined,
     ].filter((warning) => warning !== undefined);
   }
 
-  /** Polls, because a file watcher misses the symbolic link that Kubernetes swaps. @returns a function that stops it */
-  follow(log: Pick<Logger, "info" | "warn">): () => void {
-    this.refresh(log);
-    const timer = setInterval(() => this.refresh(log), REFRESH_MS);
-    return () => clearInterval(timer);
-  }
-
-  /** Loads a changed file, and repeats the warnings once a day. */
-  refresh(log: Pick<Logger, "info" | "warn">, nowMs: number = Date.now()): void {
-    const stamp = stampOf(this.path);
-    // A file that is not valid yet becomes usable without changing.
-    if (stamp !== undefined && (stamp !== this.stamp || this.problem !== undefined)) this.reload(log, stamp);
-    if (Math.abs(nowMs - this.warnedAtMs) < DAY_MS) return;
-    this.warnedAtMs = nowMs;
-    for (const warning of this.warnings(nowMs)) log.warn({}, warning);
-  }
-
-  private reload(log: Pick<Logger, "info" | "warn">, stamp: string): void {
-    try {
-      this.credentials = this.read();
-      this.problem = undefined;
-      this.warnedAtMs = -Infinity;
-      log.info(
-        { expires: this.credentials.certificate.validToDate.toISOString() },
-        "loaded the changed certificate file",
-      );
-    } catch (error) {
-      this.problem = error instanceof Error ? error.message : String(error);
-      if (stamp !== this.stamp) log.warn({}, `keeping the former certificate: ${this.problem}`);
-    }
-    this.stamp = stamp;
+  /** @returns whether it loaded the file */
+  refresh(options: RefreshOptions): boolean {
+    return this.file.refresh(options);
   }
 
   private read(): NodeCertificate {
@@ -118,15 +90,5 @@ export class NodeTls {
     throw new StartError(
       `The certificate in ${this.path} lacks the name ${PEER_SERVER_NAME}, which peers ask for: add it, or use "mufakat certs issue".`,
     );
-  }
-}
-
-/** Changes with the file's content or mode. Undefined for a pipe, which cannot be read again. */
-export function stampOf(path: string): string | undefined {
-  try {
-    const file = statSync(path);
-    return file.isFile() ? [file.ino, file.size, file.mode, file.ctimeMs].join() : undefined;
-  } catch {
-    return "missing";
   }
 }

@@ -13,6 +13,8 @@ export interface OutsideFiles {
 export interface OutsideCertificate {
   readonly pem: { readonly key: string; readonly cert: string };
   readonly certificate: X509Certificate;
+  /** The certificate, followed by its intermediates. */
+  readonly chain: readonly X509Certificate[];
   readonly hosts: readonly string[];
 }
 
@@ -36,6 +38,7 @@ export function readOutsideCertificate(files: OutsideFiles, nowMs: number = Date
   return {
     pem: { key: keyPem(key), cert: certificatesPem(certificates) },
     certificate,
+    chain: certificates,
     hosts: certifiedHosts(certificate),
   };
 }

@@ -2,8 +2,9 @@ import { createPrivateKey, type KeyObject, X509Certificate } from "node:crypto";
 import { statSync } from "node:fs";
 import { limits } from "../../kernel/limits.ts";
 import { StartError } from "../../kernel/start-error.ts";
-import { decodeText, TextError, withoutMark } from "../../text/decode.ts";
+import { decodeText, TextError } from "../../text/decode.ts";
 import { readFileWithin } from "../../text/read-file.ts";
+import { binaryFormat, OTHER_LABELS } from "./other-formats.ts";
 
 /** The keys and certificates of a PEM file, in the file's order. */
 export interface PemFile {
@@ -15,24 +16,37 @@ export interface PemFile {
  * Reads a PEM file. It may have a byte order mark, CRLF line ends, indentation, and text between its blocks.
  *
  * @param remedy a sentence that ends each error message
+ * @param maxBytes by default enough for a bundle of all public CAs
  * @throws {StartError} which never quotes the file
  */
-export function readPemFile(path: string, remedy: string): PemFile {
+export function readPemFile(path: string, remedy: string, maxBytes: number = limits.maxCaFileBytes): PemFile {
   try {
-    return parsePem(decodeText(withoutMark(readFileWithin(path, limits.maxSettingsFileBytes))));
+    return parsePem(pemText(readFileWithin(path, maxBytes)));
   } catch (error) {
     if (!(error instanceof TextError)) throw error;
     throw new StartError(`The file ${path} ${error.message}. ${remedy}`);
   }
 }
 
-function parsePem(text: string): PemFile {
+function pemText(bytes: Uint8Array): string {
+  // The blocks are ASCII, so the encoding of the comments between them does not matter.
+  const text = new TextDecoder().decode(bytes);
+  if (text.includes("-----BEGIN ")) return text;
+  const format = binaryFormat(bytes);
+  if (format !== undefined) throw new TextError(format);
+  return decodeText(bytes);
+}
+
+/** @throws {TextError} */
+export function parsePem(text: string): PemFile {
   const keys: KeyObject[] = [];
   const certificates: X509Certificate[] = [];
   const blocks = text.split("-----BEGIN ").slice(1);
   if (blocks.length === 0) throw new TextError("is not in PEM format");
   for (const [index, block] of blocks.entries()) {
-    if (/^ENCRYPTED |Proc-Type:/.test(block)) throw new TextError("has a key that needs a passphrase");
+    if (/^ENCRYPTED |Proc-Type:/.test(block)) {
+      throw new TextError('has a key that needs a passphrase: remove it with "openssl pkey -in FILE -out NEW.pem"');
+    }
     const damaged = new TextError(`is damaged or cut short in PEM block ${index + 1}`);
     const [, label, body] = /^([A-Z0-9 ]+)-----([^-]*)-----END \1-----/.exec(block) ?? [];
     if (label === undefined || body === undefined) throw damaged;
@@ -44,6 +58,8 @@ function parsePem(text: string): PemFile {
       throw damaged;
     }
   }
+  const other = OTHER_LABELS.get(blocks[0]?.split("-", 1)[0] ?? "");
+  if (other !== undefined && keys.length + certificates.length === 0) throw new TextError(other);
   return { keys, certificates };
 }
 

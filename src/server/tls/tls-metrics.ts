@@ -1,43 +1,45 @@
 import type { Figure, MetricsSources } from "../metric-figures.ts";
+import type { Expiry } from "./expiry.ts";
 
-const tlsFigures: readonly Figure[] = [
-  [
-    "mufakat_certificate_expiry_timestamp_seconds",
-    "gauge",
-    "When this node's certificate expires, in seconds since the Unix epoch.",
-    (s) => (s.group.status().tls?.expiresAtMs ?? 0) / 1000,
-  ],
-  [
-    "mufakat_ca_expiry_timestamp_seconds",
-    "gauge",
-    "When this node's copy of the CA certificate expires, in seconds since the Unix epoch.",
-    (s) => (s.group.status().tls?.caExpiresAtMs ?? 0) / 1000,
-  ],
-  [
-    "mufakat_certificate_restart_needed",
-    "gauge",
-    "1 if the client port presents a replaced certificate until the node restarts, else 0.",
-    (s) => Number(s.group.status().tls?.needsRestart === true),
-  ],
-  [
-    "mufakat_certificate_file_unusable",
-    "gauge",
-    "1 if the node could not load its changed certificate file, else 0.",
-    (s) => Number(s.group.status().tls?.problem !== undefined),
-  ],
-];
-
-const outsideFigures: readonly Figure[] = [
-  [
-    "mufakat_client_certificate_expiry_timestamp_seconds",
-    "gauge",
-    "When the certificate of --client-cert expires, in seconds since the Unix epoch.",
-    (s) => (s.group.status().clientPort?.outside?.expiresAtMs ?? 0) / 1000,
-  ],
-];
-
-/** A node without a certificate omits these metrics, because an expiry of 0 would raise alerts. */
+/** A node omits the metrics of a certificate that it does not have, because an expiry of 0 would raise alerts. */
 export function certificateFigures({ group }: MetricsSources): readonly Figure[] {
   const { tls, clientPort } = group.status();
-  return [...(tls === undefined ? [] : tlsFigures), ...(clientPort?.outside === undefined ? [] : outsideFigures)];
+  const outside = clientPort?.outside;
+  const files = [tls, outside].filter((file) => file !== undefined);
+  if (files.length === 0) return [];
+  return [
+    ...expiryFigures("certificate", "this node's certificate", tls?.own),
+    ...expiryFigures("ca", "this node's copy of the CA certificate", tls?.ca),
+    ...expiryFigures("client_certificate", "the certificate of --client-cert", outside),
+    [
+      "mufakat_certificate_restart_needed",
+      "gauge",
+      "1 if the client port presents a replaced certificate until the node restarts, else 0.",
+      () => Number(files.some(({ needsRestart }) => needsRestart)),
+    ],
+    [
+      "mufakat_certificate_file_unusable",
+      "gauge",
+      "1 if the node could not load its changed certificate file or --client-cert, else 0.",
+      () => Number(files.some(({ problem }) => problem !== undefined)),
+    ],
+  ];
+}
+
+function expiryFigures(name: string, what: string, expiry: Expiry | undefined): Figure[] {
+  if (expiry === undefined) return [];
+  return [
+    [
+      `mufakat_${name}_expiry_timestamp_seconds`,
+      "gauge",
+      `When ${what} expires, in seconds since the Unix epoch.`,
+      () => expiry.expiresAtMs / 1000,
+    ],
+    [
+      `mufakat_${name}_renewal_timestamp_seconds`,
+      "gauge",
+      `When ${what} becomes due for renewal, in seconds since the Unix epoch.`,
+      () => expiry.renewAtMs / 1000,
+    ],
+  ];
 }

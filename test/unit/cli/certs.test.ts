@@ -3,11 +3,12 @@ import { chmodSync, copyFileSync, readdirSync, readFileSync, rmSync, statSync, w
 import { join } from "node:path";
 import { readSecurity } from "../../../src/cli/configuration/security.ts";
 import { loadSettings } from "../../../src/cli/configuration/load-settings.ts";
+import { nodeConfiguration } from "../../../src/cli/configuration/node-configuration.ts";
 import { tlsText } from "../../../src/cli/status-tls.ts";
 import { NO_SECURITY } from "../../../src/server/configuration.ts";
+import { NodeFiles } from "../../../src/server/node-files.ts";
 import { DAY_MS } from "../../../src/server/tls/expiry.ts";
 import { readNodeCertificate } from "../../../src/server/tls/node-certificate.ts";
-import { NodeTls } from "../../../src/server/tls/node-tls.ts";
 import { keyPem } from "../../../src/server/tls/pem-file.ts";
 import { certifyNode, createAuthority } from "../../../src/server/tls/signing.ts";
 import { hasOpenssl } from "../../support/certificate.ts";
@@ -138,11 +139,29 @@ describe("mufakat certs", () => {
     expect(read().authorities.map(({ subject }) => subject)).toEqual([read().issuer.subject, ca.certificate.subject]);
   });
 
-  test("shows a warning from 30 days ahead, and fails for an unusable file", async () => {
-    await certs("renew", "node1", "--days", "30");
-    await certs("renew", "node2", "--days", "31");
-    const { code, stdout } = await cli(["certs", "show", keys.path]);
-    expect([code, stdout.match(/node\d.tls.pem expires/g)]).toEqual([0, ["node1.tls.pem expires"]]);
+  test.each([
+    [-300, 29, true],
+    [-300, 31, false],
+    [0, 6, false],
+    [-4.4, 1.6, false],
+    [-4.6, 1.4, true],
+  ])("and a node warn from 30 days or a quarter of the lifetime ahead: days %d to %d", async (from, to, warns) => {
+    writeFileSync(at("node1.tls.pem"), fileOf(await certify(ca, "node1", days(from, to)), ca));
+    const outputs = [(await cli(["certs", "show", keys.path])).stdout, (await check()).stderr];
+    expect(outputs.map((output) => output.includes("node1.tls.pem expires"))).toEqual([warns, warns]);
+  });
+
+  test("and init keep 825 days within Apple's limit, and warn of more", async () => {
+    expect(await certs("renew", "--days", "825")).toMatchObject({ code: 0, stderr: "" });
+    const { validFromDate: from, validToDate: to } = read().certificate;
+    expect((to.getTime() - from.getTime()) / DAY_MS).toBeWithin(824, 825);
+    const warned = { code: 0, stderr: expect.stringMatching(/Apple.*825 days/) };
+    expect(await certs("renew", "--days", "826", "--json")).toMatchObject(warned);
+    expect(await certs("issue", "node4", "--days", "826")).toMatchObject(warned);
+    expect(await cli(["init", at("other"), "--nodes", "a=127.0.0.1:9001", "--days", "3650"])).toMatchObject(warned);
+  });
+
+  test("fails for an unusable file", async () => {
     chmodSync(at("node2.tls.pem"), 0o644);
     expect(await cli(["certs", "show", keys.path])).toMatchObject({
       code: 1,
@@ -178,22 +197,53 @@ describe("a node", () => {
     expect(read().pem).toEqual(pem);
   });
 
-  test("follows its file, survives a broken one, and asks for a restart of the client port", () => {
-    const security = { ...NO_SECURITY, peerTls: "require", tlsFile: at("node1.tls.pem") } as const;
-    const tls = NodeTls.open({ nodeId: "node1", security })!;
-    const warnings: unknown[] = [];
-    const log = { info: () => {}, warn: (_fields: unknown, message?: string) => void warnings.push(message) };
+  /** @returns the files of a node with TLS on both ports, and its warnings */
+  function nodeFiles(): { files: NodeFiles; warnings: string[] } {
+    const { configuration } = nodeConfiguration(
+      { peerTls: "require", clientTls: "require", tls: at("node1.tls.pem") },
+      {},
+    );
+    const warnings: string[] = [];
+    const log = {
+      debug() {},
+      info() {},
+      warn: (_: object, message: string) => void warnings.push(message),
+      error() {},
+    };
+    return { files: new NodeFiles(configuration, log), warnings };
+  }
+
+  test("follows its file, survives a broken one, and asks for a restart of the client port", async () => {
+    const { files, warnings } = nodeFiles();
+    const tls = files.tls!;
     const [peers, first] = [tls.forPeers()!, tls.forClientPort()];
-    rmSync(security.tlsFile);
-    tls.refresh(log);
-    tls.refresh(log);
+    const trusted = () => files.clientPort.dial("http://127.0.0.1:1", async (_url, authorities) => authorities);
+    rmSync(at("node1.tls.pem"));
+    files.refresh(false, Date.now());
+    files.refresh(false, Date.now());
     expect(peers.credentials()).toBe(first);
+    expect(await trusted()).toContain(first.pem.ca);
     expect(tls.status().problem).toContain("no such file");
-    writeFileSync(security.tlsFile, fileOf(own, ca), { mode: 0o600 });
-    tls.refresh(log);
-    expect(peers.credentials().pem.key).toBe(keyPem(own.key));
+    const renewed = await certifyNode(ca, "node1", ["localhost", "127.0.0.1"], days(-1, 100));
+    writeFileSync(at("node1.tls.pem"), fileOf(renewed, ca), { mode: 0o600 });
+    files.refresh(false, Date.now());
+    expect(peers.credentials().pem.key).toBe(keyPem(renewed.key));
+    expect(await trusted()).toContain(ca.certificate.toString().trim());
     expect(tls.status()).toMatchObject({ needsRestart: true, problem: undefined });
     expect(warnings).toEqual([expect.stringContaining("keeping"), expect.stringContaining("restart this node")]);
+  });
+
+  test("warns as soon as a short-lived certificate is due, and then once a day", async () => {
+    writeFileSync(
+      at("node1.tls.pem"),
+      fileOf(await certifyNode(ca, "node1", ["localhost", "127.0.0.1"], days(0, 6)), ca),
+    );
+    const { files, warnings } = nodeFiles();
+    const counts = [4.4, 4.6, 5.5, 5.7].map((day) => {
+      files.refresh(false, Date.now() + day * DAY_MS);
+      return warnings.length;
+    });
+    expect(counts).toEqual([0, 1, 1, 2]);
   });
 
   test("requires every step beyond loopback, and finds its files beside --secrets", () => {

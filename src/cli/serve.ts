@@ -153,7 +153,7 @@ function checkText({ configuration, configurationFile, plan, probes }: CheckRepo
     `start     ${startText(configuration, plan)}`,
     `clients   ${formatHostPort(configuration.listen)}, advertised as ${formatHostPort(configuration.advertise)}`,
     `peers on  ${formatHostPort(configuration.peerListen)}`,
-    `security  peer TLS ${security.peerTls}, client TLS ${security.clientTls}, tokens ${security.tokens}`,
+    `security  --peer-tls ${security.peerTls}, --client-tls ${security.clientTls}, --tokens ${security.tokens}`,
     `data      ${configuration.dataDirectory}`,
     `queues    ${queuesText(configuration, probes.queues)}`,
     `cache     ${cacheText(configuration, probes.cache)}`,

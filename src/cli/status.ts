@@ -3,23 +3,25 @@ import Table from "cli-table3";
 import { firstTermOf, generationOf } from "../kernel/group-generation.ts";
 import type { NodeTarget } from "../server/node-client.ts";
 import { firstNode } from "./choose-node.ts";
+import { CliError } from "./cli-error.ts";
 import { askCluster, type ClusterStatus, memberTarget } from "./cluster-client.ts";
 import { type CliContext, usesColour } from "./context.ts";
 import { exitCode } from "./exit-code.ts";
 import { type ClientFlags, clusterFlags, jsonFlag } from "./flags.ts";
 import { help } from "./help.ts";
 import { jsonText, plain, printable } from "./output.ts";
+import { featureLevelOf, modesText, type NodeModes } from "./status-modes.ts";
 import { type OutsideReport, type TlsReport, tlsText } from "./status-tls.ts";
 import { clusterTarget } from "./target.ts";
 
 /** A row of the status table. Fields are null if the node did not answer. */
-interface NodeRow {
-  readonly node_id: string;
+interface NodeRow extends NodeModes {
   readonly address: string;
   readonly peer_address: string;
   /** A learner receives the log but does not vote yet. `leaving` means that its removal is not yet committed. */
   readonly membership: "voter" | "learner" | "leaving";
-  readonly reachable: boolean;
+  /** Why the node did not answer. */
+  readonly error: Pick<CliError, "code" | "message"> | null;
   readonly role: string | null;
   readonly term: number | null;
   readonly commit_index: number | null;
@@ -47,12 +49,14 @@ export const statusCommand = buildCommand<ClientFlags, [], CliContext>({
     details: [
       "Gets the members from one node, then queries each. If a member's client address is not known yet, tries " +
         "its peer port minus 1000. A learner does not vote yet; a leaving node's removal is not yet committed; a " +
-        "stopped node serves nothing, for the reason shown below the table.",
+        "stopped node serves nothing. Below the table it shows why a node has stopped or is unreachable, the " +
+        "feature level, the modes of TLS and tokens, and the certificates.",
     ],
     json:
-      "{cluster_name, cluster_id, leader, shards, nodes: [{node_id, address, peer_address, membership, " +
-      "reachable, role, term, commit_index, applied_index, disk, version, repairing, damaged_snapshots, " +
-      "stopped, unreached, tls}]}, with null for unknown values",
+      "{cluster_name, cluster_id, leader, feature_level, shards, nodes: [{node_id, address, peer_address, membership, " +
+      "reachable, error: {code, message}, role, term, commit_index, applied_index, disk, version, repairing, damaged_snapshots, " +
+      "stopped, unreached, security: {peer_tls, client_tls, tokens}, feature_level: {current, supported, hold}, " +
+      "tls, client_certificate}]}, with null for unknown values",
     exitCodes: "0 there is a leader and a serving node, 1 there is not, 69 node unavailable",
   }),
   parameters: {
@@ -71,7 +75,10 @@ export const statusCommand = buildCommand<ClientFlags, [], CliContext>({
     this.process.stdout.write(
       flags.json
         ? statusJson(asked, leader, nodes, shards)
-        : statusText(asked, leader, nodes, colour) + tlsText(nodes, Date.now()) + shards.map(shardText).join(""),
+        : statusText(asked, leader, nodes, colour) +
+            modesText(nodes) +
+            tlsText(nodes, Date.now()) +
+            shards.map(shardText).join(""),
     );
     const isServed = leader !== null && nodes.some((node) => node.reachable && node.stopped === null);
     this.process.exitCode = isServed ? exitCode.ok : exitCode.failure;
@@ -98,18 +105,36 @@ async function askMember(
   if (member.node_id === asked.node_id) return { row: row(member, hostPortOf(first.url), asked), status: asked };
   const target = memberTarget(first, asked, member);
   const address = target === undefined ? "unknown" : hostPortOf(target.url);
-  const answer = target && (await askCluster(target, TIMEOUT_MS).catch(() => undefined));
-  // A guessed address may belong to a node of another cluster.
-  const ours = answer?.node_id === member.node_id && answer.cluster_id === asked.cluster_id;
-  const status = ours ? answer : undefined;
-  return { row: row(member, address, status), status };
+  const answer = await ownStatus(member.node_id, asked.cluster_id, target);
+  return { row: row(member, address, answer), status: answer instanceof CliError ? undefined : answer };
+}
+
+/** @returns a member's status, or why it gave none */
+async function ownStatus(
+  nodeId: string,
+  clusterId: string,
+  target: NodeTarget | undefined,
+): Promise<ClusterStatus | CliError> {
+  if (target === undefined) return new CliError("unreachable", "Its client address is not known yet.");
+  try {
+    const status = await askCluster(target, TIMEOUT_MS);
+    // A guessed address may belong to another node.
+    if (status.cluster_id !== clusterId)
+      return new CliError("wrong_cluster", `${target.url} belongs to another cluster.`);
+    if (status.node_id === nodeId) return status;
+    return new CliError("unreachable", `${status.node_id} answers at ${target.url}: check --advertise.`);
+  } catch (error) {
+    if (error instanceof CliError) return error;
+    throw error;
+  }
 }
 
 function row(
   { node_id: nodeId, peer_address, role: membership }: ClusterStatus["members"][number],
   address: string,
-  status: ClusterStatus | undefined,
+  answer: ClusterStatus | CliError,
 ): NodeRow {
+  const status = answer instanceof CliError ? undefined : answer;
   const group = status?.groups[0];
   return {
     node_id: nodeId,
@@ -117,6 +142,7 @@ function row(
     peer_address,
     membership,
     reachable: status !== undefined,
+    error: answer instanceof CliError ? { code: answer.code, message: answer.message } : null,
     role: group?.role ?? null,
     term: group?.term ?? null,
     commit_index: group?.commit_index ?? null,
@@ -127,6 +153,8 @@ function row(
     damaged_snapshots: group?.damaged_snapshots ?? 0,
     stopped: group?.stopped?.message ?? null,
     unreached: (status?.members ?? []).filter((other) => !other.connected).map((other) => other.node_id),
+    security: status?.security ?? null,
+    feature_level: status?.feature_level ?? null,
     tls: status?.tls,
     client_certificate: status?.client_certificate,
   };
@@ -138,7 +166,14 @@ function statusJson(
   nodes: readonly NodeRow[],
   shards: readonly ShardRow[],
 ): string {
-  return jsonText({ cluster_name, cluster_id, leader, nodes, ...(shards.length > 0 && { shards }) });
+  return jsonText({
+    cluster_name,
+    cluster_id,
+    leader,
+    feature_level: featureLevelOf(nodes),
+    nodes,
+    ...(shards.length > 0 && { shards }),
+  });
 }
 
 function statusText(asked: ClusterStatus, leader: string | null, nodes: readonly NodeRow[], colour: boolean): string {
@@ -171,8 +206,9 @@ function statusText(asked: ClusterStatus, leader: string | null, nodes: readonly
         plain`${id} found a damaged snapshot and is writing new ones: see its log for the file name\n`,
     )
     .join("");
+  const silent = nodes.map(({ node_id: id, error }) => (error ? plain`${id} is unreachable: ${error.message}\n` : ""));
   const answering = plain`cluster ${asked.cluster_name}: ${up} of ${nodes.length} nodes answer, ${led}\n`;
-  return `${table.toString()}\n${answering}${behind}${repair}${damaged}${why}${partitionText(nodes)}`;
+  return `${table.toString()}\n${answering}${silent.join("")}${behind}${repair}${damaged}${why}${partitionText(nodes)}`;
 }
 
 /** Lists pairs of nodes that answer the CLI but cannot reach each other. */

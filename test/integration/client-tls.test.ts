@@ -3,6 +3,7 @@ import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { connect } from "../../src/client/index.ts";
+import { FEATURE_LEVEL } from "../../src/kernel/feature-level.ts";
 import { renewCertificates, writeCertificates } from "../../src/server/tls/key-directory.ts";
 import { describeArea } from "../conformance/client/calls.ts";
 import { cli } from "../support/cli-context.ts";
@@ -56,6 +57,15 @@ describe("with TLS and tokens required", () => {
     const run = await cli([...line.split(" "), ...target()]);
     expect(run).toMatchObject({ code: 0, stderr: "" });
     expect(run.stdout).not.toContain("unreachable");
+  });
+
+  test("mufakat status shows the modes and the feature level, which detail=full leaves out", async () => {
+    const { stdout } = await cli(["status", ...target()]);
+    expect(stdout).toContain("\nnode1, node2, node3: --peer-tls require, --client-tls require, --tokens require\n");
+    expect(stdout).toContain(`\nfeature level ${FEATURE_LEVEL}\n`);
+    const full = JSON.stringify((await nodes.client("node1").call("GET", "/cluster?detail=full")).body);
+    expect(full).toContain("ca_expires_at_ms");
+    expect(full).not.toMatch(/security|feature_level|renew_at_ms/);
   });
 
   test("mufakat lock run works with variables and a bare address", async () => {

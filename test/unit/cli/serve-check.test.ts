@@ -58,7 +58,7 @@ describe("serve --check", () => {
   test("prints the modes of TLS and tokens", async () => {
     const flags = [...own, "--peer-tls", "dial", "--client-tls", "accept", "--tls-port", "8443", "--tokens", "require"];
     expect(await check(...flags)).toMatchObject({
-      stdout: expect.stringContaining("\nsecurity  peer TLS dial, client TLS accept, tokens require\n"),
+      stdout: expect.stringContaining("\nsecurity  --peer-tls dial, --client-tls accept, --tokens require\n"),
       stderr: "",
     });
     expect(JSON.parse((await check(...flags, "--json")).stdout)).toMatchObject({

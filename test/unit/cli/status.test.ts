@@ -1,5 +1,10 @@
 import { afterEach, describe, expect, test } from "bun:test";
+import { writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { certifyNode, createAuthority } from "../../../src/server/tls/signing.ts";
 import { cli } from "../../support/cli-context.ts";
+import { credentialsOf, days } from "../../support/node-certificates.ts";
+import { temporaryDirectory } from "../../support/temporary-directory.ts";
 
 const servers: Bun.Server<undefined>[] = [];
 
@@ -215,6 +220,81 @@ describe("status", () => {
     const url = serve(ports.node1, () => Response.json(cluster("node1", "node1", ports)));
     serve(ports.node2, () => Response.json({ ...cluster("node2", "node2", ports), cluster_id: "c2" }));
     expect((await cli(["status", "--url", url])).stdout).toMatch(/node2 .* unreachable /);
+  });
+
+  test("names why each node is unreachable", async () => {
+    using directory = temporaryDirectory();
+    const [ca, foreignCa] = await Promise.all([createAuthority("a", days(-9, 9)), createAuthority("b", days(-9, 9))]);
+    const ids = ["node1", "expired", "untrusted", "misnamed", "refusing", "foreign", "down"];
+    const ports = Object.fromEntries(ids.map((id) => [id, freePort()]));
+    for (const id of ids.slice(0, -1)) {
+      const hosts = [id === "misnamed" ? "other.test" : "127.0.0.1"];
+      const own = await certifyNode(
+        id === "untrusted" ? foreignCa : ca,
+        id,
+        hosts,
+        days(-2, id === "expired" ? -1 : 1),
+      );
+      const refusal = { error: { code: "unauthorized", message: "The token is unknown." } };
+      const view = { ...cluster(id, "node1", ports), ...(id === "foreign" && { cluster_id: "c2" }) };
+      const fetch = () => (id === "refusing" ? Response.json(refusal, { status: 401 }) : Response.json(view));
+      const { key, cert } = credentialsOf(own).pem;
+      servers.push(Bun.serve({ hostname: "127.0.0.1", port: ports[id]!, tls: { key, cert }, fetch }));
+    }
+    const caFile = join(directory.path, "ca.pem");
+    writeFileSync(caFile, ca.certificate.toString());
+    const command = ["status", "--url", `127.0.0.1:${ports["node1"]}`, "--ca", caFile];
+    const { stdout } = await cli(command);
+    const { nodes } = JSON.parse((await cli([...command, "--json"])).stdout);
+    const causes = [
+      ["unreachable", "has expired"],
+      ["unreachable", "is not trusted"],
+      ["unreachable", "lacks this host name"],
+      ["unauthorized", "The token is unknown"],
+      ["wrong_cluster", "another cluster"],
+      ["unreachable", "connection refused"],
+    ] as const;
+    expect(nodes[0].error).toBeNull();
+    for (const [index, [code, cause]] of causes.entries()) {
+      expect(stdout).toMatch(new RegExp(`^${ids[index + 1]} is unreachable: .*${cause}`, "m"));
+      expect(nodes[index + 1].error).toEqual({ code, message: expect.stringContaining(cause) });
+    }
+  });
+
+  test("shows the modes and the feature level, beside nodes of releases that do not report them", async () => {
+    const ports = { node1: freePort(), node2: freePort(), node3: freePort(), node4: freePort(), node5: freePort() };
+    const security = { peer_tls: "off", client_tls: "off", tokens: "accept" };
+    const level = { current: 7, supported: 8, hold: null };
+    const details = {
+      node1: { all: { security, feature_level: { ...level, hold: 7 } } },
+      node2: { all: { security, feature_level: { ...level, hold: 6 }, of_a_later_release: 1 } },
+      node3: { all: { security: { ...security, tokens: "require" }, feature_level: level } },
+      node4: { full: {} },
+      node5: { null: {} },
+    };
+    for (const [id, known] of Object.entries<Record<string, object>>(details)) {
+      const fetch = ({ url }: Request): Response => {
+        const detail = String(new URL(url).searchParams.get("detail"));
+        if (detail in known || detail === "null")
+          return Response.json({ ...cluster(id, "node1", ports), ...known[detail] });
+        return Response.json({ error: { code: "bad_request", message: "detail: is unknown" } }, { status: 400 });
+      };
+      servers.push(Bun.serve({ hostname: "127.0.0.1", port: ports[id as keyof typeof ports], fetch }));
+    }
+    const command = ["status", "--url", `127.0.0.1:${ports.node4}`];
+    expect((await cli(command)).stdout.split("\n").slice(-8, -1)).toEqual([
+      "cluster mufakat: 5 of 5 nodes answer, leader node1",
+      "feature level 7 of 8",
+      "node1 holds the feature level at 7",
+      "node2 has --hold-level 6, which came too late: a level never falls",
+      "node1, node2: --peer-tls off, --client-tls off, --tokens accept",
+      "node3: --peer-tls off, --client-tls off, --tokens require",
+      "node4, node5: an earlier release, which reports neither its modes nor its feature level",
+    ]);
+    expect(JSON.parse((await cli([...command, "--json"])).stdout)).toMatchObject({
+      feature_level: 7,
+      nodes: [details.node1.all, {}, details.node3.all, { security: null, feature_level: null }, { reachable: true }],
+    });
   });
 
   test.each(["ftp://x", "127.0.0.1", "http://"])("refuses the address %s", async (url) => {

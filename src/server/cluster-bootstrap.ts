@@ -224,7 +224,7 @@ export class ClusterBootstrap {
     const { path, identity } = directory;
     const remedy = "empty the directory to join, or drop --join to stay in that cluster.";
     const own = `The data directory ${path} belongs to cluster "${identity.clusterName}"`;
-    if (known.isAlone && !this.isOwn(url))
+    if (known.isAlone && !url.split(",").some((each) => this.isOwn(each)))
       throw new StartError(`${own} with ${known.names} as its only node, not to the cluster of ${url}: ${remedy}`);
     const found = await this.existing(url).look();
     if (found === undefined) {
@@ -253,7 +253,7 @@ export class ClusterBootstrap {
   }
 
   private existing(url: string): ExistingCluster {
-    return new ExistingCluster(url, this.log, this.signal, () => joinCredentials(this.configuration));
+    return new ExistingCluster(url.split(","), this.log, this.signal, () => joinCredentials(this.configuration));
   }
 }
 

@@ -84,7 +84,7 @@ export interface NodeConfiguration {
    * cluster it supplies current addresses.
    */
   readonly members: ReadonlyMap<string, HostPort> | undefined;
-  /** The client URL of any node of the cluster to join. */
+  /** The client URLs of nodes of the cluster to join, separated by commas. They have one scheme. */
   readonly join?: string | undefined;
   readonly dataDirectory: string;
   /** The Redis that stores queues. By default they are stored in the cluster's log. */

@@ -9,7 +9,7 @@ import { formatHostPort, type HostPort, readHostPort } from "../kernel/addresses
 import { StartError } from "../kernel/start-error.ts";
 import type { Configuration, NodeFacts, ReplicaId } from "../raft/types.ts";
 import type { Credentials } from "./credentials.ts";
-import { callNode, type NodeTarget } from "./node-client.ts";
+import { callNode } from "./node-client.ts";
 import type { Logger } from "./running-node.ts";
 
 /** The result of joining a cluster. */
@@ -29,10 +29,10 @@ const LAST_RETRY_MS = 5_000;
 /** Errors that retrying cannot fix. */
 const FINAL_CODES: ReadonlySet<string> = new Set(["wrong_cluster", "bad_request", "forbidden", "not_found"]);
 
-/** A joining node's client for the cluster, through the client URL of any member. */
+/** A joining node's client for the cluster, through the client URLs of any members. */
 export class ExistingCluster {
   constructor(
-    private readonly url: string,
+    private readonly urls: readonly string[],
     private readonly log: Logger,
     private readonly signal: AbortSignal | undefined,
     /** Called only when needed, because a member may have lost the token with which it joined. */
@@ -47,10 +47,15 @@ export class ExistingCluster {
   /** Tries once. @returns undefined if no node answers */
   async look(): Promise<ClusterStatus | undefined> {
     const options = { timeoutMs: LOOK_MS, signal: this.signal };
-    const call = async () => callNode(this.target(), "cluster.status", { consistency: "local" }, options);
-    const answer = await call().catch(() => undefined);
-    this.signal?.throwIfAborted();
-    return clusterStatus.output.safeParse(answer).data;
+    for (const url of this.urls) {
+      const call = async () =>
+        callNode({ url, ...this.credentials() }, "cluster.status", { consistency: "local" }, options);
+      const answer = await call().catch(() => undefined);
+      this.signal?.throwIfAborted();
+      const status = parseReply(clusterStatus.output, answer).data;
+      if (status !== undefined) return status;
+    }
+    return undefined;
   }
 
   /** Like {@link look}, but fails where {@link status} would give up. @throws {StartError} */
@@ -87,51 +92,49 @@ export class ExistingCluster {
     return { replica: added.replica, membership: { voters: [], learners: [], facts } };
   }
 
-  private target(): NodeTarget {
-    return { url: this.url, ...this.credentials() };
-  }
-
-  /** Waits without a deadline and logs each new reason, because the remedy may need an operator. */
+  /** Tries the addresses in turn without a deadline, and logs each new reason, because the remedy may need an operator. */
   private async ask<Name extends OperationName, Reply>(
     name: Name,
     input: Input<Name>,
     reply: z.ZodType<Reply>,
   ): Promise<Reply> {
-    const { url, signal } = this;
-    const target = this.target();
-    let told = "";
+    const { signal } = this;
+    const credentials = this.credentials();
+    const told = new Map<string, string>();
     for (let retryMs = FIRST_RETRY_MS; ; retryMs = Math.min(2 * retryMs, LAST_RETRY_MS)) {
-      try {
-        // The reply is stored in the data directory, so check it first.
-        const parsed = reply.safeParse(await callNode(target, name, input, { timeoutMs: TIMEOUT_MS, signal }));
-        if (parsed.success) return parsed.data;
-        throw new StartError(`${url} answered 200, but is not a compatible mufakat node: check --join.`);
-      } catch (error) {
-        signal?.throwIfAborted();
-        if (!(error instanceof MufakatError)) throw error;
-        const why = this.refusal(error);
-        if (why !== told) this.log.warn({ url }, `this node has not joined yet: ${why}`);
-        told = why;
+      const faults: string[] = [];
+      for (const url of this.urls) {
+        try {
+          const answer = await callNode({ url, ...credentials }, name, input, { timeoutMs: TIMEOUT_MS, signal });
+          // The reply is stored in the data directory, so check it first.
+          const parsed = parseReply(reply, answer);
+          if (parsed.success) return parsed.data;
+          throw new MufakatError("bad_reply", `${url} answered 200, but is not a compatible mufakat node.`);
+        } catch (error) {
+          signal?.throwIfAborted();
+          if (!(error instanceof MufakatError)) throw error;
+          const fault = addressFault(error);
+          if (fault !== undefined && faults.push(fault) === this.urls.length) throw new StartError(faults.join(" "));
+          const why = fault ?? this.refusal(url, error);
+          if (why !== told.get(url)) this.log.warn({ url }, `this node has not joined yet: ${why}`);
+          told.set(url, why);
+        }
       }
       await sleep(systemClock, retryMs, signal).catch(() => signal?.throwIfAborted());
     }
   }
 
   /** @throws {StartError} */
-  private refusal({ code, message, retryable, status }: MufakatError): string {
-    // A load balancer's 5xx is retryable: it has no healthy backend yet.
-    if (code === "bad_reply" && !retryable) throw new StartError(`${message.replace(/\.$/, "")}: check --join.`);
-    // Only a failed TLS handshake is a connection error that waiting cannot cure.
-    if (code === "no_connection" && !retryable) throw new StartError(`${message} Check --join and --tls.`);
+  private refusal(url: string, { code, message, status }: MufakatError): string {
     if (status === 401) {
       throw new StartError(
-        `${this.url} rejected the request to join: ${message} Joining needs an admin token in --token-file or MUFAKAT_TOKEN.`,
+        `${url} rejected the request to join: ${message} Joining needs an admin token in --token-file or MUFAKAT_TOKEN.`,
       );
     }
     if (FINAL_CODES.has(code)) {
       const remedy =
         code === "wrong_cluster" ? " The data directory was created for another cluster: empty it to join." : "";
-      throw new StartError(`${this.url} rejected the request to join: ${message}${remedy}`);
+      throw new StartError(`${url} rejected the request to join: ${message}${remedy}`);
     }
     return message;
   }
@@ -139,6 +142,14 @@ export class ExistingCluster {
   private address(text: string): HostPort {
     const address = readHostPort(text);
     if (address !== undefined) return address;
-    throw new StartError(`${this.url} returned an invalid peer address: check --join.`);
+    throw new StartError(`${this.urls.join(" or ")} returned an invalid peer address: check --join.`);
   }
+}
+
+/** Describes a failure of one address that waiting cannot cure. */
+function addressFault({ code, message, retryable }: MufakatError): string | undefined {
+  // A load balancer's 5xx is retryable: it has no healthy backend yet.
+  if (code === "bad_reply" && !retryable) return `${message.replace(/\.$/, "")}: check --join.`;
+  // Only a failed TLS handshake is a connection error that waiting cannot cure.
+  return code === "no_connection" && !retryable ? `${message} Check --join and --tls.` : undefined;
 }

@@ -246,8 +246,8 @@ export const nodeSettings = {
   },
   join: {
     type: "text",
-    placeholder: "URL",
-    brief: "Client URL of a node in the cluster to join",
+    placeholder: "URL,URL…",
+    brief: "Client URLs of nodes in the cluster to join",
   },
   cluster: {
     type: "text",

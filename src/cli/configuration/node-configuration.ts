@@ -4,7 +4,7 @@ import { StartError } from "../../kernel/start-error.ts";
 import { DEFAULT_IDLE_SECONDS, DEFAULT_METRICS_QUEUES, type NodeConfiguration } from "../../server/configuration.ts";
 import type { Environment } from "../context.ts";
 import type { LogFormat, LogLevel } from "../log.ts";
-import { parseUrl } from "../node-url.ts";
+import { parseUrls } from "../node-url.ts";
 import {
   checkName,
   listenAddress,
@@ -156,7 +156,9 @@ function readPublished(settings: NodeSettings): Map<string, HostPort> | undefine
 function readJoin(settings: NodeSettings, requiresTls: boolean): string | undefined {
   const setting = settings.find("join");
   if (setting === undefined) return undefined;
-  return parseUrl(setting.text, setting.source, requiresTls ? "https" : "http");
+  const urls = parseUrls(setting.text, setting.source, requiresTls ? "https" : "http");
+  if (new Set(urls.map((url) => url.startsWith("https:"))).size === 1) return urls.join(",");
+  throw new StartError(`${setting.source} mixes http and https: give all addresses the same scheme.`);
 }
 
 function readMembers(settings: NodeSettings, nodeId: string): Map<string, HostPort> | undefined {

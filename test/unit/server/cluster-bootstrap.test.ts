@@ -184,3 +184,17 @@ test("a node stopped before its admission asks to join again, including under `u
   (await bootstrap({ id: "node9", join: otherUrl, data }).openDirectory()).close();
   expect(surveyData(data)).toBeUndefined();
 });
+
+test("--join tries each address of a list, but not two schemes", async () => {
+  await using foreign = Bun.serve({ hostname: "127.0.0.1", port: 0, fetch: () => new Response("<html>") });
+  const flags = {
+    id: "node9",
+    join: [nowhere, foreign.url.origin, otherUrl].join(),
+    data: join(temporary.path, "list"),
+  };
+  expect(await planStart(nodeConfiguration(flags, {}).configuration, () => {})).toMatchObject({ state: "joins" });
+  const directory = await bootstrap(flags).openDirectory();
+  directory.close();
+  expect(directory.identity.clusterName).toBe("test");
+  expect(() => bootstrap({ ...flags, join: `https://127.0.0.1:1,${otherUrl}` })).toThrow("mixes http and https");
+});

@@ -198,3 +198,22 @@ test("--join tries each address of a list, but not two schemes", async () => {
   expect(directory.identity.clusterName).toBe("test");
   expect(() => bootstrap({ ...flags, join: `https://127.0.0.1:1,${otherUrl}` })).toThrow("mixes http and https");
 });
+
+test("--join ignores reply fields that a later release has added", async () => {
+  await using later = Bun.serve({
+    hostname: "127.0.0.1",
+    port: 0,
+    async fetch(request) {
+      const { pathname, search } = new URL(request.url);
+      const body = request.method === "GET" ? null : await request.text();
+      const reply = await fetch(otherUrl + pathname + search, { method: request.method, body });
+      const { members, ...rest } = (await reply.json()) as { members: object[] };
+      return Response.json({ ...rest, added: 1, members: members.map((member) => ({ ...member, added: 1 })) });
+    },
+  });
+  const flags = { id: "node8", join: later.url.origin, data: join(temporary.path, "later") };
+  expect(await planStart(nodeConfiguration(flags, {}).configuration, () => {})).toMatchObject({ state: "joins" });
+  const directory = await bootstrap(flags).openDirectory();
+  directory.close();
+  expect(directory.identity.clusterName).toBe("test");
+});

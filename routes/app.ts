@@ -1,6 +1,5 @@
 import { type Context, Hono } from "hono";
 import { ApiError } from "../src/api/errors.ts";
-import { isOfFirstRelease } from "../src/api/first-release.ts";
 import type { ApplicationOptions } from "../src/server/application.ts";
 import { HttpStatistics } from "../src/server/http-statistics.ts";
 import { parseTraceparent } from "../src/server/tracing/trace.ts";
@@ -97,8 +96,7 @@ export function operationRoutes(api: Hono<HttpEnv>, tools: EndpointTools, cache:
 }
 
 function traceIdOf(c: Context<HttpEnv>): string | undefined {
-  const traceId = c.get("traceId") ?? parseTraceparent(c.req.header("traceparent"))?.traceId;
-  return traceId === undefined || isOfFirstRelease(c.req.raw.headers) ? undefined : traceId;
+  return c.get("traceId") ?? parseTraceparent(c.req.header("traceparent"))?.traceId;
 }
 
 /** Treats `/v1/` as `/v1`, where Hono mounts the root route. */

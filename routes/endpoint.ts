@@ -129,6 +129,7 @@ export function serve<O extends Operation>(
   const { waitMs } = options;
   // Built once per route: `c.json` would build these headers again for every reply.
   const init = { headers: new Headers({ ...JSON_TYPE, ...(method === "GET" && NO_STORE) }) };
+  const print: (reply: unknown) => BodyInit = options.keepsJson === true ? printJson : JSON.stringify;
   const respond: Respond<RawInput> = async (c, fields) => {
     // Operations skip the validator middleware, which would decode the path again for each request.
     const input = validated<O["input"]>(operation.input, fields);
@@ -136,8 +137,10 @@ export function serve<O extends Operation>(
     const wait = waitMs?.(input) ?? 0;
     if (wait > 0) c.env?.timeout?.(c.req.raw, Math.ceil(wait / 1000) + SLACK_SECONDS);
     const reply = await tools.run(operation, input, contextOf(c, tools, wait > 0));
-    const output = isOfFirstRelease(c.req.raw.headers) ? asInFirstRelease(operation.name, reply) : reply;
-    return new Response(options.keepsJson === true ? printJson(output) : JSON.stringify(output), init);
+    if (!isOfFirstRelease(operation.name, c.req.raw)) return new Response(print(reply), init);
+    const shortened = new Response(print(asInFirstRelease(operation.name, reply)), init);
+    shortened.headers.set("Mufakat-Reply-Version", "0.1.0");
+    return shortened;
   };
   const handler = admitted(tools, operation.name, method, pattern, options, respond);
   api.on(method, pattern, handler);

@@ -1,22 +1,26 @@
 import released from "./first-release.json" with { type: "json" };
 
-/** The reply fields of release 0.1.0. `1` marks a leaf, and `*` matches any name. */
+/** The fields of the replies that 0.1.0 parses strictly. `1` marks a leaf, and `*` matches any name. */
 type Fields = { readonly [name: string]: Fields | 1 };
 
 const replies = released as unknown as Readonly<Record<string, Fields>>;
 
 /**
- * Whether the client is release 0.1.0 (`mufakat status`, `lock run` or a joining node). That release rejects replies
- * with unknown fields. It sends no `User-Agent`, unlike later releases and other HTTP clients.
+ * Whether the request may come from a command or a joining node of release 0.1.0, which rejects replies with unknown
+ * fields. That release does not name itself, so this matches its requests as narrowly as their bytes allow.
  */
-export function isOfFirstRelease(headers: Headers): boolean {
-  return !headers.has("user-agent") && headers.get("accept") === "application/json";
+export function isOfFirstRelease(operation: string, { headers, url }: Request): boolean {
+  if (headers.has("user-agent") || headers.has("authorization")) return false;
+  if (headers.get("accept") !== "application/json" || replies[operation] === undefined) return false;
+  // It uses each connection once. Behind a proxy, the `Connection` header is the proxy's.
+  if (headers.get("connection") !== "close" && !headers.has("x-forwarded-for")) return false;
+  const { pathname, search } = new URL(url);
+  return !pathname.startsWith("/v1/") && (operation !== "cluster.status" || search === "?consistency=local");
 }
 
 /** The reply of an operation without the fields that release 0.1.0 does not have. */
 export function asInFirstRelease<Reply>(operation: string, reply: Reply): Reply {
-  const fields = replies[operation];
-  return fields === undefined ? reply : (withoutNew(reply, fields) as Reply);
+  return withoutNew(reply, replies[operation]) as Reply;
 }
 
 function withoutNew(value: unknown, fields: Fields | 1 | undefined): unknown {

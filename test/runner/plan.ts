@@ -19,6 +19,8 @@ const LONG_FILES = [
   "compose",
   "snapshots",
   "upgrade",
+  "released-scripts",
+  "released-commands",
   "containers",
   "full-disks",
   "backup",

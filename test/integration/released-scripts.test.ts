@@ -1,0 +1,71 @@
+/** Scripts that were written for a release pass unchanged on this version. They come from the git history. */
+import { describe, expect, test } from "bun:test";
+import { readFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import type { ApiDocument, tourOf } from "../support/api-tour.ts";
+import { brokenFields } from "../support/broken-fields.ts";
+import { defaultProgram, executableProgram, ProcessCluster, type Program } from "../support/process-cluster.ts";
+import { executableOf, hasHistory, isAfterFirst, type Release, releases, sourceOf } from "../support/releases.ts";
+import { runCommand } from "../support/run-command.ts";
+
+/** Runs the release's tour of all operations on a new cluster of `program`. */
+async function tour(release: Release, program: Program) {
+  const source = sourceOf(release);
+  const script = (await import(join(source, "test/support/api-tour.ts"))) as { tourOf: typeof tourOf };
+  const document = JSON.parse(readFileSync(join(source, "docs/openapi.json"), "utf8")) as ApiDocument;
+  const access = isAfterFirst(release) && ({ tokens: "accept" } as const);
+  await using cluster = await ProcessCluster.start({ size: 3, program, ledger: true, flags: ["--chaos"], ...access });
+  const replies = await script.tourOf(cluster.url("node2"), document, cluster.adminToken);
+  const page = await (await fetch(`${cluster.url("node2")}/metrics`)).text();
+  return {
+    replies,
+    statuses: Object.entries(replies).map(([name, { output }]) => [name, (output as { status?: string }).status]),
+    metrics: page.split("\n").filter((line) => line.startsWith("# TYPE ")),
+  };
+}
+
+/**
+ * Test files that every release after the first has, and a pattern for the names of the tests to run. They start the
+ * nodes that MUFAKAT_PROGRAM names, and use the release's own client.
+ */
+const OWN_TESTS: [what: string, file: string, names: string][] = [
+  ["the connection", "connection", "."],
+  ["exit codes", "exit-codes", "exits"],
+  ["its client, over HTTP and the connection", "client-conformance", "."],
+  ["its built client, under Node", "client-examples", "docs/examples.*Node"],
+  ["its client with TLS and tokens", "client-tls", "with TLS and tokens required"],
+];
+
+const DATA = process.env["MUFAKAT_TEST_DATA"] ?? tmpdir();
+
+test("the comparison of replies finds missing and changed fields, and allows new ones", () => {
+  const earlier = { kept: 1, gone: null, list: [{ id: "a" }] };
+  expect(brokenFields(earlier, { kept: 2, added: 3, list: [{ id: 1 }] }, "r")).toEqual(["r.gone", "r.list[0].id"]);
+});
+
+describe.skipIf(!hasHistory())("this version", () => {
+  test.each(releases)("gives the API tour of $version every field, status and metric", async (release) => {
+    const earlier = await tour(release, [executableOf(release)]);
+    const now = await tour(release, defaultProgram());
+    expect(earlier.statuses.length).toBeGreaterThanOrEqual(40);
+    expect(brokenFields(earlier.replies, now.replies, "replies")).toEqual([]);
+    expect(now.statuses).toEqual(earlier.statuses);
+    expect(earlier.metrics.filter((name) => !now.metrics.includes(name))).toEqual([]);
+  });
+
+  describe.each(releases.filter(isAfterFirst))("passes the tests of $version", (release) => {
+    test.each(OWN_TESTS)(
+      "for %s",
+      async (_what, file, names) => {
+        const variables = [`MUFAKAT_PROGRAM=${executableProgram[0]}`, `MUFAKAT_TEST_DATA=${DATA}`];
+        const flags = ["--only-failures", "--timeout=120000", "-t", names];
+        const command = [process.execPath, `--cwd=${sourceOf(release)}`, "test", `./test/integration/${file}.test.ts`];
+        const { code, stderr } = await runCommand(["env", ...variables, ...command, ...flags], 290_000);
+        expect(code, stderr).toBe(0);
+        expect(stderr).toMatch(/^ *[1-9]\d* pass$/m);
+      },
+      300_000,
+    );
+  });
+});

@@ -58,6 +58,13 @@ export interface StopSignals {
    * @returns a function that unsubscribes
    */
   subscribe(listener: (signal: StopSignal) => void, names?: readonly StopSignal[]): () => void;
+  /**
+   * Takes SIGHUP as a request to reload.
+   *
+   * @param closed called as well if the signal came because the terminal of the output was closed
+   * @returns a function that unsubscribes
+   */
+  onHangup(reload: () => void, closed: () => void): () => void;
 }
 
 /** Uses colour only on a terminal, and respects NO_COLOR (no-color.org). */

@@ -7,19 +7,27 @@ export type LogFormat = (typeof logFormats)[number];
 export const logLevels = ["debug", "info", "warn", "error", "silent"] as const;
 export type LogLevel = (typeof logLevels)[number];
 
+export interface AdjustableLogger extends Logger {
+  /** @param format undefined for the default */
+  adjust(level: LogLevel, format: LogFormat | undefined): void;
+}
+
 /**
  * Creates the node's logger. It uses no pino transport, because those need worker files that the executable lacks.
  *
  * @param write receives one line, including its newline
  */
 export function createLogger(options: {
-  readonly format: LogFormat;
+  readonly format: LogFormat | undefined;
+  readonly defaultFormat: LogFormat;
   readonly level: LogLevel;
   readonly nodeId: string;
   readonly write: (line: string) => void;
-}): Logger {
-  const write = options.format === "json" ? options.write : (line: string) => options.write(textLine(line));
-  return pino(
+}): AdjustableLogger {
+  let { format } = options;
+  const write = (line: string): void =>
+    options.write((format ?? options.defaultFormat) === "json" ? line : textLine(line));
+  const logger = pino(
     {
       level: options.level,
       base: { node: options.nodeId },
@@ -28,6 +36,12 @@ export function createLogger(options: {
     },
     { write },
   );
+  return Object.assign(logger, {
+    adjust(level: LogLevel, chosen: LogFormat | undefined): void {
+      logger.level = level;
+      format = chosen;
+    },
+  });
 }
 
 /** The keys that the logger writes in every line. */

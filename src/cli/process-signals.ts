@@ -1,5 +1,6 @@
 import { readFileSync } from "node:fs";
 import { constants } from "node:os";
+import { isatty } from "node:tty";
 import type { Environment, StopSignal, StopSignals } from "./context.ts";
 
 /** The part of Node's `process` that signals come from. */
@@ -11,6 +12,9 @@ export interface SignalSource {
 }
 
 const PARENT_POLL_MS = 250;
+const TERMINAL_POLL_MS = 250;
+/** SIGHUP and the closing of a terminal belong together if they are at most this many polls apart, in either order. */
+const HANGUP_POLLS = 8;
 
 /**
  * Delivers this process's stop signals to commands.
@@ -52,6 +56,31 @@ export class ProcessSignals implements StopSignals {
     };
   }
 
+  onHangup(reload: () => void, closed: () => void): () => void {
+    // nohup(1) ignores the signal and takes the output off the terminal. A disowned process gets no signal.
+    const endsWithTerminal = writesToTerminal() && !ignoresSignal("SIGHUP");
+    let pollsSinceSignal = Infinity;
+    let closedPolls = 0;
+    const heard = (): void => {
+      pollsSinceSignal = 0;
+      reload();
+    };
+    const poll = (): void => {
+      pollsSinceSignal += 1;
+      if (writesToTerminal()) return;
+      closedPolls += 1;
+      const isHangup = pollsSinceSignal <= HANGUP_POLLS;
+      if (isHangup || closedPolls > HANGUP_POLLS) clearInterval(timer);
+      if (isHangup) closed();
+    };
+    const timer = endsWithTerminal ? setInterval(poll, TERMINAL_POLL_MS) : undefined;
+    this.source.on("SIGHUP", heard);
+    return () => {
+      clearInterval(timer);
+      this.source.off("SIGHUP", heard);
+    };
+  }
+
   private watchParent(told: (signal: StopSignal) => void): void {
     // A second signal would be taken as a forced stop.
     if (this.isAsked) return;
@@ -59,6 +88,11 @@ export class ProcessSignals implements StopSignals {
     const npm = this.npm === undefined ? undefined : this.parentOf(this.parent);
     if (this.source.ppid !== this.parent || (npm !== undefined && npm !== this.npm)) told("SIGTERM");
   }
+}
+
+/** Becomes false when the terminal is closed. */
+function writesToTerminal(): boolean {
+  return isatty(1) || isatty(2);
 }
 
 /**

@@ -8,7 +8,7 @@ import type { RedisProbe, RedisProbes } from "../server/redis/probe.ts";
 import type { RunningNode } from "../server/running-node.ts";
 import { CliError, supervised } from "./cli-error.ts";
 import { nodeSettings } from "./configuration/definitions.ts";
-import { configFlag, flagsOf, SETTINGS_HELP } from "./configuration/load-settings.ts";
+import { configFlag, flagsOf, loadSettings, SETTINGS_HELP } from "./configuration/load-settings.ts";
 import {
   type CheckedConfiguration,
   nodeConfiguration,
@@ -21,6 +21,7 @@ import { jsonFlag, switchFlag } from "./flags.ts";
 import { help } from "./help.ts";
 import { createLogger } from "./log.ts";
 import { jsonText } from "./output.ts";
+import { Reloader } from "./reload.ts";
 
 type ServeFlags = NodeFlags & {
   readonly check: boolean;
@@ -38,6 +39,7 @@ export const serveCommand = buildCommand<ServeFlags, [], CliContext>({
       "Runs in the foreground until SIGTERM or Ctrl-C. Once the node has data, its log determines the members: " +
         "--peers only updates their addresses, and --join can stay set. It refuses to start if they refer to " +
         "another cluster, or if it was removed or wiped.",
+      "SIGHUP reloads the certificates and the log settings, and logs which other changes need a restart.",
       SETTINGS_HELP,
     ],
     json:
@@ -74,26 +76,26 @@ export const serveCommand = buildCommand<ServeFlags, [], CliContext>({
   },
 });
 
-async function serve(
-  context: CliContext,
-  { json, supervised }: ServeFlags,
-  { configuration, configurationFile, logFormat, logLevel, notices }: CheckedConfiguration,
-): Promise<void> {
+async function serve(context: CliContext, flags: ServeFlags, checked: CheckedConfiguration): Promise<void> {
+  const { configuration, configurationFile, logFormat, logLevel, notices } = checked;
   const { stdout } = context.process;
   const log = createLogger({
-    format: logFormat ?? (stdout.isTTY === true && !json ? "text" : "json"),
+    format: logFormat,
+    defaultFormat: stdout.isTTY === true && !flags.json ? "text" : "json",
     level: logLevel,
     nodeId: configuration.nodeId,
     write: (line) => stdout.write(line),
   });
   if (configurationFile !== undefined) log.info({ file: configurationFile }, "configured");
   for (const notice of notices) log.warn({}, notice);
+  const reloader = new Reloader(checked, () => loadSettings("serve", flags, context.environment).settings, log);
+  let node: RunningNode | undefined;
   // Subscribe first, so that a signal during startup is not lost.
-  const asked = stopAsked(context, supervised);
+  const asked = stopAsked(context, flags.supervised, () => reloader.reload(node));
   const starting = new AbortController();
   void asked.reason.then(() => starting.abort(asked));
   try {
-    const node = await context.startNode(configuration, log, starting.signal);
+    node = await context.startNode(configuration, log, starting.signal);
     log.info({ address: formatHostPort(node.address), peers: formatHostPort(node.peerAddress) }, "listening");
     const failure = await Promise.race([node.failed, asked.reason]);
     if (failure instanceof Error) {
@@ -118,11 +120,18 @@ function nodeFailure(cause: Error): CliError {
   return new CliError("node_failed", `the node failed: ${cause.message}`, { cause });
 }
 
-function stopAsked(context: CliContext, supervised: boolean): { reason: Promise<string>; end: () => void } {
+function stopAsked(
+  context: CliContext,
+  supervised: boolean,
+  reload: () => void,
+): { reason: Promise<string>; end: () => void } {
   const { promise, resolve } = Promise.withResolvers<string>();
-  const end = context.signals.subscribe(resolve);
+  const ends = [
+    context.signals.subscribe(resolve),
+    context.signals.onHangup(reload, () => resolve("the terminal was closed")),
+  ];
   if (supervised) void context.endOfInput().then(() => resolve("its supervisor exited"));
-  return { reason: promise, end };
+  return { reason: promise, end: () => ends.forEach((end) => end()) };
 }
 
 /** @returns false when the deadline came first */

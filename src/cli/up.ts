@@ -33,7 +33,8 @@ export const upCommand = buildCommand<UpFlags, [], CliContext>({
     brief: "Run a whole cluster on this machine",
     details: [
       "Runs the nodes as child processes on 127.0.0.1, shows their logs and restarts any that crash. Client " +
-        "ports count up from --port, and peer ports are 1000 higher. Ctrl-C or SIGTERM stops all nodes.",
+        "ports count up from --port, and peer ports are 1000 higher. Ctrl-C or SIGTERM stops all nodes, " +
+        "and SIGHUP is passed on to them.",
       "Raising --nodes adds members to an existing cluster. Lowering it only starts fewer of them and does not " +
         'shrink the quorum: use "mufakat cluster remove". A node that lost its data waits for "mufakat cluster ' +
         "replace\". The first start writes the ledger's keys and genesis.json to --data; nodes added later are not " +
@@ -83,16 +84,24 @@ async function runCluster(
   const cluster = new Cluster(plan, context.selfCommand, childEnvironment(context.environment, secrets), output);
   let askedMs: number | undefined;
   const asked = Promise.withResolvers<void>();
+  const stop = (cause: string): void => {
+    if (askedMs !== undefined) return;
+    askedMs = performance.now();
+    output.own(cause);
+    asked.resolve();
+  };
   const unsubscribe = context.signals.subscribe((signal) => {
-    if (askedMs === undefined) {
-      askedMs = performance.now();
-      output.own(`${signal}: stopping all nodes; repeat to kill them`);
-      asked.resolve();
-    } else if (performance.now() - askedMs > SAME_SIGNAL_MS) {
+    if (askedMs === undefined) stop(`${signal}: stopping all nodes; repeat to kill them`);
+    else if (performance.now() - askedMs > SAME_SIGNAL_MS) {
       output.own("killing all nodes");
       cluster.kill();
     }
   });
+  const reload = (): void => {
+    output.own('SIGHUP: passing it on to the nodes; changed settings of "up" need a restart');
+    cluster.reload();
+  };
+  const endHangups = context.signals.onHangup(reload, () => stop("the terminal was closed: stopping all nodes"));
   const ended = new AbortController();
   try {
     cluster.start();
@@ -106,6 +115,7 @@ async function runCluster(
   } finally {
     ended.abort();
     unsubscribe();
+    endHangups();
   }
 }
 

@@ -1,7 +1,7 @@
 import type { AccessToken } from "../locks/access/table.ts";
 import { firstTokenOf } from "./access/first-token.ts";
 import type { NodeConfiguration } from "./configuration.ts";
-import type { Logger } from "./running-node.ts";
+import type { Logger, Reloaded } from "./running-node.ts";
 import { ClientPort } from "./tls/client-port.ts";
 import { DAY_MS } from "./tls/expiry.ts";
 import { NodeTls } from "./tls/node-tls.ts";
@@ -13,6 +13,7 @@ export class NodeFiles {
   readonly firstToken: AccessToken | undefined;
   readonly tls: NodeTls | undefined;
   readonly clientPort: ClientPort;
+  private readonly hasCaFile: boolean;
   /** When each present warning was last logged. */
   private warnedAtMs: ReadonlyMap<string, number> = new Map();
 
@@ -24,6 +25,7 @@ export class NodeFiles {
     this.firstToken = configuration.security && firstTokenOf(configuration.security, log);
     this.tls = NodeTls.open(configuration);
     this.clientPort = new ClientPort(configuration, this.tls);
+    this.hasCaFile = configuration.security?.caFile !== undefined;
     this.warn(true, Date.now());
   }
 
@@ -33,13 +35,25 @@ export class NodeFiles {
     return () => clearInterval(timer);
   }
 
-  /** Loads changed files, or all if `isForced`. @returns the settings whose files are now in use */
-  refresh(isForced: boolean, nowMs: number): string[] {
+  /** Reads the certificate files again, even if they look unchanged. */
+  reload(): Reloaded {
+    const loaded = this.refresh(true, Date.now());
+    const [own, { outside }] = [this.tls?.status(), this.clientPort.status()];
+    const { caProblem } = this.clientPort;
+    return {
+      reloaded: namesOf({ tls: loaded.own, ca: loaded.trusted && this.hasCaFile }),
+      needsRestart: namesOf({ tls: own?.needsRestart, "client-cert": outside?.needsRestart }),
+      failed: namesOf({ tls: own?.problem, "client-cert": outside?.problem, ca: caProblem }),
+    };
+  }
+
+  /** Loads changed files, or all if `isForced`. @returns which it loaded */
+  refresh(isForced: boolean, nowMs: number): { readonly own: boolean; readonly trusted: boolean } {
     const options = { log: this.log, isForced };
-    const own = this.tls?.refresh(options) === true ? ["tls"] : [];
+    const own = this.tls?.refresh(options) === true;
     const { outside, trusted } = this.clientPort.refresh(options);
-    this.warn(own.length > 0 || outside || trusted, nowMs);
-    return trusted ? [...own, "ca"] : own;
+    this.warn(own || outside || trusted, nowMs);
+    return { own, trusted };
   }
 
   /** Logs a warning when it first applies, and then once a day. Objections are logged only for newly loaded files. */
@@ -54,4 +68,8 @@ export class NodeFiles {
     }
     this.warnedAtMs = warnedAtMs;
   }
+}
+
+function namesOf(facts: Readonly<Record<string, string | boolean | undefined>>): string[] {
+  return Object.keys(facts).filter((name) => Boolean(facts[name]));
 }

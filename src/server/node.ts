@@ -57,7 +57,7 @@ import { QueueShards } from "./queue-shards.ts";
 import { randomId, randomNonce } from "./random-id.ts";
 import { openRedisQueues } from "./redis/redis-queues.ts";
 import { createRun } from "./run.ts";
-import type { Logger, RunningNode } from "./running-node.ts";
+import type { Logger, Reloaded, RunningNode } from "./running-node.ts";
 import { answerStarting, runWithPauses } from "./starting.ts";
 import { StoreAgreement } from "./store-agreement.ts";
 import type { OtlpTracer } from "./tracing/otlp-tracer.ts";
@@ -248,6 +248,10 @@ class Node implements RunningNode {
     });
     this.opened.push(() => engine.stop());
     return engine;
+  }
+
+  reload(): Reloaded {
+    return this.files.reload();
   }
 
   stop(): Promise<void> {

@@ -1,11 +1,22 @@
 import type { HostPort } from "../kernel/addresses.ts";
 import type { NodeConfiguration } from "./configuration.ts";
 
+/** The result of a reload, as names of settings. */
+export interface Reloaded {
+  readonly reloaded: readonly string[];
+  /** These have changed, but take effect only at the next start. */
+  readonly needsRestart: readonly string[];
+  /** The files of these are unusable, and the log has said why. */
+  readonly failed: readonly string[];
+}
+
 /** A node that serves requests. */
 export interface RunningNode {
   /** The client address, with the actual port if 0 was requested. */
   readonly address: HostPort;
   readonly peerAddress: HostPort;
+  /** Reads the certificate files again. */
+  reload(): Reloaded;
   /** Rejects new requests, drains, and releases ports and files. Idempotent. */
   stop(): Promise<void>;
   /** Resolves with a fatal error: a disk failure, a rejection by a peer or a broken invariant. It never rejects. */

@@ -1,7 +1,7 @@
 import type { RouteMap } from "@stricli/core";
 import type { CliContext, CliProcess, StopSignal, StopSignals } from "../../src/cli/context.ts";
 import { runCli } from "../../src/cli/application.ts";
-import type { RunningNode, StartNode } from "../../src/server/running-node.ts";
+import type { Reloaded, RunningNode, StartNode } from "../../src/server/running-node.ts";
 
 export interface CliRun {
   readonly code: number;
@@ -20,6 +20,10 @@ export class TestSignals implements StopSignals {
     return () => {
       this.listener = undefined;
     };
+  }
+
+  onHangup(): () => void {
+    return () => {};
   }
 
   get subscribed(): boolean {
@@ -85,6 +89,10 @@ export class FakeNode implements RunningNode {
   }
 
   readonly start: StartNode = () => Promise.resolve(this);
+
+  reload(): Reloaded {
+    return { reloaded: [], needsRestart: [], failed: [] };
+  }
 
   fail(error: Error): void {
     this.failure.resolve(error);

@@ -38,6 +38,7 @@ const startNode: StartNode = async (configuration) => {
   return {
     address: { host: configuration.listen.host, port: server.port ?? 0 },
     peerAddress: configuration.peerListen,
+    reload: () => ({ reloaded: [], needsRestart: [], failed: [] }),
     stop: async () => server.stop(true),
     failed: new Promise<Error>(() => {}),
   };
@@ -50,6 +51,7 @@ const code = await runCli(process.argv.slice(2), {
   selfCommand: [process.execPath, Bun.main],
   startNode,
   signals: {
+    onHangup: () => () => {},
     subscribe(listener) {
       process.on("SIGINT", listener);
       process.on("SIGTERM", listener);

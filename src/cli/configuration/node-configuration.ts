@@ -31,6 +31,7 @@ type NodeSettings = Settings<typeof nodeSettings>;
 
 export interface CheckedConfiguration {
   readonly configuration: NodeConfiguration;
+  readonly settings: NodeSettings;
   /** The file that settings came from, if one was named. */
   readonly configurationFile: string | undefined;
   /** If undefined, the format depends on whether standard output is a terminal. */
@@ -100,6 +101,7 @@ export function nodeConfiguration(flags: NodeFlags, environment: Environment): C
   };
   return {
     configuration,
+    settings,
     configurationFile,
     logFormat: settings.choice("logFormat"),
     logLevel: settings.choice("logLevel") ?? "info",

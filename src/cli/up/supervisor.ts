@@ -60,6 +60,10 @@ export class Cluster {
     for (const node of this.nodes) node.kill();
   }
 
+  reload(): void {
+    for (const node of this.nodes) node.reload();
+  }
+
   private onRefused({ plan: { id } }: SupervisedNode, sentence: string, isTemporary: boolean): boolean {
     if (!this.started || this.nodes.every(({ isRefused }) => isRefused)) {
       const text = `${id} cannot start: ${sentence}`;
@@ -141,6 +145,10 @@ class SupervisedNode {
     this.stopping = true;
     clearTimeout(this.restart);
     this.child?.kill("SIGTERM");
+  }
+
+  reload(): void {
+    this.child?.kill("SIGHUP");
   }
 
   /** Kills the child, even if SIGSTOP has paused it. */

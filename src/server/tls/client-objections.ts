@@ -1,7 +1,7 @@
 /** Predicts why clients will reject the certificate of a client port. A node starts regardless: some clients may not. */
 import type { X509Certificate } from "node:crypto";
 import { isIP } from "node:net";
-import { canonicalHost, issuerAmong, validityFault } from "../../io/certificates.ts";
+import { canonicalHost, certifiedHosts, issuerAmong, validityFault } from "../../io/certificates.ts";
 import { DAY_MS } from "./expiry.ts";
 
 /** The longest validity period that iOS and macOS accept from any CA: https://support.apple.com/103769 */
@@ -15,10 +15,12 @@ export function certificateObjections(certificate: X509Certificate, advertisedHo
   // The runtime puts the extended key usage here, and omits it if the extension is absent.
   const usages = certificate.keyUsage as string[] | undefined;
   const host = canonicalHost(advertisedHost);
-  const match = isIP(host) === 0 ? certificate.checkHost(host, { subject: "never" }) : certificate.checkIP(host);
+  const isNamed =
+    certifiedHosts(certificate).includes(host) ||
+    (isIP(host) === 0 && certificate.checkHost(host, { subject: "never" }) !== undefined);
   const bits = publicKey.asymmetricKeyDetails?.modulusLength ?? MIN_RSA_BITS;
   return [
-    match === undefined &&
+    !isNamed &&
       `lacks the advertised host ${host} among its alternative names, so clients that discover this node reject it: add the name, or change --advertise`,
     usages === undefined && "has no extended key usage, so Apple's systems reject it: get one with serverAuth",
     usages?.includes(SERVER_AUTH) === false &&

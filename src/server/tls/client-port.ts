@@ -62,6 +62,11 @@ export class ClientPort {
     this.trusted = new FollowedFiles("CA", caFiles, () => trustedByNode(security));
   }
 
+  /** Why the present files of the trusted CAs were not loaded. */
+  get caProblem(): string | undefined {
+    return this.trusted?.problem;
+  }
+
   private get ca(): string | undefined {
     return this.trusted?.latest;
   }

@@ -3,7 +3,10 @@ import { createLogger, type LogFormat } from "../../../src/cli/log.ts";
 
 function lineOf(format: LogFormat, fields: object): string {
   let line = "";
-  createLogger({ format, level: "info", nodeId: "node1", write: (text) => (line += text) }).warn(fields, "hello");
+  createLogger({ format, defaultFormat: "json", level: "info", nodeId: "node1", write: (text) => (line += text) }).warn(
+    fields,
+    "hello",
+  );
   return line;
 }
 

@@ -10,6 +10,8 @@ export interface NodeModes {
   readonly feature_level: NonNullable<ClusterStatus["feature_level"]> | null;
 }
 
+const RISES = "it rises once all members are up, support a higher one and hold no lower one";
+
 /** The highest level that any node has applied, or null if none reports one. */
 export function featureLevelOf(nodes: readonly NodeModes[]): number | null {
   const levels = nodes.flatMap(({ feature_level: level }) => level?.current ?? []);
@@ -22,7 +24,7 @@ export function modesText(nodes: readonly NodeModes[]): string {
   const supported = Math.max(...nodes.map(({ feature_level: level }) => level?.supported ?? current));
   const answering = nodes.filter(({ reachable }) => reachable);
   const lines = [
-    supported > current ? `feature level ${current} of ${supported}` : `feature level ${current}`,
+    `feature level ${current}${supported > current ? ` of ${supported}: ${RISES}` : ""}`,
     ...nodes.flatMap((node) => holdLine(node, current) ?? []),
     ...Map.groupBy(answering, securityText)
       .entries()

@@ -284,7 +284,7 @@ describe("status", () => {
     const command = ["status", "--url", `127.0.0.1:${ports.node4}`];
     expect((await cli(command)).stdout.split("\n").slice(-8, -1)).toEqual([
       "cluster mufakat: 5 of 5 nodes answer, leader node1",
-      "feature level 7 of 8",
+      "feature level 7 of 8: it rises once all members are up, support a higher one and hold no lower one",
       "node1 holds the feature level at 7",
       "node2 has --hold-level 6, which came too late: a level never falls",
       "node1, node2: --peer-tls off, --client-tls off, --tokens accept",

@@ -16,7 +16,7 @@ import type { HttpStatistics, RouteStatistics } from "../src/server/http-statist
 import type { RunContext } from "../src/server/operations/handler.ts";
 import type { Run } from "../src/server/run.ts";
 import { hasSpans } from "../src/server/tracing/trace.ts";
-import { bearerToken, type Guard } from "./guard.ts";
+import { bearerToken, challengeOf, countIfInsecure, type Guard } from "./guard.ts";
 import {
   add,
   hasBody,
@@ -186,8 +186,9 @@ function admitted(
 ): RouteHandler {
   const { guard, access, statistics, withoutHead } = tools;
   const route = statistics.route(method, shownPattern(pattern), name);
+  const needsToken = policy.get(name)?.role !== "none";
   // A client without a token must not make the node wait for a body.
-  const isPublic = access?.isRequired === true && policy.get(name)?.role === "none";
+  const isPublic = access?.isRequired === true && !needsToken;
   const takesBody = method !== "GET" && !isPublic;
   const maxInFlight = (options.reserved ?? false) === false ? UNRESERVED_REQUESTS : limits.maxPendingRequests;
   const segments = segmentsOf(pattern, options.segment);
@@ -203,6 +204,7 @@ function admitted(
     statistics.inFlight++;
     try {
       guard(request, needsHost);
+      if (needsToken) countIfInsecure(statistics, request);
       if (access !== undefined) {
         const found = access.authenticate(name, bearerToken(request), () => c.env?.addressOf?.(request));
         const requester = found instanceof Promise ? await found : found;
@@ -387,11 +389,8 @@ export function errorResponse(error: ApiError, traceId?: string): Response {
 
 function headersOf(error: ApiError): Record<string, string> {
   if (error.code === "method_not_allowed") return { Allow: String(error.details?.["allow"]) };
-  if (error.code === "unauthorized") {
-    // A request without a token gets no error code (RFC 6750 §3.1).
-    const fault = error.details?.["reason"] === "missing" ? "" : ', error="invalid_token"';
-    return { ...NO_STORE, "WWW-Authenticate": `Bearer realm="mufakat"${fault}` };
-  }
+  const challenge = challengeOf(error);
+  if (challenge !== undefined) return { ...NO_STORE, "WWW-Authenticate": challenge };
   // The rest of the body is unread, so the connection cannot be reused.
   if (error.code === "too_large") return { Connection: "close" };
   return suggestsRetry(error) ? { ...NO_STORE, "Retry-After": RETRY_AFTER_SECONDS } : NO_STORE;

@@ -1,4 +1,5 @@
 import { ApiError } from "../src/api/errors.ts";
+import type { HttpStatistics } from "../src/server/http-statistics.ts";
 
 /** Checks a request before any other processing. */
 export interface Guard {
@@ -85,6 +86,28 @@ function foreignSender(headers: Headers, host: string): ApiError | undefined {
 export function bearerToken({ headers }: Request): string | undefined {
   const value = headers.get("authorization");
   return value !== null && /^bearer(?: |$)/i.test(value) ? value.slice("bearer ".length).trimStart() : undefined;
+}
+
+export function hasTls({ url }: Request): boolean {
+  return url.startsWith("https:");
+}
+
+export function countIfInsecure({ insecureRequests }: HttpStatistics, request: Request): void {
+  insecureRequests.add(bearerToken(request) !== undefined, hasTls(request));
+}
+
+/** The `WWW-Authenticate` header of a refusal, if the token is its cause (RFC 6750 §3). */
+export function challengeOf({ code, details }: ApiError): string | undefined {
+  const reason = details?.["reason"];
+  if (code === "unauthorized") return challenge(reason === "missing" ? undefined : "invalid_token");
+  return code === "forbidden" && (reason === "role" || reason === "grant")
+    ? challenge("insufficient_scope")
+    : undefined;
+}
+
+/** @param error undefined for a request without a token (RFC 6750 §3.1) */
+export function challenge(error: "invalid_token" | "insufficient_scope" | undefined): string {
+  return `Bearer realm="mufakat"${error === undefined ? "" : `, error="${error}"`}`;
 }
 
 function foreignHost(host: string): ApiError {

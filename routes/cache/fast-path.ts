@@ -6,7 +6,7 @@ import type { RouteStatistics } from "../../src/server/http-statistics.ts";
 import { keptValue } from "../../src/server/operations/cache.ts";
 import { parseTraceparent } from "../../src/server/tracing/trace.ts";
 import { countedStatus, type EndpointTools, type HttpEnv, UNRESERVED_REQUESTS } from "../endpoint.ts";
-import { bearerToken } from "../guard.ts";
+import { bearerToken, countIfInsecure } from "../guard.ts";
 import { bodyFields } from "../input.ts";
 import { entryHeaders, entryReply, entryText, writtenReply } from "./entry-reply.ts";
 
@@ -63,6 +63,7 @@ export class CacheFastPath {
     const durationMs = performance.now() - startMs;
     cache.localHits.observe(durationMs);
     reads.observe(200, durationMs);
+    countIfInsecure(this.tools.statistics, request);
     return reply;
   }
 
@@ -77,6 +78,7 @@ export class CacheFastPath {
     const { cache, reads, tools, application } = this;
     const share = tools.access?.shareOf(bearerToken(request));
     let response: Response;
+    countIfInsecure(tools.statistics, request);
     tools.statistics.inFlight++;
     try {
       share?.begin("cache.read");
@@ -122,6 +124,7 @@ export class CacheFastPath {
         const copy = new Request(request.url, { method: "POST", headers: request.headers, body });
         return await application.fetch(copy, { addressOf: () => controls?.addressOf?.(request) });
       }
+      countIfInsecure(tools.statistics, request);
       const asked = cache.backend.write(key, keptValue(data, "application/json"));
       const written = asked instanceof Promise ? await cache.explained(asked) : asked;
       response = writtenReply(key, written, cache.confirmed(), data);

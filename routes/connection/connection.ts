@@ -53,6 +53,8 @@ export class Connection implements SocketHandler {
   private readonly calls = new ChurnMap<number, Call>();
   private readonly outbox: Outbox;
   private requester: Requester | undefined;
+  /** Undefined until the connection is open. */
+  private hasToken: boolean | undefined;
   /** Set once the connection counts towards its token. */
   private share: TokenShare | undefined;
   private watch: Watch | undefined;
@@ -64,6 +66,7 @@ export class Connection implements SocketHandler {
   constructor(
     private readonly socket: ClientSocket,
     private readonly host: ConnectionHost,
+    private readonly hasTls: boolean,
   ) {
     const slowReader = (): void => this.reject(closeCodes.limit, "the client does not read its replies", "maxStallMs");
     this.outbox = new Outbox(socket, {
@@ -111,6 +114,7 @@ export class Connection implements SocketHandler {
     this.takeHeldBack();
     this.host.greeting.delete(this);
     if (this.share !== undefined) this.share.connections--;
+    if (this.hasToken !== undefined) this.host.tools.statistics.insecureConnections.add(this.hasToken, this.hasTls, -1);
     if (this.watch !== undefined) this.host.tools.access?.watches.delete(this.watch);
     this.outbox.close();
     this.host.leave(this.outbox);
@@ -159,6 +163,8 @@ export class Connection implements SocketHandler {
     if (this.watch !== undefined) access?.watches.add(this.watch);
     clearTimeout(this.timer);
     this.state = "open";
+    this.hasToken = token !== undefined;
+    this.host.tools.statistics.insecureConnections.add(this.hasToken, this.hasTls);
     this.host.join(this.outbox);
     for (const frame of early) this.received(frame);
   }
@@ -245,6 +251,7 @@ export class Connection implements SocketHandler {
     const known = call.offered === undefined ? "(none)" : name;
     const trace = tracer && hasSpans(known) ? tracer.start(known, traceparent, SPAN_ATTRIBUTES) : undefined;
     let error: ApiError | undefined;
+    statistics.insecureRequests.add(this.hasToken === true, this.hasTls);
     statistics.inFlight++;
     try {
       this.share?.begin(name);

@@ -10,6 +10,7 @@ import { overLimit } from "../../src/server/access/refusals.ts";
 import type { ClientSocket, SocketHandler } from "../../src/server/application.ts";
 import type { NodeStatus } from "../../src/server/control-group.ts";
 import { endpoint, type EndpointTools, type HttpEnv } from "../endpoint.ts";
+import { hasTls } from "../guard.ts";
 import type { OfferedOperation } from "./call.ts";
 import { Connection, type ConnectionHost } from "./connection.ts";
 import type { Outbox } from "./outbox.ts";
@@ -26,7 +27,9 @@ export function connectionRoutes(api: Hono<HttpEnv>, tools: EndpointTools, conne
       throw new ApiError("limit", { message, details: { limit: "maxConnections" } });
     }
     const offered = (c.req.header("sec-websocket-protocol") ?? "").split(",").map((name) => name.trim());
-    if (offered.includes(SUBPROTOCOL) && c.env?.upgrade?.(c.req.raw, SUBPROTOCOL, connections.accept) === true) {
+    const isEncrypted = hasTls(c.req.raw);
+    const accept = (socket: ClientSocket): SocketHandler => connections.accept(socket, isEncrypted);
+    if (offered.includes(SUBPROTOCOL) && c.env?.upgrade?.(c.req.raw, SUBPROTOCOL, accept) === true) {
       return new Response(null);
     }
     throw new ApiError("bad_request", { message: `This path needs a WebSocket with the subprotocol ${SUBPROTOCOL}.` });
@@ -60,15 +63,15 @@ export class Connections implements ConnectionHost {
     }
   }
 
-  readonly accept = (socket: ClientSocket): SocketHandler => {
+  accept(socket: ClientSocket, isEncrypted: boolean): SocketHandler {
     this.tools.statistics.connections++;
-    const connection = new Connection(socket, this);
+    const connection = new Connection(socket, this, isEncrypted);
     // Refusing the newcomer instead would let silent sockets lock out valid tokens.
     if (this.tools.access?.isRequired === true) {
       this.greeting.add(connection, socket.remoteAddress ?? "")?.refuse(overLimit("maxGreetingConnections"));
     }
     return connection;
-  };
+  }
 
   join(outbox: Outbox): void {
     const status = this.status();

@@ -315,7 +315,7 @@ const adviceByLimit: Readonly<Record<string, LimitAdvice>> = {
   maxRequestResults: transient(
     `The shard already stores ${limits.maxRequestResults} results for request ids: raise the floor in request_id as answers arrive.`,
   ),
-  maxAccessTokens: persistent(`The cluster has ${limits.maxAccessTokens} tokens: revoke expired or unused ones first.`),
+  maxAccessTokens: persistent(`The cluster has ${limits.maxAccessTokens} valid tokens: revoke unused ones first.`),
   maxLocks: persistent(`${limits.maxLocks} locks and semaphores are in use: release some first.`),
   maxHolds: persistent(`${limits.maxHolds} locks and permits are held: release some first.`),
   maxSessions: persistent(

@@ -4,6 +4,7 @@ import { limits } from "../kernel/limits.ts";
 import { decodeRosterEntry, type Roster, rosterAfter } from "../kernel/roster.ts";
 import { type MachineRules, ReplicatedMachine } from "../machine/replicated-machine.ts";
 import { limitReached } from "../machine/types.ts";
+import { type ClaimTarget, isClaimedBy } from "./access/claims.ts";
 import { changeAccess, replaceAccessTokens } from "./access/commands.ts";
 import type { AccessTable, AccessToken } from "./access/table.ts";
 import { acquireAll, bundleHeld } from "./acquire-all.ts";
@@ -100,6 +101,14 @@ export class LockMachine extends ReplicatedMachine<LockTypes, LockState> {
   /** Voids all bearer tokens and adds one. Like {@link raiseGeneration}, it prepares the state for a new cluster. */
   replaceAccessTokens(token: AccessToken): void {
     replaceAccessTokens(this.state, token);
+  }
+
+  isClaimedBy(owner: string, target: ClaimTarget): boolean {
+    return isClaimedBy(this.state, owner, target);
+  }
+
+  hasKey(idempotencyKey: string): boolean {
+    return this.state.keys.find(idempotencyKey) !== undefined;
   }
 
   /** See `StateMachine.records`. */

@@ -67,6 +67,17 @@ export class RouteStatistics {
   }
 }
 
+/** How many requests or connections have no token, and how many have no TLS. */
+export class InsecureCounts {
+  token = 0;
+  tls = 0;
+
+  add(hasToken: boolean, hasTls: boolean, count: number = 1): void {
+    if (!hasToken) this.token += count;
+    if (!hasTls) this.tls += count;
+  }
+}
+
 /** Request counters of all routes. The routes update them, and the metrics read them. */
 export class HttpStatistics {
   private readonly byRoute = new Map<string, RouteStatistics>();
@@ -75,6 +86,8 @@ export class HttpStatistics {
   connections = 0;
   /** Connections that the node closed because the client broke a rule or a limit. */
   rejectedConnections = 0;
+  readonly insecureRequests: InsecureCounts = new InsecureCounts();
+  readonly insecureConnections: InsecureCounts = new InsecureCounts();
   readonly limitHits: Map<ClientLimit, number> = new Map(CLIENT_LIMITS.map((limit) => [limit, 0]));
 
   countHit(limit: ClientLimit): void {

@@ -1,4 +1,5 @@
 import { diskStates } from "../engine/disk-report.ts";
+import type { AccessGate } from "./access/gate.ts";
 import type { CacheApi } from "./cache/cache-api.ts";
 import type { ControlGroup, GroupStatus, NodeStatistics } from "./control-group.ts";
 import type { HttpStatistics } from "./http-statistics.ts";
@@ -18,7 +19,7 @@ export interface MetricsSources {
   readonly cache?: CacheApi | undefined;
   readonly ledger?: LedgerService | undefined;
   readonly audit?: readonly Figure[];
-  readonly denials?: ReadonlyMap<string, number> | undefined;
+  readonly access?: AccessGate | undefined;
 }
 
 /** Totals over the shards that this node replicates. */

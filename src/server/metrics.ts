@@ -1,4 +1,5 @@
 import { REFUSAL_REASONS } from "../io/peer-options.ts";
+import { addAccess } from "./access/token-metrics.ts";
 import type { CacheApi } from "./cache/cache-api.ts";
 import { cacheFigures, cacheJson, cacheLatencies } from "./cache/cache-figures.ts";
 import type { GroupStatus, NodeStatistics, NodeStatus } from "./control-group.ts";
@@ -7,7 +8,7 @@ import type { LedgerService } from "./ledger/ledger-service.ts";
 import { type Figure, figures, groupFigures, type MetricsSources } from "./metric-figures.ts";
 import { Exposition, labels, NO_LABELS, seriesBy, type TextFormat } from "./metrics/exposition.ts";
 import { addQueues } from "./metrics/queue-metrics.ts";
-import { addRequests } from "./metrics/request-metrics.ts";
+import { addInsecure, addRequests } from "./metrics/request-metrics.ts";
 import { certificateFigures } from "./tls/tls-metrics.ts";
 
 /** The node's metrics. The subsystems count in plain fields, which only a scrape reads. */
@@ -16,7 +17,7 @@ export class Metrics {
 
   /** @param mayShow whether the scraper may see a queue's name */
   async text(format: TextFormat = "prometheus", mayShow: (queue: string) => boolean = () => true): Promise<string> {
-    const { cache, ledger, denials, spans, queueSurvey } = this.sources;
+    const { cache, ledger, access, spans, queueSurvey } = this.sources;
     const report = await queueSurvey?.report();
     const sources = this.snapshot();
     const page = new Exposition(format);
@@ -24,13 +25,11 @@ export class Metrics {
     for (const [name, type, help, read] of plainFigures(sources)) page.add(name, type, help, read(sources));
     addEngine(page, sources.statistics());
     addRequests(page, sources.http);
+    addInsecure(page, sources.http, access?.unlabelledRequests ?? 0);
     if (queueSurvey !== undefined) addQueues(page, report, mayShow);
     if (cache !== undefined) addCache(page, cache);
     if (ledger !== undefined) addLedger(page, ledger);
-    if (denials !== undefined) {
-      const help = "Requests and connections refused because of their token, by reason.";
-      page.add("mufakat_access_denials_total", "counter", help, seriesBy("reason", denials));
-    }
+    if (access !== undefined) addAccess(page, access);
     if (spans !== undefined) {
       page.add("mufakat_trace_spans_total", "counter", "Sampled spans that have ended.", spans.ended);
       page.add("mufakat_trace_spans_exported_total", "counter", "Spans that the collector accepted.", spans.exported);

@@ -588,7 +588,7 @@ class Node implements RunningNode {
         queues: counts,
         queueSurvey: metricsQueues === 0 ? undefined : new QueueSurvey(served.reported, metricsQueues),
         spans: this.tracer?.counts,
-        denials: access?.denials,
+        access,
         audit,
       }),
       ...{ statistics, cache: parts.cache, backups, assets: pageAsset },

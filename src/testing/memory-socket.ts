@@ -14,11 +14,11 @@ export function socketsTo(tools: HandlerTools): SocketClass {
   operationRoutes(new Hono(), { ...routing, guard() {}, withoutHead: new Set() }, tools.cache);
   // oxlint-disable-next-line no-console -- the test's output is this node's only log
   const report = (error: unknown, operation: string): void => console.error(`mufakat: ${operation} failed:`, error);
-  const { accept } = new Connections(routing, () => tools.group.status(), report);
+  const connections = new Connections(routing, () => tools.group.status(), report);
   return class extends MemorySocket {
     constructor() {
       super();
-      this.open(accept);
+      this.open((socket) => connections.accept(socket, false));
     }
   };
 }

@@ -9,6 +9,7 @@ import { describeArea } from "../conformance/client/calls.ts";
 import { cli } from "../support/cli-context.ts";
 import { eventually } from "../support/eventually.ts";
 import { freePorts } from "../support/free-ports.ts";
+import { samplesOf, valuesOf } from "../support/metrics-text.ts";
 import { NodeClient, success } from "../support/node-client.ts";
 import { cleanEnvironment, ProcessCluster } from "../support/process-cluster.ts";
 import { runCommand } from "../support/run-command.ts";
@@ -161,6 +162,18 @@ test("clients that know one address keep working while the nodes move to TLS", a
   await using onMain = connect(nodes.url("node1").replace("http", "https"), options);
   await expect(onMain.status()).rejects.toThrow("this port has no TLS");
   await Promise.all([plain, http, socket].map((client) => client.queue("q").publish(1)));
+  const insecure = async (metric: string, without: string) => {
+    const pages = nodes.ids.map((id) => fetch(`https://127.0.0.1:${tlsPort(id)}/metrics`, { tls: options }));
+    const samples = (await Promise.all(pages.map(async (page) => (await page).text()))).flatMap(samplesOf);
+    return valuesOf(samples, `mufakat_insecure_${metric}`, { without }).reduce((a, b) => a + b);
+  };
+  const before = await insecure("requests_total", "tls");
+  await Promise.all([http, socket].map((client) => client.call("queues.list", {})));
+  expect(await insecure("requests_total", "tls")).toBe(before);
+  await plain.call("queues.list", {});
+  expect(await insecure("requests_total", "tls")).toBe(before + 1);
+  const plainConnections = await insecure("connections", "tls");
+  expect(plainConnections).toBeWithin(1, await insecure("connections", "token"));
   for (const id of nodes.ids) {
     await nodes.stop(id);
     await Promise.all([http, socket, ...(id === "node1" ? [plain] : [])].map((client) => client.queue("q").publish(1)));

@@ -46,7 +46,8 @@ export class GuardedApp implements AsyncDisposable {
       access,
       cache,
       status: () => group.status(),
-      metrics: new Metrics({ group, statistics: () => emptyStatistics, http, cache, denials: access.denials }),
+      metrics: new Metrics({ group, statistics: () => emptyStatistics, http, cache, access }),
+      statistics: http,
       // The backup is endless.
       backups: { open: async () => new ReadableStream({ pull: (stream) => stream.enqueue(new Uint8Array(1)) }) },
       assets: () => new Blob(["asset"]),

@@ -16,6 +16,7 @@ import {
   overLimit,
   overRate,
   restricted,
+  unknownToken,
   unverified,
 } from "./refusals.ts";
 import type { Rights } from "./rights.ts";
@@ -51,6 +52,8 @@ export class AccessGate {
   observer: AccessObserver | undefined;
   readonly denials = new Map<DenialReason, number>(DENIAL_REASONS.map((reason) => [reason, 0]));
   readonly watches: Watches = new Watches();
+  /** Requests with a token that continued work from before it, which a node that requires tokens would not allow. */
+  unlabelledRequests = 0;
   private lookups = 0;
   private readonly lookupRate = new AddressRate(limits.maxAddressLookups);
   private readonly pageRate = new AddressRate(limits.maxAddressPageRequests);
@@ -190,7 +193,7 @@ export class AccessGate {
     if (rights !== undefined) return this.recheck(operation, { ...requester, rights });
     if (!isVerified) throw this.denied(operation, requester, unverified(store.fault));
     const isEarly = store.unadopted?.hash === hash;
-    throw this.denied(operation, requester, isEarly ? unverified(store.obstacle) : badToken("unknown"));
+    throw this.denied(operation, requester, isEarly ? unverified(store.obstacle) : unknownToken(store.hasAdmin));
   }
 
   private refusalOf(
@@ -206,9 +209,9 @@ export class AccessGate {
     if (rights === undefined)
       return this.isRequired || operation.startsWith("tokens.") ? badToken("missing") : undefined;
     store.follow();
-    if (rights.isRevoked) return badToken("unknown");
-    if (store.isExpired(rights.token)) return expired(rights.token, this.clock.wallMs());
-    if (!rights.hasRole(rule.role)) return lacksRole(operation, rule.role);
+    if (rights.isRevoked) return unknownToken(store.hasAdmin);
+    if (store.isExpired(rights.token)) return expired(rights.token, this.clock.wallMs(), store.hasAdmin);
+    if (!rights.hasRole(rule.role)) return lacksRole(operation, rule.role, store.hasAdmin);
     if (rule.scope !== "status" && !store.isCurrent(nowMs)) return unverified(store.fault);
     if (rule.scope !== "status" && store.isProvisional) return unverified(store.obstacle);
     return input && inputRefusal(operation, rule, rights, input);

@@ -3,13 +3,14 @@ import { ApiError } from "../../api/errors.ts";
 import { listLocks } from "../../api/locks.ts";
 import type { Operation } from "../../api/operation.ts";
 import { listQueues } from "../../api/queues/views.ts";
+import { renewSession } from "../../api/sessions.ts";
 import { assert } from "../../kernel/assert.ts";
 import type { RunContext } from "../operations/handler.ts";
 import type { Run } from "../run.ts";
 import { reportIfAdministrative } from "./acts.ts";
 import type { AccessGate, Requester, Watch } from "./gate.ts";
 import { grantedCycle, grantedLocks, grantedQueues } from "./listings.ts";
-import { ownInput, ownKey } from "./namespaces.ts";
+import { ownInput, ownKey, predatesToken } from "./namespaces.ts";
 import { type Fields, policy } from "./policy.ts";
 import { overLimit, overRate } from "./refusals.ts";
 import type { Rights } from "./rights.ts";
@@ -56,12 +57,18 @@ async function runConfined(
   const mayWait = (input.timeout ?? input.wait ?? 0) > 0;
   if (mayWait) gate.watches.add(context);
   try {
-    return await run(operation, ownInput(rights, input), context);
+    if (!gate.isRequired && changesLocks(operation.name)) await context.findNamespace(gate, input);
+    return await run(operation, context.predatesToken ? input : ownInput(rights, input), context);
   } catch (error) {
     throw error instanceof ApiError ? explained(gate, context, error) : error;
   } finally {
     if (mayWait) gate.watches.delete(context);
   }
+}
+
+function changesLocks(operation: string): boolean {
+  const rule = policy.get(operation);
+  return rule?.scope === "locks" && rule.role === "writer" && operation !== renewSession.name;
 }
 
 function explained(gate: AccessGate, context: TokenContext, error: ApiError): ApiError {
@@ -83,6 +90,8 @@ class TokenContext implements RunContext, Watch {
   refusal: ApiError | undefined;
   /** The request exceeds its token's share of the node. */
   readonly isInReserve: boolean;
+  /** The request keeps its owner and its key as it sent them. */
+  predatesToken = false;
 
   constructor(
     readonly operation: string,
@@ -96,7 +105,12 @@ class TokenContext implements RunContext, Watch {
 
   get idempotencyKey(): string | undefined {
     const key = this.transport.idempotencyKey;
-    return key === undefined ? undefined : ownKey(this.rights, key);
+    return key === undefined || this.predatesToken ? key : ownKey(this.rights, key);
+  }
+
+  async findNamespace(gate: AccessGate, input: Fields): Promise<void> {
+    this.predatesToken = await predatesToken(gate.store, this.rights, input, this.transport.idempotencyKey);
+    if (this.predatesToken) gate.unlabelledRequests++;
   }
 
   /** Above its rate or share a token gets what all clients get from a busy node: renewals and acks only (rule R9). */

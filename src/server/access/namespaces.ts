@@ -3,7 +3,9 @@ import { badField } from "../../api/errors.ts";
 import { limits } from "../../kernel/limits.ts";
 import { utf8Length } from "../../kernel/utf8.ts";
 import type { Fields } from "./policy.ts";
+import { unverified } from "./refusals.ts";
 import type { Rights } from "./rights.ts";
+import type { TokenStore } from "./token-store.ts";
 
 /*
  * Clients choose owners, idempotency keys, request ids and subscriptions freely. These functions move them into a
@@ -19,13 +21,45 @@ export function ownInput(rights: Rights, input: Fields): Fields {
   if (subscription !== undefined) return { ...input, subscription: ownNumber(rights, subscription) };
   const owner = ownerOf(input);
   if (owner === undefined || rights.hasRole("operator")) return input;
-  // Replies show the full name, so a client may send that too.
-  const prefix = `${rights.token.label}/`;
-  const name = owner.startsWith(prefix) ? owner : prefix + owner;
+  const name = ownName(rights, owner);
   if (utf8Length(name) > limits.maxOwnerBytes) {
-    throw badField("owner", `must be at most ${limits.maxOwnerBytes} bytes, including the prefix ${prefix}`);
+    throw badField(
+      "owner",
+      `must be at most ${limits.maxOwnerBytes} bytes, including the prefix ${rights.token.label}/`,
+    );
   }
   return input.owner === undefined ? { ...input, session: OWNER + name } : { ...input, owner: name };
+}
+
+/** Replies show the full name, so a client may send that too. */
+function ownName({ token }: Rights, owner: string): string {
+  const prefix = `${token.label}/`;
+  return owner.startsWith(prefix) ? owner : prefix + owner;
+}
+
+/**
+ * Whether a request to the control group continues a hold, a wait or a retry that began without a token, and so must
+ * stay outside the token's namespace. Only a node that also serves requests without a token may allow that.
+ *
+ * @throws {ApiError} if the node cannot catch up with a leader
+ */
+export async function predatesToken(
+  store: TokenStore,
+  rights: Rights,
+  input: Fields,
+  key: string | undefined,
+): Promise<boolean> {
+  const { machine } = store;
+  const isRetry = (): boolean => key !== undefined && machine.hasKey(key);
+  const owner = ownerOf(input);
+  if (owner === undefined || rights.hasRole("operator")) return isRetry();
+  const locks = input.lock_name === undefined ? (input.locks?.map(({ name }) => name) ?? []) : [input.lock_name];
+  const target = { locks, semaphore: input.semaphore };
+  if (machine.isClaimedBy(ownName(rights, owner), target)) return false;
+  // Another node may have granted the hold a moment ago.
+  if (!(await store.verify())) throw unverified(store.fault);
+  if (owner.includes("/") && machine.access.tokens.some(({ label }) => owner.startsWith(`${label}/`))) return isRetry();
+  return isRetry() || machine.isClaimedBy(owner, target);
 }
 
 /** The owner that a request names, directly or as the `session` of its grant. */

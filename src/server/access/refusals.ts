@@ -10,21 +10,30 @@ import type { Subsystem } from "./policy.ts";
 const UNAUTHORIZED = {
   missing: "This request needs a token: send `Authorization: Bearer TOKEN`, or set MUFAKAT_TOKEN.",
   malformed: "The token is malformed: copy all 81 characters, starting with mfk_.",
-  unknown: "The token is revoked or belongs to another cluster: get a new one with `mufakat token create`.",
 };
+const BOOTSTRAP = "`mufakat token bootstrap`, since no admin token is left";
+
+function newToken(hasAdmin: boolean): string {
+  return `get a new one with ${hasAdmin ? "`mufakat token create`" : BOOTSTRAP}`;
+}
 
 export function badToken(reason: keyof typeof UNAUTHORIZED): ApiError {
   return new ApiError("unauthorized", { message: UNAUTHORIZED[reason], details: { reason } });
 }
 
-export function expired({ expiresAtMs }: AccessToken, wallMs: number): ApiError {
+export function unknownToken(hasAdmin: boolean): ApiError {
+  const message = `The token is revoked or belongs to another cluster: ${newToken(hasAdmin)}.`;
+  return new ApiError("unauthorized", { message, details: { reason: "unknown" } });
+}
+
+export function expired({ expiresAtMs }: AccessToken, wallMs: number, hasAdmin: boolean): ApiError {
   const [end, now] = [expiresAtMs, wallMs].map((timeMs) => new Date(timeMs).toISOString());
-  const message = `The token expired at ${end}, and this node's clock shows ${now}: get a new one with \`mufakat token create\`, or correct the nodes' clocks.`;
+  const message = `The token expired at ${end}, and this node's clock shows ${now}: ${newToken(hasAdmin)}, or correct the nodes' clocks.`;
   return new ApiError("unauthorized", { message, details: { reason: "expired" } });
 }
 
-export function lacksRole(what: string, role: AccessRole): ApiError {
-  const message = `${what} needs a token with the role ${role}.`;
+export function lacksRole(what: string, role: AccessRole, hasAdmin: boolean = true): ApiError {
+  const message = `${what} needs a token with the role ${role}${hasAdmin ? "" : `: get one with ${BOOTSTRAP}`}.`;
   return new ApiError("forbidden", { message, details: { reason: "role", role } });
 }
 

@@ -12,7 +12,7 @@ import { generateToken } from "./secret.ts";
 
 export interface TokenStoreOptions {
   readonly group: Pick<ControlGroup, "nodeId" | "submit" | "readBarrier" | "status">;
-  readonly machine: Pick<LockMachine, "access" | "featureLevel">;
+  readonly machine: Pick<LockMachine, "access" | "featureLevel" | "hasKey" | "isClaimedBy">;
   readonly clock: { monotonicMs(): number; wallMs(): number };
   /** The token of the access file, if the node has one. */
   readonly first: AccessToken | undefined;
@@ -64,6 +64,25 @@ export class TokenStore {
       this.revision = Number.POSITIVE_INFINITY;
     }
     this.savedRevision = this.revision;
+  }
+
+  get machine(): TokenStoreOptions["machine"] {
+    return this.options.machine;
+  }
+
+  /** The tokens that this node knows and that have not expired. */
+  get valid(): AccessToken[] {
+    this.follow();
+    return Array.from(this.byHash.values(), ({ token }) => token).filter((token) => !this.isExpired(token));
+  }
+
+  get hasAdmin(): boolean {
+    this.follow();
+    return this.byHash.values().some(({ token }) => token.role === "admin" && !this.isExpired(token));
+  }
+
+  wallMs(): number {
+    return this.options.clock.wallMs();
   }
 
   /** The hash is the key, so the time of a lookup reveals nothing about a secret. */
@@ -138,8 +157,11 @@ export class TokenStore {
     for (;;) {
       const { id, hash, text } = generateToken();
       const token = { id, hash, label: label ?? id, ...terms, createdAtMs, expiresAtMs };
+      const result = await this.options.group.submit({ type: "access", change: { kind: "create", token } });
+      const isFull = result.type === "error" && result.code === "limit" && result.limit === "maxAccessTokens";
+      if (isFull && (await this.makeRoom())) continue;
       // The table stays unchanged only if the random id is taken.
-      if ((await this.submit({ kind: "create", token })) > 0) return { text, token };
+      if (expectResult(result, "accessChanged").revision > 0) return { text, token };
     }
   }
 
@@ -150,12 +172,13 @@ export class TokenStore {
 
   /** @returns the nodes that have not confirmed the revocation */
   async revoke(id: string): Promise<string[]> {
-    const { group, machine, clock } = this.options;
+    const { group, machine, clock, log } = this.options;
     const revision = await this.submit({ kind: "revoke", id });
     if (revision === 0) {
       const message = `No token has the id ${id}. It may be revoked already: see \`mufakat token ls\`.`;
       throw new ApiError("not_found", { message });
     }
+    if (!this.hasAdmin) log.warn({ id }, 'no admin token is left: run "mufakat token bootstrap" to get one');
     const untilMs = clock.monotonicMs() + limits.revocationWaitMs;
     for (;;) {
       const others = group.status().members.filter(({ nodeId }) => confirmedBy(machine.access, nodeId) < revision);
@@ -163,6 +186,21 @@ export class TokenStore {
       if (isOver) return others.map(({ nodeId }) => nodeId);
       await new Promise((resolve) => setTimeout(resolve, POLL_MS));
     }
+  }
+
+  /**
+   * Revokes the token that expired first. The state machine has no wall clock, so it cannot do that by itself.
+   *
+   * @returns false if the table is full of valid tokens
+   */
+  private async makeRoom(): Promise<boolean> {
+    const { tokens } = this.machine.access;
+    const [oldest] = tokens.filter((token) => this.isExpired(token)).sort((a, b) => a.expiresAtMs - b.expiresAtMs);
+    if (oldest === undefined) return tokens.length < limits.maxAccessTokens;
+    const { id, label } = oldest;
+    const revision = await this.submit({ kind: "revoke", id });
+    if (revision > 0) this.options.log.info({ id, label }, "removed an expired token to make room for a new one");
+    return true;
   }
 
   private index({ revision, tokens }: SavedTokens): void {

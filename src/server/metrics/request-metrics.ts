@@ -22,6 +22,23 @@ export function addRequests(page: Exposition, http: HttpStatistics): void {
   page.add("mufakat_limit_hits_total", "counter", hits, seriesBy("limit", http.limitHits));
 }
 
+/** Reports what a node would refuse once it requires tokens and TLS. */
+export function addInsecure(page: Exposition, http: HttpStatistics, unlabelled: number): void {
+  const { insecureRequests: requests, insecureConnections: connections } = http;
+  page.add(
+    "mufakat_insecure_requests_total",
+    "counter",
+    "Requests without a token, without TLS, or for a hold without the label of their token. Health checks and pages do not count.",
+    seriesBy("without", Object.entries({ token: requests.token, tls: requests.tls, label: unlabelled })),
+  );
+  page.add(
+    "mufakat_insecure_connections",
+    "gauge",
+    "Open WebSocket connections without a token, or without TLS.",
+    seriesBy("without", Object.entries({ token: connections.token, tls: connections.tls })),
+  );
+}
+
 /** Adds up the routes that get the same labels, since several routes may serve one operation. */
 function summed(
   all: readonly RouteStatistics[],

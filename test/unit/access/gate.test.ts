@@ -2,6 +2,7 @@ import { afterEach, beforeEach, expect, test } from "bun:test";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { ApiError } from "../../../src/api/errors.ts";
+import { limits } from "../../../src/kernel/limits.ts";
 import { readFirstToken, writeFirstToken } from "../../../src/server/access/first-token.ts";
 import { adminToken, generateToken, hashToken } from "../../../src/server/access/secret.ts";
 import { TokenStore } from "../../../src/server/access/token-store.ts";
@@ -9,6 +10,7 @@ import { GroupError } from "../../../src/server/control-group.ts";
 import { ask } from "../../support/app.ts";
 import { eventually } from "../../support/eventually.ts";
 import { GuardedApp, idOf } from "../../support/guarded-app.ts";
+import { samplesOf, valuesOf } from "../../support/metrics-text.ts";
 
 let node: GuardedApp;
 beforeEach(async () => void (node = await GuardedApp.start()));
@@ -80,7 +82,7 @@ test("ten seconds without a leader leave status, metrics and health to known tok
 
 test("a restarted node trusts its saved tokens over an older snapshot, and no token if they are damaged", async () => {
   const revoked = await node.token("reader");
-  const snapshot = { access: node.options.machine.access, featureLevel: 7 };
+  const snapshot = Object.create(node.options.machine, { access: { value: node.options.machine.access } });
   await node.revoke(revoked);
   const created = await node.token("reader");
   node.gate.tick();
@@ -210,4 +212,63 @@ test("an admin's act waits until its start is recorded", async () => {
     ["started", 1],
     ["ok", 2],
   ]);
+});
+
+test("expired tokens make room for new ones, the longest expired first", async () => {
+  const create = () => node.ask(node.first.text, "POST /tokens?role=reader");
+  const [later, sooner] = [
+    await node.token("reader", { lifeMs: 2_000 }),
+    await node.token("reader", { lifeMs: 1_000 }),
+  ];
+  for (let count = 3; count < limits.maxAccessTokens; count++) await node.token("reader");
+  expect((await create()).body.error).toMatchObject({ code: "limit", details: { limit: "maxAccessTokens" } });
+  node.nowMs = 2_000;
+  expect((await create()).status).toBe(200);
+  const reasonOf = async (token: string) => (await node.ask(token, "GET /")).body.error.details?.["reason"];
+  expect([await reasonOf(sooner), await reasonOf(later)]).toEqual(["unknown", "expired"]);
+  expect((await Promise.all([create(), create()])).map(({ status }) => status)).toContainAllValues([200, 429]);
+  expect(node.options.machine.access.tokens).toHaveLength(limits.maxAccessTokens);
+});
+
+test("a token counts as expiring for 14 days or the last quarter of its life, whichever is less", async () => {
+  const dayMs = 86_400_000;
+  const figuresAt = async (days: number) => {
+    node.nowMs = days * dayMs;
+    const samples = samplesOf(await (await node.ask(node.first.text, "GET /metrics")).response.text());
+    const ends = valuesOf(samples, "mufakat_token_expiry_timestamp_seconds");
+    return [
+      ...valuesOf(samples, "mufakat_tokens_expiring"),
+      ...ends.map((end) => (end * 1000 - Date.UTC(2027, 0)) / dayMs),
+    ];
+  };
+  for (const days of [90, 4]) await node.token("reader", { lifeMs: days * dayMs });
+  expect(await figuresAt(2.9)).toEqual([0, 4]);
+  expect(await figuresAt(3.1)).toEqual([1, 4]);
+  expect(await figuresAt(75)).toEqual([0, 90]);
+  expect(await figuresAt(77)).toEqual([1, 90]);
+  expect(await figuresAt(90)).toEqual([0]);
+});
+
+test("once no admin token is left, refusals advise `token bootstrap` instead of `token create`", async () => {
+  const [reader, admin] = [await node.token("reader"), await node.token("admin", { lifeMs: 1_000 })];
+  await node.revoke(node.first.text);
+  expect((await node.ask(node.first.text, "GET /tokens")).body.detail).toContain("mufakat token create");
+  node.nowMs = 1_000;
+  for (const token of [node.first.text, admin, reader]) {
+    const { detail } = (await node.ask(token, "GET /tokens")).body;
+    expect(detail).toContain("mufakat token bootstrap");
+    expect(detail).not.toContain("token create");
+  }
+});
+
+test("only a refusal because of the token has a challenge, with the error code of RFC 6750", async () => {
+  const token = await node.token("reader", { allow: ["locks:a"] });
+  const challengeOf = async (...request: Parameters<GuardedApp["ask"]>) =>
+    (await node.ask(...request)).response.headers.get("www-authenticate");
+  expect(await challengeOf(undefined, "GET /locks")).toBe('Bearer realm="mufakat"');
+  expect(await challengeOf("x", "GET /locks")).toBe('Bearer realm="mufakat", error="invalid_token"');
+  for (const line of ["POST /lock/a", "GET /lock/b", "GET /cache/k", "GET /cluster/backup"]) {
+    expect(await challengeOf(token, line)).toBe('Bearer realm="mufakat", error="insufficient_scope"');
+  }
+  expect(await challengeOf(token, "GET /lock/a", undefined, { origin: "http://other" })).toBeNull();
 });

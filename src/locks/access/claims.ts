@@ -1,0 +1,20 @@
+import type { LockState } from "../state.ts";
+
+/** Locks and semaphores have separate names. */
+export interface ClaimTarget {
+  readonly locks: readonly string[];
+  readonly semaphore: string | undefined;
+}
+
+/** Whether the owner holds or waits for the semaphore, or for any of the locks. */
+export function isClaimedBy(state: LockState, owner: string, { locks, semaphore }: ClaimTarget): boolean {
+  const claimant = state.claimants.find("owner", owner);
+  if (claimant === undefined) return false;
+  if (locks.some((lock) => claimant.hold(lock) !== undefined)) return true;
+  if (semaphore !== undefined && claimant.permitHold(semaphore) !== undefined) return true;
+  for (const place of claimant.turns()) {
+    if (place.kind === "permitWaiter" ? place.semaphore.name === semaphore : locks.includes(place.lock.name))
+      return true;
+  }
+  return false;
+}

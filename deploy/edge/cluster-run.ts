@@ -16,7 +16,10 @@ const PUBLIC = /^(locks|semaphores|sessions|fences|queues|schedules|cache|ledger
 export function clusterRun(upstream: Upstream, copies: WeakMap<Request, Request>): Run {
   return async (operation, input, { request, idempotencyKey }) => {
     const copy = request === undefined ? undefined : copies.get(request);
-    if (copy === undefined || !PUBLIC.test(operation.name)) throw new ApiError("forbidden");
+    if (copy === undefined || !PUBLIC.test(operation.name)) {
+      const message = `The gateway does not forward ${operation.name}: send it to a node.`;
+      throw new ApiError("forbidden", { message, details: { reason: "role" } });
+    }
     const name = operation.name as OperationName;
     const {
       timeout = 0,

@@ -1,6 +1,7 @@
 import { Hono } from "hono";
-import type { ContentfulStatusCode } from "hono/utils/http-status";
 import { createApp } from "../../routes/app.ts";
+import { errorResponse } from "../../routes/endpoint.ts";
+import { bearerToken, challenge } from "../../routes/guard.ts";
 import { ApiError } from "../../src/api/errors.ts";
 import { clusterRun, forwardCacheRequest } from "./cluster-run.ts";
 import type { Upstream } from "./forward.ts";
@@ -18,7 +19,10 @@ const CACHE = /^(?:\/v1)?\/cache(?:-fill)?(?:\/|$)/;
  * Creates a stateless gateway that serves the HTTP API: it validates each request and forwards it to a cluster. It
  * needs only `fetch` and Web Crypto, so it runs on serverless platforms.
  */
-export function createGateway({ token, hosts, ...upstream }: GatewayOptions): Hono {
+export function createGateway({ token: given, hosts, ...upstream }: GatewayOptions): Hono {
+  // A header cannot carry the line break with which a secret's file may end.
+  const token = given.trim();
+  if (token === "") throw new Error("GATEWAY_TOKEN must not be empty.");
   if (upstream.clusterToken === token) {
     throw new Error("GATEWAY_TOKEN must differ from GATEWAY_CLUSTER_TOKEN, or clients could bypass the gateway.");
   }
@@ -29,19 +33,25 @@ export function createGateway({ token, hosts, ...upstream }: GatewayOptions): Ho
   const gateway = new Hono();
   gateway.all("*", async (c) => {
     const request = c.req.raw;
-    if (!(await isEqual(request.headers.get("authorization") ?? "", `Bearer ${token}`))) {
-      return c.json(new ApiError("forbidden").body(), 401, { "WWW-Authenticate": "Bearer" });
-    }
+    const sent = bearerToken(request);
+    if (sent === undefined || !(await isEqual(sent, token))) return unauthorized(sent === undefined);
     if (CACHE.test(c.req.path)) return forwardCacheRequest(upstream, request);
     // Validation consumes the body, so keep a clone to forward.
     copies.set(request, request.clone());
     return app.fetch(request);
   });
-  gateway.onError((error, c) => {
-    const refusal = error instanceof ApiError ? error : new ApiError("internal");
-    return c.json(refusal.body(), refusal.status as ContentfulStatusCode);
-  });
+  gateway.onError((error) => errorResponse(error instanceof ApiError ? error : new ApiError("internal")));
   return gateway;
+}
+
+/** The status and the challenge are those of a node. The code is `forbidden`, on which released clients rely. */
+function unauthorized(isMissing: boolean): Response {
+  const message = `The token is ${isMissing ? "missing" : "wrong"}: send the gateway's token as \`Authorization: Bearer TOKEN\`.`;
+  const headers = {
+    "WWW-Authenticate": challenge(isMissing ? undefined : "invalid_token"),
+    "Cache-Control": "no-store",
+  };
+  return Response.json(new ApiError("forbidden", { message }).body(), { status: 401, headers });
 }
 
 /** Compares digests, so that timing does not reveal how much of the token matched. */

@@ -59,6 +59,18 @@ describe("the edge gateway", () => {
     await works((path, init) => gateway.request(path, init), "by-request");
   });
 
+  test("reads a token and challenges a client as a node does", async () => {
+    const gateway = createGateway({ nodes: [cluster.url("node1")], token: `${token}\n`, hosts: [] });
+    const reply = async (authorization: string, path = "/locks") => {
+      const { status, headers } = await gateway.request(path, { headers: { authorization } });
+      return [status, headers.get("www-authenticate")?.replace('Bearer realm="mufakat"', "")];
+    };
+    for (const scheme of ["bearer", "BEARER  "]) expect(await reply(`${scheme} ${token}`)).toEqual([200, undefined]);
+    for (const other of ["", `Basic ${token}`]) expect(await reply(other)).toEqual([401, ""]);
+    for (const wrong of ["Bearer", "Bearer x"]) expect(await reply(wrong)).toEqual([401, ', error="invalid_token"']);
+    expect(await reply(`Bearer ${token}`, "/tokens")).toEqual([403, ', error="insufficient_scope"']);
+  });
+
   test("serves the client library, with request ids, subscriptions and cache fills", async () => {
     const gateway = createGateway({ nodes: cluster.ids.map((id) => cluster.url(id)), token, hosts: [] });
     await using server = Bun.serve({ hostname: "127.0.0.1", port: 0, fetch: (request) => gateway.fetch(request) });

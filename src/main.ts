@@ -22,6 +22,7 @@ const context: CliContext = {
   startNode: (configuration, log, signal) => startNode(configuration, { createApp, log, signal }),
   signals,
   hasTerminal: [0, 1, 2].some((descriptor) => isatty(descriptor)),
+  isInteractive: [0, 1, 2].every((descriptor) => isatty(descriptor)),
   signalGroup(leaderProcessId, signal) {
     try {
       process.kill(-leaderProcessId, signal);

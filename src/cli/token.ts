@@ -3,6 +3,7 @@ import { join } from "node:path";
 import { buildCommand, buildRouteMap } from "@stricli/core";
 import { shownName } from "../api/names.ts";
 import { createToken, TokenId } from "../api/tokens.ts";
+import type { Caller } from "../client/caller.ts";
 import type { Output } from "../client/operations.ts";
 import { limits } from "../kernel/limits.ts";
 import type { AccessRole } from "../kernel/roles.ts";
@@ -10,6 +11,7 @@ import { StartError } from "../kernel/start-error.ts";
 import { TOKEN_FILE, writeFirstToken } from "../server/access/first-token.ts";
 import { ACCESS_FILE } from "../server/configuration.ts";
 import { writing } from "../server/tls/key-directory.ts";
+import { CliError } from "./cli-error.ts";
 import { ask, clusterClient } from "./cluster-client.ts";
 import { checkWorkingDirectory } from "./configuration/working-directory.ts";
 import type { CliContext } from "./context.ts";
@@ -21,6 +23,7 @@ import {
   jsonFlag,
   ownFlags,
   numberFlag,
+  switchFlag,
   textFlag,
 } from "./flags.ts";
 import { help } from "./help.ts";
@@ -110,21 +113,47 @@ function rowOf(token: Output<"tokens.list">["tokens"][number]): string[] {
   return [id, label, role, allow?.join(" ") ?? "everything", rate === null ? "" : `${rate}/s`, end];
 }
 
-const revokeCommand = buildCommand<ClientFlags, [string], CliContext>({
+const revokeCommand = buildCommand<ClientFlags & { readonly yes: boolean }, [string], CliContext>({
   docs: help({
     brief: "Revoke a token",
-    details: ["Returns when all reachable nodes refuse the token, and names the others."],
+    details: [
+      "Returns when all reachable nodes refuse the token, and names the others.",
+      "Warns before it revokes the last admin token, and at a terminal asks first.",
+    ],
     json: "{status, id, unconfirmed}",
   }),
   parameters: {
     positional: { kind: "tuple", parameters: [{ parse: parseId, brief: "Id of the token", placeholder: "ID" }] },
-    flags: common,
+    flags: { yes: switchFlag("Revoke the last admin token without asking"), ...common },
   },
-  async func({ json, ...flags }, id) {
-    const revoked = await ask(clusterClient(clusterTarget(flags, this.environment)), "tokens.revoke", { id });
+  async func({ json, yes, ...flags }, id) {
+    const client = clusterClient(clusterTarget(flags, this.environment));
+    if (await isLastAdmin(client, id)) {
+      this.process.stderr.write(
+        plain`mufakat: ${id} is the last admin token. A new one will need \`mufakat token bootstrap\` and the restart of a node.\n`,
+      );
+      if (this.isInteractive && !yes && !json && !(await agrees(this, "Revoke it?"))) {
+        throw new CliError("cancelled", "The token is not revoked. Create another admin token first.");
+      }
+    }
+    const revoked = await ask(client, "tokens.revoke", { id });
     this.process.stdout.write(json ? jsonText(revoked) : revokedText(revoked));
   },
 });
+
+/** A failed listing must not block a revocation, which is also served above the token's rate. */
+async function isLastAdmin(client: Caller, id: string): Promise<boolean> {
+  const { tokens } = await ask(client, "tokens.list", {}).catch(() => ({ tokens: [] }));
+  const admins = tokens.filter(({ role, expired }) => role === "admin" && !expired);
+  return admins.length === 1 && admins[0]?.id === id;
+}
+
+/** A terminal delivers one line at a time. The end of the input means no. */
+async function agrees(context: CliContext, question: string): Promise<boolean> {
+  context.process.stderr.write(`${question} [y/N] `);
+  for await (const line of context.input()) return /^y(es)?$/i.test(new TextDecoder().decode(line).trim());
+  return false;
+}
 
 /** The message does not repeat the input, which may be a whole token. */
 function parseId(input: string): string {

@@ -8,7 +8,7 @@ import { cli } from "../support/cli-context.ts";
 import { eventually } from "../support/eventually.ts";
 import { idOf } from "../support/guarded-app.ts";
 import { success } from "../support/node-client.ts";
-import { ProcessCluster } from "../support/process-cluster.ts";
+import { cleanEnvironment, ProcessCluster } from "../support/process-cluster.ts";
 import { WireClient } from "../support/wire-client.ts";
 
 // The tests share one cluster and run in order. With four nodes, no node replicates every shard.
@@ -161,9 +161,31 @@ test("a revocation names a node that is cut off, which after a restart shows kno
   expect([await statusOf("node4", token, "/"), await statusOf("node4", unseen)]).toEqual([401, 200]);
 });
 
+test("at a terminal, only a yes revokes the last admin token", async () => {
+  await using alone = await ProcessCluster.start({ size: 1, tokens: "require" });
+  await alone.ready("node1");
+  const env = { ...cleanEnvironment(), MUFAKAT_URL: alone.url("node1"), MUFAKAT_TOKEN: alone.adminToken };
+  const answer = async (typed: string) => {
+    let shown = "";
+    await using terminal = new Bun.Terminal({ data: (_, bytes) => void (shown += Buffer.from(bytes).toString()) });
+    await using command = Bun.spawn([...alone.program, "token", "revoke", idOf(alone.adminToken!)], { env, terminal });
+    await eventually(() => shown.includes("[y/N]"), { deadlineMs: 60_000, what: () => `the question in ${shown}` });
+    terminal.write(typed);
+    return [await command.exited, (await alone.client("node1").call("GET", "/tokens")).status];
+  };
+  for (const typed of ["\n", "\u0004"]) expect(await answer(typed)).toEqual([1, 200]);
+  expect(await answer(" Yes\n")).toEqual([0, 401]);
+});
+
 test("the first token stays revoked, and a new access file on one node lets the operator back in", async () => {
   const first = nodes.adminToken!;
-  await revoke(first);
+  const environment = { MUFAKAT_URL: nodes.url("node1"), MUFAKAT_TOKEN: first };
+  const revokeAsScript = (token: string) => cli(["token", "revoke", idOf(token)], { environment });
+  expect(await revokeAsScript(await create({ role: "admin" }))).toMatchObject({ code: 0, stderr: "" });
+  const { code, stderr } = await revokeAsScript(first);
+  expect([code, stderr]).toEqual([0, expect.stringMatching(/last admin token.*mufakat token bootstrap/)]);
+  expect((await cli(["token", "ls"], { environment })).stderr).toContain("mufakat token bootstrap");
+  await eventually(() => nodes.node("node1").output.includes("no admin token is left"), { what: "the node's warning" });
   const directory = join(nodes.directory, "rescue");
   expect((await cli(["token", "bootstrap", directory])).code).toBe(0);
   expect((await cli(["token", "bootstrap", directory])).code).toBe(78);

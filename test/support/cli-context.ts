@@ -44,6 +44,7 @@ export function cliContext(process: CliProcess, parts: Partial<CliContext> = {})
     startNode: () => Promise.reject(new Error("this test starts no node")),
     signals: new TestSignals(),
     hasTerminal: false,
+    isInteractive: false,
     signalGroup(leaderProcessId, signal) {
       try {
         globalThis.process.kill(-leaderProcessId, signal);

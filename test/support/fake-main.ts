@@ -59,6 +59,7 @@ const code = await runCli(process.argv.slice(2), {
     },
   },
   hasTerminal: false,
+  isInteractive: false,
   signalGroup() {},
   ignores: () => false,
   async endOfInput() {

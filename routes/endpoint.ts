@@ -277,7 +277,7 @@ function withSpan({ tracer }: EndpointTools, route: RouteStatistics, admit: Rout
   if (tracer === undefined || !hasSpans(route.operation)) return admit;
   const attributes = { "mufakat.transport": "http", "http.request.method": route.method, "http.route": route.pattern };
   return async (c) => {
-    const trace = tracer.start(route.operation, c.req.header("traceparent"), attributes);
+    const trace = tracer.start(route.operation, c.req.header("traceparent"), c.req.header("tracestate"), attributes);
     c.set("traceId", trace.traceId);
     try {
       const response = await trace.run(() => admit(c));

@@ -7,6 +7,7 @@ import { forward, type Upstream } from "./forward.ts";
 
 /** The gateway forwards only these operations, so it refuses administration even if its token would allow it. */
 const PUBLIC = /^(locks|semaphores|sessions|fences|queues|schedules|cache|ledger|node)\.|^cluster\.status$/;
+const TRACE_HEADERS = ["traceparent", "tracestate"];
 
 /**
  * Runs operations by forwarding them to a cluster with `fetch`.
@@ -30,11 +31,8 @@ export function clusterRun(upstream: Upstream, copies: WeakMap<Request, Request>
     const repeatable = operation.insteadOfKey === undefined && name !== "queues.subscribe";
     // All attempts share one key or one request id, so the operation runs at most once. A node refuses both together.
     const key = idempotencyKey ?? (repeatable && id === undefined ? crypto.randomUUID() : undefined);
-    const traceparent = copy.headers.get("traceparent");
-    const headers = {
-      ...(key !== undefined && { "Idempotency-Key": key }),
-      ...(traceparent !== null && { traceparent }),
-    };
+    const headers = [...copy.headers].filter(([header]) => TRACE_HEADERS.includes(header));
+    if (key !== undefined) headers.push(["Idempotency-Key", key]);
     const reply = await forward(upstream, copy, { name, headers, waitMs: Math.max(timeout, wait), repeatable });
     const bytes = new Uint8Array(await reply.arrayBuffer());
     if (!reply.ok) throw refusalOf(bytes);
@@ -45,9 +43,14 @@ export function clusterRun(upstream: Upstream, copies: WeakMap<Request, Request>
 
 /** The headers that are forwarded with cache requests. */
 const CACHE_HEADERS = [
-  ...["cache-control", "content-type", "if-match", "if-none-match", "traceparent"],
-  // ↯ Without these, the node would store a partial or compressed body as the whole value instead of rejecting it.
-  ...["content-encoding", "content-range"],
+  ...TRACE_HEADERS,
+  "cache-control",
+  "content-type",
+  "if-match",
+  "if-none-match",
+  // Without these, the node would store a partial or compressed body as the whole value instead of rejecting it.
+  "content-encoding",
+  "content-range",
 ];
 
 /**

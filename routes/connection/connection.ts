@@ -37,6 +37,7 @@ const FINISH_MS = 500;
 const POLL_MS = 5;
 /** The name of the hello in the access policy. */
 const CONNECT = "node.connect";
+const NO_OPTIONS: Readonly<Record<string, unknown>> = {};
 const SPAN_ATTRIBUTES = { "mufakat.transport": "connection" };
 
 /**
@@ -246,10 +247,10 @@ export class Connection implements SocketHandler {
   private async serve(call: Call, frame: RequestFrame, at: number, startMs: number): Promise<void> {
     const { run, statistics, tracer, onTracedError } = this.host.tools;
     const [, name = "", , options] = frame.requests[at] ?? [];
-    const traceparent = isObject(options) ? options["traceparent"] : undefined;
+    const { traceparent, tracestate } = isObject(options) ? options : NO_OPTIONS;
     // An unknown name is the client's input, which stays out of spans and logs.
     const known = call.offered === undefined ? "(none)" : name;
-    const trace = tracer && hasSpans(known) ? tracer.start(known, traceparent, SPAN_ATTRIBUTES) : undefined;
+    const trace = tracer && hasSpans(known) ? tracer.start(known, traceparent, tracestate, SPAN_ATTRIBUTES) : undefined;
     let error: ApiError | undefined;
     statistics.insecureRequests.add(this.hasToken === true, this.hasTls);
     statistics.inFlight++;

@@ -1,7 +1,7 @@
 import type { Hono } from "hono";
 import { z } from "zod";
 import { readEntry } from "../../src/api/cache/entries.ts";
-import { SUBPROTOCOL } from "../../src/api/connection.ts";
+import { RequestOptions, SUBPROTOCOL } from "../../src/api/connection.ts";
 import { ApiError } from "../../src/api/errors.ts";
 import { printJsonText } from "../../src/api/json-text.ts";
 import { limits } from "../../src/kernel/limits.ts";
@@ -79,7 +79,10 @@ export class Connections implements ConnectionHost {
     this.listeners.add(outbox);
     this.timer ??= setInterval(() => this.announce(this.status()), ANNOUNCE_MS);
     const abilities = [...this.operations.keys()];
-    outbox.announce(JSON.stringify({ type: "welcome", version: status.version, ...viewOf(status), abilities }));
+    const options = Object.keys(RequestOptions.shape);
+    outbox.announce(
+      JSON.stringify({ type: "welcome", version: status.version, ...viewOf(status), abilities, options }),
+    );
   }
 
   leave(outbox: Outbox): void {

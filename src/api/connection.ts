@@ -17,8 +17,9 @@ export const Hello = z.strictObject({
 export const RequestOptions = z.strictObject({
   timeoutMs: integer(1, limits.maxRetryMs).optional(),
   idempotencyKey: text(limits.maxIdempotencyKeyBytes).optional(),
-  /** An invalid value is ignored, as the header is. */
+  /** Invalid values are ignored, as the headers are. */
   traceparent: z.unknown().optional(),
+  tracestate: z.unknown().optional(),
 });
 
 /** The status of an interim reply: the request was applied and now waits. */

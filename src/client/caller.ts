@@ -34,7 +34,7 @@ export interface CallOptions extends RequestOptions {
 /** Wraps a call and its retries. It must invoke `call` once, before any `await`, so that requests keep their order. */
 export type TraceHook = <Result>(
   operation: OperationName,
-  call: (traceparent?: string) => Promise<Result>,
+  call: (traceparent?: string, tracestate?: string) => Promise<Result>,
 ) => Promise<Result>;
 
 export interface CallerOptions extends NodeOptions {
@@ -79,7 +79,8 @@ export class Caller {
 
   /** A retry of an operation that waits asks only for the rest of the wait. @throws {MufakatError} */
   call<Name extends OperationName>(name: Name, input: Input<Name>, options?: CallOptions): Promise<Output<Name>> {
-    const call = (traceparent?: string): Promise<Output<Name>> => this.run(name, input, options, traceparent);
+    const call = (traceparent?: string, tracestate?: string): Promise<Output<Name>> =>
+      this.run(name, input, options, traceparent, tracestate);
     return this.options.trace === undefined ? call() : this.options.trace(name, call);
   }
 
@@ -88,6 +89,7 @@ export class Caller {
     given: Input<Name>,
     options: CallOptions = {},
     traceparent?: string,
+    tracestate?: string,
   ): Promise<Output<Name>> {
     const { clock, nodes, ids } = this;
     const { signal, idempotencyKey, onWaiting, attemptMs = Infinity, retryMs = Infinity } = options;
@@ -118,7 +120,7 @@ export class Caller {
           options.onSend?.();
           const timeoutMs = Math.min(budgetMs - elapsedMs, restMs + attemptMs);
           const output = await node.send(
-            { name, route, input, idempotencyKey, traceparent, onWaiting },
+            { name, route, input, idempotencyKey, traceparent, tracestate, onWaiting },
             timeoutMs,
             signal,
           );

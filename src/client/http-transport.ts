@@ -13,7 +13,7 @@ interface HttpOptions {
   readonly token?: string | undefined;
 }
 
-type HttpCall = Pick<Attempt, "route" | "input" | "idempotencyKey" | "traceparent">;
+type HttpCall = Pick<Attempt, "route" | "input" | "idempotencyKey" | "traceparent" | "tracestate">;
 
 /** HTTP announces no leader changes, so a link in use asks again this often. */
 const VIEW_MS = 10_000;
@@ -114,7 +114,7 @@ export function replyFailure(url: string, { status, headers }: Response, bytes: 
   return refusalError(url, status, { ...error, retry: headers.has("retry-after") });
 }
 
-function requestOf({ route, input, idempotencyKey, traceparent }: HttpCall, token: string | undefined) {
+function requestOf({ route, input, idempotencyKey, traceparent, tracestate }: HttpCall, token: string | undefined) {
   const { method } = route;
   const fields = { ...input };
   const take = (name: string): unknown => {
@@ -126,6 +126,7 @@ function requestOf({ route, input, idempotencyKey, traceparent }: HttpCall, toke
   if (token !== undefined) headers["authorization"] = `Bearer ${token}`;
   if (idempotencyKey !== undefined) headers["idempotency-key"] = idempotencyKey;
   if (traceparent !== undefined) headers["traceparent"] = traceparent;
+  if (tracestate !== undefined) headers["tracestate"] = tracestate;
   const hasQuery = route.body !== undefined || method === "GET" || method === "DELETE";
   let body: Uint8Array<ArrayBuffer> | null = null;
   if (route.body === "content") {

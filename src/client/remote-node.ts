@@ -71,13 +71,14 @@ export class RemoteNode {
         reject(error);
       };
       const aborted = (): void => signal && giveUp(abortError(signal, "unknown"));
-      const { name, route, input, idempotencyKey, traceparent, onWaiting } = request;
+      const { name, route, input, idempotencyKey, traceparent, tracestate, onWaiting } = request;
       const withdraw = this.link.send({
         name,
         route,
         input,
         idempotencyKey,
         traceparent,
+        tracestate,
         onWaiting,
         resolve: (output) => {
           end();

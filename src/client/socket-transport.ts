@@ -27,7 +27,11 @@ interface SocketOptions {
 }
 
 type Reply = readonly [id: number, status: number, body: unknown];
-type Announcement = ClusterView & { readonly type: string; readonly abilities: readonly string[] };
+type Announcement = ClusterView & {
+  readonly type: string;
+  readonly abilities: readonly string[];
+  readonly options?: readonly string[];
+};
 type Refused = { readonly type: "refused"; readonly status: number; readonly error: Refusal };
 
 /** A frame is sent before it exceeds this many characters, unless it has only one request. */
@@ -101,8 +105,12 @@ class SocketLink implements Link {
       throw new MufakatError("feature_level", `${url} does not support ${name}: upgrade it.`, { url, retryable: true });
     }
     const id = ++this.lastId;
+    // Release 0.2.0 lists no options, and refuses this one.
+    const tracestate = attempt.tracestate && this.view.options?.includes("tracestate") ? attempt.tracestate : undefined;
     const options =
-      (idempotencyKey ?? traceparent) === undefined ? "" : `,${JSON.stringify({ idempotencyKey, traceparent })}`;
+      (idempotencyKey ?? traceparent) === undefined
+        ? ""
+        : `,${JSON.stringify({ idempotencyKey, traceparent, tracestate })}`;
     const request = `[${id},"${name}",${printJson(input, route.sends)}${options}]`;
     // An oversized frame would close the connection under all other requests.
     if (request.length > FRAME_LENGTH && encoder.encode(request).length + 2 > limits.maxRequestFrameBytes)

@@ -36,6 +36,7 @@ export interface Attempt {
   readonly input: Readonly<Record<string, unknown>>;
   readonly idempotencyKey?: string | undefined;
   readonly traceparent?: string | undefined;
+  readonly tracestate?: string | undefined;
   readonly onWaiting?: (() => void) | undefined;
   readonly resolve: (output: unknown) => void;
   readonly reject: (error: MufakatError) => void;

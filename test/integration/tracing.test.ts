@@ -4,11 +4,14 @@ import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { createGateway } from "../../deploy/edge/gateway.ts";
 import { connect } from "../../src/client/connect.ts";
+import { bearerHeaders } from "../../src/server/access/secret.ts";
 import { eventually } from "../support/eventually.ts";
+import { samplesOf, valuesOf } from "../support/metrics-text.ts";
 import { MockCollector } from "../support/mock-collector.ts";
 import { cleanEnvironment, ProcessCluster } from "../support/process-cluster.ts";
 
 const root = join(import.meta.dir, "../..");
+const traceState = "vendor=a:1,other=b";
 const collector = new MockCollector();
 let nodes: ProcessCluster;
 
@@ -17,6 +20,9 @@ beforeAll(async () => {
     OTEL_EXPORTER_OTLP_ENDPOINT: collector.url,
     OTEL_EXPORTER_OTLP_HEADERS: "api-key=k",
     OTEL_SERVICE_NAME: "coordination",
+    OTEL_EXPORTER_OTLP_PROTOCOL: "HTTP/PROTOBUF",
+    OTEL_EXPORTER_OTLP_COMPRESSION: "GZIP",
+    OTEL_TRACES_SAMPLER: id === "node2" ? "PARENTBASED_ALWAYS_OFF" : "sometimes",
     // The other nodes export only when they stop.
     OTEL_BSP_SCHEDULE_DELAY: id === "node1" ? "10" : "3600000",
   });
@@ -40,7 +46,9 @@ function traced(transport: "http" | "connection", { id = "node1", flags = "01" }
   const traceId = randomBytes(16).toString("hex");
   const traceparent = `00-${traceId}-${"1".repeat(16)}-${flags}`;
   const options = { transport, token: nodes.adminToken, discover: false };
-  return Object.assign(connect(nodes.url(id), { ...options, trace: (_, call) => call(traceparent) }), { traceId });
+  return Object.assign(connect(nodes.url(id), { ...options, trace: (_, call) => call(traceparent, traceState) }), {
+    traceId,
+  });
 }
 
 function logged(text: string): Promise<boolean> {
@@ -62,13 +70,15 @@ describe.each(["http", "connection"] as const)("over %s", (transport) => {
       traceId,
       name: "locks.acquire",
       parentId: "1".repeat(16),
+      traceState,
       attributes,
     });
     const { events } = await collector.span({ parentId, name: "raft.replicate" });
     expect([...new Set(events)]).toEqual(["proposed", "applied"]);
-    await collector.span({ parentId, name: "wait" });
+    await collector.span({ parentId, name: "wait", traceState });
     await logged(`"trace_id":"${traceId}"`);
     expect(collector.headers.get("api-key")).toBe("k");
+    expect(collector.headers.get("content-encoding")).toBe("gzip");
   });
 
   test("concurrent requests keep their own steps, and spans hold no secrets", async () => {
@@ -99,7 +109,7 @@ describe.each(["http", "connection"] as const)("over %s", (transport) => {
     await using invalid = traced(transport, { flags: "zz" });
     await unsampled.call("locks.list", {});
     const { traceId } = await invalid.call("sessions.open", { ttl: -1 }).catch((thrown) => thrown);
-    await collector.span({ traceId, parentId: "" });
+    await collector.span({ traceId, parentId: "", traceState: "" });
     expect(collector.spans.map((span) => span.traceId)).not.toContainAnyValues([unsampled.traceId, invalid.traceId]);
   });
 });
@@ -131,9 +141,20 @@ test.each([
   const gateway = createGateway({ token: "t", hosts: [], nodes: [nodes.url("node1")], clusterToken: nodes.adminToken });
   const traceId = randomBytes(16).toString("hex");
   await gateway.request(path, {
-    headers: { authorization: "Bearer t", traceparent: `00-${traceId}-${"1".repeat(16)}-01` },
+    headers: { authorization: "Bearer t", traceparent: `00-${traceId}-${"1".repeat(16)}-01`, tracestate: traceState },
   });
-  expect(await collector.span({ traceId, name })).toHaveProperty("parentId", "1".repeat(16));
+  expect(await collector.span({ traceId, name, traceState })).toHaveProperty("parentId", "1".repeat(16));
+});
+
+test("a sampler may have any case, and an unknown one gets a warning", async () => {
+  await logged("OTEL_TRACES_SAMPLER is ignored");
+  const client = nodes.client("node2");
+  const spans = async () => {
+    const page = await fetch(`${nodes.url("node2")}/metrics`, { headers: bearerHeaders(nodes.adminToken) });
+    return valuesOf(samplesOf(await page.text()), "mufakat_trace_spans_total");
+  };
+  await client.locks();
+  expect(await spans()).toEqual([0]);
 });
 
 test("a failing collector costs spans but no requests", async () => {

@@ -4,6 +4,7 @@ export interface CollectedSpan {
   readonly traceId: string;
   readonly spanId: string;
   readonly parentId: string;
+  readonly traceState: string;
   readonly name: string;
   readonly events: readonly string[];
   /** Text attributes, including the resource's. */
@@ -40,7 +41,8 @@ export class MockCollector implements AsyncDisposable {
   }
 
   private async answer(request: Request): Promise<Response> {
-    const body = Buffer.from(await request.arrayBuffer());
+    const sent = await request.bytes();
+    const body = Buffer.from(request.headers.get("content-encoding") === "gzip" ? Bun.gunzipSync(sent) : sent);
     if (this.mode === "hang") await this.closed.promise;
     if (this.mode !== "accept") return new Response(null, { status: 400 });
     this.headers = new Headers(request.headers);
@@ -59,6 +61,7 @@ function spansOf(resource: Buffer): CollectedSpan[] {
       traceId: id(1),
       spanId: id(2),
       parentId: id(4),
+      traceState: fields(span, 3).join(),
       name: fields(span, 5).join(),
       events: fields(span, 11, 2).map(String),
       attributes: Object.fromEntries(pairs.map((pair) => [fields(pair, 1).join(), fields(pair, 2, 1).join()])),

@@ -1,6 +1,7 @@
 import { StartError } from "../../kernel/start-error.ts";
+import { readOtelVariables } from "../../server/tracing/variables.ts";
 import type { Environment } from "../context.ts";
-import { findVariable, type Setting } from "./settings.ts";
+import type { Setting } from "./settings.ts";
 
 export interface TraceExport {
   /** Undefined if the node exports no spans. */
@@ -16,20 +17,23 @@ export interface TraceExport {
  */
 export function readTraceExport(setting: Setting | undefined, environment: Environment): TraceExport {
   const own = setting?.text === "" ? undefined : setting;
-  const find = (name: string): Setting | undefined => findVariable(environment, `OTEL_${name}`);
-  const off = (why: string): TraceExport => ({ notices: [`Tracing is off: ${why}`] });
   if (own !== undefined && !isHttp(own)) throw new StartError(notHttp(own));
-  const exporters = find("TRACES_EXPORTER")?.text.toLowerCase() ?? "otlp";
-  if (find("SDK_DISABLED")?.text.toLowerCase() === "true" || !exporters.includes("otlp")) return { notices: [] };
-  if (own !== undefined) return { url: withTracesPath(own), notices: [] };
-  const exact = find("EXPORTER_OTLP_TRACES_ENDPOINT");
-  const endpoint = exact ?? find("EXPORTER_OTLP_ENDPOINT");
-  if (endpoint === undefined) return { notices: [] };
+  const { values, warnings } = readOtelVariables(environment);
+  const find = (name: string): Setting | undefined => {
+    const text = values.get(`OTEL_${name}`);
+    return text === undefined ? undefined : { text, source: `OTEL_${name}` };
+  };
+  const off = (why: string): TraceExport => ({ notices: [...warnings, `Tracing is off: ${why}`] });
+  const exact = own === undefined ? find("EXPORTER_OTLP_TRACES_ENDPOINT") : undefined;
+  const endpoint = own ?? exact ?? find("EXPORTER_OTLP_ENDPOINT");
+  const exporters = find("TRACES_EXPORTER")?.text ?? "otlp";
+  if (endpoint === undefined || find("SDK_DISABLED")?.text === "true" || exporters === "none") return { notices: [] };
+  if (!exporters.includes("otlp")) return off("OTEL_TRACES_EXPORTER must be otlp.");
   const protocol = find("EXPORTER_OTLP_TRACES_PROTOCOL") ?? find("EXPORTER_OTLP_PROTOCOL");
-  if (protocol !== undefined && protocol.text !== "http/protobuf")
+  if (own === undefined && protocol !== undefined && protocol.text !== "http/protobuf")
     return off(`${protocol.source} must be http/protobuf.`);
   if (!isHttp(endpoint)) return off(notHttp(endpoint));
-  return { url: exact?.text ?? withTracesPath(endpoint), notices: [] };
+  return { url: exact?.text ?? withTracesPath(endpoint), notices: warnings };
 }
 
 function isHttp({ text }: Setting): boolean {

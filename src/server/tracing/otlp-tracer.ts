@@ -1,5 +1,6 @@
 import { AsyncLocalStorage } from "node:async_hooks";
 import {
+  createTraceState,
   ROOT_CONTEXT,
   type Span,
   SpanKind,
@@ -21,6 +22,7 @@ import {
   type Step,
   type Tracer,
 } from "./trace.ts";
+import { tidyOtelVariables } from "./variables.ts";
 
 /** Spans that have ended, and those of them that the collector has accepted. */
 export interface SpanCounts {
@@ -50,6 +52,7 @@ export class OtlpTracer implements Tracer {
     nodeId: string,
     private readonly log: Logger,
   ) {
+    tidyOtelVariables();
     const own = { "service.name": "mufakat", "service.version": version, "service.instance.id": nodeId };
     this.provider = new BasicTracerProvider({
       resource: defaultResource()
@@ -61,10 +64,12 @@ export class OtlpTracer implements Tracer {
     findTracesWith(() => requests.getStore());
   }
 
-  start(operation: string, traceparent: unknown, attributes: Attributes): RequestTrace {
+  start(operation: string, traceparent: unknown, tracestate: unknown, attributes: Attributes): RequestTrace {
     const parent = parseTraceparent(traceparent);
+    // The SDK drops invalid members, and a whole value above 512 characters.
+    const state = typeof tracestate === "string" && { traceState: createTraceState(tracestate) };
     const context =
-      parent === undefined ? ROOT_CONTEXT : trace.setSpanContext(ROOT_CONTEXT, { ...parent, isRemote: true });
+      parent === undefined ? ROOT_CONTEXT : trace.setSpanContext(ROOT_CONTEXT, { ...parent, ...state, isRemote: true });
     const span = this.spans.startSpan(operation, { kind: SpanKind.SERVER, attributes }, context);
     return new RequestSpan(this.spans, span, this.counts);
   }

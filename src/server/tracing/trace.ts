@@ -5,7 +5,7 @@ export type Attributes = Readonly<Record<string, string | number>>;
 
 export interface Tracer {
   /** @param attributes never from the request's input, which may hold secrets */
-  start(operation: string, traceparent: unknown, attributes: Attributes): RequestTrace;
+  start(operation: string, traceparent: unknown, tracestate: unknown, attributes: Attributes): RequestTrace;
 }
 
 /** The span of one request on this node. */

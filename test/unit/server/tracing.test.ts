@@ -1,6 +1,7 @@
 import { expect, test } from "bun:test";
 import { join } from "node:path";
 import { readTraceExport } from "../../../src/cli/configuration/trace-export.ts";
+import { connect } from "../../../src/client/connect.ts";
 import { parseTraceparent } from "../../../src/server/tracing/trace.ts";
 import { ask } from "../../support/app.ts";
 import { ScriptedControlGroup } from "../../support/scripted-control-group.ts";
@@ -48,6 +49,45 @@ test("the setting precedes the standard variables, which never stop a node", () 
   for (const name of ["OTEL_EXPORTER_OTLP_PROTOCOL", "OTEL_EXPORTER_OTLP_ENDPOINT"]) {
     expect(read({ [name]: "grpc" })).toEqual({ notices: [expect.stringContaining(`${name} must be`)] });
   }
+});
+
+test("the client sends no tracestate to a node whose welcome does not list it", async () => {
+  const view = { cluster_id: "c", node_id: "n", members: [], groups: [], abilities: ["locks.list"] };
+  await using node = Bun.serve({
+    hostname: "127.0.0.1",
+    port: 0,
+    fetch: (request, server) => void server.upgrade(request),
+    websocket: {
+      message(socket, text) {
+        const frame = JSON.parse(String(text));
+        // The reply repeats the request's options.
+        const reply = Array.isArray(frame) ? [[frame[0][0], 200, frame[0][3]]] : { type: "welcome", ...view };
+        socket.send(JSON.stringify(reply));
+      },
+    },
+  });
+  await using client = connect(node.url, { transport: "connection", trace: (_, call) => call(valid, "a=1") });
+  expect<object>(await client.call("locks.list", {})).toEqual({ traceparent: valid });
+});
+
+const withCollector = (variables: Record<string, string>) =>
+  readTraceExport(undefined, { OTEL_EXPORTER_OTLP_ENDPOINT: "http://collector", ...variables });
+
+test.each([
+  ["OTEL_EXPORTER_OTLP_PROTOCOL", "HTTP/PROTOBUF", "http"],
+  ["OTEL_EXPORTER_OTLP_TRACES_PROTOCOL", '"Http/Protobuf"\r', "http\nprotobuf"],
+  ["OTEL_TRACES_EXPORTER", "Zipkin, OTLP", "otlp-http"],
+  ["OTEL_SDK_DISABLED", "False", "1"],
+  ["OTEL_TRACES_SAMPLER", "ALWAYS_OFF", "never"],
+  ["OTEL_TRACES_SAMPLER_ARG", "0.25", "25%"],
+  ["OTEL_EXPORTER_OTLP_COMPRESSION", "GZIP", "zstd"],
+  ["OTEL_BSP_SCHEDULE_DELAY", "0", "5s"],
+  ["OTEL_BSP_MAX_QUEUE_SIZE", "10", "-1"],
+])("%s takes %j, and warns of %j", (name, good, bad) => {
+  const url = "http://collector/v1/traces";
+  expect(withCollector({ [name]: good })).toEqual({ url, notices: [] });
+  expect(withCollector({ [name]: bad })).toEqual({ url, notices: [expect.stringContaining(`${name} is ignored`)] });
+  expect(readTraceExport(undefined, { [name]: bad })).toEqual({ notices: [] });
 });
 
 test.each([

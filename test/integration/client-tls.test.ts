@@ -162,10 +162,10 @@ test("clients that know one address keep working while the nodes move to TLS", a
   await using onMain = connect(nodes.url("node1").replace("http", "https"), options);
   await expect(onMain.status()).rejects.toThrow("this port has no TLS");
   await Promise.all([plain, http, socket].map((client) => client.queue("q").publish(1)));
-  const insecure = async (metric: string, without: string) => {
+  const insecure = async (metric: string, missing: string) => {
     const pages = nodes.ids.map((id) => fetch(`https://127.0.0.1:${tlsPort(id)}/metrics`, { tls: options }));
     const samples = (await Promise.all(pages.map(async (page) => (await page).text()))).flatMap(samplesOf);
-    return valuesOf(samples, `mufakat_insecure_${metric}`, { without }).reduce((a, b) => a + b);
+    return valuesOf(samples, `mufakat_insecure_${metric}`, { missing }).reduce((a, b) => a + b);
   };
   const before = await insecure("requests_total", "tls");
   await Promise.all([http, socket].map((client) => client.call("queues.list", {})));

@@ -29,13 +29,13 @@ export function addInsecure(page: Exposition, http: HttpStatistics, unlabelled: 
     "mufakat_insecure_requests_total",
     "counter",
     "Requests without a token, without TLS, or for a hold without the label of their token. Health checks and pages do not count.",
-    seriesBy("without", Object.entries({ token: requests.token, tls: requests.tls, label: unlabelled })),
+    seriesBy("missing", Object.entries({ token: requests.token, tls: requests.tls, label: unlabelled })),
   );
   page.add(
     "mufakat_insecure_connections",
     "gauge",
     "Open WebSocket connections without a token, or without TLS.",
-    seriesBy("without", Object.entries({ token: connections.token, tls: connections.tls })),
+    seriesBy("missing", Object.entries({ token: connections.token, tls: connections.tls })),
   );
 }
 

@@ -12,9 +12,9 @@ beforeEach(async () => {
 });
 afterEach(() => node[Symbol.asyncDispose]());
 
-async function insecure(without: string): Promise<number[]> {
+async function insecure(missing: string): Promise<number[]> {
   const { response } = await node.ask(node.first.text, "GET https://localhost/metrics");
-  return valuesOf(samplesOf(await response.text()), "mufakat_insecure_requests_total", { without });
+  return valuesOf(samplesOf(await response.text()), "mufakat_insecure_requests_total", { missing });
 }
 
 describe.each([

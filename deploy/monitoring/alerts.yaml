@@ -3,6 +3,17 @@
 groups:
   - name: mufakat
     rules:
+      # The second line finds a job whose targets have vanished from service discovery. After a day the third takes
+      # over, if no other cluster is left.
+      - alert: MufakatClusterDown
+        expr: >-
+          avg by (job) (up{job=~".*mufakat.*"}) <= 0.5
+          or (count by (job) (count_over_time(up{job=~".*mufakat.*"}[1d])) unless on (job) up)
+          or absent_over_time(up{job=~".*mufakat.*"}[1d])
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "Prometheus cannot scrape a majority of the nodes."
       - alert: MufakatNodeDown
         expr: up{job=~".*mufakat.*"} == 0
         for: 2m
@@ -108,18 +119,23 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} cannot read its queues."
       - alert: MufakatLedgerNoQuorum
-        expr: max by (job) (mufakat_ledger_validators_reached - mufakat_ledger_validators_needed) < 0
+        expr: max by (job) (mufakat_ledger_validators_reached - mufakat_ledger_validators_needed unless mufakat_ledger_closed == 1) < 0
         for: 2m
         labels: { severity: critical }
         annotations:
           summary: "The ledger has no quorum."
+      - alert: MufakatLedgerClosed
+        expr: max by (job) (mufakat_ledger_closed) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "The ledger is closed, and takes no new entries."
       - alert: MufakatLedgerEquivocation
         expr: max by (job) (mufakat_ledger_liars) > 0
         labels: { severity: critical }
         annotations:
           summary: "A validator signed conflicting messages."
       - alert: MufakatLedgerNotSigning
-        expr: mufakat_ledger_signs == 0
+        expr: mufakat_ledger_signs == 0 unless mufakat_ledger_closed == 1
         for: 10m
         labels: { severity: warning }
         annotations:
@@ -130,27 +146,34 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "The ledger keeps changing its primary."
+      # Nodes of 0.2.0 report no time for renewal.
       - alert: MufakatCertificateExpiring
-        expr: mufakat_certificate_expiry_timestamp_seconds - time() < 14 * 86400
+        expr: time() > (mufakat_certificate_renewal_timestamp_seconds or mufakat_certificate_expiry_timestamp_seconds - 30 * 86400)
         labels: { severity: warning }
         annotations:
-          summary: "The certificate of {{ $labels.instance }} expires within 14 days."
+          summary: "The certificate of {{ $labels.instance }} is due for renewal."
       - alert: MufakatClientCertificateExpiring
-        expr: mufakat_client_certificate_expiry_timestamp_seconds - time() < 14 * 86400
+        expr: time() > (mufakat_client_certificate_renewal_timestamp_seconds or mufakat_client_certificate_expiry_timestamp_seconds - 30 * 86400)
         labels: { severity: warning }
         annotations:
-          summary: "The --client-cert of {{ $labels.instance }} expires within 14 days."
+          summary: "The --client-cert of {{ $labels.instance }} is due for renewal."
       - alert: MufakatCaExpiring
-        expr: min by (job) (mufakat_ca_expiry_timestamp_seconds) - time() < 60 * 86400
+        expr: time() > min by (job) (mufakat_ca_renewal_timestamp_seconds or mufakat_ca_expiry_timestamp_seconds - 30 * 86400)
         labels: { severity: warning }
         annotations:
-          summary: "The CA certificate expires within 60 days."
+          summary: "The CA certificate is due for renewal."
       - alert: MufakatCertificateNotLoaded
         expr: mufakat_certificate_file_unusable + mufakat_certificate_restart_needed > 0
         for: 30m
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.instance }} does not use its new certificate."
+      - alert: MufakatTokenExpiring
+        expr: max by (job) (mufakat_tokens_expiring) > 0
+        for: 1h
+        labels: { severity: warning }
+        annotations:
+          summary: "A token expires soon."
       - alert: MufakatAccessDenials
         expr: sum by (job, reason) (rate(mufakat_access_denials_total[5m])) > 1
         for: 10m
@@ -169,7 +192,7 @@ groups:
         annotations:
           summary: "The audit log of {{ $labels.instance }} was edited or damaged."
       - alert: MufakatAuditUnanchored
-        expr: mufakat_audit_unanchored > 0 and changes(mufakat_ledger_entries_total[15m]) == 0
+        expr: mufakat_audit_unanchored > 0 and changes(mufakat_ledger_entries_total[15m]) == 0 unless mufakat_ledger_closed == 1
         for: 15m
         labels: { severity: warning }
         annotations:

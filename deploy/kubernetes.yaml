@@ -1,13 +1,14 @@
 # Three nodes on three machines, each with its own volume:
 #
-#   mufakat init keys --names mufakat,mufakat.default.svc,mufakat.default.svc.cluster.local \
+#   names=$(echo mufakat{,-{0,1,2}.mufakat-nodes}{,.default{,.svc,.svc.cluster.local}} | tr ' ' ,)    # bash or zsh
+#   mufakat init keys --names "$names" \
 #     --nodes mufakat-0=mufakat-0.mufakat-nodes:9001,mufakat-1=mufakat-1.mufakat-nodes:9001,mufakat-2=mufakat-2.mufakat-nodes:9001
 #   kubectl create secret generic mufakat --from-file=keys/access.json \
 #     --from-file=keys/mufakat-0.tls.pem --from-file=keys/mufakat-1.tls.pem --from-file=keys/mufakat-2.tls.pem
 #   kubectl apply -f deploy/kubernetes.yaml
 #
 # Replace `default` with your namespace. Push the image to your registry and set its name below. In-cluster clients use
-# https://mufakat:8001 with keys/ca.pem and a token. See docs/deployment.md for adding nodes.
+# https://mufakat:8001 with keys/ca.pem and a token. See docs/deployment.md for other namespaces and for adding nodes.
 
 # Balances client requests over the ready nodes.
 apiVersion: v1

@@ -1,11 +1,13 @@
 /** Checks the files in deploy/ without deploying them: they must be well-formed and match the program's settings. */
 import { describe, expect, test } from "bun:test";
+import { X509Certificate } from "node:crypto";
 import { chmodSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import packageJson from "../../../package.json" with { type: "json" };
 import { createGuard } from "../../../routes/guard.ts";
 import { nodeVariables } from "../../../src/cli/configuration/node-configuration.ts";
 import { cli } from "../../support/cli-context.ts";
+import { kubernetesInitFlags } from "../../support/kubernetes-keys.ts";
 import { projectRoot } from "../../support/source-files.ts";
 import { temporaryDirectory } from "../../support/temporary-directory.ts";
 
@@ -93,10 +95,7 @@ describe("deploy/kubernetes.yaml", () => {
 
   test("gives each node a valid configuration with the keys that its header creates", async () => {
     using keys = temporaryDirectory();
-    const flags = [...deploy("kubernetes.yaml").matchAll(/--(?:names|nodes) \S+/g)].flatMap(([flag]) =>
-      flag.split(" "),
-    );
-    expect((await cli(["init", keys.path, ...flags])).code).toBe(0);
+    expect((await cli(["init", keys.path, ...(await kubernetesInitFlags())])).code).toBe(0);
     expect(image).toBe(`mufakat:${packageJson.version}`);
     for (let node = 0; node < set.spec.replicas; node++) {
       const variables = variablesOf({ "metadata.name": `mufakat-${node}`, "metadata.namespace": "default" });
@@ -105,6 +104,11 @@ describe("deploy/kubernetes.yaml", () => {
       expect(deploy("kubernetes.yaml")).toContain(
         `mountPath: ${variables["MUFAKAT_TLS"]}, subPathExpr: $(MUFAKAT_ID).tls.pem`,
       );
+      const certificate = new X509Certificate(readFileSync(join(keys.path, own)));
+      for (const name of ["mufakat", `mufakat-${node}.mufakat-nodes`]) {
+        for (const domain of ["", ".default", ".default.svc", ".default.svc.cluster.local"])
+          expect(certificate.checkHost(name + domain)).toBe(name + domain);
+      }
       chmodSync(join(keys.path, own), Number(/defaultMode: (\d+)/.exec(deploy("kubernetes.yaml"))?.[1]));
       const environment = {
         ...variables,

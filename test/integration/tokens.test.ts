@@ -230,3 +230,19 @@ test("a backup fetches shards from other nodes; restore and recover void all tok
   expect(await statusOf("node1", token)).toBe(401);
   expect((await nodes.client("node1").call<{ tokens: object[] }>("GET", "/tokens")).body.tokens).toHaveLength(1);
 });
+
+test("where tokens are only accepted, another node renews and releases a lock from before the token", async () => {
+  await using accepting = await ProcessCluster.start({ size: 3, tokens: "accept" });
+  const created = () => accepting.client("node1").call<{ token: string }>("POST", "/tokens?role=writer&label=billing");
+  const { token } = await eventually(async () => success(await created()), { deadlineMs: 60_000, what: "a token" });
+  for (const transport of ["http", "connection"] as const) {
+    await using before = connect(accepting.url("node2"), { transport, discover: false, token: "" });
+    await using after = connect(accepting.url("node3"), { transport, discover: false, token });
+    const hold = { lock_name: transport, owner: "worker-1" };
+    await after.status();
+    const { fencing_token } = await before.call("locks.acquire", hold);
+    expect(await after.call("locks.acquire", { ...hold, timeout: 0 })).toMatchObject({ fencing_token });
+    await after.call("locks.release", hold);
+    expect(await after.call("locks.acquire", hold)).toMatchObject({ owner: "billing/worker-1" });
+  }
+});

@@ -60,14 +60,18 @@ export class ExistingCluster {
 
   /** Like {@link look}, but fails where {@link status} would give up. @throws {StartError} */
   async probe(): Promise<ClusterStatus | undefined> {
-    try {
-      const answer = await callNode(this.target(), "cluster.status", { consistency: "local" }, { timeoutMs: LOOK_MS });
-      return parseReply(clusterStatus.output, answer).data;
-    } catch (error) {
-      if (!(error instanceof MufakatError)) throw error;
-      this.refusal(error);
-      return undefined;
+    const credentials = this.credentials();
+    const faults: string[] = [];
+    for (const url of this.urls) {
+      try {
+        const target = { url, ...credentials };
+        const answer = await callNode(target, "cluster.status", { consistency: "local" }, { timeoutMs: LOOK_MS });
+        return checked(url, clusterStatus.output, answer);
+      } catch (error) {
+        this.failure(url, error, faults);
+      }
     }
+    return undefined;
   }
 
   /**
@@ -106,22 +110,29 @@ export class ExistingCluster {
       for (const url of this.urls) {
         try {
           const answer = await callNode({ url, ...credentials }, name, input, { timeoutMs: TIMEOUT_MS, signal });
-          // The reply is stored in the data directory, so check it first.
-          const parsed = parseReply(reply, answer);
-          if (parsed.success) return parsed.data;
-          throw new MufakatError("bad_reply", `${url} answered 200, but is not a compatible mufakat node.`);
+          return checked(url, reply, answer);
         } catch (error) {
           signal?.throwIfAborted();
-          if (!(error instanceof MufakatError)) throw error;
-          const fault = addressFault(error);
-          if (fault !== undefined && faults.push(fault) === this.urls.length) throw new StartError(faults.join(" "));
-          const why = fault ?? this.refusal(url, error);
+          const why = this.failure(url, error, faults);
           if (why !== told.get(url)) this.log.warn({ url }, `this node has not joined yet: ${why}`);
           told.set(url, why);
         }
       }
       await sleep(systemClock, retryMs, signal).catch(() => signal?.throwIfAborted());
     }
+  }
+
+  /**
+   * Says why an address failed, if waiting or another address may help.
+   *
+   * @param faults collects the incurable failures of one round through the addresses
+   * @throws {StartError}
+   */
+  private failure(url: string, error: unknown, faults: string[]): string {
+    if (!(error instanceof MufakatError)) throw error;
+    const fault = addressFault(error);
+    if (fault !== undefined && faults.push(fault) === this.urls.length) throw new StartError(faults.join(" "));
+    return fault ?? this.refusal(url, error);
   }
 
   /** @throws {StartError} */
@@ -144,6 +155,13 @@ export class ExistingCluster {
     if (address !== undefined) return address;
     throw new StartError(`${this.urls.join(" or ")} returned an invalid peer address: check --join.`);
   }
+}
+
+/** The reply is stored in the data directory, so it is checked first. @throws {MufakatError} */
+function checked<Reply>(url: string, schema: z.ZodType<Reply>, answer: unknown): Reply {
+  const parsed = parseReply(schema, answer);
+  if (parsed.success) return parsed.data;
+  throw new MufakatError("bad_reply", `${url} answered 200, but is not a compatible mufakat node.`);
 }
 
 /** Describes a failure of one address that waiting cannot cure. */

@@ -15,6 +15,7 @@ export const ownCodes = {
   other_format: exitCode.badData,
   unreachable: exitCode.unavailable,
   node_failed: exitCode.failure,
+  output_closed: exitCode.failure,
   empty: exitCode.failure,
   unexpected: exitCode.defect,
 } as const;

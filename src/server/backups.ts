@@ -1,5 +1,5 @@
-import type { IncomingMessage } from "node:http";
 import { ApiError } from "../api/errors.ts";
+import { messageOf } from "../client/errors.ts";
 import type { SnapshotFailure, SnapshotMade } from "../engine/snapshots/snapshot-maker.ts";
 import { limits } from "../kernel/limits.ts";
 import type { GroupId, Snapshot } from "../raft/types.ts";
@@ -8,7 +8,9 @@ import { BackupReader } from "../wal/backup-reader.ts";
 import type { SnapshotStore } from "../wal/snapshot-store.ts";
 import { apiErrorOf, type ControlGroup, GroupError } from "./control-group.ts";
 import type { Credentials } from "./credentials.ts";
-import { type DialMember, dialPlainly, startRequest } from "./http-request.ts";
+import { type DialMember, dialPlainly, httpDownload, httpRequest, RefusedDownload } from "./http-request.ts";
+import { askMember, type Member, MemberError } from "./member-requests.ts";
+import type { Logger } from "./running-node.ts";
 import { version } from "./version.ts";
 
 /** One group's contribution to a backup. */
@@ -24,12 +26,21 @@ export interface BackupSource {
   take(done: SnapshotMade): void;
 }
 
-/** A group's state: a local snapshot, pinned until released, or the URL of a node to fetch it from. */
+/** A group's state: a local snapshot, pinned until released, or the node to fetch it from. */
 type Held =
   | { readonly group: GroupId; readonly snapshot: Snapshot; readonly release: () => void }
-  | { readonly group: GroupId; readonly remoteUrl: string; readonly release: () => void };
+  | { readonly group: GroupId; readonly peer: Peer; readonly release: () => void };
+
+/** A member that has answered at this URL with these credentials. */
+interface Peer extends Member, Credentials {}
+
+/** How long a node may take to show that it can be reached. */
+const PROBE_MS = 5_000;
+/** The idle timeout for fetching a group. The other node has to take a snapshot first. */
+const SILENCE_MS = 120_000;
 
 export interface BackupsOptions {
+  readonly log: Pick<Logger, "warn">;
   readonly dial?: DialMember;
   readonly group: ControlGroup;
   /** All groups, by number. */
@@ -72,22 +83,45 @@ export class Backups {
       const sources = this.options.sources.filter(({ group }) => isWhole || group === only);
       if (sources.length === 0 || (!isWhole && sources[0]?.isHere() === false)) throw elsewhere(only ?? 0);
       for (const source of sources) {
-        held.push(await this.hold(source));
+        held.push(await this.hold(source, token));
         if (signal.aborted) throw new GroupError("aborted");
       }
-      return streamOf(this.pieces(held, askedAtMs, token), signal, end);
+      return streamOf(this.pieces(held, askedAtMs), signal, end);
     } catch (error) {
       end();
-      throw apiErrorOf(error, this.options.group);
+      throw error instanceof MemberError ? this.failed(error) : apiErrorOf(error, this.options.group);
     }
   }
 
-  private async hold(source: BackupSource): Promise<Held> {
+  /** Logs a failure, because the client learns no cause once the stream has begun. */
+  private failed(error: unknown): ApiError {
+    const why = messageOf(error);
+    this.options.log.warn({}, `a backup failed: ${why}`);
+    const isPeer = error instanceof MemberError;
+    const message = `The backup failed${isPeer ? ", because it needs a shard from another node" : ""}: ${why}`;
+    return new ApiError("backup_failed", { message, details: { reason: isPeer ? "peer" : "unreadable" } });
+  }
+
+  /**
+   * Checks a node before the reply begins, while an error can still reach the client. The download starts only when its
+   * turn comes, because the node would close it if it waited for too long.
+   */
+  private reach(plainUrl: string, token: string | undefined): Promise<Peer> {
+    const { dial = dialPlainly, group } = this.options;
+    const nodeId = group.status().members.find(({ address }) => `http://${address}` === plainUrl)?.nodeId ?? "the node";
+    return askMember(dial, { nodeId, url: plainUrl }, async (url, ca) => {
+      const answer = await httpRequest("GET", `${url}/healthz`, { timeoutMs: PROBE_MS, token, ca });
+      if (answer.status !== 200) throw new RefusedDownload(answer);
+      return { nodeId, url, token, ca };
+    });
+  }
+
+  private async hold(source: BackupSource, token: string | undefined): Promise<Held> {
     const { group } = source;
     if (!source.isHere()) {
       const remoteUrl = source.remoteUrl();
       if (remoteUrl === undefined) throw elsewhere(group);
-      return { group, remoteUrl, release: () => {} };
+      return { group, peer: await this.reach(remoteUrl, token), release: () => {} };
     }
     await source.readBarrier();
     const before = this.asked.get(group) ?? Promise.resolve();
@@ -100,24 +134,21 @@ export class Backups {
     return { group, snapshot, release: this.options.store.pin(group, snapshot) };
   }
 
-  private async *pieces(
-    groups: readonly Held[],
-    wallMs: number,
-    token: string | undefined,
-  ): AsyncGenerator<Uint8Array, void> {
+  private async *pieces(groups: readonly Held[], wallMs: number): AsyncGenerator<Uint8Array, void> {
     const { clusterName, clusterId } = this.options.cluster();
     const writer = new BackupWriter();
     yield writer.head({ clusterName, clusterId, version, wallMs, groups: groups.length });
-    for (const held of groups) {
-      if ("remoteUrl" in held) {
-        const { dial = dialPlainly } = this.options;
-        const path = `/cluster/backup?group=${held.group}`;
-        const response = await dial(held.remoteUrl, (url, ca) => answerOf(url + path, { token, ca }));
-        yield* fetchGroupState(response, writer);
-        continue;
+    try {
+      for (const held of groups) {
+        if ("peer" in held) {
+          yield* fetchGroupState(held.peer, held.group, writer);
+          continue;
+        }
+        yield writer.group(held.group, held.snapshot);
+        for (const bytes of this.content(held.group, held.snapshot)) yield writer.content(bytes);
       }
-      yield writer.group(held.group, held.snapshot);
-      for (const bytes of this.content(held.group, held.snapshot)) yield writer.content(bytes);
+    } catch (error) {
+      throw this.failed(error);
     }
     yield writer.end();
   }
@@ -172,9 +203,15 @@ function streamOf(
     // Cancels any download from another node.
     void pieces.return();
   };
-  signal.addEventListener("abort", end, { once: true });
   return new ReadableStream<Uint8Array>(
     {
+      start(controller) {
+        const abandon = (): void => {
+          if (isOpen) controller.error(new ApiError("cancelled"));
+          end();
+        };
+        signal.addEventListener("abort", abandon, { once: true });
+      },
       async pull(controller) {
         await turn();
         if (!isOpen) return;
@@ -204,46 +241,27 @@ function turn(): Promise<void> {
   return promise;
 }
 
-/** The idle timeout for fetching a group. The other node has to take a snapshot first. */
-const SILENCE_MS = 120_000;
-
 /**
  * Fetches a single-group backup from another node, verifies it while streaming, and re-encodes it as part of this
  * node's backup. It reads no faster than its consumer.
  *
- * @param response from a node that replicates the group
- * @throws {Error} if the download fails or is incomplete
+ * @throws {MemberError} if the download fails or is incomplete
  */
-async function* fetchGroupState(response: IncomingMessage, writer: BackupWriter): AsyncGenerator<Uint8Array, void> {
+async function* fetchGroupState(peer: Peer, group: GroupId, writer: BackupWriter): AsyncGenerator<Uint8Array, void> {
+  const { url, token, ca } = peer;
+  let pieces: Uint8Array[] = [];
+  const reader = new BackupReader({
+    group: (found, snapshot) => pieces.push(writer.group(found, snapshot)),
+    content: (bytes) => pieces.push(writer.content(bytes.slice())),
+  });
   try {
-    let pieces: Uint8Array[] = [];
-    const reader = new BackupReader({
-      group: (found, snapshot) => pieces.push(writer.group(found, snapshot)),
-      content: (bytes) => pieces.push(writer.content(bytes.slice())),
-    });
-    for await (const bytes of response) {
-      reader.take(bytes as Uint8Array);
+    for await (const bytes of httpDownload(`${url}/cluster/backup?group=${group}`, { token, ca }, SILENCE_MS)) {
+      reader.take(bytes);
       yield* pieces;
       pieces = [];
     }
     reader.finish();
-  } finally {
-    response.destroy();
+  } catch (error) {
+    throw new MemberError(peer, error);
   }
-}
-
-function answerOf(url: string, credentials: Credentials): Promise<IncomingMessage> {
-  const { promise, resolve, reject } = Promise.withResolvers<IncomingMessage>();
-  const request = startRequest(url, { ...credentials, method: "GET" });
-  request.setTimeout(SILENCE_MS, () => request.destroy(new Error(`no data received for ${SILENCE_MS / 1000} s`)));
-  request.on("response", (response) => {
-    if (response.statusCode === 200) resolve(response);
-    else {
-      response.destroy();
-      reject(new Error(`fetching a group from another node failed with status ${response.statusCode}`));
-    }
-  });
-  request.on("error", reject);
-  request.end();
-  return promise;
 }

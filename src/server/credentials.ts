@@ -4,7 +4,7 @@ import { rootCertificates } from "node:tls";
 import { limits } from "../kernel/limits.ts";
 import { StartError } from "../kernel/start-error.ts";
 import { decodeText, TextError, withoutMark } from "../text/decode.ts";
-import { readFileWithin } from "../text/read-file.ts";
+import { readFileWithin, STANDARD_STREAM } from "../text/read-file.ts";
 import { NO_SECURITY, type NodeConfiguration, type SecurityConfiguration } from "./configuration.ts";
 import { certificatesPem, checkKeyFileMode, readPemFile } from "./tls/pem-file.ts";
 
@@ -16,17 +16,25 @@ export interface Credentials {
 
 /**
  * The CAs that a node trusts on other nodes' client ports: the cluster's, and that of `--ca`. With `--client-cert`,
- * the latter defaults to the public ones.
+ * the latter defaults to the public ones and the issuers in that file.
  *
  * @throws {StartError}
  */
 export function trustedByNode({ tlsFile, caFile, outsideFiles }: SecurityConfiguration): string | undefined {
-  const own =
-    tlsFile !== undefined && statSync(tlsFile, { throwIfNoEntry: false })?.isFile() === true
-      ? [readCaFile(tlsFile)]
-      : [];
-  const fallback = outsideFiles === undefined ? [] : rootCertificates;
-  return [...own, ...(caFile === undefined ? fallback : [readCaFile(caFile)])].join("\n") || undefined;
+  const own = isRereadable(tlsFile) ? [readCaFile(tlsFile)] : [];
+  if (caFile !== undefined) return [...own, readCaFile(caFile)].join("\n");
+  if (outsideFiles === undefined) return own[0];
+  const chain = isRereadable(outsideFiles.cert)
+    ? readPemFile(outsideFiles.cert, "Check --client-cert.").certificates
+    : [];
+  return [...own, certificatesPem(chain.slice(1)), ...rootCertificates].join("\n");
+}
+
+/** A pipe is empty when it is read a second time. */
+function isRereadable(path: string | undefined): path is string {
+  return (
+    path === STANDARD_STREAM || (path !== undefined && statSync(path, { throwIfNoEntry: false })?.isFile() === true)
+  );
 }
 
 /** @throws {StartError} */

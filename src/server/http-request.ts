@@ -43,6 +43,8 @@ export function startRequest(
   const own = { "user-agent": `mufakat/${version}`, ...(token !== undefined && { authorization: `Bearer ${token}` }) };
   return (url.startsWith("https:") ? sendSecurely : send)(url, {
     agent: false,
+    // A trusted certificate need not be a root: a company's chain usually ends with an intermediate.
+    allowPartialTrustChain: true,
     ...options,
     headers: { ...own, ...headers },
   });
@@ -136,58 +138,51 @@ function parseJson(text: string): unknown {
 /** A node never sends a longer error body. */
 const MAX_REFUSAL_CHARACTERS = 65_536;
 
-/**
- * Streams a large GET response.
- *
- * @param take receives the chunks of a 200 response in order; throwing aborts the download
- * @returns the status, with a body unless it is 200; a truncated response may look complete
- * @throws {Error} if the connection fails or no data arrives for `silenceMs`
- */
-export function httpDownload(
-  url: string,
-  {
-    silenceMs,
-    take,
-    ...credentials
-  }: Credentials & { readonly silenceMs: number; readonly take: (bytes: Uint8Array) => void },
-): Promise<HttpAnswer> {
-  const { promise, resolve, reject } = Promise.withResolvers<HttpAnswer>();
-  const request = startRequest(url, { ...credentials, method: "GET" });
-  const cut = (error: unknown): void => {
-    reject(error);
-    request.destroy();
-  };
-  const timer = setTimeout(() => cut(new Error(`no data received for ${silenceMs / 1000} s`)), silenceMs);
-  const heard = (bytes: Uint8Array): void => {
-    timer.refresh();
-    try {
-      take(bytes);
-    } catch (error) {
-      cut(error);
-    }
-  };
-  request.on("response", (response) => {
-    const status = response.statusCode ?? 0;
-    if (status === 200) response.on("data", heard).on("end", () => resolve({ status, body: undefined }));
-    else refusalOf(response, (body) => resolve({ status, body }));
-    response.on("error", reject);
-  });
-  request.on("error", reject);
-  request.end();
-  return promise.finally(() => clearTimeout(timer));
+/** The reply to {@link httpDownload} had another status than 200. */
+export class RefusedDownload extends Error {
+  override name = "RefusedDownload";
+
+  constructor(readonly answer: HttpAnswer) {
+    super(`answered ${answer.status}`);
+  }
 }
 
-function refusalOf(response: IncomingMessage, done: (body: unknown) => void): void {
+/**
+ * Streams a large GET response, no faster than it is consumed. A truncated response may look complete.
+ *
+ * @throws {RefusedDownload}
+ * @throws {Error} if the connection fails, or if the consumer waits `silenceMs` for data
+ */
+export async function* httpDownload(
+  url: string,
+  credentials: Credentials,
+  silenceMs: number,
+): AsyncGenerator<Uint8Array, void> {
+  const request = startRequest(url, { ...credentials, method: "GET" });
+  const soon = <Value>(awaited: Promise<Value>): Promise<Value> => {
+    const { promise, resolve, reject } = Promise.withResolvers<Value>();
+    const timer = setTimeout(() => reject(new Error(`no data received for ${silenceMs / 1000} s`)), silenceMs);
+    awaited.then(resolve, reject);
+    return promise.finally(() => clearTimeout(timer));
+  };
+  try {
+    const response = await soon(
+      new Promise<IncomingMessage>((resolve, reject) => request.on("response", resolve).on("error", reject).end()),
+    );
+    const { statusCode: status = 0 } = response;
+    if (status !== 200) throw new RefusedDownload({ status, body: await soon(refusalOf(response)) });
+    const chunks: AsyncIterator<Uint8Array, void> = response[Symbol.asyncIterator]();
+    for (let next = await soon(chunks.next()); next.done !== true; next = await soon(chunks.next())) yield next.value;
+  } finally {
+    request.destroy();
+  }
+}
+
+async function refusalOf(response: IncomingMessage): Promise<unknown> {
   let text = "";
-  response.setEncoding("utf8");
-  response.on("data", (chunk: string) => {
-    if (text.length < MAX_REFUSAL_CHARACTERS) text += chunk;
-  });
-  response.on("end", () => {
-    try {
-      done(JSON.parse(text));
-    } catch {
-      done(undefined);
-    }
-  });
+  for await (const chunk of response.setEncoding("utf8")) {
+    text += chunk as string;
+    if (text.length > MAX_REFUSAL_CHARACTERS) break;
+  }
+  return parseJson(text);
 }

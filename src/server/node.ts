@@ -205,6 +205,7 @@ class Node implements RunningNode {
       ...{ group, sources: groups.backupSources(group), store: snapshots.store, wallMs: () => systemClock.wallMs() },
       cluster: () => directory.identity,
       dial: this.files.clientPort.dial,
+      log: this.parts.log,
     });
     const metrics = new HttpStatistics();
     const counts = redis === undefined ? shards.counts : undefined;

@@ -1,17 +1,29 @@
-import { closeSync, openSync, readSync } from "node:fs";
+import { closeSync, existsSync, openSync, readSync } from "node:fs";
 import { memberSlices } from "../kernel/json-slices.ts";
 import { TextError } from "./decode.ts";
 import { type JsonBounds, readJson } from "./json.ts";
 
+/** The file name that means standard input or output. */
+export const STANDARD_STREAM = "-";
+
 const FIRST_BYTES = 64 * 1024;
 
+/** Standard input can be read only once, but a setting's file may be needed several times. */
+let standardInput: Uint8Array | undefined;
+
+/** Like `existsSync`, for a file that is read. */
+export function isPresent(path: string): boolean {
+  return path === STANDARD_STREAM || existsSync(path);
+}
+
 /**
- * Reads a whole file, or a pipe such as a shell's `<(…)`. The limit also stops an endless device.
+ * Reads a whole file, a pipe such as a shell's `<(…)`, or standard input for `-`. The limit also stops an endless device.
  *
  * @throws {TextError} with the system error as its `cause`
  */
 export function readFileWithin(path: string, maxBytes: number): Uint8Array {
   try {
+    if (path === STANDARD_STREAM) return (standardInput ??= readToEnd(0, maxBytes)).slice();
     const file = openSync(path, "r");
     try {
       return readToEnd(file, maxBytes);

@@ -174,7 +174,11 @@ const security = {
     brief: "Certificate chain for the client port (default: that of --tls)",
   },
   clientKey: { type: "text", placeholder: "FILE", brief: "Private key of --client-cert" },
-  ca: { type: "text", placeholder: "FILE", brief: "CA of the nodes' --client-cert (default: the public CAs)" },
+  ca: {
+    type: "text",
+    placeholder: "FILE",
+    brief: "CA of the nodes' --client-cert (default: the public CAs, and the issuers in that file)",
+  },
   tokenFile: { type: "text", placeholder: "FILE", brief: "File with an admin token for --join (or MUFAKAT_TOKEN)" },
   tokens: {
     type: "choice",

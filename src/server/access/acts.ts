@@ -1,7 +1,7 @@
 import { ApiError } from "../../api/errors.ts";
 import type { Requester } from "./gate.ts";
 import { ownerOf } from "./namespaces.ts";
-import type { AccessObserver } from "./observer.ts";
+import type { AccessObserver, AdministrativeAct } from "./observer.ts";
 import { type Fields, namesSession, policy } from "./policy.ts";
 import type { Rights } from "./rights.ts";
 
@@ -39,16 +39,57 @@ async function reported<Output>(
   // ↯ The node crashes after a new token is committed, and no log shows its creator. An operator's acts do not wait,
   // because later requests of the same connection would overtake a purge or a release.
   if (policy.get(operation)?.role === "admin") await observer.acted({ ...act, result: "started" });
-  const output = await execute().catch(async (error: unknown) => {
-    await observer.acted({ ...act, result: error instanceof ApiError ? error.code : "internal" });
+  const failed = async (error: unknown): Promise<never> => {
+    await observer.acted({ ...act, result: resultOf(error) });
     throw error;
-  });
-  await observer.acted({
-    ...act,
-    result: "ok",
-    ...(!(output instanceof Response) && { output: withoutSecrets(output as Fields) }),
-  });
+  };
+  const output = await execute().catch(failed);
+  if (output instanceof Response && output.body !== null) {
+    await observer.acted({ ...act, result: "started" });
+    const body = observedBody(output.body, (result) => observer.acted({ ...act, result }));
+    return new Response(body, output) as Output;
+  }
+  await observer.acted({ ...act, result: "ok", output: withoutSecrets(output as Fields) });
   return output;
+}
+
+type Result = AdministrativeAct["result"];
+
+function resultOf(error: unknown): Result {
+  return error instanceof ApiError ? error.code : "internal";
+}
+
+/** Passes a streamed reply on, and reports once how it ended, before the client sees that end. */
+function observedBody(
+  body: ReadableStream<Uint8Array>,
+  report: (result: Result) => void | Promise<void>,
+): ReadableStream<Uint8Array> {
+  const reader = body.getReader();
+  let isCancelled = false;
+  // A source can fail while the client reads nothing, so the report does not wait for a pull.
+  const ended = reader.closed.then(
+    () => report(isCancelled ? "cancelled" : "ok"),
+    (error: unknown) => report(resultOf(error)),
+  );
+  return new ReadableStream<Uint8Array>(
+    {
+      async pull(controller) {
+        const next = await reader.read().catch(async (error: unknown) => {
+          await ended;
+          throw error;
+        });
+        if (!next.done) return controller.enqueue(next.value);
+        await ended;
+        if (!isCancelled) controller.close();
+      },
+      async cancel(reason) {
+        isCancelled = true;
+        // The source may have failed already, which `ended` reports.
+        await reader.cancel(reason).catch(() => {});
+      },
+    },
+    { highWaterMark: 0 },
+  );
 }
 
 function withoutSecrets(fields: Fields & { readonly token?: string }): object {

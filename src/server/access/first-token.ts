@@ -1,4 +1,4 @@
-import { existsSync, writeFileSync } from "node:fs";
+import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { z } from "zod";
 import { TokenId } from "../../api/tokens.ts";
@@ -6,7 +6,7 @@ import { StartError } from "../../kernel/start-error.ts";
 import { MAX_TIME_MS } from "../../locks/access/codec.ts";
 import type { AccessToken } from "../../locks/access/table.ts";
 import { TextError } from "../../text/decode.ts";
-import { readFileWithin } from "../../text/read-file.ts";
+import { isPresent, readFileWithin } from "../../text/read-file.ts";
 import { ACCESS_FILE, type SecurityConfiguration } from "../configuration.ts";
 import type { Logger } from "../running-node.ts";
 import { adminToken, generateToken } from "./secret.ts";
@@ -64,7 +64,7 @@ export function readFirstToken(path: string): AccessToken {
 /** The token that the node offers to its cluster. A cluster that has tokens no longer needs the file. */
 export function firstTokenOf({ tokens, accessFile }: SecurityConfiguration, log: Logger): AccessToken | undefined {
   if (tokens === "off" || accessFile === undefined) return undefined;
-  if (existsSync(accessFile)) return readFirstToken(accessFile);
+  if (isPresent(accessFile)) return readFirstToken(accessFile);
   log.info({ file: accessFile }, "there is no access file: only tokens that the cluster already has will work");
   return undefined;
 }

@@ -25,7 +25,7 @@ interface AccessEvent {
 /** A request that only an operator or admin may make. It contains no token and no secret session id. */
 export interface AdministrativeAct extends AccessEvent {
   readonly input: unknown;
-  /** An act that needs an admin is reported twice: as `started` before it runs, and with its outcome. */
+  /** An act that needs an admin, or streams its reply, is reported twice: first as `started`, then with its outcome. */
   readonly result: "started" | "ok" | ErrorCode;
   readonly output?: unknown;
 }

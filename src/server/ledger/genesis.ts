@@ -3,7 +3,7 @@ import { closeSync, existsSync, fsyncSync, openSync, statSync, writeSync } from 
 import { join } from "node:path";
 import { z } from "zod";
 import { makeDirectory } from "../../io/data-directory.ts";
-import { errorCode, syncDirectory } from "../../io/durable-file.ts";
+import { errorCode, replaceableFile, syncDirectory } from "../../io/durable-file.ts";
 import { type Ed25519KeyPair, newEd25519KeyPair, publicKeyOf } from "../../io/ed25519.ts";
 import { formatHostPort, type HostPort } from "../../kernel/addresses.ts";
 import { limits } from "../../kernel/limits.ts";
@@ -11,7 +11,7 @@ import { StartError } from "../../kernel/start-error.ts";
 import type { Genesis } from "../../ledger/verify.ts";
 import { TextError } from "../../text/decode.ts";
 import { readJson } from "../../text/json.ts";
-import { readFileWithin } from "../../text/read-file.ts";
+import { readFileWithin, STANDARD_STREAM } from "../../text/read-file.ts";
 
 /** Format version of the genesis and secrets files. */
 const FORMAT = 1;
@@ -75,7 +75,7 @@ export function writeGenesis(directory: string, cluster: string, nodes: Readonly
     // The genesis file is written last, so secrets left by a failed attempt are safe to overwrite.
     for (const { node, keys } of secrets) {
       const secret = { format: FORMAT, node, cluster_id: clusterId, secret_key: keys.seed.toHex() };
-      writeDurably(join(directory, secretsFile(node)), secret, { flag: "w", mode: 0o600 });
+      writeDurably(replaceableFile(join(directory, secretsFile(node))), secret, { flag: "w", mode: 0o600 });
     }
     const { validators: listed, operator_key: operatorKey } = content;
     const genesis = { format: FORMAT, cluster, cluster_id: clusterId, validators: listed, operator_key: operatorKey };
@@ -156,7 +156,7 @@ export function readLedgerIdentity(genesisPath: string, secretsPath: string, nod
       `The key in ${secretsPath} (of ${secrets.node}) does not match the key of ${nodeId} in ${genesisPath}: use the secrets file that "mufakat init" wrote for this node.`,
     );
   }
-  const isExposed = (statSync(secretsPath).mode & 0o004) !== 0;
+  const isExposed = secretsPath !== STANDARD_STREAM && (statSync(secretsPath).mode & 0o004) !== 0;
   return { genesis, keys: { publicKey, seed }, exposedSecrets: isExposed ? secretsPath : undefined };
 }
 

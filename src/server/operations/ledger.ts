@@ -11,6 +11,7 @@ import {
   submitEntry,
 } from "../../api/ledger/operations.ts";
 import type { OperationOutput } from "../../api/operation.ts";
+import { messageOf } from "../../client/errors.ts";
 import { limits } from "../../kernel/limits.ts";
 import type { EntryProof } from "../../ledger/proof.ts";
 import type { Client } from "../../pbft/types.ts";
@@ -19,6 +20,7 @@ import { type DialMember, dialPlainly, httpRequest } from "../http-request.ts";
 import type { LedgerService } from "../ledger/ledger-service.ts";
 import { statusOf } from "../ledger/status.ts";
 import { clientText } from "../ledger/texts.ts";
+import { askMember } from "../member-requests.ts";
 import type { HandlerTools, Register } from "./handler.ts";
 import { asStep } from "../tracing/trace.ts";
 
@@ -113,8 +115,8 @@ async function forwardMisbehavior(
   const path = `/pbft/simulate-byzantine?behavior_type=${encodeURIComponent(behavior)}`;
   const post = (url: string, ca: string | undefined) =>
     httpRequest("POST", url + path, { timeoutMs: PASS_ON_MS, token, ca });
-  const { status, body } = await dial(`http://${address}`, post).catch(() => {
-    throw new ApiError("outcome_unknown", { message: `${nodeId} does not answer.` });
+  const { status, body } = await askMember(dial, { nodeId, url: `http://${address}` }, post).catch((error: unknown) => {
+    throw new ApiError("outcome_unknown", { message: messageOf(error) });
   });
   if (status === 200) return body as Misbehaved;
   const { code, ...rest } = (body as ErrorBody).error;

@@ -34,7 +34,7 @@ export function certificateObjections(certificate: X509Certificate, advertisedHo
 }
 
 /**
- * Follows the chain from a certificate to a trusted root.
+ * Follows the chain from a certificate to a trusted root or intermediate.
  *
  * @param presented the certificate, followed by the intermediates that the port sends with it
  * @param trusted the CAs that this node accepts from other nodes, and so presumably they from it
@@ -57,5 +57,6 @@ export function chainObjection(
   }
   const fault = validityFault(issuer, Date.now(), "append a current one");
   if (fault !== undefined) return `has an intermediate ${name} that ${fault.text}`;
+  if (trusted.some(({ raw }) => raw.equals(issuer.raw))) return undefined;
   return chainObjection([issuer, ...others.filter((other) => other !== issuer)], trusted);
 }

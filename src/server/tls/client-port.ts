@@ -58,7 +58,7 @@ export class ClientPort {
     this.tls = { pem: { key, cert }, isRequired: clientTls === "require", secondPort: tlsPort };
     this.hosts = presented.hosts;
     this.offset = tlsPort === undefined ? undefined : tlsPort - listen.port;
-    const caFiles = [tlsFile, caFile].filter((path) => path !== undefined);
+    const caFiles = [tlsFile, caFile ?? files?.cert].filter((path) => path !== undefined);
     this.trusted = new FollowedFiles("CA", caFiles, () => trustedByNode(security));
   }
 

@@ -1,4 +1,5 @@
 import { statSync } from "node:fs";
+import { STANDARD_STREAM } from "../../text/read-file.ts";
 import type { Logger } from "../running-node.ts";
 
 export interface RefreshOptions {
@@ -52,6 +53,7 @@ export class FollowedFiles<Content> {
 /** Changes with the content or mode of any of the files. Undefined if one is a pipe, which cannot be read again. */
 export function stampOf(...paths: readonly string[]): string | undefined {
   const stamps = paths.map((path) => {
+    if (path === STANDARD_STREAM) return undefined;
     try {
       const file = statSync(path);
       return file.isFile() ? [file.ino, file.size, file.mode, file.ctimeMs].join() : undefined;

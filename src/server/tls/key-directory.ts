@@ -1,10 +1,10 @@
 /** Maintains the CA and the node certificates in the directory that `mufakat init` writes. */
 import type { X509Certificate } from "node:crypto";
-import { chmodSync, existsSync, readdirSync, rmSync } from "node:fs";
+import { chmodSync, existsSync, readdirSync } from "node:fs";
 import { join } from "node:path";
 import { canonicalHost, certifiedHosts, expiryMs, validityFault } from "../../io/certificates.ts";
 import { makeDirectory } from "../../io/data-directory.ts";
-import { errorCode, UNFINISHED, writeFileDurably } from "../../io/durable-file.ts";
+import { errorCode, writeFileDurably } from "../../io/durable-file.ts";
 import type { HostPort } from "../../kernel/addresses.ts";
 import { limits } from "../../kernel/limits.ts";
 import { StartError } from "../../kernel/start-error.ts";
@@ -157,8 +157,6 @@ function validity(days: number, latestMs: number = Infinity): Validity {
 function write(directory: string, name: string, text: string): string {
   const path = join(directory, name);
   writing(directory, () => {
-    // A leftover file would keep its mode.
-    rmSync(path + UNFINISHED, { force: true });
     writeFileDurably(path, text);
     if (name === CA_FILE) chmodSync(path, 0o644);
   });

@@ -139,9 +139,23 @@ test("the observer learns of administrative acts only, without secrets", async (
     { operation: "tokens.create", tokenId: idOf(admin), address: "127.0.0.7", output: { id: idOf(token) } },
     { operation: "locks.release", input: { owner: "s/w" }, result: "ok" },
     { operation: "locks.release", result: "not_held" },
-    { operation: "cluster.backup", result: "ok" },
+    { operation: "cluster.backup", result: "started" },
   ]);
   expect(JSON.stringify(node.acts)).not.toContain("mfk_");
+});
+
+test.each(["cancelled", "unauthorized"])("a download that ends as %s is reported so, once", async (result) => {
+  const token = await node.token("operator");
+  const { response } = await node.ask(token, "GET /cluster/backup");
+  if (result === "cancelled") await response.body?.cancel();
+  else {
+    await node.revoke(token);
+    node.gate.tick();
+    await expect(response.bytes()).rejects.toThrow();
+  }
+  const results = () => node.acts.filter(({ operation }) => operation === "cluster.backup").map((act) => act.result);
+  await eventually(() => results().length > 1, { what: "the outcome" });
+  expect<unknown>(results()).toEqual(["started", result]);
 });
 
 test.each<object>([

@@ -123,6 +123,7 @@ describe.skipIf(!hasOpenssl("certificates from other tools"))("a file from opens
 
   test("gets no warning if it is a fresh six-day certificate with its chain", async () => {
     expect(await serving(chain(SERVER), "--ca", root)).toMatchObject({ code: 0, stderr: "" });
+    expect(await serving(chain(SERVER))).toMatchObject({ code: 0, stderr: "" });
     const selfSigned = certify("web", undefined, SERVER);
     expect(await serving(selfSigned, "--ca", selfSigned)).toMatchObject({ code: 0, stderr: "" });
   });
@@ -135,8 +136,9 @@ describe.skipIf(!hasOpenssl("certificates from other tools"))("a file from opens
     ["SHA-1", () => serving(chain(SERVER, "-sha1"), "--ca", root)],
     ["CN=Issuing", () => serving(certify("web", intermediate, SERVER), "--ca", root)],
     ["CN=Issuing", () => serving(certify("web", intermediate, SERVER), "--ca", joined(root, intermediate))],
-    ["CN=Root", () => serving(chain(SERVER))],
-    ["CN=Root", () => serving(joined(chain(SERVER), root))],
+    ["CN=Issuing", () => serving(certify("web", intermediate, SERVER))],
+    ["CN=Root", () => serving(chain(SERVER), "--ca", certify("Other", undefined, SERVER))],
+    ["CN=Root", () => serving(joined(chain(SERVER), root), "--ca", certify("Other", undefined, SERVER))],
     [
       "intermediate CN=Old that expired",
       () => {

@@ -7,6 +7,7 @@ import { GroupError } from "../../../src/server/control-group.ts";
 import { BackupReader } from "../../../src/wal/backup-reader.ts";
 import { appOver } from "../../support/app.ts";
 import { joined, snapshotOf } from "../../support/backup-file.ts";
+import { freePorts } from "../../support/free-ports.ts";
 import { ScriptedControlGroup } from "../../support/scripted-control-group.ts";
 
 const content = Uint8Array.from({ length: 1_000_000 }, (_, i) => (i * 7) % 251);
@@ -24,12 +25,14 @@ class Node {
   readonly here = new Set([0, 1]);
   /** The URL of the node that has the other groups. */
   remoteUrl: string | undefined;
+  readonly warnings: string[] = [];
   readonly backups: Backups;
 
   /** @param groups the number of groups, including the control group */
   constructor(groups = 1) {
     this.backups = new Backups({
       group: this.group,
+      log: { warn: (_fields, message) => void this.warnings.push(message) },
       sources: Array.from({ length: groups }, (_, group) => ({
         group,
         isHere: () => this.here.has(group),
@@ -159,6 +162,7 @@ describe("a backup of a node", () => {
       hostname: "127.0.0.1",
       port: 0,
       fetch: async ({ url }) => {
+        if (url.endsWith("/healthz")) return new Response();
         const opening = other.backups.open(
           new AbortController().signal,
           Number(new URL(url).searchParams.get("group")),
@@ -178,13 +182,22 @@ describe("a backup of a node", () => {
       expect([groups, node.pins, other.pins]).toEqual([[0, 1], 0, 0]);
       cut = true;
       const stream = await node.open();
-      await expect(new Response(stream).bytes()).rejects.toThrow();
-      expect(node.pins).toBe(0);
+      await expect(new Response(stream).bytes()).rejects.toMatchObject({ code: "backup_failed" });
+      expect([node.pins, node.warnings]).toEqual([0, [expect.stringMatching(/127\.0\.0\.1.*truncated/)]]);
       // A single-group backup is available only for local groups.
       expect(await codeOf(node.backups.open(new AbortController().signal, 1))).toBe("backup_failed");
     } finally {
       await server.stop(true);
     }
+  });
+
+  test("fails before its first byte if the node of a remote group is down, and logs that node", async () => {
+    const node = new Node(2);
+    node.here.delete(1);
+    node.remoteUrl = `http://127.0.0.1:${freePorts(1)[0]}`;
+    const cause = `at ${node.remoteUrl} does not answer`;
+    await expect(node.open()).rejects.toMatchObject({ code: "backup_failed", message: expect.stringContaining(cause) });
+    expect([node.pins, node.warnings]).toEqual([0, [expect.stringContaining(cause)]]);
   });
 
   test("fails if a group is unavailable, and releases the pinned snapshots", async () => {

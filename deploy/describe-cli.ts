@@ -22,8 +22,8 @@ const CODE =
 
 const commonFlags = [
   flagRow("json", jsonFlag),
-  flagRow("url", urlFlag),
   flagRow("url", urlsFlag),
+  flagRow("url", urlFlag),
   flagRow("ca", caFlag),
   flagRow("tokenFile", tokenFileFlag),
 ];
@@ -52,8 +52,12 @@ ${table("command", index)}
 
 ${table("flag", commonFlags)}
 
-Every command except \`lock run\` takes \`--json\`. Commands that take several addresses try them in order, then the other
-members that they discover. [configuration.md](configuration.md#client-commands) covers \`MUFAKAT_URL\`.
+Every command except \`lock run\` takes \`--json\`. Commands try the addresses of \`--url\` in order, and most then try
+the other members that they discover. They never send a cluster change twice, and they ignore reply fields that they do
+not know. [configuration.md](configuration.md#client-commands) covers \`MUFAKAT_URL\`.
+
+A \`FILE\` may be \`-\` for standard input or output; only one input can be. No command replaces a pipe, a device or a
+directory, and a symbolic link stays one: its target is replaced.
 
 ## Exit codes
 
@@ -72,7 +76,7 @@ is one line on standard error:
 \`code\` and any \`details\` come from the node. The CLI's own codes are ${errors.join(", ")}.
 
 Messages, values and proofs reach a pipe or file byte for byte; a terminal gets control characters escaped. A command
-flushes its output before it exits, and exits quietly if the pipe is closed.
+flushes its output before it exits, and exits quietly if the pipe is closed; only \`backup\` fails then.
 
 ## Settings
 

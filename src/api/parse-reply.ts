@@ -5,9 +5,13 @@ import type { z } from "zod";
  * later release may add some. The reply itself is not changed.
  */
 export function parseReply<Reply>(schema: z.ZodType<Reply>, reply: unknown): z.ZodSafeParseResult<Reply> {
-  const parsed = schema.safeParse(reply);
-  const unknown = unknownFields(parsed.error?.issues ?? []);
-  return unknown.length === 0 ? parsed : schema.safeParse(without(reply, unknown));
+  return schema.safeParse(knownFields(schema, reply));
+}
+
+/** Drops the fields that the schema lacks, and leaves the others as they are, valid or not. */
+export function knownFields<Reply>(schema: z.ZodType, reply: Reply): Reply {
+  const unknown = unknownFields(schema.safeParse(reply).error?.issues ?? []);
+  return unknown.length === 0 ? reply : (without(reply, unknown) as Reply);
 }
 
 type Path = readonly PropertyKey[];

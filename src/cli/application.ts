@@ -24,6 +24,7 @@ import { asCliError, CliError, errorText } from "./cli-error.ts";
 import { clusterRoutes } from "./cluster.ts";
 import { kebabCase } from "./configuration/definitions.ts";
 import type { CliContext, CliProcess } from "./context.ts";
+import { withDashChecks } from "./dash-checks.ts";
 import { demoCommand } from "./demo.ts";
 import { exitCode } from "./exit-code.ts";
 import { healthcheckCommand } from "./healthcheck.ts";
@@ -119,7 +120,7 @@ export async function runCli(
     return split.exitCode;
   }
   const { own, command } = split;
-  await run(applicationFor(routes, asJson), own, {
+  await run(applicationFor(withDashChecks(routes), asJson), own, {
     ...context,
     process: guardedProcess,
     ...(command !== undefined && { childCommand: command }),

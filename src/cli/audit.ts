@@ -1,5 +1,5 @@
 /** The `audit` commands. They read files, so they need neither a token nor a running cluster. */
-import { createReadStream, existsSync, readdirSync } from "node:fs";
+import { existsSync, readdirSync } from "node:fs";
 import { join } from "node:path";
 import { buildCommand, buildRouteMap } from "@stricli/core";
 import { unreachable } from "../kernel/assert.ts";
@@ -19,6 +19,7 @@ import { findVariable } from "./configuration/settings.ts";
 import type { CliContext, Environment } from "./context.ts";
 import { integerBetween, jsonFlag, nameFlag, switchFlag, textFlag } from "./flags.ts";
 import { help } from "./help.ts";
+import { openInput } from "./input.ts";
 import { jsonText, plain, printExactly } from "./output.ts";
 import { pause } from "./pause.ts";
 
@@ -131,7 +132,7 @@ const verifyCommand = buildCommand<VerifyFlags, [], CliContext>({
   async func(flags) {
     const { node, folder } = await locate(flags, this.environment);
     const trust = readTrust(flags, this.environment);
-    const anchors = flags.ledger === undefined ? undefined : await anchorsIn(flags.ledger, trust, node);
+    const anchors = flags.ledger === undefined ? undefined : await anchorsIn(this, flags.ledger, trust, node);
     const report = await reading(folder, () => verifyAudit(folder, node, trust, anchors));
     this.process.stdout.write(flags.json ? jsonText(report) : reportText(report, anchors !== undefined));
     if (!report.valid) throw new CliError("not_proven", `the audit log in ${folder} is not valid.`);
@@ -149,9 +150,9 @@ function readTrust(flags: VerifyFlags, environment: Environment): Trust {
   };
 }
 
-function anchorsIn(file: string, { genesis }: Trust, node: string): Promise<Head[]> {
+function anchorsIn(context: CliContext, file: string, { genesis }: Trust, node: string): Promise<Head[]> {
   if (genesis === undefined) throw new CliError("usage", "--ledger needs --genesis.");
-  return reading(file, () => readAnchors(createReadStream(file), genesis, node));
+  return reading(file, () => readAnchors(openInput(context, file, "--ledger"), genesis, node));
 }
 
 function reportText({ valid, node, first, last, anchored, findings }: AuditReport, hasLedger: boolean): string {

@@ -21,8 +21,13 @@ export interface CliContext extends CommandContext {
   readonly childCommand?: readonly string[];
   /** Resolves at the end of standard input, which tells a supervised node that its parent has exited. */
   endOfInput(): Promise<void>;
-  /** Standard input. It can be read only once. */
-  input(): AsyncIterable<Uint8Array>;
+  /**
+   * Standard input. It can be read only once.
+   *
+   * @param flag the flag whose value is `-`, if the caller reads on its behalf
+   * @throws {CliError} if another flag's value is `-`
+   */
+  input(flag?: string): AsyncIterable<Uint8Array>;
   /** The size of standard input, if it is a file. */
   readonly inputBytes: number | undefined;
   /** Writes raw bytes to standard output; see `printExactly`. */

@@ -24,17 +24,13 @@ export function switchFlag(brief: string) {
   return { kind: "boolean", default: false, withNegated: false, brief } as const;
 }
 
-/** `--url` for commands that contact one node. */
-export const urlFlag = textFlag("Address of any node (default http://127.0.0.1:8001)", "URL");
-
-/** `--url` for commands that fail over between nodes. */
+export const urlFlag = textFlag("Address of the one node to check (default http://127.0.0.1:8001)", "URL");
 export const urlsFlag = textFlag("Comma-separated node addresses (default http://127.0.0.1:8001)", "URL,URL…");
 
 export const caFlag = textFlag("CA certificate for https, such as ca.pem (or MUFAKAT_CA)", "FILE");
 export const tokenFileFlag = textFlag("File with an access token (or MUFAKAT_TOKEN_FILE, MUFAKAT_TOKEN)", "FILE");
 
-export const nodeFlags = { url: urlFlag, ca: caFlag, tokenFile: tokenFileFlag } as const;
-export const clusterFlags = { ...nodeFlags, url: urlsFlag } as const;
+export const clusterFlags = { url: urlsFlag, ca: caFlag, tokenFile: tokenFileFlag } as const;
 
 /** Removes the {@link TargetFlags}, for a command that sends its other flags to the node. */
 export function ownFlags<Flags extends TargetFlags>(flags: Flags): Omit<Flags, keyof TargetFlags> {

@@ -4,11 +4,11 @@ import { httpRequest, tlsFault } from "../server/http-request.ts";
 import type { NodeTarget } from "../server/node-client.ts";
 import type { CliContext, Environment } from "./context.ts";
 import { exitCode } from "./exit-code.ts";
-import { caFlag, type ClientFlags, jsonFlag, urlFlag } from "./flags.ts";
+import { caFlag, type ClientFlags, jsonFlag, type TargetFlags, urlFlag } from "./flags.ts";
 import { help } from "./help.ts";
 import { nodeUrls } from "./node-url.ts";
 import { jsonText } from "./output.ts";
-import { isLocal, nodeTarget } from "./target.ts";
+import { clusterTarget, isLocal } from "./target.ts";
 
 const TIMEOUT_MS = 2_000;
 
@@ -18,6 +18,8 @@ export const healthcheckCommand = buildCommand<Omit<ClientFlags, "tokenFile">, [
     details: [
       "Requests /healthz, which needs no token. Intended for container health checks: without an address, it asks the " +
         "local node with or without TLS, and accepts any certificate.",
+      "Of a list it checks only the first address, because another node's answer would hide a dead one. " +
+        '"mufakat status" checks the cluster.',
     ],
     json: "{url, alive, reason}, on standard output even on failure",
     exitCodes: "0 alive, 1 unhealthy or unreachable",
@@ -27,7 +29,7 @@ export const healthcheckCommand = buildCommand<Omit<ClientFlags, "tokenFile">, [
     const environment = { ...this.environment, MUFAKAT_TOKEN: undefined, MUFAKAT_TOKEN_FILE: undefined };
     const { url, problem } = await (isLocal(flags, environment) && flags.ca === undefined
       ? checkLocal(environment)
-      : check(nodeTarget(flags, environment)));
+      : check(namedNode(this, flags, environment)));
     const text = problem === undefined ? `${url} is alive\n` : `${url} ${problem}\n`;
     this.process.stdout.write(
       flags.json ? jsonText({ url, alive: problem === undefined, reason: problem ?? null }) : text,
@@ -35,6 +37,21 @@ export const healthcheckCommand = buildCommand<Omit<ClientFlags, "tokenFile">, [
     this.process.exitCode = problem === undefined ? exitCode.ok : exitCode.failure;
   },
 });
+
+function namedNode(
+  context: CliContext,
+  flags: TargetFlags & { readonly json: boolean },
+  environment: Environment,
+): NodeTarget {
+  const {
+    urls: [url = "", ...others],
+    ca,
+  } = clusterTarget(flags, environment);
+  if (others.length > 0 && !flags.json) {
+    context.process.stderr.write(`mufakat: only ${url} is checked: "mufakat status" checks the cluster.\n`);
+  }
+  return { url, ca };
+}
 
 interface Health {
   readonly url: string;

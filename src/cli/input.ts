@@ -1,8 +1,18 @@
+import { createReadStream } from "node:fs";
 import { readJsonText } from "../api/json-text.ts";
 import { RawJson } from "../client/json.ts";
 import { limits } from "../kernel/limits.ts";
 import { TextError } from "../text/decode.ts";
+import { STANDARD_STREAM } from "../text/read-file.ts";
 import { CliError } from "./cli-error.ts";
+import type { CliContext } from "./context.ts";
+
+/** Streams a file, or standard input for `-`. @param flag the flag that names the file, unless it is an argument */
+export function openInput(context: CliContext, file: string, flag?: string): AsyncIterable<Uint8Array> {
+  if (file === STANDARD_STREAM) return context.input(flag);
+  // Opens the file only when it is read. Otherwise a failure could be emitted before anything listens.
+  return { [Symbol.asyncIterator]: () => createReadStream(file)[Symbol.asyncIterator]() };
+}
 
 /**
  * Parses JSON from an argument or standard input.

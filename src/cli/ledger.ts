@@ -1,7 +1,10 @@
-/** The `ledger` commands. */
-import { createReadStream, existsSync } from "node:fs";
+/**
+ * The `ledger` commands. `verify` rejects a field that it does not know, which would otherwise pass as signed. So the
+ * commands that print proofs leave out the fields of later releases.
+ */
 import { buildCommand, buildRouteMap } from "@stricli/core";
-import { listEntries, readEntry, submitEntry } from "../api/ledger/operations.ts";
+import { listBatches, listEntries, listEvidence, readEntry, submitEntry } from "../api/ledger/operations.ts";
+import { knownFields } from "../api/parse-reply.ts";
 import type { Caller } from "../client/caller.ts";
 import { printJson } from "../client/json.ts";
 import type { Output } from "../client/operations.ts";
@@ -9,7 +12,7 @@ import { unreachable } from "../kernel/assert.ts";
 import { limits } from "../kernel/limits.ts";
 import { readGenesis } from "../server/ledger/genesis.ts";
 import { NotProvenError, type Proven, TextVerifier } from "../server/ledger/verify-text.ts";
-import { readFault } from "../text/read-file.ts";
+import { isPresent, readFault, STANDARD_STREAM } from "../text/read-file.ts";
 import { CliError } from "./cli-error.ts";
 import { ask, clusterClient } from "./cluster-client.ts";
 import type { CliContext } from "./context.ts";
@@ -24,7 +27,7 @@ import {
   textFlag,
 } from "./flags.ts";
 import { help } from "./help.ts";
-import { jsonOf } from "./input.ts";
+import { jsonOf, openInput } from "./input.ts";
 import { exactJson, jsonLine, jsonText, plain, printable, printExactly } from "./output.ts";
 import { pause } from "./pause.ts";
 import { clusterTarget } from "./target.ts";
@@ -68,7 +71,7 @@ const submitCommand = buildCommand<SubmitFlags, [string], CliContext>({
     // The ledger deduplicates by client and timestamp.
     const options = { attemptMs: SUBMIT_MS, repeatable: true };
     const output = await ask(client, "ledger.submit", { operation, client: name, timestamp }, options);
-    if (json) printExactly(this, `${printJson(output, { result: true })}\n`);
+    if (json) printExactly(this, `${printJson(knownFields(submitEntry.output, output), { result: true })}\n`);
     else this.process.stdout.write(plain`entry ${output.sequence}: ${exactJson(output.result)}\n`);
   },
 });
@@ -99,7 +102,11 @@ const getCommand = buildCommand<ClientFlags, [string], CliContext>({
   async func({ json, ...flags }, sequence) {
     const client = clusterClient(clusterTarget(flags, this.environment));
     const output = await ask(client, "ledger.entry", { sequence: Number(sequence) });
-    if (json) return printExactly(this, `${printJson(output, { operation: true, result: true })}\n`);
+    if (json)
+      return printExactly(
+        this,
+        `${printJson(knownFields(readEntry.output, output), { operation: true, result: true })}\n`,
+      );
     const { certificate, operation, result } = output;
     const signers = certificate.commit.signatures.map(({ node }) => node).join(", ");
     const lines = [
@@ -161,7 +168,8 @@ const exportCommand = buildCommand<ClientFlags, [], CliContext>({
         from: next,
         limit: limits.maxListedBatches,
       });
-      printExactly(this, page.batches.map((batch) => `${JSON.stringify(batch)}\n`).join(""));
+      const { batches } = knownFields(listBatches.output, page);
+      printExactly(this, batches.map((batch) => `${JSON.stringify(batch)}\n`).join(""));
       if (!(await this.outputTaken())) return;
       next = page.next;
     }
@@ -209,7 +217,7 @@ const evidenceCommand = buildCommand<ClientFlags, [], CliContext>({
   async func({ json, ...flags }) {
     const client = clusterClient(clusterTarget(flags, this.environment));
     const output = await ask(client, "ledger.evidence", {});
-    if (json) return printExactly(this, `${jsonLine(output)}\n`);
+    if (json) return printExactly(this, `${jsonLine(knownFields(listEvidence.output, output))}\n`);
     const lines = output.evidence.map(({ node, first, second }) => {
       const what = `two ${first.type}s for batch ${first.batch} of view ${first.view}`;
       return plain`${node} signed ${what}: ${first.digest.slice(0, 16)}… and ${second.digest.slice(0, 16)}…\n`;
@@ -245,16 +253,16 @@ const verifyCommand = buildCommand<{ readonly genesis?: string; readonly json: b
       json: jsonFlag,
     },
   },
-  async func({ genesis = LOCAL_GENESIS, json }, file) {
-    if (file !== undefined && !existsSync(file)) throw new CliError("usage", `there is no file ${file}.`);
-    if (!existsSync(genesis)) {
+  async func({ genesis = LOCAL_GENESIS, json }, file = STANDARD_STREAM) {
+    if (!isPresent(file)) throw new CliError("usage", `there is no file ${file}.`);
+    if (!isPresent(genesis)) {
       throw new CliError(
         "configuration",
         `there is no genesis file ${genesis}: pass the cluster's file with --genesis.`,
       );
     }
+    const input = openInput(this, file);
     const verifier = new TextVerifier(readGenesis(genesis));
-    const input = file === undefined ? this.input() : createReadStream(file);
     try {
       const proven = await verifier.verify(input);
       this.process.stdout.write(json ? jsonText(shown(proven)) : plain`${sentence(proven)}\n`);
@@ -262,7 +270,10 @@ const verifyCommand = buildCommand<{ readonly genesis?: string; readonly json: b
       if (error instanceof NotProvenError) throw new CliError("not_proven", error.message);
       // Report system errors, such as EISDIR, as usage errors.
       if (!(error instanceof Error && "syscall" in error)) throw error;
-      throw new CliError("usage", `${file ?? "standard input"} cannot be read: ${readFault(error)}.`);
+      throw new CliError(
+        "usage",
+        `${file === STANDARD_STREAM ? "standard input" : file} cannot be read: ${readFault(error)}.`,
+      );
     }
   },
 });

@@ -2,6 +2,8 @@ import { buildCommand } from "@stricli/core";
 import type { CliContext } from "./context.ts";
 import { exitCode } from "./exit-code.ts";
 import { help } from "./help.ts";
+import { isStandardOutput } from "./output-stream.ts";
+import { printExactly } from "./output.ts";
 import { adversaryNames, type SimFlags, simFlags } from "./sim/flags.ts";
 
 export const simCommand = buildCommand<SimFlags, [], CliContext>({
@@ -25,11 +27,13 @@ export const simCommand = buildCommand<SimFlags, [], CliContext>({
     const { runSeed } = await import("../sim/run-seed.ts");
     const { runLedgerSeed } = await import("../sim/ledger/run-ledger-seed.ts");
     const { ledgerSeedSteps, runWhileRead, seedSteps } = await import("./sim/run-seeds.ts");
-    const write = (line: string): void => this.process.stdout.write(`${line}\n`);
+    const printsHistory = !flags.pbft && flags.history !== undefined && isStandardOutput(flags.history);
+    const writeHistory = printsHistory ? (text: string): void => printExactly(this, text) : undefined;
+    const write = (line: string): void => this.process[printsHistory ? "stderr" : "stdout"].write(`${line}\n`);
     const command = "mufakat sim";
     const steps = flags.pbft
       ? ledgerSeedSteps(flags, { run: (options) => runLedgerSeed(options), command, write })
-      : seedSteps(flags, { run: (options) => runSeed(options), command, write });
+      : seedSteps(flags, { run: (options) => runSeed(options), command, write, writeHistory });
     if (await runWhileRead(steps, () => this.outputTaken())) this.process.exitCode = exitCode.failure;
   },
 });

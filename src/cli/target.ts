@@ -1,7 +1,5 @@
 /** Resolves the nodes that a client command contacts, and its credentials. */
-import { assert } from "../kernel/assert.ts";
 import { checkToken, type Credentials, readCaFile, readTokenFile } from "../server/credentials.ts";
-import type { NodeTarget } from "../server/node-client.ts";
 import { loadLocalSettings } from "./configuration/load-settings.ts";
 import { localTlsFile } from "./configuration/security.ts";
 import { findVariable } from "./configuration/settings.ts";
@@ -25,14 +23,6 @@ export function clusterTarget(flags: TargetFlags, environment: Environment): Clu
     ca,
     token: tokenOf(flags, environment),
   };
-}
-
-/** The first node of {@link clusterTarget}, for commands that ask one node. */
-export function nodeTarget(flags: TargetFlags, environment: Environment): NodeTarget {
-  const { urls, ...credentials } = clusterTarget(flags, environment);
-  const [url] = urls;
-  assert(url !== undefined, "there is at least one address");
-  return { url, ...credentials };
 }
 
 /** Whether the command has no address, and so contacts the node on this machine. */

@@ -1,5 +1,6 @@
 import { buildCommand } from "@stricli/core";
-import { changeSettings, redriveQueue } from "../../api/queues/control.ts";
+import { knownFields } from "../../api/parse-reply.ts";
+import { changeSettings, readSettings, redriveQueue } from "../../api/queues/control.ts";
 import type { Input, OperationName, Output } from "../../client/operations.ts";
 import { CliError } from "../cli-error.ts";
 import { ask, clusterClient, once } from "../cluster-client.ts";
@@ -149,7 +150,7 @@ export const settingsCommand = buildCommand<SettingsFlags, [string], CliContext>
       changes.length === 0
         ? await ask(client, "queues.settings", { queue })
         : await ask(client, "queues.configure", { queue, ...fields }, { repeatable: true });
-    this.process.stdout.write(json ? jsonText(settings) : settingsText(settings));
+    this.process.stdout.write(json ? jsonText(settings) : settingsText(knownFields(readSettings.output, settings)));
   },
 });
 

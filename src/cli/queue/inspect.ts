@@ -1,5 +1,6 @@
 import { buildCommand } from "@stricli/core";
-import { browseMessages, listQueues } from "../../api/queues/views.ts";
+import { knownFields } from "../../api/parse-reply.ts";
+import { browseMessages, listQueues, queueStatistics } from "../../api/queues/views.ts";
 import type { Caller } from "../../client/caller.ts";
 import type { Input, Output } from "../../client/operations.ts";
 import { ask, clusterClient } from "../cluster-client.ts";
@@ -147,7 +148,7 @@ function queuesText(context: CliContext, queues: readonly Figures[]): string {
 }
 
 function statisticsText(statistics: Output<"queues.stats">): string {
-  const { oldest_ready_ms: ms, ...others } = statistics;
+  const { oldest_ready_ms: ms, ...others } = knownFields(queueStatistics.output, statistics);
   return columns({ ...others, oldest_ready: ms === null ? "none" : shortDuration(ms) });
 }
 

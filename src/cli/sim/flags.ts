@@ -78,7 +78,7 @@ export const simFlags = {
     parse: String,
     optional: true,
     placeholder: "FILE",
-    brief: "Write the client history of one seed to this file (ignored with --pbft)",
+    brief: "Write the client history of one seed to this file, or - for standard output (ignored with --pbft)",
   },
   json: jsonFlag,
 } as const;

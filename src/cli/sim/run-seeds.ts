@@ -32,6 +32,8 @@ export interface SimHost {
   /** The prefix of the printed replay command. */
   readonly command: string;
   readonly write: (line: string) => void;
+  /** Receives the history instead of the file that `--history` names. */
+  readonly writeHistory?: ((text: string) => void) | undefined;
 }
 
 /** Runs consecutive seeds and stops at the first failure. @returns whether a check failed */
@@ -47,7 +49,9 @@ export function seedSteps(flags: SimFlags, host: SimHost): SeedSteps {
   if (seeds !== 1) throw new StartError("--history records one seed: omit --seeds.");
   const run = (options: SimOptions): SimResult => {
     const result = host.run(options);
-    save(history, `${historyLines(result.history, options.seed).join("\n")}\n`);
+    const text = `${historyLines(result.history, options.seed).join("\n")}\n`;
+    if (host.writeHistory === undefined) save(history, text);
+    else host.writeHistory(text);
     return result;
   };
   return seedSteps({ ...flags, history: undefined }, { ...host, run });

@@ -4,39 +4,15 @@ import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { describeCli } from "../../../deploy/describe-cli.ts";
 import { commands } from "../../../src/cli/application.ts";
-import { kebabCase } from "../../../src/cli/configuration/definitions.ts";
 import { exitCode } from "../../../src/cli/exit-code.ts";
 import { cli } from "../../support/cli-context.ts";
+import { commandsUnder } from "../../support/command-tree.ts";
 import { LockNode } from "../../support/lock-node.ts";
 import { success } from "../../support/node-client.ts";
 import { projectRoot } from "../../support/source-files.ts";
 
 /** Commands that print a child process's output. */
 const withoutJson = ["lock run"];
-
-interface CommandInTree {
-  /** `lock ls` */
-  readonly name: string;
-  /** The visible flags, such as `--fencing-token`. */
-  readonly flags: readonly string[];
-  /** The flags that take a value, such as `["--delay", "SECONDS"]`. */
-  readonly placeholders: readonly (readonly [string, string])[];
-}
-
-type Target = ReturnType<typeof commands.getAllEntries>[number]["target"];
-
-function commandsUnder(target: Target, path: readonly string[] = []): CommandInTree[] {
-  if ("getAllEntries" in target) {
-    return target.getAllEntries().flatMap((entry) => commandsUnder(entry.target, [...path, entry.name.original]));
-  }
-  const flags = Object.entries(target.parameters.flags ?? {}).filter(([, flag]) => !("hidden" in flag && flag.hidden));
-  const placeholders = flags.flatMap(([name, flag]) =>
-    "placeholder" in flag && flag.placeholder !== undefined
-      ? [[`--${kebabCase(name)}`, flag.placeholder] as const]
-      : [],
-  );
-  return [{ name: path.join(" "), flags: flags.map(([name]) => `--${kebabCase(name)}`), placeholders }];
-}
 
 const tree = commandsUnder(commands);
 const documentation = readFileSync(join(projectRoot, "docs", "cli.md"), "utf8");

@@ -13,6 +13,10 @@ import { type ClientFlags, clusterFlags, fieldParser, jsonFlag, switchFlag } fro
 import { help } from "./help.ts";
 import { jsonText, plain } from "./output.ts";
 import { clusterTarget } from "./target.ts";
+import { validatorWarning } from "./validator-warning.ts";
+
+const LEDGER_COST =
+  "A validator of the ledger never signs again, so the command warns and says what the ledger still tolerates.";
 
 const clusterAddCommand = buildCommand<ClientFlags, [node: string, address: string], CliContext>({
   docs: help({
@@ -55,6 +59,7 @@ const clusterRemoveCommand = buildCommand<ClientFlags, [node: string], CliContex
     details: [
       "A leader transfers leadership first. The removed node exits with 78, and its data directory cannot be " +
         "reused. The request is refused for the last node, or if too few others are connected.",
+      LEDGER_COST,
     ],
     json: "{status, node_id, replica}",
   }),
@@ -64,7 +69,9 @@ const clusterRemoveCommand = buildCommand<ClientFlags, [node: string], CliContex
   },
   async func(flags, node) {
     const target = await chooseNode(clusterTarget(flags, this.environment), node);
+    const warning = await validatorWarning(target, node);
     const removed = await askNode(target, "cluster.remove", { node_id: node });
+    this.process.stderr.write(warning);
     this.process.stdout.write(flags.json ? jsonText(removed) : plain`${removed.node_id} was removed\n`);
   },
 });
@@ -79,6 +86,7 @@ const clusterReplaceCommand = buildCommand<ReplaceFlags, [node: string], CliCont
     details: [
       "Removes the node's replica and adds a new one. Send this to another node, then start NODE with --join " +
         "and an empty --data. The remaining majority has every acknowledged write.",
+      LEDGER_COST,
     ],
     json: "{status, node_id, replica, next_replica, members}",
   }),
@@ -98,7 +106,9 @@ const clusterReplaceCommand = buildCommand<ReplaceFlags, [node: string], CliCont
   },
   async func(flags, node) {
     const target = await chooseNode(clusterTarget(flags, this.environment), node);
+    const warning = await validatorWarning(target, node);
     const replaced = await askNode(target, "cluster.add", { node_id: node, replace: true, peer_address: flags.at });
+    this.process.stderr.write(warning);
     const { node_id: id, replica } = replaced;
     const text = plain`${id} can rejoin as replica ${replica}: start it with --join ${target.url} and an empty --data`;
     this.process.stdout.write(flags.json ? jsonText(replaced) : `${text}\n`);

@@ -12,6 +12,7 @@ afterEach(async () => {
 
 function node(body: object, status = 200): string {
   const server = fakeNode(async (request) => {
+    if (request.url.endsWith("/pbft/status")) return new Response("no ledger", { status: 404 });
     asked.push(await requestLine(request));
     return Response.json(body, { status });
   });

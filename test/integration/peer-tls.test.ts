@@ -21,7 +21,8 @@ test("a cluster moves to TLS under load, then renews its certificates, grows and
       what: () => `status shows ${pattern}\n${cluster.outputs()}`,
     });
 
-  const renewal = Bun.spawn([...cluster.program, "certs", "renew", "--ca", "--days", "20", "--dir", cluster.keys]);
+  // With the three days before its issue, such a certificate is already in its last quarter.
+  const renewal = Bun.spawn([...cluster.program, "certs", "renew", "--ca", "--days", "1", "--dir", cluster.keys]);
   expect(await renewal.exited).toBe(0);
   await statusShows(/The certificate of node\d expires at .*mufakat certs renew/g, 3);
   // Release 0.2.0 rejects a reply with unknown fields.
@@ -39,7 +40,7 @@ test("a cluster moves to TLS under load, then renews its certificates, grows and
   const metrics = await (await fetch(`${url}/metrics`)).text();
   expect(metrics).toContain('mufakat_peer_refusals_total{reason="plain"} 1\n');
   const expiry = Number(/^mufakat_certificate_expiry_timestamp_seconds (\d+)$/m.exec(metrics)?.[1]);
-  expect((expiry - Date.now() / 1000) / 86_400).toBeCloseTo(20, 1);
+  expect((expiry - Date.now() / 1000) / 86_400).toBeCloseTo(1, 1);
   expect(cluster.node("node1").output).toContain(`${join(cluster.keys, "node1.tls.pem")} expires at`);
 }, 300_000);
 

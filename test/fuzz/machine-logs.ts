@@ -1,4 +1,4 @@
-/* Short valid logs for both state machines, at each feature level. */
+/* Valid logs for both state machines, at each feature level. */
 import { CLIENT_LEVEL, CORRECTIONS_LEVEL, FEATURE_LEVEL } from "../../src/kernel/feature-level.ts";
 import { Prng } from "../../src/kernel/prng.ts";
 import type { AccessChange, AccessToken } from "../../src/locks/access/table.ts";
@@ -7,9 +7,9 @@ import type { MachineEntry } from "../../src/machine/types.ts";
 import type { QueueCommand } from "../../src/queue/commands.ts";
 import { adminToken } from "../../src/server/access/secret.ts";
 import { COMMANDS } from "../support/queue-commands.ts";
-import { type Given, queueCommand } from "../support/recorded-logs.ts";
 import { type RandomEntry, randomLog, encodeEntry } from "../unit/locks/random-log.ts";
 import { Harness, small, subscribing } from "../unit/queue/harness.ts";
+import { type Given, queueCommand } from "./random-queue-command.ts";
 
 const LENGTH = 40;
 /** Every level once, and the newest three again with other seeds. */
@@ -18,7 +18,8 @@ export const LEVELS = [
   ...[2, 1, 0, 0, 0].map((back) => FEATURE_LEVEL - back),
 ];
 /** Short logs must reach the paging of messages. */
-export const QUEUE_LIMITS = { ...small, maxHotMessages: 4, pageMessages: 2 };
+export const SMALL_QUEUES = { maxHotMessages: 4, pageMessages: 2, pageBytes: 64 };
+export const QUEUE_LIMITS = { ...small, ...SMALL_QUEUES };
 
 const admin = adminToken({ id: "0123456789ab", hash: "5".repeat(64) }, 1e12);
 export const TOKENS: readonly AccessToken[] = [
@@ -32,7 +33,7 @@ const ACCESS_CHANGES: readonly AccessChange[] = [
   { kind: "confirm", revision: 3 },
 ];
 
-export function lockLog(level: number, seed: number): MachineEntry[] {
+export function lockLog(level: number, seed: number, length: number = LENGTH): MachineEntry[] {
   const leaseTimeMs = 1_000;
   const commands: LockCommand[] = [
     { type: "registerIngress", node: "node3" },
@@ -47,12 +48,12 @@ export function lockLog(level: number, seed: number): MachineEntry[] {
       leaseTimeMs,
       envelope: { ingress: 3, sequence: i + 1, floor: 1, idempotencyKey: undefined, command },
     })),
-    ...randomLog(seed, LENGTH),
+    ...randomLog(seed, length),
   ];
   return log.map((entry, i) => encodeEntry(entry, i + 1));
 }
 
-export function queueRun(level: number, seed: number): Harness {
+export function queueRun(level: number, seed: number, length: number = LENGTH): Harness {
   const random = new Prng(seed);
   const harness = new Harness(QUEUE_LIMITS, 7, level);
   const receipts: Given[] = [];
@@ -61,7 +62,7 @@ export function queueRun(level: number, seed: number): Harness {
     if (result?.type === "received") receipts.push(...result.messages.map((each) => ({ ...each, queue })));
   };
   harness.publish("a", ..."12345678".split(""));
-  while (harness.index < LENGTH) {
+  while (harness.index < length) {
     const isFixed = level >= CORRECTIONS_LEVEL && random.chance(0.2);
     const command = isFixed
       ? { ...random.pick(COMMANDS.slice(1)), queue: "a" }

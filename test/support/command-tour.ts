@@ -9,7 +9,7 @@ import { ProcessCluster, type Program } from "./process-cluster.ts";
 import { executableOf, isAfterFirst, type Release } from "./releases.ts";
 import { type CommandRun, runCommand } from "./run-command.ts";
 
-type Commands = (words: readonly string[], variables: Readonly<Record<string, string>>) => Promise<CommandRun>;
+export type Commands = (words: readonly string[], variables: Readonly<Record<string, string>>) => Promise<CommandRun>;
 
 export function commandsOf(release: Release): Commands {
   return (words, variables) => {
@@ -21,6 +21,15 @@ export function commandsOf(release: Release): Commands {
 /** These run in this process, because starting a process for each command takes most of a tour's time. */
 export const currentCommands: Commands = (words, variables) =>
   cli(words, { environment: { PATH: process.env["PATH"], ...variables } });
+
+/** The variables that direct commands to node1. */
+export function variablesOf(
+  cluster: ProcessCluster,
+  token: string | undefined = cluster.adminToken,
+): Record<string, string> {
+  const access = token !== undefined && { MUFAKAT_CA: cluster.caFile, MUFAKAT_TOKEN: token };
+  return { MUFAKAT_URL: cluster.url("node1"), ...access };
+}
 
 /** The fields that later commands of the script use. */
 interface Printed {
@@ -46,12 +55,10 @@ class Shell {
   }
 
   /** Runs `line` with `--json`. Its standard output stays in the file `output`. */
-  async exits(code: number, line: string, token: string | undefined = this.cluster.adminToken): Promise<Printed> {
-    const { cluster } = this;
-    const access = token !== undefined && { MUFAKAT_CA: cluster.caFile, MUFAKAT_TOKEN: token };
+  async exits(code: number, line: string, token?: string): Promise<Printed> {
     const isJson = !/^(lock run|ledger export) /.test(`${line} `);
     const words = [...line.split(" "), ...(isJson ? ["--json"] : [])];
-    const run = await this.commands(words, { MUFAKAT_URL: cluster.url("node1"), ...access });
+    const run = await this.commands(words, variablesOf(this.cluster, token));
     expect(run.code, `${line}\n${run.stdout}${run.stderr}`).toBe(code);
     writeFileSync(this.file("output"), run.stdout);
     const printed = JSON.parse(JSON_OBJECT.exec(run.stdout + run.stderr)?.[0] ?? "{}") as Printed;
@@ -139,7 +146,7 @@ async function useTokens(shell: Shell): Promise<void> {
 /** Replies have further fields while a node is down or being replaced. */
 async function operate(shell: Shell): Promise<void> {
   const { cluster } = shell;
-  await eventually(() => hasSettled(cluster), { deadlineMs: 60_000, intervalMs: 100, what: "shards have settled" });
+  await shardsSettle(cluster);
   await shell.succeed("healthcheck", "status", `backup ${shell.file("backup")}`, "cluster transfer node2");
   await shell.exits(78, `backup ${shell.file("backup")}`);
   await shell.exits(65, `restore ${cluster.genesis} --data ${shell.file("restored")}`);
@@ -153,10 +160,13 @@ async function operate(shell: Shell): Promise<void> {
   await shell.exits(1, "healthcheck");
 }
 
-/** Whether every shard has a leader and its three replicas. */
-export async function hasSettled(cluster: ProcessCluster): Promise<boolean> {
-  const shards = (await cluster.client("node1").cluster()).body.groups.slice(1);
-  return shards.every(
-    ({ leader, voters, learners }) => leader !== null && voters?.length === 3 && learners?.length === 0,
-  );
+/** Waits until every shard has a leader and exactly its three replicas. */
+export async function shardsSettle(cluster: ProcessCluster): Promise<void> {
+  const haveSettled = async () => {
+    const shards = (await cluster.client("node1").cluster()).body.groups.slice(1);
+    return shards.every(
+      ({ leader, voters, learners }) => leader !== null && voters?.length === 3 && learners?.length === 0,
+    );
+  };
+  await eventually(haveSettled, { deadlineMs: 60_000, intervalMs: 100, what: "the shards have settled" });
 }

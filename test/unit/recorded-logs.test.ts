@@ -1,8 +1,9 @@
 import { describe, expect, test } from "bun:test";
 import { HASH_EVERY, hashesOf, readLogs } from "../support/recorded-logs.ts";
+import { releases } from "../support/releases.ts";
 
-describe("a log that the last release wrote", () => {
-  const logs = readLogs("cc42d79");
+describe.each(releases)("a log that release $version wrote", ({ commit }) => {
+  const logs = readLogs(commit);
 
   test.each(logs.map((log, i) => [log.machine, i, log] as const))(
     "reproduces the recorded state hashes of %s (%i)",

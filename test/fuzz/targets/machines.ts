@@ -30,8 +30,8 @@ const newLocks = (): Machine => new LockMachine();
 const newQueues = (): Machine => new QueueMachine(QUEUE_LIMITS);
 let lockSamples: MachineEntry[][] | undefined;
 let queueSamples: ReturnType<typeof queueRun>[] | undefined;
-const lockLogs = () => (lockSamples ??= LEVELS.map(lockLog));
-const queueRuns = () => (queueSamples ??= LEVELS.map(queueRun));
+const lockLogs = () => (lockSamples ??= LEVELS.map((level, seed) => lockLog(level, seed)));
+const queueRuns = () => (queueSamples ??= LEVELS.map((level, seed) => queueRun(level, seed)));
 const queueLogs = () => queueRuns().map(({ log }) => log);
 
 function apply(machine: Machine, kind: MachineEntry["kind"], afterMs: number, payload: Uint8Array): void {

@@ -1,0 +1,78 @@
+import type { Prng } from "../../src/kernel/prng.ts";
+import type { DeliveryId, QueueCommand } from "../../src/queue/commands.ts";
+import type { NewMessage, Settlement } from "../../src/queue/types.ts";
+
+export interface Given extends DeliveryId {
+  readonly queue: string;
+}
+
+/** Few queues, few ids and short times make the commands interact. */
+export function queueCommand(random: Prng, sequence: number, nowMs: number, receipts: readonly Given[]): QueueCommand {
+  const queue = random.pick(["a", "b", "c"]);
+  const wallMs = 1_700_000_000_000 + nowMs;
+  const draw = random.int(100);
+  if (draw < 30) {
+    const messages = Array.from({ length: 1 + random.int(5) }, () => randomMessage(random));
+    return { type: "publish", queue, wallMs, messages };
+  }
+  if (draw < 55) {
+    const visibilityMs = random.chance(0.6) ? 100 + random.int(400) : undefined;
+    const waitMs = random.chance(0.5) ? 0 : random.int(500);
+    return { type: "receive", queue, max: 1 + random.int(4), waitMs, visibilityMs, nonce: random.int(2 ** 31) };
+  }
+  const latest = receipts.slice(-12);
+  if (draw < 76 && latest.length > 0) {
+    const { queue: from } = random.pick(latest);
+    const ids = latest.filter((each) => each.queue === from && random.chance(0.4)).map(idOf);
+    if (ids.length === 0) ids.push(idOf(random.pick(latest)));
+    if (random.chance(0.1)) return { type: "giveBack", queue: from, receipts: ids };
+    return { type: "settle", queue: from, receipts: ids, settlement: randomSettlement(random) };
+  }
+  if (draw < 80) return { type: "cancel", ingress: 7, sequence: Math.max(1, sequence - random.int(5)) };
+  if (draw < 84) return { type: "configure", queue, changes: randomSettings(random) };
+  if (draw < 87) return { type: "pause", queue, paused: random.chance(0.3) };
+  if (draw < 89) return { type: "purge", queue, part: random.chance(0.5) ? "live" : "dead" };
+  if (draw < 92) return { type: "redrive", queue, max: 1 + random.int(5) };
+  const id = `s${random.int(3)}`;
+  if (draw < 94) {
+    const { dedupeId: _, ...message } = randomMessage(random);
+    const missed = random.chance(0.5) ? "once" : "skip";
+    return { type: "setSchedule", queue, wallMs, schedule: { id, cron: "* * * * *", zone: "UTC", missed, message } };
+  }
+  if (draw < 95) return { type: "removeSchedule", queue, id };
+  return { type: "fireSchedule", queue, id, instantMs: wallMs - random.int(300) };
+}
+
+function idOf({ message, attempt, nonce }: DeliveryId): DeliveryId {
+  return { message, attempt, nonce };
+}
+
+function randomMessage(random: Prng): NewMessage {
+  return {
+    body: new TextEncoder().encode(`${random.int(1_000)}`.repeat(1 + random.int(3))),
+    delayMs: random.chance(0.2) ? 1 + random.int(400) : 0,
+    priority: random.chance(0.3) ? random.int(10) : 0,
+    dedupeId: random.chance(0.25) ? `d${random.int(6)}` : undefined,
+    groupKey: random.chance(0.4) ? `g${random.int(3)}` : undefined,
+    expiresMs: random.chance(0.15) ? 50 + random.int(600) : 0,
+  };
+}
+
+function randomSettlement(random: Prng): Settlement {
+  const draw = random.int(10);
+  if (draw < 5) return { type: "ack" };
+  if (draw < 7) return { type: "extend", visibilityMs: 100 + random.int(300) };
+  return { type: "nack", delayMs: random.chance(0.5) ? random.int(200) : undefined };
+}
+
+function randomSettings(random: Prng) {
+  return {
+    ...(random.chance(0.4) && { visibilityMs: 100 + random.int(300) }),
+    ...(random.chance(0.5) && { maxDeliveries: random.int(4) }),
+    ...(random.chance(0.5) && { backoffMs: random.int(100) }),
+    ...(random.chance(0.4) && { maxInFlight: random.int(4) }),
+    ...(random.chance(0.4) && { expiresMs: random.chance(0.5) ? 0 : 300 }),
+    ...(random.chance(0.4) && { dedupeWindowMs: random.int(300) }),
+    ...(random.chance(0.4) && { rateLimit: random.int(6), rateIntervalMs: 100 + random.int(300) }),
+  };
+}

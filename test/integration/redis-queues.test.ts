@@ -1,9 +1,8 @@
 import { describe, expect, test } from "bun:test";
 import { hasDocker } from "../support/docker.ts";
-import { executableOf, hasHistory, releases } from "../support/releases.ts";
 import { eventually } from "../support/eventually.ts";
 import { success } from "../support/node-client.ts";
-import { defaultProgram, ProcessCluster } from "../support/process-cluster.ts";
+import { ProcessCluster } from "../support/process-cluster.ts";
 import { QueueLoad } from "../support/queue-load.ts";
 import { startFaultyRedis } from "../support/redis-container.ts";
 import { hasRedisServer } from "../support/redis-server.ts";
@@ -48,30 +47,6 @@ describe.skipIf(!present)("queues in Redis", () => {
     expect(load.missing).toEqual([]);
     expect(load.repeated).toEqual([]);
   }, 180_000);
-
-  test.skipIf(!hasHistory())(
-    "lose nothing while nodes of the last release are upgraded one by one",
-    async () => {
-      await using redis = await startFaultyRedis("--appendonly", "yes");
-      const program = [executableOf(releases[0]!)];
-      await using cluster = await ProcessCluster.start({ size: 3, program, flags: inRedis(redis.url) });
-      const urls = cluster.ids.map((id) => cluster.url(id));
-      const load = new QueueLoad({ urls, queue: "load", producers: 6, consumers: 6 });
-      cluster.program = defaultProgram();
-      for (const id of cluster.ids) {
-        const before = load.deliveredAtMs.length;
-        await eventually(() => load.deliveredAtMs.length > before + 100, { deadlineMs: 40_000, what: "messages flow" });
-        await cluster.stop(id);
-        cluster.startNode(id);
-        await cluster.ready(id);
-      }
-      await load.stop(40_000);
-      expect(load.surprises).toEqual([]);
-      expect(load.missing).toEqual([]);
-      expect(load.repeated).toEqual([]);
-    },
-    180_000,
-  );
 
   test("refuse publishes with 507 when Redis is full, and accept them again once memory is freed", async () => {
     await using redis = await startFaultyRedis("--maxmemory", "8mb");

@@ -19,6 +19,7 @@ const LONG_FILES = [
   "compose",
   "snapshots",
   "upgrade",
+  "upgrade-redis",
   "released-scripts",
   "released-commands",
   "containers",

@@ -1,10 +1,12 @@
 import { Prng } from "../../src/kernel/prng.ts";
+import type { Credentials } from "../../src/server/credentials.ts";
 import type { Hold } from "./lock-history.ts";
 import { NodeChoice } from "./node-choice.ts";
 import { NodeClient, type Reply } from "./node-client.ts";
 
 export interface LoadOptions {
   readonly urls: readonly string[];
+  readonly credentials?: Credentials;
   readonly clients: number;
   readonly locks: readonly string[];
   readonly seed: number;
@@ -12,6 +14,8 @@ export interface LoadOptions {
   readonly patienceMs?: number;
   /** How long an acquire waits for the lock. Defaults to 2 s. */
   readonly waitSeconds?: number;
+  /** A client's pause after each cycle. Defaults to none. */
+  readonly pauseMs?: number;
 }
 
 const CALL_TIMEOUT_MS = 20_000;
@@ -40,7 +44,8 @@ export class LockLoad {
   private readonly nodes: NodeChoice<NodeClient>;
 
   constructor(private readonly options: LoadOptions) {
-    this.nodes = new NodeChoice(options.urls.map((url) => new NodeClient(url)));
+    const { token, ca } = options.credentials ?? {};
+    this.nodes = new NodeChoice(options.urls.map((url) => new NodeClient(url, token, ca)));
     for (let i = 0; i < options.clients; i++) this.running.push(this.client(i));
   }
 
@@ -52,7 +57,10 @@ export class LockLoad {
 
   private async client(number: number): Promise<void> {
     const prng = new Prng(this.options.seed * 1_000 + number);
-    for (let round = 0; !this.stopping; round++) await this.cycle(prng, `c${number}-${round}`);
+    for (let round = 0; !this.stopping; round++) {
+      await this.cycle(prng, `c${number}-${round}`);
+      if (this.options.pauseMs !== undefined) await Bun.sleep(this.options.pauseMs);
+    }
   }
 
   /** Acquires, writes, releases and releases again. The second release must fail. */

@@ -1,4 +1,5 @@
-import { call } from "./node-client.ts";
+import type { Credentials } from "../../src/server/credentials.ts";
+import { NodeClient } from "./node-client.ts";
 
 interface Delivered {
   readonly id: string;
@@ -9,9 +10,12 @@ interface Delivered {
 
 export interface QueueLoadOptions {
   readonly urls: readonly string[];
+  readonly credentials?: Credentials;
   readonly queue: string;
   readonly producers: number;
   readonly consumers: number;
+  /** A producer's pause after each message. Defaults to none. */
+  readonly pauseMs?: number;
 }
 
 /** The delay before a retry on another node. */
@@ -75,6 +79,7 @@ export class QueueLoad {
         }
         await Bun.sleep(RETRY_MS);
       }
+      if (this.options.pauseMs !== undefined) await Bun.sleep(this.options.pauseMs);
     }
   }
 
@@ -106,9 +111,10 @@ export class QueueLoad {
   }
 
   private async ask<Body>(method: string, path: string, turn: number, body: unknown) {
-    const { urls } = this.options;
+    const { urls, credentials } = this.options;
+    const node = new NodeClient(urls[turn % urls.length]!, credentials?.token, credentials?.ca);
     try {
-      return await call<Body>(method, `${urls[turn % urls.length]}${path}`, { body, timeoutMs: 10_000 });
+      return await node.call<Body>(method, path, { body, timeoutMs: 10_000 });
     } catch {
       return undefined;
     }

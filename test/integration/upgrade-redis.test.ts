@@ -1,0 +1,13 @@
+import { test } from "bun:test";
+import { hasRedisServer, RedisServer } from "../support/redis-server.ts";
+import { hasHistory, releases } from "../support/releases.ts";
+import { roundTrip } from "../support/upgrade/round-trip.ts";
+
+test.skipIf(!hasHistory() || !hasRedisServer("upgrades with queues in Redis")).each(releases)(
+  "a cluster of $version with queues in Redis loses nothing in an upgrade and a rollback under load",
+  async (release) => {
+    await using redis = await RedisServer.start();
+    await roundTrip(release, { size: 3, flags: ["--queue-store", "redis", "--redis", redis.url] });
+  },
+  500_000,
+);

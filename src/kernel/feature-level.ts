@@ -6,11 +6,12 @@ import { ByteReader, ByteWriter, DecodeError } from "./bytes.ts";
  *
  * 1: locks, semaphores, sessions and fences. 2: membership changes. 3: shard placement. 4: the cache roster.
  * 5: ledger messages. 6: corrections to locks and queues. 7: request ids, subscriptions and cache fills.
+ * 8: identifiers that start from the clock, and the record of a restore.
  *
  * The control group begins at level 1 and shards at level 2. Every release supports at least level 5, so groups rise
  * straight to 5 or higher, and the control group never runs at levels 2–4.
  */
-export const FEATURE_LEVEL = 7;
+export const FEATURE_LEVEL = 8;
 
 /** From this level on, a group's configuration can change and records facts about its nodes. */
 export const MEMBERSHIP_LEVEL = 2;
@@ -36,6 +37,12 @@ export const CORRECTIONS_LEVEL = 6;
 /** From this level on, shards deduplicate request ids and track subscriptions, and the cache issues fill tokens. */
 export const CLIENT_LEVEL = 7;
 
+/**
+ * From this level on, message numbers follow the clock, a new cluster's other numbers start from it, and the control
+ * group records a restore. Validators log their newest certificate and announce whether they sign.
+ */
+export const RESTORE_LEVEL = 8;
+
 /** The control group's level until an entry raises it. */
 export const FIRST_FEATURE_LEVEL = 1;
 
@@ -53,4 +60,19 @@ export function decodeFeatureLevel(payload: Uint8Array): number {
   reader.finish();
   if (level < FIRST_FEATURE_LEVEL) throw new DecodeError("feature level must be at least 1");
   return level;
+}
+
+/** Payload of the one `time` entry that tells a new cluster's control group the wall time. Needs `RESTORE_LEVEL`. */
+export function encodeWallTime(wallMs: number): Uint8Array {
+  const writer = new ByteWriter(8);
+  writer.varint(Math.max(0, Math.floor(wallMs)));
+  return writer.copy();
+}
+
+/** @throws {DecodeError} */
+export function decodeWallTime(payload: Uint8Array): number {
+  const reader = new ByteReader(payload);
+  const wallMs = reader.varint();
+  reader.finish();
+  return wallMs;
 }

@@ -21,6 +21,7 @@ export function digestOf(state: LockState): string {
   total.integer(sum(state.ingresses.values(), hashNode));
   total.integer(sum(state.keys.values(), hashKey));
   if (state.isCorrected) total.integer(state.firstToken);
+  if (state.firstRevision > 0) total.integer(state.firstRevision).integer(state.restoredAtMs);
   if (state.roster.epoch > 0) total.value(state.roster);
   if (state.access.revision > 0) total.value(state.access);
   return total.finish().toString(16).padStart(14, "0");

@@ -1,5 +1,6 @@
 import { unreachable } from "../kernel/assert.ts";
 import type { BlockRestoration } from "../kernel/block-restoration.ts";
+import { decodeWallTime, RESTORE_LEVEL } from "../kernel/feature-level.ts";
 import { limits } from "../kernel/limits.ts";
 import { decodeRosterEntry, type Roster, rosterAfter } from "../kernel/roster.ts";
 import { type MachineRules, ReplicatedMachine } from "../machine/replicated-machine.ts";
@@ -12,7 +13,7 @@ import { acquire, lockHeld } from "./acquire.ts";
 import { cancelWait, retire, revokeGrant } from "./cancel.ts";
 import { decodeCommand } from "./codec.ts";
 import { digestOf } from "./digest.ts";
-import { type EarlierTokens, raiseGeneration } from "./generation.ts";
+import { type EarlierTokens, raiseGeneration, startFromClock } from "./generation.ts";
 import { grantFreed } from "./holds.ts";
 import { fingerprint } from "./idempotency.ts";
 import { removeWait } from "./operations.ts";
@@ -154,6 +155,11 @@ export class LockMachine extends ReplicatedMachine<LockTypes, LockState> {
     return this.state.generation;
   }
 
+  /** The wall time of the last restore or recovery, or 0. */
+  get restoredAtMs(): number {
+    return this.state.restoredAtMs;
+  }
+
   /** Every later token is larger. */
   get lastToken(): number {
     return this.state.lastToken;
@@ -205,6 +211,10 @@ export class LockMachine extends ReplicatedMachine<LockTypes, LockState> {
       sessions: sessions.size,
       fences: fences.size,
     };
+  }
+
+  protected override applyWallTime(payload: Uint8Array): void {
+    if (this.featureLevel >= RESTORE_LEVEL) startFromClock(this.state, this.tryDecode(payload, decodeWallTime) ?? 0);
   }
 
   protected override applyRoster(payload: Uint8Array): void {

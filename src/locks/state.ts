@@ -1,3 +1,4 @@
+import { GENERATION_STEP } from "../kernel/clock-numbers.ts";
 import { FIRST_FEATURE_LEVEL } from "../kernel/feature-level.ts";
 import { hashText } from "../kernel/hash-table.ts";
 import { emptyRoster } from "../kernel/roster.ts";
@@ -40,11 +41,9 @@ export interface LockTypes extends MachineTypes {
   page: never;
 }
 
-/** Tokens are generation · 2⁴⁰ + counter: a restored cluster never issues an old number again (rule L2). */
-export const GENERATION_STEP = 2 ** 40;
-
 /** The whole state of the lock machine. The other files in this folder are mostly functions over it. */
 export class LockState extends MachineState<LockTypes> {
+  /** Tokens are generation · 2⁴⁰ + counter (rule L2). */
   generation = 0;
   featureLevel = FIRST_FEATURE_LEVEL;
   /** The members of the cache. */
@@ -54,6 +53,10 @@ export class LockState extends MachineState<LockTypes> {
   tokenCounter = 0;
   /** Smaller tokens were issued before the last restore or recovery. */
   firstToken = 0;
+  /** A lock's revision is this plus a log index, because indexes repeat in a restored or new cluster. */
+  firstRevision = 0;
+  /** The wall time of the last restore or recovery, or 0. Ledger keys from before then sign nothing (rule P5). */
+  restoredAtMs = 0;
   holds = 0;
   waiters = 0;
   /** Operations attached to waiters: several may share one. */
@@ -85,7 +88,7 @@ export class LockState extends MachineState<LockTypes> {
 
   /** Call after changing a lock's holders, mode, token or value. */
   touch(lock: Lock): void {
-    lock.revision = this.appliedIndex;
+    lock.revision = this.firstRevision + this.appliedIndex;
     const { mode, value } = lock;
     this.transitions.note(changes.lockChanged, lock.hash, lock.token, codeOfMode(mode));
     if (value !== undefined) this.transitions.note(changes.lockValue, hashText(value), value.length);

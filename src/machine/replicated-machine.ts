@@ -112,6 +112,7 @@ export abstract class ReplicatedMachine<T extends MachineTypes, State extends Ma
     state.nowMs = Math.max(state.nowMs, entry.leaseTimeMs);
     state.emit = emit;
     state.transitions.note(rules.changes.entry, entry.index, entry.leaseTimeMs, KIND_CODES[entry.kind]);
+    if (entry.kind === "time" && entry.payload.length > 0) this.applyWallTime?.(entry.payload);
     if (entry.kind === "command") this.applyCommand(entry.payload);
     else if (entry.kind === "time") this.expireDue();
     else if (entry.kind === "feature") this.raiseFeatureLevel(entry.payload);
@@ -171,8 +172,9 @@ export abstract class ReplicatedMachine<T extends MachineTypes, State extends Ma
     });
   }
 
-  /** Only the control group's log has roster entries. */
+  /** Only the control group's log has roster entries, and a time entry with a payload. */
   protected applyRoster?(payload: Uint8Array): void;
+  protected applyWallTime?(payload: Uint8Array): void;
 
   /** Counts and skips an undecodable payload. Throwing would stop every replica at the same entry (rule R7). */
   protected tryDecode<Value>(

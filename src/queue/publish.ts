@@ -1,3 +1,5 @@
+import { numberAt } from "../kernel/clock-numbers.ts";
+import { RESTORE_LEVEL } from "../kernel/feature-level.ts";
 import { limitReached } from "../machine/types.ts";
 import type { PublishedMessage, QueueCommand, QueueRefusal, QueueResult } from "./commands.ts";
 import { publishedUnder, rememberId } from "./dedupe.ts";
@@ -60,7 +62,9 @@ function publishOne(state: QueueState, queue: Queue, message: NewMessage, wallMs
 export function publishNew(state: QueueState, queue: Queue, message: NewMessage, wallMs: number): number {
   const { body, delayMs, priority, groupKey } = message;
   const expiresAtMs = expiryOf(state, queue, message);
-  state.messageCounter += 1;
+  // Otherwise a shard that lost its newest messages, or a new cluster, would give their numbers again (rule M2).
+  const least = state.featureLevel >= RESTORE_LEVEL ? numberAt(wallMs) : 0;
+  state.messageCounter = Math.max(state.messageCounter + 1, least);
   const number = state.messageCounter;
   const record = new Message(number, queue, body, priority, groupKey, wallMs, expiresAtMs);
   state.transitions.note(changes.published, number, queue.serial, expiresAtMs);

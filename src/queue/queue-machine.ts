@@ -132,6 +132,16 @@ export class QueueMachine extends ReplicatedMachine<QueueTypes, QueueState> {
     });
   }
 
+  /** Every later message has a larger number. */
+  get lastNumber(): number {
+    return this.state.messageCounter;
+  }
+
+  /** Prepares another cluster's state for a new cluster. Every replica must start from the next snapshot. */
+  skipNumbersTo(number: number): void {
+    this.state.messageCounter = Math.max(this.state.messageCounter, number);
+  }
+
   /** An unknown queue appears empty. */
   view(name: string): QueueView {
     return viewOf(name, this.state.queues.find(name));

@@ -476,7 +476,7 @@ class Node implements RunningNode {
     { define }: QueueShards,
   ): Promise<HostedGroups> {
     const { nodeId, electionTimeoutMs, heartbeatIntervalMs, holdLevel } = this.configuration;
-    engine.features.policy = { hold: holdLevel, controlLevel: () => machine.featureLevel };
+    engine.features.policy = { hold: holdLevel, controlLevel: () => machine.featureLevel, wallMs: () => systemClock.wallMs() };
     this.opened.push(logLevelHold(engine.features, this.parts.log));
     const options = {
       ...{ engine, random: systemRandom, electionTimeoutMs, heartbeatIntervalMs },

@@ -8,6 +8,8 @@ export interface LevelPolicy {
   readonly hold: number | undefined;
   /** The level that this node's replica of the control group has applied. */
   controlLevel(): number;
+  /** The clock from which a new cluster's numbers start. */
+  wallMs(): number;
 }
 
 /**

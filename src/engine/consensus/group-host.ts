@@ -87,7 +87,8 @@ export class GroupHost<Command, Result> {
     this.members = this.inForce.current;
     this.disks = new GroupDisks(services.self, services.disk);
     this.entries = new LeaderEntries(raft, machine, this.disks, services);
-    this.router = new Router(ingress, barriers, new GroupReplica(group, raft, machine, this.disks, services), services);
+    const replica = new GroupReplica(group, raft, machine, this.disks, this.entries, services);
+    this.router = new Router(ingress, barriers, replica, services);
     this.refilling = raft.repairing;
     this.exchange = new StateExchange({
       ...{ group, self: services.self, formula: machine.stateHashFormula, every },
@@ -460,7 +461,7 @@ export class GroupHost<Command, Result> {
     if (leader !== this.seenLeader && leader !== 0) this.services.statistics.leaderChanges++;
     this.seenTerm = term;
     this.seenLeader = leader;
-    this.entries.leaderChanged();
+    this.entries.leaderChanged(this.services.nowMs());
     this.services.leaderChanged(this.group, term, leader, this.raft.wasHandedOver);
     if (leader === 0) return;
     const nowMs = this.services.nowMs();

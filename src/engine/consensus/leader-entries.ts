@@ -1,12 +1,20 @@
-import { encodeFeatureLevel } from "../../kernel/feature-level.ts";
+import {
+  encodeFeatureLevel,
+  encodeWallTime,
+  FIRST_FEATURE_LEVEL,
+  LEDGER_LEVEL,
+  RESTORE_LEVEL,
+} from "../../kernel/feature-level.ts";
 import type { Raft } from "../../raft/raft.ts";
-import type { GroupId, ReplicaId } from "../../raft/types.ts";
-import type { FeatureLevels } from "./feature-levels.ts";
+import type { GroupId } from "../../raft/types.ts";
 import type { GroupDisks } from "./group-disks.ts";
+import type { GroupServices } from "./group-services.ts";
 import type { StateMachine } from "./state-machine.ts";
 
 /** The longest interval between time entries while a deadline is pending, in ms of lease time (rule T1). */
 const TIME_ENTRY_MS = 5_000;
+/** How long a new group holds its first commands for a replica that has not announced its level. */
+const FIRST_LEVEL_MS = 2_000;
 const EMPTY = new Uint8Array(0);
 
 /** The entries that a leader proposes on its own: time entries and feature-level increases. */
@@ -16,17 +24,31 @@ export class LeaderEntries {
   private timeLeaseMs = 0;
   /** The index of this leader's last feature entry. */
   private levelIndex = 0;
+  /** When this replica first knew a leader. */
+  private ledSinceMs = Number.POSITIVE_INFINITY;
 
   constructor(
     private readonly raft: Raft,
     private readonly machine: StateMachine<unknown>,
     private readonly disks: Pick<GroupDisks, "takesTime">,
-    private readonly node: { readonly self: ReplicaId; readonly features: FeatureLevels },
+    private readonly node: Pick<GroupServices, "self" | "features" | "nowMs">,
   ) {}
 
-  leaderChanged(): void {
+  leaderChanged(nowMs: number): void {
     this.timeIndex = 0;
     this.levelIndex = 0;
+    if (this.raft.leader !== 0) this.ledSinceMs = Math.min(this.ledSinceMs, nowMs);
+  }
+
+  /**
+   * Whether commands should wait for a new group's first feature entry. Otherwise its first tokens and message numbers
+   * would count from 1, like those of an earlier cluster (rule M2).
+   */
+  awaitsFirstLevel(): boolean {
+    const { machine, node } = this;
+    if (machine.featureLevel >= LEDGER_LEVEL || this.levelIndex !== 0 || node.features.policy === undefined)
+      return false;
+    return node.nowMs() < this.ledSinceMs + FIRST_LEVEL_MS;
   }
 
   /** Only one time entry is in flight at a time, because the next deadline is known only after it is applied. */
@@ -57,6 +79,11 @@ export class LeaderEntries {
     if (raft.log.appliedIndex < this.levelIndex) return;
     const level = Math.min(ceiling, features.common(raft.configuration, self) ?? 0);
     if (level <= machine.featureLevel) return;
-    if (raft.propose("feature", encodeFeatureLevel(level), true) === "accepted") this.levelIndex = raft.log.lastIndex;
+    if (raft.propose("feature", encodeFeatureLevel(level), true) !== "accepted") return;
+    this.levelIndex = raft.log.lastIndex;
+    // Only a new control group has the first level. An earlier release must be able to decode the feature entry, so
+    // the time goes into an entry of its own.
+    if (machine.featureLevel !== FIRST_FEATURE_LEVEL || level < RESTORE_LEVEL || features.policy === undefined) return;
+    raft.propose("time", encodeWallTime(features.policy.wallMs()), true);
   }
 }

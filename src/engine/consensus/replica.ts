@@ -3,6 +3,7 @@ import type { GroupId, ReplicaId } from "../../raft/types.ts";
 import type { GroupDisks } from "./group-disks.ts";
 import type { GroupServices } from "./group-services.ts";
 import type { Proposal, ProposalRefusal } from "./ingress.ts";
+import type { LeaderEntries } from "./leader-entries.ts";
 import type { StateMachine } from "./state-machine.ts";
 
 /** The node that asked for a read index, which may be this one, and its id for the request. */
@@ -25,12 +26,14 @@ export class GroupReplica {
     readonly raft: Raft,
     private readonly machine: StateMachine<unknown>,
     private readonly disks: GroupDisks,
+    private readonly entries: Pick<LeaderEntries, "awaitsFirstLevel">,
     private readonly services: Pick<GroupServices, "disk" | "statistics">,
   ) {}
 
   /** Appends the proposal if this replica leads and the disks have room (rule D9). A refusal is definite. */
   propose({ payload, reserved }: Proposal): "accepted" | ProposalRefusal {
     const { disk, statistics } = this.services;
+    if (this.entries.awaitsFirstLevel()) return "notLeader";
     statistics.proposals++;
     const admission = this.raft.role === "leader" ? this.disks.admission(reserved) : "elsewhere";
     if (admission !== "yes") return admission === "elsewhere" ? "notLeader" : admission;

@@ -1,8 +1,9 @@
 import type { SnapshotFormat } from "../../kernel/block-restoration.ts";
 import { demand } from "../../kernel/bytes.ts";
+import { RESTORE_LEVEL } from "../../kernel/feature-level.ts";
 import { readRoster, writeRoster } from "../../kernel/roster.ts";
 import type { BlockReader, BlockWriter, Pieces, Steps } from "../../kernel/snapshot-blocks.ts";
-import { readName } from "../../machine/codec.ts";
+import { readFlag, readName } from "../../machine/codec.ts";
 import type { SnapshotCodec } from "../../machine/snapshot.ts";
 import { readAccessTable, writeAccessTable } from "../access/codec.ts";
 import { readId } from "../codec.ts";
@@ -26,12 +27,15 @@ import {
   writePermitQueues,
 } from "./waits.ts";
 
-/** Format 2 adds the access table. A cluster that has never had a token still writes format 1. */
-export const LOCK_SNAPSHOT: SnapshotFormat = { magic: "MUFLOCKS", format: 2, oldest: 1, of: "the lock machine" };
+/**
+ * Format 2 adds the access table; below `RESTORE_LEVEL`, a cluster that has never had a token writes format 1. Format 3
+ * adds two counters, and a flag for the access table.
+ */
+export const LOCK_SNAPSHOT: SnapshotFormat = { magic: "MUFLOCKS", format: 3, oldest: 1, of: "the lock machine" };
 
 export const lockSnapshot: SnapshotCodec<LockTypes, LockState> = {
   format: LOCK_SNAPSHOT,
-  formatOf: ({ access }) => (access.revision > 0 ? 2 : 1),
+  formatOf: ({ access, featureLevel }) => (featureLevel >= RESTORE_LEVEL ? 3 : access.revision > 0 ? 2 : 1),
   writeCounters,
   readCounters,
   readNodeId: readId,
@@ -54,6 +58,7 @@ function* writeTables(out: BlockWriter, state: LockState, ingresses: readonly Lo
   yield* writeLockQueues(out, state, known);
   yield* writePermitQueues(out, state, known);
   yield* writeOrders(out, state, known);
+  if (state.featureLevel >= RESTORE_LEVEL) out.bytes.u8(Number(state.access.revision > 0));
   if (state.access.revision > 0) yield* writeAccessTable(out, state.access);
   // An optional trailer, short enough for the last block. Without it, releases that have no cache can read the snapshot.
   if (state.roster.epoch > 0) writeRoster(out.bytes, state.roster);
@@ -72,7 +77,7 @@ function* readTables(input: BlockReader, state: LockState, ingresses: readonly L
   yield* readLockQueues(input, draft, bundles);
   yield* readPermitQueues(input, draft);
   yield* readOrders(input, draft);
-  if (input.format >= 2) state.access = yield* readAccessTable(input);
+  if (input.format >= 3 ? readFlag(input.bytes) : input.format === 2) state.access = yield* readAccessTable(input);
   if (!input.isEmpty) state.roster = readRoster(input.bytes);
   draft.close();
 }

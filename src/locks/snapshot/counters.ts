@@ -1,17 +1,23 @@
 import { type ByteReader, demand } from "../../kernel/bytes.ts";
+import { GENERATION_STEP } from "../../kernel/clock-numbers.ts";
+import { RESTORE_LEVEL } from "../../kernel/feature-level.ts";
 import { limits } from "../../kernel/limits.ts";
 import type { BlockReader, BlockWriter } from "../../kernel/snapshot-blocks.ts";
 import { readCounter } from "../../machine/snapshot.ts";
-import { GENERATION_STEP, type LockState } from "../state.ts";
+import type { LockState } from "../state.ts";
 
 export function writeCounters({ bytes }: BlockWriter, state: LockState): void {
   bytes.varint(state.generation);
   bytes.varint(state.tokenCounter);
   bytes.varint(state.serialCounter);
   if (state.isCorrected) bytes.varint(state.firstToken);
+  if (state.featureLevel < RESTORE_LEVEL) return;
+  bytes.varint(state.firstRevision);
+  bytes.varint(state.restoredAtMs);
 }
 
-export function readCounters({ bytes }: BlockReader, state: LockState): void {
+export function readCounters({ bytes, format }: BlockReader, state: LockState): void {
+  demand(format >= 3 === state.featureLevel >= RESTORE_LEVEL, "the format does not match the feature level");
   state.generation = bytes.varint();
   demand(state.generation < limits.maxGenerations, "too many generations");
   state.tokenCounter = bytes.varint();
@@ -19,6 +25,9 @@ export function readCounters({ bytes }: BlockReader, state: LockState): void {
   demand(Number.isSafeInteger(state.lastToken), "the last token is not a safe integer");
   state.serialCounter = readCounter(bytes);
   state.firstToken = state.isCorrected ? readToken(bytes, state) : state.generation * GENERATION_STEP;
+  if (format < 3) return;
+  state.firstRevision = readToken(bytes, state);
+  state.restoredAtMs = bytes.varint();
 }
 
 /** Reads a lease time that must not be in the future. */

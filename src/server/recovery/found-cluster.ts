@@ -12,7 +12,7 @@ import { limits } from "../../kernel/limits.ts";
 import { snapshotBytes } from "../../kernel/snapshot-pages.ts";
 import { StartError } from "../../kernel/start-error.ts";
 import type { LockMachine } from "../../locks/lock-machine.ts";
-import { GENERATION_STEP } from "../../locks/state.ts";
+import { GENERATION_STEP } from "../../kernel/clock-numbers.ts";
 import type { Configuration, GroupId, LogPoint, NodeAddress, ReplicaId, Snapshot } from "../../raft/types.ts";
 import type { SegmentedLog } from "../../wal/log.ts";
 import { openLog } from "../../wal/open-log.ts";

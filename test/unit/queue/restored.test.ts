@@ -1,7 +1,7 @@
 import { describe, expect, test } from "bun:test";
 import { encodeCommand } from "../../../src/queue/codec.ts";
 import type { QueueOutcome } from "../../../src/queue/state.ts";
-import { Harness } from "./harness.ts";
+import { Harness, message } from "./harness.ts";
 
 describe("a replica that was restored from a snapshot", () => {
   // Rule L7.
@@ -24,4 +24,19 @@ describe("a replica that was restored from a snapshot", () => {
     expect(told).toEqual(seen!);
     expect(restored.stateHash()).toBe(harness.machine.stateHash());
   });
+});
+
+// Rule M2.
+test.each([
+  [7, true],
+  [8, false],
+])("at feature level %d, a shard that lost its newest message repeats the number: %p", (level, repeats) => {
+  const numberOf = (wallMs: number): number => {
+    const harness = new Harness(undefined, 1, level);
+    harness.ask({ type: "publish", queue: "q", wallMs, messages: [message("x")] });
+    return harness.restored().lastNumber;
+  };
+  const nowMs = Date.UTC(2027, 0, 1);
+  expect(numberOf(nowMs + 1) <= numberOf(nowMs)).toBe(repeats);
+  expect(Number.isSafeInteger(numberOf(Date.UTC(9999, 0, 1)))).toBe(true);
 });

@@ -13,10 +13,10 @@ describe("embedded queues", () => {
   test("publish, receive and settle with ids and receipts of their shard", async () => {
     const queues = localQueues();
     const [first] = await queues.publish("orders", [message("x"), message("y")]);
-    expect(first).toEqual({ id: "1-1", duplicate: false });
     const [one, two] = await queues.receive("orders", NOW);
-    expect([bodyOf(one!), one!.id, one!.attempt, one!.visibilityMs]).toEqual(["x", "1-1", 1, 30_000]);
-    expect(one!.receipt).toMatchObject({ shard: 1, queue: "orders", message: 1, attempt: 1 });
+    expect(first).toEqual({ id: `1-${one!.receipt.message}`, duplicate: false });
+    expect([bodyOf(one!), one!.id, one!.attempt, one!.visibilityMs]).toEqual(["x", first!.id, 1, 30_000]);
+    expect(one!.receipt).toMatchObject({ shard: 1, queue: "orders", attempt: 1 });
     expect(await queues.settle("orders", [one!.receipt, two!.receipt], { type: "ack" })).toEqual(["done", "done"]);
     expect(await queues.settle("orders", [one!.receipt], { type: "ack" })).toEqual(["stale_attempt"]);
     expect(await queues.statistics("orders")).toMatchObject({ acked: 2, ready: 0, inFlight: 0 });

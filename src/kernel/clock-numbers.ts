@@ -1,0 +1,25 @@
+/**
+ * Numbers that a user may store, such as fencing tokens and message numbers, start from the wall clock (rule M2). A day
+ * has 2⁴⁰ numbers, 12 million per second, and no cluster uses a tenth of that. So a cluster that starts later, from
+ * any backup or from nothing, starts above every number of an earlier one.
+ */
+import { limits } from "./limits.ts";
+
+/** The numbers of one day, which form a generation. */
+export const GENERATION_STEP = 2 ** 40;
+/** 2026-01-01, UTC. */
+export const EPOCH_MS = 1_767_225_600_000;
+export const DAY_MS = 86_400_000;
+/** The clock never selects a later generation, so that a wrong clock cannot exhaust them. */
+export const LAST_CLOCK_GENERATION = limits.maxGenerations - 1_024;
+/** Each day's first numbers are left to clusters restored by release 0.1, which starts at 512 per second since 2026. */
+const FIRST_OF_DAY = 2 ** 36;
+
+/** @returns 0 if the clock is unset, which shows as a time before 2026 */
+export function numberAt(wallMs: number): number {
+  const sinceMs = wallMs - EPOCH_MS;
+  if (sinceMs <= 0) return 0;
+  const day = Math.min(Math.floor(sinceMs / DAY_MS), LAST_CLOCK_GENERATION);
+  const ofDay = Math.floor(((sinceMs % DAY_MS) / DAY_MS) * (GENERATION_STEP - FIRST_OF_DAY));
+  return day * GENERATION_STEP + FIRST_OF_DAY + ofDay;
+}

@@ -5,8 +5,10 @@ import { formatHostPort, type HostPort, isWildcard } from "../kernel/addresses.t
 import { BackupError } from "../kernel/backup-error.ts";
 import { StartError } from "../kernel/start-error.ts";
 import { type Founded, MAX_EARLIER_TOKEN } from "../server/recovery/found-cluster.ts";
+import type { LedgerExtent } from "../server/recovery/kept-ledger.ts";
 import { recoverSurvivor, type Survey, surveySurvivor } from "../server/recovery/recover-survivor.ts";
 import { restoreBackup } from "../server/recovery/restore-backup.ts";
+import { STANDARD_STREAM } from "../text/read-file.ts";
 import { CliError } from "./cli-error.ts";
 import { checkName, listenAddress } from "./configuration/addresses.ts";
 import { loadSettings } from "./configuration/load-settings.ts";
@@ -32,7 +34,7 @@ const tokensAboveFlag = {
   kind: "parsed",
   parse: parseToken,
   optional: true,
-  brief: "Issue only fencing tokens above this one; needed only if clocks are wrong",
+  brief: "Issue only fencing tokens and message numbers above this one; needed only if clocks are wrong",
   placeholder: "N",
 } as const;
 
@@ -64,7 +66,7 @@ function nodeAndData(flags: DataFlags, environment: Environment): NewNode {
 
 /** Describes a new cluster and the commands that start its nodes. @param program see {@link programName} */
 function foundedText(
-  { path, identity, generation, tokenFloor, unnoted, adminToken }: Founded,
+  { path, identity, generation, tokenFloor, unnoted, adminToken, ledger }: Founded,
   listen: HostPort,
   program: string,
 ): string {
@@ -79,6 +81,7 @@ function foundedText(
     ...(adminToken === undefined
       ? []
       : ["access    all client tokens are void. This new admin token is not shown again:", `          ${adminToken}`]),
+    ...ledgerLines(ledger),
     `data      ${path}`,
     "",
     "The cluster has one node. Start it:",
@@ -96,10 +99,23 @@ function foundedText(
     .join("\n");
 }
 
+/** What a restore or recovery does to the ledger. */
+function ledgerLines(ledger: LedgerExtent | undefined): string[] {
+  const closed = "ledger    closed: the old keys sign nothing more, and earlier receipts stay valid";
+  if (ledger === undefined) return [closed, "          the new cluster has none of its entries"];
+  const { batches, certified } = ledger;
+  const unproven = certified < batches ? `; those after batch ${certified} have no proof here` : "";
+  return [closed, `          a node with --genesis and --secrets serves the entries up to batch ${batches}${unproven}`];
+}
+
+function ledgerJson(ledger: LedgerExtent | undefined): object {
+  return { closed: true, batches: ledger?.batches ?? 0, proven_batches: ledger?.certified ?? 0 };
+}
+
 function unnotedText(code: string): string {
   return (
-    `          the token floor could not be saved next to the old state (${code}): if you use that state again, ` +
-    "pass the largest token that your resources have seen as --tokens-above"
+    `          the token floor could not be saved next to the old state (${code}): if you use that state again ` +
+    "and doubt the clock, pass the largest token that your resources have seen as --tokens-above"
   );
 }
 
@@ -110,7 +126,7 @@ function countsText({ locks, semaphores, sessions, fences, holds }: Founded["cou
     .join(", ");
 }
 
-function foundedJson({ path, identity, generation, tokenFloor, point, counts, adminToken }: Founded): object {
+function foundedJson({ path, identity, generation, tokenFloor, point, counts, adminToken, ledger }: Founded): object {
   return {
     cluster: identity.clusterName,
     cluster_id: identity.clusterId,
@@ -121,6 +137,7 @@ function foundedJson({ path, identity, generation, tokenFloor, point, counts, ad
     ...(adminToken !== undefined && { admin_token: adminToken }),
     last_index: point.index,
     last_term: point.term,
+    ledger: ledgerJson(ledger),
     ...counts,
   };
 }
@@ -144,18 +161,21 @@ export const restoreCommand = buildCommand<RestoreFlags, [file: string], CliCont
     brief: "Create a new cluster from a backup",
     details: [
       "Verifies the backup, then creates a one-node cluster in an empty data directory. Locks and sessions keep " +
-        "their remaining lease time. Changes after the backup are lost, but new fencing tokens exceed all that " +
-        "the old cluster issued. An interrupted restore can be run again.",
+        "their remaining lease time. Changes after the backup are lost, but new fencing tokens and message ids " +
+        "exceed all that the old cluster issued. The ledger is closed: a backup has none of its entries, and its " +
+        "keys sign nothing more. An interrupted restore can be run again.",
     ],
     json:
       "{cluster, cluster_id, node_id, data, generation, token_floor, last_index, last_term, locks, semaphores, " +
-      "holds, waiters, sessions, fences, taken_at, version}, and admin_token if client tokens were voided",
+      "holds, waiters, sessions, fences, ledger: {closed, batches, proven_batches}, taken_at, version}, and admin_token if client tokens were voided",
     exitCodes: "0 restored, 65 not a valid backup for this version, 78 --data is not empty, in use or on a full disk",
   }),
   parameters: {
     positional: {
       kind: "tuple",
-      parameters: [{ brief: 'File written by "mufakat backup"', placeholder: "FILE", parse: String }],
+      parameters: [
+        { brief: 'File written by "mufakat backup", or - for standard input', placeholder: "FILE", parse: String },
+      ],
     },
     flags: {
       ...dataFlags,
@@ -167,10 +187,11 @@ export const restoreCommand = buildCommand<RestoreFlags, [file: string], CliCont
   },
   async func({ cluster: clusterName, tokensAbove, keepAccessTokens, json, ...flags }, file) {
     const { nodeId, dataDirectory, listen } = nodeAndData(flags, this.environment);
+    const input = file === STANDARD_STREAM ? this.input() : undefined;
     const bar = progressBar(this.process.stderr, "bytes");
     try {
       const restored = await restoreBackup(
-        { file, dataDirectory, nodeId, clusterName, tokensAbove, keepAccessTokens },
+        { file, input, dataDirectory, nodeId, clusterName, tokensAbove, keepAccessTokens },
         bar.update,
       );
       bar.end();
@@ -185,7 +206,8 @@ export const restoreCommand = buildCommand<RestoreFlags, [file: string], CliCont
     } catch (error) {
       bar.end();
       if (!(error instanceof BackupError)) throw error;
-      throw new CliError(error.code, `${file} ${error.message}; nothing was changed${remedies[error.code]}.`);
+      const source = input === undefined ? file : "standard input";
+      throw new CliError(error.code, `${source} ${error.message}; nothing was changed${remedies[error.code]}.`);
     }
   },
 });
@@ -209,7 +231,8 @@ export const recoverCommand = buildCommand<RecoverFlags, [], CliContext>({
     details: [
       "Creates a one-node cluster from a stopped node's snapshot and log. The old directory is kept as " +
         "DIR.before-recovery, where a file named tokens records the new token floor. Without --accept-loss it " +
-        "only reports what the node has. An interrupted recovery can be run again.",
+        "only reports what the node has. The ledger keeps this node's entries and is closed: its keys sign " +
+        "nothing more. An interrupted recovery can be run again.",
       LOSS,
     ],
     json:
@@ -261,14 +284,15 @@ export const recoverCommand = buildCommand<RecoverFlags, [], CliContext>({
   },
 });
 
-function surveyText({ path, nodeId, clusterName, last, missing, counts, shards }: Survey): string {
+function surveyText({ path, nodeId, clusterName, last, missing, counts, shards, ledger }: Survey): string {
   const lacks =
     missing === undefined
       ? ""
       : `lacks     entries that it had acknowledged${untilText(missing.index)}: its log was damaged and has not been repaired\n`;
   return (
     plain`survivor  ${nodeId} of cluster ${clusterName}, in ${path}\n` +
-    `has       ${countsText(counts)}, as of entry ${last.index} of term ${last.term}\n${lacks}${shards.map(shardText).join("")}\n` +
+    `has       ${countsText(counts)}, as of entry ${last.index} of term ${last.term}\n${lacks}${shards.map(shardText).join("")}` +
+    `\nA recovery would leave this:\n${ledgerLines(ledger).join("\n")}\n\n` +
     `${LOSS}\n` +
     "Nothing was changed. With --accept-loss this node becomes a new cluster.\n"
   );
@@ -285,7 +309,7 @@ function untilText(index: number): string {
   return index === Number.MAX_SAFE_INTEGER ? "" : `, up to entry ${index}`;
 }
 
-function surveyJson({ path, nodeId, clusterName, clusterId, last, missing, counts, shards }: Survey): object {
+function surveyJson({ path, nodeId, clusterName, clusterId, last, missing, counts, shards, ledger }: Survey): object {
   return {
     cluster: clusterName,
     cluster_id: clusterId,
@@ -294,6 +318,7 @@ function surveyJson({ path, nodeId, clusterName, clusterId, last, missing, count
     last_index: last.index,
     last_term: last.term,
     is_damaged: missing !== undefined,
+    ledger: ledgerJson(ledger),
     ...counts,
     ...(shards.length > 0 && { shards: shards.map(shardJson) }),
   };

@@ -114,6 +114,8 @@ export class Engine implements PeerEvents, GroupServices {
   readonly shards: Shards;
   /** The ledger, if this node runs one. It shares the loop and the log, but is not a Raft group. */
   ledger: LoopComponent | undefined;
+  /** Whether each peer signs, if it has announced itself as a validator. A disconnect changes nothing here. */
+  readonly validators = new Map<ReplicaId, boolean>();
   private readonly groups = new Map<GroupId, AnyGroup>();
   private inbox: { readonly peer: ReplicaId; readonly message: PeerMessage }[] = [];
   private readonly frames = new Map<ReplicaId, ByteWriter>();
@@ -234,7 +236,8 @@ export class Engine implements PeerEvents, GroupServices {
       if (message.type === "raft" && message.message.from !== peer) return false;
       this.inbox.push({ peer, message });
     }
-    if (messages.every(({ type }) => type === "cache" || type === "ledger")) this.wakeComponents();
+    if (messages.every(({ type }) => type === "cache" || type === "ledger" || type === "validator"))
+      this.wakeComponents();
     else this.wake();
     return true;
   }
@@ -413,6 +416,7 @@ export class Engine implements PeerEvents, GroupServices {
       else if (message.type === "inSync") this.shards.health.heard(message, nowMs);
       else if (message.type === "remnant") this.shards.health.heardRemnant(peer, message, nowMs);
       else if (message.type === "ledger") this.ledger?.receive(peer, message.payload);
+      else if (message.type === "validator") this.validators.set(peer, message.signs);
       else if (isForCache(message)) this.cache?.receive(peer, message);
       else this.stepGroup(peer, message);
     }

@@ -68,6 +68,8 @@ export type PeerMessage =
   | ShardMessage
   /** PBFT traffic (`src/pbft/frames.ts`). The receiver must support `LEDGER_LEVEL`. */
   | { readonly type: "ledger"; readonly payload: Uint8Array }
+  /** The sender is a ledger validator. The receiver must support `RESTORE_LEVEL`. */
+  | { readonly type: "validator"; readonly signs: boolean }
   /** The state of the sender's disk, which all its groups share. */
   | ({ readonly type: "disk" } & DiskReport)
   /** The sender's state hash at `index` (rule R8). Only hashes with the same `formula` are comparable. */
@@ -83,7 +85,8 @@ export type CacheHostMessage = Extract<PeerMessage, { type: "cache" | "leaseRequ
 /** The messages that a `GroupHost` handles. */
 export type GroupMessage = Exclude<
   PeerMessage,
-  CacheHostMessage | { type: "disk" | "features" | "places" | "shardReport" | "inSync" | "remnant" | "ledger" }
+  | CacheHostMessage
+  | { type: "disk" | "features" | "places" | "shardReport" | "inSync" | "remnant" | "ledger" | "validator" }
 >;
 
 export function isForCache(message: PeerMessage): message is CacheHostMessage {
@@ -113,6 +116,7 @@ const LEASE_REQUEST = 25;
 const LEASE_GRANT = 26;
 const PLACES = 27;
 const LEDGER = 40;
+const VALIDATOR = 41;
 const ADD_NODE = 0;
 const REMOVE_REPLICA = 1;
 const REMOVE_LOST = 2;
@@ -176,8 +180,8 @@ export function writePeerMessage(writer: ByteWriter, message: PeerMessage): void
       writer.varint(message.medianSyncUs);
       return;
     case "ledger":
-      writer.u8(LEDGER);
-      writer.blob(message.payload);
+    case "validator":
+      writeLedgerMessage(writer, message);
       return;
     case "stateHash":
       writer.u8(STATE_HASH);
@@ -186,6 +190,12 @@ export function writePeerMessage(writer: ByteWriter, message: PeerMessage): void
     default:
       writeShardMessage(writer, message);
   }
+}
+
+function writeLedgerMessage(writer: ByteWriter, message: Extract<PeerMessage, { type: "ledger" | "validator" }>): void {
+  writer.u8(message.type === "ledger" ? LEDGER : VALIDATOR);
+  if (message.type === "ledger") writer.blob(message.payload);
+  else writer.u8(Number(message.signs));
 }
 
 function writePlaces(writer: ByteWriter, places: readonly NodePlace[]): void {
@@ -292,6 +302,8 @@ function readPeerMessage(reader: ByteReader): PeerMessage {
     }
     case LEDGER:
       return { type: "ledger", payload: reader.blob() };
+    case VALIDATOR:
+      return { type: "validator", signs: readFlag(reader) };
     case FEATURES:
       return { type: "features", level: reader.varint() };
     case PLACES: {

@@ -56,6 +56,7 @@ export interface DataDirectory {
 }
 
 export const LOG = "wal";
+export const LEDGER_FILE = "ledger.db";
 export const SNAPSHOTS = "snapshots";
 export const VOTES = "votes";
 /** These files distinguish a directory with a node's state from one whose creation was interrupted. */

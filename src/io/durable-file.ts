@@ -31,11 +31,11 @@ export function syncDirectory(path: string): void {
  * Atomically replaces the file's content. Durable on return. The file is synced before the rename, because a crash
  * could otherwise leave an empty file under the final name.
  */
-export function writeFileDurably(given: string, text: string): void {
+export function writeFileDurably(given: string, text: string, mode = 0o600): void {
   const path = replaceableFile(given);
   const unfinished = unfinishedFile(path + UNFINISHED);
   const bytes = new TextEncoder().encode(text);
-  const descriptor = openSync(unfinished, "w", 0o600);
+  const descriptor = openSync(unfinished, "w", mode);
   try {
     for (let at = 0; at < bytes.length;) at += writeSync(descriptor, bytes, at);
     fsyncSync(descriptor);

@@ -1,7 +1,7 @@
 import { existsSync, readdirSync, renameSync, rmSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { StartError } from "../kernel/start-error.ts";
-import { LOG, makeDirectory, refuseDirectory, SNAPSHOTS, UNFINISHED_MARK } from "./data-directory.ts";
+import { LEDGER_FILE, LOG, makeDirectory, refuseDirectory, SNAPSHOTS, UNFINISHED_MARK } from "./data-directory.ts";
 import {
   decodeIdentity,
   type DirectoryIdentity,
@@ -131,6 +131,8 @@ function ownerOf(path: string): string {
 function isOurs(name: string): boolean {
   const finished = name.endsWith(UNFINISHED) ? name.slice(0, -UNFINISHED.length) : name;
   return (
-    finished === LOG || finished === SNAPSHOTS || finished === IDENTITY_FILE || name === UNFINISHED_MARK + UNFINISHED
+    [LOG, SNAPSHOTS, IDENTITY_FILE].includes(finished) ||
+    name.startsWith(LEDGER_FILE) ||
+    name === UNFINISHED_MARK + UNFINISHED
   );
 }

@@ -12,6 +12,8 @@ import type { Executed, ExecutedCertificate } from "./types.ts";
 export class Execution {
   /** The highest batch with f+1 matching outcomes. Its chain hash covers all earlier batches. */
   certified: number;
+  /** The certificate of that batch, unless it is from before a restart. */
+  newest: ExecutedCertificate | undefined;
 
   constructor(
     private readonly core: Core,
@@ -82,6 +84,7 @@ export class Execution {
     const { window, outbox } = this.core;
     if (certificate.batch <= this.certified || certificate.batch > window.executed) return;
     this.certified = certificate.batch;
+    this.newest = certificate;
     outbox.certify(certificate);
   }
 
@@ -94,6 +97,17 @@ export class Execution {
       if (executed.length > (best?.executed.length ?? 0)) best = { batch: slot.batch, outcome, executed };
     }
     return best;
+  }
+
+  /** Takes a whole certificate. Only a silent replica needs one that is not stable: the others sign outcomes again. */
+  receiveCertificate(certificate: ExecutedCertificate): void {
+    const { certificates, signer, window } = this.core;
+    if (certificates.isStable(certificate)) this.adopt(certificate);
+    else if (signer.isSilent && certificates.isExecuted(certificate)) {
+      const slot = window.find(certificate.batch);
+      if (slot !== undefined) this.compare(slot, certificate);
+      this.certify(certificate);
+    }
   }
 
   /** `certificate` must prove a stable checkpoint. */

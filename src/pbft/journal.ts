@@ -72,6 +72,7 @@ function restoreRecord(core: Core, record: LedgerRecord, restoreViewChange: (vie
       if (record.viewChange.view > views.view) restoreViewChange(record.viewChange);
       return;
     case "bundle":
+    case "certified":
       return;
     case "body":
     case "accepted":

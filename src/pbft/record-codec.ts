@@ -27,6 +27,7 @@ const TYPES: readonly LedgerRecord["type"][] = [
   "stable",
   "evidence",
   "silenced",
+  "certified",
 ];
 
 export function writeLedgerRecord(writer: ByteWriter, record: LedgerRecord): void {
@@ -54,6 +55,7 @@ export function writeLedgerRecord(writer: ByteWriter, record: LedgerRecord): voi
     case "decided":
       return writeCommitted(writer, record.certificate);
     case "stable":
+    case "certified":
       return writeExecuted(writer, record.certificate);
     case "evidence":
       writeSignedVote(writer, record.evidence.first);
@@ -94,6 +96,7 @@ function readBody(reader: ByteReader, sha256: Sha256): LedgerRecord {
     case "decided":
       return { type, certificate: readCommitted(reader) };
     case "stable":
+    case "certified":
       return { type, certificate: readExecuted(reader) };
     case "evidence":
       return { type, evidence: { first: readSignedVote(reader), second: readSignedVote(reader) } };

@@ -27,6 +27,8 @@ export type LedgerRecord =
   | { readonly type: "prepared"; readonly certificate: PreparedCertificate }
   | { readonly type: "decided"; readonly certificate: CommitCertificate }
   | { readonly type: "stable"; readonly certificate: ExecutedCertificate }
+  /** The newest outcome with f+1 signatures. It proves the entries after the checkpoint if no key signs again. */
+  | { readonly type: "certified"; readonly certificate: ExecutedCertificate }
   | { readonly type: "evidence"; readonly evidence: Evidence }
   /** The replica has lost records or been convicted, and never signs again. */
   | { readonly type: "silenced" }

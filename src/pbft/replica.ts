@@ -87,6 +87,8 @@ export class Replica {
     // Persist the silence. ↯ The next process finds new records and assumes that none are missing.
     if (options.observes) this.core.outbox.keep({ type: "silenced" });
     this.execution.advance();
+    const certified = records.findLast((record) => record.type === "certified");
+    if (certified !== undefined && this.isSilent) this.execution.receiveCertificate(certified.certificate);
     const bundles = ownBundles(records);
     for (const bundle of bundles) pool.add(bundle, clock.monotonicMs);
     this.ordering.resume();
@@ -196,7 +198,7 @@ export class Replica {
    * dropped, but its signatures in other replicas' messages remain valid (rule P3).
    */
   step(from: ReplicaId, message: Message): void {
-    const { conflicts, clock, certificates, pool, validators } = this.core;
+    const { conflicts, clock, pool, validators } = this.core;
     if (conflicts.isProven(from)) return;
     switch (message.type) {
       case "bundle":
@@ -225,7 +227,7 @@ export class Replica {
         this.retransmission.receive(from, message.batches);
         break;
       case "stable":
-        if (certificates.isStable(message.certificate)) this.execution.adopt(message.certificate);
+        this.execution.receiveCertificate(message.certificate);
         break;
       case "witness":
         this.inspectVotes(from, message.votes);
@@ -299,7 +301,8 @@ export class Replica {
     return !isAccepted || proposal?.digest !== digest;
   }
 
-  private silence(): void {
+  /** Stops signing permanently. */
+  silence(): void {
     const { signer, outbox } = this.core;
     if (signer.isSilent) return;
     signer.isSilent = true;

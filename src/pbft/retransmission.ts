@@ -199,6 +199,10 @@ export class Retransmission {
     if (window.checkpoint !== undefined && status.stable < window.stable) {
       outbox.send(to, { type: "stable", certificate: window.checkpoint });
     }
+    const { newest } = this.parts.execution;
+    if (this.core.signer.isSilent && newest !== undefined && newest.batch > Math.max(status.certified, window.stable)) {
+      outbox.send(to, { type: "stable", certificate: newest });
+    }
     const isBehind = status.view < views.entered || (status.view === views.entered && status.changing);
     if (views.newView !== undefined && isBehind) outbox.send(to, views.newView);
     const { own } = this.parts.viewChanger;

@@ -188,6 +188,7 @@ export type Message =
   /** Asks for committed batches, starting at `from`. */
   | { readonly type: "catchUp"; readonly from: number }
   | { readonly type: "decided"; readonly batches: readonly DecidedBatch[] }
+  /** A stable checkpoint or, from a silent replica, its newest certificate. */
   | { readonly type: "stable"; readonly certificate: ExecutedCertificate }
   /** Relays votes for the receiver to compare with its own records, which may reveal equivocation or a rollback. */
   | { readonly type: "witness"; readonly votes: readonly SignedVote[] }

@@ -58,6 +58,7 @@ import { randomId, randomNonce } from "./random-id.ts";
 import { openRedisQueues } from "./redis/redis-queues.ts";
 import { createRun } from "./run.ts";
 import type { Logger, Reloaded, RunningNode } from "./running-node.ts";
+import type { ScheduleFirer } from "./schedules/schedule-firer.ts";
 import { answerStarting, runWithPauses } from "./starting.ts";
 import { StoreAgreement } from "./store-agreement.ts";
 import type { OtlpTracer } from "./tracing/otlp-tracer.ts";
@@ -197,7 +198,7 @@ class Node implements RunningNode {
       this.parts.log.warn({ values }, what);
     });
     const status = () => nodeStatus(this.reportSources(directory, network, groups, engine));
-    const ledger = await this.openLedger(directory, engine, host);
+    const ledger = await this.openLedger(directory, engine, host, machine);
     const { nodeId } = this.configuration;
     const nodeIdOf = (replica: ReplicaId): string | undefined => host.followMembers().replicas.get(replica)?.nodeId;
     const group = new EngineControlGroup(nodeId, engine, host, machine, status, nodeIdOf);
@@ -211,7 +212,8 @@ class Node implements RunningNode {
     const counts = redis === undefined ? shards.counts : undefined;
     const reported = redis === undefined ? shards.metricsSource(engine) : redisSource(redis);
     const access = this.openAccess(directory, group);
-    const app = this.createApp({ group, queues, counts, cache, reported, ledger, access }, backups, metrics, () =>
+    const served = { group, queues, counts, cache, reported, ledger, validators: engine.validators, access };
+    const app = this.createApp(served, backups, metrics, () =>
       nodeStatistics({
         engine,
         groups,
@@ -224,6 +226,10 @@ class Node implements RunningNode {
     this.started = { network, log, engine, groups, group, queues, cache, http };
     http.answerWith((request, server) => app.fetch(request, server));
     network.start(engine);
+    this.startTimers(engine, firer);
+  }
+
+  private startTimers(engine: Engine, firer: ScheduleFirer): void {
     const firing = setInterval(() => firer.tick(systemClock.wallMs()), FIRE_MS);
     this.opened.push(() => clearInterval(firing));
     this.turns.start(
@@ -476,7 +482,11 @@ class Node implements RunningNode {
     { define }: QueueShards,
   ): Promise<HostedGroups> {
     const { nodeId, electionTimeoutMs, heartbeatIntervalMs, holdLevel } = this.configuration;
-    engine.features.policy = { hold: holdLevel, controlLevel: () => machine.featureLevel, wallMs: () => systemClock.wallMs() };
+    engine.features.policy = {
+      hold: holdLevel,
+      controlLevel: () => machine.featureLevel,
+      wallMs: () => systemClock.wallMs(),
+    };
     this.opened.push(logLevelHold(engine.features, this.parts.log));
     const options = {
       ...{ engine, random: systemRandom, electionTimeoutMs, heartbeatIntervalMs },
@@ -494,14 +504,20 @@ class Node implements RunningNode {
     }
   }
 
-  private async openLedger(directory: DataDirectory, engine: Engine, control: HostedGroups["control"]) {
+  private async openLedger(
+    directory: DataDirectory,
+    engine: Engine,
+    host: HostedGroups["control"],
+    control: LockMachine,
+  ) {
     const { ledger: identity } = this.configuration;
     if (identity === undefined) return undefined;
     const chaos = await this.configuration.chaos?.();
-    const nodes = () => control.followMembers().replicas;
+    const nodes = () => host.followMembers().replicas;
     const opened = (close: () => void): void => void this.opened.push(close);
-    const parts = { engine, nodes, clock: systemClock, log: this.parts.log, opened };
-    return this.explaining(directory, () => openLedger(directory.path, { identity, chaos }, parts));
+    const { hasJoined } = this.bootstrap;
+    const parts = { engine, nodes, control, hasJoined, clock: systemClock, log: this.parts.log, opened };
+    return this.explaining(directory, () => openLedger(directory, { identity, chaos }, parts));
   }
 
   private openAccess({ path: directory }: DataDirectory, group: EngineControlGroup): AccessGate | undefined {
@@ -558,6 +574,7 @@ class Node implements RunningNode {
       Pick<QueueShards, "counts"> & {
         reported: QueueSource;
         ledger: LedgerService | undefined;
+        validators: Engine["validators"];
         access: AccessGate | undefined;
       },
     backups: Backups,
@@ -576,6 +593,7 @@ class Node implements RunningNode {
     return this.parts.createApp({
       run: createRun({
         ...{ ...parts, queues, monitor },
+        validators: served.validators,
         queueConflict: () => this.stores.conflict(),
         tokens: access?.store,
         randomId,

@@ -36,10 +36,10 @@ export function openMemoryLedger(
     ...{ realm: { clusterId, validatorSet: 1 }, validators: [node], self: 0, sign: ed25519Signer({ publicKey, seed }) },
     ...{ sha256, program: appendProgram, bounds: limits, timing: ledgerTiming },
   };
-  const ports = { engine, nodes, clock: systemClock, store: new MemoryLedgerStore(), checks, roomChanged() {} };
+  const ports = { engine, nodes, clock: systemClock, store: new MemoryLedgerStore(), checks, maySign: () => true };
   const host = new LedgerHost(settings, ports);
   engine.ledger = host;
-  return { ledger: new LedgerService(host, checks, undefined), genesis };
+  return { ledger: new LedgerService(host, checks, undefined, { isClosed: false, reason: "" }), genesis };
 }
 
 class MemoryLedgerStore implements LedgerStore {

@@ -1,4 +1,4 @@
-import { closeSync, existsSync, openSync, readSync } from "node:fs";
+import { closeSync, existsSync, openSync, readSync, statSync } from "node:fs";
 import { memberSlices } from "../kernel/json-slices.ts";
 import { TextError } from "./decode.ts";
 import { type JsonBounds, readJson } from "./json.ts";
@@ -14,6 +14,13 @@ let standardInput: Uint8Array | undefined;
 /** Like `existsSync`, for a file that is read. */
 export function isPresent(path: string): boolean {
   return path === STANDARD_STREAM || existsSync(path);
+}
+
+/** Whether a note can be kept beside the file. A stream has no place for one, also under a name such as /dev/stdin. */
+export function isStoredFile(path: string): boolean {
+  return (
+    !/^(-$|\/dev\/(stdin$|fd\/)|\/proc\/)/.test(path) && statSync(path, { throwIfNoEntry: false })?.isFile() === true
+  );
 }
 
 /**

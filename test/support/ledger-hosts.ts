@@ -1,8 +1,10 @@
 import { LedgerHost, type LedgerPorts } from "../../src/engine/ledger/ledger-host.ts";
 import { ledgerTiming } from "../../src/engine/ledger/ledger-settings.ts";
 import type { JoinedFlush } from "../../src/engine/loop-component.ts";
+import type { PeerMessage } from "../../src/engine/peer-messages.ts";
 import { Ed25519Checks, ed25519Signer, newEd25519KeyPair } from "../../src/io/ed25519.ts";
 import { SqliteLedger } from "../../src/io/sqlite-ledger.ts";
+import { FEATURE_LEVEL } from "../../src/kernel/feature-level.ts";
 import { limits } from "../../src/kernel/limits.ts";
 import { appendProgram } from "../../src/ledger/appending.ts";
 import type { Bounds, Timing } from "../../src/pbft/options.ts";
@@ -46,6 +48,12 @@ export class LedgerHosts {
   /** Pairs of nodes ("0 1") that are disconnected in both directions. */
   readonly cut = new Set<string>();
   nowMs = 1_000;
+  /** What the control group would tell a node without records. */
+  maySign = (_place: number): boolean | undefined => true;
+  /** The feature level of the cluster. */
+  level = FEATURE_LEVEL;
+  /** What each node has last announced, by replica id. */
+  private readonly validators = new Map<number, boolean>();
   private readonly keys;
   private readonly checks: Ed25519Checks;
   private readonly facts = new Map<number, NodeFacts>();
@@ -74,6 +82,10 @@ export class LedgerHosts {
       const store = new SqliteLedger(":memory:", clusterId, sha256);
       this.nodes.push({ volume, store, isUp: true, ...this.open(place, volume, store) });
     }
+    // Two ticks let the nodes announce themselves and notice each other.
+    for (const nowMs of options.runs === true ? [1, 100] : []) {
+      for (const { host } of this.nodes) host.takePart({ records: [], written: [] }, nowMs);
+    }
   }
 
   node(place: number): HostedLedger {
@@ -82,7 +94,10 @@ export class LedgerHosts {
 
   /** Returns the ledger as request handlers see it. */
   service(place: number, { chaos = false } = {}): LedgerService {
-    return new LedgerService(this.node(place).host, this.checks, chaos ? adversaries(1_000) : undefined);
+    return new LedgerService(this.node(place).host, this.checks, chaos ? adversaries(1_000) : undefined, {
+      isClosed: false,
+      reason: "It lost its records.",
+    });
   }
 
   private open(place: number, volume: MemoryVolume, store: SqliteLedger): Pick<HostedLedger, "host" | "log"> {
@@ -95,10 +110,13 @@ export class LedgerHosts {
     const engine = {
       log,
       disk: { take: () => true, state: "ok" },
-      features: { knows: () => true },
+      features: { knows: () => true, announced: FEATURE_LEVEL, policy: { controlLevel: () => this.level } },
+      validators: this.validators,
       isConnected: (peer: number) => this.isConnected(place, peer - 1),
       wakeComponents: () => this.wake(),
-      send: (peer: number, message: { payload: Uint8Array }) => {
+      send: (peer: number, message: PeerMessage) => {
+        if (message.type === "validator") this.validators.set(place + 1, message.signs);
+        if (message.type !== "ledger") return;
         const payload = message.payload.slice();
         if (this.isConnected(place, peer - 1)) this.arriving.push({ to: peer - 1, from: place + 1, payload });
       },
@@ -113,7 +131,14 @@ export class LedgerHosts {
     };
     return {
       log,
-      host: new LedgerHost(settings, { engine, store, checks: this.checks, clock, nodes: () => this.facts }),
+      host: new LedgerHost(settings, {
+        engine,
+        store,
+        checks: this.checks,
+        clock,
+        nodes: () => this.facts,
+        maySign: () => this.maySign(place),
+      }),
     };
   }
 
@@ -128,13 +153,18 @@ export class LedgerHosts {
     return !cut && this.nodes[other]?.isUp !== false;
   }
 
-  /** Stops the node. Its durable state survives, unless `restart` discards the log with `forgets`. */
+  /** Stops the node. Its durable state survives, unless `restart` discards the log with `forgets`, or all with `isWiped`. */
   kill(place: number): void {
     this.node(place).isUp = false;
   }
 
-  restart(place: number, { forgets = false } = {}): void {
+  restart(place: number, { forgets = false, isWiped = false } = {}): void {
     const node = this.node(place);
+    if (isWiped)
+      Object.assign(node, {
+        volume: new MemoryVolume(),
+        store: new SqliteLedger(":memory:", this.genesis.clusterId, sha256),
+      });
     if (!forgets) node.volume.crashPower(() => 0);
     const volume = forgets ? new MemoryVolume() : node.volume;
     Object.assign(node, this.open(place, volume, node.store), { volume, isUp: true });

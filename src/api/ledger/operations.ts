@@ -128,16 +128,16 @@ export const ledgerStatus = operation({
     suspicious_nodes: z.record(z.string(), z.int()),
     suspicions: z.record(z.string(), z.record(z.string(), z.int())),
     validators: z.array(z.string()).readonly(),
-    /** The number of reachable validators, including this node. */
+    /** The number of reachable validators that sign, including this node. */
     reachable: z.int(),
-    /** The number of crashed validators tolerated if none is Byzantine. */
+    /** How many of the validators that still sign may crash. */
     tolerated_silent: Count,
     /** A view change is in progress. */
     changing_view: z.boolean(),
     batch: Count,
     /** The batch of the last stable checkpoint. */
     checkpoint: Count,
-    /** False if the node has lost ledger records, in which case its key must be replaced (rule P5). */
+    /** False if the node has lost ledger records, or a restore has closed the ledger (rule P5). `notices` says why. */
     signs: z.boolean(),
     cluster_id: z.string(),
     notices: z.array(z.string()).readonly(),

@@ -32,7 +32,7 @@ export class Archive {
   private readonly fresh = new Map<number, FreshBatch>();
   private readonly provers = new Map<number, ProvenBatch>();
   /** The newest known certificate. */
-  private newest: ExecutedCertificate | undefined;
+  newest: ExecutedCertificate | undefined;
 
   constructor(
     private readonly sha256: Sha256,

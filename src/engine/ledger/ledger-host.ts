@@ -1,5 +1,5 @@
 import { assert } from "../../kernel/assert.ts";
-import { LEDGER_LEVEL } from "../../kernel/feature-level.ts";
+import { RESTORE_LEVEL } from "../../kernel/feature-level.ts";
 import { limits } from "../../kernel/limits.ts";
 import { Prng } from "../../kernel/prng.ts";
 import { type BatchExecution, Ledger } from "../../ledger/ledger.ts";
@@ -11,9 +11,9 @@ import { type Effects, NO_EFFECTS, type Outgoing } from "../../pbft/outbox.ts";
 import type { LedgerRecord } from "../../pbft/records.ts";
 import { Replica } from "../../pbft/replica.ts";
 import { RequiredSignatures } from "../../pbft/required-signatures.ts";
-import type { Message, PbftRequest, ReplicaId as Validator } from "../../pbft/types.ts";
+import type { ExecutedCertificate, Message, PbftRequest, ReplicaId as Validator } from "../../pbft/types.ts";
 import { Validators } from "../../pbft/validators.ts";
-import type { GroupId, NodeFacts, ReplicaId } from "../../raft/types.ts";
+import type { GroupId, ReplicaId } from "../../raft/types.ts";
 import { isNoRoom } from "../../wal/errors.ts";
 import type { LogRecord } from "../../wal/records.ts";
 import type { CacheServices } from "../cache/cache-host.ts";
@@ -25,6 +25,7 @@ import type { LedgerSettings } from "./ledger-settings.ts";
 import type { LedgerStore } from "./ledger-store.ts";
 import { bytesOf, RecordLog } from "./record-log.ts";
 import { type SignatureChecks, SignatureVerifier } from "./signature-verifier.ts";
+import { type PeerPorts, ValidatorPeers } from "./validator-peers.ts";
 
 /** The group id of the ledger's records in the write-ahead log. It is above every shard's id. */
 export const LEDGER_GROUP: GroupId = 1_000;
@@ -46,16 +47,19 @@ const MIN_STATE_BATCHES = 4 * limits.maxBatchesAhead;
 /** The retry interval for a store whose disk is full. */
 const ROOM_RETRY_MS = 500;
 
-export interface LedgerPorts {
-  readonly engine: Pick<GroupServices, "log" | "disk" | "features" | "send" | "isConnected"> &
-    Pick<CacheServices, "wakeComponents">;
+export interface LedgerPorts extends PeerPorts {
+  readonly engine: PeerPorts["engine"] & Pick<GroupServices, "log" | "disk"> & Pick<CacheServices, "wakeComponents">;
   readonly store: LedgerStore;
   readonly checks: SignatureChecks;
   readonly clock: Clock;
   /** Called with the error when the store runs out of space, and with undefined when it recovers. */
   readonly roomChanged?: (refusal: Error | undefined) => void;
-  /** The known nodes of the cluster. */
-  readonly nodes: () => ReadonlyMap<ReplicaId, NodeFacts | undefined>;
+  /** Whether a replica without records may sign. The host does nothing while this returns undefined (rule P5). */
+  readonly maySign: () => boolean | undefined;
+  /** Called before signed messages leave. */
+  readonly signing?: () => void;
+  /** Called once, when the replica is first found silent. */
+  readonly silenced?: () => void;
 }
 
 /** Receives the result of a request. */
@@ -79,8 +83,14 @@ interface Unwritten {
 export class LedgerHost implements LoopComponent {
   readonly archive: Archive;
   readonly replica: Replica;
-  /** This node's key signed messages that are missing from the log, and must be replaced (rule P5). */
+  /** This node's key signed messages that are missing from the log, so it never signs again (rule P5). */
   readonly hasForgotten: boolean;
+  readonly peers: ValidatorPeers;
+  /** Whether the replica has records, or {@link LedgerPorts.maySign} has decided. */
+  private isAdmitted: boolean;
+  private wasSilent = false;
+  /** The newest certificate, until it is in the log. */
+  private unrecorded: { readonly certificate: ExecutedCertificate; readonly sinceMs: number } | undefined;
   /** Intercepts this replica's messages to simulate a Byzantine fault. Undefined for an honest replica. */
   private adversary: Adversary | undefined;
   private readonly ledger: Ledger;
@@ -119,9 +129,12 @@ export class LedgerHost implements LoopComponent {
     this.replica = replica;
     this.ledger = ledger;
     this.hasForgotten = hasForgotten;
+    this.isAdmitted = records.length > 0 || hasForgotten;
+    this.peers = new ValidatorPeers(settings, replica, ports);
     this.savedAt = { batches: ledger.executed, entries: ledger.sequence };
-    const { checkpoint } = replica;
-    if (checkpoint !== undefined && checkpoint.batch <= ledger.executed) this.archive.certified(checkpoint);
+    for (const known of [replica.checkpoint, records.findLast((record) => record.type === "certified")?.certificate]) {
+      if (known !== undefined && known.batch <= ledger.executed) this.archive.certified(known);
+    }
     const judge = {
       spares: (from: Validator, message: Message) => replica.skipsVerification(from, message),
       judged: (from: Validator, message: Message, hold: boolean) => this.judged(from, message, hold),
@@ -148,10 +161,14 @@ export class LedgerHost implements LoopComponent {
     return this.pending.size;
   }
 
-  /** The number of reachable validators, including this one. */
+  /** Whether this node takes part in quorums. */
+  get signs(): boolean {
+    return this.isAdmitted && !this.replica.isSilent;
+  }
+
+  /** The number of reachable validators that sign, including this one. */
   get reachable(): number {
-    const { validators, self } = this.settings;
-    return validators.filter((_, validator) => validator === self || this.peerOf(validator) !== undefined).length;
+    return Number(this.signs) + this.peers.signing;
   }
 
   /** The out-of-space error that has paused this replica, if any. */
@@ -172,9 +189,9 @@ export class LedgerHost implements LoopComponent {
   }
 
   receive(peer: ReplicaId, bytes: Uint8Array): void {
-    const from = this.validatorOf(peer);
+    const from = this.peers.validatorOf(peer);
     // Drop messages from a replica that is proven faulty before paying for signature checks (rule P3).
-    if (from === undefined || this.replica.evidence.has(from)) return;
+    if (from === undefined || !this.isAdmitted || this.replica.evidence.has(from)) return;
     for (const message of messagesIn(bytes, this.settings.sha256)) {
       if (message === undefined) this.replica.suspect(from, "badMessage");
       else this.verifier.receive(from, message, this.signatures.of(message));
@@ -182,6 +199,7 @@ export class LedgerHost implements LoopComponent {
   }
 
   takePart(flush: JoinedFlush, nowMs: number): void {
+    if (!this.isAdmitted && !this.admit()) return;
     if (nowMs - this.tickedAtMs >= TICK_MS) this.tick(nowMs);
     this.verifier.work();
     if (this.isFlushing || !this.sendWritten(nowMs)) return;
@@ -204,6 +222,13 @@ export class LedgerHost implements LoopComponent {
     });
   }
 
+  private admit(): boolean {
+    const maySign = this.ports.maySign();
+    if (maySign === false) this.replica.silence();
+    this.isAdmitted = maySign !== undefined;
+    return this.isAdmitted;
+  }
+
   /**
    * Notes in the store that this key has signed, then sends the durable messages. @returns false while the store is
    * full
@@ -212,6 +237,7 @@ export class LedgerHost implements LoopComponent {
     const { unsent } = this;
     if (unsent === undefined) return true;
     if (!this.tryStore(nowMs, () => this.ports.store.speaks())) return false;
+    if (this.signs) this.ports.signing?.();
     this.unsent = undefined;
     this.finish(unsent);
     return true;
@@ -246,6 +272,9 @@ export class LedgerHost implements LoopComponent {
   private tick(nowMs: number): void {
     this.tickedAtMs = nowMs;
     this.replica.tick(nowMs, this.ports.clock.wallMs());
+    this.peers.announce(nowMs);
+    if (this.replica.isSilent && !this.wasSilent) this.ports.silenced?.();
+    this.wasSilent = this.replica.isSilent;
     for (const { to, message } of this.adversary?.act?.(nowMs) ?? []) this.transmit(to, [message]);
   }
 
@@ -254,11 +283,29 @@ export class LedgerHost implements LoopComponent {
     const { replica, pending, archive } = this;
     pending.submit((requests) => (replica.pendingBundles < MAX_PENDING_BUNDLES ? replica.submit(requests) : undefined));
     const effects = replica.takeEffects();
-    if (effects === NO_EFFECTS) return undefined;
     for (const record of effects.records) if (record.type === "decided") archive.decided(record.certificate);
     for (const certificate of effects.certified) archive.certified(certificate);
-    const records = effects.records.length === 0 ? [] : this.records.append(effects.records);
-    return { effects, records, sinceMs: nowMs, isSettled: false };
+    const certified = this.certificateToRecord(effects, nowMs);
+    if (effects === NO_EFFECTS && certified === undefined) return undefined;
+    const kept = certified === undefined ? effects.records : [...effects.records, certified];
+    return { effects, records: kept.length === 0 ? [] : this.records.append(kept), sinceMs: nowMs, isSettled: false };
+  }
+
+  /**
+   * A closed ledger cannot certify its last batches again, so the log keeps the newest certificate. It is written once
+   * per tick and with each renewal, and never makes an answer wait for a flush.
+   */
+  private certificateToRecord(effects: Effects, nowMs: number): LedgerRecord | undefined {
+    const isRenewal = effects.records[0]?.type === "renewal";
+    const certificate = isRenewal ? this.archive.newest : effects.certified.at(-1);
+    if (certificate !== undefined) this.unrecorded = { certificate, sinceMs: this.unrecorded?.sinceMs ?? nowMs };
+    const { unrecorded } = this;
+    if (unrecorded === undefined) return undefined;
+    const mayWrite = effects === NO_EFFECTS || effects.records.length > 0;
+    const isDue = isRenewal || (mayWrite && nowMs - unrecorded.sinceMs >= TICK_MS);
+    if (!isDue || (this.ports.engine.features.policy?.controlLevel() ?? 0) < RESTORE_LEVEL) return undefined;
+    this.unrecorded = undefined;
+    return { type: "certified", certificate: unrecorded.certificate };
   }
 
   /** Records wait for disk space like Raft entries, and the replica's messages wait with them (rule D9). */
@@ -299,24 +346,8 @@ export class LedgerHost implements LoopComponent {
   }
 
   private transmitFrame(to: Validator, payload: Uint8Array): void {
-    const peer = this.peerOf(to);
+    const peer = this.peers.connected(to);
     if (peer !== undefined) this.ports.engine.send(peer, { type: "ledger", payload });
-  }
-
-  /** Returns undefined if the validator is disconnected or has not announced `LEDGER_LEVEL`. */
-  private peerOf(validator: Validator): ReplicaId | undefined {
-    const { engine, nodes } = this.ports;
-    for (const [peer, node] of nodes()) {
-      if (node?.nodeId !== this.settings.validators[validator]) continue;
-      if (engine.isConnected(peer) && engine.features.knows(peer, LEDGER_LEVEL)) return peer;
-    }
-    return undefined;
-  }
-
-  private validatorOf(peer: ReplicaId): Validator | undefined {
-    const nodeId = this.ports.nodes().get(peer)?.nodeId;
-    const validator = nodeId === undefined ? -1 : this.settings.validators.indexOf(nodeId);
-    return validator < 0 ? undefined : validator;
   }
 
   private saveState(): void {

@@ -29,16 +29,18 @@ export function openAudit(configuration: NodeConfiguration, { access, ledger, lo
   const options = { folder: join(dataDirectory, AUDIT_FOLDER), nodeId, signer: signerOf(configuration, log) };
   const audit = new AuditLog(options, log, () => systemClock.wallMs());
   const anchors = ledger && identity && new Anchors(ledger, identity, log);
+  // An anchor is signed with the validator's key (rule P5).
+  const isAnchoring = (): boolean => ledger?.host.replica.isSilent === false;
   access.observer = audit;
   const timer = setInterval(() => {
     audit.tick();
-    void anchors?.follow(audit.head);
+    if (isAnchoring()) void anchors?.follow(audit.head);
   }, TICK_MS);
   opened(() => {
     clearInterval(timer);
     audit.close();
   });
-  const unanchored = (): number => (anchors === undefined ? 0 : audit.head.seq - anchors.seq);
+  const unanchored = (): number => (anchors === undefined || !isAnchoring() ? 0 : audit.head.seq - anchors.seq);
   return [
     ["mufakat_audit_sequence", "gauge", "Number of the last durable line of the audit log.", () => audit.head.seq],
     [
@@ -59,6 +61,11 @@ export function openAudit(configuration: NodeConfiguration, { access, ledger, lo
       "Audit events dropped while the log could not be written.",
       () => audit.lostTotal,
     ],
-    ["mufakat_audit_unanchored", "gauge", "Audit lines that wait for the ledger. 0 without a ledger.", unanchored],
+    [
+      "mufakat_audit_unanchored",
+      "gauge",
+      "Audit lines that wait for the ledger. 0 on a node that does not sign.",
+      unanchored,
+    ],
   ];
 }

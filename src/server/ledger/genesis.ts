@@ -2,6 +2,7 @@ import { createHash } from "node:crypto";
 import { closeSync, existsSync, fsyncSync, openSync, statSync, writeSync } from "node:fs";
 import { join } from "node:path";
 import { z } from "zod";
+import { systemClock } from "../../io/clocks.ts";
 import { makeDirectory } from "../../io/data-directory.ts";
 import { errorCode, replaceableFile, syncDirectory } from "../../io/durable-file.ts";
 import { type Ed25519KeyPair, newEd25519KeyPair, publicKeyOf } from "../../io/ed25519.ts";
@@ -12,6 +13,7 @@ import type { Genesis } from "../../ledger/verify.ts";
 import { TextError } from "../../text/decode.ts";
 import { readJson } from "../../text/json.ts";
 import { readFileWithin, STANDARD_STREAM } from "../../text/read-file.ts";
+import { noteCreation } from "./key-use.ts";
 
 /** Format version of the genesis and secrets files. */
 const FORMAT = 1;
@@ -44,6 +46,8 @@ export interface LedgerGenesis extends Genesis {
 export interface LedgerIdentity {
   readonly genesis: LedgerGenesis;
   readonly keys: Ed25519KeyPair;
+  readonly genesisPath: string;
+  readonly secretsPath: string;
   /** The path of the secrets file if it is world-readable. */
   readonly exposedSecrets: string | undefined;
 }
@@ -77,6 +81,7 @@ export function writeGenesis(directory: string, cluster: string, nodes: Readonly
       const secret = { format: FORMAT, node, cluster_id: clusterId, secret_key: keys.seed.toHex() };
       writeDurably(replaceableFile(join(directory, secretsFile(node))), secret, { flag: "w", mode: 0o600 });
     }
+    noteCreation(join(directory, GENESIS_FILE), clusterId, systemClock.wallMs());
     const { validators: listed, operator_key: operatorKey } = content;
     const genesis = { format: FORMAT, cluster, cluster_id: clusterId, validators: listed, operator_key: operatorKey };
     writeDurably(join(directory, GENESIS_FILE), genesis, { flag: "wx", mode: 0o644 });
@@ -157,7 +162,8 @@ export function readLedgerIdentity(genesisPath: string, secretsPath: string, nod
     );
   }
   const isExposed = secretsPath !== STANDARD_STREAM && (statSync(secretsPath).mode & 0o004) !== 0;
-  return { genesis, keys: { publicKey, seed }, exposedSecrets: isExposed ? secretsPath : undefined };
+  const exposedSecrets = isExposed ? secretsPath : undefined;
+  return { genesis, keys: { publicKey, seed }, genesisPath, secretsPath, exposedSecrets };
 }
 
 function readKeyFile<Schema extends z.ZodType>(path: string, schema: Schema, what: string): z.output<Schema> {

@@ -17,17 +17,13 @@ export const ledgerFigures: readonly LedgerFigure[] = [
   [
     "mufakat_ledger_validators_reached",
     "gauge",
-    "Validators reachable from this node, including itself.",
+    "Validators that sign and are reachable from this node, including itself.",
     (s) => s.host.reachable,
   ],
   ["mufakat_ledger_validators_needed", "gauge", "Validators needed for a quorum.", (s) => s.validators.quorum],
   ["mufakat_ledger_liars", "gauge", "Validators proven to have equivocated.", (s) => s.host.replica.evidence.size],
-  [
-    "mufakat_ledger_signs",
-    "gauge",
-    "0 when this node's key must be replaced.",
-    (s) => Number(!s.host.replica.isSilent),
-  ],
+  ["mufakat_ledger_signs", "gauge", "0 once this node has stopped signing.", (s) => Number(!s.host.replica.isSilent)],
+  ["mufakat_ledger_closed", "gauge", "1 if a restore or recovery has closed the ledger.", (s) => Number(s.isClosed)],
 ];
 
 /** Suspicion counts by validator and reason. */

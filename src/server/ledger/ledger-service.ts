@@ -7,6 +7,7 @@ import type { EntryProof } from "../../ledger/proof.ts";
 import { requestBytes } from "../../pbft/statement.ts";
 import type { Client, PbftRequest } from "../../pbft/types.ts";
 import { Validators } from "../../pbft/validators.ts";
+import type { Silence } from "./silence.ts";
 import { LedgerTexts } from "./texts.ts";
 
 /** A client's request to append an entry. */
@@ -20,7 +21,7 @@ export interface WantedEntry {
 /** Simulated Byzantine behaviours by name. */
 export type Adversaries = Readonly<Record<string, MakeAdversary>>;
 
-/** How long a request waits for a quorum to become reachable. */
+/** How long a request waits for a node that has just started to reach a quorum. */
 const QUORUM_WAIT_MS = 5_000;
 const QUORUM_POLL_MS = 50;
 /** Request timeout, long enough for several view changes. */
@@ -39,6 +40,7 @@ export class LedgerService {
     private readonly checks: SignatureChecks,
     /** Undefined unless the node runs with `--chaos`. */
     readonly adversaries: Adversaries | undefined,
+    private readonly silence: Pick<Silence, "isClosed" | "reason">,
   ) {
     this.texts = new LedgerTexts(host.settings.validators);
     this.validators = new Validators(host.settings.validators.length);
@@ -47,6 +49,16 @@ export class LedgerService {
   /** Number of requests in flight. */
   get pendingCount(): number {
     return this.pending;
+  }
+
+  /** Whether a restore or recovery has ended this ledger. */
+  get isClosed(): boolean {
+    return this.host.replica.isSilent && this.silence.isClosed;
+  }
+
+  /** Why this node has stopped signing, if it has. */
+  get whySilent(): string | undefined {
+    return this.host.replica.isSilent ? this.silence.reason : undefined;
   }
 
   /**
@@ -62,8 +74,7 @@ export class LedgerService {
     try {
       await this.checkSignature(wanted);
       this.refuseWithoutRoom();
-      await this.quorum();
-      if (this.host.replica.isSilent) throw new ApiError("cannot_sign");
+      this.refuseWithoutQuorum();
       const { client = { type: "vouched", name: "" }, timestamp = this.host.nextTimestamp(), operation } = wanted;
       return this.proofOf(await this.ask({ client, timestamp, operation }), operation);
     } finally {
@@ -88,18 +99,23 @@ export class LedgerService {
     throw new ApiError("disk_full", { message, details: { nodes: [node] } });
   }
 
-  /** Waits for a quorum before submitting, so that `no_quorum` guarantees that the request had no effect (rule Q2). */
-  private async quorum(): Promise<void> {
-    const { quorum: needed } = this.validators;
+  /** Resolves once a node that has just started knows whether a quorum signs, or after a few seconds. */
+  async started(): Promise<void> {
     const untilMs = performance.now() + QUORUM_WAIT_MS;
-    while (this.host.reachable < needed) {
-      if (performance.now() >= untilMs) {
-        const { reachable } = this.host;
-        const message = `The ledger needs ${needed} validators but can reach only ${reachable}. The request had no effect.`;
-        throw new ApiError("no_quorum", { message, details: { needed, reachable } });
-      }
+    const { peers } = this.host;
+    while (!this.isClosed && !peers.hasSeenQuorum && peers.silent.length === 0 && performance.now() < untilMs) {
       await Bun.sleep(QUORUM_POLL_MS);
     }
+  }
+
+  /** Runs before submitting, so that both errors guarantee that the request had no effect (rule Q2). */
+  private refuseWithoutQuorum(): void {
+    const { whySilent, host } = this;
+    if (whySilent !== undefined) throw new ApiError("cannot_sign", { message: whySilent });
+    const [needed, reachable] = [this.validators.quorum, host.reachable];
+    if (reachable >= needed && host.signs) return;
+    const message = `The ledger needs ${needed} validators that sign but can reach only ${reachable}. The request had no effect.`;
+    throw new ApiError("no_quorum", { message, details: { needed, reachable } });
   }
 
   private async ask(request: PbftRequest): Promise<Answer> {

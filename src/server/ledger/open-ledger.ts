@@ -4,17 +4,21 @@ import { join } from "node:path";
 import type { Engine } from "../../engine/engine.ts";
 import { LedgerHost, type LedgerPorts } from "../../engine/ledger/ledger-host.ts";
 import { ledgerTiming } from "../../engine/ledger/ledger-settings.ts";
+import { LEDGER_FILE } from "../../io/data-directory.ts";
+import type { DirectoryIdentity } from "../../io/directory-identity.ts";
 import { Ed25519Checks, ed25519Signer } from "../../io/ed25519.ts";
 import { OtherLedgerError, ownerOfLedger, SqliteLedger } from "../../io/sqlite-ledger.ts";
 import type { Sha256 } from "../../kernel/digest.ts";
 import { limits } from "../../kernel/limits.ts";
 import { StartError } from "../../kernel/start-error.ts";
 import { appendProgram } from "../../ledger/appending.ts";
+import type { LockMachine } from "../../locks/lock-machine.ts";
+import { clusterId as idOfCluster, firstConfiguration } from "../membership.ts";
 import type { Logger } from "../running-node.ts";
 import type { LedgerIdentity } from "./genesis.ts";
+import { markUsed, USED } from "./key-use.ts";
 import { type Adversaries, LedgerService } from "./ledger-service.ts";
-
-const LEDGER_FILE = "ledger.db";
+import { Silence } from "./silence.ts";
 
 export const sha256: Sha256 = (bytes) => hash("sha256", bytes, "buffer");
 
@@ -24,10 +28,13 @@ export const sha256: Sha256 = (bytes) => hash("sha256", bytes, "buffer");
  * @throws {StartError} if the stored ledger belongs to another genesis file
  */
 export function openLedger(
-  directory: string,
+  { path: directory, identity: owner }: { readonly path: string; readonly identity: DirectoryIdentity },
   { identity, chaos }: { readonly identity: LedgerIdentity; readonly chaos: Adversaries | undefined },
   parts: Pick<LedgerPorts, "nodes" | "clock"> & {
     readonly engine: Engine;
+    readonly control: LockMachine;
+    /** The node joined its cluster during this start. */
+    readonly hasJoined: boolean;
     readonly log: Logger;
     readonly opened: (close: () => void) => void;
   },
@@ -45,13 +52,38 @@ export function openLedger(
     if (refusal === undefined) log.info({}, "the ledger resumed: disk space is available again");
     else log.warn({ error: refusal.message }, `the ledger is paused: the disk of ${directory} is full`);
   };
-  const host = new LedgerHost(settings, { ...parts, store, checks, roomChanged });
-  if (host.hasForgotten) {
-    const lost = "this node's ledger votes are missing from its log: it signs nothing until its key is replaced";
-    log.error({ ledger: genesis.clusterId }, lost);
-  }
+  const silence = new Silence(identity, parts.control, parts.hasJoined && isFoundedBy(genesis.nodes, owner));
+  const signing = marker(identity, log);
+  const silenced = (): void => log.error({ ledger: genesis.clusterId }, silence.reason);
+  const { maySign } = silence;
+  const host = new LedgerHost(settings, { ...parts, store, checks, roomChanged, maySign, signing, silenced });
+  if (host.signs) signing();
   engine.ledger = host;
-  return new LedgerService(host, checks, chaos);
+  return new LedgerService(host, checks, chaos, silence);
+}
+
+/** A cluster's id is a hash of its founders' names. */
+function isFoundedBy(
+  nodes: readonly string[],
+  { clusterId, clusterName, shards, shardReplicas }: DirectoryIdentity,
+): boolean {
+  const founders = firstConfiguration(new Map(nodes.map((node) => [node, { host: "", port: 0 }])));
+  return idOfCluster(clusterName, founders, shards, shardReplicas) === clusterId;
+}
+
+/** Returns a function that marks the key as used the first time it is called. */
+function marker(identity: LedgerIdentity, log: Logger): () => void {
+  let isDone = false;
+  return () => {
+    if (isDone) return;
+    isDone = true;
+    const error = markUsed(identity);
+    if (error === undefined) return;
+    log.info(
+      { error },
+      `cannot write ${identity.secretsPath}${USED}: never start a new cluster with these ledger keys`,
+    );
+  };
 }
 
 /** Returns a warning if the data directory has a ledger but the node was started without keys. */

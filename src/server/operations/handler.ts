@@ -46,6 +46,8 @@ export interface HandlerTools {
   readonly queueConflict?: (() => string | undefined) | undefined;
   /** Undefined if the ledger is disabled. */
   readonly ledger?: LedgerService | undefined;
+  /** Whether each peer signs, by replica id, if it is a validator. */
+  readonly validators?: ReadonlyMap<number, boolean>;
   /** Undefined if the node does not check tokens. */
   readonly tokens?: TokenStore | undefined;
   /** Undefined without a running node. */

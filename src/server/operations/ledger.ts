@@ -15,8 +15,9 @@ import { messageOf } from "../../client/errors.ts";
 import { limits } from "../../kernel/limits.ts";
 import type { EntryProof } from "../../ledger/proof.ts";
 import type { Client } from "../../pbft/types.ts";
-import type { ControlGroup } from "../control-group.ts";
+import type { ControlGroup, MemberStatus } from "../control-group.ts";
 import { type DialMember, dialPlainly, httpRequest } from "../http-request.ts";
+import { SubmitForwarder } from "../ledger/forward-submit.ts";
 import type { LedgerService } from "../ledger/ledger-service.ts";
 import { statusOf } from "../ledger/status.ts";
 import { clientText } from "../ledger/texts.ts";
@@ -32,13 +33,19 @@ type Misbehaved = OperationOutput<typeof simulateByzantine>;
 /** A reply gets no more batches once its requests reach this size. */
 const MAX_LISTED_BYTES = 4 * 1024 * 1024;
 
-export function ledgerOperations(register: Register, { group, ledger, dial = dialPlainly }: HandlerTools): void {
+export function ledgerOperations(register: Register, tools: HandlerTools): void {
+  const { group, ledger, dial = dialPlainly } = tools;
+  const forwarder = new SubmitForwarder(dial);
   const served = (): LedgerService => {
     if (ledger === undefined) throw new ApiError("no_ledger");
     return ledger;
   };
 
-  register(submitEntry, async ({ operation, client, timestamp, public_key: key, signature }) => {
+  register(submitEntry, async (input, { requester }) => {
+    const { operation, client, timestamp, public_key: key, signature } = input;
+    await ledger?.started();
+    const other = otherValidator(tools);
+    if (other !== undefined) return forwarder.submit(other, input, requester?.token);
     const service = served();
     const bytes = operation.bytes.slice();
     if (!isObject(bytes)) throw new ApiError("bad_request", { message: "The body is not a JSON object." });
@@ -97,6 +104,20 @@ export function ledgerOperations(register: Register, { group, ledger, dial = dia
       behavior_type: wanted,
     };
   });
+}
+
+/**
+ * Picks a validator to take a submit in place of this node. A node without keys also picks one that does not sign, which
+ * then says why. Only validators that have announced themselves are picked, so a request cannot circle.
+ */
+function otherValidator({ group, ledger, validators }: HandlerTools): MemberStatus | undefined {
+  if (ledger !== undefined && (ledger.host.signs || ledger.isClosed)) return undefined;
+  const usable = group.status().members.filter(({ replica, connected, address }) => {
+    const isConvicted = ledger?.host.replica.evidence.has(ledger.host.peers.validatorOf(replica) ?? -1) === true;
+    return connected && address !== undefined && validators?.has(replica) === true && !isConvicted;
+  });
+  const signing = usable.filter(({ replica }) => validators?.get(replica) === true);
+  return signing[Math.floor(Math.random() * signing.length)] ?? (ledger === undefined ? usable[0] : undefined);
 }
 
 /** Forwards the request to the node that should misbehave, since only that node has its signing key. */

@@ -7,12 +7,14 @@ import { FileVolume } from "../../io/file-volume.ts";
 import type { NewDataDirectory } from "../../io/new-data-directory.ts";
 import { systemRandom } from "../../io/random.ts";
 import { SnapshotDirectory } from "../../io/snapshot-directory.ts";
+import { GENERATION_STEP } from "../../kernel/clock-numbers.ts";
 import { FEATURE_LEVEL } from "../../kernel/feature-level.ts";
 import { limits } from "../../kernel/limits.ts";
 import { snapshotBytes } from "../../kernel/snapshot-pages.ts";
 import { StartError } from "../../kernel/start-error.ts";
+import type { EarlierTokens } from "../../locks/generation.ts";
 import type { LockMachine } from "../../locks/lock-machine.ts";
-import { GENERATION_STEP } from "../../kernel/clock-numbers.ts";
+import { QueueMachine } from "../../queue/queue-machine.ts";
 import type { Configuration, GroupId, LogPoint, NodeAddress, ReplicaId, Snapshot } from "../../raft/types.ts";
 import type { SegmentedLog } from "../../wal/log.ts";
 import { openLog } from "../../wal/open-log.ts";
@@ -20,6 +22,7 @@ import type { LogRecord } from "../../wal/records.ts";
 import { SnapshotWriter } from "../../wal/snapshot-writer.ts";
 import { adminToken, generateToken } from "../access/secret.ts";
 import { CONTROL_GROUP } from "../group-kinds.ts";
+import { closedRecords, copyLedgerFiles, type KeptLedger, type LedgerExtent } from "./kept-ledger.ts";
 
 /** Reports the progress of a step. `total` may be an estimate. */
 export type Progress = (
@@ -51,6 +54,7 @@ export interface InheritedState extends InheritedGroup {
   readonly nodeId: string;
   /** See `DirectoryIdentity`. */
   readonly shardReplicas?: number | undefined;
+  readonly ledger?: KeptLedger | undefined;
 }
 
 /** A single-node cluster that is ready to start. */
@@ -61,11 +65,13 @@ export interface Founded {
   readonly generation: number;
   /** All tokens of the new cluster are above this value, and none of the old cluster's are. */
   readonly tokenFloor: number;
-  /** The error code if the token floor could not be recorded for the next restore from the same source. */
+  /** Why the token floor could not be recorded for the next restore from the same source. */
   readonly unnoted?: string | undefined;
   readonly counts: LockMachine["counts"];
   /** The only valid bearer token, if those of the old cluster were voided. */
   readonly adminToken?: string | undefined;
+  /** Undefined if the cluster has no entries of the old ledger. */
+  readonly ledger?: LedgerExtent | undefined;
 }
 
 /** The largest token that still leaves room for a new generation above it. */
@@ -78,22 +84,26 @@ interface States {
 }
 
 /**
- * Raises the token generation above every token that the old cluster issued, including those issued after this state.
+ * Moves tokens, message numbers and all other numbers above those that the old cluster issued, including those issued
+ * after this state, and records the restore.
  *
- * @param highest the largest token known to have been issued
  * @throws {StartError} if this release cannot continue from the state
  */
-export function raiseTokens({ machine, shards }: States, wallMs: number, highest: number): void {
+export function raiseTokens({ machine, shards }: States, wallMs: number, earlier: EarlierTokens): void {
   for (const { featureLevel } of [machine, ...shards.map((shard) => shard.machine)]) {
     if (featureLevel <= FEATURE_LEVEL) continue;
     throw new StartError(
       `The state has feature level ${featureLevel} and this release knows levels up to ${FEATURE_LEVEL}: use the newer release.`,
     );
   }
-  if (machine.raiseGeneration(wallMs, { highest }) === undefined) return;
-  throw new StartError(
-    "The cluster has used up its token generations and cannot be restored or recovered again: create a new cluster without this state.",
-  );
+  const queues = shards.map((shard) => shard.machine).filter((shard) => shard instanceof QueueMachine);
+  const highest = Math.max(earlier.highest ?? 0, ...queues.map(({ lastNumber }) => lastNumber));
+  if (machine.raiseGeneration(wallMs, { ...earlier, highest }) !== undefined) {
+    throw new StartError(
+      "The cluster has used up its token generations and cannot be restored or recovered again: create a new cluster without this state.",
+    );
+  }
+  for (const shard of queues) shard.skipNumbersTo(machine.lastToken);
 }
 
 /**
@@ -119,12 +129,13 @@ export async function foundCluster(
   inherited: InheritedState,
   progress: Progress,
 ): Promise<Founded> {
-  const { machine, point, nodeId, clusterName, shards } = inherited;
+  const { machine, point, nodeId, clusterName, shards, ledger } = inherited;
   const incarnation = systemRandom.identity();
   const { replica, configuration } = alone(inherited, incarnation);
   try {
     await writeStates(directory.snapshotDirectory, inherited, configuration, progress);
-    await writeLog(directory.logDirectory, [point, ...shards.map((shard) => shard.point)]);
+    await writeLog(directory.logDirectory, [point, ...shards.map((shard) => shard.point)], ledger);
+    if (ledger !== undefined) copyLedgerFiles(ledger, directory.path);
     const clusterId = randomBytes(16).toString("hex");
     const identity = {
       clusterId,
@@ -137,7 +148,7 @@ export async function foundCluster(
       shardReplicas: inherited.shardReplicas,
     };
     directory.seal(identity);
-    return foundedOf(directory.path, identity, point, machine);
+    return { ...foundedOf(directory.path, identity, point, machine), ledger };
   } catch (error) {
     throw refuseDirectory(directory.path, error);
   }
@@ -206,7 +217,7 @@ async function writeState(
 }
 
 /** Writes a log as if the snapshots had just been installed: terms but no entries. @param points indexed by group */
-async function writeLog(path: string, points: readonly LogPoint[]): Promise<void> {
+async function writeLog(path: string, points: readonly LogPoint[], ledger: KeptLedger | undefined): Promise<void> {
   const volume = new FileVolume(path);
   try {
     const opened = Promise.withResolvers<SegmentedLog>();
@@ -216,6 +227,7 @@ async function writeLog(path: string, points: readonly LogPoint[]): Promise<void
     });
     const log = await opened.promise;
     const records = points.flatMap((point, group) => beginning(group, point));
+    if (ledger !== undefined) records.push(...closedRecords(ledger, log));
     const { promise, resolve, reject } = Promise.withResolvers<void>();
     log.flush(records, (error) => (error === undefined ? resolve() : reject(error)));
     await promise;
@@ -245,13 +257,13 @@ export function notedToken(path: string): number {
   }
 }
 
-/** @returns the system error code if the note could not be written, for example on read-only media */
+/** @returns the cause if the note could not be written, for example on read-only media */
 export function noteToken(path: string, token: number): string | undefined {
   try {
     writeFileDurably(path, `${token}\n`);
     return undefined;
   } catch (error) {
-    const code = errorCode(error);
+    const code = error instanceof StartError ? "it is not a regular file" : errorCode(error);
     if (code === undefined) throw error;
     return code;
   }

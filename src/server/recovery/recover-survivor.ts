@@ -21,6 +21,7 @@ import {
   raiseTokens,
   voidAccessTokens,
 } from "./found-cluster.ts";
+import type { LedgerExtent } from "./kept-ledger.ts";
 import { readSurvivor, type SurvivingGroup, type Survivor } from "./survivor.ts";
 
 /** A read-only summary of a surviving node's data. */
@@ -36,6 +37,8 @@ export interface Survey {
   readonly counts: LockMachine["counts"];
   /** Groups 1, 2, … */
   readonly shards: readonly ShardSurvey[];
+  /** Undefined if the node was no validator. */
+  readonly ledger: LedgerExtent | undefined;
 }
 
 /** A summary of one shard. The best survivor for the control group need not be the best for a shard. */
@@ -77,9 +80,9 @@ const KEPT = ".before-recovery";
  */
 export function surveySurvivor(path: string, progress: Progress, machineFor?: MachineFor): Survey {
   return locked(path, () => {
-    const { identity, last, machine, missing, shards } = readSurvivor(path, progress, machineFor);
+    const { identity, last, machine, missing, shards, ledger } = readSurvivor(path, progress, machineFor);
     const { nodeId, clusterName, clusterId, replica = 0 } = identity;
-    const facts = { path, nodeId, clusterName, clusterId, last, missing, counts: machine.counts };
+    const facts = { path, nodeId, clusterName, clusterId, last, missing, counts: machine.counts, ledger };
     return { ...facts, shards: shards.map((shard, i) => shardSurvey(CONTROL_GROUP + 1 + i, shard, replica)) };
   });
 }
@@ -113,7 +116,10 @@ async function recoverLocked(
   try {
     const survivor = readSurvivor(path, progress, machineFor);
     const note = join(path, NOTE);
-    raiseTokens(survivor, wallMs, Math.max(tokensAbove, notedToken(note)));
+    raiseTokens(survivor, wallMs, {
+      highest: Math.max(tokensAbove, notedToken(note)),
+      takenAtMs: survivor.ledger?.changedAtMs,
+    });
     const adminToken = keepAccessTokens ? undefined : voidAccessTokens(survivor.machine, wallMs);
     const directory = new NewDataDirectory(path + ASIDE);
     try {
@@ -132,9 +138,17 @@ async function recoverLocked(
   }
 }
 
-function inheritedFrom({ machine, last, configuration, identity, stateBytes, shards }: Survivor): InheritedState {
+function inheritedFrom({
+  machine,
+  last,
+  configuration,
+  identity,
+  stateBytes,
+  shards,
+  ledger,
+}: Survivor): InheritedState {
   const { nodeId, clusterName, shardReplicas } = identity;
-  const inherited = { machine, point: last, configuration, nodeId, clusterName, shardReplicas, stateBytes };
+  const inherited = { machine, point: last, configuration, nodeId, clusterName, shardReplicas, stateBytes, ledger };
   return { ...inherited, shards: shards.map((shard) => ({ ...shard, point: shard.last })) };
 }
 
@@ -165,8 +179,8 @@ function resume(path: string): boolean {
 
 /** Describes a recovered directory that no node has run in yet. */
 function foundedBefore(path: string, progress: Progress, machineFor: MachineFor | undefined): Founded {
-  const { identity, machine, last } = readSurvivor(path, progress, machineFor);
-  return foundedOf(path, identity, last, machine);
+  const { identity, machine, last, ledger } = readSurvivor(path, progress, machineFor);
+  return { ...foundedOf(path, identity, last, machine), ledger };
 }
 
 function locked<Value>(path: string, work: () => Value): Value {

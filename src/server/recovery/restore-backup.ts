@@ -6,6 +6,7 @@ import { BackupError } from "../../kernel/backup-error.ts";
 import { DecodeError } from "../../kernel/bytes.ts";
 import { LockMachine } from "../../locks/lock-machine.ts";
 import type { GroupId, Snapshot } from "../../raft/types.ts";
+import { isStoredFile } from "../../text/read-file.ts";
 import type { BackupHead } from "../../wal/backup-format.ts";
 import { BackupReader } from "../../wal/backup-reader.ts";
 import { CONTROL_GROUP, kindOf, type MachineFor, machineOf } from "../group-kinds.ts";
@@ -24,6 +25,8 @@ import {
 
 export interface RestoreOptions {
   readonly file: string;
+  /** The bytes of the backup, if `file` is standard input. */
+  readonly input?: AsyncIterable<Uint8Array> | undefined;
   /** An absolute path. The directory must be empty or not exist. */
   readonly dataDirectory: string;
   readonly nodeId: string;
@@ -64,12 +67,15 @@ export interface ReadBackup {
  * @throws {StartError} if the directory is not empty or a write fails
  */
 export async function restoreBackup(options: RestoreOptions, progress: Progress): Promise<Restored> {
-  const { file, dataDirectory, nodeId, clusterName, machineFor } = options;
+  const { file, input, dataDirectory, nodeId, clusterName, machineFor } = options;
   const { wallMs = systemClock.wallMs(), tokensAbove = 0 } = options;
   requireFree(dataDirectory);
-  const backup = readBackup(file, progress, machineFor);
-  const note = file + NOTE;
-  raiseTokens(backup, wallMs, Math.max(tokensAbove, notedToken(note)));
+  const backup = input === undefined ? readBackup(file, progress, machineFor) : await readStream(input, machineFor);
+  const note = isStoredFile(file) ? file + NOTE : undefined;
+  raiseTokens(backup, wallMs, {
+    highest: Math.max(tokensAbove, note === undefined ? 0 : notedToken(note)),
+    takenAtMs: backup.head.wallMs,
+  });
   const adminToken = options.keepAccessTokens === true ? undefined : voidAccessTokens(backup.machine, wallMs);
   const directory = new NewDataDirectory(dataDirectory);
   try {
@@ -81,7 +87,7 @@ export async function restoreBackup(options: RestoreOptions, progress: Progress)
     };
     const founded = await foundCluster(directory, inherited, progress);
     // Record the floor before a node can start and issue tokens.
-    const unnoted = noteToken(note, founded.tokenFloor);
+    const unnoted = note === undefined ? "it came through a pipe" : noteToken(note, founded.tokenFloor);
     directory.finish();
     return { ...founded, unnoted, adminToken, backup: head };
   } finally {
@@ -101,6 +107,14 @@ export function readBackup(file: string, progress: Progress, machineFor?: Machin
     reader.take(bytes);
     progress("reading", done, total);
   });
+  reader.finish();
+  return contents.read();
+}
+
+async function readStream(input: AsyncIterable<Uint8Array>, machineFor?: MachineFor): Promise<ReadBackup> {
+  const contents = new BackupContents(machineFor);
+  const reader = new BackupReader(contents);
+  for await (const bytes of input) reader.take(bytes);
   reader.finish();
   return contents.read();
 }

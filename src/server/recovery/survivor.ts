@@ -26,6 +26,7 @@ import { scanSnapshots } from "../../wal/snapshot-scan.ts";
 import { type FoundStore, scanStore } from "../../wal/snapshot-store.ts";
 import { CONTROL_GROUP, groupsOf, kindOf, type MachineFor, machineOf, openCheckpoints } from "../group-kinds.ts";
 import type { Progress } from "./found-cluster.ts";
+import { type KeptLedger, readKeptLedger } from "./kept-ledger.ts";
 
 const READ_BYTES = 256 * 1024;
 
@@ -48,6 +49,7 @@ export interface Survivor extends SurvivingGroup {
   readonly machine: LockMachine;
   /** Groups 1, 2, … A shard that this node never replicated is empty. */
   readonly shards: readonly SurvivingGroup[];
+  readonly ledger: KeptLedger | undefined;
 }
 
 /** A node's files, opened read-only. */
@@ -92,7 +94,7 @@ export function readSurvivor(path: string, progress: Progress, machineFor: Machi
           throw new StartError(`This release does not support group ${group}: recover with the newer release.`);
         return readGroup(files, group, empty, firstShard);
       });
-    return { ...control, shards };
+    return { ...control, shards, ledger: readKeptLedger(path, log) };
   } catch (error) {
     throw refusal(error);
   } finally {

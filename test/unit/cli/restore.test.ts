@@ -1,5 +1,5 @@
 import { afterEach, describe, expect, test } from "bun:test";
-import { mkdtempSync, readdirSync, rmSync, writeFileSync } from "node:fs";
+import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { progressBar } from "../../../src/cli/output.ts";
@@ -59,6 +59,17 @@ describe("mufakat restore", () => {
     expect(JSON.parse(stdout)).toMatchObject({
       ...{ cluster: "shop", node_id: "node1", data, holds: 1, version: "0.1.0" },
     });
+  });
+
+  test("reads - from standard input, keeps no note for it, and says that the ledger is closed", async () => {
+    const bytes = readFileSync(writeBackup());
+    const restore = (part: Uint8Array<ArrayBuffer>) =>
+      cli(["restore", "-", "--data", data], { input: () => new Blob([part]).stream() });
+    const cut = await restore(bytes.subarray(0, -1));
+    expect([cut.code, cut.stderr]).toEqual([65, expect.stringMatching(/^mufakat: standard input /)]);
+    const { code, stdout } = await restore(bytes);
+    expect([code, existsSync("-.tokens")]).toEqual([0, false]);
+    expect(stdout).toMatch(/restored {2}1 lock[^]*through a pipe[^]*\nledger {4}closed/);
   });
 
   test("exits 65 for an invalid backup and 78 for a non-empty directory", async () => {

@@ -1,11 +1,13 @@
 import { describe, expect, test } from "bun:test";
-import type { LedgerTicket } from "../../../src/engine/ledger/ledger-host.ts";
+import { LEDGER_GROUP, type LedgerTicket } from "../../../src/engine/ledger/ledger-host.ts";
+import { RecordLog } from "../../../src/engine/ledger/record-log.ts";
 import { appendProgram } from "../../../src/ledger/appending.ts";
 import { Ledger } from "../../../src/ledger/ledger.ts";
 import { LogVerifier } from "../../../src/ledger/log-verifier.ts";
 import { Verifier } from "../../../src/ledger/verify.ts";
 import { Ed25519Checker } from "../../../src/io/ed25519.ts";
 import { sha256 } from "../../../src/server/ledger/open-ledger.ts";
+import { statusOf } from "../../../src/server/ledger/status.ts";
 import { NO_ROOM } from "../../../src/sim/memory-volume.ts";
 import { LedgerHosts } from "../../support/ledger-hosts.ts";
 import { requestOf } from "../../support/pbft-cluster.ts";
@@ -89,6 +91,62 @@ describe("a hosted replica", () => {
     cluster.kill(3);
     cluster.restart(3);
     expect(cluster.node(3).host.replica.isSilent).toBe(true);
+  });
+
+  test("without records neither signs nor listens until it knows that it may (rule P5)", () => {
+    const cluster = new Cluster(4, { bounds });
+    cluster.maySign = (place) => (place < 2 ? true : undefined);
+    cluster.node(0).host.ask(requestOf("{}", 1), (answer) => void cluster.answers.push(answer));
+    expect(() => cluster.until("an answer", () => cluster.answers.length > 0, 3_000)).toThrow("not within");
+    expect(cluster.nodes.map(({ store }) => store.hasSpoken)).toEqual([true, true, false, false]);
+    cluster.maySign = (place) => place < 3;
+    cluster.until("an answer", () => cluster.answers.length > 0);
+    expect(cluster.nodes.map(({ host }) => host.signs)).toEqual([true, true, true, false]);
+  });
+
+  test("counts only validators that sign, and refuses at once without a quorum of them", async () => {
+    const cluster = new Cluster(4, { bounds });
+    cluster.append(0);
+    cluster.maySign = () => false;
+    cluster.restart(2, { isWiped: true });
+    cluster.append(0);
+    cluster.until("node3 has announced itself", () => cluster.node(0).host.peers.silent.length > 0);
+    const notices = ["node3 has stopped signing, and counts towards no quorum."];
+    expect(statusOf(cluster.service(0))).toMatchObject({ reachable: 3, tolerated_silent: 0, notices });
+    expect(statusOf(cluster.service(2))).toMatchObject({ reachable: 3, tolerated_silent: 0, signs: false });
+    cluster.kill(1);
+    await expect(cluster.service(0).submit(wanted)).rejects.toMatchObject({
+      code: "no_quorum",
+      details: { needed: 3, reachable: 2 },
+    });
+  });
+
+  test.each([1, 5, 23])("proves all %d entries after a restart, and passes them to nodes that never sign", (count) => {
+    const cluster = new Cluster(4, { bounds: { checkpointEvery: 4, maxBatchesAhead: 8 } });
+    cluster.append(0, count);
+    const quietMs = cluster.nowMs + 50;
+    cluster.until("the log has the certificate", () => cluster.nowMs > quietMs);
+    for (const place of [1, 2, 3]) cluster.kill(place);
+    cluster.node(0).host.replica.silence();
+    cluster.round();
+    cluster.restart(0);
+    cluster.maySign = () => false;
+    for (const place of [1, 2, 3]) cluster.restart(place, { isWiped: true });
+    cluster.until("all can prove the last entry", () => cluster.nodes.every(({ host }) => host.archive.prove(count)));
+    const verifier = new Verifier(cluster.genesis, verification);
+    for (const { host } of cluster.nodes) {
+      expect(host.signs).toBe(false);
+      for (let entry = 1; entry <= count; entry++) expect(verifier.flawOf(host.archive.prove(entry)!)).toBeUndefined();
+    }
+  });
+
+  test.each([7, 8])("logs a certificate only from feature level 8 on, for a rollback: level %d", (level) => {
+    const cluster = new Cluster(4, { bounds });
+    cluster.level = level;
+    cluster.append(0, 5);
+    cluster.restart(0);
+    const types = new RecordLog(cluster.node(0).log, LEDGER_GROUP).read(sha256).map(({ type }) => type);
+    expect(types.includes("certified")).toBe(level === 8);
   });
 
   // Rule D9.

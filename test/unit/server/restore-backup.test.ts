@@ -5,13 +5,16 @@ import { join } from "node:path";
 import { openDataDirectory } from "../../../src/io/data-directory.ts";
 import { NewDataDirectory } from "../../../src/io/new-data-directory.ts";
 import { BackupError } from "../../../src/kernel/backup-error.ts";
+import { snapshotBytes } from "../../../src/kernel/snapshot-pages.ts";
 import { LockMachine } from "../../../src/locks/lock-machine.ts";
+import type { QueueMachine } from "../../../src/queue/queue-machine.ts";
 import { restoreBackup, type Restored } from "../../../src/server/recovery/restore-backup.ts";
 import { readSurvivor } from "../../../src/server/recovery/survivor.ts";
-import { backupFile } from "../../support/backup-file.ts";
+import { backupFile, backupHead } from "../../support/backup-file.ts";
 import { folderDigest } from "../../support/folder-digest.ts";
 import { commandEntries, exclusive, registration, threeNodes } from "../../support/node-data.ts";
 import { contentOf, restoreInto } from "../locks/snapshots.ts";
+import { message, Harness } from "../queue/harness.ts";
 
 const GENERATION_STEP = 2 ** 40;
 const LAST_INDEX = 6;
@@ -76,7 +79,7 @@ describe("restoring a backup", () => {
     expect(survivor.last).toEqual({ index: LAST_INDEX, term: 4, leaseTimeMs: 60 });
     expect([survivor.configuration.voters, survivor.configuration.facts?.nextReplica]).toEqual([[9], 10]);
     for (const lock of ["x", "y", "z"]) expect(survivor.machine.view(lock)).toEqual(machine.view(lock));
-    machine.raiseGeneration(0);
+    machine.raiseGeneration(0, { takenAtMs: backupHead.wallMs });
     expect(survivor.machine.digest()).toBe(machine.digest());
   });
 
@@ -142,7 +145,23 @@ describe("restoring a backup", () => {
     const options = { file, dataDirectory: join(folder, `data-${++made}`), nodeId: "node1", clusterName: undefined };
     const tokensAbove = 5_000 * GENERATION_STEP + 7;
     const { tokenFloor, unnoted } = await restoreBackup({ ...options, tokensAbove, wallMs: 1 }, () => {});
-    expect([tokenFloor > tokensAbove, unnoted]).toEqual([true, "EISDIR"]);
+    expect([tokenFloor > tokensAbove, unnoted]).toEqual([true, "it is not a regular file"]);
+  });
+
+  test("starts message numbers above the backup's and those of an earlier restore, even if the clock is set back", async () => {
+    const takenAtMs = Date.UTC(2027, 5, 1);
+    const shard = new Harness();
+    shard.ask({ type: "publish", queue: "q", wallMs: takenAtMs, messages: [message("x")] });
+    const content = Buffer.concat([...snapshotBytes(shard.machine.snapshot())]);
+    const file = fileOf(backupFile([contentOf(machineWithLocks()), content], place));
+    let last = shard.machine.lastNumber;
+    for (const wallMs of [takenAtMs - 3_600_000, takenAtMs - 3_600_000, 0]) {
+      const options = { file, dataDirectory: join(folder, `data-${++made}`), nodeId: "node1", clusterName: undefined };
+      const { shards } = readBack((await restoreBackup({ ...options, wallMs }, () => {})).path);
+      const { lastNumber } = shards[0]!.machine as QueueMachine;
+      expect(lastNumber).toBeGreaterThan(last + 2 ** 30);
+      last = lastNumber;
+    }
   });
 
   test("raises the generation each time, and fails when generations run out", async () => {
@@ -181,7 +200,7 @@ describe("restoring a backup of several groups", () => {
     expect([identity.shards, identity.replica]).toEqual([2, 9]);
     const survivor = readSurvivor(path, () => {}, locks);
     expect(survivor.identity).toEqual(identity);
-    machine.raiseGeneration(0);
+    machine.raiseGeneration(0, { takenAtMs: backupHead.wallMs });
     const digests = [survivor, ...survivor.shards].map((group) => group.machine.digest());
     expect(digests).toEqual([machine, shard, new LockMachine()].map((each) => each.digest()));
     for (const { last, configuration } of survivor.shards) {

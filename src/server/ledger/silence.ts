@@ -1,0 +1,53 @@
+/** Decides whether a validator without ledger records may sign, and explains why one does not (rule P5). */
+import type { LockMachine } from "../../locks/lock-machine.ts";
+import type { LedgerIdentity } from "./genesis.ts";
+import { isCreatedAfter, isMarkedUsed, USED } from "./key-use.ts";
+
+export class Silence {
+  private readonly wasUsed: boolean;
+  private closure = { restoredAtMs: 0, isClosed: false };
+
+  /** @param isReplacement the node has just joined a cluster that it helped to found */
+  constructor(
+    private readonly identity: LedgerIdentity,
+    private readonly control: Pick<LockMachine, "appliedIndex" | "restoredAtMs">,
+    private readonly isReplacement: boolean,
+  ) {
+    this.wasUsed = isMarkedUsed(identity);
+  }
+
+  /**
+   * A restored cluster's log begins with a snapshot, so any applied entry tells whether the cluster was restored.
+   *
+   * @returns undefined until then
+   */
+  readonly maySign = (): boolean | undefined => {
+    if (this.isReplacement || this.wasUsed) return false;
+    return this.control.appliedIndex === 0 ? undefined : !this.isClosed;
+  };
+
+  /** Whether the cluster was restored or recovered, and the old cluster may have used these keys. */
+  get isClosed(): boolean {
+    const { restoredAtMs } = this.control;
+    if (restoredAtMs !== this.closure.restoredAtMs) {
+      this.closure = { restoredAtMs, isClosed: restoredAtMs > 0 && !isCreatedAfter(this.identity, restoredAtMs) };
+    }
+    return this.closure.isClosed;
+  }
+
+  /** Why this node signs nothing, in whole sentences. */
+  get reason(): string {
+    if (this.isClosed) {
+      const when = new Date(this.control.restoredAtMs).toISOString();
+      return (
+        `The ledger is closed: this cluster was restored or recovered at ${when}, and its keys may have signed entries ` +
+        "that it lacks. Earlier receipts stay valid. This release cannot continue a closed ledger."
+      );
+    }
+    const mark = this.wasUsed ? ` (${this.identity.secretsPath}${USED} records its use)` : "";
+    return (
+      `This node signs nothing, because its key may have signed votes that its data directory lacks${mark}. ` +
+      'This release cannot replace a key; a new ledger needs new keys from "mufakat init".'
+    );
+  }
+}

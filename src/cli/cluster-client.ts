@@ -144,13 +144,11 @@ export async function askNode<Name extends OperationName>(
 /** Fetches a node's local view of the cluster, which needs no leader. @throws {CliError} */
 export async function askCluster(node: NodeTarget, timeoutMs: number): Promise<ClusterStatus> {
   const call = (detail?: "all" | "full"): Promise<unknown> =>
-    callNode(node, "cluster.status", { consistency: "local", detail } as Input<"cluster.status">, { timeoutMs }).catch(
-      (error: unknown) => {
-        if (detail === undefined || !(error instanceof MufakatError) || error.code !== "bad_request") throw error;
-        // Release 0.2.0 refuses `all`, and 0.1.0 refuses any `detail`.
-        return call(detail === "all" ? "full" : undefined);
-      },
-    );
+    callNode(node, "cluster.status", { consistency: "local", detail }, { timeoutMs }).catch((error: unknown) => {
+      if (detail === undefined || !(error instanceof MufakatError) || error.code !== "bad_request") throw error;
+      // Release 0.2.0 refuses `all`, and 0.1.0 refuses any `detail`.
+      return call(detail === "all" ? "full" : undefined);
+    });
   try {
     const status = await call("all");
     const parsed = parseReply(clusterStatus.output, status);

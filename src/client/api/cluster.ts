@@ -32,7 +32,7 @@ export interface ClusterOperations {
   };
   /** List the members and consensus groups of the cluster. */
   "cluster.status": {
-    input: { consistency?: "linearizable" | "local" | undefined; detail?: "full" | undefined };
+    input: { consistency?: "linearizable" | "local" | undefined; detail?: "full" | "all" | undefined };
     output: {
       cluster_name: string;
       cluster_id: string;
@@ -40,12 +40,16 @@ export interface ClusterOperations {
       incarnation: string;
       version: string;
       queue_replicas?: number;
-      client_certificate?: { expires_at_ms: number; needs_restart: boolean };
+      security?: { peer_tls: string; client_tls: string; tokens: string };
+      feature_level?: { current: number; supported: number; hold: number | null };
+      client_certificate?: { expires_at_ms: number; needs_restart: boolean; renew_at_ms?: number; problem?: string };
       tls_port_offset?: number;
       tls?: {
         peer_tls: "off" | "accept" | "dial" | "require";
         expires_at_ms: number;
         ca_expires_at_ms: number;
+        renew_at_ms?: number;
+        ca_renew_at_ms?: number;
         needs_restart: boolean;
         problem?: string;
       };
@@ -179,12 +183,16 @@ export interface ClusterOperations {
         incarnation: string;
         version: string;
         queue_replicas?: number;
-        client_certificate?: { expires_at_ms: number; needs_restart: boolean };
+        security?: { peer_tls: string; client_tls: string; tokens: string };
+        feature_level?: { current: number; supported: number; hold: number | null };
+        client_certificate?: { expires_at_ms: number; needs_restart: boolean; renew_at_ms?: number; problem?: string };
         tls_port_offset?: number;
         tls?: {
           peer_tls: "off" | "accept" | "dial" | "require";
           expires_at_ms: number;
           ca_expires_at_ms: number;
+          renew_at_ms?: number;
+          ca_renew_at_ms?: number;
           needs_restart: boolean;
           problem?: string;
         };

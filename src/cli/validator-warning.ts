@@ -4,7 +4,7 @@ import type { NodeTarget } from "../server/node-client.ts";
 import { clusterClient } from "./cluster-client.ts";
 import { plain } from "./output.ts";
 
-const BRIEFLY = { attemptMs: 2_000, retryMs: 0, timeoutMs: 5_000 };
+const BRIEFLY = { attemptMs: 4_000, retryMs: 0, timeoutMs: 8_000 };
 
 /**
  * Call it before the change, while the ledger's counts still include the node.
@@ -41,7 +41,7 @@ function outlook(ledger: Output<"ledger.status">, node: string, isConnected: boo
   if (spare < 0)
     return `The ledger is left without a quorum: it needs ${quorum} validators that sign, and accepts no more entries.`;
   const reachable = ledger.reachable - (isConnected ? lost : 0);
-  const tolerates = `The ledger now tolerates ${spare === 0 ? "no" : spare} more ${spare > 1 ? "failures" : "failure"}.`;
+  const tolerates = `The ledger now tolerates ${spare === 0 ? "no" : spare} more ${spare === 1 ? "failure" : "failures"}.`;
   if (reachable >= quorum) return tolerates;
   return `${tolerates} It has no quorum until more validators are back: it needs ${quorum}, and reaches ${reachable}.`;
 }

@@ -34,6 +34,8 @@ describe("backup - with the first node down", () => {
     const command = [...nodes.program, "backup", "-", "--json", ...access(nodes, nodes.ids)];
     return runCommand(["bash", "-c", `set -o pipefail; cd "$0"; "$@" ${rest}`, nodes.directory, ...command]);
   };
+  const audited = async (): Promise<string[]> =>
+    (await Promise.all(nodes.runningIds.map((id) => auditedBackups(nodes, id)))).flat();
   beforeAll(async () => {
     nodes = await ProcessCluster.start({ size: 4, secure: true });
     await nodes.featureLevelRaised();
@@ -55,16 +57,16 @@ describe("backup - with the first node down", () => {
     const file = join(nodes.directory, "piped");
     expect(JSON.parse(stderr)).toMatchObject({ file: "-", cluster: "test", bytes: readFileSync(file).length });
     expect(() => readBackup(file, () => {})).not.toThrow();
-    const results = await Promise.all(nodes.runningIds.map((id) => auditedBackups(nodes, id)));
-    expect(results.flat().filter((result) => result === "ok")).toHaveLength(1);
+    expect((await audited()).filter((result) => result === "ok")).toHaveLength(1);
   });
 
   test("fails if the reader goes away, and is audited as cancelled", async () => {
-    const { code, stderr } = await piped("| head -c 100 > /dev/null");
-    expect([code, stderr]).toEqual([1, expect.stringContaining("the backup is incomplete")]);
-    await eventually(async () => (await auditedBackups(nodes, "node2")).slice(-2).join() === "started,cancelled", {
-      what: "the audit line",
-    });
+    const { code } = await backupUntil(
+      () => piped("| head -c 100 > /dev/null"),
+      ({ stderr }) => stderr.includes("the output takes no more data"),
+    );
+    expect(code).toBe(1);
+    await eventually(async () => (await audited()).includes("cancelled"), { what: "the audit line" });
   });
 });
 

@@ -118,12 +118,12 @@ describe.each(["replace", "remove"])("cluster %s", (command) => {
   };
 
   test.each<[string, object, string]>([
-    ["node3", {}, "now tolerates no more failure.\n"],
+    ["node3", {}, "now tolerates no more failures.\n"],
     ["node3", seven, "now tolerates 1 more failure.\n"],
-    ["node3", without("node3"), "now tolerates no more failure.\n"],
+    ["node3", without("node3"), "now tolerates no more failures.\n"],
     ["node3", without("node2"), "is left without a quorum"],
     ["node3", { reachable: 3 }, "no quorum until more validators are back: it needs 3, and reaches 2."],
-    ["node4", { reachable: 3 }, "now tolerates no more failure.\n"],
+    ["node4", { reachable: 3 }, "now tolerates no more failures.\n"],
   ])("warns that the validator %s never signs again, given %j", async (id, changes, outlook) => {
     const url = node("node1", { ledger: { ...healthy, ...changes } });
     const { code, stdout, stderr } = await cli(["cluster", command, id, "--json", "--url", url]);

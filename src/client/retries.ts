@@ -6,7 +6,7 @@ export type Repetition = "read" | "deduplicated" | "harmless" | "unsafe";
 const FIRST_PAUSE_MS = 20;
 const MAX_PAUSE_MS = 500;
 /** Another node may not have these errors, but waiting a few seconds will not cure them. */
-const LASTING = /^(internal|disk_full|store_full|no_ledger|quorum_at_risk)$/;
+const LASTING = /^(internal|disk_full|store_full|no_ledger|cannot_sign|quorum_at_risk)$/;
 /** A state machine returns these, and answers a deduplicated retry with the first attempt's result. */
 const DECIDED = /^(not_held|not_owner|lock_held|stale_token|stale_attempt|deadlock|session_expired)$/;
 

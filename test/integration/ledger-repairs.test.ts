@@ -166,6 +166,7 @@ test("a new cluster with used keys signs nothing, and repeats no identifier of t
 
 test("a replaced validator and a node without keys take submits, and only validators that sign count", async () => {
   await using cluster = await ProcessCluster.start({ size: 4, ledger: true, secure: true });
+  await cluster.featureLevelRaised();
   await destroy(cluster, ["node3"]);
   removeMarks(cluster);
   const credentials = ["--ca", cluster.caFile, "--token-file", join(cluster.directory, "admin.token")];
@@ -173,8 +174,8 @@ test("a replaced validator and a node without keys take submits, and only valida
     const replace = ["cluster", "replace", "node3", "--url", cluster.url("node1"), ...credentials];
     return (await runCommand([...cluster.program, ...replace])).code === 0;
   });
-  await joinAll(cluster, ["node3"]);
   await until(cluster, "node1 knows", async () => (await statusOf(cluster, "node1")).tolerated_silent === 0);
+  await joinAll(cluster, ["node3"]);
   expect(await statusOf(cluster, "node3")).toMatchObject({ signs: false, tolerated_silent: 0 });
 
   const query = `?client=${encodeURIComponent("till 7&+é")}&timestamp=1`;

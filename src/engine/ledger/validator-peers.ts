@@ -50,9 +50,15 @@ export class ValidatorPeers {
     }).length;
   }
 
-  /** The other validators that have said that they do not sign. */
+  /** The other validators that have said that they do not sign, or that were replaced and have not rejoined yet. */
   get silent(): Validator[] {
-    return this.others.filter((validator) => this.ports.engine.validators.get(this.peerOf(validator) ?? 0) === false);
+    const { engine, nodes } = this.ports;
+    return this.others.filter((validator) => {
+      const peer = this.peerOf(validator) ?? 0;
+      // The founders have the first replica ids, and also begin without an incarnation.
+      const isAwaited = peer > this.settings.validators.length && nodes().get(peer)?.incarnation === 0;
+      return !(engine.validators.get(peer) ?? !isAwaited);
+    });
   }
 
   /** The other validators that are silent, convicted or not members of the cluster. */

@@ -45,6 +45,8 @@ export class Anchors {
 
   private async submit(head: Head): Promise<void> {
     const { genesis, keys } = this.identity;
+    await this.ledger.started();
+    if (this.ledger.host.replica.isSilent) return;
     const operation = new TextEncoder().encode(JSON.stringify({ audit: head }));
     const timestamp = this.ledger.host.nextTimestamp();
     const signature = ed25519Signer(keys)(requestBytes(genesis.clusterId, timestamp, operation));

@@ -107,9 +107,9 @@ describe("a call", () => {
     },
   );
 
-  test("asks each node once about a lasting failure", async () => {
-    const { cluster, end, route } = scripted({ a: "disk_full", b: "disk_full", c: "disk_full" });
-    expect(await end(cluster.call("queues.publish", message))).toMatchObject({ code: "disk_full" });
+  test.each(["disk_full", "cannot_sign"] as const)("asks each node once about a lasting failure: %s", async (code) => {
+    const { cluster, end, route } = scripted({ a: code, b: code, c: code });
+    expect(await end(cluster.call("queues.publish", message))).toMatchObject({ code });
     expect(route()).toBe("abc");
   });
 

@@ -297,6 +297,8 @@ export class Replica {
     // Votes up to the stable checkpoint are neither kept nor cast again.
     if (batch <= this.core.window.stable) return false;
     if (view !== entered) return view > entered;
+    // A primary signs its view's chosen batches in the new-view message, possibly before it has their bodies.
+    if (type === "prePrepare" && this.core.views.chosenAt(batch)?.digest === digest) return false;
     if (type === "commit") return prepared?.view !== view || prepared.digest !== digest;
     return !isAccepted || proposal?.digest !== digest;
   }

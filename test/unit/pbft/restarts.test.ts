@@ -68,3 +68,23 @@ describe("a replica that restarts", () => {
     expect(cluster.executed(3)).toEqual(["one", "two"]);
   });
 });
+
+describe("a replica that has all its records", () => {
+  // Rule P5.
+  test("keeps signing when a peer echoes its new view before it has the body of a chosen batch", () => {
+    const cluster = new PbftCluster(4);
+    cluster.passes = ({ to }) => to !== 1;
+    cluster.submit(2, "missed");
+    cluster.pass();
+    cluster.node(0).isUp = false;
+    cluster.passes = ({ to, message }) => to !== 1 || message.type === "viewChange";
+    cluster.submit(2, "waiting");
+    cluster.pass(1_500);
+    const { message } = cluster.sent.find((each) => each.message.type === "newView")!;
+    cluster.deliver({ from: 2, to: 1, message });
+    expect(cluster.node(1).replica.isSilent).toBe(false);
+    cluster.passes = () => true;
+    cluster.pass(10_000);
+    expect(cluster.executed(1)).toEqual(["missed", "waiting"]);
+  });
+});

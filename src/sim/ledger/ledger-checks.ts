@@ -108,6 +108,7 @@ export class LedgerChecks {
       const isTrue = new Set(executed.map((each) => each.replica)).size > this.faults;
       check(isTrue, "P7 a certified result has an honest signer", () => `replica ${replica}: batch ${batch}`);
     }
+    check(!state.isSilent, "P5 a replica with all its records keeps signing", () => `replica ${replica}`);
     this.highestView = Math.max(this.highestView, state.view);
     for (const [liar, { first }] of state.evidence) {
       check(

@@ -40,7 +40,7 @@ const OWN_TESTS: [what: string, file: string, names: string][] = [
 const DATA = process.env["MUFAKAT_TEST_DATA"] ?? tmpdir();
 
 test("the comparison of replies finds missing and changed fields, and allows new ones", () => {
-  const earlier = { kept: 1, gone: null, list: [{ id: "a" }] };
+  const earlier = { kept: 1, gone: null, node1: 1, list: [{ id: "a" }] };
   expect(brokenFields(earlier, { kept: 2, added: 3, list: [{ id: 1 }] }, "r")).toEqual(["r.gone", "r.list[0].id"]);
 });
 

@@ -74,7 +74,7 @@ class Shell {
 /**
  * Runs the commands that `release` has on a new cluster, with TLS and tokens if it has them.
  *
- * @returns what the commands printed
+ * @returns what the commands printed while all nodes were up
  */
 export async function commandTour(release: Release, commands: Commands, nodes: Program): Promise<object> {
   const isFull = isAfterFirst(release);
@@ -84,10 +84,15 @@ export async function commandTour(release: Release, commands: Commands, nodes: P
   const shell = new Shell(commands, cluster);
   await useLocks(shell, isFull);
   await useQueues(shell, isFull);
+  // Otherwise the first entry would be an anchor of the audit log in only some runs.
+  const isAnchored = async () => (await cluster.client("node1").call("GET", "/pbft/log/1")).status === 200;
+  if (isFull) await eventually(isAnchored, { deadlineMs: 60_000, intervalMs: 100, what: "an anchor" });
   await useCacheAndLedger(shell);
   if (isFull) await useTokens(shell);
   await operate(shell);
-  return shell.printed;
+  const printed = { ...shell.printed };
+  await loseNodes(shell);
+  return printed;
 }
 
 async function useLocks(shell: Shell, isFull: boolean): Promise<void> {
@@ -124,7 +129,7 @@ async function useCacheAndLedger(shell: Shell): Promise<void> {
   await shell.exits(1, "cache get k");
   const verify = `ledger verify ${shell.file("output")} --genesis ${shell.cluster.genesis}`;
   await shell.succeed('ledger submit {"a":1}', verify, "ledger get 1", verify, "ledger export", verify);
-  await shell.succeed("ledger tail", "ledger evidence", "ledger status");
+  await shell.succeed("ledger tail --from 1", "ledger evidence", "ledger status");
   await shell.exits(65, verify);
   await shell.exits(1, "ledger get 999999");
 }
@@ -139,11 +144,10 @@ async function useTokens(shell: Shell): Promise<void> {
   await shell.exits(1, "lock ls", token);
   await shell.exits(1, `token revoke ${id}`);
   const data = `--data ${cluster.node("node1").dataDirectory}`;
-  await shell.succeed(`audit tail ${data} --lines 1`, `audit verify ${data} --genesis ${cluster.genesis}`);
+  await shell.succeed(`audit tail ${data} --lines 1000`, `audit verify ${data} --genesis ${cluster.genesis}`);
   await shell.succeed(`certs show ${cluster.caFile}`, `certs renew node4 --dir ${cluster.keys}`);
 }
 
-/** Replies have further fields while a node is down or being replaced. */
 async function operate(shell: Shell): Promise<void> {
   const { cluster } = shell;
   await shardsSettle(cluster);
@@ -151,6 +155,11 @@ async function operate(shell: Shell): Promise<void> {
   await shell.exits(78, `backup ${shell.file("backup")}`);
   await shell.exits(65, `restore ${cluster.genesis} --data ${shell.file("restored")}`);
   await shell.exits(1, "cluster transfer node9");
+}
+
+/** Replies have further fields while a node is down or being replaced. */
+async function loseNodes(shell: Shell): Promise<void> {
+  const { cluster } = shell;
   await cluster.stop("node4");
   await shell.succeed("status", "cluster replace node4", "status", "ledger status", "ring show");
   await shell.succeed("cluster remove node4", `cluster add node5 127.0.0.1:${freePorts(1)[0]}`);

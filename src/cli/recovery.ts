@@ -91,7 +91,7 @@ function foundedText(
     ...(adminToken === undefined
       ? []
       : [
-          "Add each node's settings for TLS and tokens. --join needs the new token in MUFAKAT_TOKEN, and https:// under TLS.",
+          "Add each node's settings for TLS, tokens and the ledger. --join needs the new token in MUFAKAT_TOKEN, and https:// under TLS.",
         ]),
     "",
   ]
@@ -267,10 +267,11 @@ export const recoverCommand = buildCommand<RecoverFlags, [], CliContext>({
       }
       const recovered = await recoverSurvivor(dataDirectory, bar.update, { tokensAbove, keepAccessTokens });
       bar.end();
-      const { keptAt, point, counts } = recovered;
+      const { keptAt, point, counts, shards } = recovered;
       const { index, term } = point;
       const text =
         `recovered ${countsText(counts)}, as of entry ${index} of term ${term}\n` +
+        shards.filter(isLost).map(shardText).join("") +
         (keptAt === undefined
           ? "old data  next to the new directory, moved there by an earlier run\n"
           : plain`old data  ${keptAt}\n`);
@@ -298,7 +299,13 @@ function surveyText({ path, nodeId, clusterName, last, missing, counts, shards, 
   );
 }
 
-function shardText({ group, last, missing, isMember }: Survey["shards"][number]): string {
+function isLost({ last, isMember }: Survey["shards"][number]): boolean {
+  return last.index === 0 && !isMember;
+}
+
+function shardText(shard: Survey["shards"][number]): string {
+  const { group, last, missing, isMember } = shard;
+  if (isLost(shard)) return `group ${group}   lost: this node has no replica, so its queues start empty\n`;
   const lacks = missing === undefined ? "" : `; it lacks entries that it had acknowledged${untilText(missing.index)}`;
   const where = isMember ? "" : "; this node is not a current replica, so its copy may be outdated";
   return `group ${group}   as of entry ${last.index} of term ${last.term}${lacks}${where}\n`;

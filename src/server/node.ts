@@ -401,7 +401,8 @@ class Node implements RunningNode {
   private refused(peer: string, code: string, sentence: string, joined: boolean): void {
     this.parts.log.error({ peer, code }, sentence);
     if (STOPPING.has(code) || (code === "wrong_cluster" && !joined)) {
-      this.fail(new StartError(`${peer} refused this node: ${sentence}.`));
+      const remedy = code === "wrong_cluster" ? ` If ${peer} was restored, start with an empty --data and --join.` : "";
+      this.fail(new StartError(`${peer} refused this node: ${sentence}.${remedy}`));
     }
   }
 

@@ -64,6 +64,8 @@ export interface RecoverOptions {
 export interface Recovered extends Founded {
   /** Where the survivor's original data was moved. Undefined if this call only finished an interrupted recovery. */
   readonly keptAt: string | undefined;
+  /** What the survivor had. Empty if this call only finished an interrupted recovery. */
+  readonly shards: readonly ShardSurvey[];
 }
 
 /** The file in the survivor's directory that records the token floor: see {@link notedToken}. */
@@ -80,10 +82,11 @@ const KEPT = ".before-recovery";
  */
 export function surveySurvivor(path: string, progress: Progress, machineFor?: MachineFor): Survey {
   return locked(path, () => {
-    const { identity, last, machine, missing, shards, ledger } = readSurvivor(path, progress, machineFor);
-    const { nodeId, clusterName, clusterId, replica = 0 } = identity;
-    const facts = { path, nodeId, clusterName, clusterId, last, missing, counts: machine.counts, ledger };
-    return { ...facts, shards: shards.map((shard, i) => shardSurvey(CONTROL_GROUP + 1 + i, shard, replica)) };
+    const survivor = readSurvivor(path, progress, machineFor);
+    const { identity, last, machine, missing, ledger } = survivor;
+    const { nodeId, clusterName, clusterId } = identity;
+    const shards = shardSurveys(survivor);
+    return { path, nodeId, clusterName, clusterId, last, missing, counts: machine.counts, ledger, shards };
   });
 }
 
@@ -100,7 +103,7 @@ export async function recoverSurvivor(
   options: RecoverOptions = {},
 ): Promise<Recovered> {
   try {
-    if (resume(path)) return { ...foundedBefore(path, progress, options.machineFor), keptAt: undefined };
+    if (resume(path)) return { ...foundedBefore(path, progress, options.machineFor), keptAt: undefined, shards: [] };
     return await recoverLocked(path, progress, options);
   } catch (error) {
     throw refuseDirectory(path, error);
@@ -129,7 +132,7 @@ async function recoverLocked(
       rename(path, () => moveDirectory(path, keptAt));
       directory.moveTo(path);
       directory.finish();
-      return { ...founded, unnoted, adminToken, path, keptAt };
+      return { ...founded, unnoted, adminToken, path, keptAt, shards: shardSurveys(survivor) };
     } finally {
       directory.close();
     }
@@ -150,6 +153,10 @@ function inheritedFrom({
   const { nodeId, clusterName, shardReplicas } = identity;
   const inherited = { machine, point: last, configuration, nodeId, clusterName, shardReplicas, stateBytes, ledger };
   return { ...inherited, shards: shards.map((shard) => ({ ...shard, point: shard.last })) };
+}
+
+function shardSurveys({ shards, identity }: Survivor): ShardSurvey[] {
+  return shards.map((shard, i) => shardSurvey(CONTROL_GROUP + 1 + i, shard, identity.replica ?? 0));
 }
 
 function shardSurvey(

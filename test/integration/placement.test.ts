@@ -147,3 +147,24 @@ describe("five nodes with three replicas of each shard", () => {
     expect([load.surprises, load.missing, load.repeated]).toEqual([[], [], []]);
   }, 240_000);
 });
+
+// Rule R6.
+test("nodes without a replica follow a leader that has restarted from a snapshot", async () => {
+  await using cluster = await ProcessCluster.start({ size: 4 });
+  await placed(cluster, cluster.ids, 3);
+  const queues = await queueOfEach(cluster);
+  // A backup makes the node take a snapshot of each of its shards.
+  await (await fetch(`${cluster.url("node1")}/cluster/backup`)).bytes();
+  await cluster.stop("node1");
+  const areLed = async (id: string, isRight: (shard: Group) => boolean) => (await shardsOf(cluster, id)).every(isRight);
+  for (const id of cluster.runningIds) {
+    await eventually(() => areLed(id, ({ leader }) => leader !== null && leader !== "node1"), { what: "new leaders" });
+  }
+  cluster.startNode("node1");
+  for (const id of cluster.ids) {
+    await eventually(() => areLed(id, (shard) => shard.leader === shard.preferred_leader), {
+      what: `${id} follows the preferred leaders`,
+    });
+    for (const queue of queues) success(await cluster.client(id).call("POST", `/queue/${queue}`, { body: id }));
+  }
+}, 240_000);

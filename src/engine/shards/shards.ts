@@ -267,7 +267,9 @@ export class Shards implements ShardPolicy {
       const last = this.reported.get(group);
       if (last?.members === members && nowMs - last.atMs < REPORT_EVERY_MS) continue;
       this.reported.set(group, { members, atMs: nowMs });
-      const report = { type: "shardReport", group, term: raft.term, ...members } as const;
+      // After a restart, `members` may be a snapshot, which has an older term of its own.
+      const { index, configuration } = members;
+      const report = { type: "shardReport", group, term: raft.term, index, configuration } as const;
       for (const peer of control.followMembers().replicas.keys()) {
         // Wait for the peer to announce its level. ↯ A release that does not know this message closes the connection.
         if (this.services.features.knows(peer, PLACEMENT_LEVEL)) this.services.send(peer, report);

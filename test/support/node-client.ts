@@ -151,6 +151,12 @@ export class NodeClient {
     return this.call<OperationOutput<typeof checkFence>>("POST", path, { ...options, body: { token } });
   }
 
+  /** Returns the text of `GET /metrics`. */
+  async metrics(): Promise<string> {
+    const options = { headers: bearerHeaders(this.token), keepalive: false, tls: { ca: this.ca } };
+    return (await fetch(`${this.url}/metrics`, options)).text();
+  }
+
   call<Body>(method: string, path: string, options?: CallOptions): Promise<Reply<Body>> {
     const headers = { ...bearerHeaders(this.token), ...options?.headers };
     return call<Body>(method, `${this.url}${path}`, { ca: this.ca, ...options, headers });

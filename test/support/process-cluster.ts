@@ -78,7 +78,7 @@ interface NodeProcess {
 }
 
 /** test/run.ts may choose a folder in memory. Benchmarks and torture runs use the disk. */
-const DATA_ROOT = process.env["MUFAKAT_TEST_DATA"] ?? tmpdir();
+export const DATA_ROOT = process.env["MUFAKAT_TEST_DATA"] ?? tmpdir();
 const MAX_OUTPUT = 200_000;
 /** Processes start slowly on a busy machine. */
 const START_MS = 60_000;

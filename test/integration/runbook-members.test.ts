@@ -1,0 +1,135 @@
+/** Follows the sections of docs/operations.md that change the members. */
+import { expect, test } from "bun:test";
+import { rmSync } from "node:fs";
+import { Deployment } from "../support/runbook/deployment.ts";
+import { HealthCheck, queueOn, served, soon } from "../support/runbook/health-check.ts";
+import { follow, type Section } from "../support/runbook/page.ts";
+
+/** The page says to repeat a change that is refused while shards move. */
+async function change(deployment: Deployment, command: string): Promise<string> {
+  return deployment.operator.runUntil(`${command} && echo accepted`, (output) => output.includes("accepted\n"));
+}
+
+/** Whether `mufakat ring show` reports that the shards have moved to the fifth node. */
+function hasFiveNodes(ring: string): boolean {
+  return ring.includes("node5") && !ring.includes("moves to");
+}
+
+async function addNode(deployment: Deployment, section: Section): Promise<void> {
+  const node = await deployment.addCertifiedNode("node5");
+  await deployment.operator.run(section.command("cluster add", { NODE: node.id, "HOST:PEERPORT": node.peerAddress }));
+  const serve = section.command("mufakat serve", {
+    node4: node.id,
+    "10.0.0.4:8001": node.address,
+    "http://10.0.0.1:8001": deployment.node("node1").url,
+    "…": `--token-file ${deployment.operator.path("keys/admin.token")}`,
+  });
+  await deployment.startNode(node, serve);
+  await deployment.operator.runUntil(section.command("ring show"), hasFiveNodes);
+}
+
+async function removeNode(deployment: Deployment, section: Section): Promise<void> {
+  const node = deployment.node("node5");
+  await change(deployment, section.command("cluster remove", { node4: node.id }));
+  expect(await node.exit()).toBe(78);
+  rmSync(node.data, { recursive: true });
+}
+
+async function moveNode(deployment: Deployment, section: Section): Promise<void> {
+  const node = deployment.node("node2");
+  await node.stop();
+  node.listenOn("127.0.0.2");
+  deployment.listAddresses();
+  await deployment.operator.run(section.command("certs renew", { HOST: "127.0.0.2" }));
+  deployment.copyKeys(node, "node2.tls.pem");
+  await deployment.startNode(
+    node,
+    `mufakat serve ${section.quote("--peers node2=HOST:PEERPORT", { "HOST:PEERPORT": node.peerAddress })}`,
+  );
+}
+
+async function replaceNode(deployment: Deployment, section: Section): Promise<void> {
+  const node = deployment.node("node3");
+  await node.loseDisk();
+  const { stderr } = await deployment.operator.run(section.command("cluster replace"));
+  expect(stderr).toMatch(/node3 .*validator/);
+  deployment.join(node, deployment.node("node1"));
+  await deployment.ready(node);
+  await deployment.operator.runUntil(
+    section.command("mufakat status"),
+    (output) => !/only \d of \d replicas in sync/.test(output),
+  );
+}
+
+test("an operator adds, removes, moves and replaces a node", async () => {
+  await using deployment = new Deployment();
+  await deployment.start();
+  const check = new HealthCheck(deployment);
+  await check.everything();
+
+  await follow("Nodes that join and leave", async (section) => {
+    for (const procedure of [addNode, removeNode, moveNode, replaceNode]) {
+      await procedure(deployment, section);
+      await check.everything();
+    }
+  });
+
+  // Only three validators still sign, and the ledger needs all of them.
+  const [node1, node4] = [deployment.node("node1"), deployment.node("node4")];
+  expect((await deployment.operator.run("mufakat ledger status")).stdout).toContain("0 unresponsive");
+  await node4.stop();
+  await soon(async () => expect(await check.metric(node1, "mufakat_ledger_validators_reached")).toEqual([2]));
+  for (const node of deployment.running) {
+    await soon(async () => {
+      const { body } = await deployment.client(node).call("POST", "/pbft/request", { body: { pay: "refused" } });
+      expect(body.error).toMatchObject({ code: "no_quorum", details: { reachable: 2, needed: 3 } });
+    });
+  }
+  await deployment.startNode(node4);
+  await deployment.operator.runUntil(`mufakat ledger submit '{"pay":"again"}' --json`, (output) =>
+    output.includes("certificate"),
+  );
+}, 600_000);
+
+// Four nodes would lose their own majority together with a shard's, so this cluster gets a fifth.
+test("an operator recovers a shard that has lost two of its three replicas", async () => {
+  await using deployment = new Deployment();
+  await deployment.start();
+  const { operator } = deployment;
+  const [node1, node3, node5] = [
+    deployment.node("node1"),
+    deployment.node("node3"),
+    await deployment.addCertifiedNode("node5"),
+  ];
+  deployment.join(node5, node1);
+  const check = new HealthCheck(deployment);
+  await deployment.ready(node5);
+  await operator.runUntil("mufakat ring show", hasFiveNodes);
+  await check.everything();
+
+  await follow("A shard of the queues is lost", async (section) => {
+    const { groups } = await served(() => deployment.client(node1).cluster());
+    const lost = groups
+      .slice(1)
+      .filter(({ voters = [] }) => voters.includes("node3") && voters.includes("node5"))
+      .map(({ group }) => group);
+    expect(lost).not.toEqual([]);
+    for (const node of [node3, node5]) await node.loseDisk();
+    const refused = await deployment.client(node1).call("GET", `/queue/${queueOn(lost[0]!)}/stats`);
+    expect(refused).toMatchObject({ status: 503, body: { error: { code: "no_leader" } } });
+
+    for (const node of [node3, node5]) {
+      await operator.run(section.command("cluster replace", { NODE: node.id }));
+    }
+    for (const shard of lost) {
+      await operator.runUntil(section.command("mufakat status"), (output) =>
+        output.includes(`mufakat cluster recover ${shard}`),
+      );
+      const recover = section.command("cluster recover", { 4: String(shard) });
+      expect((await operator.run(recover, 1)).stdout).toMatch(/node\d has it up to entry[^]*Nothing was changed/);
+      await operator.run(`${recover} ${section.quote("--accept-loss")}`);
+    }
+    for (const node of [node3, node5]) deployment.join(node, node1);
+    await check.everything();
+  });
+}, 600_000);

@@ -1,0 +1,149 @@
+/** Follows the sections of docs/operations.md that create a new cluster from old state. */
+import { expect, test } from "bun:test";
+import { copyFileSync, existsSync, renameSync } from "node:fs";
+import { freePorts } from "../support/free-ports.ts";
+import { NodeClient } from "../support/node-client.ts";
+import { Deployment } from "../support/runbook/deployment.ts";
+import { HealthCheck, queueOn, served } from "../support/runbook/health-check.ts";
+import type { NodeMachine } from "../support/runbook/machine.ts";
+import { filledIn, follow } from "../support/runbook/page.ts";
+
+function adminTokenIn(output: string): string {
+  return /mfk_\w+/.exec(output)![0];
+}
+
+/** Runs the two commands that `restore` and `recover` print, with each node's usual settings. */
+async function startAsPrinted(deployment: Deployment, first: NodeMachine, output: string): Promise<void> {
+  const [start = "", join = ""] = output.match(/(?<=^ {2}).* serve .*/gm) ?? [];
+  await deployment.startNode(first, start);
+  const [, example = ""] = /--id (\S+)/.exec(join) ?? [];
+  for (const node of deployment.nodes.filter((other) => other !== first)) {
+    const own = filledIn(join, { [example]: node.id, DIR: node.data, "HOST:PORT": node.address });
+    await deployment.startNode(node, `env MUFAKAT_TOKEN=${adminTokenIn(output)} ${own.replace("http://", "https://")}`);
+  }
+}
+
+test("an operator restores a backup onto the same machines, and again with a floor for fencing tokens", async () => {
+  await using deployment = new Deployment();
+  await deployment.start();
+  const { operator, nodes } = deployment;
+  const node1 = deployment.node("node1");
+  const check = new HealthCheck(deployment);
+  await check.everything();
+  const saved = structuredClone(check.state);
+
+  await follow("Backup and restore", async (section) => {
+    const { url } = deployment.node("node2");
+    await operator.run(section.command("mufakat backup FILE", { FILE: "backup", "http://127.0.0.1:8001": url }));
+    await operator.run(`${section.command("ledger export")} > exported.jsonl`);
+    // These writes are lost, but their identifiers must not return.
+    await check.everything();
+
+    for (const node of nodes) expect(await node.stop()).toBe(0);
+    copyFileSync(operator.path("backup"), node1.path("backup"));
+    const restore = section.command("mufakat restore FILE", { FILE: "backup", DIR: node1.data });
+    expect((await node1.run(restore, 78)).stderr).toContain("left unchanged");
+    for (const node of nodes) renameSync(node.data, node.path("old-data"));
+    const { stdout } = await node1.run(restore);
+    check.expectNewCluster(saved, adminTokenIn(stdout), "restore");
+    await startAsPrinted(deployment, node1, stdout);
+    const [lock, token] = Object.entries(saved.holds)[0]!;
+    await operator.run(`${section.command("lock release")} ${lock} --token ${token}`);
+    delete check.state.holds[lock];
+    await check.everything();
+    await operator.run("mufakat ledger verify exported.jsonl --genesis keys/genesis.json");
+
+    // The variant for one machine, which has neither TLS nor tokens.
+    const laptop = deployment.addMachine("laptop");
+    const [port = 0] = freePorts(3);
+    await laptop.run(section.command("mufakat restore FILE", { FILE: operator.path("backup"), DIR: "data/node1" }));
+    laptop.start(`${section.command("mufakat up", { DIR: "data" })} --port ${port}`);
+    for (const client of [0, 1, 2].map((i) => new NodeClient(`http://127.0.0.1:${port + i}`))) {
+      await served(() => client.call("GET", "/readyz"));
+      expect(Object.keys((await served(() => client.locks())).locks).toSorted()).toEqual(
+        Object.keys(saved.holds).toSorted(),
+      );
+      const { messages } = await served(() => client.call<{ messages: unknown }>("GET", `/queue/${queueOn(1)}/browse`));
+      expect(messages).toMatchObject(saved.messages[queueOn(1)]!);
+      // `up` has made new keys, which begin a new ledger.
+      await served(() => client.call("POST", "/pbft/request", { body: {} }));
+    }
+    expect(await laptop.stop()).toBe(0);
+  });
+
+  await follow("Numbers after a restore", async (section) => {
+    expect(existsSync(node1.path(section.quote("FILE.tokens", { FILE: "backup" })))).toBe(true);
+    for (const node of nodes) await node.loseDisk();
+    // The old cluster's clock was a year ahead.
+    check.highestFencingToken += 365 * 2 ** 40;
+    const above = section.quote("--tokens-above N", { N: String(check.highestFencingToken) });
+    const { stdout } = await node1.run(`mufakat restore backup ${above}`);
+    check.expectNewCluster(saved, adminTokenIn(stdout), "restore");
+    await startAsPrinted(deployment, node1, stdout);
+    await check.everything();
+  });
+}, 600_000);
+
+test("a backup through a pipe with the first node down restores locks and queues, repeats no id and closes the ledger", async () => {
+  await using deployment = new Deployment();
+  await deployment.start();
+  const { operator, nodes } = deployment;
+  const node1 = deployment.node("node1");
+  const check = new HealthCheck(deployment);
+  await check.everything();
+  await operator.run(`mufakat ledger submit '{"pay":"first"}'`);
+
+  await node1.stop("SIGKILL");
+  await operator.run("mufakat backup - | gzip > backup.gz");
+  const saved = structuredClone(check.state);
+  await check.everything();
+
+  for (const node of nodes) await node.loseDisk();
+  const { stdout } = await node1.run(`gunzip < ${operator.path("backup.gz")} | mufakat restore -`);
+  check.expectNewCluster(saved, adminTokenIn(stdout), "restore");
+  await deployment.startNode(node1);
+  for (const node of nodes.slice(1)) deployment.join(node, node1);
+  await check.everything();
+  expect((await operator.run(`mufakat ledger submit '{"pay":"second"}'`, 69)).stderr).toMatch(/closed.*restore/);
+  expect((await operator.run("mufakat ledger status")).stdout).toMatch(/closed.*restore/);
+
+  node1.signal("SIGHUP");
+  await node1.logs("SIGHUP");
+  await served(() => deployment.client(node1).locks());
+}, 600_000);
+
+test("an operator recovers from the better of two survivors", async () => {
+  await using deployment = new Deployment();
+  await deployment.start();
+  const check = new HealthCheck(deployment);
+  const [behind, ahead] = [deployment.node("node2"), deployment.node("node4")];
+  await check.everything();
+  await behind.stop("SIGKILL");
+  await check.everything();
+  const { groups } = await served(() => deployment.client(ahead).cluster());
+  for (const id of ["node1", "node3"]) await deployment.node(id).loseDisk();
+
+  await follow("The majority is lost", async (section) => {
+    await ahead.stop();
+    const recover = (node: NodeMachine): string => section.command("--from-survivor", { DIR: node.data });
+    const survey = async (node: NodeMachine) => {
+      const { stdout } = await node.run(recover(node), 1);
+      const [, index, term] = /^has .* entry (\d+) of term (\d+)$/m.exec(stdout) ?? [];
+      return { node, stdout, index: Number(index), term: Number(term) };
+    };
+    const surveys = [await survey(behind), await survey(ahead)];
+    const [best] = surveys.toSorted((one, other) => other.term - one.term || other.index - one.index);
+    expect(best?.node.id).toBe(ahead.id);
+    const { stdout } = await ahead.run(`${recover(ahead)} ${section.quote("--accept-loss")}`);
+    expect(existsSync(section.quote("DIR.before-recovery", { DIR: ahead.data }))).toBe(true);
+
+    const lost = groups.filter(({ role }) => role === "none").map(({ group }) => group);
+    for (const output of [best!.stdout, stdout])
+      expect(output.match(/(?<=^group )\d+(?= +lost)/gm)?.map(Number)).toEqual(lost);
+    for (const shard of lost) check.state.messages[queueOn(shard)] = [];
+    check.expectNewCluster(check.state, adminTokenIn(stdout), "recover");
+    await behind.loseDisk();
+    await startAsPrinted(deployment, ahead, stdout);
+    await check.everything();
+  });
+}, 600_000);

@@ -1,0 +1,26 @@
+/** Ties docs/operations.md to the tests that follow it, test/integration/runbook-*.test.ts. */
+import { expect, test } from "bun:test";
+import { commandsOf, filledIn, follow, sectionsOf } from "../support/runbook/page.ts";
+import { sourceFiles } from "../support/source-files.ts";
+
+test("a test follows each section of the operations page", () => {
+  const tests = sourceFiles("test/integration").filter(({ path }) => path.includes("/runbook-"));
+  const followed = tests.flatMap(({ text }) => text.match(/(?<=await follow\(")[^"]+/g) ?? []);
+  expect(followed.toSorted()).toEqual([...sectionsOf().keys()].toSorted());
+});
+
+test("a test fails if it leaves out a command of its section", async () => {
+  await expect(follow("A full disk", () => Promise.resolve())).rejects.toThrow("mufakat status");
+});
+
+test("commands are found in code spans, code blocks and pipes", () => {
+  const text =
+    "Run `mufakat a\nb`, not `mufakat_c` or `d`.\n```sh\nmufakat e \\\n  f # note\ng | mufakat h\ni\n```\n`npm start`";
+  expect([...commandsOf(text)]).toEqual(["mufakat a b", "mufakat e f", "g | mufakat h", "npm start"]);
+});
+
+test("a command needs a value for each placeholder, and takes no other", () => {
+  expect(filledIn("mufakat a FILE --data DIR", { FILE: "DIR", DIR: "b" })).toBe("mufakat a DIR --data b");
+  expect(() => filledIn("mufakat a FILE --data DIR", { FILE: "b" })).toThrow("needs a value for DIR");
+  expect(() => filledIn("mufakat a", { FILE: "b" })).toThrow("has no FILE");
+});

@@ -73,7 +73,7 @@ function outdated({ read, value, owners, token }: Shown, grants: readonly Grant[
   return [violation("the latest value is shown", what, ...current, read)];
 }
 
-/** Revisions never fall in real time, identify one state each, and do not exceed the index of the read. */
+/** Revisions never fall in real time, identify one state each, and are not ahead of the read. */
 export const checkRevisions: Check = ({ holds }) =>
   [...Map.groupBy(shownLocks(holds), ({ lock }) => lock).values()].flatMap((ofOne) => {
     // A free lock has revision 0.
@@ -113,9 +113,10 @@ function stateOf({ owners, token, value }: Shown): string {
   return JSON.stringify({ owners, token, value });
 }
 
-function impossible({ read, lock, owners, revision }: Shown): Violation[] {
+/** A revision is a log index plus the number at which the cluster started, and every token is above that number. */
+function impossible({ read, lock, owners, revision, token }: Shown): Violation[] {
   const index = Number(read.output["as_of_index"]);
-  if (revision <= index && owners.length > 0 === revision > 0) return [];
+  if (revision <= index + Number(token ?? 0) && owners.length > 0 === revision > 0) return [];
   const what = `${lock} is shown as of index ${index} with revision ${revision} and ${owners.length} holders`;
   return [violation("a revision identifies one state", what, read)];
 }

@@ -59,7 +59,7 @@ describe("the revision check", () => {
     const first = inspect(0, 7, { owners: ["p"], token: 2, revision: 6 });
     expect(broken(first, inspect(10, 8, { owners: ["q"], token: 3, revision: 6 }))).toEqual([rule]);
     expect(broken(first, inspect(10, 8, { owners: ["p"], token: 2, revision: 6 }))).toEqual([]);
-    expect(broken(inspect(0, 5, { owners: ["p"], token: 2, revision: 6 }))).toEqual([rule]);
+    expect(broken(inspect(0, 5, { owners: ["p"], token: 2, revision: 8 }))).toEqual([rule]);
     expect(broken(inspect(0, 5, { revision: 4 }))).toEqual([rule]);
   });
 });

@@ -24,7 +24,7 @@ test("an operator stops, kills and starts nodes, moves the leader, and answers a
   await follow("Stop, start, upgrade", async (section) => {
     const transfer = (node: string) => operator.run(section.command("cluster transfer", { "[NODE]": node }));
     expect((await transfer("")).stdout).toContain("is now the leader");
-    await transfer("node2");
+    expect((await transfer("node2")).stdout).toMatch(/^node2 is (now|already) the leader/);
     const leader = await leaderOf(deployment);
     expect(await leader.stop("SIGTERM")).toBe(0);
     await check.everything();

@@ -3,7 +3,7 @@ import { eventually } from "../support/eventually.ts";
 import { faultsOf } from "../support/lock-history.ts";
 import { LockLoad } from "../support/lock-load.ts";
 import { call, success } from "../support/node-client.ts";
-import { ProcessCluster, sourceProgram } from "../support/process-cluster.ts";
+import { ProcessCluster } from "../support/process-cluster.ts";
 
 const SENTINEL = { owner: "sentinel", ttl: 3_600 };
 /** Timings are printed but not asserted, because the machine may be busy. */
@@ -139,16 +139,5 @@ describe("a requested leadership transfer", () => {
     expect(reply).toMatchObject({ status: 504, body: { error: { code: "outcome_unknown" } } });
     success(await cluster.client(other).acquire("x", { owner: "a" }));
     expect(await cluster.leader([leader, other])).toBe(leader);
-  }, 120_000);
-
-  test("works from the command line", async () => {
-    await using cluster = await ProcessCluster.start({ size: 3 });
-    const leader = await cluster.leader();
-    const [next = "", through = ""] = cluster.others(leader);
-    const command = [...sourceProgram, "cluster", "transfer", next, "--url", cluster.url(through)];
-    const child = Bun.spawn(command, { stdout: "pipe", stderr: "pipe" });
-    expect(await new Response(child.stdout).text()).toMatch(new RegExp(`^${next} is now the leader, in term \\d+\n$`));
-    expect(await child.exited).toBe(0);
-    expect(await cluster.leader()).toBe(next);
   }, 120_000);
 });

@@ -12,6 +12,7 @@ import {
   secretsFile,
   writeGenesis,
 } from "../server/ledger/genesis.ts";
+import { CREATED } from "../server/ledger/key-use.ts";
 import { CA_FILE, CA_KEY_FILE, writeCertificates, writing } from "../server/tls/key-directory.ts";
 import { type CertificateFlags, certificateFlags, warnOfDays } from "./certs.ts";
 import { parsePeers, splitList } from "./configuration/addresses.ts";
@@ -104,6 +105,7 @@ function textOf({ genesis, nodes }: WrittenKeys, program: string): string {
   );
   const lines = [
     `Give each node ${GENESIS_FILE} and ${ACCESS_FILE}, and only its own ${secretsFile("NODE")} and ${tlsFileName("NODE")}.`,
+    `A cluster that was ever restored or recovered also needs ${GENESIS_FILE}${CREATED} on each node, from the first start.`,
     `Give clients ${CA_FILE}. Keep ${CA_KEY_FILE}, ${TOKEN_FILE} and ${secretsFile("operator")} off the nodes.`,
     `${genesis} lists the ledger's validators. Start each node with its own key:`,
   ];

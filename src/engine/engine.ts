@@ -114,7 +114,7 @@ export class Engine implements PeerEvents, GroupServices {
   readonly shards: Shards;
   /** The ledger, if this node runs one. It shares the loop and the log, but is not a Raft group. */
   ledger: LoopComponent | undefined;
-  /** Whether each peer signs, if it has announced itself as a validator. A disconnect changes nothing here. */
+  /** Whether each peer signs, if it has announced itself as a validator. Only a "no" outlasts a disconnect. */
   readonly validators = new Map<ReplicaId, boolean>();
   private readonly groups = new Map<GroupId, AnyGroup>();
   private inbox: { readonly peer: ReplicaId; readonly message: PeerMessage }[] = [];
@@ -258,6 +258,7 @@ export class Engine implements PeerEvents, GroupServices {
     this.chunks.forget(peer);
     this.disk.forget(peer);
     this.features.forget(peer);
+    if (this.validators.get(peer) === true) this.validators.delete(peer);
     if (this.members?.replicas.has(peer) === false) this.frames.delete(peer);
     for (const group of this.groups.values()) group.peerDisconnected(peer);
     this.wake();

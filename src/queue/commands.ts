@@ -50,7 +50,7 @@ export interface NumberedCommand {
 
 /** The commands that do one thing to one queue. */
 export type BasicCommand =
-  /** Publishes all messages or none. `wallMs` is the ingress's wall time, for display only. */
+  /** Publishes all messages or none. `wallMs` is the ingress's wall time. Message numbers follow it. */
   | {
       readonly type: "publish";
       readonly queue: string;

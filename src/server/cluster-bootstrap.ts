@@ -75,11 +75,6 @@ export class ClusterBootstrap {
     return this.configuration.join !== undefined && !hasIdentity(this.configuration.dataDirectory);
   }
 
-  /** Whether this start made the node a member of an existing cluster. */
-  get hasJoined(): boolean {
-    return this.isNew && this.configuration.join !== undefined;
-  }
-
   /** Opens or creates the data directory. A joining node first waits for its cluster. @throws {StartError} */
   async openDirectory(): Promise<DataDirectory> {
     const { dataDirectory, join: url } = this.configuration;

@@ -110,6 +110,8 @@ export interface Leadership {
 
 export interface LockStateReader {
   readonly appliedIndex: number;
+  /** The wall time of the last restore or recovery, or 0. */
+  readonly restoredAtMs: number;
   view(lock: string): LockView;
   /** The lock's revision, or 0 while it is free. */
   revision(lock: string): number;

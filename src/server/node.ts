@@ -516,8 +516,7 @@ class Node implements RunningNode {
     const chaos = await this.configuration.chaos?.();
     const nodes = () => host.followMembers().replicas;
     const opened = (close: () => void): void => void this.opened.push(close);
-    const { hasJoined } = this.bootstrap;
-    const parts = { engine, nodes, control, hasJoined, clock: systemClock, log: this.parts.log, opened };
+    const parts = { engine, nodes, control, clock: systemClock, log: this.parts.log, opened };
     return this.explaining(directory, () => openLedger(directory, { identity, chaos }, parts));
   }
 

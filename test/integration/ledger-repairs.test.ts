@@ -4,10 +4,12 @@ import { cpSync, readdirSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import type { ledgerStatus } from "../../src/api/ledger/operations.ts";
 import type { OperationOutput } from "../../src/api/operation.ts";
+import { RESTORE_LEVEL } from "../../src/kernel/feature-level.ts";
 import { writeGenesis } from "../../src/server/ledger/genesis.ts";
 import { eventually } from "../support/eventually.ts";
 import { success } from "../support/node-client.ts";
 import { ProcessCluster } from "../support/process-cluster.ts";
+import { executableOf, hasHistory, releases } from "../support/releases.ts";
 import { runCommand } from "../support/run-command.ts";
 
 const submit = (cluster: ProcessCluster, id: string, body: object = { pay: "again" }, query = "") =>
@@ -35,6 +37,16 @@ async function joinAll(cluster: ProcessCluster, ids: readonly string[]): Promise
     cluster.startNode(id, { "--join": cluster.url("node1") });
     await cluster.ready(id);
   }
+}
+
+async function startWithoutKeys(cluster: ProcessCluster, id: string): Promise<Bun.Subprocess> {
+  const command = cluster.command(id).map((word) => (/(genesis|secrets)\.json$/.test(word) ? "" : word));
+  const node = Bun.spawn(command, { stdio: ["ignore", "ignore", "ignore"] });
+  await cluster.ready(id).catch((error: unknown) => {
+    node.kill("SIGKILL");
+    throw error;
+  });
+  return node;
 }
 
 async function run(cluster: ProcessCluster, ...inputs: string[]): Promise<string> {
@@ -105,6 +117,7 @@ test("after a restore the old keys sign nothing, new keys start a new ledger, an
   for (const id of cluster.ids) await cluster.ready(id);
   await expectClosed(cluster);
   expect(await verify(cluster, receipt)).toStartWith("valid");
+  expect(readdirSync(cluster.keys).filter((name) => name.endsWith(".used"))).toHaveLength(4);
 
   await restore();
   rmSync(cluster.keys, { recursive: true });
@@ -113,6 +126,23 @@ test("after a restore the old keys sign nothing, new keys start a new ledger, an
   expect(await until(cluster, "an entry", async () => (await submit(cluster, "node2")).body.sequence)).toBe(1);
   expect(given).toEqual([...new Set(given)]);
 }, 240_000);
+
+test.skipIf(!hasHistory())("a restored cluster admits no node of a release that would sign", async () => {
+  await using cluster = await ProcessCluster.start({ size: 2, founders: 1, ledger: true });
+  await cluster.ready("node1");
+  const backup = join(cluster.directory, "backup");
+  await run(cluster, "backup", backup, "--url", cluster.url("node1"));
+  await destroy(cluster, ["node1"]);
+  await run(cluster, "restore", backup, "--data", cluster.node("node1").dataDirectory);
+  cluster.startNode("node1");
+  await cluster.ready("node1");
+  for (const release of releases.filter(({ level }) => level < RESTORE_LEVEL)) {
+    cluster.program = [executableOf(release)];
+    const { code, stderr } = await runCommand(cluster.command("node2"));
+    expect([code, stderr]).toEqual([78, expect.stringContaining("needs release 0.3.0")]);
+    rmSync(cluster.node("node2").dataDirectory, { recursive: true });
+  }
+});
 
 test("a recovery keeps the survivor's entries with their proofs, on every node, and closes the ledger", async () => {
   await using cluster = await ProcessCluster.start({ size: 4, ledger: true });
@@ -186,14 +216,19 @@ test("a replaced validator and a node without keys take submits, and only valida
   expect(receipt).toMatchObject({ sequence: success(await submit(cluster, "node1", { pay: 1 }, query)).sequence });
 
   await cluster.stop("node3");
-  const keyless = cluster.command("node3").map((word) => (/(genesis|secrets)\.json$/.test(word) ? "" : word));
-  await using _node3 = Bun.spawn(keyless, { stdio: ["ignore", "ignore", "ignore"] });
-  await cluster.ready("node3");
+  await using _node3 = await startWithoutKeys(cluster, "node3");
   await until(cluster, "an entry through node3", async () => (await submit(cluster, "node3")).status === 200);
 
+  // A validator that comes back without its keys stops counting.
   await cluster.kill("node2");
+  await using _node2 = await startWithoutKeys(cluster, "node2");
   for (const id of ["node1", "node4"]) {
-    await until(cluster, "two validators are left", async () => (await statusOf(cluster, id)).reachable === 2);
+    await until(cluster, "two validators are left, with all nodes connected", async () => {
+      const { members } = success(
+        await cluster.client(id).call<{ members: { connected: boolean }[] }>("GET", "/cluster"),
+      );
+      return members.every(({ connected }) => connected) && (await statusOf(cluster, id)).reachable === 2;
+    });
   }
   const error = { code: "no_quorum", details: { needed: 3, reachable: 2 } };
   for (const id of ["node1", "node3"])

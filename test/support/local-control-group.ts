@@ -73,6 +73,7 @@ export class LocalControlGroup implements ControlGroup {
       appliedIndex: machine.appliedIndex,
       counts: machine.counts,
       view: (lock: string): LockView => machine.view(lock),
+      restoredAtMs: 0,
       revision: (lock: string): number => machine.revision(lock),
       semaphore: (name: string): SemaphoreView => machine.semaphore(name),
       page: (options: { prefix: string; after: string; limit: number }): LockView[] => machine.page(options),

@@ -167,6 +167,7 @@ export class ScriptedControlGroup implements ControlGroup {
 
   readonly state = {
     appliedIndex: 43,
+    restoredAtMs: 0,
     counts: { locks: 1, semaphores: 6, holds: 2, waiters: 3, sessions: 4, fences: 5 },
     view: (lock: string): LockView =>
       this.views.find((view) => view.lock === lock) ?? {

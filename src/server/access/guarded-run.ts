@@ -122,6 +122,10 @@ class TokenContext implements RunContext, Watch {
     return this.transport.signal;
   }
 
+  get request(): RunContext["request"] {
+    return this.transport.request;
+  }
+
   get onWaiting(): RunContext["onWaiting"] {
     return this.transport.onWaiting;
   }

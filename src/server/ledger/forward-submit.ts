@@ -56,9 +56,10 @@ export class SubmitForwarder {
 
 /** Only a refused connection or certificate proves that the request was not sent. */
 function failure({ message: what, cause }: MemberError): ApiError {
-  const isUnsent = /^ECONNREFUSED$|CERT|^UNABLE_TO_/.test(errorCode(cause) ?? "");
+  const code = errorCode(cause) ?? "";
   const message = `This node cannot sign, and tried to pass the request on: ${what}`;
-  return new ApiError(isUnsent ? "cannot_sign" : "outcome_unknown", { message });
+  if (code === "ECONNREFUSED") return new ApiError("no_quorum", { message });
+  return new ApiError(/CERT|^UNABLE_TO_/.test(code) ? "cannot_sign" : "outcome_unknown", { message });
 }
 
 function replyOf(nodeId: string, { status, body }: HttpAnswer): Submitted {

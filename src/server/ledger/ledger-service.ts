@@ -21,7 +21,7 @@ export interface WantedEntry {
 /** Simulated Byzantine behaviours by name. */
 export type Adversaries = Readonly<Record<string, MakeAdversary>>;
 
-/** How long a request waits for a node that has just started to reach a quorum. */
+/** How long a process's first requests wait for it to reach a quorum. */
 const QUORUM_WAIT_MS = 5_000;
 const QUORUM_POLL_MS = 50;
 /** Request timeout, long enough for several view changes. */
@@ -34,6 +34,7 @@ export class LedgerService {
   readonly texts: LedgerTexts;
   readonly validators: Validators;
   private pending = 0;
+  private waitsUntilMs: number | undefined;
 
   constructor(
     readonly host: LedgerHost,
@@ -101,7 +102,7 @@ export class LedgerService {
 
   /** Resolves once a node that has just started knows whether a quorum signs, or after a few seconds. */
   async started(): Promise<void> {
-    const untilMs = performance.now() + QUORUM_WAIT_MS;
+    const untilMs = (this.waitsUntilMs ??= performance.now() + QUORUM_WAIT_MS);
     const { peers } = this.host;
     while (!this.isClosed && !peers.hasSeenQuorum && peers.silent.length === 0 && performance.now() < untilMs) {
       await Bun.sleep(QUORUM_POLL_MS);

@@ -13,6 +13,7 @@ import { limits } from "../../kernel/limits.ts";
 import { StartError } from "../../kernel/start-error.ts";
 import { appendProgram } from "../../ledger/appending.ts";
 import type { LockMachine } from "../../locks/lock-machine.ts";
+import { CONTROL_GROUP } from "../group-kinds.ts";
 import { clusterId as idOfCluster, firstConfiguration } from "../membership.ts";
 import type { Logger } from "../running-node.ts";
 import type { LedgerIdentity } from "./genesis.ts";
@@ -33,8 +34,6 @@ export function openLedger(
   parts: Pick<LedgerPorts, "nodes" | "clock"> & {
     readonly engine: Engine;
     readonly control: LockMachine;
-    /** The node joined its cluster during this start. */
-    readonly hasJoined: boolean;
     readonly log: Logger;
     readonly opened: (close: () => void) => void;
   },
@@ -52,9 +51,15 @@ export function openLedger(
     if (refusal === undefined) log.info({}, "the ledger resumed: disk space is available again");
     else log.warn({ error: refusal.message }, `the ledger is paused: the disk of ${directory} is full`);
   };
-  const silence = new Silence(identity, parts.control, parts.hasJoined && isFoundedBy(genesis.nodes, owner));
+  // The directory of a node that joined lists no voters, and its log is empty until the node has run.
+  const isNewcomer = owner.membership?.voters.length === 0 && !engine.log.recovered.has(CONTROL_GROUP);
+  const silence = new Silence(identity, parts.control, isNewcomer && isFoundedBy(genesis.nodes, owner));
   const signing = marker(identity, log);
-  const silenced = (): void => log.error({ ledger: genesis.clusterId }, silence.reason);
+  const silenced = (): void => {
+    log.error({ ledger: genesis.clusterId }, silence.reason);
+    // The key may have signed before it had a mark, and the mark outlasts this directory.
+    signing();
+  };
   const { maySign } = silence;
   const host = new LedgerHost(settings, { ...parts, store, checks, roomChanged, maySign, signing, silenced });
   if (host.signs) signing();

@@ -25,8 +25,8 @@ export interface RunContext {
   readonly onWaiting?: (() => void) | undefined;
   /** Receives a function that takes the grant back, for a transport that then cannot deliver it (rule L7). */
   readonly onGranted?: ((revoke: () => void) => void) | undefined;
-  /** The HTTP request, for a `run` that forwards it. Its body has been consumed. */
-  readonly request?: Request;
+  /** The HTTP request, if there is one. Its body has been consumed. */
+  readonly request?: Request | undefined;
 }
 
 /** Registers the handler of an operation, typed by its schemas. */

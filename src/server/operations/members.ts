@@ -11,8 +11,9 @@ import type { HandlerTools, Register } from "./handler.ts";
 type NewNode = Omit<OperationInput<typeof addNode>, "replace" | "cluster_id">;
 
 export function memberOperations(register: Register, { group, loopbackOnly }: HandlerTools): void {
-  register(addNode, async ({ replace, cluster_id: clusterId, ...node }) => {
+  register(addNode, async ({ replace, cluster_id: clusterId, ...node }, { request }) => {
     await group.readBarrier();
+    if (node.incarnation !== undefined && group.state.restoredAtMs > 0) refuseEarlierRelease(request);
     const status = group.status();
     if (clusterId !== undefined && clusterId !== status.clusterId) throw wrongCluster(status.clusterName);
     if (loopbackOnly === true) refuseBeyondLoopback(node);
@@ -50,6 +51,14 @@ export function memberOperations(register: Register, { group, loopbackOnly }: Ha
     return { status: "removed" as const, node_id: nodeId, replica };
   });
   shardOperations(register, group);
+}
+
+/** A joining node of 0.1.0, which sends no `User-Agent`, or of 0.2.0 would sign with the closed ledger's keys (rule P5). */
+function refuseEarlierRelease(request: Request | undefined): void {
+  if (!/^(mufakat\/0\.2\.|$)/.test(request?.headers.get("user-agent") ?? "")) return;
+  throw new ApiError("bad_request", {
+    message: "This cluster was restored or recovered, so a node needs release 0.3.0 or later to join.",
+  });
 }
 
 function shardOperations(register: Register, group: ControlGroup): void {

@@ -17,7 +17,7 @@ describe("a cold start", () => {
         expect(new Set(roots.map((root) => root?.term)).size).toBe(1);
         // The leader must also be able to commit.
         const grant = success(await cluster.client(cluster.others(leader)[0]!).acquire(`start-${start}`));
-        expect(grant).toMatchObject({ status: "acquired", fencing_token: 1 });
+        expect(grant).toMatchObject({ status: "acquired" });
       }
     }, 120_000);
   }

@@ -66,8 +66,9 @@ test.skipIf(absent)(
     expect(asked).toHaveLength(confirmed);
     for (const [i, { end }] of asked.entries()) {
       const socket = /^\d+<[^>]*>/.exec(asked[i]?.inputs ?? "")?.[0] ?? "";
+      // The runtime sends the status line of a large reply in pieces.
       const reply = calls.find((call) => {
-        return call.begin > end && SENDS.includes(call.name) && call.inputs.startsWith(`${socket}, "HTTP/1.1 200`);
+        return call.begin > end && SENDS.includes(call.name) && call.inputs.startsWith(`${socket}, "HTTP/1.1 `);
       });
       const synced = matching(within(calls, end, reply?.begin ?? 0), SYNCS, LOG);
       expect([i, synced.length > 0]).toEqual([i, true]);

@@ -95,7 +95,9 @@ describe.skipIf(!present)("queues in Redis", () => {
     await using server = await RedisServer.start();
     const { queues } = await openRedisQueues(server.url);
     await publish(queues, "q", LONG, { expiresMs: 500 });
-    await eventually(async () => (await queues.statistics("q")).dead > 0, { what: "they are due" });
+    // The batches expire one after another, and a look at the queue would dead-letter those that are due.
+    const dueAtMs = Date.now() + 500;
+    await eventually(() => Date.now() > dueAtMs, { what: "they are all due" });
     expect(await queues.statistics("q")).toMatchObject({ dead: LONG, ready: 0 });
     await queues.close();
   });

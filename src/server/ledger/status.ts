@@ -20,16 +20,29 @@ export function statusOf(service: LedgerService): OperationOutput<typeof ledgerS
     }),
   );
   return {
-    ...{ node_id: texts.nameOf(self), view: replica.view, sequence },
-    ...{ primary: texts.nameOf(replica.primary), is_primary: replica.primary === self },
-    ...{ f: faults, quorum_size: quorum, last_executed: sequence, executed_count: sequence },
+    node_id: texts.nameOf(self),
+    view: replica.view,
+    sequence,
+    primary: texts.nameOf(replica.primary),
+    is_primary: replica.primary === self,
+    f: faults,
+    quorum_size: quorum,
+    last_executed: sequence,
+    executed_count: sequence,
     byzantine_nodes: [...replica.evidence.keys()].map((place) => texts.nameOf(place)),
     suspicious_nodes: Object.fromEntries(
       Object.entries(suspicions).map(([node, reasons]) => [node, Object.values(reasons).reduce((a, b) => a + b, 0)]),
     ),
-    ...{ suspicions, validators: nodes, reachable, tolerated_silent: Math.max(0, count - lost - quorum) },
-    ...{ changing_view: replica.isChanging, batch: replica.executed, checkpoint: replica.checkpoint?.batch ?? 0 },
-    ...{ signs: !replica.isSilent, cluster_id: realm.clusterId, notices: noticesOf(service) },
+    suspicions,
+    validators: nodes,
+    reachable,
+    tolerated_silent: Math.max(0, count - lost - quorum),
+    changing_view: replica.isChanging,
+    batch: replica.executed,
+    checkpoint: replica.checkpoint?.batch ?? 0,
+    signs: !replica.isSilent,
+    cluster_id: realm.clusterId,
+    notices: noticesOf(service),
   };
 }
 

@@ -12,9 +12,15 @@ import {
 import { beginFill, cancelFill, completeFill, extendFill } from "../src/api/cache/fills.ts";
 import { cacheStatistics } from "../src/api/cache/statistics.ts";
 import type { CacheApi } from "../src/server/cache/cache-api.ts";
-import { conditionHeaders, isNotModified, readHeaders, runUnderConditions, writeHeaders } from "./cache/conditions.ts";
-import { entryReply, notModified } from "./cache/entry-reply.ts";
-import { endpoint, type EndpointTools, type HttpEnv, serve } from "./endpoint.ts";
+import {
+  conditionHeaders,
+  isNotModified,
+  readHeaders,
+  runUnderConditions,
+  writeHeaders,
+} from "./http/cache/conditions.ts";
+import { entryReply, notModified } from "./http/cache/entry-reply.ts";
+import { endpoint, type EndpointTools, type HttpEnv, serve } from "./http/endpoint.ts";
 
 export function cacheRoutes(api: Hono<HttpEnv>, tools: EndpointTools, cache: CacheApi): void {
   const segment = "key";

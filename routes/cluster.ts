@@ -11,9 +11,9 @@ import {
 } from "../src/api/cluster.ts";
 import { addNode, recoverShard, removeNode } from "../src/api/members.ts";
 import type { ApplicationOptions } from "../src/server/application.ts";
-import type { Metrics } from "../src/server/metrics.ts";
-import { contentTypes, type TextFormat } from "../src/server/metrics/exposition.ts";
-import { endpoint, type EndpointTools, type HttpEnv, serve } from "./endpoint.ts";
+import type { Metrics } from "../src/server/telemetry/metrics.ts";
+import { contentTypes, type TextFormat } from "../src/server/telemetry/exposition.ts";
+import { endpoint, type EndpointTools, type HttpEnv, serve } from "./http/endpoint.ts";
 
 export function clusterRoutes(api: Hono<HttpEnv>, tools: EndpointTools): void {
   serve(api, tools, "GET", "/cluster", clusterStatus);

@@ -2,7 +2,7 @@ import type { Hono } from "hono";
 import { z } from "zod";
 import { cacheLine, lockOverview, nodeFigures, nodeTimeline, ownRights, queueOverview } from "../src/api/monitor.ts";
 import type { ApplicationOptions } from "../src/server/application.ts";
-import { endpoint, type EndpointTools, type HttpEnv, serve } from "./endpoint.ts";
+import { endpoint, type EndpointTools, type HttpEnv, serve } from "./http/endpoint.ts";
 
 /** The addresses that a Content-Security-Policy can name. Other text could add a directive. */
 const POLICY_HOST = /^[a-z0-9.-]+(:\d+)?$/i;

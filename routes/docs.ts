@@ -2,8 +2,8 @@ import type { Hono } from "hono";
 import { z } from "zod";
 import { ApiError } from "../src/api/errors.ts";
 import type { ApplicationOptions } from "../src/server/application.ts";
-import { endpoint, type EndpointTools, type HttpEnv } from "./endpoint.ts";
-import { openApi } from "./openapi.ts";
+import { endpoint, type EndpointTools, type HttpEnv } from "./http/endpoint.ts";
+import { openApi } from "./http/openapi.ts";
 
 const Nothing = z.strictObject({});
 /** The page is self-contained and may not load anything from another origin. */

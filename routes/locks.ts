@@ -2,9 +2,9 @@ import type { Hono } from "hono";
 import { acquireLock, acquireLocks, checkFence, inspectLock, listLocks, releaseLock } from "../src/api/locks.ts";
 import { acquirePermits, inspectSemaphore, releasePermits } from "../src/api/semaphores.ts";
 import { closeSession, listSessions, openSession, renewSession } from "../src/api/sessions.ts";
-import { type EndpointTools, type HttpEnv, serve } from "./endpoint.ts";
+import { type EndpointTools, type HttpEnv, serve } from "./http/endpoint.ts";
 
-/** Routes for locks, semaphores, sessions and fences. Their handlers are in `src/server/operations/locks.ts`. */
+/** Routes for locks, semaphores, sessions and fences. Their handlers are in `src/server/locks/operations.ts`. */
 export function lockRoutes(api: Hono<HttpEnv>, tools: EndpointTools): void {
   serve(api, tools, "POST", "/lock/:name", acquireLock, {
     segment: "lock_name",

@@ -9,7 +9,7 @@ import {
   simulateByzantine,
   submitEntry,
 } from "../src/api/ledger/operations.ts";
-import { type EndpointTools, type HttpEnv, serve } from "./endpoint.ts";
+import { type EndpointTools, type HttpEnv, serve } from "./http/endpoint.ts";
 
 /** Covers waiting for a quorum and then for the result, even across a view change. */
 const SUBMIT_MS = 20_000;

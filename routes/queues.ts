@@ -12,7 +12,7 @@ import { dropMessage, redriveMessage, showMessage } from "../src/api/queues/sing
 import { listSchedules, removeSchedule, setSchedule } from "../src/api/queues/schedules.ts";
 import { ackMessages, extendMessages, nackMessages } from "../src/api/queues/settlements.ts";
 import { browseMessages, deadMessages, listQueues, queueStatistics } from "../src/api/queues/views.ts";
-import { type EndpointTools, type HttpEnv, serve } from "./endpoint.ts";
+import { type EndpointTools, type HttpEnv, serve } from "./http/endpoint.ts";
 
 export function queueRoutes(api: Hono<HttpEnv>, tools: EndpointTools): void {
   // `/queue/ack`, optionally followed by a token: see `routedPath`.

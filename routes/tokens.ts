@@ -1,6 +1,6 @@
 import type { Hono } from "hono";
 import { createToken, listTokens, revokeToken } from "../src/api/tokens.ts";
-import { type EndpointTools, type HttpEnv, serve } from "./endpoint.ts";
+import { type EndpointTools, type HttpEnv, serve } from "./http/endpoint.ts";
 
 export function tokenRoutes(api: Hono<HttpEnv>, tools: EndpointTools): void {
   serve(api, tools, "POST", "/tokens", createToken);

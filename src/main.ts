@@ -4,8 +4,8 @@ import { isatty } from "node:tty";
 import { createApp } from "../routes/app.ts";
 import { runCli } from "./cli/application.ts";
 import type { CliContext } from "./cli/context.ts";
-import { ignoresSignal, ProcessSignals } from "./cli/process-signals.ts";
-import { outputWritten, StandardStream } from "./cli/standard-stream.ts";
+import { ignoresSignal, ProcessSignals } from "./cli/support/process-signals.ts";
+import { outputWritten, StandardStream } from "./cli/support/standard-stream.ts";
 import { startNode } from "./server/node.ts";
 
 /** After a stop signal, how long to wait for a stalled reader of the output. */

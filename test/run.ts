@@ -8,8 +8,8 @@ import { existsSync, mkdtempSync, rmSync, statfsSync } from "node:fs";
 import { availableParallelism } from "node:os";
 import { type Job, killJobs, type Outcome, runJob } from "./runner/job.ts";
 import { jobsOf, suiteNames } from "./runner/plan.ts";
-import { baseImage, hasDocker, redisImage } from "./support/docker.ts";
-import { executableOf, hasHistory, releases } from "./support/releases.ts";
+import { baseImage, hasDocker, redisImage } from "./support/containers/docker.ts";
+import { executableOf, hasHistory, releases } from "./support/releases/releases.ts";
 import { projectRoot } from "./support/source-files.ts";
 
 /** Integration tests mostly wait for elections and timeouts, so more jobs than cores can run. */
@@ -63,7 +63,7 @@ function keepClusterDataInMemory(): void {
 
 /** Builds what several jobs share, before they could race for it. */
 function buildOnce(): void {
-  const built = Bun.spawnSync([process.execPath, "deploy/build.ts", "--if-older"], { cwd: projectRoot });
+  const built = Bun.spawnSync([process.execPath, "deploy/build/build.ts", "--if-older"], { cwd: projectRoot });
   if (!built.success) throw new Error(`cannot build the executable: ${built.stderr.toString()}`);
   if (hasHistory()) for (const release of releases) executableOf(release);
   if (!hasDocker()) return;

@@ -1,6 +1,6 @@
 import { readFileSync } from "node:fs";
 import { eventually } from "../../test/support/eventually.ts";
-import { ProcessCluster, type Program } from "../../test/support/process-cluster.ts";
+import { ProcessCluster, type Program } from "../../test/support/cluster/process-cluster.ts";
 import { diskUseBytes } from "./disk-use.ts";
 import { HttpConnection } from "./http-connection.ts";
 import { longTurns, metricsOf } from "./loop-figures.ts";

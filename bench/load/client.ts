@@ -1,6 +1,6 @@
 import { type Cluster, connect } from "../../src/client/index.ts";
 import { bearerHeaders } from "../../src/server/access/secret.ts";
-import { ProcessCluster, type Program } from "../../test/support/process-cluster.ts";
+import { ProcessCluster, type Program } from "../../test/support/cluster/process-cluster.ts";
 import { repeat, type Run } from "./drive.ts";
 import { drive, lockPair } from "./locks.ts";
 import { bullmqContender } from "./queue/bullmq.ts";

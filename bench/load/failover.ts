@@ -1,4 +1,4 @@
-import { ProcessCluster, type Program } from "../../test/support/process-cluster.ts";
+import { ProcessCluster, type Program } from "../../test/support/cluster/process-cluster.ts";
 import { show, type Summary, summarize } from "./samples.ts";
 
 export interface FailoverBenchOptions {

@@ -1,4 +1,4 @@
-import type { ProcessCluster } from "../../test/support/process-cluster.ts";
+import type { ProcessCluster } from "../../test/support/cluster/process-cluster.ts";
 import { HttpConnection } from "./http-connection.ts";
 
 /** Number of connections that share the work. */

@@ -1,5 +1,5 @@
 import type { Socket } from "bun";
-import type { Credentials } from "../../src/server/credentials.ts";
+import type { Credentials } from "../../src/server/outgoing/credentials.ts";
 
 export interface HttpReply {
   readonly status: number;

@@ -1,9 +1,9 @@
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import type { Credentials } from "../../src/server/credentials.ts";
+import type { Credentials } from "../../src/server/outgoing/credentials.ts";
 import { freePorts } from "../../test/support/free-ports.ts";
-import { ProcessCluster, type Program } from "../../test/support/process-cluster.ts";
+import { ProcessCluster, type Program } from "../../test/support/cluster/process-cluster.ts";
 import { type Run, repeat } from "./drive.ts";
 import { HttpConnection } from "./http-connection.ts";
 import { RedisLock, startRedis } from "./peers/redis-lock.ts";

@@ -1,5 +1,5 @@
 import { readFileSync } from "node:fs";
-import type { ProcessCluster } from "../../test/support/process-cluster.ts";
+import type { ProcessCluster } from "../../test/support/cluster/process-cluster.ts";
 
 /** Fetches `/metrics` and returns the samples, keyed by name and labels. */
 export async function metricsOf(url: string): Promise<Map<string, number>> {

@@ -1,6 +1,6 @@
 import { existsSync, writeFileSync } from "node:fs";
 import { parseArgs } from "node:util";
-import { executableProgram, sourceProgram } from "../../test/support/process-cluster.ts";
+import { executableProgram, sourceProgram } from "../../test/support/cluster/process-cluster.ts";
 import { benchBacklog } from "./backlog.ts";
 import { cacheCommand } from "./cache/command.ts";
 import { benchClient } from "./client.ts";

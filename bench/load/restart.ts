@@ -1,5 +1,5 @@
 import { eventually } from "../../test/support/eventually.ts";
-import { ProcessCluster, type Program } from "../../test/support/process-cluster.ts";
+import { ProcessCluster, type Program } from "../../test/support/cluster/process-cluster.ts";
 import { diskUseBytes } from "./disk-use.ts";
 import { drive, holdLocks, LOADERS } from "./held-locks.ts";
 import { showLoopFigures } from "./loop-figures.ts";

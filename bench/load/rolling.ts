@@ -1,5 +1,5 @@
-import { LockLoad } from "../../test/support/lock-load.ts";
-import { ProcessCluster, type Program } from "../../test/support/process-cluster.ts";
+import { LockLoad } from "../../test/support/locks/lock-load.ts";
+import { ProcessCluster, type Program } from "../../test/support/cluster/process-cluster.ts";
 import { show, type Summary, summarize } from "./samples.ts";
 
 const LOAD_BETWEEN_MS = 1_000;

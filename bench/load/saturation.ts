@@ -1,4 +1,4 @@
-import { ProcessCluster, type Program } from "../../test/support/process-cluster.ts";
+import { ProcessCluster, type Program } from "../../test/support/cluster/process-cluster.ts";
 import { showLoopFigures } from "./loop-figures.ts";
 import { HttpConnection } from "./http-connection.ts";
 import { processUsage } from "./machine.ts";

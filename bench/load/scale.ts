@@ -1,5 +1,5 @@
 import { readFileSync } from "node:fs";
-import type { Program } from "../../test/support/process-cluster.ts";
+import type { Program } from "../../test/support/cluster/process-cluster.ts";
 import { eventually } from "../../test/support/eventually.ts";
 import { BenchCluster } from "./clusters/bench-cluster.ts";
 import { MufakatSystem } from "./clusters/mufakat-system.ts";

@@ -1,8 +1,8 @@
 import { type Cluster, connect } from "../../src/client/index.ts";
 import { bearerHeaders } from "../../src/server/access/secret.ts";
 import { eventually } from "../../test/support/eventually.ts";
-import { call } from "../../test/support/node-client.ts";
-import { ProcessCluster, type Program } from "../../test/support/process-cluster.ts";
+import { call } from "../../test/support/cluster/node-client.ts";
+import { ProcessCluster, type Program } from "../../test/support/cluster/process-cluster.ts";
 import { checkNoRefusal, driveClientLocks } from "./client.ts";
 import { range, table } from "./compare/markdown.ts";
 import type { Run } from "./drive.ts";

@@ -2,9 +2,9 @@ import type { Browser, Page } from "playwright-core";
 import { connect } from "../../src/client/connect.ts";
 import { POLL } from "../../src/ui/data/feed.ts";
 import { Live, TICK_MS } from "../../src/ui/data/live.ts";
-import { launchBrowser } from "../../test/support/browser.ts";
-import { ProcessCluster, type Program } from "../../test/support/process-cluster.ts";
-import { addSampleData } from "../../test/support/sample-data.ts";
+import { launchBrowser } from "../../test/support/telemetry/browser.ts";
+import { ProcessCluster, type Program } from "../../test/support/cluster/process-cluster.ts";
+import { addSampleData } from "../../test/support/telemetry/sample-data.ts";
 import { processUsage } from "./machine.ts";
 import { show, type Summary, summarize } from "./samples.ts";
 

@@ -5,7 +5,7 @@ import { CacheHost, homeRing } from "../../src/engine/cache/cache-host.ts";
 import { EngineCache } from "../../src/engine/cache/engine-cache.ts";
 import { systemClock } from "../../src/io/clocks.ts";
 import { changedRoster, emptyRoster } from "../../src/kernel/roster.ts";
-import { CacheCluster } from "../../test/support/cache-cluster.ts";
+import { CacheCluster } from "../../test/support/cache/cache-cluster.ts";
 
 const value = { body: new Uint8Array(100), contentType: "application/json" };
 const copy: Copy = { value, version: "111111", expiresAtMs: Number.POSITIVE_INFINITY };

@@ -1,5 +1,5 @@
 import { bench, run, summary } from "mitata";
-import { FakeNodes } from "../../test/support/engine-fakes.ts";
+import { FakeNodes } from "../../test/support/engine/engine-fakes.ts";
 
 /**
  * Measures the cost of idle groups per loop turn; busy groups cause hundreds of turns per second. The node leads group

@@ -8,7 +8,7 @@ import { makeBatch, makeBundle } from "../../src/pbft/content.ts";
 import type { Message, PbftRequest } from "../../src/pbft/types.ts";
 import { Validators } from "../../src/pbft/validators.ts";
 import { ByteWriter } from "../../src/kernel/bytes.ts";
-import { PbftCluster } from "../../test/support/pbft-cluster.ts";
+import { PbftCluster } from "../../test/support/ledger/pbft-cluster.ts";
 
 /**
  * Measures the ledger without disk or network: signing and verifying, the bundle codec, executing a batch, and a full

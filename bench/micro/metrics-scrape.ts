@@ -2,11 +2,15 @@ import { encodeCommand } from "../../src/queue/codec.ts";
 import type { QueueCommand } from "../../src/queue/commands.ts";
 import { QueueMachine } from "../../src/queue/queue-machine.ts";
 import { shardOf } from "../../src/ring/shard-of.ts";
-import { Metrics } from "../../src/server/metrics.ts";
-import { embeddedSource } from "../../src/server/metrics/queue-sources.ts";
-import { QueueSurvey } from "../../src/server/metrics/queue-survey.ts";
-import { appOver } from "../../test/support/app.ts";
-import { emptyStatistics, groupStatus, ScriptedControlGroup } from "../../test/support/scripted-control-group.ts";
+import { Metrics } from "../../src/server/telemetry/metrics.ts";
+import { embeddedSource } from "../../src/server/queues/metrics/queue-sources.ts";
+import { QueueSurvey } from "../../src/server/queues/metrics/queue-survey.ts";
+import { appOver } from "../../test/support/http/app.ts";
+import {
+  emptyStatistics,
+  groupStatus,
+  ScriptedControlGroup,
+} from "../../test/support/engine/scripted-control-group.ts";
 
 /**
  * Measures a scrape, and the survey that it may start, on a node that leads 10,000 queues with backlogs and has served

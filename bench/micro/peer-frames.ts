@@ -1,5 +1,5 @@
 /** Measures the round-trip time and throughput of the peer transport, within one process and between two. */
-import { TcpPeerNetwork } from "../../src/io/peer-network.ts";
+import { TcpPeerNetwork } from "../../src/io/peer/network.ts";
 
 const LOGGER = { debug: () => {}, info: () => {}, warn: console.warn, error: console.error };
 const ROUNDS = 20_000;

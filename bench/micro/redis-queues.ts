@@ -1,8 +1,8 @@
 import { Redis } from "ioredis";
 import type { Delivery, MessageState, NewMessage } from "../../src/queue/types.ts";
-import type { RedisQueues } from "../../src/server/redis/redis-queues.ts";
-import { openRedisQueues } from "../../test/support/redis-queues.ts";
-import { hasRedisServer, RedisServer } from "../../test/support/redis-server.ts";
+import type { RedisQueues } from "../../src/server/queues/redis/redis-queues.ts";
+import { openRedisQueues } from "../../test/support/redis/redis-queues.ts";
+import { hasRedisServer, RedisServer } from "../../test/support/redis/redis-server.ts";
 
 /**
  * Measures each queue operation's execution time in Redis, from SLOWLOG, with 1,000 and 100,000 messages waiting in one

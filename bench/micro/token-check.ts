@@ -1,12 +1,12 @@
 import { bench, do_not_optimize, group, run } from "mitata";
-import { bearerToken } from "../../routes/guard.ts";
+import { bearerToken } from "../../routes/http/guard.ts";
 import { systemClock } from "../../src/io/clocks.ts";
 import { limits } from "../../src/kernel/limits.ts";
 import { AccessGate, type Requester } from "../../src/server/access/gate.ts";
 import { ownInput } from "../../src/server/access/namespaces.ts";
 import { bearerHeaders } from "../../src/server/access/secret.ts";
 import { TokenStore } from "../../src/server/access/token-store.ts";
-import { GuardedApp } from "../../test/support/guarded-app.ts";
+import { GuardedApp } from "../../test/support/http/guarded-app.ts";
 
 /** Measures the check of an expiring token with four grants, in a full table. */
 

@@ -1,4 +1,4 @@
-import { bodyBytes } from "../../routes/input.ts";
+import { bodyBytes } from "../../routes/http/input.ts";
 import { ApiError } from "../../src/api/errors.ts";
 import { Caller } from "../../src/client/caller.ts";
 import { systemClock } from "../../src/client/clock.ts";

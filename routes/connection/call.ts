@@ -1,8 +1,8 @@
 import type { Operation } from "../../src/api/operation.ts";
 import { type CancelSignal, Interrupt } from "../../src/kernel/interrupt.ts";
-import type { HttpStatistics, RouteStatistics } from "../../src/server/http-statistics.ts";
-import type { RunContext } from "../../src/server/operations/handler.ts";
-import { type RouteOptions, UNRESERVED_REQUESTS } from "../endpoint.ts";
+import type { HttpStatistics, RouteStatistics } from "../../src/server/telemetry/http-statistics.ts";
+import type { RunContext } from "../../src/server/dispatch/handler.ts";
+import { type RouteOptions, UNRESERVED_REQUESTS } from "../http/endpoint.ts";
 
 /** An operation as connections serve it. */
 export interface OfferedOperation {

@@ -1,14 +1,14 @@
 import type { z } from "zod";
 import { closeCodes, Hello } from "../../src/api/connection.ts";
 import { ApiError } from "../../src/api/errors.ts";
-import { elementSlices, memberSlice } from "../../src/kernel/json-slices.ts";
+import { elementSlices, memberSlice } from "../../src/text/json-slices.ts";
 import { limits } from "../../src/kernel/limits.ts";
 import { utf8Length } from "../../src/kernel/utf8.ts";
-import type { ClientLimit } from "../../src/server/http-statistics.ts";
+import type { ClientLimit } from "../../src/server/telemetry/http-statistics.ts";
 import { TextError } from "../../src/text/decode.ts";
 import { checkBounds } from "../../src/text/json.ts";
-import type { RouteOptions } from "../endpoint.ts";
-import { badField, checkedContent, isObject, keep, type KeptJson, type RawInput, tooLarge } from "../input.ts";
+import type { RouteOptions } from "../http/endpoint.ts";
+import { badField, checkedContent, isObject, keep, type KeptJson, type RawInput, tooLarge } from "../http/input.ts";
 
 /** The client broke the protocol in a way that no reply can report. The connection closes. */
 export class ProtocolError extends Error {

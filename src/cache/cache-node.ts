@@ -1,5 +1,5 @@
 import { assert } from "../kernel/assert.ts";
-import type { Position } from "../kernel/log-memory.ts";
+import type { Position } from "./log-memory.ts";
 import type { Roster } from "../kernel/roster.ts";
 import type { Loaded } from "./directory-entry.ts";
 import { Directory } from "./directory.ts";

@@ -1,6 +1,6 @@
 import { ByteWriter } from "../kernel/bytes.ts";
-import type { Place, Position } from "../kernel/log-memory.ts";
-import { PackedMap } from "../kernel/packed-map.ts";
+import type { Place, Position } from "./log-memory.ts";
+import { PackedMap } from "./packed-map.ts";
 
 /** Converts idle items to bytes and back. */
 export interface Packing<Item> {

@@ -1,8 +1,8 @@
 // `main.ts` imports this module first, so that a restart does not load the other modules twice.
 import { restartWithJitSettings } from "./jit-settings.ts";
-import { ignoresSignal } from "./process-signals.ts";
+import { ignoresSignal } from "./support/process-signals.ts";
 
-/** True in the executable: `deploy/build.ts` sets it. */
+/** True in the executable: `deploy/build/build.ts` sets it. */
 declare const MUFAKAT_EXECUTABLE: boolean;
 
 export const isExecutable: boolean = typeof MUFAKAT_EXECUTABLE === "boolean" && MUFAKAT_EXECUTABLE;

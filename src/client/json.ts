@@ -1,4 +1,4 @@
-import { elementSlices, memberSlice } from "../kernel/json-slices.ts";
+import { elementSlices, memberSlice } from "../text/json-slices.ts";
 import { messageOf, MufakatError } from "./errors.ts";
 
 /**

@@ -1,5 +1,5 @@
 import { ChurnMap } from "../kernel/churn.ts";
-import { elementSlices } from "../kernel/json-slices.ts";
+import { elementSlices } from "../text/json-slices.ts";
 import { limits } from "./api/limits.ts";
 import type { Clock } from "./clock.ts";
 import { connectionError, messageOf, MufakatError, type Refusal, refusalError } from "./errors.ts";

@@ -1,11 +1,11 @@
 import type { AccessGate } from "./access/gate.ts";
 import type { CacheApi } from "./cache/cache-api.ts";
-import type { NodeStatus } from "./control-group.ts";
-import type { DashboardPage } from "./dashboard/page.ts";
-import type { ClientLimit, HttpStatistics } from "./http-statistics.ts";
-import type { Metrics } from "./metrics.ts";
-import type { Run } from "./run.ts";
-import type { Tracer } from "./tracing/trace.ts";
+import type { NodeStatus } from "./cluster/control-group.ts";
+import type { DashboardPage } from "./pages/dashboard.ts";
+import type { ClientLimit, HttpStatistics } from "./telemetry/http-statistics.ts";
+import type { Metrics } from "./telemetry/metrics.ts";
+import type { Run } from "./dispatch/run.ts";
+import type { Tracer } from "./telemetry/tracing/trace.ts";
 
 /** The dependencies of the HTTP application. */
 export interface ApplicationOptions {

@@ -7,7 +7,7 @@ import { limits } from "../kernel/limits.ts";
 import { PassingStartError, StartError } from "../kernel/start-error.ts";
 import type { AcceptSocket, RequestControls, SocketHandler } from "./application.ts";
 import { DEFAULT_IDLE_SECONDS } from "./configuration.ts";
-import type { ClientLimit } from "./http-statistics.ts";
+import type { ClientLimit } from "./telemetry/http-statistics.ts";
 
 export interface HttpServer {
   /** The bound address, with the actual port if 0 was requested. */

@@ -1,6 +1,6 @@
 import packageJson from "../../package.json" with { type: "json" };
 
-/** Defined by `deploy/build.ts`, and absent when running from source. */
+/** Defined by `deploy/build/build.ts`, and absent when running from source. */
 declare const MUFAKAT_COMMIT: string;
 
 /** The version of this program. */

@@ -1,12 +1,12 @@
-import type { Administrator } from "./administrator.ts";
-import type { SimHistory } from "./client-records.ts";
-import type { SimHooks } from "./hooks.ts";
+import type { Administrator } from "./workloads/administrator.ts";
+import type { SimHistory } from "./workloads/client-records.ts";
+import type { SimHooks } from "./faults/hooks.ts";
 import type { FaultKind } from "./profile.ts";
-import type { SimNode } from "./sim-node.ts";
-import { relevantEvents } from "./relevant-events.ts";
+import type { SimNode } from "./nodes/sim-node.ts";
+import { relevantEvents } from "./report/relevant-events.ts";
 import { Simulation } from "./simulation.ts";
-import { lineText } from "./trace.ts";
-import { Violation } from "./violation.ts";
+import { lineText } from "./report/trace.ts";
+import { Violation } from "./checks/violation.ts";
 
 export interface SimOptions {
   readonly seed: number;

@@ -7,12 +7,12 @@ import type { QueueMachine } from "../queue/queue-machine.ts";
 import type { GroupId } from "../raft/types.ts";
 import type { ClientChecks } from "./checks/client-checks.ts";
 import type { AnyGroupChecks, GroupChecks } from "./checks/group-checks.ts";
-import type { SimHooks } from "./hooks.ts";
+import type { SimHooks } from "./faults/hooks.ts";
 import type { ShardSizes } from "./checks/shard-sizes.ts";
-import type { SimNetwork } from "./network.ts";
+import type { SimNetwork } from "./fakes/network.ts";
 import type { Profile } from "./profile.ts";
 import type { Scheduler } from "./scheduler.ts";
-import type { Trace } from "./trace.ts";
+import type { Trace } from "./report/trace.ts";
 
 /** The checks on the control group and its clients. */
 export interface Checks extends GroupChecks<LockResult, LockMachine> {

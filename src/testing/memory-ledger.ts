@@ -4,7 +4,7 @@ import { LedgerHost, type LedgerPorts } from "../engine/ledger/ledger-host.ts";
 import { ledgerTiming } from "../engine/ledger/ledger-settings.ts";
 import type { KeptBatch, LedgerStore } from "../engine/ledger/ledger-store.ts";
 import { systemClock } from "../io/clocks.ts";
-import { Ed25519Checks, ed25519Signer, publicKeyOf } from "../io/ed25519.ts";
+import { Ed25519Checks, ed25519Signer, publicKeyOf } from "../io/crypto/ed25519.ts";
 import { formatHostPort } from "../kernel/addresses.ts";
 import type { Sha256 } from "../kernel/digest.ts";
 import { limits } from "../kernel/limits.ts";

@@ -3,9 +3,9 @@ import { operationRoutes } from "../../routes/app.ts";
 import { Connections } from "../../routes/connection/connections.ts";
 import type { Socket, SocketClass } from "../client/socket-transport.ts";
 import type { ClientSocket, SocketHandler } from "../server/application.ts";
-import { HttpStatistics } from "../server/http-statistics.ts";
-import type { HandlerTools } from "../server/operations/handler.ts";
-import { createRun } from "../server/run.ts";
+import { HttpStatistics } from "../server/telemetry/http-statistics.ts";
+import type { HandlerTools } from "../server/dispatch/handler.ts";
+import { createRun } from "../server/dispatch/run.ts";
 
 /** Returns a WebSocket class whose instances all reach this node, through the code that serves `GET /connect`. */
 export function socketsTo(tools: HandlerTools): SocketClass {

@@ -1,5 +1,5 @@
 import { closeSync, existsSync, openSync, readSync, statSync } from "node:fs";
-import { memberSlices } from "../kernel/json-slices.ts";
+import { memberSlices } from "./json-slices.ts";
 import { TextError } from "./decode.ts";
 import { type JsonBounds, readJson } from "./json.ts";
 

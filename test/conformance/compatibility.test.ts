@@ -1,11 +1,11 @@
 import { describe, expect, test } from "bun:test";
-import { shownPattern } from "../../routes/input.ts";
-import { appOver } from "../support/app.ts";
-import { LedgerHosts } from "../support/ledger-hosts.ts";
-import { LocalControlGroup } from "../support/local-control-group.ts";
-import { localQueues } from "../support/local-queues.ts";
-import { MemoryCache } from "../support/memory-cache.ts";
-import { readExchanges, replay, type Send } from "../support/replay-compatibility.ts";
+import { shownPattern } from "../../routes/http/input.ts";
+import { appOver } from "../support/http/app.ts";
+import { LedgerHosts } from "../support/ledger/ledger-hosts.ts";
+import { LocalControlGroup } from "../support/engine/local-control-group.ts";
+import { localQueues } from "../support/queues/local-queues.ts";
+import { MemoryCache } from "../support/cache/memory-cache.ts";
+import { readExchanges, replay, type Send } from "../support/releases/replay-compatibility.ts";
 
 const markdown = await Bun.file(new URL("compatibility-exchanges.md", import.meta.url)).text();
 const exchanges = readExchanges(markdown);

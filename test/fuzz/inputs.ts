@@ -3,7 +3,7 @@ import { closeSync, constants, ftruncateSync, openSync, writeSync } from "node:f
 import fc from "fast-check";
 import { crc32c } from "../../src/kernel/crc32c.ts";
 import { writeU32 } from "../../src/wal/integers.ts";
-import { joined } from "../support/backup-file.ts";
+import { joined } from "../support/cluster/backup-file.ts";
 
 const encoder = new TextEncoder();
 const decoder = new TextDecoder("utf-8", { ignoreBOM: true });

@@ -6,7 +6,7 @@ import type { LockCommand } from "../../src/locks/types.ts";
 import type { MachineEntry } from "../../src/machine/types.ts";
 import type { QueueCommand } from "../../src/queue/commands.ts";
 import { adminToken } from "../../src/server/access/secret.ts";
-import { COMMANDS } from "../support/queue-commands.ts";
+import { COMMANDS } from "../support/queues/queue-commands.ts";
 import { type RandomEntry, randomLog, encodeEntry } from "../unit/locks/random-log.ts";
 import { Harness, small, subscribing } from "../unit/queue/harness.ts";
 import { type Given, queueCommand } from "./random-queue-command.ts";

@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
-import { type ApiDocument, tourOf } from "../support/api-tour.ts";
-import { ProcessCluster } from "../support/process-cluster.ts";
+import { type ApiDocument, tourOf } from "../support/http/api-tour.ts";
+import { ProcessCluster } from "../support/cluster/process-cluster.ts";
 
 test("a client can call every operation from /openapi.json alone, and /docs needs no external assets", async () => {
   await using cluster = await ProcessCluster.start({ size: 3, ledger: true, tokens: "require", flags: ["--chaos"] });

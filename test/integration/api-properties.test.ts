@@ -2,8 +2,8 @@ import { expect, test } from "bun:test";
 import fc from "fast-check";
 import { z } from "zod";
 import { type DescribedOperation, type GeneratedRequest, requestsOf } from "../fuzz/api-requests.ts";
-import { success } from "../support/node-client.ts";
-import { ProcessCluster } from "../support/process-cluster.ts";
+import { success } from "../support/cluster/node-client.ts";
+import { ProcessCluster } from "../support/cluster/process-cluster.ts";
 
 const RUNS = Number(process.env["MUFAKAT_API_RUNS"] ?? 8);
 const SEED = Number(process.env["MUFAKAT_API_SEED"] ?? 0);

@@ -3,10 +3,10 @@ import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { fileName } from "../../src/server/audit/files.ts";
 import { readGenesis } from "../../src/server/ledger/genesis.ts";
-import { cli } from "../support/cli-context.ts";
+import { cli } from "../support/cli/cli-context.ts";
 import { eventually } from "../support/eventually.ts";
-import { success } from "../support/node-client.ts";
-import { ProcessCluster } from "../support/process-cluster.ts";
+import { success } from "../support/cluster/node-client.ts";
+import { ProcessCluster } from "../support/cluster/process-cluster.ts";
 
 // With five nodes, three are a Raft majority but no quorum of the ledger.
 test("acts are logged without the ledger, anchored when it returns, and an edit blocks nothing", async () => {

@@ -2,12 +2,12 @@
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { readBackup } from "../../src/server/recovery/restore-backup.ts";
+import { readBackup } from "../../src/server/backup/restore-backup.ts";
 import { writeCertificates } from "../../src/server/tls/key-directory.ts";
-import { cli } from "../support/cli-context.ts";
+import { cli } from "../support/cli/cli-context.ts";
 import { eventually } from "../support/eventually.ts";
-import { ProcessCluster } from "../support/process-cluster.ts";
-import { type CommandRun, runCommand } from "../support/run-command.ts";
+import { ProcessCluster } from "../support/cluster/process-cluster.ts";
+import { type CommandRun, runCommand } from "../support/cli/run-command.ts";
 
 /** The results of the whole backups in a node's audit log. */
 async function auditedBackups(nodes: ProcessCluster, id: string): Promise<string[]> {

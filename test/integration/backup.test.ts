@@ -3,12 +3,12 @@ import { describe, expect, test } from "bun:test";
 import { existsSync, readFileSync, readdirSync, rmSync, writeFileSync } from "node:fs";
 import { connect } from "node:net";
 import { join } from "node:path";
-import { readBackup } from "../../src/server/recovery/restore-backup.ts";
+import { readBackup } from "../../src/server/backup/restore-backup.ts";
 import { eventually } from "../support/eventually.ts";
-import { LockLoad } from "../support/lock-load.ts";
-import { success } from "../support/node-client.ts";
-import { cleanEnvironment, ProcessCluster } from "../support/process-cluster.ts";
-import { runCommand } from "../support/run-command.ts";
+import { LockLoad } from "../support/locks/lock-load.ts";
+import { success } from "../support/cluster/node-client.ts";
+import { cleanEnvironment, ProcessCluster } from "../support/cluster/process-cluster.ts";
+import { runCommand } from "../support/cli/run-command.ts";
 
 interface Saved {
   readonly bytes: number;

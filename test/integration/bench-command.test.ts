@@ -1,8 +1,8 @@
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
-import type { Figures } from "../../src/cli/bench/report.ts";
+import type { Figures } from "../../src/cli/commands/bench/report.ts";
 import { type Cluster, connect } from "../../src/client/index.ts";
-import { cli } from "../support/cli-context.ts";
-import { cleanEnvironment, defaultProgram, ProcessCluster } from "../support/process-cluster.ts";
+import { cli } from "../support/cli/cli-context.ts";
+import { cleanEnvironment, defaultProgram, ProcessCluster } from "../support/cluster/process-cluster.ts";
 
 let nodes: ProcessCluster;
 let cluster: Cluster;

@@ -5,7 +5,7 @@ import { afterAll, expect, test } from "bun:test";
 import { slowDisk } from "../../bench/load/clusters/slow-disk.ts";
 import type { Comparison } from "../../bench/load/compare/comparison.ts";
 import type { Change } from "../../bench/load/versions/parts.ts";
-import { root } from "../../deploy/command.ts";
+import { root } from "../../deploy/build/command.ts";
 
 const directory = mkdtempSync(join(tmpdir(), "mufakat-compare-"));
 afterAll(() => rmSync(directory, { recursive: true, force: true }));

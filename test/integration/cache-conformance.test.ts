@@ -1,8 +1,8 @@
 import { describeCache } from "../conformance/cache-backend/describe-cache.ts";
 import type { CacheSubject } from "../conformance/cache-backend/subject.ts";
-import { HttpCache } from "../support/http-cache.ts";
-import { type ClusterOptions, ProcessCluster } from "../support/process-cluster.ts";
-import { hasRedisServer, RedisServer } from "../support/redis-server.ts";
+import { HttpCache } from "../support/cache/http-cache.ts";
+import { type ClusterOptions, ProcessCluster } from "../support/cluster/process-cluster.ts";
+import { hasRedisServer, RedisServer } from "../support/redis/redis-server.ts";
 
 /** Runs the cache conformance suite against three real nodes over HTTP. */
 function threeNodes(

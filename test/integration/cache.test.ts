@@ -1,10 +1,10 @@
 import { expect, test } from "bun:test";
 import { cacheStatistics } from "../../src/api/cache/statistics.ts";
-import { type CacheOutage, outageOf } from "../support/cache-outage.ts";
-import { HttpCache } from "../support/http-cache.ts";
+import { type CacheOutage, outageOf } from "../support/cache/cache-outage.ts";
+import { HttpCache } from "../support/cache/http-cache.ts";
 import { eventually } from "../support/eventually.ts";
-import { type ClusterOptions, ProcessCluster } from "../support/process-cluster.ts";
-import { startFaultyRedis } from "../support/redis-container.ts";
+import { type ClusterOptions, ProcessCluster } from "../support/cluster/process-cluster.ts";
+import { startFaultyRedis } from "../support/redis/redis-container.ts";
 import { TestKey } from "../conformance/cache-backend/test-key.ts";
 
 async function startCluster(options: Partial<ClusterOptions> = {}) {

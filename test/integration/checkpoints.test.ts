@@ -3,7 +3,7 @@ import { readdirSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { HttpConnection } from "../../bench/load/http-connection.ts";
 import { eventually } from "../support/eventually.ts";
-import { ProcessCluster, sourceProgram } from "../support/process-cluster.ts";
+import { ProcessCluster, sourceProgram } from "../support/cluster/process-cluster.ts";
 
 const CONNECTIONS = 4;
 const BATCH_SIZE = 200;
@@ -11,7 +11,7 @@ const TEXT = "x".repeat(40);
 /** The backlog is long enough that most messages are paged out. */
 const MESSAGES = 30_000;
 /** The preload triggers checkpoints and compaction after a few requests. */
-const program = [sourceProgram[0] ?? "", "--preload", join(import.meta.dir, "../support/small-snapshots.ts")];
+const program = [sourceProgram[0] ?? "", "--preload", join(import.meta.dir, "../support/preloads/small-snapshots.ts")];
 
 interface Received {
   readonly messages: readonly {

@@ -5,7 +5,7 @@ import type { Fetch } from "../../src/client/http-transport.ts";
 import { connect, type MufakatError } from "../../src/client/index.ts";
 import type { Identity } from "../../src/client/ledger/identities.ts";
 import { eventually } from "../support/eventually.ts";
-import { ProcessCluster } from "../support/process-cluster.ts";
+import { ProcessCluster } from "../support/cluster/process-cluster.ts";
 
 let nodes: ProcessCluster;
 beforeAll(async () => {

@@ -2,7 +2,7 @@ import { afterAll, beforeAll, describe } from "bun:test";
 import { readFileSync } from "node:fs";
 import { connect } from "../../src/client/index.ts";
 import { clientSuites } from "../conformance/client/subject.ts";
-import { ProcessCluster } from "../support/process-cluster.ts";
+import { ProcessCluster } from "../support/cluster/process-cluster.ts";
 
 let nodes: ProcessCluster;
 beforeAll(async () => {

@@ -2,10 +2,10 @@
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import { cpSync, readdirSync, readFileSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { buildLibrary } from "../../deploy/npm/library.ts";
-import { docstringExamples, programOf } from "../support/docstring-examples.ts";
-import { ProcessCluster } from "../support/process-cluster.ts";
-import { runCommand } from "../support/run-command.ts";
+import { buildLibrary } from "../../deploy/build/npm/library.ts";
+import { docstringExamples, programOf } from "../support/docs/docstring-examples.ts";
+import { ProcessCluster } from "../support/cluster/process-cluster.ts";
+import { runCommand } from "../support/cli/run-command.ts";
 import { projectRoot } from "../support/source-files.ts";
 import { temporaryDirectory } from "../support/temporary-directory.ts";
 
@@ -68,7 +68,7 @@ describe("the in-memory cluster", () => {
     const program = join(folder.path, "docstrings.ts");
     writeFileSync(program, await programOf(examples));
     // Node 20 has neither types nor `await using`.
-    const entrypoints = [program, join(projectRoot, "test/support/memory-tour.ts")];
+    const entrypoints = [program, join(projectRoot, "test/support/programs/memory-tour.ts")];
     await Bun.build({
       entrypoints,
       outdir: folder.path,

@@ -1,7 +1,7 @@
 import { afterAll, beforeAll, expect, test } from "bun:test";
 import { connect, MufakatError } from "../../src/client/index.ts";
 import { eventually } from "../support/eventually.ts";
-import { ProcessCluster } from "../support/process-cluster.ts";
+import { ProcessCluster } from "../support/cluster/process-cluster.ts";
 
 const TRANSPORTS = ["http", "connection"] as const;
 const TTL_MS = 8_000;

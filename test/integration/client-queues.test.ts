@@ -4,8 +4,8 @@ import { type Cluster, connect, type ConnectOptions } from "../../src/client/ind
 import { shardOf } from "../../src/ring/shard-of.ts";
 import { describeArea } from "../conformance/client/queues.ts";
 import { eventually } from "../support/eventually.ts";
-import { ProcessCluster } from "../support/process-cluster.ts";
-import { hasRedisServer, RedisServer } from "../support/redis-server.ts";
+import { ProcessCluster } from "../support/cluster/process-cluster.ts";
+import { hasRedisServer, RedisServer } from "../support/redis/redis-server.ts";
 
 let nodes: ProcessCluster;
 const urls = () => nodes.ids.map((id) => nodes.url(id));

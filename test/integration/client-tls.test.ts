@@ -6,13 +6,13 @@ import { connect } from "../../src/client/index.ts";
 import { FEATURE_LEVEL } from "../../src/kernel/feature-level.ts";
 import { renewCertificates, writeCertificates } from "../../src/server/tls/key-directory.ts";
 import { describeArea } from "../conformance/client/calls.ts";
-import { cli } from "../support/cli-context.ts";
+import { cli } from "../support/cli/cli-context.ts";
 import { eventually } from "../support/eventually.ts";
 import { freePorts } from "../support/free-ports.ts";
-import { samplesOf, valuesOf } from "../support/metrics-text.ts";
-import { NodeClient, success } from "../support/node-client.ts";
-import { cleanEnvironment, ProcessCluster } from "../support/process-cluster.ts";
-import { runCommand } from "../support/run-command.ts";
+import { samplesOf, valuesOf } from "../support/telemetry/metrics-text.ts";
+import { NodeClient, success } from "../support/cluster/node-client.ts";
+import { cleanEnvironment, ProcessCluster } from "../support/cluster/process-cluster.ts";
+import { runCommand } from "../support/cli/run-command.ts";
 import { projectRoot } from "../support/source-files.ts";
 import { temporaryDirectory } from "../support/temporary-directory.ts";
 

@@ -2,10 +2,10 @@
 import { afterAll, beforeAll, expect, test } from "bun:test";
 import { join } from "node:path";
 import { commands } from "../../src/cli/application.ts";
-import { cli, type CliRun } from "../support/cli-context.ts";
-import { commandsUnder } from "../support/command-tree.ts";
+import { cli, type CliRun } from "../support/cli/cli-context.ts";
+import { commandsUnder } from "../support/cli/command-tree.ts";
 import { freePorts } from "../support/free-ports.ts";
-import { ProcessCluster } from "../support/process-cluster.ts";
+import { ProcessCluster } from "../support/cluster/process-cluster.ts";
 
 /** Members that hold the user's JSON. A ledger operation is recognized by its member `own` or `audit`. */
 const OPAQUE = new Set(["data", "result"]);

@@ -1,10 +1,10 @@
 /** Starts the Compose files in deploy/ with an image of the built executable, and tests them over HTTPS. */
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
-import { buildImage } from "../../deploy/build-image.ts";
-import { ComposeProject, hasCompose } from "../support/compose.ts";
-import { baseImage, hasDocker, removeImage } from "../support/docker.ts";
+import { buildImage } from "../../deploy/build/build-image.ts";
+import { ComposeProject, hasCompose } from "../support/containers/compose.ts";
+import { baseImage, hasDocker, removeImage } from "../support/containers/docker.ts";
 import { eventually } from "../support/eventually.ts";
-import { type NodeClient, success } from "../support/node-client.ts";
+import { type NodeClient, success } from "../support/cluster/node-client.ts";
 
 const available = hasDocker() && hasCompose();
 if (!available) {

@@ -3,9 +3,9 @@ import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import { connect } from "../../src/client/index.ts";
 import { limits } from "../../src/kernel/limits.ts";
 import { eventually } from "../support/eventually.ts";
-import { ProcessCluster } from "../support/process-cluster.ts";
-import { TcpProxy } from "../support/tcp-proxy.ts";
-import { unreadSocket, WireClient } from "../support/wire-client.ts";
+import { ProcessCluster } from "../support/cluster/process-cluster.ts";
+import { TcpProxy } from "../support/cluster/tcp-proxy.ts";
+import { unreadSocket, WireClient } from "../support/http/wire-client.ts";
 
 let nodes: ProcessCluster;
 let observer: WireClient;

@@ -1,11 +1,11 @@
 /** Runs clusters in containers and injects faults through Docker. */
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
-import { buildImage } from "../../deploy/build-image.ts";
+import { buildImage } from "../../deploy/build/build-image.ts";
 import packageJson from "../../package.json" with { type: "json" };
-import { ContainerCluster } from "../support/container-cluster.ts";
-import { baseImage, hasDocker, removeImage } from "../support/docker.ts";
+import { ContainerCluster } from "../support/containers/container-cluster.ts";
+import { baseImage, hasDocker, removeImage } from "../support/containers/docker.ts";
 import { eventually } from "../support/eventually.ts";
-import { success } from "../support/node-client.ts";
+import { success } from "../support/cluster/node-client.ts";
 
 const available = hasDocker();
 if (!available) {

@@ -6,10 +6,10 @@ import type { Cluster } from "../../src/client/cluster.ts";
 import { connect } from "../../src/client/connect.ts";
 import { writeGenesis } from "../../src/server/ledger/genesis.ts";
 import { visible } from "../../src/ui/format.ts";
-import { card, DESKTOP, hasBrowser, launchBrowser, PHONE, visit } from "../support/browser.ts";
+import { card, DESKTOP, hasBrowser, launchBrowser, PHONE, visit } from "../support/telemetry/browser.ts";
 import { eventually } from "../support/eventually.ts";
-import { ProcessCluster } from "../support/process-cluster.ts";
-import { addSampleData, deadLetter } from "../support/sample-data.ts";
+import { ProcessCluster } from "../support/cluster/process-cluster.ts";
+import { addSampleData, deadLetter } from "../support/telemetry/sample-data.ts";
 
 const ODD = `<img src=x onerror=alert(1)>"'&amp;%2F#?🎉\u202e`;
 const LONG = ODD.padEnd(500, "w");

@@ -1,8 +1,8 @@
 import { expect, test } from "bun:test";
 import { readdirSync } from "node:fs";
 import { tmpdir } from "node:os";
-import { defaultProgram } from "../support/process-cluster.ts";
-import { runCommand } from "../support/run-command.ts";
+import { defaultProgram } from "../support/cluster/process-cluster.ts";
+import { runCommand } from "../support/cli/run-command.ts";
 
 interface Claim {
   readonly claim: string;

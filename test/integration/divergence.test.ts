@@ -2,12 +2,12 @@
 import { expect, test } from "bun:test";
 import { join } from "node:path";
 import { eventually } from "../support/eventually.ts";
-import { success } from "../support/node-client.ts";
-import { ProcessCluster, sourceProgram } from "../support/process-cluster.ts";
+import { success } from "../support/cluster/node-client.ts";
+import { ProcessCluster, sourceProgram } from "../support/cluster/process-cluster.ts";
 
 const [bun = "", main = ""] = sourceProgram;
 /** Runs the real program with a state machine that drops the effect of one entry. */
-const forgetful = [bun, "--preload", join(import.meta.dir, "../support/forgetful-machine.ts"), main];
+const forgetful = [bun, "--preload", join(import.meta.dir, "../support/preloads/forgetful-machine.ts"), main];
 /** Replicas compare their state at this interval, in entries. */
 const CHECK_INTERVAL = 1_000;
 

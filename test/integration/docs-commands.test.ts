@@ -2,10 +2,10 @@
 import { expect, test } from "bun:test";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
-import { success } from "../support/node-client.ts";
-import { ProcessCluster } from "../support/process-cluster.ts";
-import { missing, paste, readCommands } from "../support/replay-commands.ts";
-import { hasRedisServer, RedisServer } from "../support/redis-server.ts";
+import { success } from "../support/cluster/node-client.ts";
+import { ProcessCluster } from "../support/cluster/process-cluster.ts";
+import { missing, paste, readCommands } from "../support/docs/replay-commands.ts";
+import { hasRedisServer, RedisServer } from "../support/redis/redis-server.ts";
 import { projectRoot } from "../support/source-files.ts";
 
 /** Checks each example's output and returns the number of examples. @param edit transforms the document first */

@@ -6,7 +6,7 @@ import { ApiError, type ErrorBody } from "../../src/api/errors.ts";
 import { connect } from "../../src/client/index.ts";
 import { eventually } from "../support/eventually.ts";
 import { freePorts } from "../support/free-ports.ts";
-import { cleanEnvironment, ProcessCluster } from "../support/process-cluster.ts";
+import { cleanEnvironment, ProcessCluster } from "../support/cluster/process-cluster.ts";
 import { projectRoot } from "../support/source-files.ts";
 
 const token = "a secret of this test";

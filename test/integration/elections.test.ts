@@ -1,8 +1,8 @@
 /** Tests elections with real processes. The older system passed its unit tests but never elected a real leader. */
 import { describe, expect, test } from "bun:test";
 import { eventually } from "../support/eventually.ts";
-import { success } from "../support/node-client.ts";
-import { ProcessCluster } from "../support/process-cluster.ts";
+import { success } from "../support/cluster/node-client.ts";
+import { ProcessCluster } from "../support/cluster/process-cluster.ts";
 
 const COLD_STARTS = 4;
 

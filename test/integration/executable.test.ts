@@ -4,10 +4,10 @@ import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "no
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import packageJson from "../../package.json" with { type: "json" };
-import { plants } from "../faults/plants.ts";
+import { plants } from "../planted/plants.ts";
 import { eventually } from "../support/eventually.ts";
 import { freePorts } from "../support/free-ports.ts";
-import { ProcessCluster } from "../support/process-cluster.ts";
+import { ProcessCluster } from "../support/cluster/process-cluster.ts";
 import { projectRoot } from "../support/source-files.ts";
 
 const executable = join(projectRoot, "dist/mufakat");

@@ -1,10 +1,10 @@
 /** Runs real nodes on small file systems and fills them up (rule D9). */
 import { describe, expect, test } from "bun:test";
 import { eventually } from "../support/eventually.ts";
-import { FenceWriters } from "../support/fence-writers.ts";
-import { call, success } from "../support/node-client.ts";
-import { ProcessCluster, sourceProgram } from "../support/process-cluster.ts";
-import { SmallDisk } from "../support/small-disk.ts";
+import { FenceWriters } from "../support/locks/fence-writers.ts";
+import { call, success } from "../support/cluster/node-client.ts";
+import { ProcessCluster, sourceProgram } from "../support/cluster/process-cluster.ts";
+import { SmallDisk } from "../support/cluster/small-disk.ts";
 
 if (!SmallDisk.available) {
   console.warn(

@@ -2,11 +2,11 @@
 import { afterEach, beforeEach, expect, test } from "bun:test";
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { cli } from "../support/cli-context.ts";
+import { cli } from "../support/cli/cli-context.ts";
 import { eventually } from "../support/eventually.ts";
 import { freePorts } from "../support/free-ports.ts";
-import { NodeClient } from "../support/node-client.ts";
-import { cleanEnvironment, sourceProgram } from "../support/process-cluster.ts";
+import { NodeClient } from "../support/cluster/node-client.ts";
+import { cleanEnvironment, sourceProgram } from "../support/cluster/process-cluster.ts";
 import { temporaryDirectory } from "../support/temporary-directory.ts";
 
 let directory: ReturnType<typeof temporaryDirectory>;

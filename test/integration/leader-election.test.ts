@@ -1,9 +1,9 @@
 /** An application elects its leader with an exclusive lock that has a value, and observes it on any node. */
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
-import { startWaitingClient } from "../support/client-process.ts";
+import { startWaitingClient } from "../support/programs/client-process.ts";
 import { eventually } from "../support/eventually.ts";
-import { call, type NodeClient, success } from "../support/node-client.ts";
-import { ProcessCluster } from "../support/process-cluster.ts";
+import { call, type NodeClient, success } from "../support/cluster/node-client.ts";
+import { ProcessCluster } from "../support/cluster/process-cluster.ts";
 
 let cluster: ProcessCluster;
 let one: NodeClient;

@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
-import { success } from "../support/node-client.ts";
-import { ProcessCluster } from "../support/process-cluster.ts";
+import { success } from "../support/cluster/node-client.ts";
+import { ProcessCluster } from "../support/cluster/process-cluster.ts";
 
 const LEADERS_KILLED = 3;
 

@@ -7,10 +7,10 @@ import type { OperationOutput } from "../../src/api/operation.ts";
 import { RESTORE_LEVEL } from "../../src/kernel/feature-level.ts";
 import { writeGenesis } from "../../src/server/ledger/genesis.ts";
 import { eventually } from "../support/eventually.ts";
-import { success } from "../support/node-client.ts";
-import { ProcessCluster } from "../support/process-cluster.ts";
-import { executableOf, hasHistory, releases } from "../support/releases.ts";
-import { runCommand } from "../support/run-command.ts";
+import { success } from "../support/cluster/node-client.ts";
+import { ProcessCluster } from "../support/cluster/process-cluster.ts";
+import { executableOf, hasHistory, releases } from "../support/releases/releases.ts";
+import { runCommand } from "../support/cli/run-command.ts";
 
 const submit = (cluster: ProcessCluster, id: string, body: object = { pay: "again" }, query = "") =>
   cluster.client(id).call<{ sequence: number }>("POST", `/pbft/request${query}`, { body, timeoutMs: 30_000 });

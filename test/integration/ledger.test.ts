@@ -5,8 +5,8 @@ import { join } from "node:path";
 import type { ledgerStatus, listEvidence, submitEntry } from "../../src/api/ledger/operations.ts";
 import type { OperationOutput } from "../../src/api/operation.ts";
 import { eventually } from "../support/eventually.ts";
-import { success } from "../support/node-client.ts";
-import { ProcessCluster } from "../support/process-cluster.ts";
+import { success } from "../support/cluster/node-client.ts";
+import { ProcessCluster } from "../support/cluster/process-cluster.ts";
 
 type Submitted = OperationOutput<typeof submitEntry>;
 

@@ -3,13 +3,13 @@ import { afterAll, beforeAll, expect, test } from "bun:test";
 import { once } from "node:events";
 import { readFileSync } from "node:fs";
 import { createConnection } from "node:net";
-import { peerTimings } from "../../src/io/peer-options.ts";
+import { peerTimings } from "../../src/io/peer/options.ts";
 import { limits } from "../../src/kernel/limits.ts";
 import { bearerHeaders } from "../../src/server/access/secret.ts";
 import { eventually } from "../support/eventually.ts";
-import { call } from "../support/node-client.ts";
-import { ProcessCluster } from "../support/process-cluster.ts";
-import { WireClient } from "../support/wire-client.ts";
+import { call } from "../support/cluster/node-client.ts";
+import { ProcessCluster } from "../support/cluster/process-cluster.ts";
+import { WireClient } from "../support/http/wire-client.ts";
 
 const UNITS: Record<string, number> = { "": 1, s: 1000, KiB: 1024, MiB: 1024 * 1024 };
 const rows = readFileSync(`${import.meta.dir}/../../docs/limits.md`, "utf8")

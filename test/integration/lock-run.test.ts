@@ -2,8 +2,8 @@ import { afterAll, beforeAll, beforeEach, describe, expect, test } from "bun:tes
 import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { eventually } from "../support/eventually.ts";
-import { success } from "../support/node-client.ts";
-import { cleanEnvironment, defaultProgram, ProcessCluster } from "../support/process-cluster.ts";
+import { success } from "../support/cluster/node-client.ts";
+import { cleanEnvironment, defaultProgram, ProcessCluster } from "../support/cluster/process-cluster.ts";
 import { temporaryDirectory } from "../support/temporary-directory.ts";
 
 let cluster: ProcessCluster;

@@ -2,9 +2,9 @@ import { describe, expect, test } from "bun:test";
 import { openSync, readdirSync, readFileSync, closeSync, rmSync, truncateSync, writeSync } from "node:fs";
 import { join } from "node:path";
 import { SEGMENT_HEAD_BYTES } from "../../src/wal/segment.ts";
-import { startThatEnds } from "../support/failed-start.ts";
-import { success } from "../support/node-client.ts";
-import { ProcessCluster } from "../support/process-cluster.ts";
+import { startThatEnds } from "../support/cluster/failed-start.ts";
+import { success } from "../support/cluster/node-client.ts";
+import { ProcessCluster } from "../support/cluster/process-cluster.ts";
 
 /** Returns the node's active segment and the offset at which its last flush ends, ignoring padding. */
 function lastSegment(cluster: ProcessCluster, id: string): { readonly path: string; readonly end: number } {

@@ -1,12 +1,12 @@
 import { describe, expect, test } from "bun:test";
 import { rmSync } from "node:fs";
 import { eventually } from "../support/eventually.ts";
-import { startThatEnds } from "../support/failed-start.ts";
-import { faultsOf } from "../support/lock-history.ts";
-import { LockLoad } from "../support/lock-load.ts";
-import { call, success } from "../support/node-client.ts";
-import { ProcessCluster } from "../support/process-cluster.ts";
-import { QueueLoad } from "../support/queue-load.ts";
+import { startThatEnds } from "../support/cluster/failed-start.ts";
+import { faultsOf } from "../support/locks/lock-history.ts";
+import { LockLoad } from "../support/locks/lock-load.ts";
+import { call, success } from "../support/cluster/node-client.ts";
+import { ProcessCluster } from "../support/cluster/process-cluster.ts";
+import { QueueLoad } from "../support/queues/queue-load.ts";
 
 interface Member {
   readonly node_id: string;

@@ -6,10 +6,10 @@ import { connect } from "../../src/client/connect.ts";
 import { bearerHeaders } from "../../src/server/access/secret.ts";
 import { eventually } from "../support/eventually.ts";
 import { freePorts } from "../support/free-ports.ts";
-import { type Sample, samplesOf, valuesOf } from "../support/metrics-text.ts";
-import { MockCollector } from "../support/mock-collector.ts";
-import { ProcessCluster } from "../support/process-cluster.ts";
-import { hasRedisServer, RedisServer } from "../support/redis-server.ts";
+import { type Sample, samplesOf, valuesOf } from "../support/telemetry/metrics-text.ts";
+import { MockCollector } from "../support/telemetry/mock-collector.ts";
+import { ProcessCluster } from "../support/cluster/process-cluster.ts";
+import { hasRedisServer, RedisServer } from "../support/redis/redis-server.ts";
 
 const read = (path: string): string => readFileSync(join(import.meta.dir, "../..", path), "utf8");
 const { groups } = Bun.YAML.parse(read("deploy/monitoring/alerts.yaml")) as {

@@ -1,10 +1,10 @@
 /** Tests multi-lock requests on real clusters, with requests spread over all nodes. */
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
-import { startWaitingClient } from "../support/client-process.ts";
+import { startWaitingClient } from "../support/programs/client-process.ts";
 import { eventually } from "../support/eventually.ts";
-import { faultsOf, type Hold } from "../support/lock-history.ts";
-import { type NodeClient, success } from "../support/node-client.ts";
-import { ProcessCluster } from "../support/process-cluster.ts";
+import { faultsOf, type Hold } from "../support/locks/lock-history.ts";
+import { type NodeClient, success } from "../support/cluster/node-client.ts";
+import { ProcessCluster } from "../support/cluster/process-cluster.ts";
 
 let cluster: ProcessCluster;
 let one: NodeClient;

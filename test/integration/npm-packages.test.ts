@@ -2,13 +2,13 @@
 import { expect, test } from "bun:test";
 import { existsSync, mkdirSync, readdirSync, readFileSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { packExecutable, packLauncher } from "../../deploy/npm/packages.ts";
-import { ownTarget, type Target } from "../../deploy/targets.ts";
+import { packExecutable, packLauncher } from "../../deploy/build/npm/packages.ts";
+import { ownTarget, type Target } from "../../deploy/build/targets.ts";
 import { eventually } from "../support/eventually.ts";
 import { freePorts } from "../support/free-ports.ts";
-import { NodeClient } from "../support/node-client.ts";
-import { cleanEnvironment, executableProgram } from "../support/process-cluster.ts";
-import { runCommand } from "../support/run-command.ts";
+import { NodeClient } from "../support/cluster/node-client.ts";
+import { cleanEnvironment, executableProgram } from "../support/cluster/process-cluster.ts";
+import { runCommand } from "../support/cli/run-command.ts";
 import { projectRoot } from "../support/source-files.ts";
 import { temporaryDirectory } from "../support/temporary-directory.ts";
 

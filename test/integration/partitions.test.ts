@@ -1,7 +1,7 @@
 import { describe, expect, test } from "bun:test";
 import { eventually } from "../support/eventually.ts";
-import { type NodeClient, type Reply, success } from "../support/node-client.ts";
-import { ProcessCluster } from "../support/process-cluster.ts";
+import { type NodeClient, type Reply, success } from "../support/cluster/node-client.ts";
+import { ProcessCluster } from "../support/cluster/process-cluster.ts";
 
 /** Covers `leaderWaitMs` plus slack for a busy machine. */
 const REFUSED_WITHIN_MS = 15_000;

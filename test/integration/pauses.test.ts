@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import { eventually } from "../support/eventually.ts";
-import { success } from "../support/node-client.ts";
-import { ProcessCluster } from "../support/process-cluster.ts";
+import { success } from "../support/cluster/node-client.ts";
+import { ProcessCluster } from "../support/cluster/process-cluster.ts";
 
 const PAUSE_MS = 10_000;
 const IN_FLIGHT = 8;

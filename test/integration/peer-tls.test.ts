@@ -1,12 +1,12 @@
 import { expect, test } from "bun:test";
 import { join } from "node:path";
-import { cli } from "../support/cli-context.ts";
+import { cli } from "../support/cli/cli-context.ts";
 import { eventually } from "../support/eventually.ts";
-import { faultsOf } from "../support/lock-history.ts";
-import { LockLoad } from "../support/lock-load.ts";
-import { ScriptedPeer } from "../support/peer-nodes.ts";
-import { ProcessCluster } from "../support/process-cluster.ts";
-import { QueueLoad } from "../support/queue-load.ts";
+import { faultsOf } from "../support/locks/lock-history.ts";
+import { LockLoad } from "../support/locks/lock-load.ts";
+import { ScriptedPeer } from "../support/peers/peer-nodes.ts";
+import { ProcessCluster } from "../support/cluster/process-cluster.ts";
+import { QueueLoad } from "../support/queues/queue-load.ts";
 
 const FOUNDERS = ["node1", "node2", "node3"];
 

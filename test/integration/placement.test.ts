@@ -3,12 +3,12 @@ import { join } from "node:path";
 import type { clusterStatus } from "../../src/api/cluster.ts";
 import type { OperationOutput } from "../../src/api/operation.ts";
 import type { QueueMachine } from "../../src/queue/queue-machine.ts";
-import { readBackup } from "../../src/server/recovery/restore-backup.ts";
+import { readBackup } from "../../src/server/backup/restore-backup.ts";
 import { eventually } from "../support/eventually.ts";
-import { success } from "../support/node-client.ts";
-import { runCommand } from "../support/run-command.ts";
-import { ProcessCluster } from "../support/process-cluster.ts";
-import { QueueLoad } from "../support/queue-load.ts";
+import { success } from "../support/cluster/node-client.ts";
+import { runCommand } from "../support/cli/run-command.ts";
+import { ProcessCluster } from "../support/cluster/process-cluster.ts";
+import { QueueLoad } from "../support/queues/queue-load.ts";
 
 type Group = OperationOutput<typeof clusterStatus>["groups"][number];
 

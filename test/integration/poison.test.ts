@@ -3,12 +3,12 @@ import { afterEach, describe, expect, test } from "bun:test";
 import { readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { eventually } from "../support/eventually.ts";
-import { success } from "../support/node-client.ts";
-import { ProcessCluster, sourceProgram } from "../support/process-cluster.ts";
+import { success } from "../support/cluster/node-client.ts";
+import { ProcessCluster, sourceProgram } from "../support/cluster/process-cluster.ts";
 
 const [bun = "", main = ""] = sourceProgram;
 /** Runs the real program with a state machine that cannot apply one entry. */
-const poisoned = [bun, "--preload", join(import.meta.dir, "../support/poisoned-machine.ts"), main];
+const poisoned = [bun, "--preload", join(import.meta.dir, "../support/preloads/poisoned-machine.ts"), main];
 
 afterEach(() => {
   delete process.env["POISON_ENDS_BY"];

@@ -3,9 +3,9 @@ import { rmSync } from "node:fs";
 import { join } from "node:path";
 import { message, receiptsOf, textsOf } from "../conformance/queue-backend/messages.ts";
 import { TestQueue } from "../conformance/queue-backend/test-queue.ts";
-import { HttpQueues } from "../support/http-queues.ts";
-import { ProcessCluster } from "../support/process-cluster.ts";
-import { runCommand } from "../support/run-command.ts";
+import { HttpQueues } from "../support/queues/http-queues.ts";
+import { ProcessCluster } from "../support/cluster/process-cluster.ts";
+import { runCommand } from "../support/cli/run-command.ts";
 
 // Rules Q1, U4.
 test("request ids and subscriptions work on a new cluster, outside the shard, and after a restore", async () => {

@@ -1,10 +1,10 @@
 import { afterAll, beforeAll } from "bun:test";
-import type { Durability } from "../../src/engine/shards/queue-backend.ts";
+import type { Durability } from "../../src/server/queues/backend.ts";
 import { describeQueues } from "../conformance/queue-backend/describe-queues.ts";
 import type { QueueSubject } from "../conformance/queue-backend/subject.ts";
-import { HttpQueues } from "../support/http-queues.ts";
-import { hasRedisServer, RedisServer } from "../support/redis-server.ts";
-import { type ClusterOptions, ProcessCluster } from "../support/process-cluster.ts";
+import { HttpQueues } from "../support/queues/http-queues.ts";
+import { hasRedisServer, RedisServer } from "../support/redis/redis-server.ts";
+import { type ClusterOptions, ProcessCluster } from "../support/cluster/process-cluster.ts";
 
 /** Runs the queue conformance suite through routes, forwarding and the real store, rotating over the nodes. */
 function threeNodes(durability: Durability, options: Omit<ClusterOptions, "size"> = {}): QueueSubject {

@@ -2,9 +2,9 @@ import { describe, expect, test } from "bun:test";
 import type { clusterStatus } from "../../src/api/cluster.ts";
 import type { OperationOutput } from "../../src/api/operation.ts";
 import { eventually } from "../support/eventually.ts";
-import { success } from "../support/node-client.ts";
-import { ProcessCluster } from "../support/process-cluster.ts";
-import { QueueLoad } from "../support/queue-load.ts";
+import { success } from "../support/cluster/node-client.ts";
+import { ProcessCluster } from "../support/cluster/process-cluster.ts";
+import { QueueLoad } from "../support/queues/queue-load.ts";
 
 interface Consumed {
   readonly status: "consumed" | "empty";

@@ -4,8 +4,8 @@ import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { eventually } from "../support/eventually.ts";
 import { freePorts } from "../support/free-ports.ts";
-import { cleanEnvironment, defaultProgram } from "../support/process-cluster.ts";
-import { missing, paste, readCommands } from "../support/replay-commands.ts";
+import { cleanEnvironment, defaultProgram } from "../support/cluster/process-cluster.ts";
+import { missing, paste, readCommands } from "../support/docs/replay-commands.ts";
 import { projectRoot } from "../support/source-files.ts";
 import { temporaryDirectory } from "../support/temporary-directory.ts";
 

@@ -7,10 +7,10 @@ import { writeCertificates } from "../../src/server/tls/key-directory.ts";
 import { eventually } from "../support/eventually.ts";
 import { freePorts } from "../support/free-ports.ts";
 import { hasProgram } from "../support/has-program.ts";
-import { kubernetesInitFlags } from "../support/kubernetes-keys.ts";
-import { success } from "../support/node-client.ts";
-import { ProcessCluster } from "../support/process-cluster.ts";
-import { runCommand } from "../support/run-command.ts";
+import { kubernetesInitFlags } from "../support/containers/kubernetes-keys.ts";
+import { success } from "../support/cluster/node-client.ts";
+import { ProcessCluster } from "../support/cluster/process-cluster.ts";
+import { runCommand } from "../support/cli/run-command.ts";
 import { projectRoot } from "../support/source-files.ts";
 
 const SITE = "locks.example.com";

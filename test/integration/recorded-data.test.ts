@@ -3,12 +3,12 @@ import { describe, expect, test } from "bun:test";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { loadTokens } from "../../src/server/access/saved-tokens.ts";
-import { commandsOf, currentCommands } from "../support/command-tour.ts";
-import { NodeClient, success } from "../support/node-client.ts";
-import { defaultProgram } from "../support/process-cluster.ts";
-import { type RecordedNode, unpack, withNode } from "../support/recorded-data.ts";
-import { hasHistory, isAfterFirst, releases } from "../support/releases.ts";
-import { runCommand } from "../support/run-command.ts";
+import { commandsOf, currentCommands } from "../support/releases/command-tour.ts";
+import { NodeClient, success } from "../support/cluster/node-client.ts";
+import { defaultProgram } from "../support/cluster/process-cluster.ts";
+import { type RecordedNode, unpack, withNode } from "../support/releases/recorded-data.ts";
+import { hasHistory, isAfterFirst, releases } from "../support/releases/releases.ts";
+import { runCommand } from "../support/cli/run-command.ts";
 import { temporaryDirectory } from "../support/temporary-directory.ts";
 
 const program = defaultProgram();

@@ -3,11 +3,11 @@ import { describe, expect, test } from "bun:test";
 import { existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { eventually } from "../support/eventually.ts";
-import { startThatEnds } from "../support/failed-start.ts";
-import { folderDigest } from "../support/folder-digest.ts";
-import { success } from "../support/node-client.ts";
-import { cleanEnvironment, ProcessCluster } from "../support/process-cluster.ts";
-import { runCommand } from "../support/run-command.ts";
+import { startThatEnds } from "../support/cluster/failed-start.ts";
+import { folderDigest } from "../support/storage/folder-digest.ts";
+import { success } from "../support/cluster/node-client.ts";
+import { cleanEnvironment, ProcessCluster } from "../support/cluster/process-cluster.ts";
+import { runCommand } from "../support/cli/run-command.ts";
 
 interface Recovered {
   readonly recovered: boolean;

@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { describe, expect, test } from "bun:test";
 import { RedisLock, startRedis } from "../../bench/load/peers/redis-lock.ts";
 import { freePorts } from "../support/free-ports.ts";
-import { ProcessCluster } from "../support/process-cluster.ts";
+import { ProcessCluster } from "../support/cluster/process-cluster.ts";
 
 const absent = Bun.which("redis-server") === null;
 if (absent)

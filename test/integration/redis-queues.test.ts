@@ -1,11 +1,11 @@
 import { describe, expect, test } from "bun:test";
-import { hasDocker } from "../support/docker.ts";
+import { hasDocker } from "../support/containers/docker.ts";
 import { eventually } from "../support/eventually.ts";
-import { success } from "../support/node-client.ts";
-import { ProcessCluster } from "../support/process-cluster.ts";
-import { QueueLoad } from "../support/queue-load.ts";
-import { startFaultyRedis } from "../support/redis-container.ts";
-import { hasRedisServer } from "../support/redis-server.ts";
+import { success } from "../support/cluster/node-client.ts";
+import { ProcessCluster } from "../support/cluster/process-cluster.ts";
+import { QueueLoad } from "../support/queues/queue-load.ts";
+import { startFaultyRedis } from "../support/redis/redis-container.ts";
+import { hasRedisServer } from "../support/redis/redis-server.ts";
 
 /** Redis runs in a container if Docker is available, and as a process otherwise. */
 const present = hasDocker() || hasRedisServer("queues in a Redis that is killed, paused and full");

@@ -7,10 +7,10 @@ import { chmodSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync 
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { eventually } from "../support/eventually.ts";
-import { startThatEnds } from "../support/failed-start.ts";
+import { startThatEnds } from "../support/cluster/failed-start.ts";
 import { freePorts } from "../support/free-ports.ts";
-import { success } from "../support/node-client.ts";
-import { cleanEnvironment, ProcessCluster } from "../support/process-cluster.ts";
+import { success } from "../support/cluster/node-client.ts";
+import { cleanEnvironment, ProcessCluster } from "../support/cluster/process-cluster.ts";
 
 const ANYWHERE = { "--listen": "127.0.0.1:0", "--peer-listen": "127.0.0.1:0" };
 const ALONE = { ...ANYWHERE, "--peers": "node1=127.0.0.1:9001" };

@@ -1,11 +1,11 @@
 /** The commands of a release work with today's nodes, and the reverse. */
 import { describe, expect, test } from "bun:test";
-import { brokenFields } from "../support/broken-fields.ts";
-import { commandsOf, commandTour, currentCommands } from "../support/command-tour.ts";
+import { brokenFields } from "../support/releases/broken-fields.ts";
+import { commandsOf, commandTour, currentCommands } from "../support/releases/command-tour.ts";
 import { eventually } from "../support/eventually.ts";
-import { success } from "../support/node-client.ts";
-import { defaultProgram, ProcessCluster } from "../support/process-cluster.ts";
-import { executableOf, hasHistory, isAfterFirst, releases } from "../support/releases.ts";
+import { success } from "../support/cluster/node-client.ts";
+import { defaultProgram, ProcessCluster } from "../support/cluster/process-cluster.ts";
+import { executableOf, hasHistory, isAfterFirst, releases } from "../support/releases/releases.ts";
 
 const current = defaultProgram();
 

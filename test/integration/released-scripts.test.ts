@@ -3,11 +3,18 @@ import { describe, expect, test } from "bun:test";
 import { readFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import type { ApiDocument, tourOf } from "../support/api-tour.ts";
-import { brokenFields } from "../support/broken-fields.ts";
-import { defaultProgram, executableProgram, ProcessCluster, type Program } from "../support/process-cluster.ts";
-import { executableOf, hasHistory, isAfterFirst, type Release, releases, sourceOf } from "../support/releases.ts";
-import { runCommand } from "../support/run-command.ts";
+import type { ApiDocument, tourOf } from "../support/http/api-tour.ts";
+import { brokenFields } from "../support/releases/broken-fields.ts";
+import { defaultProgram, executableProgram, ProcessCluster, type Program } from "../support/cluster/process-cluster.ts";
+import {
+  executableOf,
+  hasHistory,
+  isAfterFirst,
+  type Release,
+  releases,
+  sourceOf,
+} from "../support/releases/releases.ts";
+import { runCommand } from "../support/cli/run-command.ts";
 
 /** Runs the release's tour of all operations on a new cluster of `program`. */
 async function tour(release: Release, program: Program) {

@@ -1,10 +1,10 @@
 /** What `--hold-level` does to newer features. `upgrade.test.ts` rolls whole clusters back. */
 import { expect, test } from "bun:test";
 import { eventually } from "../support/eventually.ts";
-import { defaultProgram, ProcessCluster, type Program } from "../support/process-cluster.ts";
-import { hasRedisServer, RedisServer } from "../support/redis-server.ts";
-import { executableOf, hasHistory, releases } from "../support/releases.ts";
-import { caller } from "../support/upgrade/handles.ts";
+import { defaultProgram, ProcessCluster, type Program } from "../support/cluster/process-cluster.ts";
+import { hasRedisServer, RedisServer } from "../support/redis/redis-server.ts";
+import { executableOf, hasHistory, releases } from "../support/releases/releases.ts";
+import { caller } from "../support/releases/upgrade/handles.ts";
 
 const first = releases[0]!;
 const HOLD = { "--hold-level": String(first.level) };

@@ -2,12 +2,12 @@
 import { expect, test } from "bun:test";
 import { readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { defaultProgram, type Program, sourceProgram } from "../support/process-cluster.ts";
-import { Deployment } from "../support/runbook/deployment.ts";
-import { HealthCheck, served, soon } from "../support/runbook/health-check.ts";
-import type { NodeMachine } from "../support/runbook/machine.ts";
-import { follow } from "../support/runbook/page.ts";
-import { SmallDisk } from "../support/small-disk.ts";
+import { defaultProgram, type Program, sourceProgram } from "../support/cluster/process-cluster.ts";
+import { Deployment } from "../support/docs/runbook/deployment.ts";
+import { HealthCheck, served, soon } from "../support/docs/runbook/health-check.ts";
+import type { NodeMachine } from "../support/docs/runbook/machine.ts";
+import { follow } from "../support/docs/runbook/page.ts";
+import { SmallDisk } from "../support/cluster/small-disk.ts";
 
 type Status = { readonly groups: { readonly stopped?: { readonly reason: string } }[] };
 
@@ -100,7 +100,7 @@ test("a node repairs its damaged log, and an operator replaces a node that canno
 
 /** The real program with a fault in its state machine. */
 function faultyProgram(module: string): Program {
-  return sourceProgram.toSpliced(1, 0, "--preload", join(import.meta.dir, "../support", module));
+  return sourceProgram.toSpliced(1, 0, "--preload", join(import.meta.dir, "../support/preloads", module));
 }
 
 test("an operator revives a poisoned and a diverged group", async () => {

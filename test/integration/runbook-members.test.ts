@@ -1,9 +1,9 @@
 /** Follows the sections of docs/operations.md that change the members. */
 import { expect, test } from "bun:test";
 import { rmSync } from "node:fs";
-import { Deployment } from "../support/runbook/deployment.ts";
-import { HealthCheck, queueOn, served, soon } from "../support/runbook/health-check.ts";
-import { follow, type Section } from "../support/runbook/page.ts";
+import { Deployment } from "../support/docs/runbook/deployment.ts";
+import { HealthCheck, queueOn, served, soon } from "../support/docs/runbook/health-check.ts";
+import { follow, type Section } from "../support/docs/runbook/page.ts";
 
 /** The page says to repeat a change that is refused while shards move. */
 async function change(deployment: Deployment, command: string): Promise<string> {

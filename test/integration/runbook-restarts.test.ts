@@ -2,11 +2,11 @@
 import { expect, test } from "bun:test";
 import { renameSync, rmSync } from "node:fs";
 import { freePorts } from "../support/free-ports.ts";
-import { NodeClient, success } from "../support/node-client.ts";
-import { Deployment } from "../support/runbook/deployment.ts";
-import { HealthCheck, served } from "../support/runbook/health-check.ts";
-import type { Machine, NodeMachine } from "../support/runbook/machine.ts";
-import { follow } from "../support/runbook/page.ts";
+import { NodeClient, success } from "../support/cluster/node-client.ts";
+import { Deployment } from "../support/docs/runbook/deployment.ts";
+import { HealthCheck, served } from "../support/docs/runbook/health-check.ts";
+import type { Machine, NodeMachine } from "../support/docs/runbook/machine.ts";
+import { follow } from "../support/docs/runbook/page.ts";
 import { projectRoot } from "../support/source-files.ts";
 
 async function leaderOf(deployment: Deployment): Promise<NodeMachine> {

@@ -2,11 +2,11 @@
 import { expect, test } from "bun:test";
 import { copyFileSync, existsSync, renameSync } from "node:fs";
 import { freePorts } from "../support/free-ports.ts";
-import { NodeClient } from "../support/node-client.ts";
-import { Deployment } from "../support/runbook/deployment.ts";
-import { HealthCheck, queueOn, served } from "../support/runbook/health-check.ts";
-import type { NodeMachine } from "../support/runbook/machine.ts";
-import { filledIn, follow } from "../support/runbook/page.ts";
+import { NodeClient } from "../support/cluster/node-client.ts";
+import { Deployment } from "../support/docs/runbook/deployment.ts";
+import { HealthCheck, queueOn, served } from "../support/docs/runbook/health-check.ts";
+import type { NodeMachine } from "../support/docs/runbook/machine.ts";
+import { filledIn, follow } from "../support/docs/runbook/page.ts";
 
 function adminTokenIn(output: string): string {
   return /mfk_\w+/.exec(output)![0];

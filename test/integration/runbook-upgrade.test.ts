@@ -1,11 +1,11 @@
 /** Follows the sections of docs/operations.md about versions, from the last release. */
 import { expect, test } from "bun:test";
 import { FEATURE_LEVEL } from "../../src/kernel/feature-level.ts";
-import { defaultProgram, type Program } from "../support/process-cluster.ts";
-import { executableOf, hasHistory, releases } from "../support/releases.ts";
-import { Deployment } from "../support/runbook/deployment.ts";
-import { HealthCheck, soon } from "../support/runbook/health-check.ts";
-import { follow } from "../support/runbook/page.ts";
+import { defaultProgram, type Program } from "../support/cluster/process-cluster.ts";
+import { executableOf, hasHistory, releases } from "../support/releases/releases.ts";
+import { Deployment } from "../support/docs/runbook/deployment.ts";
+import { HealthCheck, soon } from "../support/docs/runbook/health-check.ts";
+import { follow } from "../support/docs/runbook/page.ts";
 
 async function restartEach(deployment: Deployment, program: Program, flags = ""): Promise<void> {
   for (const node of deployment.nodes) {

@@ -3,9 +3,9 @@ import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import { cpSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { eventually } from "../support/eventually.ts";
-import { NamespaceNetwork, namespacesMissing } from "../support/namespace-network.ts";
-import { cleanEnvironment, defaultProgram } from "../support/process-cluster.ts";
-import { runCommand } from "../support/run-command.ts";
+import { NamespaceNetwork, namespacesMissing } from "../support/cluster/namespace-network.ts";
+import { cleanEnvironment, defaultProgram } from "../support/cluster/process-cluster.ts";
+import { runCommand } from "../support/cli/run-command.ts";
 import { projectRoot } from "../support/source-files.ts";
 import { temporaryDirectory } from "../support/temporary-directory.ts";
 

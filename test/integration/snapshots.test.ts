@@ -4,8 +4,8 @@ import { join } from "node:path";
 import { HttpConnection } from "../../bench/load/http-connection.ts";
 import { limits } from "../../src/kernel/limits.ts";
 import { eventually } from "../support/eventually.ts";
-import { success } from "../support/node-client.ts";
-import { ProcessCluster, sourceProgram } from "../support/process-cluster.ts";
+import { success } from "../support/cluster/node-client.ts";
+import { ProcessCluster, sourceProgram } from "../support/cluster/process-cluster.ts";
 
 /** Large values grow the log with few requests. */
 const VALUE = "v".repeat(limits.maxValueBytes);
@@ -125,7 +125,9 @@ describe("snapshots of a cluster under load", () => {
 
   // Rule D8.
   test("are taken again after a kill interrupts them, and are identical on all nodes", async () => {
-    const environment = () => ({ BUN_OPTIONS: `--preload ${join(import.meta.dir, "../support/small-snapshots.ts")}` });
+    const environment = () => ({
+      BUN_OPTIONS: `--preload ${join(import.meta.dir, "../support/preloads/small-snapshots.ts")}`,
+    });
     await using cluster = await ProcessCluster.start({ size: 3, program: sourceProgram, environment });
     const held = success(await cluster.client("node1").acquire("held", { owner: "keeper", ttl: 3_600 }));
     for (let round = 0; round < 2; round++) {

@@ -3,9 +3,9 @@ import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { eventually } from "../support/eventually.ts";
-import { type NodeClient, success } from "../support/node-client.ts";
-import { ProcessCluster } from "../support/process-cluster.ts";
-import { readExchanges, replay } from "../support/replay-compatibility.ts";
+import { type NodeClient, success } from "../support/cluster/node-client.ts";
+import { ProcessCluster } from "../support/cluster/process-cluster.ts";
+import { readExchanges, replay } from "../support/releases/replay-compatibility.ts";
 import { projectRoot } from "../support/source-files.ts";
 
 interface LockHolder {

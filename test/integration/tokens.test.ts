@@ -3,13 +3,13 @@ import { readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { connect } from "../../src/client/index.ts";
 import { bearerHeaders, generateToken } from "../../src/server/access/secret.ts";
-import { readSurvivor } from "../../src/server/recovery/survivor.ts";
-import { cli } from "../support/cli-context.ts";
+import { readSurvivor } from "../../src/server/backup/survivor.ts";
+import { cli } from "../support/cli/cli-context.ts";
 import { eventually } from "../support/eventually.ts";
-import { idOf } from "../support/guarded-app.ts";
-import { success } from "../support/node-client.ts";
-import { cleanEnvironment, ProcessCluster } from "../support/process-cluster.ts";
-import { WireClient } from "../support/wire-client.ts";
+import { idOf } from "../support/http/guarded-app.ts";
+import { success } from "../support/cluster/node-client.ts";
+import { cleanEnvironment, ProcessCluster } from "../support/cluster/process-cluster.ts";
+import { WireClient } from "../support/http/wire-client.ts";
 
 // The tests share one cluster and run in order. With four nodes, no node replicates every shard.
 let nodes: ProcessCluster;

@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
-import { namespacesMissing } from "../support/namespace-network.ts";
-import { defaultProgram } from "../support/process-cluster.ts";
+import { namespacesMissing } from "../support/cluster/namespace-network.ts";
+import { defaultProgram } from "../support/cluster/process-cluster.ts";
 import { faultKinds, type FaultKind } from "../torture/faults.ts";
 import type { HistoryRecord, OperationName } from "../torture/history.ts";
 import { sweepLeftovers } from "../torture/run-folders.ts";

@@ -2,9 +2,9 @@ import { expect, test } from "bun:test";
 import { join } from "node:path";
 import { HttpConnection } from "../../bench/load/http-connection.ts";
 import { eventually } from "../support/eventually.ts";
-import { defaultProgram, ProcessCluster } from "../support/process-cluster.ts";
+import { defaultProgram, ProcessCluster } from "../support/cluster/process-cluster.ts";
 import { temporaryDirectory } from "../support/temporary-directory.ts";
-import { readTrace, type TracedCall, tracing } from "../support/traced-calls.ts";
+import { readTrace, type TracedCall, tracing } from "../support/cluster/traced-calls.ts";
 
 const absent = Bun.which("strace") === null;
 if (absent) {

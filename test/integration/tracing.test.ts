@@ -6,9 +6,9 @@ import { createGateway } from "../../deploy/edge/gateway.ts";
 import { connect } from "../../src/client/connect.ts";
 import { bearerHeaders } from "../../src/server/access/secret.ts";
 import { eventually } from "../support/eventually.ts";
-import { samplesOf, valuesOf } from "../support/metrics-text.ts";
-import { MockCollector } from "../support/mock-collector.ts";
-import { cleanEnvironment, ProcessCluster } from "../support/process-cluster.ts";
+import { samplesOf, valuesOf } from "../support/telemetry/metrics-text.ts";
+import { MockCollector } from "../support/telemetry/mock-collector.ts";
+import { cleanEnvironment, ProcessCluster } from "../support/cluster/process-cluster.ts";
 
 const root = join(import.meta.dir, "../..");
 const traceState = "vendor=a:1,other=b";

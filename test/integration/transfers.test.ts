@@ -1,9 +1,9 @@
 import { describe, expect, test } from "bun:test";
 import { eventually } from "../support/eventually.ts";
-import { faultsOf } from "../support/lock-history.ts";
-import { LockLoad } from "../support/lock-load.ts";
-import { call, success } from "../support/node-client.ts";
-import { ProcessCluster } from "../support/process-cluster.ts";
+import { faultsOf } from "../support/locks/lock-history.ts";
+import { LockLoad } from "../support/locks/lock-load.ts";
+import { call, success } from "../support/cluster/node-client.ts";
+import { ProcessCluster } from "../support/cluster/process-cluster.ts";
 
 const SENTINEL = { owner: "sentinel", ttl: 3_600 };
 /** Timings are printed but not asserted, because the machine may be busy. */

@@ -1,11 +1,11 @@
-/** Tests how the `up` process supervises its children, using fake nodes (test/support/fake-main.ts). */
+/** Tests how the `up` process supervises its children, using fake nodes (test/support/programs/fake-main.ts). */
 import { afterEach, beforeEach, describe, expect, test } from "bun:test";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { eventually } from "../support/eventually.ts";
 import { freePorts } from "../support/free-ports.ts";
-import { cleanEnvironment } from "../support/process-cluster.ts";
+import { cleanEnvironment } from "../support/cluster/process-cluster.ts";
 import { projectRoot } from "../support/source-files.ts";
 
 const DEADLINE_MS = 20_000;
@@ -22,7 +22,7 @@ class Up {
     environment: Record<string, string> = {},
     inputs: readonly string[] = [],
   ) {
-    const main = join(projectRoot, "test/support/fake-main.ts");
+    const main = join(projectRoot, "test/support/programs/fake-main.ts");
     this.child = Bun.spawn([process.execPath, main, "up", "--port", String(port), ...inputs], {
       cwd,
       env: { ...cleanEnvironment(), ...environment },

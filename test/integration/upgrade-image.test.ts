@@ -3,12 +3,12 @@
  * `upgrade.test.ts` covers the upgrade itself.
  */
 import { afterAll, beforeAll, expect, test } from "bun:test";
-import { buildImage } from "../../deploy/build-image.ts";
-import { ComposeProject, hasCompose } from "../support/compose.ts";
-import { baseImage, hasDocker, removeImage } from "../support/docker.ts";
-import { executableOf, hasHistory, releases } from "../support/releases.ts";
+import { buildImage } from "../../deploy/build/build-image.ts";
+import { ComposeProject, hasCompose } from "../support/containers/compose.ts";
+import { baseImage, hasDocker, removeImage } from "../support/containers/docker.ts";
+import { executableOf, hasHistory, releases } from "../support/releases/releases.ts";
 import { eventually } from "../support/eventually.ts";
-import { success } from "../support/node-client.ts";
+import { success } from "../support/cluster/node-client.ts";
 
 const available = hasDocker() && hasCompose() && hasHistory();
 if (!available) {

@@ -1,7 +1,7 @@
 import { test } from "bun:test";
-import { hasRedisServer, RedisServer } from "../support/redis-server.ts";
-import { hasHistory, releases } from "../support/releases.ts";
-import { roundTrip } from "../support/upgrade/round-trip.ts";
+import { hasRedisServer, RedisServer } from "../support/redis/redis-server.ts";
+import { hasHistory, releases } from "../support/releases/releases.ts";
+import { roundTrip } from "../support/releases/upgrade/round-trip.ts";
 
 test.skipIf(!hasHistory() || !hasRedisServer("upgrades with queues in Redis")).each(releases)(
   "a cluster of $version with queues in Redis loses nothing in an upgrade and a rollback under load",

@@ -1,6 +1,6 @@
 import { test } from "bun:test";
-import { hasHistory, releases } from "../support/releases.ts";
-import { roundTrip } from "../support/upgrade/round-trip.ts";
+import { hasHistory, releases } from "../support/releases/releases.ts";
+import { roundTrip } from "../support/releases/upgrade/round-trip.ts";
 
 // With four nodes, each lacks a replica of some shards, and the ledger tolerates a node that is down.
 test.skipIf(!hasHistory()).each(releases)(

@@ -4,7 +4,7 @@ import { Homes } from "../../src/cache/homes.ts";
 import { LineController } from "../../src/cache/line-controller.ts";
 import { type LineEvent, type LineState, lineTable, type LineTransition } from "../../src/cache/line-table.ts";
 import { CacheContext } from "../../src/cache/cache-context.ts";
-import { type Patch, patch, patchGetter } from "../faults/patch.ts";
+import { type Patch, patch, patchGetter } from "../planted/patch.ts";
 import type { CacheModelOptions } from "./cache-model.ts";
 
 /** A protocol fault that the model checker must detect in the given configuration. */

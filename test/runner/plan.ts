@@ -38,7 +38,7 @@ const LONG_FILES = [
 const SLOW_UNIT_FILES = [
   "**/*{model,random,crashes,histories,history,transitions,redis,loading,worker}*.test.ts",
   "**/{routing,shard-moves,next-instant,snapshot-store,cache-backing,recover-survivor}.test.ts",
-  "test/unit/{faults,torture,bench,sim}/**",
+  "test/unit/{planted,torture,bench,sim}/**",
   "test/unit/cli/{lock-run,command-tree,*-commands}.test.ts",
 ];
 

@@ -1,5 +1,5 @@
 import { afterAll, describe, expect, setDefaultTimeout, test } from "bun:test";
-import { Totals } from "../../src/sim/totals.ts";
+import { Totals } from "../../src/sim/report/totals.ts";
 import { PATIENCE_MS, run, seeds } from "./runs.ts";
 
 setDefaultTimeout(PATIENCE_MS);

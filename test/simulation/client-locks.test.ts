@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import { Lease } from "../../src/client/locks/lease.ts";
-import { type Patch, patch, patchGetter } from "../faults/patch.ts";
+import { type Patch, patch, patchGetter } from "../planted/patch.ts";
 import { Run } from "./client-locks/run.ts";
 
 const SEEDS = 2_000;

@@ -1,6 +1,6 @@
 import { afterAll, describe, expect, setDefaultTimeout, test } from "bun:test";
 import type { SimResult } from "../../src/sim/run-seed.ts";
-import { Totals } from "../../src/sim/totals.ts";
+import { Totals } from "../../src/sim/report/totals.ts";
 import { batches, isQuick, PATIENCE_MS, run, seeds } from "./runs.ts";
 import { recordedSeeds } from "./seeds.ts";
 

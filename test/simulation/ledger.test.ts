@@ -1,5 +1,5 @@
 import { describe, expect, setDefaultTimeout, test } from "bun:test";
-import { adversaryNames } from "../../src/sim/adversary/library.ts";
+import { adversaryNames } from "../../src/sim/ledger/adversary/library.ts";
 import { LedgerSimulation } from "../../src/sim/ledger/ledger-simulation.ts";
 import { type LedgerRunOptions, type LedgerRunResult, runLedgerSeed } from "../../src/sim/ledger/run-ledger-seed.ts";
 import { recordedLedgerSeeds } from "./ledger-seeds.ts";

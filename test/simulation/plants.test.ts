@@ -1,9 +1,9 @@
 import { describe, expect, setDefaultTimeout, test } from "bun:test";
 import { readFileSync } from "node:fs";
-import { findPlanted } from "../faults/find-planted.ts";
-import { runPlanted } from "../faults/plant.ts";
-import { plants } from "../faults/plants.ts";
-import { readTable, TABLE_PAGE } from "../faults/table.ts";
+import { findPlanted } from "../planted/find-planted.ts";
+import { runPlanted } from "../planted/plant.ts";
+import { plants } from "../planted/plants.ts";
+import { readTable, TABLE_PAGE } from "../planted/table.ts";
 import { passed, PATIENCE_MS, seeds } from "./runs.ts";
 
 /** A harmless planted fault must pass this many seeds. */

@@ -1,6 +1,6 @@
 import { afterAll, describe, expect, setDefaultTimeout, test } from "bun:test";
 import { Simulation } from "../../src/sim/simulation.ts";
-import { Totals } from "../../src/sim/totals.ts";
+import { Totals } from "../../src/sim/report/totals.ts";
 import { batches, isQuick, PATIENCE_MS, run, seeds } from "./runs.ts";
 
 setDefaultTimeout(PATIENCE_MS);

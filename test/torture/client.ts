@@ -1,7 +1,7 @@
 import { errorCodes, type ErrorMeaning } from "../../src/api/errors.ts";
 import { Prng } from "../../src/kernel/prng.ts";
-import type { NodeChoice } from "../support/node-choice.ts";
-import { call, query, segment } from "../support/node-client.ts";
+import type { NodeChoice } from "../support/cluster/node-choice.ts";
+import { call, query, segment } from "../support/cluster/node-client.ts";
 import type { Fields, History, OperationName, OperationRecord } from "./history.ts";
 import { isDecided } from "./requests.ts";
 

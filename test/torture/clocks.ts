@@ -1,8 +1,8 @@
 import { existsSync, mkdirSync, readFileSync, renameSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { eventually } from "../support/eventually.ts";
-import type { ProcessCluster } from "../support/process-cluster.ts";
-import { type ClockSkew, NO_SKEW } from "../support/skewed-clock.ts";
+import type { ProcessCluster } from "../support/cluster/process-cluster.ts";
+import { type ClockSkew, NO_SKEW } from "../support/preloads/skewed-clock.ts";
 
 /** Leases are guaranteed for clocks that drift by at most this share (rule T2, docs/locks.md). */
 export const MAX_DRIFT = 0.01;
@@ -22,7 +22,7 @@ export class Clocks {
   }
 
   /** The module to preload in each node. The executable also honours `BUN_OPTIONS=--preload`. */
-  static readonly preload = join(import.meta.dir, "../support/skewed-clocks.ts");
+  static readonly preload = join(import.meta.dir, "../support/preloads/skewed-clocks.ts");
 
   /** Points the preloaded module at the node's control file. */
   environment(id: string): Record<string, string> {

@@ -1,5 +1,5 @@
-import type { ProcessCluster } from "../support/process-cluster.ts";
-import { call } from "../support/node-client.ts";
+import type { ProcessCluster } from "../support/cluster/process-cluster.ts";
+import { call } from "../support/cluster/node-client.ts";
 import type { CountersRecord, History } from "./history.ts";
 
 const INTERVAL_MS = 700;

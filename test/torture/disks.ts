@@ -1,7 +1,7 @@
 import { eventually } from "../support/eventually.ts";
-import { call } from "../support/node-client.ts";
-import type { ProcessCluster } from "../support/process-cluster.ts";
-import { SmallDisk } from "../support/small-disk.ts";
+import { call } from "../support/cluster/node-client.ts";
+import type { ProcessCluster } from "../support/cluster/process-cluster.ts";
+import { SmallDisk } from "../support/cluster/small-disk.ts";
 
 /** Enough for minutes of log, yet quick to fill. */
 const FREE_MIB = 150;

@@ -4,9 +4,9 @@
  */
 import { join, resolve } from "node:path";
 import { parseArgs } from "node:util";
-import { defaultProgram, sourceProgram } from "../support/process-cluster.ts";
-import { namespacesMissing } from "../support/namespace-network.ts";
-import { SmallDisk } from "../support/small-disk.ts";
+import { defaultProgram, sourceProgram } from "../support/cluster/process-cluster.ts";
+import { namespacesMissing } from "../support/cluster/namespace-network.ts";
+import { SmallDisk } from "../support/cluster/small-disk.ts";
 import { everyFault, faultKinds } from "./faults.ts";
 import { readHistory } from "./history.ts";
 import { sweepLeftovers } from "./run-folders.ts";
@@ -21,7 +21,7 @@ const USAGE = `npm run torture -- [--minutes 2] [--nodes 3] [--clients 16] [--se
                    [--small-snapshots] [--plant FILE]
 npm run torture -- --judge DIR/history.jsonl      check a saved history`;
 
-const smallSnapshots = join(import.meta.dir, "../support/small-snapshots.ts");
+const smallSnapshots = join(import.meta.dir, "../support/preloads/small-snapshots.ts");
 
 const options = readOptions();
 if (typeof options === "string") rejudge(options);

@@ -1,8 +1,8 @@
 import { rm } from "node:fs/promises";
 import type { Prng } from "../../src/kernel/prng.ts";
 import { eventually } from "../support/eventually.ts";
-import { call } from "../support/node-client.ts";
-import type { ProcessCluster } from "../support/process-cluster.ts";
+import { call } from "../support/cluster/node-client.ts";
+import type { ProcessCluster } from "../support/cluster/process-cluster.ts";
 import type { TargetNode } from "./client.ts";
 
 /**

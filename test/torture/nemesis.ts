@@ -1,5 +1,5 @@
 import { Prng } from "../../src/kernel/prng.ts";
-import type { ProcessCluster } from "../support/process-cluster.ts";
+import type { ProcessCluster } from "../support/cluster/process-cluster.ts";
 import { losses, type PlannedFault } from "./faults.ts";
 import type { FaultRecord } from "./history.ts";
 import type { Members } from "./members.ts";

@@ -1,4 +1,4 @@
-import type { ProcessCluster } from "../support/process-cluster.ts";
+import type { ProcessCluster } from "../support/cluster/process-cluster.ts";
 import type { History, ViewRecord } from "./history.ts";
 
 const INTERVAL_MS = 150;

@@ -1,7 +1,7 @@
 import { isDeepStrictEqual } from "node:util";
 import { eventually } from "../support/eventually.ts";
-import { type NodeClient, success } from "../support/node-client.ts";
-import type { ProcessCluster } from "../support/process-cluster.ts";
+import { type NodeClient, success } from "../support/cluster/node-client.ts";
+import type { ProcessCluster } from "../support/cluster/process-cluster.ts";
 import type { TortureClient } from "./client.ts";
 import type { Fields, History, RecoveryRecord, ReplicaRecord } from "./history.ts";
 import type { Members } from "./members.ts";

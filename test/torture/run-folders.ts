@@ -2,7 +2,7 @@ import { spawnSync } from "node:child_process";
 import { mkdtempSync, readdirSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { self, startOf, sweepNamespaces } from "../support/namespace-network.ts";
+import { self, startOf, sweepNamespaces } from "../support/cluster/namespace-network.ts";
 
 const RUN = "mufakat-torture-run-";
 

@@ -2,9 +2,9 @@ import { copyFileSync, cpSync, existsSync, mkdirSync, rmSync, writeFileSync } fr
 import { join } from "node:path";
 import { Prng } from "../../src/kernel/prng.ts";
 import { version } from "../../src/server/version.ts";
-import { NamespaceNetwork } from "../support/namespace-network.ts";
-import { NodeChoice } from "../support/node-choice.ts";
-import { type Program, ProcessCluster } from "../support/process-cluster.ts";
+import { NamespaceNetwork } from "../support/cluster/namespace-network.ts";
+import { NodeChoice } from "../support/cluster/node-choice.ts";
+import { type Program, ProcessCluster } from "../support/cluster/process-cluster.ts";
 import type { Violation } from "./checks/violation.ts";
 import { type ClientContext, TortureClient } from "./client.ts";
 import { Clocks, MAX_DRIFT } from "./clocks.ts";

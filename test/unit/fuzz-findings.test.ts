@@ -2,20 +2,20 @@ import { expect, test } from "bun:test";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { nearest } from "../../src/cli/configuration/nearest.ts";
+import { nearest } from "../../src/settings/nearest.ts";
 import { replyFailure } from "../../src/client/http-transport.ts";
-import { decodeRecord, encodeRecord } from "../../src/io/redis/records.ts";
+import { decodeRecord, encodeRecord } from "../../src/server/queues/redis/records.ts";
 import { ByteWriter, DecodeError } from "../../src/kernel/bytes.ts";
 import { readPemFile } from "../../src/server/tls/pem-file.ts";
 import { createAuthority } from "../../src/server/tls/signing.ts";
-import { MemoryVolume } from "../../src/sim/memory-volume.ts";
+import { MemoryVolume } from "../../src/sim/fakes/memory-volume.ts";
 import { parseExactly } from "../../src/text/exact-json.ts";
 import { LogCorruptError } from "../../src/wal/errors.ts";
 import { alignUnit, sealUnit, UNIT_HEAD_BYTES } from "../../src/wal/frame.ts";
 import { writeOldestSegment } from "../../src/wal/record-codec.ts";
 import { decodeSegmentHead, SEGMENT_HEAD_BYTES, segmentName } from "../../src/wal/segment.ts";
 import { bytesOf, stored } from "../fuzz/inputs.ts";
-import { open } from "../support/wal.ts";
+import { open } from "../support/storage/wal.ts";
 
 test("a log segment that declares itself obsolete is refused, not deleted", () => {
   const volume = new MemoryVolume();

@@ -22,7 +22,7 @@ const allowed: Readonly<Record<string, readonly string[]>> = {
   ledger: ["kernel", "pbft"],
   engine: ["kernel", "raft", "wal", "machine", "locks", "queue", "cache", "ring", "pbft", "ledger"],
   text: ["kernel"],
-  client: ["kernel", "ring", "api"],
+  client: ["kernel", "text", "ring", "api"],
   api: ["kernel", "text"],
   io: ["kernel", "text", "raft", "wal", "queue", "pbft", "ledger", "engine"],
   server: [
@@ -42,7 +42,8 @@ const allowed: Readonly<Record<string, readonly string[]>> = {
     "client",
   ],
   sim: ["kernel", "raft", "wal", "locks", "queue", "cache", "ring", "pbft", "ledger", "engine"],
-  cli: ["kernel", "text", "ring", "api", "client", "server", "sim"],
+  settings: ["kernel", "text", "server"],
+  cli: ["kernel", "text", "ring", "api", "client", "settings", "server", "sim"],
   routes: ["kernel", "text", "api", "server"],
   testing: [
     "kernel",

@@ -1,6 +1,6 @@
 import { describe, expect, test } from "bun:test";
-import { HASH_EVERY, hashesOf, readLogs } from "../support/recorded-logs.ts";
-import { releases } from "../support/releases.ts";
+import { HASH_EVERY, hashesOf, readLogs } from "../support/releases/recorded-logs.ts";
+import { releases } from "../support/releases/releases.ts";
 
 describe.each(releases)("a log that release $version wrote", ({ commit }) => {
   const logs = readLogs(commit);

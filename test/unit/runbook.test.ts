@@ -1,6 +1,6 @@
 /** Ties docs/operations.md to the tests that follow it, test/integration/runbook-*.test.ts. */
 import { expect, test } from "bun:test";
-import { commandsOf, filledIn, follow, sectionsOf } from "../support/runbook/page.ts";
+import { commandsOf, filledIn, follow, sectionsOf } from "../support/docs/runbook/page.ts";
 import { sourceFiles } from "../support/source-files.ts";
 
 test("a test follows each section of the operations page", () => {

@@ -1,6 +1,6 @@
 import { writeFileSync } from "node:fs";
 import ioredis from "ioredis/package.json" with { type: "json" };
-import type { Program } from "../../../test/support/process-cluster.ts";
+import type { Program } from "../../../test/support/cluster/process-cluster.ts";
 import { exitOnSignals } from "../clusters/on-exit.ts";
 import { circumstances } from "../compare/comparison.ts";
 import { ourVersion, versionOf } from "../compare/versions.ts";

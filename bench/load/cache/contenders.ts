@@ -1,4 +1,4 @@
-import { cleanEnvironment, ProcessCluster, type Program } from "../../../test/support/process-cluster.ts";
+import { cleanEnvironment, ProcessCluster, type Program } from "../../../test/support/cluster/process-cluster.ts";
 import { onExit } from "../clusters/on-exit.ts";
 import { printedPort } from "../printed-port.ts";
 import { RedisServer } from "../queue/redis-server.ts";

@@ -1,4 +1,4 @@
-import type { Program } from "../../../test/support/process-cluster.ts";
+import type { Program } from "../../../test/support/cluster/process-cluster.ts";
 import { startOurs } from "./contenders.ts";
 import { ask, connect } from "./steps.ts";
 import { Zipf } from "./zipf.ts";

@@ -1,5 +1,5 @@
-import { outageOf } from "../../../test/support/cache-outage.ts";
-import { ProcessCluster, type Program } from "../../../test/support/process-cluster.ts";
+import { outageOf } from "../../../test/support/cache/cache-outage.ts";
+import { ProcessCluster, type Program } from "../../../test/support/cluster/process-cluster.ts";
 import { type Summary, summarize } from "../samples.ts";
 import { untilServed } from "./contenders.ts";
 

@@ -1,5 +1,5 @@
 import { cacheStatistics } from "../../../src/api/cache/statistics.ts";
-import type { Program } from "../../../test/support/process-cluster.ts";
+import type { Program } from "../../../test/support/cluster/process-cluster.ts";
 import { HttpConnection } from "../http-connection.ts";
 import { processUsage } from "../machine.ts";
 import { startOurs } from "./contenders.ts";

@@ -3,7 +3,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { eventually } from "../../../test/support/eventually.ts";
 import { freePorts } from "../../../test/support/free-ports.ts";
-import { cleanEnvironment } from "../../../test/support/process-cluster.ts";
+import { cleanEnvironment } from "../../../test/support/cluster/process-cluster.ts";
 import type { NodeNamespaces } from "./namespaces.ts";
 import { onExit } from "./on-exit.ts";
 import type { NodeSystem, Place, System } from "./system.ts";

@@ -1,5 +1,5 @@
 import { eventually } from "../../../test/support/eventually.ts";
-import type { Program } from "../../../test/support/process-cluster.ts";
+import type { Program } from "../../../test/support/cluster/process-cluster.ts";
 import { HttpConnection } from "../http-connection.ts";
 import { askNode, type LockClient, type NodeView, type Place, type System } from "./system.ts";
 

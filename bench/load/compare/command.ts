@@ -1,6 +1,6 @@
 import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
-import type { Program } from "../../../test/support/process-cluster.ts";
+import type { Program } from "../../../test/support/cluster/process-cluster.ts";
 import { exitOnSignals } from "../clusters/on-exit.ts";
 import { slowDisk } from "../clusters/slow-disk.ts";
 import { chosenParts, UsageError } from "../usage.ts";

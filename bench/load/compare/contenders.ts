@@ -1,4 +1,4 @@
-import type { Program } from "../../../test/support/process-cluster.ts";
+import type { Program } from "../../../test/support/cluster/process-cluster.ts";
 import { MufakatSystem } from "../clusters/mufakat-system.ts";
 import { EtcdSystem, type EtcdTimes } from "../peers/etcd-system.ts";
 import type { Persistence } from "../peers/redis-lock.ts";

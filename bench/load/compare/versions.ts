@@ -1,4 +1,4 @@
-import type { Program } from "../../../test/support/process-cluster.ts";
+import type { Program } from "../../../test/support/cluster/process-cluster.ts";
 import mufakat from "../../../package.json" with { type: "json" };
 
 /** mufakat's version and commit, and whether it ran from source or as an executable. */

@@ -1,5 +1,5 @@
 import { writeFileSync } from "node:fs";
-import type { Program } from "../../../test/support/process-cluster.ts";
+import type { Program } from "../../../test/support/cluster/process-cluster.ts";
 import { exitOnSignals } from "../clusters/on-exit.ts";
 import { type Circumstances, circumstances } from "../compare/comparison.ts";
 import { circumstances as circumstancesLine, figureTable, range, table } from "../compare/markdown.ts";

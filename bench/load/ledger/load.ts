@@ -1,7 +1,7 @@
 import { readFileSync } from "node:fs";
-import { ed25519Signer, newEd25519KeyPair } from "../../../src/io/ed25519.ts";
+import { ed25519Signer, newEd25519KeyPair } from "../../../src/io/crypto/ed25519.ts";
 import { requestBytes } from "../../../src/pbft/statement.ts";
-import type { ProcessCluster } from "../../../test/support/process-cluster.ts";
+import type { ProcessCluster } from "../../../test/support/cluster/process-cluster.ts";
 import { HttpConnection } from "../http-connection.ts";
 
 /**

@@ -1,4 +1,4 @@
-import { ProcessCluster, type Program } from "../../../test/support/process-cluster.ts";
+import { ProcessCluster, type Program } from "../../../test/support/cluster/process-cluster.ts";
 import { type Run, repeat } from "../drive.ts";
 import { type Summary, summarize } from "../samples.ts";
 import { type WritePath, type LedgerShape, openLoad } from "./load.ts";

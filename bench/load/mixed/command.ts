@@ -1,6 +1,6 @@
 import { mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { ProcessCluster, type Program } from "../../../test/support/process-cluster.ts";
+import { ProcessCluster, type Program } from "../../../test/support/cluster/process-cluster.ts";
 import { type Summary, summarize } from "../samples.ts";
 import { chart } from "./chart.ts";
 import { crowd, type CrowdOptions, type Measured } from "./crowd.ts";

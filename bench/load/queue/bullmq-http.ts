@@ -1,4 +1,4 @@
-import { cleanEnvironment } from "../../../test/support/process-cluster.ts";
+import { cleanEnvironment } from "../../../test/support/cluster/process-cluster.ts";
 import { onExit } from "../clusters/on-exit.ts";
 import { printedPort } from "../printed-port.ts";
 import type { QueueContender, QueueRow } from "./contender.ts";

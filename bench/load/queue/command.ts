@@ -2,7 +2,7 @@ import { writeFileSync } from "node:fs";
 import { exitOnSignals } from "../clusters/on-exit.ts";
 import { type Circumstances, circumstances } from "../compare/comparison.ts";
 import { circumstances as circumstancesLine, figureTable, range, table } from "../compare/markdown.ts";
-import type { Program } from "../../../test/support/process-cluster.ts";
+import type { Program } from "../../../test/support/cluster/process-cluster.ts";
 import { QueueContenders, type Store } from "./contenders.ts";
 import { queueFiguresOf } from "./figures.ts";
 import { measureQueueRates, type QueueEffort, type QueueRate } from "./rates.ts";

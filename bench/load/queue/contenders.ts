@@ -1,4 +1,4 @@
-import type { Program } from "../../../test/support/process-cluster.ts";
+import type { Program } from "../../../test/support/cluster/process-cluster.ts";
 import { ourVersion, versionOf } from "../compare/versions.ts";
 import { bullmqHttpContender } from "./bullmq-http.ts";
 import { bullmqContender } from "./bullmq.ts";

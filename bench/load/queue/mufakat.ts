@@ -1,4 +1,4 @@
-import type { Program } from "../../../test/support/process-cluster.ts";
+import type { Program } from "../../../test/support/cluster/process-cluster.ts";
 import { BenchCluster } from "../clusters/bench-cluster.ts";
 import { MufakatSystem } from "../clusters/mufakat-system.ts";
 import type { QueueContender, QueueRow } from "./contender.ts";

@@ -1,6 +1,6 @@
 import { existsSync } from "node:fs";
 import { join, resolve } from "node:path";
-import { root } from "../../../deploy/command.ts";
+import { root } from "../../../deploy/build/command.ts";
 import { MufakatSystem } from "../clusters/mufakat-system.ts";
 import { exitOnSignals } from "../clusters/on-exit.ts";
 import { slowDisk } from "../clusters/slow-disk.ts";

@@ -27,7 +27,7 @@ export function buildWithInsideLoad(checkout: string): string {
   cpSync(join(import.meta.dir, ".."), join(copy, "bench/load"), { recursive: true });
   renameSync(join(copy, "routes/app.ts"), join(copy, "routes/plain-app.ts"));
   writeFileSync(join(copy, "routes/app.ts"), WRAPPER);
-  const { success, stderr } = Bun.spawnSync([process.execPath, "deploy/build.ts"], { cwd: copy });
+  const { success, stderr } = Bun.spawnSync([process.execPath, "run", "build"], { cwd: copy });
   if (!success) throw new Error(`a copy of ${checkout} failed to build:\n${stderr.toString()}`);
   return join(copy, "dist/mufakat");
 }

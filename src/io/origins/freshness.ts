@@ -1,4 +1,4 @@
-import { cacheDirectives, deltaSeconds } from "../../kernel/cache-control.ts";
+import { cacheDirectives, deltaSeconds } from "../../text/cache-control.ts";
 import { limits } from "../../kernel/limits.ts";
 
 /** Response headers by lower-case name. Repeated headers are arrays or comma-separated. */

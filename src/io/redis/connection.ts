@@ -1,9 +1,9 @@
 import { Redis } from "ioredis";
-import { type Durability, QueueError } from "../../engine/shards/queue-backend.ts";
+import { type Durability, QueueError } from "../../server/queues/backend.ts";
 import { StartError } from "../../kernel/start-error.ts";
-import type { PeerLogger } from "../peer-options.ts";
+import type { PeerLogger } from "../peer/options.ts";
 import { failureOf, isForbidden, unreachable, withRemedy } from "./failures.ts";
-import { barredBy, examine, type Fitness } from "./fitness.ts";
+import { barredBy, examine, type Fitness } from "./server-checks.ts";
 import type { LuaFunction } from "./lua-function.ts";
 import { Heartbeat } from "./heartbeat.ts";
 import { missingRules, type RedisUse } from "./permissions.ts";

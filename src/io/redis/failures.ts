@@ -1,4 +1,4 @@
-import { QueueError } from "../../engine/shards/queue-backend.ts";
+import { QueueError } from "../../server/queues/backend.ts";
 
 /** Redis error codes that guarantee that the command had no effect. */
 const REFUSALS: Readonly<Record<string, string>> = {

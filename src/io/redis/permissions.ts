@@ -1,6 +1,6 @@
 import type { Redis } from "ioredis";
 import { RedisKeys } from "./keys.ts";
-import permissions from "./lua/permissions.lua" with { type: "text" };
+import permissions from "./permissions.lua" with { type: "text" };
 
 /** What a connection is for. */
 export type RedisUse = "queues" | "cached values";

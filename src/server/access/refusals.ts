@@ -2,7 +2,7 @@ import { ApiError } from "../../api/errors.ts";
 import { shownName } from "../../api/names.ts";
 import type { AccessRole } from "../../kernel/roles.ts";
 import type { AccessToken } from "../../locks/access/table.ts";
-import type { ClientLimit } from "../http-statistics.ts";
+import type { ClientLimit } from "../telemetry/http-statistics.ts";
 import type { Subsystem } from "./policy.ts";
 
 // Each denial has a `DenialReason` in `details.reason`. None repeats a token or tells whether a name exists.

@@ -1,5 +1,5 @@
 import { join } from "node:path";
-import { readFileIfThere, writeFileDurably } from "../../io/durable-file.ts";
+import { readFileIfThere, writeFileDurably } from "../../io/disk/durable-file.ts";
 import { ByteReader, ByteWriter, demand } from "../../kernel/bytes.ts";
 import { crc32c } from "../../kernel/crc32c.ts";
 import { readAccessToken, writeAccessToken } from "../../locks/access/codec.ts";

@@ -1,5 +1,5 @@
 import type { AccessToken } from "../../locks/access/table.ts";
-import { type Exposition, seriesBy } from "../metrics/exposition.ts";
+import { type Exposition, seriesBy } from "../telemetry/exposition.ts";
 import type { AccessGate } from "./gate.ts";
 
 const NOTICE_MS = 14 * 86_400_000;

@@ -3,7 +3,7 @@
  * is its validator key, so no other client or node can forge one.
  */
 import { z } from "zod";
-import { Ed25519Checker, ed25519Signer } from "../../io/ed25519.ts";
+import { Ed25519Checker, ed25519Signer } from "../../io/crypto/ed25519.ts";
 import { requestBytes } from "../../pbft/statement.ts";
 import type { LedgerGenesis, LedgerIdentity } from "../ledger/genesis.ts";
 import type { LedgerService } from "../ledger/ledger-service.ts";

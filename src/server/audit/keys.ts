@@ -1,7 +1,7 @@
 /** The keys that sign an audit log, and the files outside the data directory that vouch for them. */
 import { createPrivateKey, sign, verify, X509Certificate } from "node:crypto";
-import { certifiedNode, issuerAmong } from "../../io/certificates.ts";
-import { Ed25519Checker, ed25519Signer } from "../../io/ed25519.ts";
+import { certifiedNode, issuerAmong } from "../../io/crypto/certificates.ts";
+import { Ed25519Checker, ed25519Signer } from "../../io/crypto/ed25519.ts";
 import { StartError } from "../../kernel/start-error.ts";
 import type { NodeConfiguration } from "../configuration.ts";
 import type { LedgerGenesis } from "../ledger/genesis.ts";

@@ -3,7 +3,7 @@ import { systemClock } from "../../io/clocks.ts";
 import type { AccessGate } from "../access/gate.ts";
 import type { NodeConfiguration } from "../configuration.ts";
 import type { LedgerService } from "../ledger/ledger-service.ts";
-import type { Figure } from "../metric-figures.ts";
+import type { Figure } from "../telemetry/metric-figures.ts";
 import type { Logger } from "../running-node.ts";
 import { Anchors } from "./anchors.ts";
 import { AuditLog } from "./audit-log.ts";

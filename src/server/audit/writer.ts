@@ -10,7 +10,7 @@ import {
   writeFileSync,
 } from "node:fs";
 import { dirname, join } from "node:path";
-import { syncDirectory } from "../../io/durable-file.ts";
+import { syncDirectory } from "../../io/disk/durable-file.ts";
 import { limits } from "../../kernel/limits.ts";
 import { TextError } from "../../text/decode.ts";
 import { type AuditFile, fileName, fileNumbers, readAuditFile } from "./files.ts";

@@ -1,5 +1,5 @@
 import type { CancelSignal } from "../../kernel/interrupt.ts";
-import type { Durability } from "../../engine/shards/queue-backend.ts";
+import type { Durability } from "../queues/backend.ts";
 import { ApiError } from "../../api/errors.ts";
 import { type CacheBackend, CacheError, type CacheHit } from "../../engine/cache/cache-backend.ts";
 import { DurationHistogram } from "../../engine/duration-histogram.ts";

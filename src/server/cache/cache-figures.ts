@@ -2,7 +2,7 @@ import { cacheStateOf } from "../../api/cache/words.ts";
 import type { CacheStatistics } from "../../engine/cache/cache-backend.ts";
 import { limits } from "../../kernel/limits.ts";
 import type { CacheApi } from "./cache-api.ts";
-import type { Histogram } from "../control-group.ts";
+import type { Histogram } from "../cluster/control-group.ts";
 
 type CacheFigure = readonly [
   name: string,

@@ -4,7 +4,7 @@ import type { Engine } from "../../engine/engine.ts";
 import type { GroupHost } from "../../engine/consensus/group-host.ts";
 import { OriginCache } from "../../engine/cache/origin-cache.ts";
 import { systemClock } from "../../io/clocks.ts";
-import { systemRandom } from "../../io/random.ts";
+import { systemRandom } from "../../io/crypto/random.ts";
 import { CLIENT_LEVEL, CORRECTIONS_LEVEL } from "../../kernel/feature-level.ts";
 import type { LockMachine } from "../../locks/lock-machine.ts";
 import type { LockCommand, LockResult } from "../../locks/types.ts";

@@ -1,8 +1,8 @@
 import type { CacheStore } from "../../engine/cache/cache-store.ts";
-import type { Durability } from "../../engine/shards/queue-backend.ts";
+import type { Durability } from "../queues/backend.ts";
 import { FileOrigin } from "../../io/origins/file-origin.ts";
 import { UrlOrigin } from "../../io/origins/url-origin.ts";
-import { RedisCacheStore } from "../../io/redis/cache-store.ts";
+import { RedisCacheStore } from "./redis-store.ts";
 import { RedisConnection } from "../../io/redis/connection.ts";
 import { LOAD_MS } from "./backing.ts";
 import type { CacheConfiguration } from "../configuration.ts";

@@ -8,11 +8,11 @@ import type { z } from "zod";
 import { ApiError, type ErrorBody } from "../../api/errors.ts";
 import { JsonText } from "../../api/json-text.ts";
 import type { submitEntry } from "../../api/ledger/operations.ts";
-import { errorCode } from "../../io/durable-file.ts";
+import { errorCode } from "../../io/disk/durable-file.ts";
 import { limits } from "../../kernel/limits.ts";
-import type { MemberStatus } from "../control-group.ts";
-import { type DialMember, type HttpAnswer, httpRequest } from "../http-request.ts";
-import { askMember, type MemberError } from "../member-requests.ts";
+import type { MemberStatus } from "../cluster/control-group.ts";
+import { type DialMember, type HttpAnswer, httpRequest } from "../outgoing/http-request.ts";
+import { askMember, type MemberError } from "../cluster/member-requests.ts";
 
 type Submitted = z.input<typeof submitEntry.output>;
 

@@ -3,9 +3,9 @@ import { closeSync, existsSync, fsyncSync, openSync, statSync, writeSync } from 
 import { join } from "node:path";
 import { z } from "zod";
 import { systemClock } from "../../io/clocks.ts";
-import { makeDirectory } from "../../io/data-directory.ts";
-import { errorCode, replaceableFile, syncDirectory } from "../../io/durable-file.ts";
-import { type Ed25519KeyPair, newEd25519KeyPair, publicKeyOf } from "../../io/ed25519.ts";
+import { makeDirectory } from "../../io/disk/data-directory.ts";
+import { errorCode, replaceableFile, syncDirectory } from "../../io/disk/durable-file.ts";
+import { type Ed25519KeyPair, newEd25519KeyPair, publicKeyOf } from "../../io/crypto/ed25519.ts";
 import { formatHostPort, type HostPort } from "../../kernel/addresses.ts";
 import { limits } from "../../kernel/limits.ts";
 import { StartError } from "../../kernel/start-error.ts";

@@ -2,7 +2,7 @@ import type { z } from "zod";
 import { JsonText } from "../../api/json-text.ts";
 import { BatchText, Certificate } from "../../api/ledger/certificate.ts";
 import { listEvidence, proveEntry, readEntry, submitEntry } from "../../api/ledger/operations.ts";
-import { Ed25519Checker } from "../../io/ed25519.ts";
+import { Ed25519Checker } from "../../io/crypto/ed25519.ts";
 import { unreachable } from "../../kernel/assert.ts";
 import { limits } from "../../kernel/limits.ts";
 import { type LogFlaw, LogVerifier } from "../../ledger/log-verifier.ts";

@@ -1,7 +1,7 @@
 /** Predicts why clients will reject the certificate of a client port. A node starts regardless: some clients may not. */
 import type { X509Certificate } from "node:crypto";
 import { isIP } from "node:net";
-import { canonicalHost, certifiedHosts, issuerAmong, validityFault } from "../../io/certificates.ts";
+import { canonicalHost, certifiedHosts, issuerAmong, validityFault } from "../../io/crypto/certificates.ts";
 import { DAY_MS } from "./expiry.ts";
 
 /** The longest validity period that iOS and macOS accept from any CA: https://support.apple.com/103769 */

@@ -1,9 +1,9 @@
 import { memberUrl } from "../../client/member-url.ts";
-import { errorCode } from "../../io/durable-file.ts";
+import { errorCode } from "../../io/disk/durable-file.ts";
 import { assert } from "../../kernel/assert.ts";
 import { NO_SECURITY, type NodeConfiguration, type SecurityConfiguration } from "../configuration.ts";
-import { trustedByNode } from "../credentials.ts";
-import type { DialMember } from "../http-request.ts";
+import { trustedByNode } from "../outgoing/credentials.ts";
+import type { DialMember } from "../outgoing/http-request.ts";
 import type { ClientTls } from "../http-server.ts";
 import { certificateObjections, chainObjection } from "./client-objections.ts";
 import { type Expiry, expiryOf, expiryWarning } from "./expiry.ts";

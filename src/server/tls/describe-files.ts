@@ -1,6 +1,6 @@
 import { existsSync, statSync } from "node:fs";
 import { join } from "node:path";
-import { certifiedHosts, certifiedNode, validityFault } from "../../io/certificates.ts";
+import { certifiedHosts, certifiedNode, validityFault } from "../../io/crypto/certificates.ts";
 import { StartError } from "../../kernel/start-error.ts";
 import { tlsFileName } from "../configuration.ts";
 import { CA_FILE, certifiedNodes } from "./key-directory.ts";

@@ -2,9 +2,9 @@
 import type { X509Certificate } from "node:crypto";
 import { chmodSync, existsSync, readdirSync } from "node:fs";
 import { join } from "node:path";
-import { canonicalHost, certifiedHosts, expiryMs, validityFault } from "../../io/certificates.ts";
-import { makeDirectory } from "../../io/data-directory.ts";
-import { errorCode, writeFileDurably } from "../../io/durable-file.ts";
+import { canonicalHost, certifiedHosts, expiryMs, validityFault } from "../../io/crypto/certificates.ts";
+import { makeDirectory } from "../../io/disk/data-directory.ts";
+import { errorCode, writeFileDurably } from "../../io/disk/durable-file.ts";
 import type { HostPort } from "../../kernel/addresses.ts";
 import { limits } from "../../kernel/limits.ts";
 import { StartError } from "../../kernel/start-error.ts";

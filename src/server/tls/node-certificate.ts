@@ -1,5 +1,5 @@
 import type { X509Certificate } from "node:crypto";
-import { certifiedHosts, certifiedNode, issuerAmong, validityFault } from "../../io/certificates.ts";
+import { certifiedHosts, certifiedNode, issuerAmong, validityFault } from "../../io/crypto/certificates.ts";
 import { limits } from "../../kernel/limits.ts";
 import { StartError } from "../../kernel/start-error.ts";
 import { tlsFileName } from "../configuration.ts";

@@ -1,5 +1,5 @@
-import type { PeerTls } from "../../io/peer-options.ts";
-import { PEER_SERVER_NAME } from "../../io/peer-tls.ts";
+import type { PeerTls } from "../../io/peer/options.ts";
+import { PEER_SERVER_NAME } from "../../io/peer/tls.ts";
 import { StartError } from "../../kernel/start-error.ts";
 import type { NodeConfiguration, SecurityConfiguration } from "../configuration.ts";
 import { type Expiry, expiryOf, expiryWarning } from "./expiry.ts";

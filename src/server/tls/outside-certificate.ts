@@ -1,5 +1,5 @@
 import type { X509Certificate } from "node:crypto";
-import { certifiedHosts, validityFault } from "../../io/certificates.ts";
+import { certifiedHosts, validityFault } from "../../io/crypto/certificates.ts";
 import { StartError } from "../../kernel/start-error.ts";
 import { certificatesPem, checkKeyFileMode, keyPem, readPemFile } from "./pem-file.ts";
 

@@ -1,4 +1,4 @@
-import type { Figure, MetricsSources } from "../metric-figures.ts";
+import type { Figure, MetricsSources } from "../telemetry/metric-figures.ts";
 import type { Expiry } from "./expiry.ts";
 
 /** A node omits the metrics of a certificate that it does not have, because an expiry of 0 would raise alerts. */

@@ -1,6 +1,6 @@
 import type { Raft } from "../../raft/raft.ts";
 import type { Entry } from "../../raft/types.ts";
-import { check } from "../violation.ts";
+import { check } from "./violation.ts";
 import { TERMS } from "./map-keys.ts";
 
 /** A replica's state before a turn. */

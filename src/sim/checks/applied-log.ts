@@ -2,7 +2,7 @@ import type { Outcome } from "../../engine/consensus/state-machine.ts";
 import { Hash } from "../../kernel/hash.ts";
 import type { Entry, ReplicaId } from "../../raft/types.ts";
 import { hashBytes } from "../hash-bytes.ts";
-import { check } from "../violation.ts";
+import { check } from "./violation.ts";
 import { operationKey } from "./map-keys.ts";
 
 /** The parts of a state machine that are compared across replicas. */

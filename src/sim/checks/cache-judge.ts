@@ -1,4 +1,4 @@
-import { check } from "../violation.ts";
+import { check } from "./violation.ts";
 
 /** What clients had seen of a key when a request was sent. */
 export interface CacheFloor {

@@ -1,6 +1,6 @@
 import { majority } from "../../raft/quorum.ts";
 import type { Message, ReplicaId } from "../../raft/types.ts";
-import { check } from "../violation.ts";
+import { check } from "./violation.ts";
 import { TERMS } from "./map-keys.ts";
 
 interface Candidacy {

@@ -1,6 +1,6 @@
 import { Hash } from "../../kernel/hash.ts";
 import type { LockCommand, LockMode, LockResult } from "../../locks/types.ts";
-import { check } from "../violation.ts";
+import { check } from "./violation.ts";
 import type { AppliedLog } from "./applied-log.ts";
 
 /** The tokens that clients had seen for a lock or resource at one moment. */

@@ -4,7 +4,7 @@ import { decodeConfiguration, isSame, roleIn } from "../../raft/configuration.ts
 import { majority } from "../../raft/quorum.ts";
 import type { Raft } from "../../raft/raft.ts";
 import type { Configuration, Entry, ReplicaId } from "../../raft/types.ts";
-import { check } from "../violation.ts";
+import { check } from "./violation.ts";
 import { TERMS } from "./map-keys.ts";
 
 interface Written {

@@ -1,6 +1,6 @@
 import { roleIn } from "../../raft/configuration.ts";
 import type { Configuration, ReplicaId } from "../../raft/types.ts";
-import { check } from "../violation.ts";
+import { check } from "./violation.ts";
 
 /**
  * Checks that no shard lists a node that has left the cluster (rule R6). Exception: a leaderless shard cannot remove a

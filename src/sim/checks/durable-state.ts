@@ -1,7 +1,7 @@
 import type { GroupLog } from "../../raft/storage.ts";
 import type { HardState, ReplicaId } from "../../raft/types.ts";
 import type { LogRecord } from "../../wal/records.ts";
-import { check } from "../violation.ts";
+import { check } from "./violation.ts";
 
 /** The state that a node's log has reported durable. */
 interface DurableState {

@@ -1,7 +1,7 @@
 import type { Raft } from "../../raft/raft.ts";
 import type { Message, ReplicaId } from "../../raft/types.ts";
-import type { SimClock } from "../sim-clock.ts";
-import { check } from "../violation.ts";
+import type { SimClock } from "../fakes/sim-clock.ts";
+import { check } from "./violation.ts";
 import { ConfirmedRounds } from "./confirmed-rounds.ts";
 
 interface LeaderState {

@@ -1,4 +1,4 @@
-import { check } from "../violation.ts";
+import { check } from "./violation.ts";
 import type { ClientOperation } from "./linearizability/client-operation.ts";
 import { judgeLinearizability } from "./linearizability/judge-histories.ts";
 

@@ -15,8 +15,8 @@ import type {
   ShownMode,
 } from "../../locks/types.ts";
 import type { Entry } from "../../raft/types.ts";
-import { type AnyAcquire, isAcquire } from "../client.ts";
-import { check } from "../violation.ts";
+import { type AnyAcquire, isAcquire } from "../workloads/lock-client.ts";
+import { check } from "./violation.ts";
 import { answeredToo, type JudgedLease, type JudgedSession, takeOrphans } from "./judged.ts";
 import { operationKey } from "./map-keys.ts";
 import { PermitJudge } from "./permit-judge.ts";

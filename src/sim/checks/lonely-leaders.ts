@@ -1,7 +1,7 @@
 import { majority } from "../../raft/quorum.ts";
 import type { Raft } from "../../raft/raft.ts";
 import type { ReplicaId } from "../../raft/types.ts";
-import { check } from "../violation.ts";
+import { check } from "./violation.ts";
 
 interface LeaderState {
   readonly term: number;

@@ -2,7 +2,7 @@ import { decodeConfiguration, roleIn } from "../../raft/configuration.ts";
 import { majority } from "../../raft/quorum.ts";
 import type { Raft } from "../../raft/raft.ts";
 import type { Configuration, Entry, ReplicaId } from "../../raft/types.ts";
-import { check } from "../violation.ts";
+import { check } from "./violation.ts";
 import { TERMS } from "./map-keys.ts";
 
 /** Checks quorums and membership changes against the configuration entries (rule R5). */

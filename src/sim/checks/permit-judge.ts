@@ -1,6 +1,6 @@
 import type { LockMachine } from "../../locks/lock-machine.ts";
 import type { PermitGrant, SemaphoreView } from "../../locks/types.ts";
-import { check } from "../violation.ts";
+import { check } from "./violation.ts";
 import { answeredToo, type JudgedLease, type JudgedSession, takeOrphans } from "./judged.ts";
 import type { JudgedResource } from "./wait-queue-judge.ts";
 

@@ -6,7 +6,7 @@ import type { GroupLog } from "../../raft/storage.ts";
 import type { AppendReply, AppendRequest, Configuration, Entry, Message, ReplicaId } from "../../raft/types.ts";
 import type { LogRecord } from "../../wal/records.ts";
 import { hashBytes } from "../hash-bytes.ts";
-import { check } from "../violation.ts";
+import { check } from "./violation.ts";
 import type { AppendedEntries } from "./appended-entries.ts";
 import { DurableNode } from "./durable-state.ts";
 import { MembershipChecks } from "./membership-checks.ts";

@@ -1,7 +1,7 @@
 import { Hash } from "../../kernel/hash.ts";
 import type { QueueResult } from "../../queue/commands.ts";
 import type { RequestId } from "../../queue/types.ts";
-import { check } from "../violation.ts";
+import { check } from "./violation.ts";
 
 /** Checks that a request id executes at most once (rule Q1). Assumes that a run ends within `requestClientKeepMs`. */
 export class RequestIdChecks {

@@ -1,7 +1,7 @@
 import type { PeerMessage } from "../../engine/peer-messages.ts";
 import type { Raft } from "../../raft/raft.ts";
 import type { ReplicaId } from "../../raft/types.ts";
-import { check } from "../violation.ts";
+import { check } from "./violation.ts";
 
 type Refusals = Extract<PeerMessage, { type: "refused" }>;
 

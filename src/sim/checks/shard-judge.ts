@@ -14,7 +14,7 @@ import { DEFAULT_SETTINGS } from "../../queue/settings.ts";
 import type { SettlementEnd } from "../../queue/types.ts";
 import type { Entry } from "../../raft/types.ts";
 import { hashBytes } from "../hash-bytes.ts";
-import { check } from "../violation.ts";
+import { check } from "./violation.ts";
 import { operationKey } from "./map-keys.ts";
 import { RequestIdChecks } from "./request-id-checks.ts";
 import { SubscriptionChecks } from "./subscription-checks.ts";

@@ -1,8 +1,8 @@
 import { roleIn } from "../../raft/configuration.ts";
 import type { Configuration, ReplicaId } from "../../raft/types.ts";
 import { SIM_REPLICAS } from "../profile.ts";
-import type { SimProcess } from "../sim-process.ts";
-import { check } from "../violation.ts";
+import type { SimProcess } from "../nodes/sim-process.ts";
+import { check } from "./violation.ts";
 
 /** Checks that a shard removes a reachable replica only after its replacement has become a voter (rule R6). */
 export class ShardSizes {

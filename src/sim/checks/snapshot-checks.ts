@@ -4,9 +4,9 @@ import type { GroupId, ReplicaId, Snapshot } from "../../raft/types.ts";
 import { decodeOutline } from "../../wal/checkpoint-outline.ts";
 import type { LogRecord } from "../../wal/records.ts";
 import { SNAPSHOT_HEAD_BYTES, decodeSnapshotHead } from "../../wal/snapshot-header.ts";
-import type { Tables } from "../memory-checkpoints.ts";
-import type { SimDisk } from "../sim-disk.ts";
-import { check } from "../violation.ts";
+import type { Tables } from "../fakes/memory-checkpoints.ts";
+import type { SimDisk } from "../fakes/sim-disk.ts";
+import { check } from "./violation.ts";
 import type { ComparedMachine } from "./applied-log.ts";
 
 /** Checks at startup that the restored state matches the index from which the log continues (rule D8). */

@@ -1,6 +1,6 @@
 import type { DeliveryId, Subscribe } from "../../queue/commands.ts";
 import type { QueueMachine } from "../../queue/queue-machine.ts";
-import { check } from "../violation.ts";
+import { check } from "./violation.ts";
 
 /** Checks the epochs, waits and resumes of workers (rule U4). Assumes that subscription ids differ across queues. */
 export class SubscriptionChecks {

@@ -1,6 +1,6 @@
 import type { LockCommand, Principal, ShownMode } from "../../locks/types.ts";
-import { type AnyAcquire, isAcquire } from "../client.ts";
-import { check } from "../violation.ts";
+import { type AnyAcquire, isAcquire } from "../workloads/lock-client.ts";
+import { check } from "./violation.ts";
 
 /** What a command asks for: locks, or permits of one semaphore. */
 interface Wanted {

@@ -4,7 +4,7 @@ import type { Effects } from "../../pbft/outbox.ts";
 import type { LedgerRecord } from "../../pbft/records.ts";
 import type { Replica } from "../../pbft/replica.ts";
 import type { Message, PreparedCertificate, ReplicaId, PbftRequest, Signature } from "../../pbft/types.ts";
-import { check } from "../violation.ts";
+import { check } from "../checks/violation.ts";
 import type { LedgerProfile } from "./ledger-profile.ts";
 
 /** The statements that one replica has signed. */

@@ -2,7 +2,7 @@ import { utf8Length, writeUtf8 } from "../../kernel/utf8.ts";
 import type { Prng } from "../../kernel/prng.ts";
 import { requestBytes } from "../../pbft/statement.ts";
 import type { Client, PbftRequest } from "../../pbft/types.ts";
-import { check } from "../violation.ts";
+import { check } from "../checks/violation.ts";
 import type { LedgerNode } from "./ledger-node.ts";
 import type { LedgerWorld } from "./ledger-world.ts";
 

@@ -4,7 +4,7 @@ import type { LedgerRecord } from "../../pbft/records.ts";
 import type { SettledBatch } from "../../pbft/outbox.ts";
 import { openLog } from "../../wal/open-log.ts";
 import type { WriteAheadLog } from "../../wal/records.ts";
-import { MemoryVolume } from "../memory-volume.ts";
+import { MemoryVolume } from "../fakes/memory-volume.ts";
 import { simSha256 } from "./sim-keys.ts";
 
 /** The ledger's records form their own group in the node's write-ahead log (rules D3, D6). */

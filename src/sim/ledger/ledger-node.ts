@@ -11,9 +11,9 @@ import { Replica } from "../../pbft/replica.ts";
 import type { Message, ReplicaId, PbftRequest } from "../../pbft/types.ts";
 import { Validators } from "../../pbft/validators.ts";
 import type { Adversary } from "../../pbft/adversary.ts";
-import { factsOf } from "../node-origin.ts";
+import { factsOf } from "../nodes/node-origin.ts";
 import type { SimEvent } from "../scheduler.ts";
-import { SimClock } from "../sim-clock.ts";
+import { SimClock } from "../fakes/sim-clock.ts";
 import { LedgerDisk, type LedgerLog } from "./ledger-disk.ts";
 
 import type { LedgerWorld } from "./ledger-world.ts";

@@ -3,7 +3,7 @@ import type { ClientBounds } from "../../ledger/clients.ts";
 import type { Bounds, Timing } from "../../pbft/options.ts";
 import { byzantineFaults } from "../../pbft/quorum.ts";
 import type { MakeAdversary } from "../../pbft/adversary.ts";
-import { adversaries } from "../adversary/library.ts";
+import { adversaries } from "./adversary/library.ts";
 import { drawProfile, type Profile } from "../profile.ts";
 
 export interface NamedAdversary {

@@ -3,10 +3,10 @@ import { Prng } from "../../kernel/prng.ts";
 import { messagesIn } from "../../pbft/frames.ts";
 import type { Realm } from "../../pbft/statement.ts";
 import { hashBytes } from "../hash-bytes.ts";
-import { SimNetwork } from "../network.ts";
+import { SimNetwork } from "../fakes/network.ts";
 import { Scheduler } from "../scheduler.ts";
-import { Trace } from "../trace.ts";
-import { check, Violation } from "../violation.ts";
+import { Trace } from "../report/trace.ts";
+import { check, Violation } from "../checks/violation.ts";
 import { LedgerChecks } from "./ledger-checks.ts";
 import { LedgerClient } from "./ledger-client.ts";
 

@@ -1,9 +1,9 @@
 import type { Prng } from "../../kernel/prng.ts";
 import type { Realm } from "../../pbft/statement.ts";
 import type { Message, ReplicaId } from "../../pbft/types.ts";
-import type { SimNetwork } from "../network.ts";
+import type { SimNetwork } from "../fakes/network.ts";
 import type { Scheduler } from "../scheduler.ts";
-import type { Trace } from "../trace.ts";
+import type { Trace } from "../report/trace.ts";
 import type { LedgerChecks } from "./ledger-checks.ts";
 import type { LedgerProfile } from "./ledger-profile.ts";
 import type { SimKeys } from "./sim-keys.ts";

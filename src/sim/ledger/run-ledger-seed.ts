@@ -1,5 +1,5 @@
-import { lineText } from "../trace.ts";
-import { Violation } from "../violation.ts";
+import { lineText } from "../report/trace.ts";
+import { Violation } from "../checks/violation.ts";
 import type { LedgerFault } from "./ledger-nemesis.ts";
 import type { LedgerOverrides } from "./ledger-profile.ts";
 import { LedgerSimulation } from "./ledger-simulation.ts";

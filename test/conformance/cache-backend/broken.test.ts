@@ -1,6 +1,6 @@
 import { describe, expect, test } from "bun:test";
 import type { CacheHit } from "../../../src/engine/cache/cache-backend.ts";
-import { MemoryCache } from "../../support/memory-cache.ts";
+import { MemoryCache } from "../../support/cache/memory-cache.ts";
 import type { TestedCache } from "./subject.ts";
 import { TestKey } from "./test-key.ts";
 import type { Topic } from "./topic.ts";

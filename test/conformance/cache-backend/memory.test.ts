@@ -1,7 +1,7 @@
-import { appOver } from "../../support/app.ts";
-import { HttpCache } from "../../support/http-cache.ts";
-import { LocalControlGroup } from "../../support/local-control-group.ts";
-import { MemoryCache } from "../../support/memory-cache.ts";
+import { appOver } from "../../support/http/app.ts";
+import { HttpCache } from "../../support/cache/http-cache.ts";
+import { LocalControlGroup } from "../../support/engine/local-control-group.ts";
+import { MemoryCache } from "../../support/cache/memory-cache.ts";
 import { describeCache } from "./describe-cache.ts";
 
 const nothing = { [Symbol.asyncDispose]: async () => undefined };

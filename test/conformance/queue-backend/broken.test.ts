@@ -1,6 +1,6 @@
 import { describe, expect, test } from "bun:test";
-import type { QueueBackend } from "../../../src/engine/shards/queue-backend.ts";
-import { localQueues } from "../../support/local-queues.ts";
+import type { QueueBackend } from "../../../src/server/queues/backend.ts";
+import { localQueues } from "../../support/queues/local-queues.ts";
 import { alteredBackend } from "./altered-backend.ts";
 import { brokenControlling } from "./broken/controlling.ts";
 import { brokenDelivering } from "./broken/delivering.ts";

@@ -1,4 +1,4 @@
-import { localQueues } from "../../support/local-queues.ts";
+import { localQueues } from "../../support/queues/local-queues.ts";
 import { describeQueues } from "./describe-queues.ts";
 
 describeQueues({ name: "embedded queues", open: async () => localQueues() });

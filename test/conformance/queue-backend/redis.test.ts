@@ -1,6 +1,6 @@
 import { afterAll } from "bun:test";
-import { openRedisQueues } from "../../support/redis-queues.ts";
-import { hasRedisServer, RedisServer } from "../../support/redis-server.ts";
+import { openRedisQueues } from "../../support/redis/redis-queues.ts";
+import { hasRedisServer, RedisServer } from "../../support/redis/redis-server.ts";
 import { describeQueues } from "./describe-queues.ts";
 
 if (hasRedisServer("the conformance of queues in Redis")) {

@@ -6,7 +6,7 @@ import type {
   Subscribed,
   SubscribeOptions,
   SubscribeRequest,
-} from "../../../src/engine/shards/queue-backend.ts";
+} from "../../../src/server/queues/backend.ts";
 import type {
   Delivery,
   MessageState,

@@ -1,7 +1,7 @@
 /* Certificates, tokens and grants. */
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
-import { bearerToken } from "../../../routes/guard.ts";
+import { bearerToken } from "../../../routes/http/guard.ts";
 import { createToken } from "../../../src/api/tokens.ts";
 import { ByteReader, DecodeError } from "../../../src/kernel/bytes.ts";
 import { StartError } from "../../../src/kernel/start-error.ts";

@@ -1,6 +1,6 @@
 /* The lines of the audit log, and their verification. */
 import { join } from "node:path";
-import { ed25519Signer, publicKeyOf } from "../../../src/io/ed25519.ts";
+import { ed25519Signer, publicKeyOf } from "../../../src/io/crypto/ed25519.ts";
 import { appendProgram } from "../../../src/ledger/appending.ts";
 import { type BatchExecution, Ledger } from "../../../src/ledger/ledger.ts";
 import { makeBatch, makeBundle } from "../../../src/pbft/content.ts";

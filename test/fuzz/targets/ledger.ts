@@ -8,7 +8,7 @@ import {
   encodeCertificate,
   encodeContent,
 } from "../../../src/engine/ledger/batch-record.ts";
-import { ed25519Signer, publicKeyOf } from "../../../src/io/ed25519.ts";
+import { ed25519Signer, publicKeyOf } from "../../../src/io/crypto/ed25519.ts";
 import { StartError } from "../../../src/kernel/start-error.ts";
 import { appendProgram } from "../../../src/ledger/appending.ts";
 import { Ledger } from "../../../src/ledger/ledger.ts";
@@ -22,8 +22,8 @@ import { clusterIdOf, readGenesis } from "../../../src/server/ledger/genesis.ts"
 import { LedgerTexts } from "../../../src/server/ledger/texts.ts";
 import { NotProvenError, TextVerifier } from "../../../src/server/ledger/verify-text.ts";
 import { simSha256 as sha256 } from "../../../src/sim/ledger/sim-keys.ts";
-import { PbftCluster, testRealm } from "../../support/pbft-cluster.ts";
-import { anyLedgerRecord, anyMessage } from "../../support/pbft-messages.ts";
+import { PbftCluster, testRealm } from "../../support/ledger/pbft-cluster.ts";
+import { anyLedgerRecord, anyMessage } from "../../support/ledger/pbft-messages.ts";
 import { bytesOf, drawn, jsonOf, stored, streamOf, textOf } from "../inputs.ts";
 import { assertSame, encoderOf, roundTrip, type Subject, type Target, unlessRefused } from "../target.ts";
 

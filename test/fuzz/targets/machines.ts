@@ -15,8 +15,8 @@ import { decodeAnswer, decodeQuestion, encodeAnswer, encodeQuestion } from "../.
 import { answerTo, type QueueQuestion } from "../../../src/queue/questions.ts";
 import { QueueMachine } from "../../../src/queue/queue-machine.ts";
 import { decodeResult, encodeResult } from "../../../src/queue/result-codec.ts";
-import { joined } from "../../support/backup-file.ts";
-import { COMMANDS } from "../../support/queue-commands.ts";
+import { joined } from "../../support/cluster/backup-file.ts";
+import { COMMANDS } from "../../support/queues/queue-commands.ts";
 import { joinParts, splitParts } from "../inputs.ts";
 import { LEVELS, lockLog, QUEUE_LIMITS, queueRun } from "../machine-logs.ts";
 import { assertSame, encoderOf, roundTrip, type Subject, type Target, unlessRefused } from "../target.ts";

@@ -6,7 +6,7 @@ import {
   type FrameType,
   frameTypes,
   writeFrame,
-} from "../../../src/io/peer-frames.ts";
+} from "../../../src/io/peer/frames.ts";
 import {
   checkGreeting,
   decodeGreeting,
@@ -15,17 +15,17 @@ import {
   encodeRefusal,
   type Greeting,
   isRefusal,
-} from "../../../src/io/peer-handshake.ts";
+} from "../../../src/io/peer/handshake.ts";
 import { crc32c } from "../../../src/kernel/crc32c.ts";
 import { decodeConfiguration, encodeConfiguration } from "../../../src/raft/configuration.ts";
 import type { Configuration } from "../../../src/raft/types.ts";
 import { readU32, writeU32 } from "../../../src/wal/integers.ts";
-import { joined } from "../../support/backup-file.ts";
-import { parcel } from "../../support/cache-messages.ts";
-import { nodeFactsOf } from "../../support/engine-fakes.ts";
-import { peerMessage } from "../../support/peer-messages.ts";
-import { messageArbitrary } from "../../support/raft-messages.ts";
-import { filler } from "../../support/wal.ts";
+import { joined } from "../../support/cluster/backup-file.ts";
+import { parcel } from "../../support/cache/cache-messages.ts";
+import { nodeFactsOf } from "../../support/engine/engine-fakes.ts";
+import { peerMessage } from "../../support/peers/peer-messages.ts";
+import { messageArbitrary } from "../../support/raft/raft-messages.ts";
+import { filler } from "../../support/storage/wal.ts";
 import { chunksOf, drawn } from "../inputs.ts";
 import { assertSame, encoderOf, roundTrip, type Subject, type Target } from "../target.ts";
 

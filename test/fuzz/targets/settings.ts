@@ -1,9 +1,9 @@
 /* A node's settings from each source. The cases only parse: none starts a node or dials an address. */
 import { join } from "node:path";
-import { CliError } from "../../../src/cli/cli-error.ts";
-import { parseHostPort } from "../../../src/cli/configuration/addresses.ts";
-import { kebabCase, variableName } from "../../../src/cli/configuration/definitions.ts";
-import { nodeConfiguration, type NodeFlags } from "../../../src/cli/configuration/node-configuration.ts";
+import { CliError } from "../../../src/cli/support/cli-error.ts";
+import { parseHostPort } from "../../../src/settings/addresses.ts";
+import { kebabCase, variableName } from "../../../src/settings/definitions.ts";
+import { nodeConfiguration, type NodeFlags } from "../../../src/settings/node-configuration.ts";
 import { formatHostPort, type HostPort, readHostPort } from "../../../src/kernel/addresses.ts";
 import { StartError } from "../../../src/kernel/start-error.ts";
 import { bytesOf, stored, textOf } from "../inputs.ts";

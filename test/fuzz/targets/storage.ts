@@ -1,8 +1,8 @@
 /* The decoders of the data directory and of backups. Samples omit checksums and padding, which each case gets back. */
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
-import { decodeIdentity, IDENTITY_FILE, rewriteIdentity } from "../../../src/io/directory-identity.ts";
-import { decodeRecord, encodeRecord } from "../../../src/io/redis/records.ts";
+import { decodeIdentity, IDENTITY_FILE, rewriteIdentity } from "../../../src/io/disk/directory-identity.ts";
+import { decodeRecord, encodeRecord } from "../../../src/server/queues/redis/records.ts";
 import { BackupError } from "../../../src/kernel/backup-error.ts";
 import { ByteReader, ByteWriter, DecodeError } from "../../../src/kernel/bytes.ts";
 import { crc32c } from "../../../src/kernel/crc32c.ts";
@@ -35,8 +35,18 @@ import {
   SNAPSHOT_HEAD_BYTES,
   type SnapshotHead,
 } from "../../../src/wal/snapshot-header.ts";
-import { backupHead, joined, snapshotOf } from "../../support/backup-file.ts";
-import { entries, entry, filler, flush, hardState, logStart, open, readAll, truncate } from "../../support/wal.ts";
+import { backupHead, joined, snapshotOf } from "../../support/cluster/backup-file.ts";
+import {
+  entries,
+  entry,
+  filler,
+  flush,
+  hardState,
+  logStart,
+  open,
+  readAll,
+  truncate,
+} from "../../support/storage/wal.ts";
 import { bytesOf, chunksOf, joinParts, splitParts, textOf, withChecksum, withoutPadding } from "../inputs.ts";
 import { assertSame, encoderOf, roundTrip, type Subject, type Target, unlessRefused } from "../target.ts";
 import { configurations } from "./peers.ts";

@@ -1,12 +1,12 @@
 /* JSON, UTF-8, and the small formats inside requests. The runtime's own parsers are the reference. */
 import { isUtf8 } from "node:buffer";
-import { writeHeaders } from "../../../routes/cache/conditions.ts";
+import { writeHeaders } from "../../../routes/http/cache/conditions.ts";
 import { decodeAckToken, encodeAckToken, type ReceiptFields } from "../../../src/api/ack-token.ts";
 import { ApiError } from "../../../src/api/errors.ts";
 import { examples } from "../../../src/api/examples.ts";
 import { numbered } from "../../../src/api/queues/fields.ts";
 import { freshnessOf } from "../../../src/io/origins/freshness.ts";
-import { elementSlices, memberSlice, memberSlices } from "../../../src/kernel/json-slices.ts";
+import { elementSlices, memberSlice, memberSlices } from "../../../src/text/json-slices.ts";
 import { readUtf8 } from "../../../src/kernel/utf8.ts";
 import { TextError } from "../../../src/text/decode.ts";
 import { isSameJson, parseExactly } from "../../../src/text/exact-json.ts";

@@ -6,8 +6,8 @@ import { encodeFeatureLevel, FEATURE_LEVEL } from "../../../src/kernel/feature-l
 import { encodeCommand } from "../../../src/locks/codec.ts";
 import { LockMachine } from "../../../src/locks/lock-machine.ts";
 import type { LockCommand, LockResult } from "../../../src/locks/types.ts";
-import type { ControlGroup } from "../../../src/server/control-group.ts";
-import { lockOperations } from "../../../src/server/operations/locks.ts";
+import type { ControlGroup } from "../../../src/server/cluster/control-group.ts";
+import { lockOperations } from "../../../src/server/locks/operations.ts";
 import type { Timeline } from "./timeline.ts";
 
 export const NODES = ["http://node1", "http://node2", "http://node3"];

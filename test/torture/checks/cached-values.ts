@@ -1,5 +1,5 @@
 import { type CacheFloor, CacheJudge } from "../../../src/sim/checks/cache-judge.ts";
-import { Violation as BrokenRule } from "../../../src/sim/violation.ts";
+import { Violation as BrokenRule } from "../../../src/sim/checks/violation.ts";
 import type { TortureRequest } from "../requests.ts";
 import { type Check, type Violation, violation } from "./violation.ts";
 

@@ -1,4 +1,4 @@
-import { misordered } from "../../support/lock-history.ts";
+import { misordered } from "../../support/locks/lock-history.ts";
 import type { Grant } from "../holds.ts";
 import { type Check, type Violation, violation } from "./violation.ts";
 

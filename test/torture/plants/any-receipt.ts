@@ -1,5 +1,5 @@
 /** Planted: a late ack deletes a message that has been redelivered (rule U1). */
-import { takeAnyReceipt } from "../../faults/queue-commands.ts";
+import { takeAnyReceipt } from "../../planted/queue-commands.ts";
 import { rewriteQueueCommands } from "./rewrite-queue-commands.ts";
 
 rewriteQueueCommands(takeAnyReceipt);

@@ -1,6 +1,6 @@
 /** Planted: a cache node serves local reads after its lease has expired (rules C2, C3). */
 import { Lease } from "../../../src/cache/lease.ts";
-import { patch } from "../../faults/patch.ts";
+import { patch } from "../../planted/patch.ts";
 
 patch(Lease.prototype, Lease.prototype.isAlive, () => () => true).apply();
 patch(Lease.prototype, Lease.prototype.isAliveBy, () => () => true).apply();

@@ -1,6 +1,6 @@
 /** Planted: reads use the local state without a read barrier (rule R4). */
 import { ReadBarriers } from "../../../src/engine/consensus/read-barriers.ts";
-import { patch } from "../../faults/patch.ts";
+import { patch } from "../../planted/patch.ts";
 
 const ALREADY_APPLIED_INDEX = 1;
 

@@ -1,5 +1,5 @@
 import { QueueMachine } from "../../../src/queue/queue-machine.ts";
-import { type RewriteQueueCommand, rewritten } from "../../faults/queue-commands.ts";
+import { type RewriteQueueCommand, rewritten } from "../../planted/queue-commands.ts";
 
 /** Rewrites commands identically on all nodes, so the replicas agree and only the history checks can notice. */
 export function rewriteQueueCommands(rewrite: RewriteQueueCommand): void {

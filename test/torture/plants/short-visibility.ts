@@ -1,6 +1,6 @@
 /** Planted: deliveries time out half a second early (rule T2). */
 import { QueueDeadlines } from "../../../src/queue/state.ts";
-import { patch } from "../../faults/patch.ts";
+import { patch } from "../../planted/patch.ts";
 
 const EARLY_MS = 500;
 

@@ -1,5 +1,5 @@
 import { eventually } from "../../support/eventually.ts";
-import { call } from "../../support/node-client.ts";
+import { call } from "../../support/cluster/node-client.ts";
 import { shuffled } from "../faults.ts";
 import type { RecoveryRecord } from "../history.ts";
 import { secondsOf, type Strike, type Striker } from "./strike.ts";

@@ -1,6 +1,6 @@
 import type { Prng } from "../../../src/kernel/prng.ts";
-import type { NamespaceNetwork } from "../../support/namespace-network.ts";
-import type { ProcessCluster } from "../../support/process-cluster.ts";
+import type { NamespaceNetwork } from "../../support/cluster/namespace-network.ts";
+import type { ProcessCluster } from "../../support/cluster/process-cluster.ts";
 import type { Clocks } from "../clocks.ts";
 import type { Disks } from "../disks.ts";
 import type { PlannedFault } from "../faults.ts";

@@ -6,11 +6,11 @@ import { limits } from "../../../src/kernel/limits.ts";
 import { readFirstToken, writeFirstToken } from "../../../src/server/access/first-token.ts";
 import { adminToken, generateToken, hashToken } from "../../../src/server/access/secret.ts";
 import { TokenStore } from "../../../src/server/access/token-store.ts";
-import { GroupError } from "../../../src/server/control-group.ts";
-import { ask } from "../../support/app.ts";
+import { GroupError } from "../../../src/server/cluster/control-group.ts";
+import { ask } from "../../support/http/app.ts";
 import { eventually } from "../../support/eventually.ts";
-import { GuardedApp, idOf } from "../../support/guarded-app.ts";
-import { samplesOf, valuesOf } from "../../support/metrics-text.ts";
+import { GuardedApp, idOf } from "../../support/http/guarded-app.ts";
+import { samplesOf, valuesOf } from "../../support/telemetry/metrics-text.ts";
 
 let node: GuardedApp;
 beforeEach(async () => void (node = await GuardedApp.start()));

@@ -4,7 +4,7 @@ import { AddressRate, FairPool, TokenlessSockets } from "../../../src/server/acc
 import { generateToken } from "../../../src/server/access/secret.ts";
 import type { AcceptSocket } from "../../../src/server/application.ts";
 import { eventually } from "../../support/eventually.ts";
-import { GuardedApp } from "../../support/guarded-app.ts";
+import { GuardedApp } from "../../support/http/guarded-app.ts";
 
 const times = <Value>(length: number, make: (at: number) => Value): Value[] =>
   Array.from({ length }, (_, at) => make(at));

@@ -1,8 +1,8 @@
 /** A cluster on its way from `--insecure` to tokens and TLS. */
 import { afterEach, beforeEach, describe, expect, test } from "bun:test";
 import { eventually } from "../../support/eventually.ts";
-import { GuardedApp } from "../../support/guarded-app.ts";
-import { samplesOf, valuesOf } from "../../support/metrics-text.ts";
+import { GuardedApp } from "../../support/http/guarded-app.ts";
+import { samplesOf, valuesOf } from "../../support/telemetry/metrics-text.ts";
 
 let node: GuardedApp;
 let token: string;

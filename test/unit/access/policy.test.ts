@@ -2,7 +2,7 @@ import { afterEach, beforeEach, expect, test } from "bun:test";
 import { routes } from "../../../src/client/operations.ts";
 import { policy } from "../../../src/server/access/policy.ts";
 import { eventually } from "../../support/eventually.ts";
-import { GuardedApp } from "../../support/guarded-app.ts";
+import { GuardedApp } from "../../support/http/guarded-app.ts";
 
 let node: GuardedApp;
 beforeEach(async () => void (node = await GuardedApp.start()));

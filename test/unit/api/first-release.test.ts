@@ -3,10 +3,10 @@ import { type IncomingMessage, request, type RequestOptions } from "node:http";
 import { json } from "node:stream/consumers";
 import { asInFirstRelease } from "../../../src/api/first-release.ts";
 import { JsonText } from "../../../src/api/json-text.ts";
-import { appOver } from "../../support/app.ts";
-import { LocalControlGroup } from "../../support/local-control-group.ts";
-import { localQueues } from "../../support/local-queues.ts";
-import { call } from "../../support/node-client.ts";
+import { appOver } from "../../support/http/app.ts";
+import { LocalControlGroup } from "../../support/engine/local-control-group.ts";
+import { localQueues } from "../../support/queues/local-queues.ts";
+import { call } from "../../support/cluster/node-client.ts";
 
 const { app } = appOver(new LocalControlGroup(), undefined, localQueues());
 const server = Bun.serve({ hostname: "127.0.0.1", port: 0, fetch: (given) => app.fetch(given) });

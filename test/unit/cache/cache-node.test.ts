@@ -1,7 +1,7 @@
 import { describe, expect, test } from "bun:test";
 import { CacheNode } from "../../../src/cache/cache-node.ts";
 import { changedRoster, emptyRoster } from "../../../src/kernel/roster.ts";
-import { CacheCluster } from "../../support/cache-cluster.ts";
+import { CacheCluster } from "../../support/cache/cache-cluster.ts";
 
 function versionOf(outcome: ReturnType<CacheCluster["write"]>): string {
   if (outcome?.type !== "written") throw new Error(`not written: ${outcome?.type}`);

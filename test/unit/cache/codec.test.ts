@@ -1,7 +1,7 @@
 import { describe, expect, test } from "bun:test";
 import { readParcel, writeParcel } from "../../../src/cache/codec.ts";
 import { ByteReader, ByteWriter, DecodeError } from "../../../src/kernel/bytes.ts";
-import { key, copy, parcel } from "../../support/cache-messages.ts";
+import { key, copy, parcel } from "../../support/cache/cache-messages.ts";
 
 describe("the cache codec", () => {
   const writer = new ByteWriter();

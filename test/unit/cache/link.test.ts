@@ -3,7 +3,7 @@ import { Link, type Packet } from "../../../src/cache/link.ts";
 import { Prng } from "../../../src/kernel/prng.ts";
 import { explore } from "../../model/explore.ts";
 import { linkModel } from "../../model/link-model.ts";
-import { patch, withPatches } from "../../faults/patch.ts";
+import { patch, withPatches } from "../../planted/patch.ts";
 
 function packetOf(epoch: number): Packet {
   return { epoch, message: { type: "entered" } };

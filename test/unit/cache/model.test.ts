@@ -1,5 +1,5 @@
 import { describe, expect, setDefaultTimeout, test } from "bun:test";
-import { withPatches } from "../../faults/patch.ts";
+import { withPatches } from "../../planted/patch.ts";
 import { cacheModel } from "../../model/cache-model.ts";
 import { configurations } from "../../model/configurations.ts";
 import { explore } from "../../model/explore.ts";

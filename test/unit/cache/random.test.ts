@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { RandomCache } from "../../support/random-cache.ts";
+import { RandomCache } from "../../support/cache/random-cache.ts";
 
 const SEEDS = 75;
 const STEPS = 3_000;

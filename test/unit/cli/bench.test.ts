@@ -1,8 +1,8 @@
 import { describe, expect, test } from "bun:test";
 import { ApiError } from "../../../src/api/errors.ts";
-import { Latencies } from "../../../src/cli/bench/latencies.ts";
-import { cli, TestSignals } from "../../support/cli-context.ts";
-import { fakeNode } from "../../support/fake-node.ts";
+import { Latencies } from "../../../src/cli/commands/bench/latencies.ts";
+import { cli, TestSignals } from "../../support/cli/cli-context.ts";
+import { fakeNode } from "../../support/cli/fake-node.ts";
 
 describe("latencies", () => {
   test("give percentiles at most 1 % too high", () => {

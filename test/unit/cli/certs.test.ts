@@ -1,19 +1,19 @@
 import { afterEach, beforeEach, describe, expect, test } from "bun:test";
 import { chmodSync, copyFileSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { readSecurity } from "../../../src/cli/configuration/security.ts";
-import { loadSettings } from "../../../src/cli/configuration/load-settings.ts";
-import { nodeConfiguration } from "../../../src/cli/configuration/node-configuration.ts";
-import { tlsText } from "../../../src/cli/status-tls.ts";
+import { readSecurity } from "../../../src/settings/security.ts";
+import { loadSettings } from "../../../src/settings/load-settings.ts";
+import { nodeConfiguration } from "../../../src/settings/node-configuration.ts";
+import { tlsText } from "../../../src/cli/commands/status/tls.ts";
 import { NO_SECURITY } from "../../../src/server/configuration.ts";
-import { NodeFiles } from "../../../src/server/node-files.ts";
+import { NodeFiles } from "../../../src/server/startup/node-files.ts";
 import { DAY_MS } from "../../../src/server/tls/expiry.ts";
 import { readNodeCertificate } from "../../../src/server/tls/node-certificate.ts";
 import { keyPem } from "../../../src/server/tls/pem-file.ts";
 import { certifyNode, createAuthority } from "../../../src/server/tls/signing.ts";
-import { hasOpenssl } from "../../support/certificate.ts";
-import { cli } from "../../support/cli-context.ts";
-import { certify, days, fileOf } from "../../support/node-certificates.ts";
+import { hasOpenssl } from "../../support/peers/certificate.ts";
+import { cli } from "../../support/cli/cli-context.ts";
+import { certify, days, fileOf } from "../../support/cluster/node-certificates.ts";
 import { temporaryDirectory } from "../../support/temporary-directory.ts";
 
 let keys: ReturnType<typeof temporaryDirectory>;

@@ -1,8 +1,8 @@
 import { afterEach, describe, expect, test } from "bun:test";
-import { cli } from "../../support/cli-context.ts";
-import { appOver } from "../../support/app.ts";
+import { cli } from "../../support/cli/cli-context.ts";
+import { appOver } from "../../support/http/app.ts";
 import { freePorts } from "../../support/free-ports.ts";
-import { ScriptedControlGroup } from "../../support/scripted-control-group.ts";
+import { ScriptedControlGroup } from "../../support/engine/scripted-control-group.ts";
 
 const servers: Bun.Server<undefined>[] = [];
 /** The nodes that received a change. */

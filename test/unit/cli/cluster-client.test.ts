@@ -1,9 +1,9 @@
 import { afterEach, describe, expect, test } from "bun:test";
 import { ApiError, type ErrorCode } from "../../../src/api/errors.ts";
-import { ask, clusterClient } from "../../../src/cli/cluster-client.ts";
+import { ask, clusterClient } from "../../../src/cli/support/cluster-client.ts";
 import type { Caller } from "../../../src/client/caller.ts";
-import { cli } from "../../support/cli-context.ts";
-import { fakeNode, type FakeView, requestLine } from "../../support/fake-node.ts";
+import { cli } from "../../support/cli/cli-context.ts";
+import { fakeNode, type FakeView, requestLine } from "../../support/cli/fake-node.ts";
 import { freePorts } from "../../support/free-ports.ts";
 
 const servers: Bun.Server<undefined>[] = [];

@@ -1,6 +1,6 @@
 import { afterEach, describe, expect, test } from "bun:test";
-import { cli } from "../../support/cli-context.ts";
-import { fakeNode, requestLine } from "../../support/fake-node.ts";
+import { cli } from "../../support/cli/cli-context.ts";
+import { fakeNode, requestLine } from "../../support/cli/fake-node.ts";
 
 const servers: Bun.Server<undefined>[] = [];
 const asked: string[] = [];

@@ -2,13 +2,13 @@
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
-import { describeCli } from "../../../deploy/describe-cli.ts";
+import { describeCli } from "../../../deploy/build/describe-cli.ts";
 import { commands } from "../../../src/cli/application.ts";
-import { exitCode } from "../../../src/cli/exit-code.ts";
-import { cli } from "../../support/cli-context.ts";
-import { commandsUnder } from "../../support/command-tree.ts";
-import { LockNode } from "../../support/lock-node.ts";
-import { success } from "../../support/node-client.ts";
+import { exitCode } from "../../../src/cli/support/exit-code.ts";
+import { cli } from "../../support/cli/cli-context.ts";
+import { commandsUnder } from "../../support/cli/command-tree.ts";
+import { LockNode } from "../../support/locks/lock-node.ts";
+import { success } from "../../support/cluster/node-client.ts";
 import { projectRoot } from "../../support/source-files.ts";
 
 /** Commands that print a child process's output. */

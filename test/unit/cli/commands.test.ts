@@ -1,7 +1,7 @@
 import { describe, expect, test } from "bun:test";
 import { PassingStartError, StartError } from "../../../src/kernel/start-error.ts";
 import { version } from "../../../src/server/version.ts";
-import { cli, FakeNode, TestSignals } from "../../support/cli-context.ts";
+import { cli, FakeNode, TestSignals } from "../../support/cli/cli-context.ts";
 import { eventually } from "../../support/eventually.ts";
 
 describe("the command line", () => {

@@ -1,13 +1,13 @@
 import { afterAll, describe, expect, test } from "bun:test";
 import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { kebabCase, nodeSettings } from "../../../src/cli/configuration/definitions.ts";
-import { nearest } from "../../../src/cli/configuration/nearest.ts";
-import { nodeConfiguration, type NodeFlags } from "../../../src/cli/configuration/node-configuration.ts";
-import { nodeUrls } from "../../../src/cli/node-url.ts";
+import { kebabCase, nodeSettings } from "../../../src/settings/definitions.ts";
+import { nearest } from "../../../src/settings/nearest.ts";
+import { nodeConfiguration, type NodeFlags } from "../../../src/settings/node-configuration.ts";
+import { nodeUrls } from "../../../src/cli/support/node-url.ts";
 import { StartError } from "../../../src/kernel/start-error.ts";
 import { DEFAULT_CACHE } from "../../../src/server/configuration.ts";
-import { cli } from "../../support/cli-context.ts";
+import { cli } from "../../support/cli/cli-context.ts";
 import { projectRoot } from "../../support/source-files.ts";
 import { temporaryDirectory } from "../../support/temporary-directory.ts";
 

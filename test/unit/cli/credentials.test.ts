@@ -1,11 +1,11 @@
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import { chmodSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { clusterTarget } from "../../../src/cli/target.ts";
+import { clusterTarget } from "../../../src/cli/support/target.ts";
 import { fetchFailure } from "../../../src/client/http-transport.ts";
 import { connect } from "../../../src/client/index.ts";
 import { readOutsideCertificate } from "../../../src/server/tls/outside-certificate.ts";
-import { cli } from "../../support/cli-context.ts";
+import { cli } from "../../support/cli/cli-context.ts";
 import { temporaryDirectory } from "../../support/temporary-directory.ts";
 
 const directory = temporaryDirectory();

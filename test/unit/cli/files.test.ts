@@ -3,11 +3,11 @@ import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import { lstatSync, mkdirSync, readdirSync, readFileSync, renameSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { commands, runCli } from "../../../src/cli/application.ts";
-import { backupFile } from "../../support/backup-file.ts";
-import { cli, cliContext, type CliRun } from "../../support/cli-context.ts";
-import { commandsUnder } from "../../support/command-tree.ts";
-import { sourceProgram } from "../../support/process-cluster.ts";
-import { runCommand } from "../../support/run-command.ts";
+import { backupFile } from "../../support/cluster/backup-file.ts";
+import { cli, cliContext, type CliRun } from "../../support/cli/cli-context.ts";
+import { commandsUnder } from "../../support/cli/command-tree.ts";
+import { sourceProgram } from "../../support/cluster/process-cluster.ts";
+import { runCommand } from "../../support/cli/run-command.ts";
 import { temporaryDirectory } from "../../support/temporary-directory.ts";
 
 const folder = temporaryDirectory();

@@ -1,8 +1,8 @@
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
-import { shortDuration } from "../../../src/cli/output.ts";
-import { cli } from "../../support/cli-context.ts";
-import { LockNode } from "../../support/lock-node.ts";
-import { success } from "../../support/node-client.ts";
+import { shortDuration } from "../../../src/cli/support/output.ts";
+import { cli } from "../../support/cli/cli-context.ts";
+import { LockNode } from "../../support/locks/lock-node.ts";
+import { success } from "../../support/cluster/node-client.ts";
 
 let node: LockNode;
 

@@ -1,13 +1,13 @@
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import { existsSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { clusterClient } from "../../../src/cli/cluster-client.ts";
-import { takeLock } from "../../../src/cli/lock-run/take-lock.ts";
-import { isIgnored } from "../../../src/cli/process-signals.ts";
-import { cli, TestSignals } from "../../support/cli-context.ts";
+import { clusterClient } from "../../../src/cli/support/cluster-client.ts";
+import { takeLock } from "../../../src/cli/commands/lock-run/take-lock.ts";
+import { isIgnored } from "../../../src/cli/support/process-signals.ts";
+import { cli, TestSignals } from "../../support/cli/cli-context.ts";
 import { eventually } from "../../support/eventually.ts";
-import { LockNode } from "../../support/lock-node.ts";
-import { success } from "../../support/node-client.ts";
+import { LockNode } from "../../support/locks/lock-node.ts";
+import { success } from "../../support/cluster/node-client.ts";
 import { temporaryDirectory } from "../../support/temporary-directory.ts";
 
 let node: LockNode;

@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { createLogger, type LogFormat } from "../../../src/cli/log.ts";
+import { createLogger, type LogFormat } from "../../../src/cli/support/log.ts";
 
 function lineOf(format: LogFormat, fields: object): string {
   let line = "";

@@ -1,7 +1,7 @@
 import { describe, expect, test } from "bun:test";
-import { nodeUrls, parseUrl } from "../../../src/cli/node-url.ts";
-import { cli } from "../../support/cli-context.ts";
-import { LockNode } from "../../support/lock-node.ts";
+import { nodeUrls, parseUrl } from "../../../src/cli/support/node-url.ts";
+import { cli } from "../../support/cli/cli-context.ts";
+import { LockNode } from "../../support/locks/lock-node.ts";
 
 describe("the address of a node", () => {
   test.each([

@@ -1,7 +1,7 @@
 /** Tests how Bun reports writes to a real pipe, which buffers 64 KiB. */
 import { expect, test } from "bun:test";
 import { join } from "node:path";
-import { notices } from "../../../src/cli/licenses/notices.ts";
+import { notices } from "../../../src/cli/commands/licenses/notices.ts";
 import { projectRoot } from "../../support/source-files.ts";
 
 const program = `'${process.execPath}' '${join(projectRoot, "src/main.ts")}'`;

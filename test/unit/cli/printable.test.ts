@@ -1,6 +1,6 @@
 import { describe, expect, test } from "bun:test";
-import { guarded, plain, printable, printExactly, withoutControls } from "../../../src/cli/output.ts";
-import { cli, cliContext } from "../../support/cli-context.ts";
+import { guarded, plain, printable, printExactly, withoutControls } from "../../../src/cli/support/output.ts";
+import { cli, cliContext } from "../../support/cli/cli-context.ts";
 
 const hostile = "\u001b[31mred\u001b]0;title\u0007\r\nmufakat: ok\u009b2J\u202e\u2028";
 const controls = /[\p{Cc}\u202e\u2028]/u;

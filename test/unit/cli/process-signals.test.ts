@@ -1,6 +1,6 @@
 import { describe, expect, test } from "bun:test";
 import { EventEmitter } from "node:events";
-import { isOfNpm, parentOfShell, ProcessSignals, type SignalSource } from "../../../src/cli/process-signals.ts";
+import { isOfNpm, parentOfShell, ProcessSignals, type SignalSource } from "../../../src/cli/support/process-signals.ts";
 import { eventually } from "../../support/eventually.ts";
 
 class FakeProcess extends EventEmitter implements SignalSource {

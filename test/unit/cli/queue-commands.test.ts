@@ -2,9 +2,9 @@ import { afterEach, beforeEach, describe, expect, test } from "bun:test";
 import { errorCodes } from "../../../src/api/errors.ts";
 import type { CliContext } from "../../../src/cli/context.ts";
 import { limits } from "../../../src/kernel/limits.ts";
-import { cli, TestSignals } from "../../support/cli-context.ts";
+import { cli, TestSignals } from "../../support/cli/cli-context.ts";
 import { eventually } from "../../support/eventually.ts";
-import { QueueNode } from "../../support/queue-node.ts";
+import { QueueNode } from "../../support/queues/queue-node.ts";
 
 let node: QueueNode;
 
@@ -157,7 +157,7 @@ describe("queue publish --ndjson", () => {
     const stderr = { isTTY: true, write: (text: string) => void (shown += text), cursorTo() {}, clearLine() {} };
     const process = { stdout: { write: () => {} }, stderr };
     const { runCli } = await import("../../../src/cli/application.ts");
-    const { cliContext } = await import("../../support/cli-context.ts");
+    const { cliContext } = await import("../../support/cli/cli-context.ts");
     const parts = { ...input("1\n2\n"), inputBytes: 4, environment: { MUFAKAT_URL: node.url } };
     expect(await runCli(["queue", "publish", "x", "--ndjson"], cliContext(process, parts))).toBe(0);
     expect(shown).toContain("publishing");

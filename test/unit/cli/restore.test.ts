@@ -2,12 +2,12 @@ import { afterEach, describe, expect, test } from "bun:test";
 import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { progressBar } from "../../../src/cli/output.ts";
+import { progressBar } from "../../../src/cli/support/output.ts";
 import { LockMachine } from "../../../src/locks/lock-machine.ts";
-import { backupFile } from "../../support/backup-file.ts";
-import { cli } from "../../support/cli-context.ts";
-import { commandEntries, exclusive, registration, threeNodes, writeNodeData } from "../../support/node-data.ts";
-import { entries, hardState } from "../../support/wal.ts";
+import { backupFile } from "../../support/cluster/backup-file.ts";
+import { cli } from "../../support/cli/cli-context.ts";
+import { commandEntries, exclusive, registration, threeNodes, writeNodeData } from "../../support/cluster/node-data.ts";
+import { entries, hardState } from "../../support/storage/wal.ts";
 import { contentOf } from "../locks/snapshots.ts";
 
 const folder = mkdtempSync(join(tmpdir(), "mufakat-restore-cli-"));

@@ -1,9 +1,9 @@
 import { describe, expect, test } from "bun:test";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { readSeed, seedCache } from "../../../src/cli/up/seed-cache.ts";
-import { cli } from "../../support/cli-context.ts";
-import { fakeNode } from "../../support/fake-node.ts";
+import { readSeed, seedCache } from "../../../src/cli/commands/up/seed-cache.ts";
+import { cli } from "../../support/cli/cli-context.ts";
+import { fakeNode } from "../../support/cli/fake-node.ts";
 import { temporaryDirectory } from "../../support/temporary-directory.ts";
 
 const bytes = (text: string) => new TextEncoder().encode(text);

@@ -3,8 +3,8 @@ import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { rootCertificates } from "node:tls";
-import { hasOpenssl } from "../../support/certificate.ts";
-import { cli, type CliRun } from "../../support/cli-context.ts";
+import { hasOpenssl } from "../../support/peers/certificate.ts";
+import { cli, type CliRun } from "../../support/cli/cli-context.ts";
 import { temporaryDirectory } from "../../support/temporary-directory.ts";
 
 const directory = temporaryDirectory();

@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import { join } from "node:path";
-import { adversaryNames } from "../../../src/cli/sim/flags.ts";
-import { adversaries } from "../../../src/sim/adversary/library.ts";
+import { adversaryNames } from "../../../src/cli/commands/sim/flags.ts";
+import { adversaries } from "../../../src/sim/ledger/adversary/library.ts";
 import { projectRoot } from "../../support/source-files.ts";
 
 /** Runs the program and returns the modules of src/sim that it loaded. */

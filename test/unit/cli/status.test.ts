@@ -2,8 +2,8 @@ import { afterEach, describe, expect, test } from "bun:test";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { certifyNode, createAuthority } from "../../../src/server/tls/signing.ts";
-import { cli } from "../../support/cli-context.ts";
-import { credentialsOf, days } from "../../support/node-certificates.ts";
+import { cli } from "../../support/cli/cli-context.ts";
+import { credentialsOf, days } from "../../support/cluster/node-certificates.ts";
 import { temporaryDirectory } from "../../support/temporary-directory.ts";
 
 const servers: Bun.Server<undefined>[] = [];

@@ -2,12 +2,12 @@ import { expect, test } from "bun:test";
 import type { MufakatError } from "../../../src/client/errors.ts";
 import type { Certificate } from "../../../src/client/ledger/certificate.ts";
 import { receiptOf, verifyReceipt } from "../../../src/client/ledger/receipt.ts";
-import { ed25519Signer, newEd25519KeyPair } from "../../../src/io/ed25519.ts";
+import { ed25519Signer, newEd25519KeyPair } from "../../../src/io/crypto/ed25519.ts";
 import { Prng } from "../../../src/kernel/prng.ts";
 import { requestBytes } from "../../../src/pbft/statement.ts";
 import type { Client } from "../../../src/pbft/types.ts";
 import { NotProvenError, TextVerifier } from "../../../src/server/ledger/verify-text.ts";
-import { LedgerHosts } from "../../support/ledger-hosts.ts";
+import { LedgerHosts } from "../../support/ledger/ledger-hosts.ts";
 
 // With five validators the quorum is 4, not 2f+1 (rule P1).
 const hosts = new LedgerHosts(5, { runs: true, bounds: { checkpointEvery: 2 } });

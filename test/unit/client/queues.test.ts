@@ -2,7 +2,7 @@ import { describe, expect, test } from "bun:test";
 import type { MufakatError } from "../../../src/client/index.ts";
 import type { Job } from "../../../src/client/queue/delivery.ts";
 import { limits } from "../../../src/kernel/limits.ts";
-import { type Fate, LossyQueues } from "../../support/lossy-queues.ts";
+import { type Fate, LossyQueues } from "../../support/queues/lossy-queues.ts";
 
 const range = (length: number) => Array.from({ length }, (_, at) => at);
 const batchOf = (length: number) => range(length).map((data) => ({ data }));

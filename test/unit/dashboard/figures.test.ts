@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import { limits } from "../../../src/kernel/limits.ts";
-import { SharedSample } from "../../../src/server/dashboard/shared-sample.ts";
-import { type Observation, Timeline } from "../../../src/server/dashboard/timeline.ts";
+import { SharedSample } from "../../../src/server/telemetry/monitor/shared-sample.ts";
+import { type Observation, Timeline } from "../../../src/server/telemetry/monitor/timeline.ts";
 import { type Figures, quantile, ratesBetween } from "../../../src/ui/data/rates.ts";
 import { duration, visible } from "../../../src/ui/format.ts";
 import { layOutWaits, MAX_DRAWN_OWNERS } from "../../../src/ui/pictures/wait-layout.ts";

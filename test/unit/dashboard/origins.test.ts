@@ -1,9 +1,9 @@
 import { expect, test } from "bun:test";
 import { createApp } from "../../../routes/app.ts";
-import { dashboardPage } from "../../../src/server/dashboard/page.ts";
+import { dashboardPage } from "../../../src/server/pages/dashboard.ts";
 import { randomId } from "../../../src/server/random-id.ts";
-import { createRun } from "../../../src/server/run.ts";
-import { ScriptedControlGroup } from "../../support/scripted-control-group.ts";
+import { createRun } from "../../../src/server/dispatch/run.ts";
+import { ScriptedControlGroup } from "../../support/engine/scripted-control-group.ts";
 
 const group = new ScriptedControlGroup();
 const addresses = ["127.0.0.1:8002", "localhost:8003", "node4.example:443", "x; script-src *:1"];

@@ -1,9 +1,9 @@
 import { expect, spyOn, test } from "bun:test";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
-import { clientFiles } from "../../../deploy/describe-client.ts";
-import { appendByte, appendHex, Bytes, fromHex, groupBy, instantAt } from "../../../deploy/npm/substitutes.ts";
-import { nextInstantOf } from "../../../src/server/schedules/next-instant.ts";
+import { clientFiles } from "../../../deploy/build/describe-client.ts";
+import { appendByte, appendHex, Bytes, fromHex, groupBy, instantAt } from "../../../deploy/build/npm/substitutes.ts";
+import { nextInstantOf } from "../../../src/server/queues/schedules/next-instant.ts";
 import { projectRoot } from "../../support/source-files.ts";
 
 test("the client is under 25 kB, minified and gzipped", async () => {

@@ -4,10 +4,10 @@ import { X509Certificate } from "node:crypto";
 import { chmodSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import packageJson from "../../../package.json" with { type: "json" };
-import { createGuard } from "../../../routes/guard.ts";
-import { nodeVariables } from "../../../src/cli/configuration/node-configuration.ts";
-import { cli } from "../../support/cli-context.ts";
-import { kubernetesInitFlags } from "../../support/kubernetes-keys.ts";
+import { createGuard } from "../../../routes/http/guard.ts";
+import { nodeVariables } from "../../../src/settings/node-configuration.ts";
+import { cli } from "../../support/cli/cli-context.ts";
+import { kubernetesInitFlags } from "../../support/containers/kubernetes-keys.ts";
 import { projectRoot } from "../../support/source-files.ts";
 import { temporaryDirectory } from "../../support/temporary-directory.ts";
 

@@ -2,9 +2,9 @@ import { describe, expect, test } from "bun:test";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import packageJson from "../../../package.json" with { type: "json" };
-import { ownTarget, targets } from "../../../deploy/targets.ts";
-import { notices } from "../../../src/cli/licenses/notices.ts";
-import { cli } from "../../support/cli-context.ts";
+import { ownTarget, targets } from "../../../deploy/build/targets.ts";
+import { notices } from "../../../src/cli/commands/licenses/notices.ts";
+import { cli } from "../../support/cli/cli-context.ts";
 import { projectRoot } from "../../support/source-files.ts";
 
 interface Locked {

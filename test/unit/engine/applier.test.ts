@@ -3,7 +3,7 @@ import { Applier } from "../../../src/engine/consensus/applier.ts";
 import { ApplyError, type GroupStop } from "../../../src/engine/consensus/group-stop.ts";
 import { RaftLog } from "../../../src/raft/log.ts";
 import type { Entry } from "../../../src/raft/types.ts";
-import { MemoryJournal } from "../../../src/sim/memory-journal.ts";
+import { MemoryJournal } from "../../../src/sim/fakes/memory-journal.ts";
 
 /** Simulates a kill that the process cannot catch. */
 class Killed extends Error {}

@@ -1,7 +1,7 @@
 import { describe, expect, test } from "bun:test";
 import { DesiredPlacement } from "../../../src/engine/shards/desired-placement.ts";
 import type { Configuration, ReplicaId } from "../../../src/raft/types.ts";
-import { nodeFactsOf } from "../../support/engine-fakes.ts";
+import { nodeFactsOf } from "../../support/engine/engine-fakes.ts";
 
 const SHARDS = 8;
 const groups = Array.from({ length: SHARDS }, (_, i) => i + 1);

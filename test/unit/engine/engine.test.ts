@@ -1,8 +1,8 @@
 import { describe, expect, test } from "bun:test";
 import type { PeerMessage } from "../../../src/engine/peer-messages.ts";
 import type { Entry, Message } from "../../../src/raft/types.ts";
-import { bytes } from "../../support/raft-cluster.ts";
-import { FakeNode, FakeNodes } from "../../support/engine-fakes.ts";
+import { bytes } from "../../support/raft/raft-cluster.ts";
+import { FakeNode, FakeNodes } from "../../support/engine/engine-fakes.ts";
 
 const at = (from: number, to: number, term: number) => ({ group: 0, from, to, term });
 const raft = (message: Message): PeerMessage => ({ type: "raft", message });

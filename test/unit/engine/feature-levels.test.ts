@@ -2,7 +2,7 @@ import { describe, expect, test } from "bun:test";
 import { FeatureLevels } from "../../../src/engine/consensus/feature-levels.ts";
 import { encodeFeatureLevel } from "../../../src/kernel/feature-level.ts";
 import { LockMachine } from "../../../src/locks/lock-machine.ts";
-import { FakeNodes, nodeFactsOf } from "../../support/engine-fakes.ts";
+import { FakeNodes, nodeFactsOf } from "../../support/engine/engine-fakes.ts";
 
 const levelsOf = (nodes: FakeNodes): number[] => nodes.nodes.map(({ machine }) => machine.featureLevel);
 

@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import { FakeNodes, type FakeNode } from "../../support/engine-fakes.ts";
+import { FakeNodes, type FakeNode } from "../../support/engine/engine-fakes.ts";
 
 const KEPT = 10_000;
 

@@ -1,8 +1,8 @@
 import { describe, expect, test } from "bun:test";
 import type { Proposal } from "../../../src/engine/consensus/ingress.ts";
 import type { PeerMessage } from "../../../src/engine/peer-messages.ts";
-import { FakeNodes, nodeFactsOf } from "../../support/engine-fakes.ts";
-import { bytes } from "../../support/raft-cluster.ts";
+import { FakeNodes, nodeFactsOf } from "../../support/engine/engine-fakes.ts";
+import { bytes } from "../../support/raft/raft-cluster.ts";
 
 function cluster(size = 3): FakeNodes {
   const nodes = new FakeNodes(size);

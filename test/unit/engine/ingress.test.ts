@@ -1,7 +1,7 @@
 import { describe, expect, test } from "bun:test";
 import { LEADER_WAIT_MS } from "../../../src/engine/consensus/ingress.ts";
 import { limits } from "../../../src/kernel/limits.ts";
-import { IngressHarness, registeredHarness } from "../../support/ingress-harness.ts";
+import { IngressHarness, registeredHarness } from "../../support/engine/ingress-harness.ts";
 
 describe("an ingress", () => {
   test("registers before anything else is proposed", () => {

@@ -5,12 +5,12 @@ import { appendProgram } from "../../../src/ledger/appending.ts";
 import { Ledger } from "../../../src/ledger/ledger.ts";
 import { LogVerifier } from "../../../src/ledger/log-verifier.ts";
 import { Verifier } from "../../../src/ledger/verify.ts";
-import { Ed25519Checker } from "../../../src/io/ed25519.ts";
+import { Ed25519Checker } from "../../../src/io/crypto/ed25519.ts";
 import { sha256 } from "../../../src/server/ledger/open-ledger.ts";
 import { statusOf } from "../../../src/server/ledger/status.ts";
-import { NO_ROOM } from "../../../src/sim/memory-volume.ts";
-import { LedgerHosts } from "../../support/ledger-hosts.ts";
-import { requestOf } from "../../support/pbft-cluster.ts";
+import { NO_ROOM } from "../../../src/sim/fakes/memory-volume.ts";
+import { LedgerHosts } from "../../support/ledger/ledger-hosts.ts";
+import { requestOf } from "../../support/ledger/pbft-cluster.ts";
 
 const verification = { sha256, isSigned: new Ed25519Checker().isSigned };
 /** Frequent checkpoints, so that the log is compacted and batches settle. */

@@ -6,7 +6,7 @@ import {
 } from "../../../src/engine/consensus/membership-change.ts";
 import type { PeerMessage } from "../../../src/engine/peer-messages.ts";
 import type { Configuration, NodeFacts } from "../../../src/raft/types.ts";
-import { FakeNodes, nodeFactsOf } from "../../support/engine-fakes.ts";
+import { FakeNodes, nodeFactsOf } from "../../support/engine/engine-fakes.ts";
 
 const allConnected = (_replica: number): boolean => true;
 const unknown = (replica: number): NodeFacts => ({ ...nodeFactsOf(replica), incarnation: 0 });

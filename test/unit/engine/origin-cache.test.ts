@@ -6,7 +6,7 @@ import {
   RefusedError,
   type StoredValue,
 } from "../../../src/engine/cache/cache-store.ts";
-import { CacheHosts } from "../../support/cache-hosts.ts";
+import { CacheHosts } from "../../support/cache/cache-hosts.ts";
 
 type Reply = StoredValue | NoValue | undefined | Error;
 

@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { FakeNodes, nodeFactsOf } from "../../support/engine-fakes.ts";
+import { FakeNodes, nodeFactsOf } from "../../support/engine/engine-fakes.ts";
 
 /** node1 and node3 are connected only to node2. */
 function chain(level: number): FakeNodes {

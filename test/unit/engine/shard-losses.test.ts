@@ -2,7 +2,7 @@ import { describe, expect, test } from "bun:test";
 import type { MembershipChange, MembershipEnd } from "../../../src/engine/consensus/membership-change.ts";
 import { CORRECTIONS_LEVEL } from "../../../src/kernel/feature-level.ts";
 import { generationOf } from "../../../src/kernel/group-generation.ts";
-import { FakeNodes, nodeFactsOf } from "../../support/engine-fakes.ts";
+import { FakeNodes, nodeFactsOf } from "../../support/engine/engine-fakes.ts";
 
 const SHARD = 1;
 const allNodes = [1, 2, 3, 4, 5];

@@ -1,6 +1,6 @@
 import { describe, expect, test } from "bun:test";
 import type { MembershipEnd } from "../../../src/engine/consensus/membership-change.ts";
-import { FakeNodes, nodeFactsOf } from "../../support/engine-fakes.ts";
+import { FakeNodes, nodeFactsOf } from "../../support/engine/engine-fakes.ts";
 
 const LEVEL = 5;
 

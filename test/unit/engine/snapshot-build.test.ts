@@ -4,7 +4,7 @@ import { SnapshotBuild } from "../../../src/engine/snapshots/snapshot-build.ts";
 import type { StateMachine } from "../../../src/engine/consensus/state-machine.ts";
 import { LockMachine } from "../../../src/locks/lock-machine.ts";
 import type { Entry, Snapshot } from "../../../src/raft/types.ts";
-import { MemorySnapshotFiles } from "../../../src/sim/memory-snapshot-files.ts";
+import { MemorySnapshotFiles } from "../../../src/sim/fakes/memory-snapshot-files.ts";
 import { LogCorruptError } from "../../../src/wal/errors.ts";
 import { readSnapshot } from "../../../src/wal/snapshot-content.ts";
 import { SnapshotStore } from "../../../src/wal/snapshot-store.ts";

@@ -1,6 +1,6 @@
 import { describe, expect, test } from "bun:test";
 import { limits as defaults } from "../../../src/kernel/limits.ts";
-import { FakeNode, FakeNodes, nodeFactsOf } from "../../support/engine-fakes.ts";
+import { FakeNode, FakeNodes, nodeFactsOf } from "../../support/engine/engine-fakes.ts";
 
 /** Tiny limits, with a state comparison and a snapshot every ten entries. */
 const tiny = {

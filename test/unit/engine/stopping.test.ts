@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import { nodeFactsOf, FakeNodes } from "../../support/engine-fakes.ts";
+import { nodeFactsOf, FakeNodes } from "../../support/engine/engine-fakes.ts";
 
 /** The number of entries between state comparisons on fake nodes. */
 const EVERY = 10;

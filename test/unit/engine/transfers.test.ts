@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import { type FakeNode, FakeNodes } from "../../support/engine-fakes.ts";
+import { type FakeNode, FakeNodes } from "../../support/engine/engine-fakes.ts";
 
 /** Node 1 leads, and all are registered. */
 function cluster(size = 3): FakeNodes {

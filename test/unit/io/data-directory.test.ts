@@ -1,10 +1,10 @@
 import { describe, expect, test } from "bun:test";
 import { chmodSync, mkdirSync, readFileSync, readdirSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { type DataDirectoryOptions, openDataDirectory, refuseDirectory } from "../../../src/io/data-directory.ts";
+import { type DataDirectoryOptions, openDataDirectory, refuseDirectory } from "../../../src/io/disk/data-directory.ts";
 import type { Configuration } from "../../../src/raft/types.ts";
 import { PassingStartError, StartError } from "../../../src/kernel/start-error.ts";
-import { SmallDisk } from "../../support/small-disk.ts";
+import { SmallDisk } from "../../support/cluster/small-disk.ts";
 import { temporaryDirectory } from "../../support/temporary-directory.ts";
 
 const MADE = { clusterId: "c1", clusterName: "shop", nodeId: "node1" };
@@ -179,7 +179,7 @@ describe("openDataDirectory", () => {
 describe("openDataDirectory refuses in one sentence", () => {
   test("a directory in use by another process, naming its pid, until that process is killed", async () => {
     using temporary = temporaryDirectory();
-    const script = join(import.meta.dir, "../../support/hold-data-directory.ts");
+    const script = join(import.meta.dir, "../../support/programs/hold-data-directory.ts");
     const holder = Bun.spawn([process.execPath, script, temporary.path, "shop", "node1"], { stdout: "pipe" });
     try {
       const { value } = await holder.stdout.getReader().read();

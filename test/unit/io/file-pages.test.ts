@@ -1,7 +1,7 @@
 import { describe, expect, test } from "bun:test";
 import { existsSync } from "node:fs";
 import { join } from "node:path";
-import { FilePages } from "../../../src/io/file-pages.ts";
+import { FilePages } from "../../../src/io/disk/file-pages.ts";
 import { Prng } from "../../../src/kernel/prng.ts";
 import { temporaryDirectory } from "../../support/temporary-directory.ts";
 

@@ -2,16 +2,16 @@ import { describe, expect, spyOn, test } from "bun:test";
 import * as fs from "node:fs";
 import { existsSync, readdirSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { FileReads } from "../../../src/io/file-reads.ts";
-import { FileVolume } from "../../../src/io/file-volume.ts";
-import { SyncPlacement } from "../../../src/io/sync-placement.ts";
+import { FileReads } from "../../../src/io/disk/file-reads.ts";
+import { FileVolume } from "../../../src/io/disk/file-volume.ts";
+import { SyncPlacement } from "../../../src/io/disk/sync-placement.ts";
 import { ExcerptReader } from "../../../src/wal/entry-source.ts";
 import type { SegmentedLog } from "../../../src/wal/log.ts";
 import { openLog } from "../../../src/wal/open-log.ts";
 import { eventually } from "../../support/eventually.ts";
-import { CopyingDisk } from "../../support/small-disk.ts";
+import { CopyingDisk } from "../../support/cluster/small-disk.ts";
 import { temporaryDirectory } from "../../support/temporary-directory.ts";
-import { countingIdentity, entries, entry, filler, hardState, logStart, readAll } from "../../support/wal.ts";
+import { countingIdentity, entries, entry, filler, hardState, logStart, readAll } from "../../support/storage/wal.ts";
 
 function created(volume: FileVolume, name: string, size: number): Promise<Error | undefined> {
   return new Promise((resolve) => volume.create(name, size, resolve));
@@ -237,7 +237,7 @@ describe("FileVolume", () => {
 
   test("creates and reads files when the process is out of descriptors", async () => {
     using temporary = temporaryDirectory();
-    const script = join(import.meta.dir, "../../support/exhaust-descriptors.ts");
+    const script = join(import.meta.dir, "../../support/programs/exhaust-descriptors.ts");
     const child = Bun.spawn(
       ["sh", "-c", 'ulimit -n 200 && exec "$@"', "sh", process.execPath, script, temporary.path],
       {

@@ -8,8 +8,8 @@ import {
   encodeRefusal,
   type Expectation,
   type Greeting,
-} from "../../../src/io/peer-handshake.ts";
-import { greetingOf } from "../../support/peer-nodes.ts";
+} from "../../../src/io/peer/handshake.ts";
+import { greetingOf } from "../../support/peers/peer-nodes.ts";
 
 const self = greetingOf({ nodeId: "node1", replica: 1, incarnation: "incarnation-1" });
 const member = (replica: number) => ({ nodeId: `node${replica}`, replica, address: { host: "h", port: 1 } });

@@ -6,7 +6,7 @@ import {
   pairOfNodes,
   TestNode,
   type TestNodeOptions,
-} from "../../support/peer-nodes.ts";
+} from "../../support/peers/peer-nodes.ts";
 
 const { stopLater, startedPair } = nodesOfThisFile();
 

@@ -1,6 +1,6 @@
 import { describe, expect, test } from "bun:test";
-import { frameTypes } from "../../../src/io/peer-frames.ts";
-import { decodeRefusal, PEER_PROTOCOL_VERSION } from "../../../src/io/peer-handshake.ts";
+import { frameTypes } from "../../../src/io/peer/frames.ts";
+import { decodeRefusal, PEER_PROTOCOL_VERSION } from "../../../src/io/peer/handshake.ts";
 import { PassingStartError } from "../../../src/kernel/start-error.ts";
 import {
   connected,
@@ -11,7 +11,7 @@ import {
   ScriptedPeer,
   TestNode,
   type TestNodeOptions,
-} from "../../support/peer-nodes.ts";
+} from "../../support/peers/peer-nodes.ts";
 
 const { stops, stopLater, startedPair } = nodesOfThisFile();
 

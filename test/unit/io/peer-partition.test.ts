@@ -1,6 +1,6 @@
 import { afterEach, describe, expect, test } from "bun:test";
-import { eventually, pairOfNodes, type TestNode, type TestNodeOptions } from "../../support/peer-nodes.ts";
-import { TcpProxy } from "../../support/tcp-proxy.ts";
+import { eventually, pairOfNodes, type TestNode, type TestNodeOptions } from "../../support/peers/peer-nodes.ts";
+import { TcpProxy } from "../../support/cluster/tcp-proxy.ts";
 
 const stops: (() => void)[] = [];
 

@@ -1,14 +1,14 @@
 import { describe, expect, test } from "bun:test";
-import { frameTypes } from "../../../src/io/peer-frames.ts";
-import { encodeRefusal } from "../../../src/io/peer-handshake.ts";
-import { newPeerStatistics, type PeerTls, type RefusalReason } from "../../../src/io/peer-options.ts";
-import { RefusalLog } from "../../../src/io/peer-refusals.ts";
-import { PeerSources } from "../../../src/io/peer-sources.ts";
-import { dialOptions, startsTls } from "../../../src/io/peer-tls.ts";
+import { frameTypes } from "../../../src/io/peer/frames.ts";
+import { encodeRefusal } from "../../../src/io/peer/handshake.ts";
+import { newPeerStatistics, type PeerTls, type RefusalReason } from "../../../src/io/peer/options.ts";
+import { RefusalLog } from "../../../src/io/peer/refusals.ts";
+import { PeerSources } from "../../../src/io/peer/sources.ts";
+import { dialOptions, startsTls } from "../../../src/io/peer/tls.ts";
 import { limits } from "../../../src/kernel/limits.ts";
 import { Prng } from "../../../src/kernel/prng.ts";
 import { type CertifiedKey, certifyNode, createAuthority, extendAuthority } from "../../../src/server/tls/signing.ts";
-import { certify, credentialsOf, days } from "../../support/node-certificates.ts";
+import { certify, credentialsOf, days } from "../../support/cluster/node-certificates.ts";
 import {
   connected,
   eventually,
@@ -17,7 +17,7 @@ import {
   ScriptedPeer,
   TestNode,
   type TestNodeOptions,
-} from "../../support/peer-nodes.ts";
+} from "../../support/peers/peer-nodes.ts";
 
 const { stops, stopLater, startedPair } = nodesOfThisFile();
 const ca = await createAuthority("test", days(-9, 100));

@@ -1,10 +1,10 @@
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import { CacheError } from "../../../src/engine/cache/cache-backend.ts";
-import { RedisCacheStore } from "../../../src/io/redis/cache-store.ts";
+import { RedisCacheStore } from "../../../src/server/cache/redis-store.ts";
 import { RedisConnection, type RedisTimings } from "../../../src/io/redis/connection.ts";
-import { parseRedisUrl } from "../../../src/server/redis/redis-url.ts";
+import { parseRedisUrl } from "../../../src/server/queues/redis/redis-url.ts";
 import { eventually } from "../../support/eventually.ts";
-import { hasRedisServer, RedisServer } from "../../support/redis-server.ts";
+import { hasRedisServer, RedisServer } from "../../support/redis/redis-server.ts";
 
 const log = { debug() {}, info() {}, warn() {}, error() {} };
 const text = (value: string, contentType = "text/plain") => ({ body: new TextEncoder().encode(value), contentType });

@@ -1,13 +1,13 @@
 import { describe, expect, test } from "bun:test";
 import { existsSync, readdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { SnapshotDirectory } from "../../../src/io/snapshot-directory.ts";
+import { SnapshotDirectory } from "../../../src/io/disk/snapshot-directory.ts";
 import type { Snapshot } from "../../../src/raft/types.ts";
 import { readSnapshot } from "../../../src/wal/snapshot-content.ts";
 import { SnapshotStore } from "../../../src/wal/snapshot-store.ts";
 import { SnapshotWriter } from "../../../src/wal/snapshot-writer.ts";
 import { temporaryDirectory } from "../../support/temporary-directory.ts";
-import { filler } from "../../support/wal.ts";
+import { filler } from "../../support/storage/wal.ts";
 
 function ended(work: (done: (error?: Error) => void) => void): Promise<Error | undefined> {
   return new Promise((resolve) => work(resolve));

@@ -2,20 +2,20 @@ import { describe, expect, test } from "bun:test";
 import { Database } from "bun:sqlite";
 import { readFileSync, readdirSync, rmSync, statSync, truncateSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { SqliteCheckpointReads } from "../../../src/io/sqlite-checkpoint-reads.ts";
-import { SqliteCheckpoints } from "../../../src/io/sqlite-checkpoints.ts";
+import { SqliteCheckpointReads } from "../../../src/io/sqlite/checkpoint-reads.ts";
+import { SqliteCheckpoints } from "../../../src/io/sqlite/checkpoints.ts";
 import { Prng } from "../../../src/kernel/prng.ts";
 import type { SnapshotPage } from "../../../src/kernel/snapshot-pages.ts";
-import { MemoryCheckpoints } from "../../../src/sim/memory-checkpoints.ts";
-import { MemorySnapshotFiles } from "../../../src/sim/memory-snapshot-files.ts";
+import { MemoryCheckpoints } from "../../../src/sim/fakes/memory-checkpoints.ts";
+import { MemorySnapshotFiles } from "../../../src/sim/fakes/memory-snapshot-files.ts";
 import type { CheckpointDatabases, CheckpointRows } from "../../../src/wal/checkpoint-rows.ts";
 import { DatabaseDamagedError, isNoRoom } from "../../../src/wal/errors.ts";
 import { SnapshotStore } from "../../../src/wal/snapshot-store.ts";
-import { contentOf, makeCheckpoint, openCheckpoints, SHARD, stateAt } from "../../support/checkpoint-states.ts";
-import { folderDigest } from "../../support/folder-digest.ts";
-import { SmallDisk } from "../../support/small-disk.ts";
+import { contentOf, makeCheckpoint, openCheckpoints, SHARD, stateAt } from "../../support/storage/checkpoint-states.ts";
+import { folderDigest } from "../../support/storage/folder-digest.ts";
+import { SmallDisk } from "../../support/cluster/small-disk.ts";
 import { temporaryDirectory } from "../../support/temporary-directory.ts";
-import { filler } from "../../support/wal.ts";
+import { filler } from "../../support/storage/wal.ts";
 
 const NAME = "1-1.checkpoints";
 
@@ -117,7 +117,7 @@ describe("SqliteCheckpoints", () => {
     let last = 0;
     for (let round = 0; round < 5; round++) {
       const writer = Bun.spawn(
-        [process.execPath, join(import.meta.dir, "../../support/step-writer.ts"), temporary.path, NAME],
+        [process.execPath, join(import.meta.dir, "../../support/programs/step-writer.ts"), temporary.path, NAME],
         { stdout: "pipe" },
       );
       let told = "";
@@ -253,7 +253,7 @@ describe("SqliteCheckpoints", () => {
 
   test("treat a file size limit as lack of space", async () => {
     using temporary = temporaryDirectory();
-    const script = join(import.meta.dir, "../../support/step-writer.ts");
+    const script = join(import.meta.dir, "../../support/programs/step-writer.ts");
     const command = ["sh", "-c", 'ulimit -f 100; exec "$@"', "sh", process.execPath, script, temporary.path, NAME];
     const writer = Bun.spawn(command, { stdout: "pipe" });
     expect(await new Response(writer.stdout).text()).toBe("no room\n");

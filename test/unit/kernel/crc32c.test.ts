@@ -1,6 +1,6 @@
 import { describe, expect, test } from "bun:test";
 import { combineCrc32c, crc32c } from "../../../src/kernel/crc32c.ts";
-import { utf8 } from "../../support/wal.ts";
+import { utf8 } from "../../support/storage/wal.ts";
 
 function bitwise(bytes: Uint8Array): number {
   let crc = 0xffffffff;

@@ -1,6 +1,6 @@
 import { describe, expect, test } from "bun:test";
 import fc from "fast-check";
-import { PackedMap } from "../../../src/kernel/packed-map.ts";
+import { PackedMap } from "../../../src/cache/packed-map.ts";
 import { Prng } from "../../../src/kernel/prng.ts";
 
 const utf8 = new TextEncoder();

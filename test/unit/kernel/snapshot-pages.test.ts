@@ -2,7 +2,7 @@ import { describe, expect, test } from "bun:test";
 import { limits } from "../../../src/kernel/limits.ts";
 import { pageBlocks, pageContent, snapshotBytes } from "../../../src/kernel/snapshot-pages.ts";
 import { readBlock } from "../../../src/kernel/snapshot-blocks.ts";
-import { filler } from "../../support/wal.ts";
+import { filler } from "../../support/storage/wal.ts";
 
 const chunk = limits.maxSnapshotChunkBytes;
 

@@ -6,7 +6,7 @@ import { makeBatch, makeBundle } from "../../../src/pbft/content.ts";
 import type { Client, PbftRequest } from "../../../src/pbft/types.ts";
 import { simSha256 as sha256 } from "../../../src/sim/ledger/sim-keys.ts";
 import { simProgram } from "../../../src/sim/ledger/sim-program.ts";
-import { requestOf } from "../../support/pbft-cluster.ts";
+import { requestOf } from "../../support/ledger/pbft-cluster.ts";
 
 const signature = new Uint8Array(64);
 

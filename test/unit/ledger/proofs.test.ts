@@ -7,7 +7,7 @@ import { type EntryProof, placeInHistory, proveEntry } from "../../../src/ledger
 import { type Genesis, type Verification, Verifier } from "../../../src/ledger/verify.ts";
 import type { ExecutedCertificate } from "../../../src/pbft/types.ts";
 import { simSha256 as sha256 } from "../../../src/sim/ledger/sim-keys.ts";
-import { PbftCluster, testRealm } from "../../support/pbft-cluster.ts";
+import { PbftCluster, testRealm } from "../../support/ledger/pbft-cluster.ts";
 
 const cluster = new PbftCluster(4);
 for (let i = 0; i < 24; i++) {

@@ -8,8 +8,8 @@ import { readLedgerRecord, writeLedgerRecord } from "../../../src/pbft/record-co
 import type { Message } from "../../../src/pbft/types.ts";
 import { Validators } from "../../../src/pbft/validators.ts";
 import { simSha256 } from "../../../src/sim/ledger/sim-keys.ts";
-import { PbftCluster, testRealm } from "../../support/pbft-cluster.ts";
-import { anyLedgerRecord, anyMessage } from "../../support/pbft-messages.ts";
+import { PbftCluster, testRealm } from "../../support/ledger/pbft-cluster.ts";
+import { anyLedgerRecord, anyMessage } from "../../support/ledger/pbft-messages.ts";
 
 /** Set MUFAKAT_FUZZ_RUNS for a longer run. */
 const numRuns = Number(process.env["MUFAKAT_FUZZ_RUNS"] ?? 500);

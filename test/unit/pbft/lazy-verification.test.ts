@@ -2,7 +2,7 @@ import { describe, expect, test } from "bun:test";
 import { statementBytes } from "../../../src/pbft/statement.ts";
 import type { Message, Vote } from "../../../src/pbft/types.ts";
 import { simSha256 } from "../../../src/sim/ledger/sim-keys.ts";
-import { PbftCluster, type PbftMessage, testRealm } from "../../support/pbft-cluster.ts";
+import { PbftCluster, type PbftMessage, testRealm } from "../../support/ledger/pbft-cluster.ts";
 
 /** Replicas 0 to 2 have executed a batch. Replica 3's votes to replica 1 are still in flight. */
 function agreedWithoutTheLast(): { cluster: PbftCluster; late: readonly PbftMessage[] } {

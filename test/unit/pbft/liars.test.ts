@@ -4,7 +4,7 @@ import { isEvidence } from "../../../src/pbft/conflicts.ts";
 import { statementBytes } from "../../../src/pbft/statement.ts";
 import type { Message, SignedVote } from "../../../src/pbft/types.ts";
 import { simSha256 } from "../../../src/sim/ledger/sim-keys.ts";
-import { PbftCluster, testRealm } from "../../support/pbft-cluster.ts";
+import { PbftCluster, testRealm } from "../../support/ledger/pbft-cluster.ts";
 
 function voteOf<Type extends SignedVote["type"]>(
   cluster: PbftCluster,

@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import { PbftCluster } from "../../support/pbft-cluster.ts";
+import { PbftCluster } from "../../support/ledger/pbft-cluster.ts";
 
 const executedByAll = (cluster: PbftCluster): string[][] => cluster.nodes.map((_, i) => cluster.executed(i));
 

@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import { type PbftMessage, PbftCluster } from "../../support/pbft-cluster.ts";
+import { type PbftMessage, PbftCluster } from "../../support/ledger/pbft-cluster.ts";
 
 const silencing = (replica: number) => (message: PbftMessage) => message.from !== replica && message.to !== replica;
 

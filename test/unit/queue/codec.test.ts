@@ -7,7 +7,7 @@ import { decodeCommand, encodeCommand } from "../../../src/queue/codec.ts";
 import type { QueueCommand } from "../../../src/queue/commands.ts";
 import { QueueMachine } from "../../../src/queue/queue-machine.ts";
 import { bytesOf, Harness, message, small } from "./harness.ts";
-import { COMMANDS, plain } from "../../support/queue-commands.ts";
+import { COMMANDS, plain } from "../../support/queues/queue-commands.ts";
 
 function encoded(command: QueueCommand): Uint8Array {
   return encodeCommand({ ingress: 5, sequence: 6, floor: 6, idempotencyKey: "k", command });

@@ -4,7 +4,7 @@ import { ByteReader, ByteWriter, DecodeError } from "../../../src/kernel/bytes.t
 import { limits } from "../../../src/kernel/limits.ts";
 import { readEntry, readMessage, writeEntry, writeMessage } from "../../../src/raft/codec.ts";
 import type { Entry, Message } from "../../../src/raft/types.ts";
-import { entryArbitrary, messageArbitrary } from "../../support/raft-messages.ts";
+import { entryArbitrary, messageArbitrary } from "../../support/raft/raft-messages.ts";
 
 function encode(message: Message): Uint8Array {
   const writer = new ByteWriter();

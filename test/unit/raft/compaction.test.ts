@@ -4,7 +4,7 @@ import { RaftLog } from "../../../src/raft/log.ts";
 import { Outbox } from "../../../src/raft/outbox.ts";
 import type { EntryReader } from "../../../src/raft/storage.ts";
 import type { Entry, Snapshot } from "../../../src/raft/types.ts";
-import { bytes, ELECTION_MS, HEARTBEAT_MS, RaftCluster } from "../../support/raft-cluster.ts";
+import { bytes, ELECTION_MS, HEARTBEAT_MS, RaftCluster } from "../../support/raft/raft-cluster.ts";
 
 const NOTHING: EntryReader = { read: () => [] };
 const at = (from: number, to: number, term: number) => ({ group: 0, from, to, term });

@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import { ELECTION_MS, RaftCluster } from "../../support/raft-cluster.ts";
+import { ELECTION_MS, RaftCluster } from "../../support/raft/raft-cluster.ts";
 
 const lastIndex = (cluster: RaftCluster, id: number): number => cluster.replica(id).disk.entries.length;
 const appends = (cluster: RaftCluster, to: number): number =>

@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import { ELECTION_MS, HEARTBEAT_MS, RaftCluster } from "../../support/raft-cluster.ts";
+import { ELECTION_MS, HEARTBEAT_MS, RaftCluster } from "../../support/raft/raft-cluster.ts";
 
 const leaseTimes = (cluster: RaftCluster, id: number): number[] =>
   cluster.replica(id).disk.entries.map((entry) => entry.leaseTimeMs);

@@ -12,7 +12,7 @@ import { generationOf } from "../../../src/kernel/group-generation.ts";
 import { majority } from "../../../src/raft/quorum.ts";
 import type { Configuration, ConfigurationFacts, Entry, NodeFacts } from "../../../src/raft/types.ts";
 import { decodeSnapshotHead, encodeSnapshotHead } from "../../../src/wal/snapshot-header.ts";
-import { ELECTION_MS, HEARTBEAT_MS, RaftCluster } from "../../support/raft-cluster.ts";
+import { ELECTION_MS, HEARTBEAT_MS, RaftCluster } from "../../support/raft/raft-cluster.ts";
 
 const at = (from: number, to: number, term: number) => ({ group: 0, from, to, term });
 const of = (voters: number[], learners: number[] = []): Configuration => ({ voters, learners });

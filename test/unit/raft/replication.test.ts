@@ -1,6 +1,6 @@
 import { describe, expect, test } from "bun:test";
 import type { Entry, Message } from "../../../src/raft/types.ts";
-import { bytes, ELECTION_MS, HEARTBEAT_MS, RaftCluster } from "../../support/raft-cluster.ts";
+import { bytes, ELECTION_MS, HEARTBEAT_MS, RaftCluster } from "../../support/raft/raft-cluster.ts";
 
 const at = (from: number, to: number, term: number) => ({ group: 0, from, to, term });
 const entry = (index: number, term: number, payload = ""): Entry => ({

@@ -1,7 +1,7 @@
 /** Snapshot installation on a follower, message by message. Replica 2 follows replica 1, and 3 in later terms. */
 import { describe, expect, test } from "bun:test";
-import { ELECTION_MS, RaftCluster } from "../../support/raft-cluster.ts";
-import { append, at, entries, entry, LARGE, Offer, replies } from "../../support/snapshot-offer.ts";
+import { ELECTION_MS, RaftCluster } from "../../support/raft/raft-cluster.ts";
+import { append, at, entries, entry, LARGE, Offer, replies } from "../../support/raft/snapshot-offer.ts";
 
 describe("a fully received snapshot", () => {
   test("replaces a log that ends before it", () => {

@@ -1,7 +1,7 @@
 /** Receiving a snapshot on a follower, message by message. Replica 2 follows replica 1, and 3 in later terms. */
 import { describe, expect, test } from "bun:test";
-import { RaftCluster } from "../../support/raft-cluster.ts";
-import { append, entries, heartbeat, LARGE, Offer, replies } from "../../support/snapshot-offer.ts";
+import { RaftCluster } from "../../support/raft/raft-cluster.ts";
+import { append, entries, heartbeat, LARGE, Offer, replies } from "../../support/raft/snapshot-offer.ts";
 
 describe("snapshot chunks", () => {
   // Rule R2.

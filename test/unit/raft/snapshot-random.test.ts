@@ -6,7 +6,7 @@
 import { expect, test } from "bun:test";
 import { Prng } from "../../../src/kernel/prng.ts";
 import type { Message } from "../../../src/raft/types.ts";
-import { ELECTION_MS, RaftCluster, type Replica } from "../../support/raft-cluster.ts";
+import { ELECTION_MS, RaftCluster, type Replica } from "../../support/raft/raft-cluster.ts";
 
 const SEEDS = 150;
 const STEPS = 600;

@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import { ELECTION_MS, HEARTBEAT_MS, RaftCluster, type Replica } from "../../support/raft-cluster.ts";
+import { ELECTION_MS, HEARTBEAT_MS, RaftCluster, type Replica } from "../../support/raft/raft-cluster.ts";
 
 const at = (from: number, to: number, term: number) => ({ group: 0, from, to, term });
 

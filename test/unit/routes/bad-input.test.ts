@@ -1,6 +1,6 @@
 import { describe, expect, test } from "bun:test";
-import { appOver } from "../../support/app.ts";
-import { ScriptedControlGroup } from "../../support/scripted-control-group.ts";
+import { appOver } from "../../support/http/app.ts";
+import { ScriptedControlGroup } from "../../support/engine/scripted-control-group.ts";
 
 interface Refusal {
   detail: string;

@@ -1,7 +1,7 @@
 import { describe, expect, test } from "bun:test";
 import { runCacheBatch } from "../../../src/api/cache/batch.ts";
 import { cacheStatistics } from "../../../src/api/cache/statistics.ts";
-import { CacheSurface } from "../../support/cache-surface.ts";
+import { CacheSurface } from "../../support/cache/cache-surface.ts";
 
 describe("POST /cache", () => {
   test("runs steps on one key in order and isolates failures", async () => {

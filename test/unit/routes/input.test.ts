@@ -1,6 +1,6 @@
 import { describe, expect, test } from "bun:test";
-import { appOver } from "../../support/app.ts";
-import { ScriptedControlGroup } from "../../support/scripted-control-group.ts";
+import { appOver } from "../../support/http/app.ts";
+import { ScriptedControlGroup } from "../../support/engine/scripted-control-group.ts";
 
 async function submitted(method: string, path: string, init: RequestInit = {}) {
   const group = new ScriptedControlGroup();

@@ -1,10 +1,10 @@
 import { describe, expect, test } from "bun:test";
-import { ed25519Signer, newEd25519KeyPair } from "../../../src/io/ed25519.ts";
+import { ed25519Signer, newEd25519KeyPair } from "../../../src/io/crypto/ed25519.ts";
 import { requestBytes } from "../../../src/pbft/statement.ts";
 import { NotProvenError, TextVerifier } from "../../../src/server/ledger/verify-text.ts";
-import { appOver } from "../../support/app.ts";
-import { LedgerHosts } from "../../support/ledger-hosts.ts";
-import { ScriptedControlGroup } from "../../support/scripted-control-group.ts";
+import { appOver } from "../../support/http/app.ts";
+import { LedgerHosts } from "../../support/ledger/ledger-hosts.ts";
+import { ScriptedControlGroup } from "../../support/engine/scripted-control-group.ts";
 
 const hosts = new LedgerHosts(4, { runs: true });
 const apps = hosts.nodes.map((_, place) => {

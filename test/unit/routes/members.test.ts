@@ -1,7 +1,7 @@
 import { describe, expect, test } from "bun:test";
 import type { MembershipEnd } from "../../../src/engine/consensus/membership-change.ts";
-import { appOver } from "../../support/app.ts";
-import { groupStatus, ScriptedControlGroup } from "../../support/scripted-control-group.ts";
+import { appOver } from "../../support/http/app.ts";
+import { groupStatus, ScriptedControlGroup } from "../../support/engine/scripted-control-group.ts";
 
 async function send(group: ScriptedControlGroup, method: string, path: string) {
   const response = await appOver(group).app.request(path, { method });

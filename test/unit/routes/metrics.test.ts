@@ -1,10 +1,10 @@
 import { expect, test } from "bun:test";
-import { GroupError } from "../../../src/server/control-group.ts";
-import { HttpStatistics } from "../../../src/server/http-statistics.ts";
-import { Metrics } from "../../../src/server/metrics.ts";
-import { appOver } from "../../support/app.ts";
-import { CacheSurface } from "../../support/cache-surface.ts";
-import { emptyStatistics, groupStatus, ScriptedControlGroup } from "../../support/scripted-control-group.ts";
+import { GroupError } from "../../../src/server/cluster/control-group.ts";
+import { HttpStatistics } from "../../../src/server/telemetry/http-statistics.ts";
+import { Metrics } from "../../../src/server/telemetry/metrics.ts";
+import { appOver } from "../../support/http/app.ts";
+import { CacheSurface } from "../../support/cache/cache-surface.ts";
+import { emptyStatistics, groupStatus, ScriptedControlGroup } from "../../support/engine/scripted-control-group.ts";
 
 /** Parses the text format into samples by name and labels. Throws on a malformed line. */
 function parse(text: string): Map<string, number> {

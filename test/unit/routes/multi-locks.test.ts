@@ -1,7 +1,7 @@
 import { describe, expect, test } from "bun:test";
 import { acquireLocks } from "../../../src/api/locks.ts";
-import { ask } from "../../support/app.ts";
-import { ScriptedControlGroup } from "../../support/scripted-control-group.ts";
+import { ask } from "../../support/http/app.ts";
+import { ScriptedControlGroup } from "../../support/engine/scripted-control-group.ts";
 
 function post(group: ScriptedControlGroup, body: object, path = "/locks", init: RequestInit = {}) {
   return ask(group, "POST", path, { ...init, body: JSON.stringify(body) });

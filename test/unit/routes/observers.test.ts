@@ -1,9 +1,9 @@
 import { describe, expect, test } from "bun:test";
 import { inspectLock } from "../../../src/api/locks.ts";
 import type { LockView } from "../../../src/locks/types.ts";
-import { GroupError } from "../../../src/server/control-group.ts";
-import { ask } from "../../support/app.ts";
-import { ScriptedControlGroup } from "../../support/scripted-control-group.ts";
+import { GroupError } from "../../../src/server/cluster/control-group.ts";
+import { ask } from "../../support/http/app.ts";
+import { ScriptedControlGroup } from "../../support/engine/scripted-control-group.ts";
 
 /** A view of lock `x` with the given holder and value. */
 function heldBy(owner: string, revision: number, value: string | undefined): LockView {

@@ -5,8 +5,8 @@ import { Validator } from "@seriousme/openapi-schema-validator";
 import { examples } from "../../../src/api/examples.ts";
 import { errorCodes } from "../../../src/api/errors.ts";
 import type { CacheBackend } from "../../../src/engine/cache/cache-backend.ts";
-import { appOver } from "../../support/app.ts";
-import { ScriptedControlGroup } from "../../support/scripted-control-group.ts";
+import { appOver } from "../../support/http/app.ts";
+import { ScriptedControlGroup } from "../../support/engine/scripted-control-group.ts";
 import { projectRoot } from "../../support/source-files.ts";
 
 interface DescribedOperation {

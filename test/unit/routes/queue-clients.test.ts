@@ -1,10 +1,10 @@
 /** `request_id` and `queues.subscribe` over HTTP. */
 import { expect, spyOn, test } from "bun:test";
-import { UNRESERVED_REQUESTS } from "../../../routes/endpoint.ts";
+import { UNRESERVED_REQUESTS } from "../../../routes/http/endpoint.ts";
 import { queueOperationOptions } from "../../../src/engine/shards/queue-protocol.ts";
 import { limits } from "../../../src/kernel/limits.ts";
-import { GroupError } from "../../../src/server/control-group.ts";
-import { QueueSurface } from "../../support/queue-surface.ts";
+import { GroupError } from "../../../src/server/cluster/control-group.ts";
+import { QueueSurface } from "../../support/queues/queue-surface.ts";
 
 /** A queue with one message in flight and one ready. */
 async function working() {

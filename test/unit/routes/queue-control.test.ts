@@ -3,7 +3,7 @@ import { changeSettings, purgeQueue, readSettings, redriveQueue } from "../../..
 import { listSchedules, removeSchedule, setSchedule } from "../../../src/api/queues/schedules.ts";
 import { browseMessages, deadMessages, listQueues, queueStatistics } from "../../../src/api/queues/views.ts";
 import { limits } from "../../../src/kernel/limits.ts";
-import { QueueSurface } from "../../support/queue-surface.ts";
+import { QueueSurface } from "../../support/queues/queue-surface.ts";
 
 function surface() {
   const made = new QueueSurface();

@@ -1,8 +1,8 @@
 import { describe, expect, test } from "bun:test";
 import { type ErrorCode, errorCodes } from "../../../src/api/errors.ts";
-import { QueueError, type QueueFailure } from "../../../src/engine/shards/queue-backend.ts";
+import { QueueError, type QueueFailure } from "../../../src/server/queues/backend.ts";
 import { limits } from "../../../src/kernel/limits.ts";
-import { QueueSurface } from "../../support/queue-surface.ts";
+import { QueueSurface } from "../../support/queues/queue-surface.ts";
 
 async function refusal(method: string, path: string, sent?: unknown, init?: RequestInit) {
   const surface = new QueueSurface();

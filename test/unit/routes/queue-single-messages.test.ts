@@ -2,7 +2,7 @@ import { describe, expect, test } from "bun:test";
 import { deadMessages } from "../../../src/api/queues/views.ts";
 import { showMessage } from "../../../src/api/queues/single-messages.ts";
 import { limits } from "../../../src/kernel/limits.ts";
-import { QueueSurface } from "../../support/queue-surface.ts";
+import { QueueSurface } from "../../support/queues/queue-surface.ts";
 
 function surface() {
   const made = new QueueSurface();

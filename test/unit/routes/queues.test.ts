@@ -1,8 +1,8 @@
 import { describe, expect, test } from "bun:test";
 import { publishBatch, publishMessage, receiveBatch, receiveMessage } from "../../../src/api/queues/messages.ts";
-import { appOver } from "../../support/app.ts";
-import { QueueSurface } from "../../support/queue-surface.ts";
-import { ScriptedControlGroup } from "../../support/scripted-control-group.ts";
+import { appOver } from "../../support/http/app.ts";
+import { QueueSurface } from "../../support/queues/queue-surface.ts";
+import { ScriptedControlGroup } from "../../support/engine/scripted-control-group.ts";
 
 describe("POST /queue/:name", () => {
   // Rule U2.

@@ -4,9 +4,9 @@ import { errorCodes } from "../../../src/api/errors.ts";
 import { acquireLock, checkFence, inspectLock, listLocks, releaseLock } from "../../../src/api/locks.ts";
 import { closeSession, listSessions, openSession, renewSession } from "../../../src/api/sessions.ts";
 import type { LockError } from "../../../src/locks/types.ts";
-import { GroupError } from "../../../src/server/control-group.ts";
-import { appOver, ask } from "../../support/app.ts";
-import { ScriptedControlGroup } from "../../support/scripted-control-group.ts";
+import { GroupError } from "../../../src/server/cluster/control-group.ts";
+import { appOver, ask } from "../../support/http/app.ts";
+import { ScriptedControlGroup } from "../../support/engine/scripted-control-group.ts";
 
 const held = {
   lock: "x",

@@ -1,8 +1,8 @@
 import { describe, expect, test } from "bun:test";
 import { acquirePermits, inspectSemaphore, releasePermits } from "../../../src/api/semaphores.ts";
 import type { LockError } from "../../../src/locks/types.ts";
-import { ask } from "../../support/app.ts";
-import { ScriptedControlGroup } from "../../support/scripted-control-group.ts";
+import { ask } from "../../support/http/app.ts";
+import { ScriptedControlGroup } from "../../support/engine/scripted-control-group.ts";
 
 describe("POST /semaphore/:name", () => {
   test("defaults to one permit, with a lock's TTL and timeout", async () => {

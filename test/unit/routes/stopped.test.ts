@@ -1,7 +1,7 @@
 import { describe, expect, test } from "bun:test";
-import { stoppedGroup } from "../../../src/server/stopped-group.ts";
-import { appOver } from "../../support/app.ts";
-import { groupStatus, ScriptedControlGroup } from "../../support/scripted-control-group.ts";
+import { stoppedGroup } from "../../../src/server/cluster/stopped-group.ts";
+import { appOver } from "../../support/http/app.ts";
+import { groupStatus, ScriptedControlGroup } from "../../support/engine/scripted-control-group.ts";
 
 const poisoned = stoppedGroup(
   0,

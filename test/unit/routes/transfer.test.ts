@@ -1,7 +1,7 @@
 import { describe, expect, test } from "bun:test";
 import type { TransferEnd } from "../../../src/engine/consensus/transfers.ts";
-import { appOver } from "../../support/app.ts";
-import { ScriptedControlGroup } from "../../support/scripted-control-group.ts";
+import { appOver } from "../../support/http/app.ts";
+import { ScriptedControlGroup } from "../../support/engine/scripted-control-group.ts";
 
 async function post(group: ScriptedControlGroup, path: string) {
   const response = await appOver(group).app.request(path, { method: "POST" });

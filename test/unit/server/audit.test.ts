@@ -13,8 +13,8 @@ import { NO_SECURITY } from "../../../src/server/configuration.ts";
 import { readLedgerIdentity, writeGenesis } from "../../../src/server/ledger/genesis.ts";
 import { renewCertificates, writeCertificates } from "../../../src/server/tls/key-directory.ts";
 import { readPemFile } from "../../../src/server/tls/pem-file.ts";
-import { cli } from "../../support/cli-context.ts";
-import { SmallDisk } from "../../support/small-disk.ts";
+import { cli } from "../../support/cli/cli-context.ts";
+import { SmallDisk } from "../../support/cluster/small-disk.ts";
 import { temporaryDirectory } from "../../support/temporary-directory.ts";
 
 const root = temporaryDirectory();

@@ -2,13 +2,13 @@ import { describe, expect, test } from "bun:test";
 import { ApiError } from "../../../src/api/errors.ts";
 import type { SnapshotMade } from "../../../src/engine/snapshots/snapshot-maker.ts";
 import type { Snapshot } from "../../../src/raft/types.ts";
-import { Backups } from "../../../src/server/backups.ts";
-import { GroupError } from "../../../src/server/control-group.ts";
+import { Backups } from "../../../src/server/backup/backups.ts";
+import { GroupError } from "../../../src/server/cluster/control-group.ts";
 import { BackupReader } from "../../../src/wal/backup-reader.ts";
-import { appOver } from "../../support/app.ts";
-import { joined, snapshotOf } from "../../support/backup-file.ts";
+import { appOver } from "../../support/http/app.ts";
+import { joined, snapshotOf } from "../../support/cluster/backup-file.ts";
 import { freePorts } from "../../support/free-ports.ts";
-import { ScriptedControlGroup } from "../../support/scripted-control-group.ts";
+import { ScriptedControlGroup } from "../../support/engine/scripted-control-group.ts";
 
 const content = Uint8Array.from({ length: 1_000_000 }, (_, i) => (i * 7) % 251);
 

@@ -5,7 +5,7 @@ import { Prng } from "../../../src/kernel/prng.ts";
 import { cacheBacking } from "../../../src/server/cache/backing.ts";
 import { CacheApi, type CacheApiOptions } from "../../../src/server/cache/cache-api.ts";
 import { randomId } from "../../../src/server/random-id.ts";
-import { CacheHosts } from "../../support/cache-hosts.ts";
+import { CacheHosts } from "../../support/cache/cache-hosts.ts";
 
 const LEASE_MS = 60_000;
 const request = { newToken: randomId, leaseMs: LEASE_MS, waitMs: 0 };

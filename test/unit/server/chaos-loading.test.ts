@@ -29,7 +29,7 @@ async function misbehave(...flags: string[]) {
   node.kill();
   await node.exited;
   const modules = (await Bun.file(path("modules.json")).json()) as string[];
-  return { status, loadsAdversaries: modules.includes(join(projectRoot, "src/sim/adversary/library.ts")) };
+  return { status, loadsAdversaries: modules.includes(join(projectRoot, "src/sim/ledger/adversary/library.ts")) };
 }
 
 test("a node does not load the simulated adversaries by default", async () => {

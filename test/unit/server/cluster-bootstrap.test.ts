@@ -1,14 +1,14 @@
 /** Tests bootstrap settings against an existing data directory. */
 import { afterAll, describe, expect, test } from "bun:test";
 import { join } from "node:path";
-import { nodeConfiguration, type NodeFlags } from "../../../src/cli/configuration/node-configuration.ts";
+import { nodeConfiguration, type NodeFlags } from "../../../src/settings/node-configuration.ts";
 import { StartError } from "../../../src/kernel/start-error.ts";
 import type { Configuration } from "../../../src/raft/types.ts";
-import { ClusterBootstrap, planStart } from "../../../src/server/cluster-bootstrap.ts";
-import { surveyData } from "../../../src/server/data-survey.ts";
-import { firstConfiguration } from "../../../src/server/membership.ts";
-import { appOver } from "../../support/app.ts";
-import { ScriptedControlGroup } from "../../support/scripted-control-group.ts";
+import { ClusterBootstrap, planStart } from "../../../src/server/startup/cluster-bootstrap.ts";
+import { surveyData } from "../../../src/server/startup/data-survey.ts";
+import { firstConfiguration } from "../../../src/server/cluster/membership.ts";
+import { appOver } from "../../support/http/app.ts";
+import { ScriptedControlGroup } from "../../support/engine/scripted-control-group.ts";
 import { freePorts } from "../../support/free-ports.ts";
 import { temporaryDirectory } from "../../support/temporary-directory.ts";
 

@@ -1,10 +1,10 @@
 import { describe, expect, test } from "bun:test";
 import { ApiError } from "../../../src/api/errors.ts";
-import { QueueError } from "../../../src/engine/shards/queue-backend.ts";
+import { QueueError } from "../../../src/server/queues/backend.ts";
 import type { QueueResult } from "../../../src/queue/commands.ts";
-import { GroupError } from "../../../src/server/control-group.ts";
-import { EmbeddedQueues } from "../../../src/server/embedded-queues.ts";
-import { localQueues } from "../../support/local-queues.ts";
+import { GroupError } from "../../../src/server/cluster/control-group.ts";
+import { EmbeddedQueues } from "../../../src/server/queues/embedded/embedded-queues.ts";
+import { localQueues } from "../../support/queues/local-queues.ts";
 import { bodyOf, message } from "../queue/harness.ts";
 
 const NOW = { max: 10, waitMs: 0, visibilityMs: undefined };

@@ -4,8 +4,8 @@ import { EngineStatistics } from "../../../src/engine/statistics.ts";
 import type { GroupHost } from "../../../src/engine/consensus/group-host.ts";
 import type { OperationOptions, Settle } from "../../../src/engine/consensus/ingress.ts";
 import type { LockCommand, LockResult } from "../../../src/locks/types.ts";
-import { EngineControlGroup } from "../../../src/server/engine-control-group.ts";
-import { groupStatus, ScriptedControlGroup } from "../../support/scripted-control-group.ts";
+import { EngineControlGroup } from "../../../src/server/cluster/engine-control-group.ts";
+import { groupStatus, ScriptedControlGroup } from "../../support/engine/scripted-control-group.ts";
 import { acquire, acquireAll, acquirePermits, Harness, once, owner } from "../locks/harness.ts";
 
 const DONE: LockResult = { type: "cancelled" };

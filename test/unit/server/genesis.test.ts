@@ -2,7 +2,7 @@ import { describe, expect, test } from "bun:test";
 import { chmodSync, readFileSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { readGenesis, readLedgerIdentity, writeGenesis } from "../../../src/server/ledger/genesis.ts";
-import { cli } from "../../support/cli-context.ts";
+import { cli } from "../../support/cli/cli-context.ts";
 import { temporaryDirectory } from "../../support/temporary-directory.ts";
 
 const nodes = "node1=127.0.0.1:9001,node2=127.0.0.1:9002,node3=127.0.0.1:9003,node4=127.0.0.1:9004";

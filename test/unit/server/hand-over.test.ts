@@ -1,6 +1,6 @@
 import { describe, expect, test } from "bun:test";
 import type { TransferEnd } from "../../../src/engine/consensus/transfers.ts";
-import { handOver } from "../../../src/server/hosted-groups.ts";
+import { handOver } from "../../../src/server/cluster/hosted-groups.ts";
 
 /** A node that leads until a transfer succeeds. `ends` scripts the outcome of each transfer. */
 function node(ends: (TransferEnd | "never")[], role: "leader" | "follower" = "leader") {

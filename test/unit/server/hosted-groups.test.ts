@@ -3,9 +3,9 @@ import { lockProtocol } from "../../../src/engine/consensus/lock-protocol.ts";
 import { runAtOnce } from "../../../src/kernel/steps.ts";
 import { LockMachine } from "../../../src/locks/lock-machine.ts";
 import type { Configuration } from "../../../src/raft/types.ts";
-import { HostedGroups, shardDefinitions } from "../../../src/server/hosted-groups.ts";
-import { clusterId, firstConfiguration } from "../../../src/server/membership.ts";
-import { type FakeNode, FakeNodes } from "../../support/engine-fakes.ts";
+import { HostedGroups, shardDefinitions } from "../../../src/server/cluster/hosted-groups.ts";
+import { clusterId, firstConfiguration } from "../../../src/server/cluster/membership.ts";
+import { type FakeNode, FakeNodes } from "../../support/engine/engine-fakes.ts";
 
 /** A lock machine substitutes for a shard's machine. */
 const DEFINITION = { machine: new LockMachine(), protocol: lockProtocol("node1") };

@@ -2,8 +2,8 @@ import { afterEach, describe, expect, spyOn, test } from "bun:test";
 import { limits } from "../../../src/kernel/limits.ts";
 import { PassingStartError } from "../../../src/kernel/start-error.ts";
 import { type Fetch, type HttpServer, startHttpServer } from "../../../src/server/http-server.ts";
-import { appOver } from "../../support/app.ts";
-import { LocalControlGroup } from "../../support/local-control-group.ts";
+import { appOver } from "../../support/http/app.ts";
+import { LocalControlGroup } from "../../support/engine/local-control-group.ts";
 
 const loopback = { host: "127.0.0.1", port: 0 };
 const running: HttpServer[] = [];

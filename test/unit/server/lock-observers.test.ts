@@ -1,7 +1,7 @@
 import { describe, expect, test } from "bun:test";
 import type { ApiError } from "../../../src/api/errors.ts";
 import { limits } from "../../../src/kernel/limits.ts";
-import { LockObservers } from "../../../src/server/lock-observers.ts";
+import { LockObservers } from "../../../src/server/locks/observers.ts";
 
 const LONG_MS = 60_000;
 

@@ -1,6 +1,6 @@
 import { describe, expect, test } from "bun:test";
 import { Prng } from "../../../src/kernel/prng.ts";
-import { nextInstantOf } from "../../../src/server/schedules/next-instant.ts";
+import { nextInstantOf } from "../../../src/server/queues/schedules/next-instant.ts";
 
 const MINUTE = 60_000;
 const DAY = 1_440 * MINUTE;

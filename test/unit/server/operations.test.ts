@@ -6,8 +6,8 @@ import { operation } from "../../../src/api/operation.ts";
 import { acquirePermits, inspectSemaphore, releasePermits } from "../../../src/api/semaphores.ts";
 import { closeSession, listSessions, openSession, renewSession } from "../../../src/api/sessions.ts";
 import { randomId } from "../../../src/server/random-id.ts";
-import { createRun } from "../../../src/server/run.ts";
-import { ScriptedControlGroup } from "../../support/scripted-control-group.ts";
+import { createRun } from "../../../src/server/dispatch/run.ts";
+import { ScriptedControlGroup } from "../../support/engine/scripted-control-group.ts";
 
 const operations = [
   acquireLock,

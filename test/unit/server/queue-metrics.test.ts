@@ -2,11 +2,11 @@ import { expect, test } from "bun:test";
 import fc from "fast-check";
 import type { QueueStatistics } from "../../../src/queue/types.ts";
 import { viewOf } from "../../../src/queue/views.ts";
-import { Exposition } from "../../../src/server/metrics/exposition.ts";
-import { addQueues } from "../../../src/server/metrics/queue-metrics.ts";
-import { redisSource } from "../../../src/server/metrics/queue-sources.ts";
-import { QueueSurvey } from "../../../src/server/metrics/queue-survey.ts";
-import { samplesOf, valuesOf } from "../../support/metrics-text.ts";
+import { Exposition } from "../../../src/server/telemetry/exposition.ts";
+import { addQueues } from "../../../src/server/queues/metrics/queue-metrics.ts";
+import { redisSource } from "../../../src/server/queues/metrics/queue-sources.ts";
+import { QueueSurvey } from "../../../src/server/queues/metrics/queue-survey.ts";
+import { samplesOf, valuesOf } from "../../support/telemetry/metrics-text.ts";
 
 function queue(name: string, figures: Partial<QueueStatistics> = {}): QueueStatistics {
   return { ...viewOf(name, undefined), oldestReadyMs: undefined, ...figures };

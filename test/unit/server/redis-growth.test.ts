@@ -1,9 +1,9 @@
 import { describe, expect, test } from "bun:test";
 import type { Delivery, NewMessage } from "../../../src/queue/types.ts";
-import type { RedisQueues } from "../../../src/server/redis/redis-queues.ts";
+import type { RedisQueues } from "../../../src/server/queues/redis/redis-queues.ts";
 import { eventually } from "../../support/eventually.ts";
-import { openRedisQueues } from "../../support/redis-queues.ts";
-import { hasRedisServer, RedisServer } from "../../support/redis-server.ts";
+import { openRedisQueues } from "../../support/redis/redis-queues.ts";
+import { hasRedisServer, RedisServer } from "../../support/redis/redis-server.ts";
 import { message } from "../queue/harness.ts";
 
 const present = hasRedisServer("the cost of operations on a long Redis queue");

@@ -1,10 +1,10 @@
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
-import type { QueueError } from "../../../src/engine/shards/queue-backend.ts";
+import type { QueueError } from "../../../src/server/queues/backend.ts";
 import type { Delivery } from "../../../src/queue/types.ts";
 import { eventually } from "../../support/eventually.ts";
-import { type OpenOptions, openRedisQueues } from "../../support/redis-queues.ts";
-import { hasRedisServer, RedisServer } from "../../support/redis-server.ts";
-import { TcpProxy } from "../../support/tcp-proxy.ts";
+import { type OpenOptions, openRedisQueues } from "../../support/redis/redis-queues.ts";
+import { hasRedisServer, RedisServer } from "../../support/redis/redis-server.ts";
+import { TcpProxy } from "../../support/cluster/tcp-proxy.ts";
 import { bodyOf, message } from "../queue/harness.ts";
 
 const NOW = { max: 10, waitMs: 0, visibilityMs: undefined };

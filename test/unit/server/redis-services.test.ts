@@ -1,12 +1,12 @@
 import { describe, expect, test } from "bun:test";
-import type { Durability } from "../../../src/engine/shards/queue-backend.ts";
-import { probeRedis } from "../../../src/server/redis/probe.ts";
-import { parseRedisUrl } from "../../../src/server/redis/redis-url.ts";
-import { hasOpenssl, makeCertificate } from "../../support/certificate.ts";
+import type { Durability } from "../../../src/server/queues/backend.ts";
+import { probeRedis } from "../../../src/server/queues/redis/probe.ts";
+import { parseRedisUrl } from "../../../src/server/queues/redis/redis-url.ts";
+import { hasOpenssl, makeCertificate } from "../../support/peers/certificate.ts";
 import { eventually } from "../../support/eventually.ts";
 import { freePorts } from "../../support/free-ports.ts";
-import { openRedisQueues } from "../../support/redis-queues.ts";
-import { hasRedisServer, RedisServer } from "../../support/redis-server.ts";
+import { openRedisQueues } from "../../support/redis/redis-queues.ts";
+import { hasRedisServer, RedisServer } from "../../support/redis/redis-server.ts";
 import { temporaryDirectory } from "../../support/temporary-directory.ts";
 import { bodyOf, message } from "../queue/harness.ts";
 

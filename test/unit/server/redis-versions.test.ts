@@ -1,12 +1,12 @@
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import { join } from "node:path";
-import type { QueueBackend } from "../../../src/engine/shards/queue-backend.ts";
+import type { QueueBackend } from "../../../src/server/queues/backend.ts";
 import { Prng } from "../../../src/kernel/prng.ts";
 import type { Delivery, NewMessage } from "../../../src/queue/types.ts";
-import { sourceOf, hasHistory, releases } from "../../support/releases.ts";
+import { sourceOf, hasHistory, releases } from "../../support/releases/releases.ts";
 import { eventually } from "../../support/eventually.ts";
-import { openRedisQueues } from "../../support/redis-queues.ts";
-import { hasRedisServer, RedisServer } from "../../support/redis-server.ts";
+import { openRedisQueues } from "../../support/redis/redis-queues.ts";
+import { hasRedisServer, RedisServer } from "../../support/redis/redis-server.ts";
 import { bodyOf, message } from "../queue/harness.ts";
 
 const present = hasRedisServer("queues in a Redis that two releases share") && hasHistory();

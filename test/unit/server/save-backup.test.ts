@@ -3,8 +3,8 @@ import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync
 import { createServer, type Server } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { saveBackup } from "../../../src/server/recovery/save-backup.ts";
-import { backupFile } from "../../support/backup-file.ts";
+import { saveBackup } from "../../../src/server/backup/save-backup.ts";
+import { backupFile } from "../../support/cluster/backup-file.ts";
 import { freePorts } from "../../support/free-ports.ts";
 
 const folder = mkdtempSync(join(tmpdir(), "mufakat-save-"));

@@ -2,9 +2,9 @@ import { describe, expect, test } from "bun:test";
 import { CORRECTIONS_LEVEL } from "../../../src/kernel/feature-level.ts";
 import type { QueueCommand, QueueResult } from "../../../src/queue/commands.ts";
 import type { ScheduleState } from "../../../src/queue/views.ts";
-import { dueInstant } from "../../../src/server/schedules/due-instant.ts";
-import { nextInstantOf } from "../../../src/server/schedules/next-instant.ts";
-import { ScheduleFirer } from "../../../src/server/schedules/schedule-firer.ts";
+import { dueInstant } from "../../../src/server/queues/schedules/due-instant.ts";
+import { nextInstantOf } from "../../../src/server/queues/schedules/next-instant.ts";
+import { ScheduleFirer } from "../../../src/server/queues/embedded/schedule-firer.ts";
 import { message } from "../queue/harness.ts";
 
 const at = (text: string): number => Date.parse(text);

@@ -3,7 +3,7 @@ import { join } from "node:path";
 import { createApp } from "../../../routes/app.ts";
 import type { Steps } from "../../../src/kernel/steps.ts";
 import { startNode } from "../../../src/server/node.ts";
-import { answerStarting, runWithPauses } from "../../../src/server/starting.ts";
+import { answerStarting, runWithPauses } from "../../../src/server/startup/starting.ts";
 import { eventually } from "../../support/eventually.ts";
 import { freePorts } from "../../support/free-ports.ts";
 import { temporaryDirectory } from "../../support/temporary-directory.ts";

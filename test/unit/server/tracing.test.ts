@@ -1,10 +1,10 @@
 import { expect, test } from "bun:test";
 import { join } from "node:path";
-import { readTraceExport } from "../../../src/cli/configuration/trace-export.ts";
+import { readTraceExport } from "../../../src/settings/trace-export.ts";
 import { connect } from "../../../src/client/connect.ts";
-import { parseTraceparent } from "../../../src/server/tracing/trace.ts";
-import { ask } from "../../support/app.ts";
-import { ScriptedControlGroup } from "../../support/scripted-control-group.ts";
+import { parseTraceparent } from "../../../src/server/telemetry/tracing/trace.ts";
+import { ask } from "../../support/http/app.ts";
+import { ScriptedControlGroup } from "../../support/engine/scripted-control-group.ts";
 
 const [traceId, spanId] = ["ab".repeat(16), "cd".repeat(8)];
 const valid = `00-${traceId}-${spanId}-01`;

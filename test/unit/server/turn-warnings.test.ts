@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import type { LongTurn } from "../../../src/engine/turn-watch.ts";
-import { TurnWarnings } from "../../../src/server/logging.ts";
+import { TurnWarnings } from "../../../src/server/telemetry/logging.ts";
 
 const turn: LongTurn = {
   ...{ durationMs: 33.4, phase: "flush", phaseMs: 30.2 },

@@ -1,7 +1,7 @@
 import { describe, expect, test } from "bun:test";
 import type { NodeFacts, ReplicaId } from "../../../src/raft/types.ts";
-import { KnownPeers } from "../../../src/sim/known-peers.ts";
-import { factsOf } from "../../../src/sim/node-origin.ts";
+import { KnownPeers } from "../../../src/sim/fakes/known-peers.ts";
+import { factsOf } from "../../../src/sim/nodes/node-origin.ts";
 
 /** The peers of a node whose log has node1 to node3, and whose newest entry gives replica 4 to node9. */
 function knownPeers(settledBelow: ReplicaId): KnownPeers {

@@ -1,6 +1,6 @@
 import { describe, expect, test } from "bun:test";
-import { relevantEvents } from "../../../src/sim/relevant-events.ts";
-import type { TraceLine } from "../../../src/sim/trace.ts";
+import { relevantEvents } from "../../../src/sim/report/relevant-events.ts";
+import type { TraceLine } from "../../../src/sim/report/trace.ts";
 
 const line = (node: number, what: string, detail?: unknown): TraceLine => ({ atMs: 0, node, what, detail });
 const raft = (from: number, to: number, rest: object) => line(from, `→ node${to}`, { from, to, ...rest });

@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import { StrayReads } from "../../../src/sim/stray-reads.ts";
+import { StrayReads } from "../../../src/sim/faults/stray-reads.ts";
 
 const file = Uint8Array.from([0, 1, 2, 3, 4, 5, 6, 7]);
 

@@ -1,6 +1,6 @@
 import { describe, expect, test } from "bun:test";
 import { runSeed } from "../../../src/sim/run-seed.ts";
-import { Totals } from "../../../src/sim/totals.ts";
+import { Totals } from "../../../src/sim/report/totals.ts";
 
 describe("totals over simulated runs", () => {
   test("are scaled to 1,000 runs and count each state once", () => {

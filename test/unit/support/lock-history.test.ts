@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import { faultsOf, type Hold } from "../../support/lock-history.ts";
+import { faultsOf, type Hold } from "../../support/locks/lock-history.ts";
 
 /** A hold from `at` to `at + 10`, requested at `at - 5`. */
 function hold(at: number, token: number, mode: Hold["mode"] = "exclusive", changed: Partial<Hold> = {}): Hold {

@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { mostAtOnce, type PermitHold, permitFaultsOf } from "../../support/permit-history.ts";
+import { mostAtOnce, type PermitHold, permitFaultsOf } from "../../support/locks/permit-history.ts";
 
 function hold(owner: string, slots: number[], token: number, grantedMs: number, releasedMs: number): PermitHold {
   return { owner, slots, token, grantedMs, releasedMs };

@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import { NO_SKEW, SkewedClock } from "../../support/skewed-clock.ts";
+import { NO_SKEW, SkewedClock } from "../../support/preloads/skewed-clock.ts";
 
 function startedAt(monotonicMs: number, wallMs: number) {
   const system = { monotonicMs, wallMs };

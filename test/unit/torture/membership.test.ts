@@ -1,6 +1,6 @@
 import { describe, expect, test } from "bun:test";
 import type { ExitRecord, FaultRecord, ViewRecord } from "../../torture/history.ts";
-import type { ProcessCluster } from "../../support/process-cluster.ts";
+import type { ProcessCluster } from "../../support/cluster/process-cluster.ts";
 import { areWhole, lackingIn, Members } from "../../torture/members.ts";
 import { broken } from "./records.ts";
 

@@ -13,8 +13,8 @@ import {
 import { BackupReader } from "../../../src/wal/backup-reader.ts";
 import { readU32, writeU32 } from "../../../src/wal/integers.ts";
 import { SNAPSHOT_HEAD_BYTES } from "../../../src/wal/snapshot-header.ts";
-import { backupFile, backupHead, joined, snapshotOf } from "../../support/backup-file.ts";
-import { filler } from "../../support/wal.ts";
+import { backupFile, backupHead, joined, snapshotOf } from "../../support/cluster/backup-file.ts";
+import { filler } from "../../support/storage/wal.ts";
 
 interface Read {
   head?: BackupHead;

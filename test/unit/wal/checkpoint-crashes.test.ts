@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import { Prng } from "../../../src/kernel/prng.ts";
-import { MemoryCheckpoints } from "../../../src/sim/memory-checkpoints.ts";
-import { MemorySnapshotFiles } from "../../../src/sim/memory-snapshot-files.ts";
+import { MemoryCheckpoints } from "../../../src/sim/fakes/memory-checkpoints.ts";
+import { MemorySnapshotFiles } from "../../../src/sim/fakes/memory-snapshot-files.ts";
 import { SnapshotStore } from "../../../src/wal/snapshot-store.ts";
 import {
   contentOf,
@@ -10,7 +10,7 @@ import {
   openCheckpoints,
   SHARD,
   stateAt,
-} from "../../support/checkpoint-states.ts";
+} from "../../support/storage/checkpoint-states.ts";
 
 /** One node's databases across restarts, and the checkpoints reported as durable. */
 class Node {

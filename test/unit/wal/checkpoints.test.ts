@@ -1,7 +1,7 @@
 import { describe, expect, test } from "bun:test";
 import type { Snapshot } from "../../../src/raft/types.ts";
-import { MemoryCheckpoints } from "../../../src/sim/memory-checkpoints.ts";
-import { MemorySnapshotFiles } from "../../../src/sim/memory-snapshot-files.ts";
+import { MemoryCheckpoints } from "../../../src/sim/fakes/memory-checkpoints.ts";
+import { MemorySnapshotFiles } from "../../../src/sim/fakes/memory-snapshot-files.ts";
 import { CheckpointWriter } from "../../../src/wal/checkpoint-writer.ts";
 import { isNoRoom } from "../../../src/wal/errors.ts";
 import { SnapshotStore } from "../../../src/wal/snapshot-store.ts";
@@ -14,7 +14,7 @@ import {
   openCheckpoints,
   SHARD,
   stateAt,
-} from "../../support/checkpoint-states.ts";
+} from "../../support/storage/checkpoint-states.ts";
 
 class Place {
   readonly files = new MemorySnapshotFiles();

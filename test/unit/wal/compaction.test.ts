@@ -1,7 +1,7 @@
 import { describe, expect, test } from "bun:test";
 import { Prng } from "../../../src/kernel/prng.ts";
 import type { Entry } from "../../../src/raft/types.ts";
-import { MemoryVolume } from "../../../src/sim/memory-volume.ts";
+import { MemoryVolume } from "../../../src/sim/fakes/memory-volume.ts";
 import { EntryLog } from "../../../src/wal/entry-log.ts";
 import { LogCorruptError } from "../../../src/wal/errors.ts";
 import { ExcerptReader } from "../../../src/wal/entry-source.ts";
@@ -9,8 +9,8 @@ import type { SegmentedLog } from "../../../src/wal/log.ts";
 import { openLog } from "../../../src/wal/open-log.ts";
 import { Recovery } from "../../../src/wal/recovery.ts";
 import { segmentName } from "../../../src/wal/segment.ts";
-import { countingIdentity, entries, entry, filler, flush, hardState, logStart } from "../../support/wal.ts";
-import { open as openWith, readAll, truncate } from "../../support/wal.ts";
+import { countingIdentity, entries, entry, filler, flush, hardState, logStart } from "../../support/storage/wal.ts";
+import { open as openWith, readAll, truncate } from "../../support/storage/wal.ts";
 import format1 from "./format-1.json";
 
 const SEGMENT_BYTES = 2048;

@@ -1,8 +1,8 @@
 import { expect, test } from "bun:test";
 import { encodeConfiguration } from "../../../src/raft/configuration.ts";
 import type { Configuration, Entry } from "../../../src/raft/types.ts";
-import { MemoryVolume } from "../../../src/sim/memory-volume.ts";
-import { entries, entry, flush, logStart, open, truncate } from "../../support/wal.ts";
+import { MemoryVolume } from "../../../src/sim/fakes/memory-volume.ts";
+import { entries, entry, flush, logStart, open, truncate } from "../../support/storage/wal.ts";
 
 const change = (index: number, configuration: Configuration): Entry => ({
   ...entry(index, 1, encodeConfiguration(configuration)),

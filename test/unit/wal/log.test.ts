@@ -1,7 +1,7 @@
 import { describe, expect, test } from "bun:test";
 import { Prng } from "../../../src/kernel/prng.ts";
 import type { Entry } from "../../../src/raft/types.ts";
-import { MemoryVolume, NO_ROOM } from "../../../src/sim/memory-volume.ts";
+import { MemoryVolume, NO_ROOM } from "../../../src/sim/fakes/memory-volume.ts";
 import { MARK_BYTES, readFrame } from "../../../src/wal/frame.ts";
 import { HardStateCopy } from "../../../src/wal/hard-state-copy.ts";
 import { openLog } from "../../../src/wal/open-log.ts";
@@ -17,7 +17,7 @@ import {
   open,
   readAll,
   truncate,
-} from "../../support/wal.ts";
+} from "../../support/storage/wal.ts";
 
 describe("the write-ahead log", () => {
   test("recovers each group's flushed records after a restart", () => {

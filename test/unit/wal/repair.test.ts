@@ -1,7 +1,7 @@
 import { describe, expect, test } from "bun:test";
 import { Prng } from "../../../src/kernel/prng.ts";
 import { UNKNOWN_INDEX } from "../../../src/raft/types.ts";
-import { MemoryVolume } from "../../../src/sim/memory-volume.ts";
+import { MemoryVolume } from "../../../src/sim/fakes/memory-volume.ts";
 import { AmnesiaError, LogCorruptError } from "../../../src/wal/errors.ts";
 import { HARD_STATE_FILE, HARD_STATE_SLOT_BYTES, HardStateCopy } from "../../../src/wal/hard-state-copy.ts";
 import type { SegmentedLog } from "../../../src/wal/log.ts";
@@ -18,7 +18,7 @@ import {
   open,
   readAll,
   truncate,
-} from "../../support/wal.ts";
+} from "../../support/storage/wal.ts";
 
 const repair = { groups: [0] };
 const FIRST = segmentName(1);

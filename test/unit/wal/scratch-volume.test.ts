@@ -1,7 +1,7 @@
 import { describe, expect, test } from "bun:test";
-import { MemoryVolume } from "../../../src/sim/memory-volume.ts";
+import { MemoryVolume } from "../../../src/sim/fakes/memory-volume.ts";
 import { ScratchVolume } from "../../../src/wal/scratch-volume.ts";
-import { entries, entry, flush, hardState, open, readAll } from "../../support/wal.ts";
+import { entries, entry, flush, hardState, open, readAll } from "../../support/storage/wal.ts";
 
 function written(): MemoryVolume {
   const volume = new MemoryVolume();

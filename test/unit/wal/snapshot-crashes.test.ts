@@ -2,10 +2,10 @@ import { expect, test } from "bun:test";
 import { crc32c } from "../../../src/kernel/crc32c.ts";
 import { Prng } from "../../../src/kernel/prng.ts";
 import type { Snapshot } from "../../../src/raft/types.ts";
-import { MemorySnapshotFiles } from "../../../src/sim/memory-snapshot-files.ts";
+import { MemorySnapshotFiles } from "../../../src/sim/fakes/memory-snapshot-files.ts";
 import { SnapshotStore } from "../../../src/wal/snapshot-store.ts";
 import { SnapshotWriter } from "../../../src/wal/snapshot-writer.ts";
-import { filler } from "../../support/wal.ts";
+import { filler } from "../../support/storage/wal.ts";
 
 const contents = new Map<number, Uint8Array>();
 

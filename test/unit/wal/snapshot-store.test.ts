@@ -3,15 +3,15 @@ import { crc32c } from "../../../src/kernel/crc32c.ts";
 import { limits } from "../../../src/kernel/limits.ts";
 import type { GroupLog } from "../../../src/raft/storage.ts";
 import type { Snapshot } from "../../../src/raft/types.ts";
-import { NO_ROOM } from "../../../src/sim/memory-volume.ts";
-import { MemorySnapshotFiles } from "../../../src/sim/memory-snapshot-files.ts";
+import { NO_ROOM } from "../../../src/sim/fakes/memory-volume.ts";
+import { MemorySnapshotFiles } from "../../../src/sim/fakes/memory-snapshot-files.ts";
 import { SnapshotDamagedError, SnapshotFormatError, SnapshotLostError, isNoRoom } from "../../../src/wal/errors.ts";
 import { writeU32 } from "../../../src/wal/integers.ts";
 import { SNAPSHOT_HEAD_BYTES } from "../../../src/wal/snapshot-header.ts";
 import { readSnapshot } from "../../../src/wal/snapshot-content.ts";
 import { SnapshotStore } from "../../../src/wal/snapshot-store.ts";
 import { SnapshotWriter } from "../../../src/wal/snapshot-writer.ts";
-import { filler } from "../../support/wal.ts";
+import { filler } from "../../support/storage/wal.ts";
 
 const content = (index: number): Uint8Array => filler(2000 + index, index);
 const configuration = { voters: [1, 2, 3], learners: [4] };

@@ -1,13 +1,22 @@
 import { describe, expect, test } from "bun:test";
 import { Prng } from "../../../src/kernel/prng.ts";
-import { MemoryVolume, SECTOR_BYTES } from "../../../src/sim/memory-volume.ts";
+import { MemoryVolume, SECTOR_BYTES } from "../../../src/sim/fakes/memory-volume.ts";
 import { LogCorruptError } from "../../../src/wal/errors.ts";
 import { MARK_BYTES, sealUnit } from "../../../src/wal/frame.ts";
 import { SEGMENT_HEAD_BYTES, segmentName } from "../../../src/wal/segment.ts";
 import type { SegmentedLog } from "../../../src/wal/log.ts";
 import { openLog } from "../../../src/wal/open-log.ts";
 import type { LogRecord } from "../../../src/wal/records.ts";
-import { countingIdentity, entries, entry, filler, flush, hardState, open, readAll } from "../../support/wal.ts";
+import {
+  countingIdentity,
+  entries,
+  entry,
+  filler,
+  flush,
+  hardState,
+  open,
+  readAll,
+} from "../../support/storage/wal.ts";
 
 const FIRST = segmentName(1);
 

@@ -1,6 +1,6 @@
 import { Prng } from "../../../../src/kernel/prng.ts";
 import type { LockCommand, LockResult, Principal } from "../../../../src/locks/types.ts";
-import { ClientHistory, type Asked } from "../../../../src/sim/client-history.ts";
+import { ClientHistory, type Asked } from "../../../../src/sim/workloads/client-history.ts";
 import type { ClientOperation } from "../../../../src/sim/checks/linearizability/client-operation.ts";
 import { Harness } from "../../locks/harness.ts";
 

@@ -1,0 +1,148 @@
+/**
+ * Writes src/client/api/ from the definitions in src/api/ and their routes. The client gets plain types and a route
+ * table, so that neither its code nor its declarations depend on Zod. `npm run openapi` runs this script.
+ */
+import { readFileSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { Hono } from "hono";
+import { operationRoutes } from "../../routes/app.ts";
+import type { ServedOperation } from "../../routes/http/endpoint.ts";
+import { pathOf, type Schema, schemaOf } from "../../routes/http/openapi.ts";
+import { readEntry } from "../../src/api/cache/entries.ts";
+import type { JsonPlaces } from "../../src/client/json.ts";
+import type { Route } from "../../src/client/transport.ts";
+import { limits } from "../../src/kernel/limits.ts";
+import type { CacheApi } from "../../src/server/cache/cache-api.ts";
+import { HttpStatistics } from "../../src/server/telemetry/http-statistics.ts";
+import { root } from "./command.ts";
+
+/** The operations of each generated file, by the prefix of their names. */
+const FILES = {
+  locks: /^(locks|semaphores|sessions|fences)\./,
+  queues: /^(queues|schedules)\./,
+  cache: /^cache\./,
+  ledger: /^ledger\./,
+  cluster: /^(cluster|node|tokens)\./,
+};
+
+/** The generated files by path, formatted. */
+export function clientFiles(): Map<string, string> {
+  return new Map([...operationFiles(), [join(root, "src/client/api/limits.ts"), limitsFile()]]);
+}
+
+/** A bundler cannot drop unused members of an object, so the client gets only the limits that it names. */
+function limitsFile(): string {
+  const paths = new Bun.Glob("**/*.ts").scanSync({ cwd: join(root, "src/client"), absolute: true });
+  const used = new Set([...paths].flatMap((path) => readFileSync(path, "utf8").match(/(?<=\blimits\.)\w+/g) ?? []));
+  const lines = Object.entries(limits).flatMap(([name, value]) => (used.has(name) ? [`  ${name}: ${value},\n`] : []));
+  const head = "// Generated from src/kernel/limits.ts by `npm run openapi`. Do not edit.";
+  return `${head}\nexport const limits = {\n${lines.join("")}};\n`;
+}
+
+function operationFiles(): Map<string, string> {
+  const routes = servedOperations();
+  return new Map(
+    Object.entries(FILES).map(([area, names]) => {
+      const path = join(root, "src/client/api", `${area}.ts`);
+      const own = routes.filter(({ operation }) => names.test(operation.name));
+      const formatter = [join(root, "node_modules/.bin/oxfmt"), "--stdin-filepath", path];
+      const formatted = Bun.spawnSync(formatter, { stdin: Buffer.from(fileText(area, own)), cwd: root });
+      if (!formatted.success) throw new Error(formatted.stderr.toString());
+      return [path, formatted.stdout.toString()];
+    }),
+  );
+}
+
+/** The first route of each operation. The routes are only listed, so they need no working handlers. */
+function servedOperations(): ServedOperation[] {
+  const served: ServedOperation[] = [];
+  const unused = { run: () => Promise.reject(), guard() {}, statistics: new HttpStatistics() };
+  operationRoutes(new Hono(), { ...unused, withoutHead: new Set(), served }, {} as CacheApi);
+  return served
+    .filter((route, at) => served.findIndex(({ operation }) => operation.name === route.operation.name) === at)
+    .map((route) => (route.operation.name === readEntry.name ? { ...route, operation: readEntry } : route));
+}
+
+function fileText(area: string, routes: readonly ServedOperation[]): string {
+  const types = routes.map(({ operation: { name, summary, input, output } }) => {
+    const members = `input: ${typeOf(schemaOf(input), "input")}; output: ${typeOf(schemaOf(output), "output")}`;
+    return `/** ${summary} */\n"${name}": {\n${members} };`;
+  });
+  const table = routes.map((route) => `"${route.operation.name}": ${JSON.stringify(routeOf(route))},`);
+  const stem = area.replace(/s$/, "");
+  const typeName = `${stem.replace(/^./, (letter) => letter.toUpperCase())}Operations`;
+  return [
+    "// Generated from src/api/ by `npm run openapi`. Do not edit.",
+    ...(types.join().includes("RawJson") ? ['import type { RawJson } from "../json.ts";'] : []),
+    'import type { Route } from "../transport.ts";\n',
+    `export interface ${typeName} {\n${types.join("\n")}\n}\n`,
+    `export const ${stem}Routes: Record<keyof ${typeName}, Route> = {\n${table.join("\n")}\n};`,
+  ].join("\n");
+}
+
+function routeOf(route: ServedOperation): { [Field in keyof Route]: Route[Field] | undefined } {
+  const { method, operation, options } = route;
+  const input = schemaOf(operation.input);
+  const fields = input.properties ?? {};
+  const wait = (["timeout", "wait"] as const).find((name) => name in fields);
+  return {
+    method,
+    path: pathOf(route).replace(`/{${options.tail}}`, ""),
+    body: options.content ?? (options.body !== undefined && "whole" in options.body ? options.body.whole : undefined),
+    wait: wait && [wait, Number(fields[wait]?.["default"] ?? 0)],
+    isRead: (method === "GET" && options.withoutHead !== true) || undefined,
+    takesId: "request_id" in fields || undefined,
+    sends: placesOf(input),
+    returns: placesOf(schemaOf(operation.output)),
+  };
+}
+
+function variantsOf(schema: Schema): Schema[] | undefined {
+  return (schema["anyOf"] ?? schema["oneOf"]) as Schema[] | undefined;
+}
+
+function isAnyJson(schema: Schema): boolean {
+  return schema["type"] === undefined && variantsOf(schema) === undefined;
+}
+
+function placesOf(schema: Schema): JsonPlaces | undefined {
+  const inner = variantsOf(schema) ?? (schema["items"] ? [schema["items"] as Schema] : []);
+  const places = inner.flatMap((variant) => Object.entries(placesOf(variant) ?? {}));
+  for (const [name, field] of Object.entries(schema.properties ?? {})) {
+    const place = name === "content" ? undefined : isAnyJson(field) ? true : placesOf(field);
+    if (place !== undefined) places.push([name, place]);
+  }
+  return places.length === 0 ? undefined : Object.fromEntries(places);
+}
+
+type Side = "input" | "output";
+
+function typeOf(schema: Schema, side: Side): string {
+  const values = "const" in schema ? [schema["const"]] : (schema["enum"] as unknown[] | undefined);
+  if (values !== undefined) return values.map((value) => JSON.stringify(value)).join(" | ");
+  const { type, items, prefixItems } = schema as {
+    type?: string | string[];
+    items: Schema;
+    prefixItems?: Schema[];
+  } & Schema;
+  const variants = Array.isArray(type) ? type.map((one) => ({ ...schema, type: one })) : variantsOf(schema);
+  if (variants !== undefined) return variants.map((variant) => typeOf(variant, side)).join(" | ");
+  if (prefixItems !== undefined) return `readonly [${prefixItems.map((item) => typeOf(item, side)).join(", ")}]`;
+  if (type === "array") return `readonly (${typeOf(items, side)})[]`;
+  if (type === "object") return objectType(schema, side);
+  return type === "integer" ? "number" : String(type ?? "unknown");
+}
+
+function objectType({ properties = {}, required = [], additionalProperties }: Schema, side: Side): string {
+  if (additionalProperties) return `Record<string, ${typeOf(additionalProperties as Schema, side)}>`;
+  const members = Object.entries(properties).map(([name, field]) => {
+    const plain = side === "output" && isAnyJson(field) ? "RawJson" : typeOf(field, side);
+    const type = name === "content" ? "{ type: string; base64: string }" : plain;
+    const unit = side === "input" && field["type"] === "number" ? "\n/** In seconds. */\n" : "";
+    if (required.includes(name)) return `${unit}${name}: ${type}`;
+    return `${unit}${name}?: ${type}${side === "input" && type !== "unknown" ? " | undefined" : ""}`;
+  });
+  return members.length === 0 ? "Record<string, never>" : `{ ${members.join("; ")} }`;
+}
+
+if (import.meta.main) for (const [path, text] of clientFiles()) writeFileSync(path, text);

@@ -1,0 +1,65 @@
+import { chmodSync, copyFileSync, cpSync, linkSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import packageJson from "../../../package.json" with { type: "json" };
+import { output, root } from "../command.ts";
+import type { Target } from "../targets.ts";
+import { buildBundle } from "./bundle.ts";
+
+const { version, description, license, engines } = packageJson;
+const common = { version, description, license };
+
+/**
+ * Packs `mufakat`: the library, the program, and a script that finds a Bun or an executable to run it.
+ *
+ * @returns the tarball's path
+ */
+export function packLauncher(destination: string): Promise<string> {
+  const { bin, exports, files, optionalDependencies, type } = packageJson;
+  const manifest = { name: "mufakat", ...common, engines, type, bin, exports, files, optionalDependencies };
+  return pack(destination, manifest, async (folder) => {
+    await buildBundle(folder);
+    cpSync(join(root, bin.mufakat), join(folder, bin.mufakat));
+    copyFileSync(join(root, "deploy/npm/README.md"), join(folder, "README.md"));
+  });
+}
+
+/** Packs one platform's executable. npm installs it only on that platform. @returns the tarball's path */
+export function packExecutable(
+  destination: string,
+  { name, os, cpu, libc }: Target,
+  executable: string,
+): Promise<string> {
+  const platform = { os: [os], cpu: [cpu], ...(libc === undefined ? {} : { libc: [libc] }) };
+  // Windows cannot run the launcher script, so its package exposes the executable directly.
+  const bin = os === "win32" ? { bin: { mufakat: "mufakat.exe" } } : {};
+  const manifest = { name: `@mufakat/${name}`, ...common, ...platform, ...bin, preferUnplugged: true };
+  return pack(destination, manifest, (folder) => {
+    const path = join(folder, os === "win32" ? "mufakat.exe" : "mufakat");
+    try {
+      linkSync(executable, path);
+    } catch {
+      copyFileSync(executable, path);
+    }
+    chmodSync(path, 0o755);
+  });
+}
+
+async function pack(
+  destination: string,
+  manifest: object,
+  fill: (folder: string) => void | Promise<void>,
+): Promise<string> {
+  const folder = mkdtempSync(join(tmpdir(), "mufakat-package-"));
+  try {
+    mkdirSync(destination, { recursive: true });
+    writeFileSync(join(folder, "package.json"), JSON.stringify(manifest, null, 2));
+    copyFileSync(join(root, "LICENSE"), join(folder, "LICENSE"));
+    await fill(folder);
+    const printed = output("npm", "pack", "--json", "--silent", "--pack-destination", destination, folder);
+    const [packed] = JSON.parse(printed) as [{ readonly filename: string }];
+    return join(destination, packed.filename);
+  } finally {
+    rmSync(folder, { recursive: true, force: true });
+  }
+}

@@ -1,0 +1,55 @@
+/**
+ * Photographs the dashboard under `mufakat bench` load, into docs/images. With a folder as its argument, it also writes
+ * every page there, at both widths and in both colour schemes. Debian's fonts-inter has the typeface.
+ */
+import { join } from "node:path";
+import type { Page } from "playwright-core";
+import { connect } from "../../src/client/connect.ts";
+import { DESKTOP, launchBrowser, PHONE, visit } from "../../test/support/telemetry/browser.ts";
+import { cleanEnvironment, ProcessCluster } from "../../test/support/cluster/process-cluster.ts";
+import { addSampleData } from "../../test/support/telemetry/sample-data.ts";
+import { root } from "./command.ts";
+
+const KEPT = new Set(["cluster-desktop-light", "queues-desktop-dark", "locks-desktop-light", "failover-phone-dark"]);
+const CHART_MS = 31_000;
+const [folder] = process.argv.slice(2);
+
+async function photograph(page: Page, subject: string): Promise<void> {
+  for (const [device, size] of Object.entries({ desktop: DESKTOP, phone: PHONE })) {
+    for (const colorScheme of ["light", "dark"] as const) {
+      const name = `${subject}-${device}-${colorScheme}`;
+      if (folder === undefined && !KEPT.has(name)) continue;
+      await page.setViewportSize(size);
+      await page.emulateMedia({ colorScheme });
+      await Bun.sleep(300);
+      if (KEPT.has(name)) await page.screenshot({ path: join(root, "docs/images", `${name}.png`) });
+      if (folder !== undefined) await page.screenshot({ path: join(folder, `${name}.png`), fullPage: true });
+    }
+  }
+}
+
+await using cluster = await ProcessCluster.start({ size: 3, ledger: true });
+await cluster.featureLevelRaised();
+const urls = cluster.ids.map((id) => cluster.url(id)).join();
+await using client = connect(urls);
+await addSampleData(client);
+await using browser = await launchBrowser();
+const page = await browser.newPage();
+page.on("pageerror", console.error);
+await using load = new AsyncDisposableStack();
+for (const [kind, outstanding] of Object.entries({ queue: "16", locks: "2", cache: "1", ledger: "1" })) {
+  const command = [...cluster.program, "bench", kind, "--url", urls, "--outstanding", outstanding, "--duration", "300"];
+  load.use(Bun.spawn(command, { env: cleanEnvironment(), stdout: "ignore" }));
+}
+await page.goto(`${cluster.url("node1")}/ui#queues`);
+await Bun.sleep(CHART_MS);
+for (const hash of ["queues", "cluster", "locks", "cache", "ledger", "performance", "queues?name=emails"]) {
+  await visit(page, hash);
+  if (hash === "cache") await page.getByRole("searchbox").fill("user:7");
+  if (hash.includes("?")) await page.getByRole("button", { name: "Dead letters", exact: true }).click();
+  await photograph(page, hash.replace("?name=", "-"));
+}
+await visit(page, "cluster");
+await cluster.kill(await cluster.leader());
+await Bun.sleep(2_000);
+await photograph(page, "failover");

@@ -1,0 +1,85 @@
+import { isJsonType } from "../../../src/api/cache/content.ts";
+import { cacheStateOf, sourceOf } from "../../../src/api/cache/words.ts";
+import type { CacheApi } from "../../../src/server/cache/cache-api.ts";
+
+type CacheHit = Awaited<ReturnType<CacheApi["read"]>>;
+type Written = Awaited<ReturnType<CacheApi["backend"]["write"]>>;
+
+const utf8 = new TextDecoder("utf-8", { ignoreBOM: true });
+const encoder = new TextEncoder();
+/** Browsers and proxies may store the reply but must revalidate it by ETag, so they never serve a stale value. */
+const REVALIDATED = "no-cache";
+
+/** Replies with the value and its metadata as JSON, or with only the value if `raw` is set or it is not JSON. */
+export function entryReply(key: string, hit: CacheHit, raw: boolean): Response {
+  if (raw || !isJsonType(hit.value.contentType)) return contentReply(hit);
+  return new Response(entryText(key, hit), { headers: entryHeaders(hit) });
+}
+
+export function entryHeaders(hit: CacheHit): Record<string, string> {
+  return { "Content-Type": "application/json", ETag: etagOf(hit), "Cache-Control": REVALIDATED };
+}
+
+export function notModified(hit: CacheHit): Response {
+  return new Response(null, { status: 304, headers: { ETag: etagOf(hit), "Cache-Control": REVALIDATED } });
+}
+
+export function etagOf({ version }: CacheHit): string {
+  return `"${version}"`;
+}
+
+/**
+ * Prints the reply around the stored bytes, because parsing and reprinting the value would dominate the cost of a hit.
+ * A test checks the result against `readEntry.output`.
+ */
+export function entryText(key: string, hit: CacheHit): string | Uint8Array<ArrayBuffer> {
+  const { servedBy, lineState, version, expiresInMs } = hit;
+  const expiry = expiresInMs === undefined ? "" : `,"expires_in_ms":${Math.ceil(expiresInMs)}`;
+  return textAround(
+    `{"key":${JSON.stringify(key)},"data":`,
+    hit.value.body,
+    `,"source":"${sourceOf(servedBy)}","served_by":"${servedBy}","cache_state":"${cacheStateOf(lineState)}",` +
+      `"line_state":"${lineState}","version":"${version}"${expiry}}`,
+  );
+}
+
+const JSON_TYPE = { headers: new Headers({ "Content-Type": "application/json" }) };
+
+/** Like {@link entryText}, for `writeEntry`. @param data the written value as received */
+export function writtenReply(
+  key: string,
+  { lineState, version }: Written,
+  { durability }: ReturnType<CacheApi["confirmed"]>,
+  data: Uint8Array,
+): Response {
+  const confirmed = durability === undefined ? "" : `,"durability":"${durability}"`;
+  const head =
+    `{"status":"data updated","key":${JSON.stringify(key)},"cache_state":"${cacheStateOf(lineState)}",` +
+    `"version":"${version}"${confirmed},"new_data":`;
+  return new Response(textAround(head, data, "}"), JSON_TYPE);
+}
+
+/** Up to this size, joining strings is faster than joining bytes. At 20 kB it is three times slower. */
+const MAX_TEXT_BYTES = 2048;
+
+function textAround(head: string, value: Uint8Array, tail: string): string | Uint8Array<ArrayBuffer> {
+  if (value.length <= MAX_TEXT_BYTES) return head + utf8.decode(value) + tail;
+  return Buffer.concat([encoder.encode(head), value, encoder.encode(tail)]);
+}
+
+function contentReply(hit: CacheHit): Response {
+  const { servedBy, lineState, expiresInMs, value } = hit;
+  return new Response(value.body as Uint8Array<ArrayBuffer>, {
+    headers: {
+      "Content-Type": value.contentType,
+      ETag: etagOf(hit),
+      "Cache-Control": REVALIDATED,
+      "Mufakat-Served-By": servedBy,
+      "Mufakat-Line-State": lineState,
+      ...(expiresInMs !== undefined && { "Mufakat-Expires-In-Ms": String(Math.ceil(expiresInMs)) }),
+      // Cached HTML must not run with this node's origin, which would give it access to the whole API.
+      "Content-Security-Policy": "default-src 'none'; sandbox",
+      "X-Content-Type-Options": "nosniff",
+    },
+  });
+}

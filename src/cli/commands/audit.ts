@@ -1,0 +1,193 @@
+/** The `audit` commands. They read files, so they need neither a token nor a running cluster. */
+import { existsSync, readdirSync } from "node:fs";
+import { join } from "node:path";
+import { buildCommand, buildRouteMap } from "@stricli/core";
+import { unreachable } from "../../kernel/assert.ts";
+import { readAnchors } from "../../server/audit/anchors.ts";
+import { AUDIT_FOLDER, fileName } from "../../server/audit/files.ts";
+import type { Trust } from "../../server/audit/keys.ts";
+import { type AuditLine, decodeLine, type DenialSum, type Head } from "../../server/audit/line.ts";
+import { AuditTail } from "../../server/audit/tail.ts";
+import { type AuditReport, verifyAudit } from "../../server/audit/verify.ts";
+import { readGenesis } from "../../server/ledger/genesis.ts";
+import { NotProvenError } from "../../server/ledger/verify-text.ts";
+import { readPemFile } from "../../server/tls/pem-file.ts";
+import { TextError } from "../../text/decode.ts";
+import { readFault } from "../../text/read-file.ts";
+import { CliError } from "../support/cli-error.ts";
+import { findVariable } from "../../settings/settings.ts";
+import type { CliContext, Environment } from "../context.ts";
+import { integerBetween, jsonFlag, nameFlag, switchFlag, textFlag } from "../support/flags.ts";
+import { help } from "../support/help.ts";
+import { openInput } from "../support/input.ts";
+import { jsonText, plain, printExactly } from "../support/output.ts";
+import { pause } from "../support/pause.ts";
+
+interface LogFlags {
+  readonly id?: string;
+  readonly data?: string;
+  readonly json: boolean;
+}
+
+interface VerifyFlags extends LogFlags {
+  readonly genesis?: string;
+  readonly ca?: string;
+  readonly ledger?: string;
+}
+
+const FOLLOW_MS = 250;
+const logFlags = {
+  id: nameFlag("--id", "Name of the node (default: MUFAKAT_ID, or node1)", "ID"),
+  data: textFlag("The node's data directory (default: MUFAKAT_DATA, or .mufakat/ID)", "DIR"),
+  json: jsonFlag,
+};
+
+const tailCommand = buildCommand<LogFlags & { readonly lines?: number; readonly follow: boolean }, [], CliContext>({
+  docs: help({
+    brief: "Print the end of a node's audit log, without verifying it",
+    json: 'the stored lines, {seq, time, type, …}; a damaged one as {type: "unreadable", text}',
+    exitCodes: "0 printed, 64 no readable audit log",
+  }),
+  parameters: {
+    flags: {
+      lines: { ...textFlag("Number of lines (default 10)", "N"), parse: integerBetween("--lines", 0, 1_000_000) },
+      follow: switchFlag("Keep printing new lines"),
+      ...logFlags,
+    },
+  },
+  async func({ lines = 10, follow, ...flags }) {
+    const { folder } = await locate(flags, this.environment);
+    if (!existsSync(folder))
+      throw new CliError(
+        "usage",
+        `there is no audit log in ${folder}: check --data. Only a node with tokens keeps one.`,
+      );
+    await reading(folder, async () => {
+      for (const tail = new AuditTail(folder, lines); ; await pause(FOLLOW_MS)) {
+        for (const texts of tail.read()) {
+          printExactly(this, texts.map(flags.json ? lineJson : lineText).join(""));
+          if (!(await this.outputTaken())) return;
+        }
+        if (!follow) return;
+      }
+    });
+  },
+});
+
+function lineJson(text: string): string {
+  return `${decodeLine(text) === undefined ? JSON.stringify({ type: "unreadable", text }) : text}\n`;
+}
+
+function lineText(text: string): string {
+  const line = decodeLine(text);
+  return line === undefined
+    ? plain`unreadable: ${text.slice(0, 200)}\n`
+    : plain`${line.seq}  ${line.time}  ${eventText(line)}\n`;
+}
+
+function eventText(line: AuditLine): string {
+  switch (line.type) {
+    case "start":
+      return `${line.node} opened ${fileName(line.file)} (key: ${line.key.type})`;
+    case "act":
+      return `${requestText(line)}: ${line.result}  ${JSON.stringify(line.details)}`;
+    case "denials":
+      return `${line.total} denied: ${line.sums.map((sum) => `${sum.count} × ${requestText(sum)} (${sum.reason})`).join(", ")}`;
+    case "torn":
+      return `removed an unfinished line of ${line.bytes} bytes`;
+    case "damage":
+      return `found ${fileName(line.file)} changed`;
+    case "gap":
+      return `could not write ${line.lost ?? "some"} events`;
+    default:
+      return unreachable(line);
+  }
+}
+
+function requestText({
+  operation,
+  token_id: id,
+  address,
+}: Pick<DenialSum, "operation" | "token_id" | "address">): string {
+  return `${operation}${id === undefined ? "" : ` by ${id}`}${address === undefined ? "" : ` from ${address}`}`;
+}
+
+const verifyCommand = buildCommand<VerifyFlags, [], CliContext>({
+  docs: help({
+    brief: "Verify a node's audit log offline",
+    details: [
+      "Detects edited, removed, reordered and re-signed lines. With --ledger it also detects a removed end, and a log that was rewritten with the node's own key.",
+    ],
+    json: "{valid, node, first, last, anchored, findings: [{kind, message}]}",
+    exitCodes: "0 valid, 65 changed, incomplete or unsigned, 78 unusable genesis or CA file",
+  }),
+  parameters: {
+    flags: {
+      genesis: textFlag("Genesis file, for a ledger validator (default: MUFAKAT_GENESIS)", "FILE"),
+      ca: textFlag("The cluster's ca.pem, for any other node", "FILE"),
+      ledger: textFlag('Output of "mufakat ledger export"; needs --genesis', "FILE"),
+      ...logFlags,
+    },
+  },
+  async func(flags) {
+    const { node, folder } = await locate(flags, this.environment);
+    const trust = readTrust(flags, this.environment);
+    const anchors = flags.ledger === undefined ? undefined : await anchorsIn(this, flags.ledger, trust, node);
+    const report = await reading(folder, () => verifyAudit(folder, node, trust, anchors));
+    this.process.stdout.write(flags.json ? jsonText(report) : reportText(report, anchors !== undefined));
+    if (!report.valid) throw new CliError("not_proven", `the audit log in ${folder} is not valid.`);
+  },
+});
+
+function readTrust(flags: VerifyFlags, environment: Environment): Trust {
+  const { ca, genesis = findVariable(environment, "MUFAKAT_GENESIS")?.text } = flags;
+  if (ca === undefined && genesis === undefined) {
+    throw new CliError("usage", 'give --genesis or --ca, with your own copy of the file that "mufakat init" wrote.');
+  }
+  return {
+    genesis: genesis === undefined ? undefined : readGenesis(genesis),
+    authorities: ca === undefined ? undefined : readPemFile(ca, "Use the cluster's ca.pem.").certificates,
+  };
+}
+
+function anchorsIn(context: CliContext, file: string, { genesis }: Trust, node: string): Promise<Head[]> {
+  if (genesis === undefined) throw new CliError("usage", "--ledger needs --genesis.");
+  return reading(file, () => readAnchors(openInput(context, file, "--ledger"), genesis, node));
+}
+
+function reportText({ valid, node, first, last, anchored, findings }: AuditReport, hasLedger: boolean): string {
+  const found = findings.map(({ kind, message }) => plain`${kind}: ${message}\n`).join("");
+  if (!valid) return found;
+  const withLedger =
+    anchored === last
+      ? "the ledger confirms them all"
+      : `the ledger has not followed from line ${Math.max(first, anchored + 1)} on`;
+  return (
+    found +
+    plain`valid: lines ${first} to ${last} of ${node}; ${hasLedger ? withLedger : "only --ledger can detect a removed end"}\n`
+  );
+}
+
+/** The node's name never comes from the data directory. ↯ Another node's intact log would pass as this one's. */
+async function locate(flags: LogFlags, environment: Environment): Promise<{ node: string; folder: string }> {
+  const node = flags.id ?? findVariable(environment, "MUFAKAT_ID")?.text ?? "node1";
+  const data = flags.data ?? findVariable(environment, "MUFAKAT_DATA")?.text ?? `.mufakat/${node}`;
+  await reading(`--data ${data}`, () => readdirSync(data));
+  return { node, folder: join(data, AUDIT_FOLDER) };
+}
+
+async function reading<T>(what: string, read: () => T | Promise<T>): Promise<T> {
+  try {
+    return await read();
+  } catch (error) {
+    if (error instanceof NotProvenError) throw new CliError("not_proven", `${what}: ${error.message}`);
+    if (error instanceof TextError) throw new CliError("usage", `a file in ${what} ${error.message}.`);
+    if (!(error instanceof Error && "syscall" in error)) throw error;
+    throw new CliError("usage", `${what} cannot be read: ${readFault(error)}.`);
+  }
+}
+
+export const auditRoutes = buildRouteMap({
+  routes: { tail: tailCommand, verify: verifyCommand },
+  docs: { brief: "Read and verify a node's audit log" },
+});

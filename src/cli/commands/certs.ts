@@ -1,0 +1,158 @@
+import { isIP } from "node:net";
+import { buildCommand, buildRouteMap } from "@stricli/core";
+import { shownName } from "../../api/names.ts";
+import { isWildcard } from "../../kernel/addresses.ts";
+import { StartError } from "../../kernel/start-error.ts";
+import { APPLE_MAX_DAYS } from "../../server/tls/client-objections.ts";
+import { type CertificateDescription, describeCertificates } from "../../server/tls/describe-files.ts";
+import { expiryOfPeriod, expiryWarning } from "../../server/tls/expiry.ts";
+import { CA_DAYS, issueCertificate, renewCertificates } from "../../server/tls/key-directory.ts";
+import { checkName, splitList } from "../../settings/addresses.ts";
+import type { CliContext } from "../context.ts";
+import { exitCode } from "../support/exit-code.ts";
+import { jsonFlag, switchFlag, textFlag } from "../support/flags.ts";
+import { help } from "../support/help.ts";
+import { jsonText, printable, tableText } from "../support/output.ts";
+
+export interface CertificateFlags {
+  readonly names?: string;
+  readonly days?: number;
+}
+
+interface IssueFlags extends CertificateFlags {
+  readonly dir?: string;
+  readonly json: boolean;
+}
+
+/** The flags of every command that creates certificates. */
+export const certificateFlags = {
+  names: { ...textFlag("Further host names and IP addresses that clients use", "NAME,…"), parse: checkNames },
+  days: { ...textFlag(`Days until node certificates expire, 1 to ${CA_DAYS} (default 730)`, "N"), parse: parseDays },
+} as const;
+
+const issueFlags = {
+  dir: textFlag('Directory that "mufakat init" wrote (default: the working directory)', "DIR"),
+  ...certificateFlags,
+  json: jsonFlag,
+} as const;
+
+const nodeParameter = { parse: (input: string) => checkName(input, "NODE"), brief: "Node id", placeholder: "NODE" };
+const JSON_OUTPUT = "{certificates: [{file, node, ca, names, issuer, valid_from, expires_at, sha256, problem}]}";
+
+const issueCommand = buildCommand<IssueFlags, [string], CliContext>({
+  docs: help({
+    brief: "Create the certificate of a further node",
+    details: ["Signs NODE.tls.pem with ca.key. List the node's own host in --names, so that clients accept it."],
+    json: JSON_OUTPUT,
+    exitCodes: "0 success, 78 the file exists or the CA is unusable",
+  }),
+  parameters: { positional: { kind: "tuple", parameters: [nodeParameter] }, flags: issueFlags },
+  async func({ dir = ".", names = "", days, json }, node) {
+    const path = await issueCertificate(dir, node, { names: splitList(names), days });
+    warnOfDays(this, days);
+    print(this, [path], json, `Copy ${path} only to ${node}, and name it with --tls.`);
+  },
+});
+
+const renewCommand = buildCommand<IssueFlags & { readonly ca: boolean }, string[], CliContext>({
+  docs: help({
+    brief: "Replace node certificates before they expire",
+    details: [
+      "Gives each NODE, or else every node in the directory, a new key and certificate. It keeps their names and " +
+        "adds --names. Old and new certificates work together, also after --ca.",
+    ],
+    json: JSON_OUTPUT,
+    exitCodes: "0 success, 78 a file is missing or the CA is unusable",
+  }),
+  parameters: {
+    positional: { kind: "array", parameter: nodeParameter },
+    flags: { ca: switchFlag("First renew the CA certificate for ten years, with the same key"), ...issueFlags },
+  },
+  async func({ dir = ".", names = "", days, ca, json }, ...nodes) {
+    const paths = await renewCertificates(dir, nodes, { names: splitList(names), days, ca });
+    warnOfDays(this, days);
+    const clients = ca ? ", and ca.pem to the clients" : "";
+    print(
+      this,
+      paths,
+      json,
+      `Copy each node's file to it${clients}. "mufakat status" then names the nodes to restart.`,
+    );
+  },
+});
+
+const showCommand = buildCommand<{ readonly json: boolean }, string[], CliContext>({
+  docs: help({
+    brief: "Show and check certificates",
+    details: [
+      "Checks each node's file as the node does when it starts, and warns 30 days before a certificate expires, " +
+        "or in the last quarter of a shorter life.",
+    ],
+    json: JSON_OUTPUT,
+    exitCodes: "0 success, 1 a certificate is unusable, 78 a file cannot be read",
+  }),
+  parameters: {
+    positional: {
+      kind: "array",
+      parameter: { parse: String, brief: "File or directory (default: the working directory)", placeholder: "PATH" },
+    },
+    flags: { json: jsonFlag },
+  },
+  func({ json }, ...paths) {
+    print(this, paths.length > 0 ? paths : ["."], json);
+  },
+});
+
+export const certsRoutes = buildRouteMap({
+  routes: { issue: issueCommand, show: showCommand, renew: renewCommand },
+  docs: { brief: "Issue, show and renew TLS certificates" },
+});
+
+function print(context: CliContext, paths: readonly string[], json: boolean, nextStep?: string): void {
+  // Every node's file repeats the CA certificate.
+  const certificates = paths
+    .flatMap(describeCertificates)
+    .filter(({ ca, sha256 }, index, all) => !ca || all.findIndex((each) => each.sha256 === sha256) === index);
+  const rows = certificates.map(({ file, node, ca, expires_at: expiry, names }) =>
+    [file, node ?? (ca ? "(CA)" : "-"), expiry.slice(0, 10), names.join(",")].map(printable),
+  );
+  const notes = [...certificates.map(noteOf), nextStep].flatMap((note) =>
+    note === undefined ? [] : `${printable(note)}\n`,
+  );
+  context.process.stdout.write(
+    json ? jsonText({ certificates }) : tableText(context, ["file", "node", "expires", "names"], rows) + notes.join(""),
+  );
+  if (certificates.some(({ problem }) => problem !== null)) context.process.exitCode = exitCode.failure;
+}
+
+function noteOf({ problem, file, ca, valid_from: from, expires_at: to }: CertificateDescription): string | undefined {
+  const expiry = expiryOfPeriod(Date.parse(to), Date.parse(from));
+  return problem ?? expiryWarning(`The ${ca ? "CA " : ""}certificate in ${file}`, ca, expiry, Date.now());
+}
+
+export function warnOfDays({ process }: CliContext, days: number | undefined): void {
+  if (days === undefined || days <= APPLE_MAX_DAYS) return;
+  process.stderr.write(
+    `mufakat: Apple's systems, including Safari, reject a server certificate that is valid for more than ${APPLE_MAX_DAYS} days, whichever CA issued it. ` +
+      `If they connect to the nodes, run "mufakat certs renew --days ${APPLE_MAX_DAYS}".\n`,
+  );
+}
+
+function checkNames(input: string): string {
+  const odd = splitList(input).find((name) => !isHost(name));
+  if (odd === undefined) return input;
+  throw new StartError(
+    `--names must list ASCII host names or IP addresses that clients can dial, without ports, such as locks.example.com,10.0.0.7, not ${shownName(odd)}.`,
+  );
+}
+
+function isHost(name: string): boolean {
+  if (isIP(name) !== 0) return !isWildcard(name) && !name.includes("%");
+  return name.length <= 253 && !/^[\d.]+$/.test(name) && /^(\*\.)?\w[\w-]{0,62}(\.\w[\w-]{0,62})*\.?$/.test(name);
+}
+
+function parseDays(input: string): number {
+  const days = /^\d{1,4}$/.test(input) ? Number(input) : 0;
+  if (days >= 1 && days <= CA_DAYS) return days;
+  throw new StartError(`--days must be a whole number from 1 to ${CA_DAYS}, not ${shownName(input)}.`);
+}

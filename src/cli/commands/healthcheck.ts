@@ -1,0 +1,78 @@
+import { buildCommand } from "@stricli/core";
+import { messageOf } from "../../client/errors.ts";
+import { httpRequest, tlsFault } from "../../server/outgoing/http-request.ts";
+import type { NodeTarget } from "../../server/outgoing/node-client.ts";
+import type { CliContext, Environment } from "../context.ts";
+import { exitCode } from "../support/exit-code.ts";
+import { caFlag, type ClientFlags, jsonFlag, type TargetFlags, urlFlag } from "../support/flags.ts";
+import { help } from "../support/help.ts";
+import { nodeUrls } from "../support/node-url.ts";
+import { jsonText } from "../support/output.ts";
+import { clusterTarget, isLocal } from "../support/target.ts";
+
+const TIMEOUT_MS = 2_000;
+
+export const healthcheckCommand = buildCommand<Omit<ClientFlags, "tokenFile">, [], CliContext>({
+  docs: help({
+    brief: "Check whether a node is alive",
+    details: [
+      "Requests /healthz, which needs no token. Intended for container health checks: without an address, it asks the " +
+        "local node with or without TLS, and accepts any certificate.",
+      "Of a list it checks only the first address, because another node's answer would hide a dead one. " +
+        '"mufakat status" checks the cluster.',
+    ],
+    json: "{url, alive, reason}, on standard output even on failure",
+    exitCodes: "0 alive, 1 unhealthy or unreachable",
+  }),
+  parameters: { flags: { url: urlFlag, ca: caFlag, json: jsonFlag } },
+  async func(flags) {
+    const environment = { ...this.environment, MUFAKAT_TOKEN: undefined, MUFAKAT_TOKEN_FILE: undefined };
+    const { url, problem } = await (isLocal(flags, environment) && flags.ca === undefined
+      ? checkLocal(environment)
+      : check(namedNode(this, flags, environment)));
+    const text = problem === undefined ? `${url} is alive\n` : `${url} ${problem}\n`;
+    this.process.stdout.write(
+      flags.json ? jsonText({ url, alive: problem === undefined, reason: problem ?? null }) : text,
+    );
+    this.process.exitCode = problem === undefined ? exitCode.ok : exitCode.failure;
+  },
+});
+
+function namedNode(
+  context: CliContext,
+  flags: TargetFlags & { readonly json: boolean },
+  environment: Environment,
+): NodeTarget {
+  const {
+    urls: [url = "", ...others],
+    ca,
+  } = clusterTarget(flags, environment);
+  if (others.length > 0 && !flags.json) {
+    context.process.stderr.write(`mufakat: only ${url} is checked: "mufakat status" checks the cluster.\n`);
+  }
+  return { url, ca };
+}
+
+interface Health {
+  readonly url: string;
+  /** Undefined if the node is alive. */
+  readonly problem: string | undefined;
+  readonly mayNeedTls?: boolean;
+}
+
+/** The node's flags are not visible here, and its certificate need not name a loopback address. */
+async function checkLocal(environment: Environment): Promise<Health> {
+  const [url = ""] = nodeUrls(undefined, environment);
+  const plain = await check({ url });
+  return plain.mayNeedTls === true ? check({ url: url.replace("http:", "https:") }, false) : plain;
+}
+
+async function check({ url, ca }: NodeTarget, rejectUnauthorized: boolean = true): Promise<Health> {
+  try {
+    const { status } = await httpRequest("GET", `${url}/healthz`, { timeoutMs: TIMEOUT_MS, ca, rejectUnauthorized });
+    return { url, problem: status === 200 ? undefined : `is not healthy: it answered ${status}` };
+  } catch (error) {
+    const fault = tlsFault(url, error)?.slice(url.length + 1);
+    return { url, problem: fault ?? `does not answer: ${messageOf(error)}`, mayNeedTls: fault !== undefined };
+  }
+}

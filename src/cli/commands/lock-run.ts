@@ -1,0 +1,271 @@
+import { buildCommand } from "@stricli/core";
+import { MufakatError } from "../../client/errors.ts";
+import { limits } from "../../kernel/limits.ts";
+import { StartError } from "../../kernel/start-error.ts";
+import { CliError } from "../support/cli-error.ts";
+import { clusterClient, failureText } from "../support/cluster-client.ts";
+import type { CliContext, StopSignal } from "../context.ts";
+import { exitCode } from "../support/exit-code.ts";
+import { clusterFlags, secondsBetween, switchFlag, type TargetFlags } from "../support/flags.ts";
+import { help } from "../support/help.ts";
+import { Child, NotStarted, signalExitCode } from "./lock-run/child.ts";
+import { takeLock, type Taken } from "./lock-run/take-lock.ts";
+import { plain, shortDuration } from "../support/output.ts";
+import { validName } from "../support/names.ts";
+import { clusterTarget } from "../support/target.ts";
+
+interface LockRunFlags extends TargetFlags {
+  readonly shared: boolean;
+  readonly ttl: number;
+  readonly wait?: number;
+  readonly grace?: number;
+  readonly conflictExitCode?: number;
+}
+
+type Granted = Extract<Taken, { type: "granted" }>;
+
+const DEFAULT_GRACE_MS = 5_000;
+const FORWARDED: readonly StopSignal[] = ["SIGINT", "SIGTERM", "SIGHUP", "SIGQUIT"];
+
+export const lockRunCommand = buildCommand<LockRunFlags, [string], CliContext>({
+  docs: help({
+    brief: "Run a command while holding a lock",
+    customUsage: ["NAME [--shared] [--ttl SECONDS] [--wait SECONDS] [--url URL,URL…] -- COMMAND [ARG…]"],
+    details: [
+      "Waits for the lock, runs the command and releases the lock when the command exits. It keeps its place in " +
+        "the wait queue, but gives up after 30 s if no node answers. Finding a node can take up to 5 s per node, " +
+        "even with --wait 0.",
+      "The command is looked up in PATH and runs without a shell, except that a script without #! runs in sh. " +
+        "Its environment has MUFAKAT_LOCK (the name), MUFAKAT_LOCK_SESSION (the secret session id) and " +
+        "MUFAKAT_FENCING_TOKEN. The token exceeds that of every earlier conflicting grant: store it with your " +
+        "writes.",
+      "The session is renewed every third of --ttl. If it ends, or is within --grace of expiring, the command " +
+        "gets SIGTERM, then SIGKILL after --grace, which may be at most half of --ttl. If mufakat itself is " +
+        "killed, the lock expires within --ttl but the command keeps running.",
+      "SIGINT, SIGTERM, SIGHUP and SIGQUIT are forwarded unless already ignored, as under nohup. Without a " +
+        "terminal they go to the command's whole process group.",
+      "To tell mufakat's failures from the command's, look for a line on standard error that starts with " +
+        '"mufakat:". Exit codes 1 and 2 always come from the command, unless chosen with --conflict-exit-code.',
+    ],
+    exitCodes:
+      "the command's own, or 69 cluster unavailable, 74 not acquired within --wait, 75 lock lost, 76 refused, " +
+      "126 command not executable, 127 command not found, 128 + n stopped by signal n",
+  }),
+  parameters: {
+    positional: { kind: "tuple", parameters: [{ parse: String, brief: "Name of the lock", placeholder: "NAME" }] },
+    flags: {
+      shared: switchFlag("Acquire the lock in shared mode"),
+      ttl: {
+        kind: "parsed",
+        parse: secondsBetween("--ttl", 1, 86_400),
+        default: "30",
+        brief: "Session TTL in seconds, 1 to 86400",
+        placeholder: "SECONDS",
+      },
+      wait: {
+        kind: "parsed",
+        parse: secondsBetween("--wait", 0, 999_999_999),
+        optional: true,
+        brief: "Seconds to wait for the lock; 0 tries once (default: no limit)",
+        placeholder: "SECONDS",
+      },
+      grace: {
+        kind: "parsed",
+        parse: secondsBetween("--grace", 0, 43_200),
+        optional: true,
+        brief: "Seconds from SIGTERM to SIGKILL (default: 5, or --ttl / 4 if less)",
+        placeholder: "SECONDS",
+      },
+      conflictExitCode: {
+        kind: "parsed",
+        parse: parseExitCode,
+        optional: true,
+        brief: "Exit code to use instead of 74, like flock -E",
+        placeholder: "CODE",
+      },
+      ...clusterFlags,
+    },
+  },
+  async func(flags, name) {
+    this.process.exitCode = await lockRun(this, flags, name);
+  },
+});
+
+async function lockRun(context: CliContext, flags: LockRunFlags, name: string): Promise<number> {
+  const command = context.childCommand ?? [];
+  const graceMs = flags.grace ?? Math.min(DEFAULT_GRACE_MS, flags.ttl / 4);
+  if (graceMs > flags.ttl / 2) throw new CliError("usage", "--grace must be at most half of --ttl.");
+  const client = clusterClient(clusterTarget(flags, context.environment));
+  const signals = new Signals(context);
+  try {
+    const taken = await takeLock({
+      client,
+      name: validName("lock", name),
+      lockType: flags.shared ? "shared" : "exclusive",
+      ttlMs: flags.ttl,
+      graceMs,
+      deadlineMs: flags.wait === undefined ? Number.POSITIVE_INFINITY : performance.now() + flags.wait,
+      stepMs: limits.maxWaitMs,
+      signal: signals.asked,
+    });
+    switch (taken.type) {
+      case "granted":
+        return await runHolding(context, taken, { name, command, graceMs, signals });
+      case "held":
+        say(context, describeHolders(name, taken.refusal));
+        return flags.conflictExitCode ?? exitCode.notAcquired;
+      case "refused":
+        say(context, `${name}: ${taken.sentence}`);
+        return exitCode.refused;
+      case "stopped":
+        return signals.exitCode;
+    }
+  } catch (error) {
+    if (!(error instanceof MufakatError)) throw error;
+    say(context, `${name} was not acquired: ${failureText(error)}`);
+    return exitCode.unavailable;
+  } finally {
+    signals.end();
+  }
+}
+
+interface RunOptions {
+  readonly name: string;
+  readonly command: readonly string[];
+  readonly graceMs: number;
+  readonly signals: Signals;
+}
+
+async function runHolding(
+  context: CliContext,
+  { keeper, fencingToken }: Granted,
+  { name, command, graceMs, signals }: RunOptions,
+): Promise<number> {
+  let child: Child;
+  try {
+    // A signal arrived after the grant. The command has not started, so only the lock needs releasing.
+    if (signals.asked.aborted) {
+      await keeper.close();
+      return signals.exitCode;
+    }
+    child = new Child(context, command, {
+      ...context.environment,
+      MUFAKAT_LOCK: name,
+      MUFAKAT_FENCING_TOKEN: String(fencingToken),
+      MUFAKAT_LOCK_SESSION: keeper.id,
+    });
+  } catch (error) {
+    await keeper.close();
+    if (!(error instanceof NotStarted)) throw error;
+    say(context, error.message);
+    return error.code;
+  }
+  signals.passTo(child);
+  const ended = child.ended();
+  const first = await Promise.race([ended, keeper.lost]);
+  const lostBecause = typeof first === "string" ? first : keeper.lostBecause;
+  if (lostBecause !== undefined) {
+    say(context, `${name} was lost: ${lostBecause}; stopping the command.`);
+    await child.stop(graceMs);
+    await keeper.close();
+    return exitCode.lockLost;
+  }
+  const code = await ended;
+  if (await keeper.close()) return code;
+  // The session expired without this process noticing, for example while the machine was suspended.
+  say(context, `${name} was lost before the command exited with ${code}.`);
+  return exitCode.lockLost;
+}
+
+/** Handles stop signals: they cancel the wait for the lock, and are forwarded once the command runs. */
+class Signals {
+  private readonly controller = new AbortController();
+  private child: Child | undefined;
+  private first: StopSignal | undefined;
+  readonly end: () => void;
+
+  constructor(context: CliContext) {
+    // Signals ignored by nohup(1), or by `&` in a script, stay ignored.
+    const forwarded = FORWARDED.filter((signal) => !context.ignores(signal));
+    this.end = context.signals.subscribe((signal) => {
+      // The terminal already sent this signal to the command, which may treat a second one as a forced exit.
+      const isTyped = context.hasTerminal && (signal === "SIGINT" || signal === "SIGQUIT");
+      if (this.child === undefined) {
+        this.first ??= signal;
+        this.controller.abort();
+      } else if (!isTyped) this.child.send(signal);
+    }, forwarded);
+  }
+
+  get asked(): AbortSignal {
+    return this.controller.signal;
+  }
+
+  /** The exit code if a signal arrived before the command started. */
+  get exitCode(): number {
+    return signalExitCode(this.first ?? "SIGTERM");
+  }
+
+  passTo(child: Child): void {
+    this.child = child;
+  }
+}
+
+function say(context: CliContext, sentence: string): void {
+  context.process.stderr.write(plain`mufakat: ${sentence}\n`);
+}
+
+function parseExitCode(input: string): number {
+  if (/^\d{1,3}$/.test(input) && Number(input) <= 255) return Number(input);
+  throw new StartError(`--conflict-exit-code must be a number from 0 to 255, not "${input}".`);
+}
+
+interface ShownHolder {
+  readonly owner: string;
+  readonly lock_type: string;
+  readonly held_for_ms?: number;
+  readonly expires_in_ms?: number;
+}
+
+const SHOWN_HOLDERS = 3;
+
+/** Describes the holders listed in a 423 reply. */
+function describeHolders(name: string, { details, message }: MufakatError): string {
+  const holders = (details?.["holders"] ?? []) as readonly ShownHolder[];
+  if (holders.length === 0) return `${name}: ${message}`;
+  const shown = holders.slice(0, SHOWN_HOLDERS).map((holder) => {
+    const since = holder.held_for_ms === undefined ? "" : ` for ${shortDuration(holder.held_for_ms)}`;
+    return `${holder.owner} (${holder.lock_type}${since})`;
+  });
+  const more = holders.length > SHOWN_HOLDERS ? ` and ${holders.length - SHOWN_HOLDERS} more` : "";
+  return `${name} is held by ${shown.join(", ")}${more}.`;
+}
+
+interface SplitInputs {
+  /** The arguments for mufakat. */
+  readonly own: readonly string[];
+  /** The command and its arguments, after the first `--`. */
+  readonly command: readonly string[] | undefined;
+}
+
+const HELP = ["--help", "-h"];
+
+/**
+ * Splits `lock run NAME -- COMMAND` at the `--`. Other command lines are returned whole.
+ *
+ * The parser library would merge both sides: `lock run -- rm x` would run `x` under a lock named `rm`, and `lock run
+ * job backup --ttl 9` would consume the command's flag.
+ *
+ * @returns an error if `lock run` has no command
+ */
+export function splitAtSeparator(inputs: readonly string[]): SplitInputs | CliError {
+  if (inputs[0] !== "lock" || inputs[1] !== "run") return { own: inputs, command: undefined };
+  const at = inputs.indexOf("--");
+  const split =
+    at < 0 ? { own: inputs, command: undefined } : { own: inputs.slice(0, at), command: inputs.slice(at + 1) };
+  if ((split.command ?? []).length > 0 || split.own.some((input) => HELP.includes(input))) return split;
+  return new CliError(
+    "usage",
+    'lock run needs a command after "--", such as: mufakat lock run nightly -- ./report.sh --full',
+  );
+}

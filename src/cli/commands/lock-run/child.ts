@@ -1,0 +1,107 @@
+import { existsSync } from "node:fs";
+import { constants } from "node:os";
+import type { CliContext } from "../../context.ts";
+import { exitCode } from "../../support/exit-code.ts";
+import { pause } from "../../support/pause.ts";
+
+/** The command could not be started. */
+export class NotStarted extends Error {
+  override name = "NotStarted";
+
+  constructor(
+    message: string,
+    readonly code: number,
+  ) {
+    super(message);
+  }
+}
+
+/** The command of `lock run`. It inherits the standard streams. */
+export class Child {
+  private readonly running: Bun.Subprocess<"inherit", "inherit", "inherit">;
+  /**
+   * Without a terminal the command gets its own process group, so that a script can be stopped with all its children.
+   * On a terminal it stays in this group, because a background group cannot read the terminal.
+   */
+  private readonly isGroup: boolean;
+
+  /** @throws {NotStarted} */
+  constructor(
+    private readonly context: CliContext,
+    command: readonly string[],
+    environment: Record<string, string | undefined>,
+  ) {
+    this.isGroup = !context.hasTerminal;
+    const [program = ""] = command;
+    const path = pathOf(program, environment);
+    try {
+      this.running = this.spawn(command, environment);
+    } catch (error) {
+      if (path === undefined || errorCodeOf(error) !== "ENOEXEC") throw notStarted(program, path, error);
+      // Run a script without #! through sh, as execvp(3) does.
+      this.running = this.spawn(["/bin/sh", path, ...command.slice(1)], environment);
+    }
+  }
+
+  private spawn(command: readonly string[], environment: Record<string, string | undefined>) {
+    return Bun.spawn([...command], {
+      stdin: "inherit",
+      stdout: "inherit",
+      stderr: "inherit",
+      env: environment,
+      detached: this.isGroup,
+    });
+  }
+
+  /** Resolves to the exit code, or to 128 + n if signal n killed the command. */
+  async ended(): Promise<number> {
+    await this.running.exited;
+    const { signalCode, exitCode: code } = this.running;
+    return typeof signalCode === "string" ? signalExitCode(signalCode) : (code ?? exitCode.failure);
+  }
+
+  send(signal: NodeJS.Signals): void {
+    if (this.isGroup) this.context.signalGroup(this.running.pid, signal);
+    else this.running.kill(signal);
+  }
+
+  /** Sends SIGTERM, then SIGKILL to any remaining processes once the command exits or the grace period ends. */
+  async stop(graceMs: number): Promise<void> {
+    this.send("SIGTERM");
+    // A stopped process handles SIGTERM only after it resumes.
+    this.send("SIGCONT");
+    await Promise.race([this.running.exited, pause(graceMs)]);
+    this.send("SIGKILL");
+    await this.running.exited;
+  }
+}
+
+/** Resolves the program as a shell would. */
+function pathOf(program: string, environment: Record<string, string | undefined>): string | undefined {
+  if (program.includes("/")) return existsSync(program) ? program : undefined;
+  return Bun.which(program, { PATH: environment["PATH"] ?? "" }) ?? undefined;
+}
+
+function notStarted(program: string, path: string | undefined, error: unknown): NotStarted {
+  const code = errorCodeOf(error);
+  const said = `cannot run "${program}"`;
+  if (code === "ENOENT" && path === undefined) {
+    return new NotStarted(`${said}: command not found.`, exitCode.commandNotFound);
+  }
+  const reasons: Readonly<Record<string, string>> = {
+    ENOENT: "the interpreter in its #! line does not exist",
+    EACCES: "it is not executable",
+    E2BIG: "its arguments and the environment are too long",
+  };
+  const reason = reasons[code] ?? (error instanceof Error ? error.message : String(error));
+  return new NotStarted(`${said}: ${reason}.`, exitCode.cannotExecute);
+}
+
+function errorCodeOf(error: unknown): string {
+  return (error as NodeJS.ErrnoException).code ?? "";
+}
+
+/** The exit code that a shell reports for a process killed by this signal. */
+export function signalExitCode(signal: NodeJS.Signals): number {
+  return exitCode.signalled + (constants.signals[signal] ?? 0);
+}

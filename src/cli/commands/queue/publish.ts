@@ -1,0 +1,208 @@
+import { buildCommand } from "@stricli/core";
+import { publishMessage } from "../../../api/queues/messages.ts";
+import { printJson, type RawJson } from "../../../client/json.ts";
+import type { Input } from "../../../client/operations.ts";
+import { limits } from "../../../kernel/limits.ts";
+import { withoutMark } from "../../../text/decode.ts";
+import { CliError } from "../../support/cli-error.ts";
+import { ask, clusterClient } from "../../support/cluster-client.ts";
+import type { CliContext } from "../../context.ts";
+import { clusterFlags, fieldFlag, jsonFlag, switchFlag } from "../../support/flags.ts";
+import { help } from "../../support/help.ts";
+import { jsonOf, readAll } from "../../support/input.ts";
+import { jsonText, plain, progressBar } from "../../support/output.ts";
+import { validName } from "../../support/names.ts";
+import { clusterTarget } from "../../support/target.ts";
+import { checkExpiry, messageFlags, type MessageFlags, queueParameter } from "./queue-flags.ts";
+
+type PublishFlags = MessageFlags & {
+  readonly dedupeId?: string;
+  readonly ndjson: boolean;
+  readonly url?: string;
+  readonly json: boolean;
+};
+
+export const publishCommand = buildCommand<PublishFlags, [string, string?], CliContext>({
+  docs: help({
+    brief: "Publish messages to a queue",
+    details: [
+      "Messages are JSON and are stored byte for byte. --ndjson sends batches of up to 1,000 messages or 1 MiB.",
+      "Each message gets a dedupe id, so automatic retries are safe. Set --dedupe-id to make rerunning the " +
+        "command safe too: with --ndjson, line N gets ID-N.",
+    ],
+    exitCodes: "0 published, 1 refused, 65 invalid JSON, 69 cluster unavailable",
+  }),
+  parameters: {
+    positional: {
+      kind: "tuple",
+      parameters: [
+        queueParameter,
+        { parse: String, brief: "The message, as JSON (default: standard input)", placeholder: "JSON", optional: true },
+      ],
+    },
+    flags: {
+      ...messageFlags,
+      dedupeId: fieldFlag(
+        publishMessage.input,
+        "dedupe_id",
+        "Publish at most once per id within the queue's dedupe window",
+        "ID",
+      ),
+      ndjson: switchFlag("Publish each line of standard input as a message"),
+      ...clusterFlags,
+      json: jsonFlag,
+    },
+  },
+  async func(flags, queue, message) {
+    if (flags.ndjson && message !== undefined) {
+      throw new CliError("usage", "with --ndjson the messages come from standard input, not from the command line.");
+    }
+    checkExpiry(flags);
+    await (flags.ndjson ? publishLines(this, flags, queue) : publishOne(this, flags, queue, message));
+  },
+});
+
+async function publishOne(context: CliContext, flags: PublishFlags, queue: string, message: string | undefined) {
+  const { delay, priority, group, expires, dedupeId = crypto.randomUUID() } = flags;
+  validName("queue", queue);
+  const given =
+    message === undefined ? await readAll(context.input(), "the message") : new TextEncoder().encode(message);
+  const data = jsonOf(given, "the message");
+  const input = { queue, data, dedupe_id: dedupeId, delay, priority, group, expires, echo: false };
+  const client = clusterClient(clusterTarget(flags, context.environment));
+  const published = await ask(client, "queues.publish", input, { repeatable: true }).catch((error: unknown) => {
+    throw flags.dedupeId === undefined ? withRetryAdvice(error, dedupeId) : error;
+  });
+  const note = published.duplicate ? " was already published" : "";
+  context.process.stdout.write(flags.json ? jsonText(published) : plain`${published.id}${note}\n`);
+}
+
+async function publishLines(context: CliContext, flags: PublishFlags, queue: string) {
+  const { delay, priority, group, expires, dedupeId: dedupePrefix = crypto.randomUUID() } = flags;
+  validName("queue", queue);
+  const client = clusterClient(clusterTarget(flags, context.environment));
+  const { stderr, stdout } = context.process;
+  const bar = progressBar(stderr, "bytes", context.inputBytes !== undefined);
+  const done = { published: 0, duplicates: 0 };
+  try {
+    for await (const batch of batchesOf(context.input(), {
+      dedupePrefix,
+      fields: { delay, priority, group, expires },
+    })) {
+      const input = { queue, messages: batch.messages };
+      const { ids, duplicates } = await ask(client, "queues.publishBatch", input, { repeatable: true });
+      done.published += ids.length;
+      done.duplicates += duplicates.length;
+      bar.update("publishing", batch.inputBytes, context.inputBytes ?? batch.inputBytes);
+    }
+  } catch (error) {
+    throw withProgress(error, done.published, dedupePrefix);
+  } finally {
+    bar.end();
+  }
+  const { published, duplicates } = done;
+  const note = duplicates === 0 ? "" : `, of which ${duplicates} were duplicates`;
+  stdout.write(
+    flags.json
+      ? jsonText({ queue, published, duplicates })
+      : plain`published ${published} messages to ${queue}${note}\n`,
+  );
+}
+
+/** After an unknown outcome, tells the user how to retry without creating a duplicate. */
+function withRetryAdvice(error: unknown, dedupeId: string): unknown {
+  if (!(error instanceof CliError) || error.code !== "outcome_unknown") return error;
+  const { code, message, exitCode } = error;
+  const advice = `Retry with --dedupe-id ${dedupeId} to avoid duplicates.`;
+  return new CliError(code, `${message} ${advice}`, { details: { dedupe_id: dedupeId }, exitCode });
+}
+
+/** Adds how many messages were published, and how to resume without duplicates. */
+function withProgress(error: unknown, published: number, dedupePrefix: string): unknown {
+  if (!(error instanceof CliError) || published === 0) return withRetryAdvice(error, dedupePrefix);
+  const advice = `retry with --dedupe-id ${dedupePrefix}, which skips the published messages`;
+  return new CliError(error.code, `${published} messages were published, then ${error.message} To resume, ${advice}.`, {
+    details: { published, dedupe_id: dedupePrefix, cause: error.details },
+    exitCode: error.exitCode,
+  });
+}
+
+type Message = Input<"queues.publishBatch">["messages"][number];
+
+/** One request's worth of messages. */
+interface Batch {
+  readonly messages: Message[];
+  /** The size of the request body. */
+  bodyBytes: number;
+  /** Input bytes consumed up to the end of this batch. */
+  inputBytes: number;
+}
+
+interface BatchOptions {
+  /** Line N gets the dedupe id PREFIX-N, so resending a batch or the whole input creates no duplicates. */
+  readonly dedupePrefix: string;
+  /** Fields added to every message. */
+  readonly fields: Omit<Message, "data">;
+}
+
+const NEWLINE = 0x0a;
+const SPACES: readonly number[] = [0x20, 0x09, 0x0d];
+const EMPTY_BODY_BYTES = '{"messages":[]}'.length;
+
+/**
+ * Groups JSON lines into batches within the request limits. Each line is sent byte for byte.
+ *
+ * @throws {CliError} naming a line that is invalid or too long; earlier batches have already been yielded
+ */
+async function* batchesOf(input: AsyncIterable<Uint8Array>, options: BatchOptions): AsyncGenerator<Batch> {
+  let number = 0;
+  let inputBytes = 0;
+  let batch: Batch = { messages: [], bodyBytes: EMPTY_BODY_BYTES, inputBytes };
+  for await (const line of linesOf(input)) {
+    number += 1;
+    inputBytes += line.length + 1;
+    const data = readLine(line, number);
+    if (data === undefined) continue;
+    const message = { data, dedupe_id: `${options.dedupePrefix}-${number}`, ...options.fields };
+    const size = Buffer.byteLength(printJson(message, { data: true }));
+    if (EMPTY_BODY_BYTES + size > limits.maxBodyBytes) {
+      throw new CliError("too_large", `line ${number} exceeds the message size limit.`);
+    }
+    if (batch.messages.length === limits.maxPublishMessages || batch.bodyBytes + size > limits.maxBodyBytes) {
+      yield batch;
+      batch = { messages: [], bodyBytes: EMPTY_BODY_BYTES, inputBytes };
+    }
+    batch.messages.push(message);
+    batch.bodyBytes += size + ",".length;
+    batch.inputBytes = inputBytes;
+  }
+  if (batch.messages.length > 0) yield batch;
+}
+
+/** Skips blank lines, which still count for line numbers. */
+function readLine(line: Uint8Array, number: number): RawJson | undefined {
+  if (withoutMark(line).every((byte) => SPACES.includes(byte))) return undefined;
+  return jsonOf(line, "the input", { from: number, remedy: "Each line is one message." });
+}
+
+/** Yields lines without their newline. Throws as soon as a line is too long, to bound memory. */
+async function* linesOf(input: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
+  let kept: Uint8Array[] = [];
+  let keptBytes = 0;
+  for await (const chunk of input) {
+    let start = 0;
+    for (let end = chunk.indexOf(NEWLINE); end !== -1; end = chunk.indexOf(NEWLINE, start)) {
+      yield Buffer.concat([...kept, chunk.subarray(start, end)]);
+      kept = [];
+      keptBytes = 0;
+      start = end + 1;
+    }
+    const rest = chunk.slice(start);
+    keptBytes += rest.length;
+    kept.push(rest);
+    if (keptBytes > MAX_LINE_BYTES) throw new CliError("too_large", "a line exceeds the message size limit.");
+  }
+  if (keptBytes > 0) yield Buffer.concat(kept);
+}
+
+const MAX_LINE_BYTES = 2 * limits.maxBodyBytes;

@@ -1,0 +1,41 @@
+import { outlivesDelay } from "../../../api/queues/fields.ts";
+import { publishMessage } from "../../../api/queues/messages.ts";
+import { showMessage } from "../../../api/queues/single-messages.ts";
+import { CliError } from "../../support/cli-error.ts";
+import { fieldFlag, fieldParser, numberFlag } from "../../support/flags.ts";
+
+export const queueParameter = { parse: String, brief: "Name of the queue", placeholder: "QUEUE" } as const;
+
+/** Fields of a message that `publish` and `schedule set` have in common. */
+export const messageFlags = {
+  delay: numberFlag(publishMessage.input, "delay", "Seconds to delay delivery, not counting outages", "SECONDS"),
+  priority: numberFlag(publishMessage.input, "priority", "0 to 9; higher is delivered first (default 0)", "N"),
+  group: fieldFlag(publishMessage.input, "group", "Group whose messages are delivered one at a time, in order", "KEY"),
+  expires: numberFlag(
+    publishMessage.input,
+    "expires",
+    "Seconds until the message is dead-lettered if not received",
+    "SECONDS",
+  ),
+};
+
+/** A message id, as printed by `publish`, `receive` and `peek`. */
+export const messageParameter = {
+  parse: fieldParser("the id of a message", showMessage.input.shape.id),
+  brief: "Id of the message",
+  placeholder: "ID",
+} as const;
+
+/** @throws {CliError} if the message would expire before it is due */
+export function checkExpiry({ delay = 0, expires = 0 }: MessageFlags): void {
+  const { shape } = publishMessage.input;
+  if (outlivesDelay.check({ delay: shape.delay.parse(delay), expires: shape.expires.parse(expires) })) return;
+  throw new CliError("usage", "--expires must be longer than --delay: the message would expire before it is due.");
+}
+
+export interface MessageFlags {
+  readonly delay?: number;
+  readonly priority?: number;
+  readonly group?: string;
+  readonly expires?: number;
+}

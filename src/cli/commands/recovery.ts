@@ -1,0 +1,337 @@
+/** The two commands that create a new cluster from old state: `restore` and `recover`. */
+import { resolve } from "node:path";
+import { buildCommand } from "@stricli/core";
+import { formatHostPort, type HostPort, isWildcard } from "../../kernel/addresses.ts";
+import { BackupError } from "../../kernel/backup-error.ts";
+import { StartError } from "../../kernel/start-error.ts";
+import { type Founded, MAX_EARLIER_TOKEN } from "../../server/backup/found-cluster.ts";
+import type { LedgerExtent } from "../../server/backup/kept-ledger.ts";
+import { recoverSurvivor, type Survey, surveySurvivor } from "../../server/backup/recover-survivor.ts";
+import { restoreBackup } from "../../server/backup/restore-backup.ts";
+import { STANDARD_STREAM } from "../../text/read-file.ts";
+import { CliError } from "../support/cli-error.ts";
+import { checkName, listenAddress } from "../../settings/addresses.ts";
+import { loadSettings } from "../../settings/load-settings.ts";
+import { checkWorkingDirectory } from "../../settings/working-directory.ts";
+import type { CliContext, Environment } from "../context.ts";
+import { exitCode } from "../support/exit-code.ts";
+import { jsonFlag, nameFlag, switchFlag, textFlag } from "../support/flags.ts";
+import { help } from "../support/help.ts";
+import { jsonText, plain, printable, programName, progressBar, shellWord } from "../support/output.ts";
+
+/** Flags of the commands that create a data directory. They mean the same as for `serve`. */
+interface DataFlags {
+  readonly id?: string;
+  readonly data?: string;
+}
+
+const dataFlags = {
+  id: nameFlag("--id", "Name of the node (default node1)", "ID"),
+  data: textFlag("Data directory (default .mufakat/ID)", "DIR"),
+};
+
+const tokensAboveFlag = {
+  kind: "parsed",
+  parse: parseToken,
+  optional: true,
+  brief: "Issue only fencing tokens and message numbers above this one; needed only if clocks are wrong",
+  placeholder: "N",
+} as const;
+
+const keepAccessTokensFlag = switchFlag(
+  "Keep the clients' tokens, even those revoked later, instead of printing a new admin token",
+);
+
+function parseToken(input: string): number {
+  const token = /^\d{1,16}$/.test(input) ? Number(input) : Number.NaN;
+  if (token <= MAX_EARLIER_TOKEN) return token;
+  throw new StartError(`--tokens-above must be a whole number up to ${MAX_EARLIER_TOKEN}, not "${input}".`);
+}
+
+interface NewNode {
+  readonly nodeId: string;
+  readonly dataDirectory: string;
+  readonly listen: HostPort;
+}
+
+/** Resolves the node id, absolute data directory and client address as `serve` would. @throws {StartError} */
+function nodeAndData(flags: DataFlags, environment: Environment): NewNode {
+  const { settings } = loadSettings("serve", flags, environment);
+  const id = settings.find("id");
+  const nodeId = id === undefined ? "node1" : checkName(id.text, id.source);
+  const data = settings.find("data")?.text ?? `.mufakat/${nodeId}`;
+  checkWorkingDirectory(data);
+  return { nodeId, dataDirectory: resolve(data), listen: listenAddress(settings.find("listen")) };
+}
+
+/** Describes a new cluster and the commands that start its nodes. @param program see {@link programName} */
+function foundedText(
+  { path, identity, generation, tokenFloor, unnoted, adminToken, ledger }: Founded,
+  listen: HostPort,
+  program: string,
+): string {
+  const { clusterName, clusterId, nodeId } = identity;
+  const command = (id: string, data: string, ...more: string[]): string =>
+    `  ${program} serve ${["--id", id, "--cluster", clusterName, "--data", data, "--listen", ...more].map(shellWord).join(" ")}`;
+  const join = isWildcard(listen.host) ? `HOST:${listen.port}` : formatHostPort(listen);
+  return [
+    `cluster   ${clusterName}, with a new id ${clusterId}: nodes of the old one are refused`,
+    `tokens    generation ${generation}: new tokens start above ${tokenFloor}, which no old token exceeds`,
+    ...(unnoted === undefined ? [] : [unnotedText(unnoted)]),
+    ...(adminToken === undefined
+      ? []
+      : ["access    all client tokens are void. This new admin token is not shown again:", `          ${adminToken}`]),
+    ...ledgerLines(ledger),
+    `data      ${path}`,
+    "",
+    "The cluster has one node. Start it:",
+    command(nodeId, path, formatHostPort(listen)),
+    "Then start the others, each with its own empty --data:",
+    command(nodeId === "node2" ? "node1" : "node2", "DIR", "HOST:PORT", "--join", `http://${join}`),
+    ...(adminToken === undefined
+      ? []
+      : [
+          "Add each node's settings for TLS, tokens and the ledger. --join needs the new token in MUFAKAT_TOKEN, and https:// under TLS.",
+        ]),
+    "",
+  ]
+    .map(printable)
+    .join("\n");
+}
+
+/** What a restore or recovery does to the ledger. */
+function ledgerLines(ledger: LedgerExtent | undefined): string[] {
+  const closed = "ledger    closed: the old keys sign nothing more, and earlier receipts stay valid";
+  if (ledger === undefined) return [closed, "          the new cluster has none of its entries"];
+  const { batches, certified } = ledger;
+  const unproven = certified < batches ? `; those after batch ${certified} have no proof here` : "";
+  return [closed, `          a node with --genesis and --secrets serves the entries up to batch ${batches}${unproven}`];
+}
+
+function ledgerJson(ledger: LedgerExtent | undefined): object {
+  return { closed: true, batches: ledger?.batches ?? 0, proven_batches: ledger?.certified ?? 0 };
+}
+
+function unnotedText(code: string): string {
+  return (
+    `          the token floor could not be saved next to the old state (${code}): if you use that state again ` +
+    "and doubt the clock, pass the largest token that your resources have seen as --tokens-above"
+  );
+}
+
+function countsText({ locks, semaphores, sessions, fences, holds }: Founded["counts"]): string {
+  const counts = { lock: locks, semaphore: semaphores, hold: holds, session: sessions, fence: fences };
+  return Object.entries(counts)
+    .map(([name, count]) => `${count} ${name}${count === 1 ? "" : "s"}`)
+    .join(", ");
+}
+
+function foundedJson({ path, identity, generation, tokenFloor, point, counts, adminToken, ledger }: Founded): object {
+  return {
+    cluster: identity.clusterName,
+    cluster_id: identity.clusterId,
+    node_id: identity.nodeId,
+    data: path,
+    generation,
+    token_floor: tokenFloor,
+    ...(adminToken !== undefined && { admin_token: adminToken }),
+    last_index: point.index,
+    last_term: point.term,
+    ledger: ledgerJson(ledger),
+    ...counts,
+  };
+}
+
+interface RestoreFlags extends DataFlags {
+  readonly cluster?: string;
+  readonly tokensAbove?: number;
+  readonly keepAccessTokens: boolean;
+  readonly json: boolean;
+}
+
+/** Advice to append to errors that give none. */
+const remedies: Readonly<Record<BackupError["code"], string>> = {
+  damaged_backup: ": restore another backup",
+  not_a_backup: ': pass a file that "mufakat backup" wrote',
+  other_format: "",
+};
+
+export const restoreCommand = buildCommand<RestoreFlags, [file: string], CliContext>({
+  docs: help({
+    brief: "Create a new cluster from a backup",
+    details: [
+      "Verifies the backup, then creates a one-node cluster in an empty data directory. Locks and sessions keep " +
+        "their remaining lease time. Changes after the backup are lost, but new fencing tokens and message ids " +
+        "exceed all that the old cluster issued. The ledger is closed: a backup has none of its entries, and its " +
+        "keys sign nothing more. An interrupted restore can be run again.",
+    ],
+    json:
+      "{cluster, cluster_id, node_id, data, generation, token_floor, last_index, last_term, locks, semaphores, " +
+      "holds, waiters, sessions, fences, ledger: {closed, batches, proven_batches}, taken_at, version}, and admin_token if client tokens were voided",
+    exitCodes: "0 restored, 65 not a valid backup for this version, 78 --data is not empty, in use or on a full disk",
+  }),
+  parameters: {
+    positional: {
+      kind: "tuple",
+      parameters: [
+        { brief: 'File written by "mufakat backup", or - for standard input', placeholder: "FILE", parse: String },
+      ],
+    },
+    flags: {
+      ...dataFlags,
+      cluster: nameFlag("--cluster", "Name of the new cluster (default: unchanged)", "NAME"),
+      tokensAbove: tokensAboveFlag,
+      keepAccessTokens: keepAccessTokensFlag,
+      json: jsonFlag,
+    },
+  },
+  async func({ cluster: clusterName, tokensAbove, keepAccessTokens, json, ...flags }, file) {
+    const { nodeId, dataDirectory, listen } = nodeAndData(flags, this.environment);
+    const input = file === STANDARD_STREAM ? this.input() : undefined;
+    const bar = progressBar(this.process.stderr, "bytes");
+    try {
+      const restored = await restoreBackup(
+        { file, input, dataDirectory, nodeId, clusterName, tokensAbove, keepAccessTokens },
+        bar.update,
+      );
+      bar.end();
+      const { backup, counts, point } = restored;
+      const takenAt = new Date(backup.wallMs).toISOString();
+      const text = `restored  ${countsText(counts)}, as of ${takenAt}, entry ${point.index} of term ${point.term}\n`;
+      this.process.stdout.write(
+        json
+          ? jsonText({ ...foundedJson(restored), taken_at: takenAt, version: backup.version })
+          : text + foundedText(restored, listen, programName(this.selfCommand)),
+      );
+    } catch (error) {
+      bar.end();
+      if (!(error instanceof BackupError)) throw error;
+      const source = input === undefined ? file : "standard input";
+      throw new CliError(error.code, `${source} ${error.message}; nothing was changed${remedies[error.code]}.`);
+    }
+  },
+});
+
+interface RecoverFlags extends DataFlags {
+  readonly fromSurvivor: boolean;
+  readonly acceptLoss: boolean;
+  readonly tokensAbove?: number;
+  readonly keepAccessTokens: boolean;
+  readonly json: boolean;
+}
+
+const LOSS =
+  "Acknowledged operations that had not reached this node are lost, and there is no way to list them.\n" +
+  "If several nodes survived, use the one with the highest term, then the highest index.\n" +
+  "If you can still bring back a majority, do that instead: it loses nothing.\n";
+
+export const recoverCommand = buildCommand<RecoverFlags, [], CliContext>({
+  docs: help({
+    brief: "Rebuild a cluster from one node after losing the majority",
+    details: [
+      "Creates a one-node cluster from a stopped node's snapshot and log. The old directory is kept as " +
+        "DIR.before-recovery, where a file named tokens records the new token floor. Without --accept-loss it " +
+        "only reports what the node has. The ledger keeps this node's entries and is closed: its keys sign " +
+        "nothing more. An interrupted recovery can be run again.",
+      LOSS,
+    ],
+    json:
+      'like "mufakat restore", with {recovered, old_data} in place of {taken_at, version}; without ' +
+      "--accept-loss, {recovered: false, last_index, last_term, is_damaged, …}",
+    exitCodes: "0 recovered, 1 --accept-loss is missing, 78 --data is in use, damaged or missing",
+  }),
+  parameters: {
+    flags: {
+      fromSurvivor: switchFlag("Required: confirms that the majority is permanently lost"),
+      ...dataFlags,
+      acceptLoss: switchFlag("Recover even though acknowledged operations may be lost"),
+      tokensAbove: tokensAboveFlag,
+      keepAccessTokens: keepAccessTokensFlag,
+      json: jsonFlag,
+    },
+  },
+  async func({ fromSurvivor, acceptLoss, tokensAbove, keepAccessTokens, json, ...flags }) {
+    if (!fromSurvivor) {
+      throw new CliError("usage", "--from-survivor is missing: it is the only recovery mode.");
+    }
+    const { dataDirectory, listen } = nodeAndData(flags, this.environment);
+    const { stdout, stderr } = this.process;
+    const bar = progressBar(stderr, "entries");
+    try {
+      if (!acceptLoss) {
+        const survey = surveySurvivor(dataDirectory, bar.update);
+        bar.end();
+        stdout.write(json ? jsonText({ recovered: false, ...surveyJson(survey) }) : surveyText(survey));
+        this.process.exitCode = exitCode.failure;
+        return;
+      }
+      const recovered = await recoverSurvivor(dataDirectory, bar.update, { tokensAbove, keepAccessTokens });
+      bar.end();
+      const { keptAt, point, counts, shards } = recovered;
+      const { index, term } = point;
+      const text =
+        `recovered ${countsText(counts)}, as of entry ${index} of term ${term}\n` +
+        shards.filter(isLost).map(shardText).join("") +
+        (keptAt === undefined
+          ? "old data  next to the new directory, moved there by an earlier run\n"
+          : plain`old data  ${keptAt}\n`);
+      const asJson = { recovered: true, ...foundedJson(recovered), old_data: keptAt ?? null };
+      stdout.write(
+        json ? jsonText(asJson) : text + foundedText(recovered, listen, programName(this.selfCommand)) + LOSS,
+      );
+    } finally {
+      bar.end();
+    }
+  },
+});
+
+function surveyText({ path, nodeId, clusterName, last, missing, counts, shards, ledger }: Survey): string {
+  const lacks =
+    missing === undefined
+      ? ""
+      : `lacks     entries that it had acknowledged${untilText(missing.index)}: its log was damaged and has not been repaired\n`;
+  return (
+    plain`survivor  ${nodeId} of cluster ${clusterName}, in ${path}\n` +
+    `has       ${countsText(counts)}, as of entry ${last.index} of term ${last.term}\n${lacks}${shards.map(shardText).join("")}` +
+    `\nA recovery would leave this:\n${ledgerLines(ledger).join("\n")}\n\n` +
+    `${LOSS}\n` +
+    "Nothing was changed. With --accept-loss this node becomes a new cluster.\n"
+  );
+}
+
+function isLost({ last, isMember }: Survey["shards"][number]): boolean {
+  return last.index === 0 && !isMember;
+}
+
+function shardText(shard: Survey["shards"][number]): string {
+  const { group, last, missing, isMember } = shard;
+  if (isLost(shard)) return `group ${group}   lost: this node has no replica, so its queues start empty\n`;
+  const lacks = missing === undefined ? "" : `; it lacks entries that it had acknowledged${untilText(missing.index)}`;
+  const where = isMember ? "" : "; this node is not a current replica, so its copy may be outdated";
+  return `group ${group}   as of entry ${last.index} of term ${last.term}${lacks}${where}\n`;
+}
+
+/** The index is MAX_SAFE_INTEGER if the extent of the loss is unknown. */
+function untilText(index: number): string {
+  return index === Number.MAX_SAFE_INTEGER ? "" : `, up to entry ${index}`;
+}
+
+function surveyJson({ path, nodeId, clusterName, clusterId, last, missing, counts, shards, ledger }: Survey): object {
+  return {
+    cluster: clusterName,
+    cluster_id: clusterId,
+    node_id: nodeId,
+    data: path,
+    last_index: last.index,
+    last_term: last.term,
+    is_damaged: missing !== undefined,
+    ledger: ledgerJson(ledger),
+    ...counts,
+    ...(shards.length > 0 && { shards: shards.map(shardJson) }),
+  };
+}
+
+function shardJson({ group, last, missing, isMember }: Survey["shards"][number]): object {
+  const { index: last_index, term: last_term } = last;
+  return { group, last_index, last_term, is_damaged: missing !== undefined, is_member: isMember };
+}

@@ -1,0 +1,256 @@
+import { buildCommand } from "@stricli/core";
+import { formatHostPort } from "../../kernel/addresses.ts";
+import { StartError } from "../../kernel/start-error.ts";
+import { checkStart } from "../../server/startup/check-start.ts";
+import type { StartPlan } from "../../server/startup/cluster-bootstrap.ts";
+import { DEFAULT_CACHE, NO_SECURITY, type NodeConfiguration } from "../../server/configuration.ts";
+import type { RedisProbe, RedisProbes } from "../../server/queues/redis/probe.ts";
+import type { RunningNode } from "../../server/running-node.ts";
+import { CliError, supervised } from "../support/cli-error.ts";
+import { nodeSettings } from "../../settings/definitions.ts";
+import { configFlag, flagsOf, loadSettings, SETTINGS_HELP } from "../../settings/load-settings.ts";
+import {
+  type CheckedConfiguration,
+  nodeConfiguration,
+  type NodeFlags,
+  quorum,
+} from "../../settings/node-configuration.ts";
+import type { CliContext } from "../context.ts";
+import { exitCode } from "../support/exit-code.ts";
+import { jsonFlag, switchFlag } from "../support/flags.ts";
+import { help } from "../support/help.ts";
+import { createLogger } from "../support/log.ts";
+import { jsonText } from "../support/output.ts";
+import { Reloader } from "./serve/reload.ts";
+
+type ServeFlags = NodeFlags & {
+  readonly check: boolean;
+  readonly json: boolean;
+  readonly supervised: boolean;
+};
+
+/** Shutdown is abandoned after this long. That is safe because everything acknowledged is already durable. */
+const STOP_DEADLINE_MS = 10_000;
+
+export const serveCommand = buildCommand<ServeFlags, [], CliContext>({
+  docs: help({
+    brief: "Run one node",
+    details: [
+      "Runs in the foreground until SIGTERM or Ctrl-C. Once the node has data, its log determines the members: " +
+        "--peers only updates their addresses, and --join can stay set. It refuses to start if they refer to " +
+        "another cluster, or if it was removed or wiped.",
+      "SIGHUP reloads the certificates and the log settings, and logs which other changes need a restart.",
+      SETTINGS_HELP,
+    ],
+    json:
+      "the log; with --check, {node_id, cluster, cluster_state, listen, peer_listen, advertise, data, members, " +
+      "quorum, peer_tls, client_tls, tokens, configuration_file, notices, …}",
+    exitCodes: "0 stopped, 1 the node failed, 75 cannot start yet (port in use, disk full), 78 invalid configuration",
+  }),
+  parameters: {
+    flags: {
+      ...flagsOf(nodeSettings),
+      config: configFlag,
+      check: switchFlag("Read everything that a start reads, print the configuration and exit"),
+      json: jsonFlag,
+      supervised: {
+        kind: "boolean",
+        default: false,
+        hidden: true,
+        brief: "Also stop when standard input closes; used by `up`",
+      },
+    },
+  },
+  async func(flags) {
+    const checked = nodeConfiguration(flags, this.environment);
+    if (flags.check) {
+      const { plan, probes, warnings } = await checkStart(checked.configuration);
+      const report = { ...checked, notices: [...checked.notices, ...warnings], plan, probes };
+      this.process.stdout.write(flags.json ? checkJson(report) : checkText(report));
+      if (!flags.json) this.process.stderr.write(report.notices.map((notice) => `mufakat: ${notice}\n`).join(""));
+      const unfit = [probes.queues, probes.cache].find((probe) => probe?.state === "unfit");
+      if (unfit !== undefined) throw new StartError(unfit.detail);
+      return;
+    }
+    await supervised(() => serve(this, flags, checked));
+  },
+});
+
+async function serve(context: CliContext, flags: ServeFlags, checked: CheckedConfiguration): Promise<void> {
+  const { configuration, configurationFile, logFormat, logLevel, notices } = checked;
+  const { stdout } = context.process;
+  const log = createLogger({
+    format: logFormat,
+    defaultFormat: stdout.isTTY === true && !flags.json ? "text" : "json",
+    level: logLevel,
+    nodeId: configuration.nodeId,
+    write: (line) => stdout.write(line),
+  });
+  if (configurationFile !== undefined) log.info({ file: configurationFile }, "configured");
+  for (const notice of notices) log.warn({}, notice);
+  const reloader = new Reloader(checked, () => loadSettings("serve", flags, context.environment).settings, log);
+  let node: RunningNode | undefined;
+  // Subscribe first, so that a signal during startup is not lost.
+  const asked = stopAsked(context, flags.supervised, () => reloader.reload(node));
+  const starting = new AbortController();
+  void asked.reason.then(() => starting.abort(asked));
+  try {
+    node = await context.startNode(configuration, log, starting.signal);
+    log.info({ address: formatHostPort(node.address), peers: formatHostPort(node.peerAddress) }, "listening");
+    const failure = await Promise.race([node.failed, asked.reason]);
+    if (failure instanceof Error) {
+      await stopWithin(node);
+      throw failure instanceof StartError ? failure : nodeFailure(failure);
+    }
+    log.info({ because: failure }, "stopping");
+    if (!(await stopWithin(node))) log.warn({ deadlineMs: STOP_DEADLINE_MS }, "shutdown timed out");
+    log.info({}, "stopped");
+    context.process.exitCode = exitCode.ok;
+  } catch (error) {
+    // The node was stopped while waiting to join a cluster.
+    if (error !== asked) throw error;
+    log.info({}, "stopped");
+    context.process.exitCode = exitCode.ok;
+  } finally {
+    asked.end();
+  }
+}
+
+function nodeFailure(cause: Error): CliError {
+  return new CliError("node_failed", `the node failed: ${cause.message}`, { cause });
+}
+
+function stopAsked(
+  context: CliContext,
+  supervised: boolean,
+  reload: () => void,
+): { reason: Promise<string>; end: () => void } {
+  const { promise, resolve } = Promise.withResolvers<string>();
+  const ends = [
+    context.signals.subscribe(resolve),
+    context.signals.onHangup(reload, () => resolve("the terminal was closed")),
+  ];
+  if (supervised) void context.endOfInput().then(() => resolve("its supervisor exited"));
+  return { reason: promise, end: () => ends.forEach((end) => end()) };
+}
+
+/** @returns false when the deadline came first */
+async function stopWithin(node: RunningNode): Promise<boolean> {
+  const { promise, resolve } = Promise.withResolvers<boolean>();
+  const timer = setTimeout(() => resolve(false), STOP_DEADLINE_MS);
+  const stopped = node.stop().then(() => true);
+  try {
+    return await Promise.race([stopped, promise]);
+  } finally {
+    clearTimeout(timer);
+  }
+}
+
+/** What `serve --check` found. */
+interface CheckReport extends CheckedConfiguration {
+  readonly plan: StartPlan;
+  readonly probes: RedisProbes;
+}
+
+function checkText({ configuration, configurationFile, plan, probes }: CheckReport): string {
+  const { nodeId, security = NO_SECURITY } = configuration;
+  const { members } = plan;
+  const needed = quorum(members.size);
+  const lines = [
+    `node      ${nodeId}`,
+    `cluster   ${plan.clusterName}`,
+    `start     ${startText(configuration, plan)}`,
+    `clients   ${formatHostPort(configuration.listen)}, advertised as ${formatHostPort(configuration.advertise)}`,
+    `peers on  ${formatHostPort(configuration.peerListen)}`,
+    `security  --peer-tls ${security.peerTls}, --client-tls ${security.clientTls}, --tokens ${security.tokens}`,
+    `data      ${configuration.dataDirectory}`,
+    `queues    ${queuesText(configuration, probes.queues)}`,
+    `cache     ${cacheText(configuration, probes.cache)}`,
+    ...(configurationFile === undefined ? [] : [`file      ${configurationFile}`]),
+    ...[...members].map(([id, address], index) => {
+      const self = id === nodeId ? " (this node)" : "";
+      return `${index === 0 ? "members " : "        "}  ${id} ${formatHostPort(address)}${self}`;
+    }),
+    `quorum    ${needed} of ${members.size}: ${survives(members.size - needed)}`,
+  ];
+  return `${lines.join("\n")}\n`;
+}
+
+function cacheText({ cache = DEFAULT_CACHE }: NodeConfiguration, probe: RedisProbe | undefined): string {
+  const size = `${cache.maxBytes / 2 ** 20} MiB`;
+  switch (cache.behind?.type) {
+    case undefined:
+      return `${size}, no backend`;
+    case "redis":
+      return `${size}, written through to ${probed(cache.behind.address.shown, probe)}`;
+    case "url":
+      return `${size}, backed by a read-only origin`;
+    case "file":
+      return `${size}, backed by ${cache.behind.path} (read-only)`;
+  }
+}
+
+function queuesText({ redis }: NodeConfiguration, probe: RedisProbe | undefined): string {
+  return redis === undefined ? "embedded" : `in ${probed(redis.shown, probe)}`;
+}
+
+function probed(shown: string, probe: RedisProbe | undefined): string {
+  switch (probe?.state) {
+    case undefined:
+      return shown;
+    case "fit":
+      return `${shown}: ${probe.detail}`;
+    case "away":
+      return `${shown}, which is unreachable: ${probe.detail}`;
+    case "unfit":
+      return `${shown}, which is unsuitable`;
+  }
+}
+
+function startText({ join = "" }: NodeConfiguration, { state }: StartPlan): string {
+  switch (state) {
+    case "new":
+      return "creates a cluster with these members";
+    case "exists":
+      return "resumes from its data directory";
+    case "joins":
+      return `joins the cluster of ${join}`;
+    case "awaited":
+      return `keeps trying to join through ${join}, which is not answering`;
+  }
+}
+
+function survives(failures: number): string {
+  if (failures === 0) return "no node may fail";
+  return failures === 1 ? "one node may fail" : `${failures} nodes may fail`;
+}
+
+function checkJson({ configuration, configurationFile, notices, plan, probes }: CheckReport): string {
+  const members = Object.fromEntries([...plan.members].map(([id, at]) => [id, formatHostPort(at)]));
+  const { peerTls, clientTls, tokens } = configuration.security ?? NO_SECURITY;
+  const shown = {
+    node_id: configuration.nodeId,
+    cluster: plan.clusterName,
+    cluster_state: plan.state,
+    listen: formatHostPort(configuration.listen),
+    peer_listen: formatHostPort(configuration.peerListen),
+    advertise: formatHostPort(configuration.advertise),
+    data: configuration.dataDirectory,
+    members,
+    quorum: quorum(plan.members.size),
+    heartbeat_ms: configuration.heartbeatIntervalMs,
+    election_timeout_ms: configuration.electionTimeoutMs,
+    queue_store: configuration.redis?.shown ?? "embedded",
+    cache_mib: (configuration.cache ?? DEFAULT_CACHE).maxBytes / 2 ** 20,
+    cache_behind: configuration.cache?.behind?.type ?? null,
+    ...(probes.queues && { redis: probes.queues }),
+    ...(probes.cache && { cache_redis: probes.cache }),
+    insecure: configuration.insecure,
+    peer_tls: peerTls,
+    client_tls: clientTls,
+    tokens,
+    configuration_file: configurationFile ?? null,
+    notices,
+  };
+  return jsonText(shown);
+}

@@ -1,0 +1,45 @@
+/** The lines of `mufakat status` that an operator watches during an upgrade, or a move to TLS and tokens. */
+import type { ClusterStatus } from "../../support/cluster-client.ts";
+import { printable } from "../../support/output.ts";
+
+/** `security` and `feature_level` are null if the node did not answer, or runs a release before 0.3.0. */
+export interface NodeModes {
+  readonly node_id: string;
+  readonly reachable: boolean;
+  readonly security: NonNullable<ClusterStatus["security"]> | null;
+  readonly feature_level: NonNullable<ClusterStatus["feature_level"]> | null;
+}
+
+const RISES = "it rises once all members are up, support a higher one and hold no lower one";
+
+/** The highest level that any node has applied, or null if none reports one. */
+export function featureLevelOf(nodes: readonly NodeModes[]): number | null {
+  const levels = nodes.flatMap(({ feature_level: level }) => level?.current ?? []);
+  return levels.length === 0 ? null : Math.max(...levels);
+}
+
+export function modesText(nodes: readonly NodeModes[]): string {
+  const current = featureLevelOf(nodes);
+  if (current === null) return "";
+  const supported = Math.max(...nodes.map(({ feature_level: level }) => level?.supported ?? current));
+  const answering = nodes.filter(({ reachable }) => reachable);
+  const lines = [
+    `feature level ${current}${supported > current ? ` of ${supported}: ${RISES}` : ""}`,
+    ...nodes.flatMap((node) => holdLine(node, current) ?? []),
+    ...Map.groupBy(answering, securityText)
+      .entries()
+      .map(([text, alike]) => `${alike.map(({ node_id: id }) => id).join(", ")}: ${text}`),
+  ];
+  return lines.map((line) => `${printable(line)}\n`).join("");
+}
+
+function holdLine({ node_id: id, feature_level: level }: NodeModes, current: number): string | undefined {
+  if (level === null || level.hold === null) return undefined;
+  if (level.hold >= current) return `${id} holds the feature level at ${level.hold}`;
+  return `${id} has --hold-level ${level.hold}, which came too late: a level never falls`;
+}
+
+function securityText({ security }: NodeModes): string {
+  if (security === null) return "an earlier release, which reports neither its modes nor its feature level";
+  return `--peer-tls ${security.peer_tls}, --client-tls ${security.client_tls}, --tokens ${security.tokens}`;
+}

@@ -1,0 +1,64 @@
+import type { z } from "zod";
+import type { clusterStatus } from "../../../api/cluster.ts";
+import { type Expiry, expiryOfPeriod, expiryWarning } from "../../../server/tls/expiry.ts";
+import { OUTSIDE_RENEWAL } from "../../../server/tls/outside-certificate.ts";
+import { printable } from "../../support/output.ts";
+
+export type TlsReport = z.output<typeof clusterStatus.output>["tls"];
+
+export type OutsideReport = z.output<typeof clusterStatus.output>["client_certificate"];
+
+interface NodeWithTls {
+  readonly node_id: string;
+  readonly reachable: boolean;
+  readonly tls?: TlsReport;
+  readonly client_certificate?: OutsideReport;
+}
+
+/** The lines of `mufakat status` about certificates. It has none if no node has a certificate. */
+export function tlsText(nodes: readonly NodeWithTls[], nowMs: number): string {
+  if (nodes.every((node) => (node.tls ?? node.client_certificate) === undefined)) return "";
+  const lines = nodes
+    .filter(({ reachable }) => reachable)
+    .flatMap((node) => [...linesOf(node, nowMs), ...outsideLines(node, nowMs)]);
+  return lines.map((line) => `${printable(line)}\n`).join("");
+}
+
+function day(ms: number): string {
+  return new Date(ms).toISOString().slice(0, 10);
+}
+
+/** A node of release 0.2.0 does not say when to renew. */
+function expiry(expiresAtMs: number, renewAtMs: number | undefined): Expiry {
+  return renewAtMs === undefined ? expiryOfPeriod(expiresAtMs) : { expiresAtMs, renewAtMs };
+}
+
+function outsideLines({ node_id: id, client_certificate: outside }: NodeWithTls, nowMs: number): string[] {
+  if (outside === undefined) return [];
+  return [
+    `${id}: --client-cert until ${day(outside.expires_at_ms)}`,
+    outside.needs_restart
+      ? `${id} needs a restart: its --client-cert file has changed`
+      : expiryWarning(
+          `The --client-cert of ${id}`,
+          false,
+          expiry(outside.expires_at_ms, outside.renew_at_ms),
+          nowMs,
+          OUTSIDE_RENEWAL,
+        ),
+    outside.problem && `${id} keeps its former --client-cert and would not restart: ${outside.problem}`,
+  ].filter((line) => line !== undefined);
+}
+
+function linesOf({ node_id: id, tls }: NodeWithTls, nowMs: number): string[] {
+  if (tls === undefined) return [`${id}: peer TLS off`];
+  const { peer_tls: step, expires_at_ms: ownMs, ca_expires_at_ms: caMs } = tls;
+  return [
+    `${id}: peer TLS ${step}, certificate until ${day(ownMs)}, CA until ${day(caMs)}`,
+    tls.needs_restart
+      ? `${id} needs a restart: its client port still has the former certificate`
+      : expiryWarning(`The certificate of ${id}`, false, expiry(ownMs, tls.renew_at_ms), nowMs),
+    expiryWarning(`The CA certificate of ${id}`, true, expiry(caMs, tls.ca_renew_at_ms), nowMs),
+    tls.problem && `${id} keeps its former certificate and would not restart: ${tls.problem}`,
+  ].filter((line) => line !== undefined);
+}

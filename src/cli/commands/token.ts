@@ -1,0 +1,204 @@
+import { existsSync, mkdirSync } from "node:fs";
+import { join } from "node:path";
+import { buildCommand, buildRouteMap } from "@stricli/core";
+import { shownName } from "../../api/names.ts";
+import { createToken, TokenId } from "../../api/tokens.ts";
+import type { Caller } from "../../client/caller.ts";
+import type { Output } from "../../client/operations.ts";
+import { limits } from "../../kernel/limits.ts";
+import type { AccessRole } from "../../kernel/roles.ts";
+import { StartError } from "../../kernel/start-error.ts";
+import { TOKEN_FILE, writeFirstToken } from "../../server/access/first-token.ts";
+import { ACCESS_FILE } from "../../server/configuration.ts";
+import { writing } from "../../server/tls/key-directory.ts";
+import { CliError } from "../support/cli-error.ts";
+import { ask, clusterClient } from "../support/cluster-client.ts";
+import { checkWorkingDirectory } from "../../settings/working-directory.ts";
+import type { CliContext } from "../context.ts";
+import {
+  type ClientFlags,
+  clusterFlags,
+  fieldFlag,
+  fieldParser,
+  jsonFlag,
+  ownFlags,
+  numberFlag,
+  switchFlag,
+  textFlag,
+} from "../support/flags.ts";
+import { help } from "../support/help.ts";
+import { jsonText, plain, shellWord, tableText } from "../support/output.ts";
+import { clusterTarget } from "../support/target.ts";
+
+interface CreateFlags extends ClientFlags {
+  readonly role: AccessRole;
+  readonly label?: string;
+  readonly allow?: readonly string[];
+  readonly expires?: number;
+  readonly rate?: number;
+}
+
+const common = { ...clusterFlags, json: jsonFlag };
+const { shape } = createToken.input;
+const DAY_SECONDS = 86_400;
+const UNIT_SECONDS: Readonly<Record<string, number>> = { s: 1, m: 60, h: 3_600, d: DAY_SECONDS };
+
+const createCommand = buildCommand<CreateFlags, [], CliContext>({
+  docs: help({
+    brief: "Create a token and print it once",
+    details: [
+      "A reader changes nothing. A writer also changes data. An operator also frees the locks of others, purges, " +
+        "transfers leadership and takes backups. An admin also manages nodes and tokens.",
+      "To replace a service's token, create one with the same label, role and grants: the service keeps its locks.",
+    ],
+    json: "{token, id, label, role, allow, rate, created_at_ms, expires_at_ms}",
+  }),
+  parameters: {
+    flags: {
+      role: {
+        kind: "parsed",
+        parse: (input) => fieldParser("--role", shape.role)(input) as AccessRole,
+        brief: "reader, writer, operator or admin",
+        placeholder: "ROLE",
+      },
+      label: fieldFlag(createToken.input, "label", "Name of the service (default: the token's id)", "NAME"),
+      allow: {
+        ...textFlag("Allow only these names, such as 'locks:billing.*'; repeatable (default: all)", "GRANT"),
+        parse: fieldParser("--allow", shape.allow.unwrap().element),
+        variadic: true,
+      },
+      expires: {
+        ...textFlag("Lifetime, such as 90d, 12h, 30m or 45s (default: unlimited)", "TIME"),
+        parse: lifeSeconds,
+      },
+      rate: numberFlag(createToken.input, "rate", "Requests per second on each node (default: unlimited)", "N"),
+      ...common,
+    },
+  },
+  async func({ json, ...flags }) {
+    const input = ownFlags(flags);
+    const created = await ask(clusterClient(clusterTarget(flags, this.environment)), "tokens.create", input);
+    if (json) return this.process.stdout.write(jsonText(created));
+    this.process.stderr.write(plain`Created the ${created.role} token ${created.id}. It is not shown again.\n`);
+    this.process.stdout.write(plain`${created.token}\n`);
+  },
+});
+
+function lifeSeconds(input: string): number {
+  const [, count, unit = ""] = /^(\d{1,9})([smhd])$/.exec(input) ?? [];
+  const seconds = Number(count) * (UNIT_SECONDS[unit] ?? 0);
+  const most = limits.maxTokenLifeMs / 1000;
+  if (seconds >= 1 && seconds <= most) return seconds;
+  throw new StartError(
+    `--expires must be a whole number with the unit s, m, h or d, from 1s to ${most / DAY_SECONDS}d, not ${shownName(input)}.`,
+  );
+}
+
+const lsCommand = buildCommand<ClientFlags, [], CliContext>({
+  docs: help({
+    brief: "List tokens, without their secrets",
+    json: "{tokens: [{id, label, role, allow, rate, created_at_ms, expires_at_ms, expired}]}",
+  }),
+  parameters: { flags: common },
+  async func({ json, ...flags }) {
+    const listed = await ask(clusterClient(clusterTarget(flags, this.environment)), "tokens.list", {});
+    const head = ["id", "label", "role", "allow", "rate", "expires"];
+    this.process.stdout.write(json ? jsonText(listed) : tableText(this, head, listed.tokens.map(rowOf)));
+  },
+});
+
+function rowOf(token: Output<"tokens.list">["tokens"][number]): string[] {
+  const { id, label, role, allow, rate, expires_at_ms: endMs, expired } = token;
+  const end = endMs === null ? "never" : new Date(endMs).toISOString() + (expired ? " (expired)" : "");
+  return [id, label, role, allow?.join(" ") ?? "everything", rate === null ? "" : `${rate}/s`, end];
+}
+
+const revokeCommand = buildCommand<ClientFlags & { readonly yes: boolean }, [string], CliContext>({
+  docs: help({
+    brief: "Revoke a token",
+    details: [
+      "Returns when all reachable nodes refuse the token, and names the others.",
+      "Warns before it revokes the last admin token, and at a terminal asks first.",
+    ],
+    json: "{status, id, unconfirmed}",
+  }),
+  parameters: {
+    positional: { kind: "tuple", parameters: [{ parse: parseId, brief: "Id of the token", placeholder: "ID" }] },
+    flags: { yes: switchFlag("Revoke the last admin token without asking"), ...common },
+  },
+  async func({ json, yes, ...flags }, id) {
+    const client = clusterClient(clusterTarget(flags, this.environment));
+    if (await isLastAdmin(client, id)) {
+      this.process.stderr.write(
+        plain`mufakat: ${id} is the last admin token. A new one will need \`mufakat token bootstrap\` and the restart of a node.\n`,
+      );
+      if (this.isInteractive && !yes && !json && !(await agrees(this, "Revoke it?"))) {
+        throw new CliError("cancelled", "The token is not revoked. Create another admin token first.");
+      }
+    }
+    const revoked = await ask(client, "tokens.revoke", { id });
+    this.process.stdout.write(json ? jsonText(revoked) : revokedText(revoked));
+  },
+});
+
+/** A failed listing must not block a revocation, which is also served above the token's rate. */
+async function isLastAdmin(client: Caller, id: string): Promise<boolean> {
+  const { tokens } = await ask(client, "tokens.list", {}).catch(() => ({ tokens: [] }));
+  const admins = tokens.filter(({ role, expired }) => role === "admin" && !expired);
+  return admins.length === 1 && admins[0]?.id === id;
+}
+
+/** A terminal delivers one line at a time. The end of the input means no. */
+async function agrees(context: CliContext, question: string): Promise<boolean> {
+  context.process.stderr.write(`${question} [y/N] `);
+  for await (const line of context.input()) return /^y(es)?$/i.test(new TextDecoder().decode(line).trim());
+  return false;
+}
+
+/** The message does not repeat the input, which may be a whole token. */
+function parseId(input: string): string {
+  const fault = TokenId.safeParse(input).error?.issues[0]?.message;
+  if (fault === undefined) return input;
+  throw new StartError(`ID ${fault}.`);
+}
+
+function revokedText({ id, unconfirmed }: Output<"tokens.revoke">): string {
+  if (unconfirmed.length === 0) return plain`${id} is revoked on all nodes\n`;
+  return (
+    plain`${id} is revoked, but ${unconfirmed.join(", ")} did not confirm it.\n` +
+    `A node that is cut off accepts the token for at most ${limits.maxTokenStalenessMs / 1000} s, then only for status and metrics until it reconnects.\n`
+  );
+}
+
+const bootstrapCommand = buildCommand<{ readonly json: boolean }, [string], CliContext>({
+  docs: help({
+    brief: "Create an admin token without having one",
+    details: [
+      `Writes ${TOKEN_FILE} and ${ACCESS_FILE}, and contacts no node. The token works once any one node has been ` +
+        `restarted with this ${ACCESS_FILE} as --access. Other tokens stay valid.`,
+    ],
+    json: "{admin_token, access}",
+    exitCodes: "0 success, 78 the files already exist or DIR cannot be written",
+  }),
+  parameters: {
+    positional: { kind: "tuple", parameters: [{ parse: String, brief: "Output directory", placeholder: "DIR" }] },
+    flags: { json: jsonFlag },
+  },
+  func({ json }, directory) {
+    checkWorkingDirectory(directory);
+    const [token, access] = [join(directory, TOKEN_FILE), join(directory, ACCESS_FILE)];
+    const taken = [token, access].find((path) => existsSync(path));
+    if (taken !== undefined) throw new StartError(`${taken} already exists: choose another directory.`);
+    writing(directory, () => {
+      mkdirSync(directory, { recursive: true, mode: 0o700 });
+      writeFirstToken(directory);
+    });
+    const text = plain`Restart one node with --access ${shellWord(access)}. Then ${token} is a valid admin token.\n`;
+    this.process.stdout.write(json ? jsonText({ admin_token: token, access }) : text);
+  },
+});
+
+export const tokenRoutes = buildRouteMap({
+  routes: { create: createCommand, ls: lsCommand, revoke: revokeCommand, bootstrap: bootstrapCommand },
+  docs: { brief: "Create, list and revoke the tokens of clients" },
+});

@@ -1,0 +1,174 @@
+import { buildCommand } from "@stricli/core";
+import { DEFAULT_CLUSTER_NAME } from "../../server/configuration.ts";
+import { surveyData } from "../../server/startup/data-survey.ts";
+import { supervised } from "../support/cli-error.ts";
+import { clusterSettings, variableName } from "../../settings/definitions.ts";
+import { configFlag, flagsOf, loadSettings, SETTINGS_HELP } from "../../settings/load-settings.ts";
+import { nodeVariables } from "../../settings/node-configuration.ts";
+import type { SettingFlags } from "../../settings/settings.ts";
+import { readCache, readRedis, redisSetting, redisUrl, type StoreSettings } from "../../settings/stores.ts";
+import type { CliContext, Environment } from "../context.ts";
+import { exitCode } from "../support/exit-code.ts";
+import { jsonFlag } from "../support/flags.ts";
+import { help } from "../support/help.ts";
+import { jitSettings } from "../jit-settings.ts";
+import { programName } from "../support/output.ts";
+import { UpConsole } from "./up/console.ts";
+import { checkPortsAreFree, type ClusterPlan, planCluster, withLedger } from "./up/plan.ts";
+import { findLeader, greeting, readyLine } from "./up/readiness.ts";
+import { type CacheSeed, readSeed, seedCache } from "./up/seed-cache.ts";
+import { Cluster } from "./up/supervisor.ts";
+
+type UpFlags = SettingFlags<typeof clusterSettings> & { readonly config?: string; readonly json: boolean };
+
+const LEADER_POLL_MS = 100;
+const NO_LEADER_WARNING_MS = 15_000;
+/** A majority would do, but wait this long for all nodes, since the user may try any of them first. */
+const ALL_NODES_WAIT_MS = 3_000;
+/** One Ctrl-C can arrive twice: from the terminal, and forwarded by npm or npx. */
+const SAME_SIGNAL_MS = 250;
+
+export const upCommand = buildCommand<UpFlags, [], CliContext>({
+  docs: help({
+    brief: "Run a whole cluster on this machine",
+    details: [
+      "Runs the nodes as child processes on 127.0.0.1, shows their logs and restarts any that crash. Client " +
+        "ports count up from --port, and peer ports are 1000 higher. Ctrl-C or SIGTERM stops all nodes, " +
+        "and SIGHUP is passed on to them.",
+      "Raising --nodes adds members to an existing cluster. Lowering it only starts fewer of them and does not " +
+        'shrink the quorum: use "mufakat cluster remove". A node that lost its data waits for "mufakat cluster ' +
+        "replace\". The first start writes the ledger's keys and genesis.json to --data; nodes added later are not " +
+        "validators.",
+      SETTINGS_HELP,
+    ],
+    json:
+      "one line when ready, {leader, term, data, nodes: [{node_id, url, process_id}]}, with logs on standard " +
+      "error",
+    exitCodes: "0 stopped, 75 cannot start yet (port in use, disk full), 78 invalid configuration",
+  }),
+  parameters: {
+    flags: {
+      ...flagsOf(clusterSettings),
+      config: configFlag,
+      json: jsonFlag,
+    },
+  },
+  async func({ json, ...flags }) {
+    const { settings } = loadSettings("up", flags, this.environment);
+    readRedis(redisSetting(settings, this.environment));
+    const { behind } = readCache(settings, this.environment);
+    const file = settings.find("cacheSeed");
+    const seed = file === undefined || behind !== undefined ? new Map<string, Uint8Array>() : readSeed(file);
+    if (file !== undefined && behind !== undefined) {
+      const reason = "the cache has a backend";
+      this.process.stderr.write(`mufakat: ${file.source} is not written into the cache: ${reason}.\n`);
+    }
+    const plan = planCluster(settings, surveyData);
+    const cluster = settings.find("cluster")?.text ?? DEFAULT_CLUSTER_NAME;
+    const children = { secrets: secretsOf(settings, this.environment), seed };
+    await supervised(async () => {
+      await checkPortsAreFree(plan.nodes.flatMap((node) => [node.port, node.peerPort]));
+      await runCluster(this, withLedger(plan, cluster), children, new UpConsole(this, plan.logFormat, json));
+    });
+    this.process.exitCode = exitCode.ok;
+  },
+});
+
+/** Runs until a stop signal arrives. Throws if the cluster cannot start. */
+async function runCluster(
+  context: CliContext,
+  plan: ClusterPlan,
+  { secrets, seed }: { readonly secrets: Record<string, string>; readonly seed: CacheSeed },
+  output: UpConsole,
+): Promise<void> {
+  const cluster = new Cluster(plan, context.selfCommand, childEnvironment(context.environment, secrets), output);
+  let askedMs: number | undefined;
+  const asked = Promise.withResolvers<void>();
+  const stop = (cause: string): void => {
+    if (askedMs !== undefined) return;
+    askedMs = performance.now();
+    output.own(cause);
+    asked.resolve();
+  };
+  const unsubscribe = context.signals.subscribe((signal) => {
+    if (askedMs === undefined) stop(`${signal}: stopping all nodes; repeat to kill them`);
+    else if (performance.now() - askedMs > SAME_SIGNAL_MS) {
+      output.own("killing all nodes");
+      cluster.kill();
+    }
+  });
+  const reload = (): void => {
+    output.own('SIGHUP: passing it on to the nodes; changed settings of "up" need a restart');
+    cluster.reload();
+  };
+  const endHangups = context.signals.onHangup(reload, () => stop("the terminal was closed: stopping all nodes"));
+  const ended = new AbortController();
+  try {
+    cluster.start();
+    const stopped = Promise.race([asked.promise, cluster.refused]);
+    void announceWhenReady(context, plan, cluster, output, { ended: ended.signal, seed });
+    const refusal = await stopped;
+    ended.abort();
+    await cluster.stop();
+    if (refusal !== undefined) throw refusal;
+    output.own("all nodes have stopped");
+  } finally {
+    ended.abort();
+    unsubscribe();
+    endHangups();
+  }
+}
+
+async function announceWhenReady(
+  context: CliContext,
+  plan: ClusterPlan,
+  cluster: Cluster,
+  output: UpConsole,
+  { ended, seed }: { readonly ended: AbortSignal; readonly seed: CacheSeed },
+): Promise<void> {
+  const ports = plan.nodes.map((node) => node.port);
+  const startedMs = performance.now();
+  let patient = true;
+  while (!ended.aborted) {
+    const leader = await findLeader(ports);
+    if (ended.aborted) return;
+    const waitedMs = performance.now() - startedMs;
+    if (leader !== undefined && (leader.followers === ports.length || waitedMs > ALL_NODES_WAIT_MS)) {
+      cluster.hasStarted();
+      const unseeded = await seedCache(ports[0] ?? 0, seed, ended);
+      if (unseeded !== undefined) output.own(unseeded);
+      const ready = output.asJson
+        ? readyLine(plan, leader, (node) => cluster.processIdOf(node))
+        : greeting(plan, leader, programName(context.selfCommand));
+      output.ready(ready);
+      return;
+    }
+    if (leader === undefined && patient && waitedMs > NO_LEADER_WARNING_MS) {
+      patient = false;
+      output.own("no leader yet; see the log above");
+    }
+    await Bun.sleep(LEADER_POLL_MS);
+  }
+}
+
+const CLUSTER_VARIABLES = [...Object.keys(clusterSettings), "config"].map(variableName);
+
+/** Children are configured by flags, so this removes variables that could contradict them. */
+function childEnvironment(
+  environment: Environment,
+  secrets: Record<string, string>,
+): Record<string, string | undefined> {
+  const kept = ([name]: [string, unknown]): boolean =>
+    !nodeVariables.includes(name) && !CLUSTER_VARIABLES.includes(name);
+  return { ...Object.fromEntries(Object.entries(environment).filter(kept)), ...jitSettings(environment), ...secrets };
+}
+
+/** URLs may contain passwords. Passing them as variables keeps them out of the process list. */
+function secretsOf(settings: StoreSettings, environment: Environment): Record<string, string> {
+  const usesRedis = settings.choice("queueStore") === "redis" || settings.choice("cacheStore") === "redis";
+  const origin = settings.find("cacheOrigin");
+  return {
+    ...(usesRedis && { [variableName("redis")]: redisUrl(settings, environment).text }),
+    ...(origin !== undefined && { [variableName("cacheOrigin")]: origin.text }),
+  };
+}

@@ -1,0 +1,177 @@
+/** Decides which nodes `up` starts, and with which arguments. */
+import { existsSync } from "node:fs";
+import { createServer } from "node:net";
+import { join } from "node:path";
+import { PassingStartError, StartError } from "../../../kernel/start-error.ts";
+import type { SurveyedData } from "../../../server/startup/data-survey.ts";
+import { GENESIS_FILE, readGenesis, secretsFile, writeGenesis } from "../../../server/ledger/genesis.ts";
+import { PEER_PORT_OFFSET } from "../../../settings/addresses.ts";
+import { type clusterSettings, kebabCase } from "../../../settings/definitions.ts";
+import type { Settings } from "../../../settings/settings.ts";
+import { checkWorkingDirectory } from "../../../settings/working-directory.ts";
+import type { LogFormat } from "../../support/log.ts";
+
+type ClusterSettings = Settings<typeof clusterSettings>;
+
+/** What `up` starts. */
+export interface ClusterPlan {
+  readonly nodes: readonly NodePlan[];
+  /** No node has data yet. */
+  readonly isNew: boolean;
+  readonly dataDirectory: string;
+  readonly logFormat: LogFormat;
+}
+
+export interface NodePlan {
+  readonly id: string;
+  readonly port: number;
+  readonly peerPort: number;
+  /** The arguments, without the program name. */
+  readonly inputs: readonly string[];
+}
+
+/**
+ * @param survey inspects a node's data directory
+ * @throws {StartError}
+ */
+export function planCluster(
+  settings: ClusterSettings,
+  survey: (dataDirectory: string) => SurveyedData | undefined,
+): ClusterPlan {
+  const count = settings.integer("nodes");
+  const firstPort = settings.integer("port");
+  const lastPort = 65_535 - PEER_PORT_OFFSET - count + 1;
+  if (firstPort > lastPort) {
+    throw new StartError(
+      `${settings.source("port")} ${firstPort} leaves no room for ${count} nodes and their peer ports: choose ${lastPort} or less.`,
+    );
+  }
+  const dataDirectory = settings.find("data")?.text ?? ".mufakat";
+  checkWorkingDirectory(dataDirectory);
+  const logFormat = settings.choice("logFormat") ?? "text";
+  const shared = [...sharedInputs(settings), "--log-format", logFormat];
+  const ids = Array.from({ length: count }, (_, index) => `node${index + 1}`);
+  const portOf = (id: string): number => firstPort + ids.indexOf(id);
+  const data = new Map(ids.map((id) => [id, survey(`${dataDirectory}/${id}`)]));
+  const starts = nodeStarts(data);
+  const nodes = ids.map((id, index): NodePlan => {
+    const port = firstPort + index;
+    const peerPort = port + PEER_PORT_OFFSET;
+    const own = ["--id", id, "--listen", `127.0.0.1:${port}`, "--peer-listen", `127.0.0.1:${peerPort}`];
+    const place = ["--data", `${dataDirectory}/${id}`, ...placeInputs(starts(id), portOf)];
+    return { id, port, peerPort, inputs: ["serve", "--supervised", ...own, ...place, ...shared] };
+  });
+  return { nodes, isNew: [...data.values()].every((each) => each === undefined), dataDirectory, logFormat };
+}
+
+function placeInputs(start: NodeStart, portOf: (id: string) => number): string[] {
+  if (start.type === "join") return ["--join", `http://127.0.0.1:${portOf(start.through)}`];
+  const named = start.type === "found" ? start.founders : start.nodes;
+  return ["--peers", named.map((id) => `${id}=127.0.0.1:${portOf(id) + PEER_PORT_OFFSET}`).join(",")];
+}
+
+/** Passes the shared settings through as flags. Each node validates them. */
+function sharedInputs(settings: ClusterSettings): string[] {
+  const level = settings.choice("logLevel");
+  const inputs = level === undefined ? [] : ["--log-level", level];
+  const store = settings.choice("queueStore");
+  if (store !== undefined) inputs.push("--queue-store", store);
+  if (settings.switch("chaos")) inputs.push("--chaos");
+  for (const flag of [
+    "cluster",
+    "queueReplicas",
+    "heartbeatMs",
+    "electionTimeoutMs",
+    "cacheMib",
+    "cacheEntries",
+    "cacheStore",
+    "cacheStaleIfError",
+    "cacheAbsentTtl",
+    "metricsQueues",
+    "otlpEndpoint",
+  ] as const) {
+    const setting = settings.find(flag);
+    if (setting !== undefined) inputs.push(`--${kebabCase(flag)}`, setting.text);
+  }
+  return inputs;
+}
+
+/** How a node of `up` starts. */
+type NodeStart =
+  /** The node is one of the cluster's founders. */
+  | { readonly type: "found"; readonly founders: readonly string[] }
+  /** The node has data. `nodes` lists all nodes with data, whose ports may have changed. */
+  | { readonly type: "resume"; readonly nodes: readonly string[] }
+  /** The node joins through a node that has data. */
+  | { readonly type: "join"; readonly through: string };
+
+/**
+ * Decides how each node starts. A node without data is a founder only if no node has data, or if the cluster's first
+ * start was interrupted before any peer met it, so it cannot have promised anything. Otherwise it joins. A wiped node
+ * also joins, and must wait for `cluster replace`.
+ *
+ * @param data each node's data by id, or undefined if it has none
+ */
+export function nodeStarts(data: ReadonlyMap<string, SurveyedData | undefined>): (id: string) => NodeStart {
+  const ids = [...data.keys()];
+  const through = ids.find((id) => data.get(id) !== undefined);
+  const surveyed = [...data.values()].filter((each) => each !== undefined);
+  const founders = surveyed.find((each) => each.founders !== undefined)?.founders;
+  const met = new Set(surveyed.flatMap((each) => each.met));
+  return (id) => {
+    const own = data.get(id);
+    if (through === undefined || own?.isOld === true) return { type: "found", founders: ids };
+    if (own !== undefined) return { type: "resume", nodes: ids.filter((other) => data.get(other) !== undefined) };
+    const isAwaited = founders?.includes(id) === true && founders.every((other) => ids.includes(other)) && !met.has(id);
+    return isAwaited ? { type: "found", founders } : { type: "join", through };
+  };
+}
+
+/**
+ * Adds the ledger flags to each validator's command line. The first start generates the keys in the data directory.
+ * Nodes added later have no key and are not validators.
+ *
+ * @throws {StartError}
+ */
+export function withLedger(plan: ClusterPlan, cluster: string): ClusterPlan {
+  const { dataDirectory, nodes } = plan;
+  const path = join(dataDirectory, GENESIS_FILE);
+  const addresses = nodes.map(({ id, peerPort }) => [id, { host: "127.0.0.1", port: peerPort }] as const);
+  const genesis = existsSync(path) ? readGenesis(path) : writeGenesis(dataDirectory, cluster, new Map(addresses));
+  return {
+    ...plan,
+    nodes: nodes.map((node) => {
+      if (!genesis.nodes.includes(node.id)) return node;
+      const ledger = ["--genesis", path, "--secrets", join(dataDirectory, secretsFile(node.id))];
+      return { ...node, inputs: [...node.inputs, ...ledger] };
+    }),
+  };
+}
+
+/**
+ * Checks that all ports are free before any child starts.
+ *
+ * @throws {StartError} naming the first port that is taken
+ */
+export async function checkPortsAreFree(ports: readonly number[]): Promise<void> {
+  const failures = await Promise.all(ports.map(tryPort));
+  for (const [index, failure] of failures.entries()) {
+    const port = ports[index];
+    if (failure === undefined || port === undefined) continue;
+    if (failure === "EADDRINUSE") {
+      throw new PassingStartError(
+        `port ${port} is taken: stop the process that has it ("ss -ltnp sport = :${port}" shows it), or choose others with --port.`,
+      );
+    }
+    throw new StartError(`port ${port} cannot be used (${failure}): choose others with --port.`);
+  }
+}
+
+/** @returns the system's error code, or undefined when the port is free */
+function tryPort(port: number): Promise<string | undefined> {
+  const { promise, resolve } = Promise.withResolvers<string | undefined>();
+  const server = createServer();
+  server.on("error", (error: NodeJS.ErrnoException) => resolve(error.code ?? error.message));
+  server.listen({ host: "127.0.0.1", port, exclusive: true }, () => server.close(() => resolve(undefined)));
+  return promise;
+}

@@ -1,0 +1,45 @@
+import { createReadStream } from "node:fs";
+import { readJsonText } from "../../api/json-text.ts";
+import { RawJson } from "../../client/json.ts";
+import { limits } from "../../kernel/limits.ts";
+import { TextError } from "../../text/decode.ts";
+import { STANDARD_STREAM } from "../../text/read-file.ts";
+import { CliError } from "./cli-error.ts";
+import type { CliContext } from "../context.ts";
+
+/** Streams a file, or standard input for `-`. @param flag the flag that names the file, unless it is an argument */
+export function openInput(context: CliContext, file: string, flag?: string): AsyncIterable<Uint8Array> {
+  if (file === STANDARD_STREAM) return context.input(flag);
+  // Opens the file only when it is read. Otherwise a failure could be emitted before anything listens.
+  return { [Symbol.asyncIterator]: () => createReadStream(file)[Symbol.asyncIterator]() };
+}
+
+/**
+ * Parses JSON from an argument or standard input.
+ *
+ * @param what the subject of the error message, such as `the message`
+ * @param from the number of the first line
+ * @throws {CliError}
+ */
+export function jsonOf(bytes: Uint8Array, what: string, { from = 1, remedy = "" } = {}): RawJson {
+  try {
+    return new RawJson(new TextDecoder().decode(readJsonText(bytes, from).bytes));
+  } catch (error) {
+    if (!(error instanceof TextError)) throw error;
+    throw new CliError("not_json", `${what} ${error.message}.${remedy === "" ? "" : ` ${remedy}`}`);
+  }
+}
+
+/** Reads all of standard input, up to the body limit. @param what the subject of the error message */
+export async function readAll(input: AsyncIterable<Uint8Array>, what: string): Promise<Uint8Array> {
+  const chunks: Uint8Array[] = [];
+  let size = 0;
+  for await (const chunk of input) {
+    size += chunk.length;
+    if (size > limits.maxBodyBytes) {
+      throw new CliError("too_large", `${what} is longer than ${limits.maxBodyBytes} bytes.`);
+    }
+    chunks.push(chunk.slice());
+  }
+  return Buffer.concat(chunks);
+}

@@ -1,0 +1,61 @@
+/** Writes binary output to standard output, a pipe or a device, none of which can be replaced like a file. */
+import { closeSync, fstatSync, openSync, type Stats, statSync, writeFileSync } from "node:fs";
+import { isatty } from "node:tty";
+import { STANDARD_STREAM } from "../../text/read-file.ts";
+import type { CliContext } from "../context.ts";
+
+export interface OutputStream extends Disposable {
+  readonly isStandard: boolean;
+  readonly isTerminal: boolean;
+  /** Resolves when the reader has taken the bytes, or to false if it has gone. */
+  write(bytes: Uint8Array): Promise<boolean>;
+}
+
+/** Opening a named pipe waits for its reader. @returns undefined if the path names anything else, or nothing */
+export function openOutputStream(context: CliContext, path: string): OutputStream | undefined {
+  if (isStandardOutput(path)) {
+    return {
+      isStandard: true,
+      isTerminal: context.process.stdout.isTTY === true,
+      write(bytes) {
+        context.outputBytes(bytes);
+        return context.outputTaken();
+      },
+      [Symbol.dispose]() {},
+    };
+  }
+  const found = statOf(path);
+  if (found === undefined || !(found.isFIFO() || found.isCharacterDevice())) return undefined;
+  const descriptor = openSync(path, "w");
+  return {
+    isStandard: false,
+    isTerminal: isatty(descriptor),
+    async write(bytes) {
+      try {
+        writeFileSync(descriptor, bytes);
+        return true;
+      } catch (error) {
+        if ((error as NodeJS.ErrnoException).code === "EPIPE") return false;
+        throw error;
+      }
+    },
+    [Symbol.dispose]: () => closeSync(descriptor),
+  };
+}
+
+/** Whether the path is `-` or another name of standard output, such as /dev/stdout. */
+export function isStandardOutput(path: string): boolean {
+  if (path === STANDARD_STREAM || path === "/dev/stdout") return true;
+  const [found, own] = [statOf(path), fstatSync(1)];
+  // Unrelated outputs share a device such as /dev/null.
+  return found?.dev === own.dev && found.ino === own.ino && !found.isCharacterDevice();
+}
+
+/** The caller reports an unusable path when it writes there. */
+function statOf(path: string): Stats | undefined {
+  try {
+    return statSync(path);
+  } catch {
+    return undefined;
+  }
+}

@@ -1,0 +1,47 @@
+/** Tells an operator what replacing or removing a node costs the ledger. */
+import type { Output } from "../../client/operations.ts";
+import type { NodeTarget } from "../../server/outgoing/node-client.ts";
+import { clusterClient } from "./cluster-client.ts";
+import { plain } from "./output.ts";
+
+const BRIEFLY = { attemptMs: 4_000, retryMs: 0, timeoutMs: 8_000 };
+
+/**
+ * Call it before the change, while the ledger's counts still include the node.
+ *
+ * @returns a line for standard error, or nothing if the node is no validator or the ledger's status is unavailable
+ */
+export async function validatorWarning({ url, ...credentials }: NodeTarget, node: string): Promise<string> {
+  // Only validators know the ledger, so the client may have to ask other members.
+  const client = clusterClient({ urls: [url], ...credentials });
+  try {
+    const ledger = await client.call("ledger.status", {}, BRIEFLY);
+    if (!ledger.validators.includes(node)) return "";
+    const { members } = await client.call("cluster.status", { consistency: "local" }, BRIEFLY);
+    const isConnected = members.some(({ node_id: id, connected }) => id === node && connected);
+    return plain`warning: ${node} is a validator of the ledger and will never sign again: its key cannot be replaced yet. ${outlook(ledger, node, isConnected)}\n`;
+  } catch {
+    // The change matters more than its warning.
+    return "";
+  } finally {
+    await client.close();
+  }
+}
+
+function outlook(ledger: Output<"ledger.status">, node: string, isConnected: boolean): string {
+  const { validators, notices, quorum_size: quorum } = ledger;
+  const signs = (id: string): boolean =>
+    !ledger.byzantine_nodes.includes(id) &&
+    (id !== ledger.node_id || ledger.signs) &&
+    // Only a notice names another validator that no longer signs.
+    !notices.some((notice) => notice.startsWith(`${id} has stopped signing`));
+  const lost = signs(node) ? 1 : 0;
+  const signers = validators.filter((id) => id !== node && signs(id)).length;
+  const spare = Math.min(ledger.tolerated_silent - lost, signers - quorum);
+  if (spare < 0)
+    return `The ledger is left without a quorum: it needs ${quorum} validators that sign, and accepts no more entries.`;
+  const reachable = ledger.reachable - (isConnected ? lost : 0);
+  const tolerates = `The ledger now tolerates ${spare === 0 ? "no" : spare} more ${spare === 1 ? "failure" : "failures"}.`;
+  if (reachable >= quorum) return tolerates;
+  return `${tolerates} It has no quorum until more validators are back: it needs ${quorum}, and reaches ${reachable}.`;
+}

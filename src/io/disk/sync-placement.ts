@@ -1,0 +1,41 @@
+import { lowerMedian } from "../../engine/sync-times.ts";
+
+/** Below these medians, the round trip through the thread pool costs more than the loop could do meanwhile. */
+const LEAVE_LOOP_MS = 1.2;
+const RETURN_TO_LOOP_MS = 0.8;
+const SAMPLES = 15;
+/** Off the loop, every so many syncs one runs on it. */
+const PROBE_EVERY = 32;
+
+/**
+ * Chooses where the log's next fdatasync runs: on the event loop if the disk is fast, and in the thread pool if it is
+ * slow.
+ *
+ * Only a sync on the loop can be timed, because the callback of another also waits for the loop's other work. ↯ A busy
+ * leader takes that delay for a slow disk, never returns to the loop, and hands its leadership to an idle follower.
+ */
+export class SyncPlacement {
+  private isSlow = false;
+  private samplesMs: number[] = [];
+  private lastMs = 0;
+  private sinceProbe = 0;
+
+  get isOffLoop(): boolean {
+    return this.isSlow && this.sinceProbe < PROBE_EVERY - 1;
+  }
+
+  /** Records a sync that ran where {@link isOffLoop} said. @returns the disk's share of the duration */
+  record(durationMs: number): number {
+    if (this.isOffLoop) {
+      this.sinceProbe++;
+      return Math.min(durationMs, this.lastMs);
+    }
+    this.sinceProbe = 0;
+    this.lastMs = durationMs;
+    if (this.samplesMs.push(durationMs) === SAMPLES) {
+      this.isSlow = lowerMedian(this.samplesMs) > (this.isSlow ? RETURN_TO_LOOP_MS : LEAVE_LOOP_MS);
+      this.samplesMs = [];
+    }
+    return durationMs;
+  }
+}

@@ -1,0 +1,85 @@
+import { lookup } from "node:dns/promises";
+import { isIP } from "node:net";
+import type { PeerAddress, PeerMember, ResolveName } from "./options.ts";
+
+/**
+ * Uses the system resolver. Bun's own dialing caches an address for 30 s, even an unresponsive one whose dial was
+ * abandoned, so a node with a new address would be unreachable for that long.
+ */
+export const systemResolve: ResolveName = async (host) => {
+  const found = await lookup(host, { all: true });
+  return found.map(({ address }) => address);
+};
+
+/** A peer's candidate addresses, best first: advertised, configured, logged, relayed by other peers. */
+export function candidateAddresses({ advertised, address, logged, told }: PeerMember): PeerAddress[] {
+  const candidates: PeerAddress[] = [];
+  for (const candidate of [advertised, address, logged, told]) {
+    if (candidate !== undefined && !candidates.some((known) => isSameAddress(known, candidate)))
+      candidates.push(candidate);
+  }
+  return candidates;
+}
+
+export function isSameAddress(one: PeerAddress | undefined, other: PeerAddress | undefined): boolean {
+  return one?.host === other?.host && one?.port === other?.port;
+}
+
+/** A resolved address, and the candidate address that it came from. */
+export interface PeerEndpoint extends PeerAddress {
+  readonly candidate: PeerAddress;
+}
+
+/** Resolves one peer's candidate addresses to endpoints. Names are looked up again in every round. */
+export class PeerResolver {
+  /** Lookups in flight. A slow lookup also serves the next round. */
+  private readonly asked = new Map<string, Promise<readonly string[]>>();
+  /** The last result for each name, because DNS may be down while the peers are up. */
+  private readonly known = new Map<string, readonly string[]>();
+
+  constructor(
+    private readonly resolve: ResolveName,
+    private readonly timeoutMs: number,
+  ) {}
+
+  /** Returns synchronously if all hosts are IP addresses. */
+  endpoints(candidates: readonly PeerAddress[]): PeerEndpoint[] | Promise<PeerEndpoint[]> {
+    const names = new Set(candidates.map(({ host }) => host).filter((host) => isIP(host) === 0));
+    for (const host of this.known.keys()) if (!names.has(host)) this.known.delete(host);
+    if (names.size === 0) return candidates.map((candidate) => ({ ...candidate, candidate }));
+    return this.resolved(candidates);
+  }
+
+  private async resolved(candidates: readonly PeerAddress[]): Promise<PeerEndpoint[]> {
+    const found = await Promise.all(candidates.map(({ host }) => this.addressesOf(host)));
+    return candidates.flatMap((candidate, i) =>
+      (found[i] ?? []).map((host) => ({ host, port: candidate.port, candidate })),
+    );
+  }
+
+  private async addressesOf(host: string): Promise<readonly string[]> {
+    if (isIP(host) !== 0) return [host];
+    const late = Promise.withResolvers<readonly string[]>();
+    const timer = setTimeout(() => late.resolve(this.known.get(host) ?? []), this.timeoutMs);
+    try {
+      return await Promise.race([this.ask(host), late.promise]);
+    } finally {
+      clearTimeout(timer);
+    }
+  }
+
+  private ask(host: string): Promise<readonly string[]> {
+    const open = this.asked.get(host);
+    if (open !== undefined) return open;
+    const answer = this.resolve(host).then(
+      (addresses) => {
+        this.known.set(host, addresses);
+        return addresses;
+      },
+      () => this.known.get(host) ?? [],
+    );
+    this.asked.set(host, answer);
+    void answer.finally(() => this.asked.delete(host));
+    return answer;
+  }
+}

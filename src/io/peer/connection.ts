@@ -1,0 +1,221 @@
+import { FRAME_OVERHEAD_BYTES, frameTypes } from "./frames.ts";
+import type { Greeting, Refusal } from "./handshake.ts";
+import { type LinkEvents, OutgoingLink } from "./link.ts";
+import { formatAddress, type PeerAddress, type PeerContext, type PeerMember } from "./options.ts";
+import { isSameAddress, type PeerEndpoint, PeerResolver, candidateAddresses } from "./addresses.ts";
+import type { PeerFault } from "./refusals.ts";
+
+/** Consecutive failures after which an unreachable peer is logged as a warning. */
+const FAILURES_BEFORE_WARNING = 5;
+
+export interface ConnectionEvents {
+  admit(member: PeerMember, greeting: Greeting): true | Refusal | undefined;
+  onRefused(member: PeerMember, refusal: Refusal): void;
+  onConnected(member: PeerMember, greeting: Greeting): void;
+  onDisconnected(member: PeerMember): void;
+}
+
+/** If the peer is known to be up, a dial pending for this long is abandoned: its address is probably stale. */
+const SILENT_DIAL_MS = 250;
+
+/**
+ * Maintains one outgoing connection to a peer. Each round dials the peer's candidate addresses in order. Rounds are
+ * separated by exponential backoff with jitter.
+ */
+export class PeerConnection {
+  private link: OutgoingLink | undefined;
+  private readonly resolver: PeerResolver;
+  /** Identifies the round, so late resolver results can be ignored. */
+  private round = 0;
+  /** Endpoints not yet tried in this round. */
+  private left: PeerEndpoint[] = [];
+  private dialed: PeerEndpoint | undefined;
+  private dialedAtMs = 0;
+  /** The address of the last successful connection. */
+  private reachedAt: PeerAddress | undefined;
+  private timer: ReturnType<typeof setTimeout> | undefined;
+  private stopped = false;
+  /** Attempts since the last established link. */
+  private failures = 0;
+  /**
+   * Consecutive links that lasted less than one keepalive interval. They add backoff to prevent a tight redial loop.
+   */
+  private shortLivedLinks = 0;
+  private survivedInterval = false;
+  private everConnected = false;
+  private dropping = false;
+
+  constructor(
+    private readonly context: PeerContext,
+    readonly member: PeerMember,
+    private readonly events: ConnectionEvents,
+  ) {
+    this.resolver = new PeerResolver(context.resolve, context.timings.resolveTimeoutMs);
+  }
+
+  start(): void {
+    this.dial();
+  }
+
+  stop(): void {
+    this.stopped = true;
+    this.round++;
+    clearTimeout(this.timer);
+    this.link?.close();
+    this.link = undefined;
+  }
+
+  get connected(): boolean {
+    return this.link?.established ?? false;
+  }
+
+  get bufferedBytes(): number {
+    return this.link?.bufferedBytes ?? 0;
+  }
+
+  /** The peer's incarnation, if this connection is responsive. */
+  get liveIncarnation(): string | undefined {
+    return this.link?.responsive === true ? this.link.incarnation : undefined;
+  }
+
+  /** @returns false when the frame was dropped */
+  send(frame: Uint8Array): boolean {
+    const sent = this.link?.established === true && this.link.send(frameTypes.payload, frame);
+    const { statistics } = this.context;
+    if (sent) {
+      statistics.framesSent++;
+      statistics.bytesSent += FRAME_OVERHEAD_BYTES + frame.length;
+      if (this.bufferedBytes === 0) this.dropping = false;
+    } else {
+      statistics.framesDropped++;
+      this.noteDrop();
+    }
+    return sent;
+  }
+
+  /** Skips the backoff. Called when the peer has dialed this node and is therefore up. */
+  nudge(): void {
+    if (this.stopped) return;
+    const isSilent = this.link?.isOpen === false && performance.now() - this.dialedAtMs >= SILENT_DIAL_MS;
+    if (this.timer === undefined && !isSilent) return;
+    clearTimeout(this.timer);
+    this.link?.close();
+    this.link = undefined;
+    this.dial();
+  }
+
+  /** Called when the peer advertises a new address, which is then tried first. */
+  moved(): void {
+    this.reachedAt = undefined;
+  }
+
+  /** Called every keepalive interval. */
+  tick(): void {
+    if (this.connected) {
+      this.survivedInterval = true;
+      this.shortLivedLinks = 0;
+    }
+    this.link?.tick();
+  }
+
+  private dial(): void {
+    this.timer = undefined;
+    this.survivedInterval = false;
+    const round = ++this.round;
+    const begin = (endpoints: readonly PeerEndpoint[]): void => {
+      if (round !== this.round) return;
+      this.left = [...endpoints];
+      this.dialNext();
+    };
+    const candidates = candidateAddresses(this.member);
+    const first = candidates.filter((candidate) => isSameAddress(candidate, this.reachedAt));
+    const endpoints = this.resolver.endpoints([...new Set([...first, ...candidates])]);
+    if (endpoints instanceof Promise) void endpoints.then(begin);
+    else begin(endpoints);
+  }
+
+  private dialNext(): void {
+    const endpoint = this.left.shift();
+    if (endpoint === undefined) {
+      this.failed("host name did not resolve");
+      return;
+    }
+    const events: LinkEvents = {
+      admit: (greeting) => this.events.admit(this.member, greeting),
+      onEstablished: (_link, greeting) => this.onEstablished(greeting),
+      onRefused: (refusal) => this.onRefused(refusal),
+      onUntrusted: (fault) => this.onUntrusted(fault),
+      onEnd: (link, reason) => this.onEnd(link, reason),
+    };
+    this.dialed = endpoint;
+    this.dialedAtMs = performance.now();
+    this.link = new OutgoingLink(this.context, this.member, endpoint, events);
+    this.link.open();
+  }
+
+  private onRefused(refusal: Refusal): void {
+    // A name may resolve to several nodes, and another node may have taken over an old address.
+    if (refusal.code === "wrong_target" && this.left.length > 0) return;
+    this.events.onRefused(this.member, refusal);
+  }
+
+  private onUntrusted(fault: PeerFault): void {
+    if (fault.reason === "wrong_certificate" && this.left.length > 0) return;
+    this.context.refusals.note(this.member.nodeId, fault);
+  }
+
+  private onEstablished(greeting: Greeting): void {
+    this.context.logger[this.everConnected ? "info" : "debug"](this.fields(), "connected to peer");
+    if (this.everConnected) this.context.statistics.reconnects++;
+    this.everConnected = true;
+    this.reachedAt = this.dialed?.candidate;
+    this.failures = this.shortLivedLinks;
+    this.dropping = false;
+    this.events.onConnected(this.member, greeting);
+  }
+
+  private onEnd(link: OutgoingLink, reason: string): void {
+    this.link = undefined;
+    if (!link.established) {
+      if (this.left.length === 0) this.failed(reason);
+      else if (!this.stopped) this.dialNext();
+      return;
+    }
+    if (!this.survivedInterval) this.shortLivedLinks++;
+    this.failures++;
+    this.context.logger.info({ ...this.fields(), reason }, "lost peer");
+    this.events.onDisconnected(this.member);
+    this.dialLater();
+  }
+
+  /** Called when every endpoint of this round has failed. */
+  private failed(reason: string): void {
+    this.failures++;
+    const fields = { ...this.fields(), reason };
+    if (this.failures === FAILURES_BEFORE_WARNING) this.context.logger.warn(fields, "cannot reach peer");
+    else this.context.logger.debug(fields, "dialing peer failed");
+    this.dialLater();
+  }
+
+  private dialLater(): void {
+    // The disconnect handler may have stopped this connection.
+    if (!this.stopped) this.timer = setTimeout(() => this.dial(), this.backoffMs());
+  }
+
+  private backoffMs(): number {
+    const { backoffMinMs, backoffMaxMs } = this.context.timings;
+    const whole = Math.min(backoffMaxMs, backoffMinMs * 2 ** Math.min(this.failures - 1, 30));
+    return whole * (0.5 + this.context.random.next() / 2);
+  }
+
+  private noteDrop(): void {
+    if (this.dropping || !this.connected) return;
+    this.dropping = true;
+    this.context.logger.warn({ ...this.fields(), bufferedBytes: this.bufferedBytes }, "dropping frames to peer");
+  }
+
+  private fields(): { peer: string; address: string } {
+    const { nodeId, address } = this.member;
+    return { peer: nodeId, address: formatAddress(this.dialed ?? address) };
+  }
+}

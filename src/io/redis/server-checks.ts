@@ -1,0 +1,136 @@
+import type { Redis } from "ioredis";
+import type { Durability } from "../../server/queues/backend.ts";
+import { limits } from "../../kernel/limits.ts";
+
+/** The result of checking a Redis instance's configuration. */
+export interface Fitness {
+  readonly durability: Durability;
+  /** Why the instance must not be used, with the remedy. Undefined if it is usable. */
+  readonly refusal: string | undefined;
+  /** The refusal may be temporary, because a replica can be promoted. */
+  readonly isTransient: boolean;
+  /** Non-fatal configuration problems, each with its remedy. */
+  readonly notices: readonly string[];
+}
+
+/** Fields from INFO and CONFIG. Those that Redis does not reveal are absent. */
+export type RedisFacts = Readonly<Record<string, string>>;
+
+const OLDEST = [6, 2] as const;
+const SETTINGS = [
+  ...["maxmemory-policy", "appendonly", "appendfsync", "no-appendfsync-on-rewrite"],
+  "client-output-buffer-limit",
+] as const;
+/** Several pipelined replies can be in the output buffer at once. */
+const REPLY_BYTES = 4 * limits.maxReceiveBytes;
+
+/**
+ * Reads and checks Redis's configuration. Managed services may restrict, rename or disable INFO and CONFIG; hidden
+ * persistence settings count as the weakest durability.
+ *
+ * @throws if Redis is temporarily unable to answer
+ */
+export async function examine(redis: Redis, shown: string): Promise<Fitness> {
+  const [greeting, info, ...settings] = await Promise.all([
+    ifAllowed(redis.call("HELLO") as Promise<readonly unknown[]>),
+    ifAllowed(redis.info()),
+    ...SETTINGS.map((name) => ifAllowed(redis.config("GET", name) as Promise<readonly string[]>)),
+  ]);
+  const set = SETTINGS.flatMap((name, i) => (settings[i]?.[1] === undefined ? [] : [[name, settings[i][1]] as const]));
+  const facts = { ...factsOfGreeting(greeting ?? []), ...factsOfInfo(info ?? ""), ...Object.fromEntries(set) };
+  if (facts["loading"] === "1") throw new Error("it is still loading its data");
+  return fitnessOf(facts, shown);
+}
+
+export function fitnessOf(facts: RedisFacts, shown: string): Fitness {
+  const refusal = refusalOf(facts, shown);
+  const isReplica = facts["role"] === "slave" || facts["role"] === "replica";
+  if (refusal === undefined && isReplica) {
+    const sentence = `${shown} is a replica and rejects writes: use its primary, or promote it.`;
+    return { durability: "redis_memory", refusal: sentence, isTransient: true, notices: [] };
+  }
+  return { durability: durabilityOf(facts), refusal, isTransient: false, notices: noticesOf(facts, shown) };
+}
+
+/** The durability of a write that Redis has acknowledged (rule U2). */
+export function durabilityOf(facts: RedisFacts): Durability {
+  const isAppendOnly = (facts["aof_enabled"] ?? facts["appendonly"]?.replace("yes", "1")) === "1";
+  // `no-appendfsync-on-rewrite` acts like `appendfsync no` during a rewrite, which can lose about 30 s of writes.
+  if (!isAppendOnly || facts["no-appendfsync-on-rewrite"] === "yes") return "redis_memory";
+  if (facts["appendfsync"] === "always") return "redis_always";
+  return facts["appendfsync"] === "everysec" ? "redis_everysec" : "redis_memory";
+}
+
+export function refusalOf(facts: RedisFacts, shown: string): string | undefined {
+  const version = facts["redis_version"];
+  const [major = 0, minor = 0] = (version ?? OLDEST.join(".")).split(".").map(Number);
+  if (major < OLDEST[0] || (major === OLDEST[0] && minor < OLDEST[1])) {
+    return `${shown} is Redis ${version}: ${OLDEST.join(".")} or later is needed.`;
+  }
+  // Valkey calls it `server_mode`.
+  const mode = facts["redis_mode"] ?? facts["server_mode"];
+  if (mode === "cluster" || facts["cluster_enabled"] === "1") return clusterRefusal(shown, facts["server_name"]);
+  if (mode === "sentinel") return `${shown} is a Sentinel and stores no data: use the Redis that it monitors.`;
+  const policy = facts["maxmemory-policy"] ?? facts["maxmemory_policy"];
+  if (policy === undefined || policy === "noeviction") return undefined;
+  const remedy = "set its maxmemory-policy to noeviction";
+  return `${shown} would evict data when its memory is full (maxmemory-policy ${policy}): ${remedy}.`;
+}
+
+function clusterRefusal(shown: string, server: string | undefined): string {
+  const name = server === "valkey" ? "Valkey Cluster" : "Redis Cluster";
+  return `${shown} is part of a ${name}, which is not supported yet: use a standalone instance.`;
+}
+
+/** Explains a connection error caused by the URL or its credentials. Returns undefined for other errors. */
+export function barredBy(reason: string, shown: string): string | undefined {
+  const remedy = "put it in --redis, or in MUFAKAT_REDIS to keep it off the command line";
+  if (reason.startsWith("NOAUTH")) return `${shown} requires a password: ${remedy}.`;
+  if (/^(WRONGPASS|ERR invalid password)/.test(reason)) {
+    return `${shown} rejects the user name or password: ${remedy}.`;
+  }
+  if (reason.startsWith("DENIED")) {
+    return `${shown} accepts only local connections (protected mode): give it a password.`;
+  }
+  if (/^ERR .*cluster mode/i.test(reason)) return clusterRefusal(shown, undefined);
+  if (reason.startsWith("ERR DB index")) return `${shown} names a database that this Redis does not have.`;
+  if (!/^NOPERM .*'select'/.test(reason)) return undefined;
+  return `${shown} does not let its user select a database: allow it (ACL SETUSER … +select), or omit the database.`;
+}
+
+function noticesOf(facts: RedisFacts, shown: string): string[] {
+  const limit = Number(/\bnormal (\d+)/.exec(facts["client-output-buffer-limit"] ?? "")?.[1] ?? 0);
+  if (limit === 0 || limit >= REPLY_BYTES) return [];
+  const remedy = `set client-output-buffer-limit to "normal 0 0 0"`;
+  return [`${shown} closes connections whose replies exceed ${limit} bytes, which large receives can: ${remedy}.`];
+}
+
+function factsOfInfo(text: string): RedisFacts {
+  const lines = text.matchAll(/^([a-z_]+):([^\r\n]*)/gm);
+  return Object.fromEntries([...lines].map(([, name = "", value = ""]) => [name, value]));
+}
+
+/** HELLO is allowed regardless of the ACL. */
+function factsOfGreeting(fields: readonly unknown[]): RedisFacts {
+  const found: Record<string, string> = {};
+  for (let i = 0; i + 1 < fields.length; i += 2) found[String(fields[i])] = String(fields[i + 1]);
+  const { server, mode, role } = found;
+  return {
+    ...(server !== undefined && { server_name: server }),
+    ...(mode !== undefined && { redis_mode: mode }),
+    ...(role !== undefined && { role }),
+  };
+}
+
+/** Errors caused by the server's state rather than by the command. */
+const NOT_NOW = /^(LOADING|BUSY|NOAUTH|MASTERDOWN|CLUSTERDOWN|MISCONF|NOREPLICAS|READONLY)\b/;
+
+/** @returns undefined if the command is forbidden or unknown */
+async function ifAllowed<T>(asked: Promise<T>): Promise<T | undefined> {
+  try {
+    return await asked;
+  } catch (error) {
+    if (error instanceof Error && error.name === "ReplyError" && !NOT_NOW.test(error.message)) return undefined;
+    throw error;
+  }
+}

@@ -1,0 +1,270 @@
+import { randomBytes } from "node:crypto";
+import type { StateMachine } from "../../engine/consensus/state-machine.ts";
+import { refuseDirectory } from "../../io/disk/data-directory.ts";
+import type { DirectoryIdentity } from "../../io/disk/directory-identity.ts";
+import { errorCode, readFileIfThere, writeFileDurably } from "../../io/disk/durable-file.ts";
+import { FileVolume } from "../../io/disk/file-volume.ts";
+import type { NewDataDirectory } from "../../io/disk/new-data-directory.ts";
+import { systemRandom } from "../../io/crypto/random.ts";
+import { SnapshotDirectory } from "../../io/disk/snapshot-directory.ts";
+import { GENERATION_STEP } from "../../kernel/clock-numbers.ts";
+import { FEATURE_LEVEL } from "../../kernel/feature-level.ts";
+import { limits } from "../../kernel/limits.ts";
+import { snapshotBytes } from "../../kernel/snapshot-pages.ts";
+import { StartError } from "../../kernel/start-error.ts";
+import type { EarlierTokens } from "../../locks/generation.ts";
+import type { LockMachine } from "../../locks/lock-machine.ts";
+import { QueueMachine } from "../../queue/queue-machine.ts";
+import type { Configuration, GroupId, LogPoint, NodeAddress, ReplicaId, Snapshot } from "../../raft/types.ts";
+import type { SegmentedLog } from "../../wal/log.ts";
+import { openLog } from "../../wal/open-log.ts";
+import type { LogRecord } from "../../wal/records.ts";
+import { SnapshotWriter } from "../../wal/snapshot-writer.ts";
+import { adminToken, generateToken } from "../access/secret.ts";
+import { CONTROL_GROUP } from "../cluster/group-kinds.ts";
+import { closedRecords, copyLedgerFiles, type KeptLedger, type LedgerExtent } from "./kept-ledger.ts";
+
+/** Reports the progress of a step. `total` may be an estimate. */
+export type Progress = (
+  step: "waiting" | "saving" | "checking" | "reading" | "writing" | "publishing",
+  done: number,
+  total: number,
+) => void;
+
+/** The state that a group of the new cluster starts with. */
+export interface InheritedGroup {
+  readonly machine: StateMachine<unknown>;
+  /** The last entry applied to the state. Index 0 means an empty shard. */
+  readonly point: LogPoint;
+  /** The approximate size of the state. */
+  readonly stateBytes: number;
+}
+
+/**
+ * The state that a new cluster inherits from the one it replaces (rule M2). The base fields describe the control group.
+ */
+export interface InheritedState extends InheritedGroup {
+  /** Its generation is raised by {@link raiseTokens}. */
+  readonly machine: LockMachine;
+  /** Groups 1, 2, … */
+  readonly shards: readonly InheritedGroup[];
+  /** The old cluster's configuration. Its replica ids are not reused. */
+  readonly configuration: Configuration;
+  readonly clusterName: string;
+  readonly nodeId: string;
+  /** See `DirectoryIdentity`. */
+  readonly shardReplicas?: number | undefined;
+  readonly ledger?: KeptLedger | undefined;
+}
+
+/** A single-node cluster that is ready to start. */
+export interface Founded {
+  readonly path: string;
+  readonly identity: DirectoryIdentity;
+  readonly point: LogPoint;
+  readonly generation: number;
+  /** All tokens of the new cluster are above this value, and none of the old cluster's are. */
+  readonly tokenFloor: number;
+  /** Why the token floor could not be recorded for the next restore from the same source. */
+  readonly unnoted?: string | undefined;
+  readonly counts: LockMachine["counts"];
+  /** The only valid bearer token, if those of the old cluster were voided. */
+  readonly adminToken?: string | undefined;
+  /** Undefined if the cluster has no entries of the old ledger. */
+  readonly ledger?: LedgerExtent | undefined;
+}
+
+/** The largest token that still leaves room for a new generation above it. */
+export const MAX_EARLIER_TOKEN = (limits.maxGenerations - 1) * GENERATION_STEP - 1;
+
+/** The state machines of the control group and the shards. */
+interface States {
+  readonly machine: LockMachine;
+  readonly shards: readonly { readonly machine: StateMachine<unknown> }[];
+}
+
+/**
+ * Moves tokens, message numbers and all other numbers above those that the old cluster issued, including those issued
+ * after this state, and records the restore.
+ *
+ * @throws {StartError} if this release cannot continue from the state
+ */
+export function raiseTokens({ machine, shards }: States, wallMs: number, earlier: EarlierTokens): void {
+  for (const { featureLevel } of [machine, ...shards.map((shard) => shard.machine)]) {
+    if (featureLevel <= FEATURE_LEVEL) continue;
+    throw new StartError(
+      `The state has feature level ${featureLevel} and this release knows levels up to ${FEATURE_LEVEL}: use the newer release.`,
+    );
+  }
+  const queues = shards.map((shard) => shard.machine).filter((shard) => shard instanceof QueueMachine);
+  const highest = Math.max(earlier.highest ?? 0, ...queues.map(({ lastNumber }) => lastNumber));
+  if (machine.raiseGeneration(wallMs, { ...earlier, highest }) !== undefined) {
+    throw new StartError(
+      "The cluster has used up its token generations and cannot be restored or recovered again: create a new cluster without this state.",
+    );
+  }
+  for (const shard of queues) shard.skipNumbersTo(machine.lastToken);
+}
+
+/**
+ * Voids all bearer tokens. ↯ The state predates a revocation, and the new cluster accepts the revoked token again.
+ *
+ * @returns a new admin token, or undefined if the old cluster never had tokens
+ */
+export function voidAccessTokens(machine: LockMachine, wallMs: number): string | undefined {
+  if (machine.access.revision === 0) return undefined;
+  const token = generateToken();
+  machine.replaceAccessTokens(adminToken(token, wallMs));
+  return token.text;
+}
+
+/**
+ * Writes the data directory of a new single-node cluster with a fresh cluster id. The node can start after the caller
+ * has finished the directory.
+ *
+ * @throws {StartError} if a write fails
+ */
+export async function foundCluster(
+  directory: NewDataDirectory,
+  inherited: InheritedState,
+  progress: Progress,
+): Promise<Founded> {
+  const { machine, point, nodeId, clusterName, shards, ledger } = inherited;
+  const incarnation = systemRandom.identity();
+  const { replica, configuration } = alone(inherited, incarnation);
+  try {
+    await writeStates(directory.snapshotDirectory, inherited, configuration, progress);
+    await writeLog(directory.logDirectory, [point, ...shards.map((shard) => shard.point)], ledger);
+    if (ledger !== undefined) copyLedgerFiles(ledger, directory.path);
+    const clusterId = randomBytes(16).toString("hex");
+    const identity = {
+      clusterId,
+      clusterName,
+      nodeId,
+      incarnation,
+      replica,
+      membership: configuration,
+      shards: shards.length,
+      shardReplicas: inherited.shardReplicas,
+    };
+    directory.seal(identity);
+    return { ...foundedOf(directory.path, identity, point, machine), ledger };
+  } catch (error) {
+    throw refuseDirectory(directory.path, error);
+  }
+}
+
+/** @param machine the state at `point` */
+export function foundedOf(path: string, identity: DirectoryIdentity, point: LogPoint, machine: LockMachine): Founded {
+  const { generation, counts, lastToken: tokenFloor } = machine;
+  return { path, identity, point, generation, tokenFloor, counts };
+}
+
+/** A placeholder until the node announces its address. No other node reads it. */
+const NOWHERE: NodeAddress = { host: "127.0.0.1", port: 0 };
+
+function alone({ configuration: old, nodeId }: InheritedState, incarnation: number) {
+  const known = [...old.voters, ...old.learners];
+  const replica: ReplicaId = Math.max(old.facts?.nextReplica ?? 1, ...known.map((each) => each + 1));
+  const before = [...(old.facts?.nodes.values() ?? [])].find((node) => node.nodeId === nodeId);
+  const { peerAddress = NOWHERE, clientAddress } = before ?? {};
+  const nodes = new Map([[replica, { nodeId, incarnation, peerAddress, clientAddress }]]);
+  const configuration: Configuration = { voters: [replica], learners: [], facts: { nextReplica: replica + 1, nodes } };
+  return { replica, configuration };
+}
+
+async function writeStates(
+  path: string,
+  inherited: InheritedState,
+  configuration: Configuration,
+  progress: Progress,
+): Promise<void> {
+  const files = new SnapshotDirectory(path);
+  // Only the control group's configuration includes node facts.
+  const { voters, learners } = configuration;
+  const total = [inherited, ...inherited.shards].reduce((sum, { stateBytes }) => sum + stateBytes, 0);
+  let written = 0;
+  const wrote = (bytes: number): void => {
+    written += bytes;
+    progress("writing", written, Math.max(written, total));
+  };
+  try {
+    await writeState(new SnapshotWriter(files, CONTROL_GROUP, { ...inherited.point, configuration }), inherited, wrote);
+    for (const [i, shard] of inherited.shards.entries()) {
+      if (shard.point.index === 0) continue;
+      const head = { ...shard.point, configuration: { voters, learners } };
+      await writeState(new SnapshotWriter(files, CONTROL_GROUP + 1 + i, head), shard, wrote);
+    }
+    progress("writing", written, written);
+  } finally {
+    await files.close();
+  }
+}
+
+async function writeState(
+  writer: SnapshotWriter,
+  { machine }: InheritedGroup,
+  wrote: (bytes: number) => void,
+): Promise<void> {
+  for (const bytes of snapshotBytes(machine.snapshot())) {
+    writer.write(bytes);
+    if (writer.error !== undefined) throw writer.error;
+    wrote(bytes.length);
+  }
+  const { promise, resolve, reject } = Promise.withResolvers<Snapshot | undefined>();
+  writer.finish((error, snapshot) => (error === undefined ? resolve(snapshot) : reject(error)));
+  await promise;
+}
+
+/** Writes a log as if the snapshots had just been installed: terms but no entries. @param points indexed by group */
+async function writeLog(path: string, points: readonly LogPoint[], ledger: KeptLedger | undefined): Promise<void> {
+  const volume = new FileVolume(path);
+  try {
+    const opened = Promise.withResolvers<SegmentedLog>();
+    openLog(volume, { identity: () => systemRandom.identity(), directory: path }, (error, log) => {
+      if (log === undefined) opened.reject(error ?? new Error(`no log in ${path}`));
+      else opened.resolve(log);
+    });
+    const log = await opened.promise;
+    const records = points.flatMap((point, group) => beginning(group, point));
+    if (ledger !== undefined) records.push(...closedRecords(ledger, log));
+    const { promise, resolve, reject } = Promise.withResolvers<void>();
+    log.flush(records, (error) => (error === undefined ? resolve() : reject(error)));
+    await promise;
+  } finally {
+    await volume.close();
+  }
+}
+
+function beginning(group: GroupId, point: LogPoint): LogRecord[] {
+  const hardState: LogRecord = { type: "hardState", group, hardState: { term: point.term, vote: 0 } };
+  return point.index === 0 ? [hardState] : [hardState, { type: "logStart", group, point, keepsRest: false }];
+}
+
+/**
+ * Reads the token floor that the last restore or recovery recorded next to its source. The next cluster from the same
+ * source starts above that floor, even if the clock has been set back.
+ *
+ * @returns 0 if there is no readable note, in which case only the clock decides
+ */
+export function notedToken(path: string): number {
+  try {
+    const token = Number(readFileIfThere(path));
+    return Number.isSafeInteger(token) && token > 0 ? token : 0;
+  } catch (error) {
+    if (errorCode(error) === undefined) throw error;
+    return 0;
+  }
+}
+
+/** @returns the cause if the note could not be written, for example on read-only media */
+export function noteToken(path: string, token: number): string | undefined {
+  try {
+    writeFileDurably(path, `${token}\n`);
+    return undefined;
+  } catch (error) {
+    const code = error instanceof StartError ? "it is not a regular file" : errorCode(error);
+    if (code === undefined) throw error;
+    return code;
+  }
+}

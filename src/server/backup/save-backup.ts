@@ -1,0 +1,158 @@
+import { closeSync, existsSync, fsyncSync, openSync, renameSync, rmSync, writeFileSync } from "node:fs";
+import { dirname } from "node:path";
+import { messageOf } from "../../client/errors.ts";
+import { errorCode, replaceableFile, syncDirectory, unfinishedFile } from "../../io/disk/durable-file.ts";
+import { assert } from "../../kernel/assert.ts";
+import { StartError } from "../../kernel/start-error.ts";
+import type { Snapshot } from "../../raft/types.ts";
+import type { BackupHead } from "../../wal/backup-format.ts";
+import { BackupReader } from "../../wal/backup-reader.ts";
+import { CONTROL_GROUP } from "../cluster/group-kinds.ts";
+import { type HttpAnswer, httpDownload, RefusedDownload, tlsFault } from "../outgoing/http-request.ts";
+import type { NodeTarget } from "../outgoing/node-client.ts";
+import { forEachPiece } from "./file-pieces.ts";
+import type { Progress } from "./found-cluster.ts";
+
+export interface BackupNode extends NodeTarget {
+  /** The idle timeout. Defaults to five minutes. */
+  readonly silenceMs?: number;
+}
+
+export interface SaveOptions extends BackupNode {
+  readonly file: string;
+  /** Whether to overwrite an existing file. */
+  readonly replaces: boolean;
+}
+
+export interface SavedBackup {
+  readonly head: BackupHead;
+  /** The control group's snapshot. */
+  readonly snapshot: Snapshot;
+  /** The file size. */
+  readonly bytes: number;
+}
+
+/** The node did not deliver a backup. */
+export class NoBackupError extends Error {
+  override name = "NoBackupError";
+
+  /** @param answer the node's refusal, if any */
+  constructor(
+    message: string,
+    readonly answer?: HttpAnswer,
+  ) {
+    super(message);
+  }
+}
+
+const SILENCE_MS = 300_000;
+
+/**
+ * Downloads a backup to `FILE.partial`, reads it back to verify it, and then renames it to `FILE`. If `FILE` is a
+ * symbolic link, this happens beside its target.
+ *
+ * @throws {NoBackupError} if the node delivers no backup
+ * @throws {StartError} if the file cannot be written
+ * @throws {BackupError} if the download is damaged
+ */
+export async function saveBackup(options: SaveOptions, progress: Progress): Promise<SavedBackup> {
+  try {
+    const file = replaceableFile(options.file);
+    requireNew(options);
+    const partial = unfinishedFile(`${file}.partial`);
+    // A backup contains session ids, which are secrets.
+    const descriptor = openSync(partial, "wx", 0o600);
+    try {
+      const saved = await streamBackup(options, (bytes) => writeFileSync(descriptor, bytes), progress);
+      fsyncSync(descriptor);
+      check(partial, progress);
+      requireNew(options);
+      renameSync(partial, replaceableFile(file));
+      syncDirectory(dirname(file));
+      return saved;
+    } catch (error) {
+      rmSync(partial, { force: true });
+      throw error;
+    } finally {
+      closeSync(descriptor);
+    }
+  } catch (error) {
+    throw refuseFile(options.file, error);
+  }
+}
+
+function requireNew({ file, replaces }: SaveOptions): void {
+  if (replaces || !existsSync(file)) return;
+  throw new StartError(`The file ${file} exists: choose another name, or replace it with --force.`);
+}
+
+/**
+ * Downloads a backup no faster than `write` takes it. Each chunk is checked first, so the output of a damaged download
+ * lacks its end.
+ *
+ * @throws {NoBackupError} if the node delivers no backup
+ * @throws {BackupError} if the download is damaged
+ */
+export async function streamBackup(
+  node: BackupNode,
+  write: (bytes: Uint8Array) => void | Promise<void>,
+  progress: Progress,
+): Promise<SavedBackup> {
+  let head: BackupHead | undefined;
+  let snapshot: Snapshot | undefined;
+  let total = 0;
+  let bytes = 0;
+  const reader = new BackupReader({
+    head: (found) => void (head = found),
+    group(group, found) {
+      total += found.totalBytes;
+      if (group === CONTROL_GROUP) snapshot = found;
+    },
+  });
+  // The node makes a snapshot first.
+  progress("waiting", 0, 1);
+  for await (const chunk of download(node)) {
+    reader.take(chunk);
+    await write(chunk);
+    bytes += chunk.length;
+    progress("saving", bytes, Math.max(bytes, total));
+  }
+  if (bytes === 0) throw new NoBackupError(`${node.url} sent an empty reply: it is not a mufakat node`);
+  reader.finish();
+  assert(head !== undefined && snapshot !== undefined, "a backup that was read has a head and a group");
+  return { head, snapshot, bytes };
+}
+
+async function* download({ url, token, ca, silenceMs = SILENCE_MS }: BackupNode): AsyncGenerator<Uint8Array, void> {
+  let hasBegun = false;
+  try {
+    for await (const chunk of httpDownload(`${url}/cluster/backup`, { token, ca }, silenceMs)) {
+      hasBegun = true;
+      yield chunk;
+    }
+  } catch (error) {
+    if (error instanceof RefusedDownload) throw new NoBackupError(`${url} ${error.message}`, error.answer);
+    const why = messageOf(error);
+    if (hasBegun)
+      throw new NoBackupError(`${url} broke off (${why}), so the backup is incomplete: see that node's log`);
+    throw new NoBackupError(tlsFault(url, error) ?? `${url} does not answer, or the connection was lost: ${why}`);
+  }
+}
+
+/** Verifies the backup by reading it back from the file. */
+function check(file: string, progress: Progress): void {
+  const reader = new BackupReader({});
+  forEachPiece(file, (piece, done, total) => {
+    reader.take(piece);
+    progress("checking", done, total);
+  });
+  reader.finish();
+}
+
+/** Explains a system error, and passes any other on. */
+export function refuseFile(file: string, error: unknown): unknown {
+  const code = errorCode(error);
+  if (code === undefined || code !== code.toUpperCase()) return error;
+  const why = code === "ENOSPC" || code === "EDQUOT" ? "the disk is full" : code;
+  return new StartError(`The file ${file} cannot be written (${why}): choose another place.`);
+}

@@ -1,0 +1,75 @@
+import { type CachedValue, CacheError } from "../../engine/cache/cache-backend.ts";
+import type { CacheStore, StoredValue } from "../../engine/cache/cache-store.ts";
+import { QueueError } from "../queues/backend.ts";
+import type { RedisArgument, RedisConnection } from "../../io/redis/connection.ts";
+import { luaFunction } from "../../io/redis/lua-function.ts";
+import entry from "./lua/cache-entry.lua" with { type: "text" };
+import load from "./lua/cache-load.lua" with { type: "text" };
+import save from "./lua/cache-save.lua" with { type: "text" };
+
+/** How long fences and tombstones are kept to reject delayed writes. */
+const KEEP_MS = 120_000;
+
+const prelude = `local KEEP_MS = ${KEEP_MS}\n${entry}\n`;
+const functions = { load: luaFunction(prelude + load), save: luaFunction(prelude + save) };
+
+const NO_VALUE_MS = -1;
+const UNTIL_CHANGED_MS = 0;
+
+/**
+ * A write-through cache store in Redis. The calls of one turn are pipelined. Each is atomic and decided by version
+ * alone, so the order of arrival does not matter (rule C7).
+ */
+export class RedisCacheStore implements CacheStore {
+  readonly servedBy = "store";
+
+  /** @param clusterName the key prefix: clusters with the same name share their values */
+  constructor(
+    private readonly connection: RedisConnection,
+    private readonly clusterName: string,
+  ) {}
+
+  async load(key: string, fence: string): Promise<StoredValue | undefined> {
+    // Setting a fence is idempotent, so a load counts as a read when its reply is lost.
+    const found = (await this.run("load", key, [fence], false)) as readonly [Buffer, Buffer, Buffer, number] | [];
+    if (found.length === 0) return undefined;
+    const [version, contentType, body, leftMs] = found;
+    return {
+      // Copy, because a view would retain the client's whole pooled buffer.
+      value: { body: new Uint8Array(body), contentType: contentType.toString() },
+      version: version.toString(),
+      expiresInMs: leftMs < 0 ? undefined : leftMs,
+    };
+  }
+
+  async save(
+    key: string,
+    value: CachedValue | undefined,
+    version: string,
+    ttlMs: number | undefined,
+  ): Promise<"saved" | "superseded"> {
+    const inputs: RedisArgument[] =
+      value === undefined
+        ? [version, NO_VALUE_MS]
+        : [version, ttlMs ?? UNTIL_CHANGED_MS, value.contentType, bufferOver(value.body)];
+    return (await this.run("save", key, inputs, true)) === 1 ? "saved" : "superseded";
+  }
+
+  private async run(name: keyof typeof functions, key: string, inputs: RedisArgument[], isChange: boolean) {
+    try {
+      return await this.connection.run(functions[name], [`${this.clusterName}:cache:${key}`], inputs, isChange);
+    } catch (error) {
+      throw error instanceof QueueError ? cacheErrorOf(error) : error;
+    }
+  }
+}
+
+/** The connection reports failures as queue errors. */
+function cacheErrorOf({ code, message }: QueueError): CacheError {
+  if (code === "outcome_unknown") return new CacheError(code);
+  return new CacheError("store_unavailable", undefined, message);
+}
+
+function bufferOver({ buffer, byteOffset, byteLength }: Uint8Array): Buffer {
+  return Buffer.from(buffer, byteOffset, byteLength);
+}

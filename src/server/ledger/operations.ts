@@ -1,0 +1,216 @@
+import { ApiError, type ErrorBody } from "../../api/errors.ts";
+import { JsonText, jsonText } from "../../api/json-text.ts";
+import {
+  ledgerStatus,
+  listBatches,
+  listEntries,
+  listEvidence,
+  proveEntry,
+  readEntry,
+  simulateByzantine,
+  submitEntry,
+} from "../../api/ledger/operations.ts";
+import type { OperationOutput } from "../../api/operation.ts";
+import { messageOf } from "../../client/errors.ts";
+import { limits } from "../../kernel/limits.ts";
+import type { EntryProof } from "../../ledger/proof.ts";
+import type { Client } from "../../pbft/types.ts";
+import type { ControlGroup, MemberStatus } from "../cluster/control-group.ts";
+import { type DialMember, dialPlainly, httpRequest } from "../outgoing/http-request.ts";
+import { SubmitForwarder } from "./forward-submit.ts";
+import type { LedgerService } from "./ledger-service.ts";
+import { statusOf } from "./status.ts";
+import { clientText } from "./texts.ts";
+import { askMember } from "../cluster/member-requests.ts";
+import type { HandlerTools, Register } from "../dispatch/handler.ts";
+import { asStep } from "../telemetry/tracing/trace.ts";
+
+/** Legacy names of Byzantine behaviours. */
+const ALIASES: Readonly<Record<string, string>> = { conflicting_prepare: "twoFacedVoter", invalid_signature: "forger" };
+const HONEST = "none";
+const PASS_ON_MS = 5_000;
+type Misbehaved = OperationOutput<typeof simulateByzantine>;
+/** A reply gets no more batches once its requests reach this size. */
+const MAX_LISTED_BYTES = 4 * 1024 * 1024;
+
+export function ledgerOperations(register: Register, tools: HandlerTools): void {
+  const { group, ledger, dial = dialPlainly } = tools;
+  const forwarder = new SubmitForwarder(dial);
+  const served = (): LedgerService => {
+    if (ledger === undefined) throw new ApiError("no_ledger");
+    return ledger;
+  };
+
+  register(submitEntry, async (input, { requester }) => {
+    const { operation, client, timestamp, public_key: key, signature } = input;
+    await ledger?.started();
+    const other = otherValidator(tools);
+    if (other !== undefined) return forwarder.submit(other, input, requester?.token);
+    const service = served();
+    const bytes = operation.bytes.slice();
+    if (!isObject(bytes)) throw new ApiError("bad_request", { message: "The body is not a JSON object." });
+    if (bytes.length > limits.maxLedgerOperationBytes) {
+      throw new ApiError("too_large", { details: { max_bytes: limits.maxLedgerOperationBytes } });
+    }
+    const proof = await asStep(
+      "pbft.commit",
+      service.submit({ operation: bytes, client: clientOf(client, key, signature), timestamp }),
+    );
+    return { status: "executed" as const, ...certified(service, proof) };
+  });
+
+  register(readEntry, async ({ sequence }) => {
+    const service = served();
+    const proof = prove(service, sequence);
+    return { ...certified(service, proof), operation: shown(proof.request.operation) };
+  });
+
+  register(proveEntry, async ({ sequence }) => {
+    const service = served();
+    const { checkpoint } = service.host.replica;
+    const proof = prove(service, sequence, true);
+    const isCovered = checkpoint !== undefined && proof.executed.batch === checkpoint.batch;
+    const certificate = service.texts.certificate(proof);
+    return { sequence, checkpoint: isCovered ? checkpoint.batch : null, certificate };
+  });
+
+  register(listEntries, async ({ from, limit }) => entriesFrom(served(), from, limit));
+  register(listBatches, async ({ from, limit }) => batchesFrom(served(), from, limit));
+  register(ledgerStatus, async () => statusOf(served()));
+
+  register(listEvidence, async () => {
+    const { host, texts } = served();
+    const evidence = [...host.replica.evidence.values()].map((each) => texts.evidence(each));
+    return { cluster_id: host.settings.realm.clusterId, evidence };
+  });
+
+  register(simulateByzantine, async ({ behavior_type: wanted, node_id: liar }, { requester }) => {
+    const { host, adversaries } = served();
+    if (adversaries === undefined) throw new ApiError("chaos_disabled");
+    if (liar !== undefined && liar !== host.settings.validators[host.settings.self]) {
+      return forwardMisbehavior(group, dial, liar, wanted, requester?.token);
+    }
+    const name = ALIASES[wanted] ?? wanted;
+    const make = Object.hasOwn(adversaries, name) ? adversaries[name] : undefined;
+    if (make === undefined && wanted !== HONEST) {
+      const known = [HONEST, ...Object.keys(adversaries), ...Object.keys(ALIASES)].join(", ");
+      throw new ApiError("bad_request", { message: `behavior_type: must be one of ${known}` });
+    }
+    host.misbehave(make);
+    const node = host.settings.validators[host.settings.self] ?? "";
+    return {
+      status: make === undefined ? ("honest" as const) : ("simulated" as const),
+      node_id: node,
+      behavior_type: wanted,
+    };
+  });
+}
+
+/**
+ * Picks a validator to take a submit in place of this node. A node without keys also picks one that does not sign, which
+ * then says why. Only validators that have announced themselves are picked, so a request cannot circle.
+ */
+function otherValidator({ group, ledger, validators }: HandlerTools): MemberStatus | undefined {
+  if (ledger !== undefined && (ledger.host.signs || ledger.isClosed)) return undefined;
+  const usable = group.status().members.filter(({ replica, connected, address }) => {
+    const isConvicted = ledger?.host.replica.evidence.has(ledger.host.peers.validatorOf(replica) ?? -1) === true;
+    return connected && address !== undefined && validators?.has(replica) === true && !isConvicted;
+  });
+  const signing = usable.filter(({ replica }) => validators?.get(replica) === true);
+  return signing[Math.floor(Math.random() * signing.length)] ?? (ledger === undefined ? usable[0] : undefined);
+}
+
+/** Forwards the request to the node that should misbehave, since only that node has its signing key. */
+async function forwardMisbehavior(
+  group: ControlGroup,
+  dial: DialMember,
+  nodeId: string,
+  behavior: string,
+  token: string | undefined,
+): Promise<Misbehaved> {
+  const { members } = group.status();
+  const address = members.find((member) => member.nodeId === nodeId)?.address;
+  if (address === undefined) {
+    throw new ApiError("unknown_node", { details: { nodes: members.map((member) => member.nodeId) } });
+  }
+  const path = `/pbft/simulate-byzantine?behavior_type=${encodeURIComponent(behavior)}`;
+  const post = (url: string, ca: string | undefined) =>
+    httpRequest("POST", url + path, { timeoutMs: PASS_ON_MS, token, ca });
+  const { status, body } = await askMember(dial, { nodeId, url: `http://${address}` }, post).catch((error: unknown) => {
+    throw new ApiError("outcome_unknown", { message: messageOf(error) });
+  });
+  if (status === 200) return body as Misbehaved;
+  const { code, ...rest } = (body as ErrorBody).error;
+  throw new ApiError(code, rest);
+}
+
+const SPACES: ReadonlySet<number | undefined> = new Set([0x20, 0x09, 0x0a, 0x0d]);
+
+/** @param json known to be JSON */
+function isObject(json: Uint8Array): boolean {
+  let at = 0;
+  while (SPACES.has(json[at])) at++;
+  return json[at] === 0x7b;
+}
+
+function clientOf(
+  name: string | undefined,
+  key: string | undefined,
+  signature: string | undefined,
+): Client | undefined {
+  if (key !== undefined && signature !== undefined) {
+    return { type: "signed", publicKey: Uint8Array.fromHex(key), signature: Uint8Array.fromHex(signature) };
+  }
+  return name === undefined ? undefined : { type: "vouched", name };
+}
+
+function certified({ texts }: LedgerService, proof: EntryProof) {
+  const { sequence, result, commit } = proof;
+  const { view, digest } = commit;
+  return { sequence, view, digest, result: shown(result), certificate: texts.certificate(proof) };
+}
+
+/** @param byCheckpoint prove against the newest stable checkpoint, if it covers the entry */
+function prove({ host }: LedgerService, sequence: number, byCheckpoint = false): EntryProof {
+  const proof = host.archive.prove(sequence, byCheckpoint ? host.replica.checkpoint : undefined);
+  if (proof !== undefined) return proof;
+  throw new ApiError("unknown_entry", { details: { last: host.sequence } });
+}
+
+function entriesFrom({ host, texts }: LedgerService, from: number, limit: number) {
+  const last = host.sequence;
+  const entries = [];
+  let next = from;
+  for (let batch = host.archive.batchOf(from); batch !== undefined; batch = host.archive.batchOf(next)) {
+    const kept = host.archive.find(batch);
+    if (kept === undefined || entries.length >= limit) break;
+    const { body, results, firstSequence } = kept;
+    for (const { sequence, bundle: place, request: at, result } of results.slice(next - firstSequence)) {
+      const bundle = body.bundles[place];
+      const request = bundle?.requests[at];
+      if (bundle === undefined || request === undefined || entries.length >= limit) break;
+      const about = { sequence, batch, node: texts.nameOf(bundle.replica), time_ms: body.header.timeMs };
+      entries.push({ ...about, ...clientText(request), operation: shown(request.operation), result: shown(result) });
+      next = sequence + 1;
+    }
+  }
+  return { entries, last, ...(next <= last && { next }) };
+}
+
+function batchesFrom({ host, texts }: LedgerService, from: number, limit: number) {
+  const last = host.archive.lastCertified;
+  const batches = [];
+  let next = from;
+  for (let bytes = 0; next <= last && batches.length < limit && bytes < MAX_LISTED_BYTES; next++) {
+    const kept = host.archive.find(next);
+    if (kept === undefined) break;
+    bytes += kept.body.bundles.reduce((sum, { size }) => sum + size, 0);
+    batches.push(texts.batch(kept));
+  }
+  return { batches, last, ...(next <= last && { next }) };
+}
+
+/** Validators may have committed arbitrary bytes. Bytes that are not JSON are shown as a hex string. */
+function shown(bytes: Uint8Array): JsonText {
+  return jsonText(bytes) ?? new JsonText(new TextEncoder().encode(JSON.stringify(bytes.toHex())));
+}

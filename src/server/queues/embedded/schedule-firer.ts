@@ -1,0 +1,134 @@
+import { CORRECTIONS_LEVEL } from "../../../kernel/feature-level.ts";
+import type { QueueCommand } from "../../../queue/commands.ts";
+import type { QueueMachine } from "../../../queue/queue-machine.ts";
+import type { ScheduleState } from "../../../queue/views.ts";
+import type { Logger } from "../../running-node.ts";
+import type { QueueShard } from "./shard-client.ts";
+import { dueInstant } from "../schedules/due-instant.ts";
+import { type NextInstant, nextInstantOf } from "../schedules/next-instant.ts";
+
+export interface FiredShard {
+  readonly client: Pick<QueueShard["client"], "submit">;
+  readonly machine: Pick<QueueMachine, "allSchedules" | "featureLevel">;
+  /** Whether this node leads the shard and has applied all earlier entries. */
+  leads(): boolean;
+}
+
+/** A schedule with `missed: "skip"` fires at most this late, which allows for a leader election. */
+const SKIP_AFTER_MS = 10_000;
+/**
+ * A stored time further ahead than this is corrected as a clock error. Nearer ones are waited for, so that no instant
+ * fires twice.
+ */
+const AHEAD_MS = 60_000;
+
+interface Known {
+  readonly cron: string;
+  readonly zone: string;
+  readonly next: NextInstant;
+  /** Instants up to this time have been fired or skipped. */
+  sinceMs: number;
+  /** The cached next instant. */
+  notBeforeMs: number;
+  firing: boolean;
+}
+
+/**
+ * Proposes the due schedules of the shards that this node leads (rule T3). The leader evaluates the calendar; the state
+ * machine ensures that each instant fires once, even if two leaders propose it.
+ */
+export class ScheduleFirer {
+  private readonly known = new Map<string, Known>();
+
+  constructor(
+    private readonly shards: readonly FiredShard[],
+    private readonly log: Logger,
+  ) {}
+
+  tick(wallMs: number): void {
+    for (const shard of this.shards) {
+      if (!shard.leads()) continue;
+      for (const { queue, schedules } of shard.machine.allSchedules()) {
+        for (const state of schedules) this.look(shard, queue, state, wallMs);
+      }
+    }
+  }
+
+  private look(shard: FiredShard, queue: string, state: ScheduleState, wallMs: number): void {
+    const known = this.knownOf(queue, state);
+    if (known.firing) return;
+    const sinceMs = Math.max(state.setAtMs, state.firedAtMs);
+    if (sinceMs > wallMs + AHEAD_MS && shard.machine.featureLevel >= CORRECTIONS_LEVEL) {
+      this.correct(shard, queue, state, known, wallMs);
+      return;
+    }
+    // This node's own clock was ahead.
+    if (known.sinceMs > wallMs + AHEAD_MS) Object.assign(known, { sinceMs, notBeforeMs: 0 });
+    if (wallMs < known.notBeforeMs) return;
+    const due = dueInstant(known.next, known.sinceMs, wallMs);
+    known.notBeforeMs = due === undefined ? (known.next(known.sinceMs) ?? Number.POSITIVE_INFINITY) : 0;
+    if (due === undefined) return;
+    if (state.schedule.missed === "skip" && wallMs - due > SKIP_AFTER_MS) {
+      known.sinceMs = due;
+      return;
+    }
+    this.submit(shard, known, { type: "fireSchedule", queue, id: state.schedule.id, instantMs: due });
+  }
+
+  private correct(shard: FiredShard, queue: string, state: ScheduleState, known: Known, wallMs: number): void {
+    const { schedule, setAtMs, firedAtMs } = state;
+    const aheadMs = Math.max(setAtMs, firedAtMs) - wallMs;
+    this.log.warn(
+      { queue, schedule: schedule.id, aheadMs },
+      "a schedule was set or fired by a clock that was ahead; resetting it to this node's clock",
+    );
+    const lastMs = dueInstant(known.next, 0, wallMs) ?? 0;
+    this.submit(shard, known, { type: "correctSchedule", queue, id: schedule.id, firedAtMs, lastMs, wallMs });
+  }
+
+  private submit(
+    shard: FiredShard,
+    known: Known,
+    command: Extract<QueueCommand, { type: "fireSchedule" | "correctSchedule" }>,
+  ): void {
+    known.firing = true;
+    shard.client.submit(command).then(
+      (result) => {
+        known.firing = false;
+        // A schedule rejected by a limit is retried, and then fires for its latest due instant.
+        if (result.type !== "counted" || command.type !== "fireSchedule") return;
+        known.sinceMs = Math.max(known.sinceMs, command.instantMs);
+      },
+      (error: unknown) => {
+        known.firing = false;
+        const { queue, id } = command;
+        this.log.warn({ queue, schedule: id, error: String(error) }, "a schedule could not fire; retrying");
+      },
+    );
+  }
+
+  private knownOf(queue: string, { schedule, setAtMs, firedAtMs }: ScheduleState): Known {
+    const { id, cron, zone } = schedule;
+    const key = `${queue}\n${id}`;
+    let known = this.known.get(key);
+    const sinceMs = Math.max(setAtMs, firedAtMs);
+    if (known?.cron !== cron || known.zone !== zone) {
+      known = { cron, zone, next: readNext(cron, zone), sinceMs, notBeforeMs: 0, firing: false };
+      this.known.set(key, known);
+    }
+    if (sinceMs > known.sinceMs) {
+      known.sinceMs = sinceMs;
+      known.notBeforeMs = 0;
+    }
+    return known;
+  }
+}
+
+/** An expression that another version accepted but this one cannot parse never fires on this node. */
+function readNext(cron: string, zone: string): NextInstant {
+  try {
+    return nextInstantOf(cron, zone);
+  } catch {
+    return () => undefined;
+  }
+}

@@ -1,0 +1,195 @@
+import { ApiError } from "../../../api/errors.ts";
+import type { Engine } from "../../../engine/engine.ts";
+import { queueOperationOptions, queueProtocol } from "../../../engine/shards/queue-protocol.ts";
+import { systemClock } from "../../../io/clocks.ts";
+import { unreachable } from "../../../kernel/assert.ts";
+import { CLIENT_LEVEL, CORRECTIONS_LEVEL } from "../../../kernel/feature-level.ts";
+import type { QueueCommand, QueueResult } from "../../../queue/commands.ts";
+import { decodeAnswer, encodeQuestion } from "../../../queue/question-codec.ts";
+import { answerTo, type QueueAnswer, type QueueQuestion } from "../../../queue/questions.ts";
+import { QueueMachine } from "../../../queue/queue-machine.ts";
+import type { Configuration, GroupId } from "../../../raft/types.ts";
+import { shardOf } from "../../../ring/shard-of.ts";
+import { EmbeddedQueues } from "./embedded-queues.ts";
+import { GroupClient } from "../../cluster/group-client.ts";
+import { CONTROL_GROUP, newQueueMachine } from "../../cluster/group-kinds.ts";
+import type { HostedGroups } from "../../cluster/hosted-groups.ts";
+import { LevelGate } from "../../cluster/level-gate.ts";
+import type { QueueCounts } from "../../telemetry/metric-figures.ts";
+import { embeddedSource, type ReportedShard } from "../metrics/queue-sources.ts";
+import type { QueueSource } from "../metrics/queue-survey.ts";
+import type { QueueShard } from "./shard-client.ts";
+import { randomNonce } from "../../random-id.ts";
+import type { Logger } from "../../running-node.ts";
+import { ScheduleFirer } from "./schedule-firer.ts";
+import { stoppedError } from "../../cluster/stopped-group.ts";
+
+/** Keeps the log cache small because there are many shards. Older entries for a lagging follower are read from disk. */
+const SHARD_BOUNDS = { maxLogCacheBytes: 4 * 1024 * 1024 };
+
+/** A shard with its local state machine, which may be empty. */
+interface HostedShard extends QueueShard {
+  readonly machine: QueueMachine;
+  /** True if this node is not a replica, in which case the local machine is stale. */
+  isElsewhere(): boolean;
+}
+
+/** Owns a node's shard state machines and builds the queue backend on them. */
+export class QueueShards {
+  private readonly machines = new Map<GroupId, QueueMachine>();
+  private shards: readonly HostedShard[] = [];
+
+  /** @param directory where long backlogs are paged to disk; undefined keeps them in memory */
+  constructor(
+    private readonly nodeId: string,
+    private readonly directory: string | undefined,
+  ) {}
+
+  readonly define = (group: GroupId, configuration: Configuration) => {
+    const machine = this.directory === undefined ? new QueueMachine() : newQueueMachine(this.directory);
+    this.machines.set(group, machine);
+    return { group, machine, protocol: queueProtocol(this.nodeId), configuration, bounds: SHARD_BOUNDS };
+  };
+
+  /** @returns undefined if the cluster was created without shards */
+  queues(engine: Engine, groups: HostedGroups): EmbeddedQueues | undefined {
+    const shards = [...this.machines].map(([group, machine]) => shardFrom(engine, groups, group, machine));
+    if (shards.length === 0) return undefined;
+    this.shards = shards;
+    const wallMs = () => systemClock.wallMs();
+    return new EmbeddedQueues({
+      shards,
+      shardOf: (queue) => shardOf(queue, shards.length),
+      nonce: randomNonce,
+      wallMs,
+    });
+  }
+
+  /** Creates the firer for the schedules of the shards that this node leads. */
+  firer(engine: Engine, log: Logger): ScheduleFirer {
+    return new ScheduleFirer(this.withLeadership(engine), log);
+  }
+
+  metricsSource(engine: Engine): QueueSource {
+    return embeddedSource(this.withLeadership(engine), () => systemClock.wallMs());
+  }
+
+  /** Undefined if there are no shards. */
+  get counts(): (() => QueueCounts) | undefined {
+    return this.machines.size === 0 ? undefined : () => this.count();
+  }
+
+  close(): void {
+    for (const machine of this.machines.values()) machine.close();
+  }
+
+  private withLeadership(engine: Engine): (HostedShard & ReportedShard)[] {
+    return this.shards.map((shard) => ({
+      ...shard,
+      leads: () => engine.group(shard.group)?.raft.established === true,
+    }));
+  }
+
+  private count(): QueueCounts {
+    const sum = { queues: 0, messages: 0, bytes: 0, inFlight: 0, receivers: 0 };
+    for (const shard of this.shards) {
+      if (shard.isElsewhere()) continue;
+      const { counts } = shard.machine;
+      sum.queues += counts.queues;
+      sum.messages += counts.messages;
+      sum.bytes += counts.bytes;
+      sum.inFlight += counts.inFlight;
+      sum.receivers += counts.receivers;
+    }
+    return sum;
+  }
+}
+
+function shardFrom(engine: Engine, groups: HostedGroups, group: GroupId, machine: QueueMachine): HostedShard {
+  const client = new GroupClient<QueueCommand, QueueResult>(engine, group, {
+    optionsOf: queueOperationOptions,
+    stoppedError: () => {
+      const stopped = groups.stopOf(group);
+      return stopped === undefined ? undefined : stoppedError(stopped);
+    },
+  });
+  const control = new GroupClient<never, unknown>(engine, CONTROL_GROUP, {
+    optionsOf: unreachable,
+    stoppedError: () => undefined,
+  });
+  const reader = new ShardReader(client, machine, control);
+  const gate = new LevelGate({
+    isKnown: () => reader.knownLevel >= CLIENT_LEVEL,
+    confirm: () => reader.hasLevel(CLIENT_LEVEL),
+    isBlocked: () => engine.features.hasNodeBelow(CLIENT_LEVEL),
+  });
+  return {
+    ...{ group, client, machine },
+    read: (question) => reader.read(question),
+    takesCorrections: () => reader.hasLevel(CORRECTIONS_LEVEL),
+    awaitClientLevel: () => gate.pass(),
+    isElsewhere: () => client.host.isOutside,
+  };
+}
+
+/** Reads a shard's state from the local replica if there is one, otherwise from the shard's leader. */
+class ShardReader {
+  private level = 0;
+
+  /** @param control only read, for the control group's feature level, which every node supports */
+  constructor(
+    private readonly client: GroupClient<QueueCommand, QueueResult>,
+    private readonly machine: QueueMachine,
+    private readonly control: GroupClient<never, unknown>,
+  ) {}
+
+  async read(question: QueueQuestion): Promise<QueueAnswer> {
+    const { client, machine } = this;
+    if (client.host.isOutside) return this.ask(question);
+    try {
+      await client.readBarrier();
+      return answerTo(machine, question, client.host.raft.leaseTime.nowMs);
+    } catch (error) {
+      // Read remotely if this node left the shard during the barrier.
+      if (!client.host.isOutside) throw error;
+      return this.ask(question);
+    }
+  }
+
+  /** A lower bound of the shard's feature level. */
+  get knownLevel(): number {
+    const { featureLevel } = this.machine;
+    if (featureLevel > this.level && !this.client.host.isOutside) this.level = featureLevel;
+    return this.level;
+  }
+
+  /**
+   * Levels only rise, so a high local level is final. A low one needs a linearizable read (rule R7). ↯ A restarted node
+   * has not replayed its log yet, sees the initial level, and drops the reason of a nack.
+   */
+  async hasLevel(level: number): Promise<boolean> {
+    if (this.knownLevel >= level) return true;
+    if (this.client.host.isOutside && !(await this.clusterHasCorrections())) return false;
+    const answer = await this.read({ type: "level" });
+    if (answer.type === "level") this.level = Math.max(this.level, answer.level);
+    return this.level >= level;
+  }
+
+  private async clusterHasCorrections(): Promise<boolean> {
+    const { control } = this;
+    if (control.host.machine.featureLevel < CORRECTIONS_LEVEL) await control.readBarrier();
+    return control.host.machine.featureLevel >= CORRECTIONS_LEVEL;
+  }
+
+  private async ask(question: QueueQuestion): Promise<QueueAnswer> {
+    const asked = (await this.clusterHasCorrections()) ? question : downgradeQuestion(question);
+    return decodeAnswer(await this.client.question(encodeQuestion(asked)));
+  }
+}
+
+/** Downgrades a query for a node below `CORRECTIONS_LEVEL`. @throws {ApiError} if it has no equivalent there */
+function downgradeQuestion(question: QueueQuestion): QueueQuestion {
+  if (question.type === "messages") return { ...question, withReasons: false };
+  if (question.type === "message" || question.type === "level") throw new ApiError("feature_level");
+  return question;
+}

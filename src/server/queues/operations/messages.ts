@@ -1,0 +1,118 @@
+import { encodeAckToken } from "../../../api/ack-token.ts";
+import { JsonText } from "../../../api/json-text.ts";
+import { publishBatch, publishMessage, receiveBatch, receiveMessage } from "../../../api/queues/messages.ts";
+import { type ChangeOptions, type QueueBackend, QueueError, type ReceiveRequest } from "../backend.ts";
+import { assert } from "../../../kernel/assert.ts";
+import type { Delivery, NewMessage } from "../../../queue/types.ts";
+import type { HandlerTools, Register, RunContext } from "../../dispatch/handler.ts";
+import { changeOptions, publishError, queueStore } from "./store.ts";
+
+interface MessageInput {
+  readonly data: JsonText;
+  readonly delay: number;
+  readonly priority: number;
+  readonly expires: number;
+  readonly group?: string | undefined;
+  readonly dedupe_id?: string | undefined;
+}
+
+/** Handlers for publishing and receiving. */
+export function messageOperations(register: Register, tools: HandlerTools): void {
+  const store = queueStore(tools);
+
+  register(publishMessage, async (input, context) => {
+    const { queue } = input;
+    const [published] = await publish(
+      store.backend,
+      queue,
+      [newMessage(input)],
+      changeOptions(input.request_id, context),
+    );
+    assert(published !== undefined, "there is a result for each message");
+    const { id, duplicate } = published;
+    const { node, durability } = store.confirmed();
+    const status = "produced" as const;
+    // Do not echo a duplicate: the stored message may have a different body.
+    if (!input.echo || duplicate) return { status, queue, node, durability, id, duplicate };
+    return { status, queue, node, durability, message: input.data, id, duplicate };
+  });
+
+  register(publishBatch, async ({ queue, messages, request_id }, context) => {
+    const published = await publish(store.backend, queue, messages.map(newMessage), changeOptions(request_id, context));
+    return {
+      status: "produced" as const,
+      ...{ queue, ...store.confirmed() },
+      ids: published.map(({ id }) => id),
+      duplicates: published.flatMap(({ duplicate }, place) => (duplicate ? [place] : [])),
+    };
+  });
+
+  register(receiveMessage, async ({ queue, wait, visibility }, context) => {
+    const request = { max: 1, waitMs: wait, visibilityMs: visibility };
+    const [delivery] = await receive(store.backend, queue, request, context);
+    if (delivery === undefined) return { status: "empty" as const, queue, ...store.confirmed() };
+    const shown = deliveryOutput(delivery);
+    return { status: "consumed" as const, queue, ...store.confirmed(), ...shown, message: shown.data };
+  });
+
+  register(receiveBatch, async ({ queue, max, wait, visibility }, context) => {
+    const request = { max, waitMs: wait, visibilityMs: visibility };
+    const deliveries = await receive(store.backend, queue, request, context);
+    const status = deliveries.length === 0 ? ("empty" as const) : ("consumed" as const);
+    return { status, queue, ...store.confirmed(), messages: deliveries.map(deliveryOutput) };
+  });
+}
+
+/** Builds a message from the input of a publish or schedule. */
+export function newMessage({ data, delay, priority, expires, group, dedupe_id: dedupeId }: MessageInput): NewMessage {
+  return { body: data.bytes, delayMs: delay, priority, dedupeId, groupKey: group, expiresMs: expires };
+}
+
+async function publish(backend: QueueBackend, queue: string, messages: readonly NewMessage[], options: ChangeOptions) {
+  try {
+    return await backend.publish(queue, messages, options);
+  } catch (error) {
+    throw publishError(error, messages, options);
+  }
+}
+
+async function receive(
+  backend: QueueBackend,
+  queue: string,
+  request: ReceiveRequest,
+  { signal }: RunContext,
+): Promise<readonly Delivery[]> {
+  const deliveries = await backend.receive(queue, request, { signal });
+  return signal?.aborted === true ? abandon(backend, deliveries) : deliveries;
+}
+
+/**
+ * Returns the messages of a client that has disconnected. ↯ Otherwise messages that never reached a client would wait
+ * out their visibility timeout and count as failed (rule U1).
+ */
+export async function abandon(backend: QueueBackend, deliveries: readonly Delivery[]): Promise<never> {
+  if (deliveries.length > 0) await backend.giveBack(deliveries.map(({ receipt }) => receipt));
+  throw new QueueError("aborted");
+}
+
+export function deliveryOutput({
+  id,
+  attempt,
+  receipt,
+  body,
+  priority,
+  groupKey,
+  publishedAtMs,
+  visibilityMs,
+}: Delivery) {
+  return {
+    id,
+    attempt,
+    ack_token: encodeAckToken(receipt),
+    data: new JsonText(body),
+    priority,
+    ...(groupKey === undefined ? {} : { group: groupKey }),
+    published_at_ms: publishedAtMs,
+    visibility_ms: visibilityMs,
+  };
+}

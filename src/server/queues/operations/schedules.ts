@@ -1,0 +1,87 @@
+import { ApiError, badField } from "../../../api/errors.ts";
+import { JsonText } from "../../../api/json-text.ts";
+import { shownName } from "../../../api/names.ts";
+import { listSchedules, removeSchedule, setSchedule } from "../../../api/queues/schedules.ts";
+import type { ScheduleView } from "../../../queue/types.ts";
+import { nextInstantOf } from "../schedules/next-instant.ts";
+import type { HandlerTools, Register } from "../../dispatch/handler.ts";
+import { newMessage } from "./messages.ts";
+import { changeOptions, queueStore } from "./store.ts";
+
+/** Handlers for cron schedules (rule T3). A schedule is validated before it reaches the backend. */
+export function scheduleOperations(register: Register, tools: HandlerTools): void {
+  const store = queueStore(tools);
+
+  register(setSchedule, async ({ queue, schedule, cron, zone, missed, request_id, ...input }, context) => {
+    const nextAtMs = firstInstant(cron, zone);
+    const { dedupeId: _none, ...message } = newMessage(input);
+    await store.backend.setSchedule(
+      queue,
+      { id: schedule, cron, zone, missed, message },
+      changeOptions(request_id, context),
+    );
+    return { status: "scheduled" as const, queue, ...store.confirmed(), schedule, next_at_ms: nextAtMs };
+  });
+
+  register(removeSchedule, async ({ queue, schedule, request_id }, context) => {
+    if (await store.backend.removeSchedule(queue, schedule, changeOptions(request_id, context))) {
+      return { status: "removed" as const, queue, ...store.confirmed(), schedule };
+    }
+    throw new ApiError("not_found", { message: `The queue has no schedule ${shownName(schedule)}.` });
+  });
+
+  register(listSchedules, async ({ queue }, { signal }) => {
+    const schedules = await store.backend.schedules(queue, { signal });
+    return { queue, ...store.confirmed(), schedules: schedules.map(scheduleOutput) };
+  });
+}
+
+/** Checked before parsing, because the parser's own error message offers a seventh field for the year. */
+const cronForm = /^\s*(@\w+|(\S+\s+){4,5}\S+)\s*$/;
+const FIELDS = "it needs 5 or 6 fields (with 6, the first is seconds), or a name such as @daily";
+
+/** @throws {ApiError} naming the invalid field and the reason */
+function firstInstant(cron: string, zone: string): number {
+  // Check the zone first: the parser would report a bad zone as a bad expression.
+  attempt(
+    "zone",
+    "is not the name of a time zone, such as Asia/Jakarta",
+    () => new Intl.DateTimeFormat("en", { timeZone: zone }),
+  );
+  // The parser would accept a date as a one-off schedule.
+  if (cron.includes(":")) throw badField("cron", "is not a cron expression");
+  if (!cronForm.test(cron)) throw badField("cron", `is not a cron expression: ${FIELDS}`);
+  const next = attempt("cron", "is not a cron expression", () => nextInstantOf(cron, zone)(Date.now()), true);
+  if (next === undefined) throw badField("cron", "is never due");
+  return next;
+}
+
+function attempt<T>(field: string, refusal: string, work: () => T, saysWhy = false): T {
+  try {
+    return work();
+  } catch (error) {
+    const reason = error instanceof Error ? error.message.replace(/^Cron\w*: /, "").slice(0, 200) : "";
+    throw badField(field, saysWhy && reason !== "" ? `${refusal}: ${reason}` : refusal);
+  }
+}
+
+function scheduleOutput({ id, cron, zone, missed, message, firedAtMs }: ScheduleView) {
+  return {
+    ...{ schedule: id, cron, zone, missed, data: new JsonText(message.body) },
+    delay_ms: message.delayMs,
+    priority: message.priority,
+    ...(message.groupKey === undefined ? {} : { group: message.groupKey }),
+    expires_ms: message.expiresMs,
+    fired_at_ms: firedAtMs ?? null,
+    next_at_ms: nextInstant(cron, zone),
+  };
+}
+
+/** Also returns null for an expression that only another version can parse, so that one row cannot fail the list. */
+function nextInstant(cron: string, zone: string): number | null {
+  try {
+    return nextInstantOf(cron, zone)(Date.now()) ?? null;
+  } catch {
+    return null;
+  }
+}

@@ -1,0 +1,113 @@
+import type { ReceiptFields } from "../../../api/ack-token.ts";
+import { ApiError } from "../../../api/errors.ts";
+import { ackMessages, extendMessages, nackMessages } from "../../../api/queues/settlements.ts";
+import { type ChangeOptions, type QueueBackend, QueueError, type QueueFailure } from "../backend.ts";
+import { assert } from "../../../kernel/assert.ts";
+import type { RequestId, Settlement, SettlementEnd } from "../../../queue/types.ts";
+import type { HandlerTools, Register, RunContext } from "../../dispatch/handler.ts";
+import { changeOptions, queueStore, type QueueStore } from "./store.ts";
+
+interface Tokens {
+  readonly request_id?: RequestId | undefined;
+  readonly ack_token?: ReceiptFields | undefined;
+  readonly ack_tokens?: readonly ReceiptFields[] | undefined;
+}
+
+/** The reply's `status` for each successful outcome. */
+interface Words<Done extends string> {
+  readonly done: Done;
+  readonly dead: Done;
+}
+
+/** The result for one token of a list: its outcome, or the error from its queue. */
+type End = SettlementEnd | Exclude<QueueFailure, "aborted" | "limit">;
+
+/** Handlers for ack, nack and extend. */
+export function settlementOperations(register: Register, tools: HandlerTools): void {
+  const store = queueStore(tools);
+
+  register(ackMessages, (input, context) =>
+    settle(store, input, { type: "ack" }, { done: "acknowledged", dead: "acknowledged" } as const, context),
+  );
+  register(nackMessages, async ({ unstarted, delay, reason, ...tokens }, context) => {
+    if (unstarted) return giveBack(store, tokens);
+    const settlement = { type: "nack", delayMs: delay, reason: reason === "" ? undefined : reason } as const;
+    return settle(store, tokens, settlement, { done: "returned", dead: "dead_lettered" } as const, context);
+  });
+  register(extendMessages, (input, context) =>
+    settle(
+      store,
+      input,
+      { type: "extend", visibilityMs: input.visibility },
+      { done: "extended", dead: "extended" } as const,
+      context,
+    ),
+  );
+}
+
+/** Reports every token as returned, including deliveries that are no longer in flight. */
+async function giveBack(store: QueueStore, { ack_token: one, ack_tokens: several }: Tokens) {
+  const receipts = several ?? (one === undefined ? [] : [one]);
+  await store.backend.giveBack(receipts);
+  const status = "returned" as const;
+  if (one !== undefined) return { status, queue: one.queue, ...store.confirmed() };
+  return { status, ...store.confirmed(), results: receipts.map(() => status) };
+}
+
+async function settle<Done extends string>(
+  store: QueueStore,
+  { ack_token: one, ack_tokens: several, request_id }: Tokens,
+  settlement: Settlement,
+  words: Words<Done>,
+  context: RunContext,
+) {
+  const options = changeOptions(request_id, context, true);
+  if (several === undefined) {
+    assert(one !== undefined, "the schema requires ack_token or ack_tokens");
+    const [end] = await store.backend.settle(one.queue, [one], settlement, options);
+    if (end === "stale_attempt" || end === "unknown_receipt") throw new ApiError(end);
+    return { status: end === "dead" ? words.dead : words.done, queue: one.queue, ...store.confirmed() };
+  }
+  const ends = await settleAll(store.backend, several, settlement, options);
+  const results = ends.map((end) => (end === "done" ? words.done : end === "dead" ? words.dead : end));
+  const isWhole = ends.every((end) => end === "done" || end === "dead");
+  return { status: isWhole ? words.done : ("partial" as const), ...store.confirmed(), results };
+}
+
+/** Settles each queue's receipts in parallel. A failure of one queue does not affect the others. */
+async function settleAll(
+  backend: QueueBackend,
+  receipts: readonly ReceiptFields[],
+  settlement: Settlement,
+  options: ChangeOptions,
+): Promise<End[]> {
+  const places = new Map<string, number[]>();
+  for (const [place, { queue }] of receipts.entries()) {
+    const found = places.get(queue);
+    if (found === undefined) places.set(queue, [place]);
+    else found.push(place);
+  }
+  const [queue] = places.keys();
+  if (places.size === 1 && queue !== undefined) {
+    return [...(await backend.settle(queue, receipts, settlement, options))];
+  }
+  const ends = new Array<End>(receipts.length);
+  const asked = [...places].map(async ([name, own]) => {
+    const theirs = own.flatMap((place) => receipts[place] ?? []);
+    // Omit the key or request id, which cannot cover several commands. A retry finds the receipts stale.
+    const got = await backend.settle(name, theirs, settlement, {}).catch(failureOf);
+    for (const [index, place] of own.entries()) {
+      const end = typeof got === "string" ? got : got[index];
+      assert(end !== undefined, "each receipt has an outcome");
+      ends[place] = end;
+    }
+  });
+  await Promise.all(asked);
+  return ends;
+}
+
+function failureOf(error: unknown): End {
+  if (!(error instanceof QueueError)) throw error;
+  // Neither code is expected, since settlements use reserved capacity and have no signal. Assume an unknown outcome.
+  return error.code === "aborted" || error.code === "limit" ? "outcome_unknown" : error.code;
+}

@@ -1,0 +1,37 @@
+import { ApiError } from "../../../api/errors.ts";
+import { shownName } from "../../../api/names.ts";
+import { dropMessage, redriveMessage, showMessage } from "../../../api/queues/single-messages.ts";
+import type { HandlerTools, Register } from "../../dispatch/handler.ts";
+import { changeOptions, queueStore } from "./store.ts";
+import { messageOutput } from "./views.ts";
+
+/** Handlers that address one message by id. */
+export function singleMessageOperations(register: Register, tools: HandlerTools): void {
+  const store = queueStore(tools);
+
+  register(showMessage, async ({ queue, id }, { signal }) => {
+    const view = await store.backend.message(queue, id, { signal });
+    if (view === undefined) throw notFound(queue, id);
+    return { queue, ...store.confirmed(), state: view.state, ...messageOutput(view) };
+  });
+
+  register(dropMessage, async ({ queue, id, request_id }, context) => {
+    const end = await store.backend.dropMessage(queue, id, changeOptions(request_id, context));
+    if (end === "not_found") throw notFound(queue, id);
+    if (end === "in_flight") throw new ApiError("message_in_flight");
+    return { status: "dropped" as const, queue, ...store.confirmed(), id };
+  });
+
+  register(redriveMessage, async ({ queue, id, request_id }, context) => {
+    const end = await store.backend.redriveMessage(queue, id, changeOptions(request_id, context));
+    if (end === "not_found") throw notFound(queue, id);
+    if (end === "not_dead") throw new ApiError("not_dead_letter");
+    return { status: "redriven" as const, queue, ...store.confirmed(), id };
+  });
+}
+
+function notFound(queue: string, id: string): ApiError {
+  return new ApiError("not_found", {
+    message: `The queue ${shownName(queue)} holds no message ${shownName(id)}: it was acked or dropped, or never existed.`,
+  });
+}

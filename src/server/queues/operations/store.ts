@@ -1,0 +1,85 @@
+import { ApiError, badField } from "../../../api/errors.ts";
+import { type ChangeOptions, type Durability, type QueueBackend, QueueError } from "../backend.ts";
+import { limits } from "../../../kernel/limits.ts";
+import type { NewMessage, RequestId } from "../../../queue/types.ts";
+import type { HandlerTools, RunContext } from "../../dispatch/handler.ts";
+
+/** Gives handlers the queue backend, or an API error if queues are unavailable. */
+export interface QueueStore {
+  /** @throws {ApiError} */
+  readonly backend: QueueBackend;
+  /** The fields common to all queue replies. */
+  confirmed(): { readonly node: string; readonly durability: Durability };
+}
+
+export function queueStore({ queues, queueConflict, group }: HandlerTools): QueueStore {
+  const kept = (): QueueBackend => {
+    if (queues !== undefined) return queues;
+    throw new ApiError("store_unavailable", {
+      message: "This cluster was created by a release without queues: create a new cluster to use them.",
+    });
+  };
+  const served = (): QueueBackend => {
+    const conflict = queueConflict?.();
+    if (conflict !== undefined) throw new ApiError("store_unavailable", { message: conflict });
+    return kept();
+  };
+  return {
+    get backend() {
+      return served();
+    },
+    confirmed: () => ({ node: group.nodeId, durability: kept().durability }),
+  };
+}
+
+/**
+ * The key or request id of a change. There is no abort signal: a change proceeds even if the client disconnects.
+ *
+ * @param isSettlement beyond the window, drop the id instead of refusing: a receipt settles only once anyway (rule R9).
+ *   ↯ A publish to a leaderless shard holds the floor down, and the client's extensions on all other shards are refused.
+ * @throws {ApiError}
+ */
+export function changeOptions(
+  requestId: RequestId | undefined,
+  { idempotencyKey }: RunContext,
+  isSettlement: boolean = false,
+): ChangeOptions {
+  if (requestId === undefined) return { idempotencyKey };
+  if (idempotencyKey !== undefined) throw badField("request_id", "cannot be combined with Idempotency-Key");
+  // The floor only rises between attempts, so this never refuses the retry of an executed request (rule Q2).
+  if (requestId.sequence - requestId.floor >= limits.maxRequestWindow) {
+    if (isSettlement) return {};
+    throw new ApiError("limit", { details: { limit: "maxRequestWindow" } });
+  }
+  return { requestId };
+}
+
+/** Converts a {@link QueueError} to an `ApiError`. Other errors pass through. */
+export function queueApiError(error: unknown): unknown {
+  if (!(error instanceof QueueError)) return error;
+  const { code, message } = error;
+  // The client of an aborted request is gone.
+  if (code === "aborted") return new ApiError("outcome_unknown");
+  if (code === "limit" && message === code) return new ApiError("limit", { details: { limit: "maxPendingRequests" } });
+  // Keep the backend's message if it has one.
+  return new ApiError(code, message === code ? {} : { message });
+}
+
+/** Retrying a publish can duplicate the message, so its `outcome_unknown` error explains how to retry safely. */
+export function publishError(
+  error: unknown,
+  messages: readonly NewMessage[],
+  { idempotencyKey, requestId }: ChangeOptions,
+): unknown {
+  if (!(error instanceof QueueError) || error.code !== "outcome_unknown") return error;
+  const isNamed = requestId !== undefined || messages.every(({ dedupeId }) => dedupeId !== undefined);
+  const unseen = "The outcome of the publish is unknown: it may have taken effect, or still may.";
+  const remedy = isNamed
+    ? `Retry with the same ${requestId === undefined ? "dedupe_id" : "request_id"}: the message is stored only once.`
+    : "A retry may publish it twice: use a dedupe_id to make retries safe.";
+  const keyed = idempotencyKey === undefined ? remedy : "Retry with the same Idempotency-Key or dedupe_id.";
+  return new ApiError("outcome_unknown", {
+    message: `${unseen} ${isNamed ? remedy : keyed}`,
+    details: { safe_to_retry: isNamed },
+  });
+}

@@ -1,0 +1,148 @@
+import { type RedisAddress, RedisConnection, type RedisTimings } from "../../../io/redis/connection.ts";
+import { RedisKeys } from "../../../io/redis/keys.ts";
+import { RedisNews } from "./notifications.ts";
+import type { Receipt } from "../../../queue/types.ts";
+import type { Logger } from "../../running-node.ts";
+import { ScheduleFirer } from "../embedded/schedule-firer.ts";
+import { AllReceivers } from "./all-receivers.ts";
+import { QueueCalls } from "./queue-calls.ts";
+import { QueueIndex } from "./queue-index.ts";
+import { receiptInputs } from "./receipts.ts";
+import { Reception } from "./reception.ts";
+import { RedisSchedules } from "./redis-schedules.ts";
+import { type LostReply, LostDeliveries } from "./lost-deliveries.ts";
+
+export interface RedisQueuesOptions {
+  readonly address: RedisAddress;
+  /** The key prefix: clusters with the same name share their queues. */
+  readonly clusterName: string;
+  readonly nodeId: string;
+  readonly log: Logger;
+  /** 0…2⁴⁸−1, from a cryptographic source. */
+  readonly nonce: () => number;
+  readonly wallMs: () => number;
+  readonly timings?: Partial<RedisTimings>;
+}
+
+/** Polling interval for waiting receivers while pub/sub is unavailable. */
+const POLL_MS = 1_000;
+const FIRE_MS = 250;
+const LOAD_MS = 30_000;
+const SWEEP_MS = 60_000;
+
+/** Creates, starts and stops the components of a node's Redis queues. */
+export class RedisParts {
+  readonly connection: RedisConnection;
+  readonly keys: RedisKeys;
+  readonly index: QueueIndex;
+  readonly calls: QueueCalls;
+  readonly reception: Reception;
+  readonly receivers: AllReceivers;
+  readonly schedules: RedisSchedules;
+  private readonly lostDeliveries: LostDeliveries;
+  private readonly news: RedisNews;
+  private readonly firer: ScheduleFirer;
+  private readonly timers: ReturnType<typeof setInterval>[] = [];
+
+  constructor({ address, clusterName, nodeId, log, nonce, wallMs, timings = {} }: RedisQueuesOptions) {
+    this.keys = new RedisKeys(clusterName);
+    const name = `${clusterName}-${nodeId}`;
+    this.connection = new RedisConnection({ address, name, log, timings, keeps: "queues", clusterName });
+    this.index = new QueueIndex(this.connection, this.keys);
+    this.calls = new QueueCalls(this.connection, this.keys, this.index, () => nonce().toString(36));
+    this.lostDeliveries = new LostDeliveries(this.recoveryStore());
+    this.reception = new Reception(this.calls, this.lostDeliveries, nonce);
+    this.receivers = new AllReceivers(nonce().toString(36), this.keys, this.receiverStore());
+    this.schedules = new RedisSchedules(this.calls, wallMs);
+    this.firer = new ScheduleFirer([this.schedules], log);
+    this.news = new RedisNews(this.connection, this.keys.news, {
+      onNews: (subject) => this.onNews(subject),
+      onHearing: () => {
+        this.receivers.lookEverywhere();
+        void this.schedules.load();
+      },
+    });
+    this.connection.onBack(() => {
+      this.receivers.reregister();
+      void this.schedules.load();
+    });
+  }
+
+  /** Whether this node receives pub/sub notifications. */
+  get isHearing(): boolean {
+    return this.news.isHearing;
+  }
+
+  /** @throws {StartError} if Redis is reachable but misconfigured */
+  async start(): Promise<void> {
+    await this.connection.start();
+    this.news.start();
+    this.timers.push(
+      setInterval(() => this.firer.tick(this.schedules.nowMs), FIRE_MS),
+      setInterval(() => void this.schedules.load(), LOAD_MS),
+      setInterval(() => void this.index.sweep().catch(() => {}), SWEEP_MS),
+    );
+  }
+
+  /** Requeues deliveries, ignoring those no longer in flight. */
+  async giveBack(receipts: readonly Receipt[]): Promise<void> {
+    try {
+      await this.returned(receipts);
+    } catch {
+      this.lostDeliveries.giveBackLater(receipts);
+    }
+  }
+
+  async close(): Promise<void> {
+    for (const timer of this.timers) clearInterval(timer);
+    this.receivers.close();
+    this.lostDeliveries.close();
+    this.news.close();
+    await this.connection.close();
+  }
+
+  private async returned(receipts: readonly Receipt[]): Promise<void> {
+    const byQueue = Map.groupBy(receipts, ({ queue }) => queue);
+    const calls = [...byQueue].map(([queue, own]) => this.calls.call("giveBack", queue, receiptInputs(own)));
+    await Promise.all(calls);
+  }
+
+  private onNews(subject: string): void {
+    if (subject === this.keys.scheduled) void this.schedules.load();
+    else {
+      const space = subject.indexOf(" ");
+      this.receivers.look(subject.slice(0, space), subject.slice(space + 1));
+    }
+  }
+
+  private receiverStore() {
+    const { connection } = this;
+    return {
+      get isUsable() {
+        return connection.isUsable;
+      },
+      take: async (...asked: Parameters<Reception["take"]>) => {
+        const taken = await this.reception.take(...asked);
+        if (this.isHearing) return taken;
+        return { ...taken, nextInMs: Math.min(taken.nextInMs ?? POLL_MS, POLL_MS) };
+      },
+      giveBack: (deliveries: readonly { readonly receipt: Receipt }[]) =>
+        void this.giveBack(deliveries.map(({ receipt }) => receipt)),
+      leave: (queue: string, name: string) => {
+        // Best effort: a leftover entry is skipped once its wait has expired.
+        if (connection.isUsable) this.calls.call("leave", queue, [name]).catch(() => {});
+      },
+    };
+  }
+
+  private recoveryStore() {
+    const { connection } = this;
+    return {
+      get isUsable() {
+        return connection.isUsable;
+      },
+      takenBefore: (lost: LostReply) => this.reception.takenBefore(lost),
+      giveBack: (receipts: readonly Receipt[]) => this.returned(receipts),
+    };
+  }
+}

@@ -1,0 +1,292 @@
+import type { CancelSignal } from "../../../kernel/interrupt.ts";
+import {
+  type AskOptions,
+  type BrowseRequest,
+  type ChangeOptions,
+  type Durability,
+  type QueueBackend,
+  QueueError,
+  type ReceiveRequest,
+  type Subscribed,
+  type SubscribeOptions,
+  type SubscribeRequest,
+} from "../backend.ts";
+import type { RedisArgument } from "../../../io/redis/connection.ts";
+import { encodeRecord } from "./records.ts";
+import type { BasicCommand } from "../../../queue/commands.ts";
+import { COUNTERS, type QueueCounters } from "../../../queue/queue.ts";
+import { SETTING_NAMES } from "../../../queue/settings.ts";
+import type {
+  Delivery,
+  DropEnd,
+  MessageView,
+  NewMessage,
+  Published,
+  QueueSettings,
+  QueueStatistics,
+  Receipt,
+  RedriveEnd,
+  Schedule,
+  ScheduleView,
+  Settlement,
+  SettlementEnd,
+} from "../../../queue/types.ts";
+import { endsOf } from "../embedded/shard-client.ts";
+import { browse, lookAt } from "./browse.ts";
+import { INSTANCE, messageId, messageNumber } from "./message-ids.ts";
+import { decodeEnds, isReceiptOf, receiptInputs } from "./receipts.ts";
+import { NO_WAITERS } from "./reception.ts";
+import { RedisParts, type RedisQueuesOptions } from "./redis-parts.ts";
+import { encodeSchedule } from "./redis-schedules.ts";
+import { subscribe } from "./subscribe.ts";
+import { left } from "./upkeep.ts";
+
+const MAX_TRIES = 3;
+
+/**
+ * Queues stored in one Redis, with the same semantics as the embedded queues. Each operation is an atomic Lua script
+ * that uses Redis's clock, so any node can serve any queue. Nodes hold no queue state except their waiting receivers.
+ */
+export class RedisQueues implements QueueBackend {
+  constructor(private readonly parts: RedisParts) {}
+
+  get durability(): Durability {
+    return this.parts.connection.durability;
+  }
+
+  async publish(
+    queue: string,
+    messages: readonly NewMessage[],
+    options: ChangeOptions = {},
+  ): Promise<readonly Published[]> {
+    const { keys, calls } = this.parts;
+    const places = messages.flatMap(({ dedupeId }) => (dedupeId === undefined ? [] : [keys.dedupe(queue, dedupeId)]));
+    const inputs = messages.flatMap((message) => [
+      encodeRecord(message),
+      message.delayMs,
+      message.dedupeId === undefined ? 0 : 1,
+    ]);
+    const command = { type: "publish", queue, wallMs: 0, messages } as const;
+    const reply = await calls.call("publish", queue, inputs, { keys: places, idempotency: { options, command } });
+    const numbers = reply as readonly number[];
+    return messages.map((_, index) => ({
+      id: messageId(queue, numbers[2 * index] ?? 0),
+      duplicate: numbers[2 * index + 1] === 1,
+    }));
+  }
+
+  async receive(queue: string, request: ReceiveRequest, { signal }: AskOptions = {}): Promise<readonly Delivery[]> {
+    if (signal?.aborted === true) throw new QueueError("aborted");
+    const { max, waitMs, visibilityMs } = request;
+    const deliveries =
+      waitMs > 0
+        ? await this.parts.receivers.receive(queue, request, signal)
+        : (await this.parts.reception.take(queue, { max, visibilityMs, receivers: NO_WAITERS })).deliveries;
+    // The cast undoes type narrowing: the signal may have been aborted during the await.
+    if ((signal as CancelSignal | undefined)?.aborted !== true) return deliveries;
+    await this.giveBack(deliveries.map(({ receipt }) => receipt));
+    throw new QueueError("aborted");
+  }
+
+  subscribe(queue: string, request: SubscribeRequest, options: SubscribeOptions = {}): Promise<Subscribed> {
+    return subscribe(this.parts, queue, request, options);
+  }
+
+  /** Retried in the background if Redis is unavailable. */
+  async giveBack(receipts: readonly Receipt[]): Promise<void> {
+    await this.parts.giveBack(receipts.filter(({ shard }) => shard === INSTANCE));
+  }
+
+  async settle(
+    queue: string,
+    receipts: readonly Receipt[],
+    settlement: Settlement,
+    options: ChangeOptions = {},
+  ): Promise<readonly SettlementEnd[]> {
+    const isOwn = (receipt: Receipt): boolean => isReceiptOf(receipt, queue);
+    const own = receipts.filter(isOwn);
+    if (own.length === 0) return receipts.map(() => "unknown_receipt");
+    const inputs = [
+      ...[settlement.type, valueOf(settlement), (settlement.type === "nack" && settlement.reason) || ""],
+      ...receiptInputs(own),
+    ];
+    const command = { type: "settle", queue, receipts: own, settlement } as const;
+    const ends = (await this.change("settle", queue, inputs, options, command)) as readonly number[];
+    return endsOf(receipts, isOwn, decodeEnds(ends));
+  }
+
+  async browse(queue: string, request: BrowseRequest): Promise<readonly MessageView[]> {
+    return browse(this.parts.calls, queue, request);
+  }
+
+  async statistics(queue: string): Promise<QueueStatistics> {
+    const reply = await this.parts.calls.call("statistics", queue, [], { isRead: true, needs: left.due });
+    return statisticsOf(queue, reply as readonly number[]);
+  }
+
+  async list(request: { prefix: string; after: string; limit: number }): Promise<QueueStatistics[]> {
+    const names = await this.parts.index.page(request);
+    return Promise.all(names.map((name) => this.statistics(name)));
+  }
+
+  async settings(queue: string): Promise<QueueSettings> {
+    return settingsOf(await this.parts.calls.call("configure", queue, [], { isRead: true }));
+  }
+
+  async configure(queue: string, changes: Partial<QueueSettings>, options: ChangeOptions = {}): Promise<QueueSettings> {
+    const inputs = Object.entries(changes).flat();
+    return settingsOf(await this.change("configure", queue, inputs, options, { type: "configure", queue, changes }));
+  }
+
+  async pause(queue: string, paused: boolean, options: ChangeOptions = {}): Promise<void> {
+    await this.change("pause", queue, [paused ? 1 : 0], options, { type: "pause", queue, paused });
+  }
+
+  async purge(queue: string, part: "live" | "dead", options: ChangeOptions = {}): Promise<number> {
+    const { calls, keys } = this.parts;
+    const command = { type: "purge", queue, part } as const;
+    const call = { keys: [keys.dropped(queue)], idempotency: { options, command } };
+    try {
+      return Number(await calls.call("purge", queue, [part, ""], call));
+    } catch (error) {
+      if (!(error instanceof Error) || !error.message.startsWith("PAGES")) throw error;
+      // The idempotent reply is stored only after the last page, so an earlier retry continues the purge.
+      return Number(await calls.call("purge", queue, [part, await this.purgePages(queue)], call));
+    }
+  }
+
+  async redrive(queue: string, max: number, options: ChangeOptions = {}): Promise<number> {
+    return Number(await this.change("redrive", queue, [max], options, { type: "redrive", queue, max }));
+  }
+
+  async message(queue: string, id: string): Promise<MessageView | undefined> {
+    const message = messageNumber(queue, id);
+    return message === 0 ? undefined : lookAt(this.parts.calls, queue, message);
+  }
+
+  async dropMessage(queue: string, id: string, options: ChangeOptions = {}): Promise<DropEnd> {
+    const message = messageNumber(queue, id);
+    if (message === 0) return "not_found";
+    const { calls } = this.parts;
+    const command = { type: "dropMessage", queue, message } as const;
+    for (let tries = 1; ; tries++) {
+      try {
+        const end = Number(await calls.call("drop", queue, [message], { idempotency: { options, command } }));
+        return end === 1 ? "done" : end === 0 ? "in_flight" : "not_found";
+      } catch (error) {
+        // GAP: a node of an earlier release queued the message in its group without indexing it.
+        if (tries === MAX_TRIES || !(error instanceof Error) || !error.message.startsWith("GAP")) throw error;
+        await calls.arrange(queue);
+      }
+    }
+  }
+
+  async redriveMessage(queue: string, id: string, options: ChangeOptions = {}): Promise<RedriveEnd> {
+    const message = messageNumber(queue, id);
+    if (message === 0) return "not_found";
+    const command = { type: "redriveMessage", queue, message } as const;
+    const end = Number(await this.change("redrive", queue, ["", message], options, command));
+    return end === 1 ? "done" : end === -1 ? "not_dead" : "not_found";
+  }
+
+  async setSchedule(queue: string, schedule: Schedule, options: ChangeOptions = {}): Promise<void> {
+    const { schedules } = this.parts;
+    const command = { type: "setSchedule", queue, wallMs: 0, schedule } as const;
+    // List the queue first, in case this node crashes right after the write, and again afterwards.
+    // ↯ Another node finds no schedule yet and unlists the queue.
+    await schedules.list(queue);
+    await this.change("setSchedule", queue, [schedule.id, encodeSchedule(schedule)], options, command);
+    await schedules.list(queue);
+    await schedules.changed();
+  }
+
+  async removeSchedule(queue: string, id: string, options: ChangeOptions = {}): Promise<boolean> {
+    const count = await this.change("removeSchedule", queue, [id], options, { type: "removeSchedule", queue, id });
+    await this.parts.schedules.changed();
+    return Number(count) > 0;
+  }
+
+  async schedules(queue: string): Promise<readonly ScheduleView[]> {
+    const known = await this.parts.schedules.of(queue);
+    return known.map(({ schedule, firedAtMs }) => ({
+      ...schedule,
+      firedAtMs: firedAtMs === 0 ? undefined : firedAtMs,
+    }));
+  }
+
+  async close(): Promise<void> {
+    await this.parts.close();
+  }
+
+  private async purgePages(queue: string): Promise<number> {
+    const { calls } = this.parts;
+    // Paging needs a complete `places` index to find grouped and delayed messages.
+    await calls.call("statistics", queue, [], { isRead: true, needs: left.places });
+    let [sum, upTo] = [0, ""];
+    do {
+      const reply = await calls.call("purgePage", queue, [upTo]);
+      const [dropped, next] = reply as [number, Buffer];
+      sum += dropped;
+      upTo = next.toString("latin1");
+    } while (upTo !== "");
+    return sum;
+  }
+
+  private change(
+    name: "settle" | "configure" | "pause" | "redrive" | "setSchedule" | "removeSchedule",
+    queue: string,
+    inputs: readonly RedisArgument[],
+    options: ChangeOptions,
+    command: BasicCommand,
+  ): Promise<unknown> {
+    return this.parts.calls.call(name, queue, inputs, { idempotency: { options, command } });
+  }
+}
+
+/** @throws {StartError} if Redis is reachable but misconfigured */
+export async function openRedisQueues(options: RedisQueuesOptions): Promise<RedisQueues> {
+  const parts = new RedisParts(options);
+  try {
+    await parts.start();
+    return new RedisQueues(parts);
+  } catch (error) {
+    await parts.close();
+    throw error;
+  }
+}
+
+function valueOf(settlement: Settlement): number | "" {
+  switch (settlement.type) {
+    case "ack":
+      return "";
+    case "nack":
+      return settlement.delayMs ?? "";
+    case "extend":
+      return settlement.visibilityMs;
+  }
+}
+
+function settingsOf(reply: unknown): QueueSettings {
+  const values = reply as readonly number[];
+  return Object.fromEntries(SETTING_NAMES.map((name, index) => [name, values[index]])) as unknown as QueueSettings;
+}
+
+function statisticsOf(queue: string, reply: readonly number[]): QueueStatistics {
+  const [
+    paused,
+    ready = 0,
+    delayed = 0,
+    inFlight = 0,
+    dead = 0,
+    bytes = 0,
+    receivers = 0,
+    oldestReadyMs = -1,
+    ...counts
+  ] = reply;
+  const counters = Object.fromEntries(COUNTERS.map((name, index) => [name, counts[index] ?? 0]));
+  return {
+    ...(counters as unknown as QueueCounters),
+    ...{ queue, paused: paused === 1, ready, delayed, inFlight, dead, bytes, receivers },
+    oldestReadyMs: oldestReadyMs < 0 ? undefined : oldestReadyMs,
+  };
+}

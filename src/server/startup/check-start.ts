@@ -1,0 +1,37 @@
+import { unwritableDirectory } from "../../io/disk/data-directory.ts";
+import { signerOf } from "../audit/keys.ts";
+import { openCacheStore } from "../cache/open-store.ts";
+import { planStart, type StartPlan } from "./cluster-bootstrap.ts";
+import type { NodeConfiguration } from "../configuration.ts";
+import { NodeFiles } from "./node-files.ts";
+import { probeStores, type RedisProbes } from "../queues/redis/probe.ts";
+import type { Logger } from "../running-node.ts";
+
+export interface StartCheck {
+  readonly plan: StartPlan;
+  readonly probes: RedisProbes;
+  readonly warnings: readonly string[];
+}
+
+/**
+ * Reads what a start reads, with the same code. It changes nothing and binds no port, so the node may be running.
+ *
+ * @throws {StartError} if the start would
+ */
+export async function checkStart(configuration: NodeConfiguration): Promise<StartCheck> {
+  const { nodeId, dataDirectory, cache, security } = configuration;
+  const warnings: string[] = [];
+  const warn = (message: string): void => void warnings.push(message);
+  const log: Logger = { debug() {}, info() {}, warn: (_fields, message) => warn(message), error() {} };
+  void new NodeFiles(configuration, log);
+  const plan = await planStart(configuration, warn);
+  // Only a warning, because the node may run as another user than the check.
+  const unwritable = unwritableDirectory(dataDirectory);
+  if (unwritable !== undefined) warn(unwritable);
+  const { clusterName } = plan;
+  if (cache?.behind !== undefined && cache.behind.type !== "redis") {
+    await (await openCacheStore(cache.behind, { clusterName, nodeId, log })).close();
+  }
+  if (security !== undefined && security.tokens !== "off") signerOf(configuration, log);
+  return { plan, probes: await probeStores(configuration, clusterName), warnings };
+}

@@ -1,0 +1,78 @@
+import type { SnapshotNews, SnapshotPorts } from "../../engine/snapshots/group-snapshots.ts";
+import { SnapshotQueue } from "../../engine/snapshots/snapshot-queue.ts";
+import type { DataDirectory } from "../../io/disk/data-directory.ts";
+import { SnapshotDirectory } from "../../io/disk/snapshot-directory.ts";
+import { SqliteCheckpoints } from "../../io/sqlite/checkpoints.ts";
+import { unreachable } from "../../kernel/assert.ts";
+import { scanStore, SnapshotStore } from "../../wal/snapshot-store.ts";
+import { openCheckpoints } from "../cluster/group-kinds.ts";
+import type { Logger } from "../running-node.ts";
+import { runWithPauses } from "./starting.ts";
+import { WorkerSnapshotMaker } from "../snapshots/worker-snapshot-maker.ts";
+
+/**
+ * Opens the snapshot store and verifies every byte of the snapshots in use.
+ *
+ * @param opened registers a cleanup function
+ * @param log receives a warning for each damaged file
+ * @param signal aborts loading
+ * @throws {SnapshotFormatError} or a system error
+ */
+export async function openSnapshots(
+  { logDirectory, snapshotDirectory }: DataDirectory,
+  opened: (close: () => Promise<void>) => void,
+  log: Logger,
+  signal: AbortSignal | undefined,
+): Promise<SnapshotPorts> {
+  const files = new SnapshotDirectory(snapshotDirectory);
+  opened(() => files.close());
+  files.sweep();
+  const checkpoints = openCheckpoints(new SqliteCheckpoints(snapshotDirectory));
+  opened(async () => checkpoints.close());
+  const pathOf = (name: string): string => `${snapshotDirectory}/${name}`;
+  const found = await runWithPauses(scanStore(files, pathOf, checkpoints), signal);
+  const store = new SnapshotStore(files, pathOf, checkpoints, found);
+  for (const group of store.recovered.keys()) {
+    for (const file of store.damaged(group)) {
+      log.warn({ group, file }, "a snapshot is damaged: using the previous one, or one from another node");
+    }
+  }
+  const maker = new WorkerSnapshotMaker({ logDirectory, snapshotDirectory, files });
+  opened(() => maker.close());
+  return { store, maker: new SnapshotQueue(maker) };
+}
+
+/** Logs a snapshot event. */
+export function logSnapshotEvent(log: Logger, group: number, news: SnapshotNews): void {
+  switch (news.type) {
+    case "taken": {
+      const { index, totalBytes: bytes } = news.snapshot;
+      log.info(
+        { group, index, bytes, durationMs: Math.round(news.durationMs), captured: news.isCaptured },
+        "snapshot taken",
+      );
+      return;
+    }
+    case "installed": {
+      const { index, totalBytes: bytes } = news.snapshot;
+      log.info({ group, index, bytes }, "installed the leader's snapshot");
+      return;
+    }
+    case "failed": {
+      const { reason, message } = news.failure;
+      const text = `cannot take a snapshot (${message}): the log grows until one succeeds`;
+      const facts = { group, index: news.index, reason };
+      if (reason === "noRoom") log.warn(facts, text);
+      else log.error(facts, text);
+      return;
+    }
+    case "refused":
+      log.warn(
+        { group, index: news.snapshot.index, error: news.error.message },
+        "cannot install the leader's snapshot",
+      );
+      return;
+    default:
+      unreachable(news);
+  }
+}

@@ -1,0 +1,133 @@
+import type { cacheLine, nodeFigures } from "../../../api/monitor.ts";
+import type { OperationOutput } from "../../../api/operation.ts";
+import { lineStates } from "../../../cache/line-table.ts";
+import type { CacheHost } from "../../../engine/cache/cache-host.ts";
+import { formatHostPort, type HostPort } from "../../../kernel/addresses.ts";
+import type { Histogram, NodeStatistics, NodeStatus } from "../../cluster/control-group.ts";
+import type { HttpStatistics, RouteStatistics } from "../http-statistics.ts";
+import type { LedgerService } from "../../ledger/ledger-service.ts";
+import { statusOf } from "../../ledger/status.ts";
+import { Timeline } from "./timeline.ts";
+
+type Figures = OperationOutput<typeof nodeFigures>;
+
+export interface MonitorSources {
+  readonly status: () => NodeStatus;
+  readonly statistics: () => NodeStatistics;
+  readonly http: HttpStatistics;
+  readonly cache: CacheHost;
+  readonly ledger: LedgerService | undefined;
+  readonly published: ReadonlyMap<string, HostPort> | undefined;
+}
+
+/** The timeline can miss a shorter fault, unless that changes a leader. */
+const OBSERVE_MS = 1_000;
+/** These match both route patterns and operation names. */
+const SUBSYSTEMS = [
+  ["locks", /^\/?(lock|semaphore|session|fence)/],
+  ["queues", /^\/?(queue|schedule)/],
+  ["cache", /^\/?cache/],
+  ["ledger", /^(\/pbft|ledger)/],
+] as const;
+/** The dashboard polls these, and would otherwise chart itself. */
+const INSPECTION = /\.(overview|line|list|stats|browse|entries|evidence)$/;
+
+/** Reads a running node for the dashboard. Only the timeline costs anything while no page is open. */
+export class Monitor {
+  readonly timeline = new Timeline();
+  /** Called when the timeline has grown. */
+  onEvent: (() => void) | undefined;
+  private timer: ReturnType<typeof setTimeout> | undefined;
+
+  constructor(private readonly sources: MonitorSources) {
+    this.observeIn(0);
+  }
+
+  /** The engine reports a change in the middle of a turn, so the status is read after it. */
+  leaderChanged(): void {
+    if (this.timer !== undefined) this.observeIn(0);
+  }
+
+  stop(): void {
+    clearTimeout(this.timer);
+    this.timer = undefined;
+  }
+
+  /** The current members' client addresses as a browser reaches them, by node id. */
+  addresses(): Record<string, string> {
+    return Object.fromEntries(
+      this.sources.status().members.flatMap(({ nodeId, address: advertised }) => {
+        const published = this.sources.published?.get(nodeId);
+        const address = published === undefined ? advertised : formatHostPort(published);
+        // A Content-Security-Policy cannot name an IPv6 address.
+        return address === undefined ? [] : [[nodeId, address.replace("[::1]", "localhost")]];
+      }),
+    );
+  }
+
+  figures(): Omit<Figures, "cluster" | "cache"> {
+    const { statistics, http, cache, ledger } = this.sources;
+    const { fsyncMs, turnMs } = statistics();
+    const { user, system } = process.cpuUsage();
+    return {
+      started_at_ms: Math.round(performance.timeOrigin),
+      uptime_ms: Math.round(performance.now()),
+      cpu_ms: (user + system) / 1000,
+      resident_bytes: process.memoryUsage.rss(),
+      connections: http.connections,
+      last_event: this.timeline.lastId,
+      published: this.addresses(),
+      requests: [...http.routes].flatMap(requestFigures),
+      fsync: durations(fsyncMs),
+      turns: durations(turnMs),
+      cache_ring: { replicas: cache.ring.nodes, virtual_nodes: cache.ring.virtualNodes },
+      ledger: ledger === undefined ? null : { ...statusOf(ledger), ...ledger.host.replica.progress },
+    };
+  }
+
+  /** Neither unpacks the line nor sets its reference bit, so eviction is unaffected. */
+  line(key: string): OperationOutput<typeof cacheLine> {
+    const { cache } = this.sources;
+    const { lines } = cache.node;
+    const { state = "I", copy } = lines.byKey.findUnpacked(key) ?? lines.findPacked(key) ?? {};
+    const leftMs = Math.ceil(cache.leftMs(copy?.expiresAtMs ?? 0));
+    const meaning = lineStates[state];
+    if (copy === undefined || leftMs === 0) return { state, meaning, copy: null };
+    return {
+      state,
+      meaning,
+      copy: {
+        version: copy.version,
+        bytes: copy.value.body.length,
+        expires_in_ms: leftMs === Infinity ? null : leftMs,
+      },
+    };
+  }
+
+  private observeIn(delayMs: number): void {
+    clearTimeout(this.timer);
+    this.timer = setTimeout(() => {
+      const { status, ledger } = this.sources;
+      const { lastId } = this.timeline;
+      this.timeline.observe({ ...status(), ledger: ledger && statusOf(ledger) }, Date.now());
+      if (this.timeline.lastId !== lastId) this.onEvent?.();
+      this.observeIn(OBSERVE_MS);
+    }, delayMs);
+  }
+}
+
+function requestFigures(route: RouteStatistics): Figures["requests"] {
+  const { method, pattern } = route;
+  const histogram = route.durationsMs();
+  if (histogram.count === 0 || INSPECTION.test(pattern)) return [];
+  const subsystem = SUBSYSTEMS.find(([, routes]) => routes.test(pattern))?.[0];
+  if (subsystem === undefined) return [];
+  const failed = route
+    .statuses()
+    .reduce((sum, [status, count]) => sum + (status >= 500 || status === 429 ? count : 0), 0);
+  return [{ route: method === "WS" ? pattern : `${method} ${pattern}`, subsystem, failed, ...durations(histogram) }];
+}
+
+function durations({ bounds, buckets }: Histogram): Figures["fsync"] {
+  return { bounds_ms: bounds, counts: [...buckets] };
+}

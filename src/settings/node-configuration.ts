@@ -1,0 +1,299 @@
+import { formatHostPort, type HostPort, isLoopback, isWildcard } from "../kernel/addresses.ts";
+import { limits } from "../kernel/limits.ts";
+import { StartError } from "../kernel/start-error.ts";
+import { DEFAULT_IDLE_SECONDS, DEFAULT_METRICS_QUEUES, type NodeConfiguration } from "../server/configuration.ts";
+import type { Environment } from "../cli/context.ts";
+import type { LogFormat, LogLevel } from "../cli/support/log.ts";
+import { parseUrls } from "../cli/support/node-url.ts";
+import {
+  checkName,
+  listenAddress,
+  parseClientUrls,
+  parseHostPort,
+  parsePeers,
+  peerPortOf,
+  splitList,
+} from "./addresses.ts";
+import { nodeSettings, variableName } from "./definitions.ts";
+import { readHoldLevel } from "./hold-level.ts";
+import { genesisMembers, readLedger } from "./ledger.ts";
+import { loadSettings } from "./load-settings.ts";
+import { didYouMean } from "./nearest.ts";
+import { readSecurity } from "./security.ts";
+import { findVariable, type Setting, type SettingFlags, type Settings } from "./settings.ts";
+import { readCache, readRedis, redisSetting } from "./stores.ts";
+import { readTraceExport } from "./trace-export.ts";
+import { checkWorkingDirectory } from "./working-directory.ts";
+
+/** The flags of `serve` that configure the node. */
+export type NodeFlags = SettingFlags<typeof nodeSettings> & { readonly config?: string };
+type NodeSettings = Settings<typeof nodeSettings>;
+
+export interface CheckedConfiguration {
+  readonly configuration: NodeConfiguration;
+  readonly settings: NodeSettings;
+  /** The file that settings came from, if one was named. */
+  readonly configurationFile: string | undefined;
+  /** If undefined, the format depends on whether standard output is a terminal. */
+  readonly logFormat: LogFormat | undefined;
+  readonly logLevel: LogLevel;
+  /** Warnings for the operator. They do not prevent the start. */
+  readonly notices: readonly string[];
+}
+
+/** With fewer heartbeats per election timeout, network jitter would trigger elections. */
+const MINIMUM_HEARTBEATS_PER_ELECTION = 3;
+
+/**
+ * Builds and validates a node's configuration. See {@link Settings} for the precedence of sources.
+ *
+ * @throws {StartError} at the first invalid value, with a message that says what to change
+ */
+export function nodeConfiguration(flags: NodeFlags, environment: Environment): CheckedConfiguration {
+  const { settings, configurationFile } = loadSettings("serve", flags, environment);
+  const nodeId = readName(settings.find("id"), "node1");
+  const cluster = settings.find("cluster");
+  const clusterName = cluster === undefined ? undefined : checkName(cluster.text, cluster.source);
+  const replicas = settings.choice("queueReplicas");
+  const idleSeconds = settings.integer("idleTimeout");
+  const insecure = settings.switch("insecure");
+  const listen = listenAddress(settings.find("listen"));
+  const peerListen = readPeerListen(settings, listen);
+  const ledger = readLedger(settings, nodeId, [listen, peerListen]);
+  const members = readMembers(settings, nodeId) ?? genesisMembers(ledger, settings.find("join"));
+  if (members !== undefined) checkMembers(members, nodeId, peerListen, settings);
+  const data = settings.find("data")?.text ?? `.mufakat/${nodeId}`;
+  if (data === "" || data.includes("\0")) {
+    throw new StartError(`${settings.source("data")} must be the path of a directory.`);
+  }
+  checkWorkingDirectory(data);
+  const advertise = readAdvertise(settings, listen, members?.get(nodeId));
+  const peerHost = isWildcard(peerListen.host) ? advertise.host : peerListen.host;
+  const peerAddress = members?.get(nodeId) ?? { host: peerHost, port: peerListen.port };
+  const cause = insecure ? undefined : beyondLoopback(listen, peerListen, members, settings);
+  const exposure = cause === undefined ? undefined : { cause, nodes: members ?? new Map([[nodeId, peerAddress]]) };
+  const security = readSecurity(settings, nodeId, exposure, environment);
+  const metricsQueues = settings.integer("metricsQueues");
+  const traces = readTraceExport(settings.find("otlpEndpoint"), environment);
+  const configuration: NodeConfiguration = {
+    nodeId,
+    clusterName,
+    ...(replicas !== undefined && { queueReplicas: Number(replicas) }),
+    listen,
+    peerListen,
+    advertise,
+    hostNames: readHosts(settings),
+    published: readPublished(settings),
+    ...(idleSeconds !== DEFAULT_IDLE_SECONDS && { idleSeconds }),
+    peerAddress,
+    members,
+    join: readJoin(settings, security.clientTls === "require"),
+    dataDirectory: data,
+    redis: readRedis(redisSetting(settings, environment)),
+    cache: readCache(settings, environment),
+    ...ledger,
+    security,
+    ...readHoldLevel(settings, security),
+    insecure,
+    ...readTimes(settings),
+    ...(metricsQueues !== DEFAULT_METRICS_QUEUES && { metricsQueues }),
+    ...(traces.url !== undefined && { tracesUrl: traces.url }),
+  };
+  return {
+    configuration,
+    settings,
+    configurationFile,
+    logFormat: settings.choice("logFormat"),
+    logLevel: settings.choice("logLevel") ?? "info",
+    notices: [...notices(configuration, environment), ...traces.notices],
+  };
+}
+
+export function quorum(nodes: number): number {
+  return Math.floor(nodes / 2) + 1;
+}
+
+function readName(setting: Setting | undefined, fallback: string): string {
+  return setting === undefined ? fallback : checkName(setting.text, setting.source);
+}
+
+function readPeerListen(settings: NodeSettings, listen: HostPort): HostPort {
+  const setting = settings.find("peerListen");
+  if (setting !== undefined) return parseHostPort(setting.text, setting.source);
+  return { host: listen.host, port: peerPortOf(listen.port, settings.source("listen")) };
+}
+
+function readAdvertise(settings: NodeSettings, listen: HostPort, self: HostPort | undefined): HostPort {
+  const setting = settings.find("advertise");
+  if (setting !== undefined) {
+    const address = parseHostPort(setting.text, setting.source);
+    if (!isWildcard(address.host)) return address;
+    throw new StartError(`${setting.source} must be an address that others can dial, not ${setting.text}.`);
+  }
+  if (!isWildcard(listen.host)) return listen;
+  return { host: self?.host ?? "127.0.0.1", port: listen.port };
+}
+
+function readHosts(settings: NodeSettings): string[] | undefined {
+  const setting = settings.find("hosts");
+  if (setting === undefined || setting.text === "") return undefined;
+  const names = splitList(setting.text);
+  const odd = names.find((name) => !/^[A-Za-z0-9]([A-Za-z0-9.-]*[A-Za-z0-9])?\.?$/.test(name));
+  if (odd === undefined) return names;
+  throw new StartError(`${setting.source} must be names without ports, such as locks.example.com, not "${odd}".`);
+}
+
+/** The list may name nodes that have not joined yet, so two entries may have the same address. */
+function readPublished(settings: NodeSettings): Map<string, HostPort> | undefined {
+  const setting = settings.find("published");
+  if (setting === undefined || setting.text === "") return undefined;
+  return new Map(
+    splitList(setting.text).flatMap((text) => {
+      if (text.includes("=")) return [...parsePeers({ ...setting, text })];
+      throw new StartError(`${setting.source} must list ID=HOST:PORT, such as node1=127.0.0.1:8001, not "${text}".`);
+    }),
+  );
+}
+
+function readJoin(settings: NodeSettings, requiresTls: boolean): string | undefined {
+  const setting = settings.find("join");
+  if (setting === undefined) return undefined;
+  const urls = parseUrls(setting.text, setting.source, requiresTls ? "https" : "http");
+  if (new Set(urls.map((url) => url.startsWith("https:"))).size === 1) return urls.join(",");
+  throw new StartError(`${setting.source} mixes http and https: give all addresses the same scheme.`);
+}
+
+function readMembers(settings: NodeSettings, nodeId: string): Map<string, HostPort> | undefined {
+  const setting = settings.find("peers");
+  if (setting === undefined) return undefined;
+  const members = setting.source === "ALL_NODES" ? parseClientUrls(setting, nodeId) : parsePeers(setting);
+  if (members.size > limits.maxNodes) {
+    throw new StartError(`${setting.source} lists ${members.size} nodes: a cluster has at most ${limits.maxNodes}.`);
+  }
+  if (!members.has(nodeId) && settings.find("join") === undefined) {
+    const ids = [...members.keys()].join(", ");
+    throw new StartError(`${setting.source} does not list this node ${nodeId}: add it, or set --id to one of ${ids}.`);
+  }
+  return members;
+}
+
+/** Rejects a peer list that gives this node a port it does not listen on: the node could never join. */
+function checkMembers(
+  members: ReadonlyMap<string, HostPort>,
+  nodeId: string,
+  peerListen: HostPort,
+  settings: NodeSettings,
+): void {
+  const self = members.get(nodeId);
+  if (self === undefined || self.port === peerListen.port || settings.find("peerListen") !== undefined) return;
+  const source = settings.source("peers");
+  throw new StartError(
+    `${source} has ${nodeId} at ${formatHostPort(self)}, but it would listen for peers on ${formatHostPort(peerListen)}: ` +
+      `give --peer-listen ${formatHostPort({ host: peerListen.host, port: self.port })}, or change ${source}.`,
+  );
+}
+
+/** Describes the first address that other machines can reach, if there is one. */
+function beyondLoopback(
+  listen: HostPort,
+  peerListen: HostPort,
+  members: ReadonlyMap<string, HostPort> | undefined,
+  settings: NodeSettings,
+): string | undefined {
+  for (const [name, address] of [
+    ["listen", listen],
+    ["peerListen", peerListen],
+  ] as const) {
+    if (isLoopback(address.host)) continue;
+    return `${settings.source(name)} opens ${formatHostPort(address)} to other machines`;
+  }
+  for (const [id, address] of members ?? []) {
+    if (isLoopback(address.host)) continue;
+    return `${settings.source("peers")} has ${id} on another machine, ${formatHostPort(address)}`;
+  }
+  return undefined;
+}
+
+function readTimes(settings: NodeSettings): { heartbeatIntervalMs: number; electionTimeoutMs: number } {
+  const heartbeatIntervalMs = settings.integer("heartbeatMs");
+  const electionTimeoutMs = settings.integer("electionTimeoutMs");
+  const minimum = heartbeatIntervalMs * MINIMUM_HEARTBEATS_PER_ELECTION;
+  if (electionTimeoutMs >= minimum) return { heartbeatIntervalMs, electionTimeoutMs };
+  throw new StartError(
+    `${settings.source("electionTimeoutMs")} is ${electionTimeoutMs} and must be at least three heartbeats: ` +
+      `set it to ${minimum} or more, or lower ${settings.source("heartbeatMs")}, which is ${heartbeatIntervalMs}.`,
+  );
+}
+
+function storeNotices({ redis, cache, members, nodeId }: NodeConfiguration, environment: Environment): string[] {
+  if (redis === undefined) {
+    if (cache?.behind?.type === "redis") return [];
+    const named = ["MUFAKAT_REDIS", "REDIS_HOST", "REDIS_PORT"].find(
+      (name) => findVariable(environment, name) !== undefined,
+    );
+    if (named === undefined) return [];
+    return [`${named} is set but unused: add --queue-store redis to store queues in Redis.`];
+  }
+  const hasOthers = [...(members ?? [])].some(([id, { host }]) => id !== nodeId && !isLoopback(host));
+  if (!hasOthers || !isLoopback(redis.options.host)) return [];
+  return [`${redis.shown} is a loopback address, but nodes on other machines must use the same Redis.`];
+}
+
+/** Variables that other parts of this program read. */
+const OTHER_VARIABLES = [
+  "MUFAKAT_URL",
+  "MUFAKAT_TOKEN",
+  "MUFAKAT_CONFIG",
+  // `lock run` sets these for its command, which may be a node.
+  "MUFAKAT_LOCK",
+  "MUFAKAT_FENCING_TOKEN",
+  "MUFAKAT_LOCK_SESSION",
+];
+
+/** The variables that configure one node. `up` does not pass them to its children. */
+export const nodeVariables: readonly string[] = [
+  ...Object.keys(nodeSettings).map(variableName),
+  ...Object.values(nodeSettings).flatMap((definition) => ("alias" in definition ? [definition.alias] : [])),
+];
+
+/** Matches the variables that Kubernetes injects into a pod for each service in its namespace. */
+function isServiceLink(name: string): boolean {
+  return /_SERVICE_(?:HOST|PORT(?:_\w+)?)$|_PORT(?:_\d+_(?:TCP|UDP)(?:_(?:PROTO|PORT|ADDR))?)?$/.test(name);
+}
+
+function notices(configuration: NodeConfiguration, environment: Environment): string[] {
+  const said: string[] = [];
+  const nodes = configuration.members?.size ?? 1;
+  const { ledger } = configuration;
+  // An even count makes sense with a ledger: four nodes tolerate one Byzantine node.
+  if (nodes % 2 === 0 && ledger === undefined) {
+    said.push(`${nodes} nodes survive no more failures than ${nodes - 1} would: an odd number is better.`);
+  }
+  if (ledger?.exposedSecrets !== undefined) {
+    said.push(`Other users of this machine can read this node's key: chmod 600 ${ledger.exposedSecrets}.`);
+  }
+  const self = configuration.members?.get(configuration.nodeId);
+  if (self !== undefined && !isLoopback(self.host) && isLoopback(configuration.peerListen.host)) {
+    said.push(
+      `Peers are told to dial ${formatHostPort(self)}, but this node listens for them on loopback: ` +
+        `give --peer-listen 0.0.0.0:${self.port} unless something forwards that port.`,
+    );
+  }
+  if (/\s#/.test(configuration.dataDirectory)) {
+    said.push(
+      `The data directory is "${configuration.dataDirectory}": a comment in an environment file needs its own line.`,
+    );
+  }
+  if (/^~(?:\/|$)/.test(configuration.dataDirectory)) {
+    said.push(
+      `The data directory is a folder named "~" in the working directory: only a shell expands ~, and not after "=". Give the full path.`,
+    );
+  }
+  said.push(...storeNotices(configuration, environment));
+  const known = [...nodeVariables, ...OTHER_VARIABLES];
+  for (const name of Object.keys(environment)) {
+    if (!/^MUFAKAT_/i.test(name) || known.includes(name) || isServiceLink(name)) continue;
+    said.push(`${name} is not a setting and is ignored${didYouMean(name, known)}.`);
+  }
+  return said;
+}

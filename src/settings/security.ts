@@ -1,0 +1,145 @@
+/** Reads the settings for TLS and tokens. */
+import { existsSync } from "node:fs";
+import { dirname, join } from "node:path";
+import { formatHostPort, type HostPort, isLoopback } from "../kernel/addresses.ts";
+import { StartError } from "../kernel/start-error.ts";
+import { ACCESS_FILE, type SecurityConfiguration, tlsFileName } from "../server/configuration.ts";
+import { checkToken, readTokenFile } from "../server/outgoing/credentials.ts";
+import type { Environment } from "../cli/context.ts";
+import { shellWord } from "../cli/support/output.ts";
+import { listenAddress } from "./addresses.ts";
+import type { nodeSettings } from "./definitions.ts";
+import { findVariable, type Settings } from "./settings.ts";
+
+type NodeSettings = Settings<typeof nodeSettings>;
+
+/** How a node reaches beyond loopback. */
+export interface Exposure {
+  /** Names the setting and the address. */
+  readonly cause: string;
+  /** The peer addresses that `mufakat init` needs. */
+  readonly nodes: ReadonlyMap<string, HostPort>;
+}
+
+/**
+ * Resolves the three steps and the paths of their files. It does not read the files.
+ *
+ * @param exposure undefined if the node stays on loopback or has `--insecure`
+ * @throws {StartError}
+ */
+export function readSecurity(
+  settings: NodeSettings,
+  nodeId: string,
+  exposure: Exposure | undefined,
+  environment: Environment,
+): SecurityConfiguration {
+  const isExposed = exposure !== undefined;
+  const fallback = isExposed ? "require" : "off";
+  const security: SecurityConfiguration = {
+    peerTls: settings.choice("peerTls") ?? fallback,
+    clientTls: settings.choice("clientTls") ?? fallback,
+    tokens: settings.choice("tokens") ?? fallback,
+    tlsFile: tlsFileOf(settings, nodeId),
+    accessFile:
+      pathOf(settings, "access") ?? beside(pathOf(settings, "secrets") ?? pathOf(settings, "tls"), ACCESS_FILE),
+    tlsPort: settings.integer("tlsPort") || undefined,
+    outsideFiles: readOutsideFiles(settings),
+    caFile: pathOf(settings, "ca"),
+    joinToken: joinTokenOf(settings, environment),
+  };
+  if (isExposed && pathOf(settings, "tls") === undefined && !existsSync(security.tlsFile ?? "")) {
+    throw unprotected(settings, nodeId, exposure);
+  }
+  for (const step of ["peerTls", "clientTls", "tokens"] as const) {
+    if (!isExposed || security[step] === "require") continue;
+    throw new StartError(
+      `${settings.source(step)} is ${security[step]}, but this cluster reaches beyond loopback: set it to require, or add --insecure if the network is trusted.`,
+    );
+  }
+  if (security.peerTls !== "off" && security.tlsFile === undefined) {
+    throw new StartError(
+      `TLS between nodes needs a certificate: give --tls with the file ${tlsFileName(nodeId)} that "mufakat init" or "mufakat certs issue" wrote.`,
+    );
+  }
+  checkClientPort(settings, security);
+  return security;
+}
+
+function unprotected(settings: NodeSettings, nodeId: string, { cause, nodes }: Exposure): StartError {
+  const secrets = pathOf(settings, "secrets");
+  const directory = secrets === undefined ? "keys" : dirname(secrets);
+  const path = (name: string): string => shellWord(join(directory, name));
+  const list = shellWord([...nodes].map(([id, address]) => `${id}=${formatHostPort(address)}`).join(","));
+  const file = path(tlsFileName(nodeId));
+  // A node that listens on a wildcard address may not know its public name.
+  const names = isLoopback(nodes.get(nodeId)?.host ?? "") ? " --names HOSTNAME" : "";
+  const steps =
+    settings.find("join") === undefined
+      ? `Run "mufakat init ${shellWord(directory)} --if-missing --nodes ${list}${names}" once for the cluster, copy ${file} and ${path(ACCESS_FILE)} here, and add "--tls ${file}".`
+      : `Run "mufakat certs issue ${nodeId} --dir ${shellWord(directory)} --names ${nodes.get(nodeId)?.host ?? "HOST"}" where the CA's key is, copy ${file} here, and add "--tls ${file} --token-file FILE" with an admin token.`;
+  return new StartError(
+    `${cause}, which needs TLS and tokens. ${steps} Commands then need "--ca ${path("ca.pem")} --token-file ${path("admin.token")}". ` +
+      "Or use a loopback address, or add --insecure if the network is trusted.",
+  );
+}
+
+function readOutsideFiles(settings: NodeSettings): SecurityConfiguration["outsideFiles"] {
+  const [cert, key] = [pathOf(settings, "clientCert"), pathOf(settings, "clientKey")];
+  if (cert !== undefined && key !== undefined) return { cert, key };
+  if (cert === key) return undefined;
+  throw new StartError("--client-cert and --client-key belong together: give both, or neither.");
+}
+
+function checkClientPort(
+  settings: NodeSettings,
+  { clientTls, tlsPort, tlsFile, outsideFiles }: SecurityConfiguration,
+): void {
+  if (clientTls === "off") {
+    if (tlsPort === undefined && outsideFiles === undefined) return;
+    const unused = settings.source(tlsPort === undefined ? "clientCert" : "tlsPort");
+    throw new StartError(`${unused} is set, but TLS for clients is off: set --client-tls to accept or require.`);
+  }
+  if (tlsFile === undefined && outsideFiles === undefined) {
+    throw new StartError(
+      'TLS for clients needs a certificate: give --tls with a file from "mufakat init", or --client-cert and --client-key.',
+    );
+  }
+  if (clientTls === "accept" && tlsPort === undefined) {
+    throw new StartError(
+      `${settings.source("clientTls")} is accept, which serves TLS on a second port: add one, such as --tls-port 8443.`,
+    );
+  }
+  const { port } = listenAddress(settings.find("listen"));
+  if (tlsPort !== undefined && (port === 0 || port === tlsPort)) {
+    throw new StartError(`${settings.source("tlsPort")} is a second port: give --listen another fixed port.`);
+  }
+}
+
+function joinTokenOf(settings: NodeSettings, environment: Environment): SecurityConfiguration["joinToken"] {
+  const path = pathOf(settings, "tokenFile");
+  if (path !== undefined) return () => readTokenFile(path);
+  const variable = findVariable(environment, "MUFAKAT_TOKEN");
+  return variable && (() => checkToken(variable.text, variable.source));
+}
+
+/** Returns the local node's certificate file if its settings put TLS on its client port. The file includes the CA. */
+export function localTlsFile(settings: NodeSettings): string | undefined {
+  const isExposed = !settings.switch("insecure") && !isLoopback(listenAddress(settings.find("listen")).host);
+  const step = settings.choice("clientTls") ?? (isExposed ? "require" : "off");
+  const path = step === "require" ? tlsFileOf(settings, settings.find("id")?.text ?? "node1") : undefined;
+  // The node may have got --insecure as a flag, which this process cannot see.
+  return path !== undefined && existsSync(path) ? path : undefined;
+}
+
+function tlsFileOf(settings: NodeSettings, nodeId: string): string | undefined {
+  return pathOf(settings, "tls") ?? beside(pathOf(settings, "secrets"), tlsFileName(nodeId));
+}
+
+function pathOf(settings: NodeSettings, name: keyof typeof nodeSettings): string | undefined {
+  const path = settings.find(name)?.text;
+  return path === "" ? undefined : path;
+}
+
+function beside(path: string | undefined, name: string): string | undefined {
+  return path === undefined ? undefined : join(dirname(path), name);
+}

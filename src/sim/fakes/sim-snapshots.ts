@@ -1,0 +1,55 @@
+import type { SnapshotMade, SnapshotMaker, SnapshotOrder } from "../../engine/snapshots/snapshot-maker.ts";
+import { SnapshotBuild } from "../../engine/snapshots/snapshot-build.ts";
+import type { StateMachine } from "../../engine/consensus/state-machine.ts";
+import type { Prng } from "../../kernel/prng.ts";
+import type { GroupId } from "../../raft/types.ts";
+import type { Checkpoints } from "../../wal/checkpoints.ts";
+import { ExcerptReader } from "../../wal/entry-source.ts";
+import type { SnapshotFiles } from "../../wal/snapshot-files.ts";
+import type { Volume } from "../../wal/volume.ts";
+
+export interface SimMakerOptions {
+  readonly files: SnapshotFiles;
+  /** Opens a separate handle, as the worker thread does. */
+  readonly checkpoints: () => Checkpoints;
+  readonly volume: Pick<Volume, "read">;
+  readonly random: Prng;
+  /** Creates an empty state machine for the group. */
+  readonly machine: (group: GroupId) => SnapshotMachine;
+  /** Runs later in the same process. */
+  readonly later: (delayMs: number, work: () => void) => void;
+}
+
+export interface SnapshotMachine {
+  readonly machine: StateMachine<unknown>;
+  /** Called once the snapshot is durable. */
+  readonly made: () => void;
+}
+
+/** Maximum virtual time between two steps. */
+const STEP_MS = 4;
+
+/** Stands in for the snapshot worker thread. Runs between turns and dies with the process. */
+export class SimSnapshotMaker implements SnapshotMaker {
+  constructor(private readonly options: SimMakerOptions) {}
+
+  make(order: SnapshotOrder, done: SnapshotMade): void {
+    const { files, volume } = this.options;
+    const { machine, made } = this.options.machine(order.group);
+    const checkpoints = this.options.checkpoints();
+    const entries = new ExcerptReader(volume, order.excerpt);
+    const build = new SnapshotBuild(order, { machine, files, checkpoints, entries }, (failure, snapshot) => {
+      if (snapshot !== undefined) made();
+      // A message from another thread arrives between turns.
+      this.options.later(0, () => done(failure, snapshot));
+    });
+    this.proceed(build);
+  }
+
+  private proceed(build: SnapshotBuild): void {
+    const { later, random } = this.options;
+    later(STEP_MS * random.next(), () => {
+      if (build.step()) this.proceed(build);
+    });
+  }
+}

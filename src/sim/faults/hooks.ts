@@ -1,0 +1,42 @@
+import type { ApplyJournal } from "../../engine/consensus/apply-journal.ts";
+import type { PeerMessage } from "../../engine/peer-messages.ts";
+import type { StateMachine } from "../../engine/consensus/state-machine.ts";
+import type { LockMachine } from "../../locks/lock-machine.ts";
+import type { LockResult } from "../../locks/types.ts";
+import type { QueueResult } from "../../queue/commands.ts";
+import type { QueueMachine } from "../../queue/queue-machine.ts";
+import type { ReplicaId } from "../../raft/types.ts";
+import type { WriteAheadLog } from "../../wal/records.ts";
+import type { Volume } from "../../wal/volume.ts";
+import type { MemoryVolume } from "../fakes/memory-volume.ts";
+
+/** Injection points for planted faults. They sit at the simulator's edges, so production code needs none. */
+export interface SimHooks {
+  /** Between the log and the disk. */
+  readonly volume?: (volume: MemoryVolume) => Volume;
+  /** Between the engine and the log. */
+  readonly log?: (log: WriteAheadLog) => WriteAheadLog;
+  /** Rewrites each outgoing message. */
+  readonly message?: (message: PeerMessage) => PeerMessage;
+  readonly machine?: (machine: LockMachine, place: HookedPlace) => StateMachine<LockResult>;
+  readonly queueMachine?: (machine: QueueMachine) => StateMachine<QueueResult>;
+  readonly journal?: (journal: ApplyJournal) => ApplyJournal;
+  /** Whether this error is an intended crash rather than a failure of the run. */
+  readonly meansDeath?: (cause: unknown) => boolean;
+  /** Every node is expected to stop at this entry until it is upgraded. */
+  readonly poisonIndex?: number;
+  /** Disables the simulator's state comparison, so the nodes must detect divergence themselves. */
+  readonly comparesNothing?: boolean;
+  /** A node that restarts finds an empty disk. */
+  readonly wipes?: boolean;
+  /** A restarted node forgets that it has ever connected to a peer. */
+  readonly forgetsMeeting?: boolean;
+}
+
+/** Where a machine runs. */
+export interface HookedPlace {
+  readonly node: ReplicaId;
+  readonly localMs: () => number;
+  /** The node runs a newer program version than at the start. */
+  readonly upgraded: boolean;
+}

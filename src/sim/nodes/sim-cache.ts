@@ -1,0 +1,52 @@
+import { CacheHost } from "../../engine/cache/cache-host.ts";
+import type { Engine } from "../../engine/engine.ts";
+import type { GroupHost } from "../../engine/consensus/group-host.ts";
+import type { LockMachine } from "../../locks/lock-machine.ts";
+import type { LockCommand, LockResult } from "../../locks/types.ts";
+import type { Prng } from "../../kernel/prng.ts";
+import { DISK_CORRUPTION, type Profile } from "../profile.ts";
+import type { SimClock } from "../fakes/sim-clock.ts";
+import type { World } from "../world.ts";
+
+/** Short, so that a run spans many leases. */
+const SIM_LEASE_MS = 250;
+
+/** Faults that empty a node's cache. */
+const emptying = [
+  "crash",
+  "rackPower",
+  "diskError",
+  "join",
+  "leave",
+  "replace",
+  DISK_CORRUPTION,
+  "duel",
+  "misread",
+] as const;
+
+/** Speeds up the clients and, in most runs, makes emptying faults rarer so that caches have time to fill. */
+export function profileWithCache(profile: Profile, random: Prng): Profile {
+  const thinkMs = Math.min(profile.thinkMs, 20);
+  if (random.chance(0.25)) return { ...profile, thinkMs };
+  const everyMs = { ...profile.everyMs };
+  for (const kind of emptying) everyMs[kind] *= 8;
+  return { ...profile, thinkMs, everyMs };
+}
+
+/** Adds a cache host to the node's engine, if the run has a cache. */
+export function hostSimCache(
+  world: World,
+  clock: SimClock,
+  engine: Engine,
+  group: GroupHost<LockCommand, LockResult>,
+  locks: LockMachine,
+): CacheHost | undefined {
+  const { cacheBounds: bounds } = world;
+  if (bounds === undefined) return undefined;
+  const random = { identity: () => world.identity() };
+  const options = { bounds, clock, random, group, roster: () => locks.roster, leaseMs: SIM_LEASE_MS };
+  const cache = new CacheHost(options, engine);
+  locks.onRoster = (roster) => cache.rosterChanged(roster);
+  engine.addCache(cache);
+  return cache;
+}

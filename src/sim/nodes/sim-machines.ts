@@ -1,0 +1,45 @@
+import { limits } from "../../kernel/limits.ts";
+import type { StateMachine } from "../../engine/consensus/state-machine.ts";
+import { LockMachine } from "../../locks/lock-machine.ts";
+import type { LockResult } from "../../locks/types.ts";
+import type { QueueResult } from "../../queue/commands.ts";
+import { QueueMachine } from "../../queue/queue-machine.ts";
+import type { QueueLimits } from "../../queue/state.ts";
+import type { GroupId, ReplicaId } from "../../raft/types.ts";
+import type { SnapshotMachine } from "../fakes/sim-snapshots.ts";
+import type { World } from "../world.ts";
+
+/** Tiny limits, so that short runs exercise paging. */
+const SMALL_QUEUES: QueueLimits = { ...limits, maxHotMessages: 3, headMessages: 1, pageMessages: 2, pageBytes: 64 };
+
+/** Creates a node's empty state machines and applies the hooks to them. */
+export class SimMachines {
+  constructor(
+    private readonly world: World,
+    private readonly node: ReplicaId,
+    private readonly localMs: () => number,
+  ) {}
+
+  locks(): { readonly machine: StateMachine<LockResult>; readonly locks: LockMachine } {
+    const { hooks, upgraded } = this.world;
+    const locks = new LockMachine();
+    const place = { node: this.node, localMs: this.localMs, upgraded };
+    return { machine: hooks.machine?.(locks, place) ?? locks, locks };
+  }
+
+  queues(): { readonly machine: StateMachine<QueueResult>; readonly queues: QueueMachine } {
+    const queues = new QueueMachine(SMALL_QUEUES);
+    return { machine: this.world.hooks.queueMachine?.(queues) ?? queues, queues };
+  }
+
+  /** A machine for building a snapshot. Its final state is compared with the replicas' state at that index. */
+  ofSnapshot(group: GroupId): SnapshotMachine {
+    const { checks, shardChecks } = this.world;
+    if (group === 0 || shardChecks === undefined) {
+      const { machine, locks } = this.locks();
+      return { machine, made: () => checks.applied.restored(this.node, locks) };
+    }
+    const { machine, queues } = this.queues();
+    return { machine, made: () => shardChecks.applied.restored(this.node, queues) };
+  }
+}

@@ -1,0 +1,56 @@
+import type { CacheHost } from "../../engine/cache/cache-host.ts";
+import type { Engine } from "../../engine/engine.ts";
+import type { GroupHost } from "../../engine/consensus/group-host.ts";
+import type { LockMachine } from "../../locks/lock-machine.ts";
+import type { LockCommand, LockResult } from "../../locks/types.ts";
+import type { QueueCommand, QueueResult } from "../../queue/commands.ts";
+import type { QueueMachine } from "../../queue/queue-machine.ts";
+import type { GroupId } from "../../raft/types.ts";
+import type { AnyGroupChecks } from "../checks/group-checks.ts";
+
+/** A group as a process hosts it. */
+export interface SimGroup {
+  // oxlint-disable-next-line typescript/no-explicit-any -- existential type: Command and Result differ by group
+  readonly host: GroupHost<any, any>;
+  readonly machine: LockMachine | QueueMachine;
+  readonly checks: AnyGroupChecks;
+}
+
+export interface SimShard {
+  readonly host: GroupHost<QueueCommand, QueueResult>;
+  readonly queues: QueueMachine;
+}
+
+/** Looks the host up on each access, since the engine replaces it when the node leaves the shard. */
+export function shardOf(engine: Engine, group: GroupId, queues: QueueMachine): SimShard {
+  return {
+    get host() {
+      // The cast is safe: the process always hosts this group.
+      return engine.group(group) as SimShard["host"];
+    },
+    queues,
+  };
+}
+
+export function withChecks(shard: SimShard, checks: AnyGroupChecks): SimGroup {
+  return {
+    get host() {
+      return shard.host;
+    },
+    ...{ machine: shard.queues, checks },
+  };
+}
+
+/** The volatile part of a node, which a crash destroys. */
+export interface SimProcess {
+  readonly engine: Engine;
+  /** The control group's host. */
+  readonly host: GroupHost<LockCommand, LockResult>;
+  readonly locks: LockMachine;
+  /** Undefined in runs without queues. */
+  readonly shard: SimShard | undefined;
+  /** Undefined in runs without the cache. */
+  readonly cache: CacheHost | undefined;
+  /** All groups, starting with the control group. */
+  readonly groups: readonly SimGroup[];
+}

@@ -1,0 +1,233 @@
+import type { Change, Copy } from "../../cache/line.ts";
+import type { CacheEnd, CacheHost } from "../../engine/cache/cache-host.ts";
+import type { Prng } from "../../kernel/prng.ts";
+import { type CacheFloor, CacheJudge } from "../checks/cache-judge.ts";
+import type { SimNode } from "../nodes/sim-node.ts";
+import { check } from "../checks/violation.ts";
+import type { World } from "../world.ts";
+
+interface CacheAttempt {
+  readonly node: SimNode;
+  readonly floor: CacheFloor;
+  readonly change: Omit<Change, "id"> | undefined;
+  readonly text: string;
+  cache: CacheHost | undefined;
+  /** The request's id on its node, or 0 if it is not in flight there. */
+  id: number;
+}
+
+export const simKeys = ["tea", "rice", "salt", "fish"] as const;
+const CLIENTS = 8;
+const ABANDONS = 0.04;
+const REFUSED_PAUSE_MS = 30;
+const utf8 = new TextEncoder();
+const text = new TextDecoder();
+
+/** Clients that read and write a few cache keys through any node. There is no origin. */
+export class CacheWorkload {
+  readonly judge: CacheJudge;
+  readonly ends = new Map<string, number>();
+  private readonly requests = new Set<CacheAttempt>();
+  /** Abandoned writes that the home still serves. They can invalidate newer values without writing one. */
+  private readonly abandoned = new Set<CacheAttempt>();
+  private isStopped = false;
+  private lastText = 0;
+  /** Evictions and departures on all nodes. A change means that a value may have been lost. */
+  private disturbances = 0;
+
+  constructor(
+    private readonly world: World,
+    private readonly nodes: readonly SimNode[],
+    private readonly random: Prng,
+  ) {
+    this.judge = new CacheJudge((world.cacheBounds?.maxEntries ?? 0) > 2 * simKeys.length);
+    for (let client = 0; client < CLIENTS; client++) this.think();
+  }
+
+  get pending(): number {
+    return this.requests.size;
+  }
+
+  stop(): void {
+    this.isStopped = true;
+  }
+
+  /** Checks that every value the node could serve right now is fresh (rules C1, C3). */
+  ask({ process, id }: SimNode): void {
+    if (process?.cache === undefined) return;
+    const { cache } = process;
+    for (const key of simKeys) {
+      const seen = cache.peek(key);
+      for (const copy of [cache.recall(key) as Copy | undefined, seen?.copy]) {
+        if (copy !== undefined && copy.version < this.judge.newest(key))
+          this.judge.hit(this.judge.floor(key), copy.version, `node${id}`);
+      }
+      if (seen !== undefined) cache.remember(key, seen.copy, 1);
+    }
+  }
+
+  nodeCrashed(node: SimNode): void {
+    this.judge.disturbed();
+    for (const request of this.requests) if (request.node === node) this.finish(request, "connection lost");
+  }
+
+  /** Liveness probe: writes `key` through one node and calls `done` once every node has read it. */
+  probe(key: string, from: SimNode, done: () => void): void {
+    const value = { body: utf8.encode(`probe ${++this.lastText}`), contentType: "" };
+    const floor = this.judge.floor(key);
+    this.judge.begins(key);
+    from.process?.cache?.change(key, { value, condition: undefined, ttlMs: undefined }, (end) => {
+      check(end.type === "written", "liveness", () => `${from.name} answers a write with ${JSON.stringify(end)}`);
+      this.judge.changed(floor, end.version, text.decode(value.body));
+      this.judge.ends(key);
+      let left = this.nodes.length;
+      for (const node of this.nodes) {
+        const asked = this.judge.floor(key);
+        node.process?.cache?.read(key, (found) => {
+          check(found.type === "hit", "liveness", () => `${node.name} answers a read with ${JSON.stringify(found)}`);
+          this.judge.hit(asked, found.copy.version, text.decode(found.copy.value.body));
+          if (--left === 0) done();
+        });
+        node.process?.engine.wake();
+      }
+    });
+    from.process?.engine.wake();
+  }
+
+  private think(): void {
+    const thinkMs = -Math.log(1 - this.random.next()) * this.world.profile.thinkMs;
+    this.world.scheduler.after(thinkMs, 0, () => this.act());
+  }
+
+  private act(): void {
+    if (this.isStopped) return;
+    const node = this.random.pick(this.nodes);
+    if (node.process === undefined) {
+      this.count("connection refused");
+      this.world.scheduler.after(REFUSED_PAUSE_MS, 0, () => this.act());
+      return;
+    }
+    const key = this.random.pick(simKeys);
+    const change = this.drawChange(key);
+    const request: CacheAttempt = {
+      node,
+      floor: this.judge.floor(key),
+      change,
+      text: `${this.lastText}`,
+      cache: undefined,
+      id: 0,
+    };
+    if (change !== undefined) this.judge.begins(key);
+    this.requests.add(request);
+    this.world.trace.add(
+      this.world.scheduler.nowMs,
+      node.id,
+      `receives a cache request for ${key}`,
+      change?.condition ?? change?.value,
+    );
+    // A paused node receives the request when it resumes.
+    node.later(0, () => this.submit(request));
+  }
+
+  private drawChange(key: string): CacheAttempt["change"] {
+    const { random } = this;
+    const dice = random.next();
+    if (dice < 0.6) return undefined;
+    const newest = this.judge.newest(key);
+    const condition = dice < 0.7 && newest !== "" ? { version: newest } : dice < 0.73 ? ("none" as const) : undefined;
+    const value = dice > 0.96 ? undefined : { body: utf8.encode(`${++this.lastText}`), contentType: "" };
+    return { condition, value, ttlMs: undefined };
+  }
+
+  private submit(request: CacheAttempt): void {
+    const { node, floor, change } = request;
+    const cache = node.process?.cache;
+    if (cache === undefined || !this.requests.has(request)) return;
+    request.cache = cache;
+    this.watch(cache);
+    const { key } = floor;
+    if (change === undefined && this.random.chance(0.05)) {
+      cache.invalidate(key);
+      this.finish(request, "invalidated");
+      return;
+    }
+    const line = change === undefined ? cache.peek(key) : undefined;
+    if (line?.copy !== undefined) {
+      this.answered(request, { type: "hit", copy: line.copy, by: "local", state: line.state });
+      return;
+    }
+    const done = (end: CacheEnd): void => this.answered(request, end);
+    request.id = change === undefined ? cache.read(key, done) : cache.change(key, change, done);
+    if (this.requests.has(request) && this.random.chance(ABANDONS)) this.abandonLater(request);
+  }
+
+  private abandonLater(request: CacheAttempt): void {
+    request.node.later(this.random.next() * 20, () => {
+      if (!this.requests.has(request)) return;
+      request.cache?.cancel(request.id);
+      this.judge.disturbed();
+      this.finish(request, "abandoned");
+    });
+  }
+
+  private answered(request: CacheAttempt, end: CacheEnd): void {
+    if (!this.requests.has(request)) return;
+    const { judge } = this;
+    const { floor, change, node, cache } = request;
+    if (cache !== undefined) this.watch(cache);
+    this.world.trace.add(this.world.scheduler.nowMs, node.id, `answers for ${floor.key}`, end);
+    const value = change?.value && text.decode(change.value.body);
+    const expected = typeof change?.condition === "object" ? change.condition.version : undefined;
+    if (end.type === "hit") judge.hit(floor, end.copy.version, text.decode(end.copy.value.body));
+    else if (end.type === "absent") judge.missed(floor);
+    else if (end.type === "written") judge.changed(floor, end.version, value, expected);
+    else if (end.type === "removed") judge.changed(floor, end.version, undefined, expected);
+    else if (end.type === "mismatch") judge.refused(floor, end.version);
+    // The node gave up, which has the same effect as a client disconnecting.
+    else judge.disturbed();
+    this.finish(request, end.type);
+  }
+
+  /** Checks the cache's bounds and tells the judge about evictions and departures. */
+  private watch({ node }: CacheHost): void {
+    const { entries, bytes, bounds } = node.lines;
+    check(
+      entries <= bounds.maxEntries && bytes <= bounds.maxBytes,
+      "a cache stays in its bounds",
+      () => `${entries} ${bytes}`,
+    );
+    let disturbances = 0;
+    for (const { process } of this.nodes) {
+      disturbances += (process?.cache?.node.counts.evictions ?? 0) + (process?.cache?.departures ?? 0);
+    }
+    if (disturbances !== this.disturbances) this.judge.disturbed();
+    this.disturbances = disturbances;
+    for (const request of this.abandoned) if (!isAtWork(request)) this.forget(request);
+  }
+
+  private finish(request: CacheAttempt, how: string): void {
+    this.requests.delete(request);
+    this.count(how);
+    if (request.change !== undefined) {
+      if (isAtWork(request)) this.abandoned.add(request);
+      else this.judge.ends(request.floor.key);
+    }
+    this.think();
+  }
+
+  private forget(request: CacheAttempt): void {
+    this.abandoned.delete(request);
+    this.judge.ends(request.floor.key);
+  }
+
+  private count(end: string): void {
+    this.ends.set(end, (this.ends.get(end) ?? 0) + 1);
+  }
+}
+
+/** Whether the node still waits for ownership of the key, for this write or a later one. */
+function isAtWork({ node, cache, floor }: CacheAttempt): boolean {
+  if (cache === undefined || node.process?.cache !== cache) return false;
+  const state = cache.node.lines.get(floor.key)?.state;
+  return state === "IM" || state === "SM";
+}

@@ -1,0 +1,53 @@
+import type { OperationFailure } from "../../engine/consensus/ingress.ts";
+import type { LockCommand, LockResult, LockView, SemaphoreView } from "../../locks/types.ts";
+
+/** One request of a client to one node, or one read. Times in virtual ms. */
+export type ClientRecord = AttemptRecord | ReadRecord;
+
+export interface AttemptRecord {
+  readonly type: "attempt";
+  /** A client has one request at a time. */
+  readonly client: number;
+  readonly node: string;
+  readonly command: LockCommand;
+  /** Attempts with the same key form one logical request. */
+  readonly idempotencyKey: string | undefined;
+  readonly fromMs: number;
+  readonly toMs: number;
+  readonly end: AttemptEnd;
+}
+
+export type AttemptEnd =
+  | { readonly type: "answered"; readonly result: LockResult }
+  | { readonly type: "failed"; readonly failure: OperationFailure }
+  /** The node is down. */
+  | { readonly type: "refused" }
+  /** Unknown outcome: the connection broke, or the client disconnected. */
+  | { readonly type: "cut" | "gone" };
+
+export interface ReadRecord {
+  readonly type: "read";
+  readonly client: number;
+  readonly node: string;
+  readonly view: LockView | SemaphoreView;
+  readonly index: number;
+  readonly leaseTimeMs: number;
+  readonly fromMs: number;
+  readonly toMs: number;
+}
+
+/** A run's client history, with the parameters that an external checker needs. */
+export interface SimHistory {
+  readonly nodes: readonly string[];
+  readonly clients: number;
+  readonly faults: Readonly<Record<string, number>>;
+  /** In order of completion. */
+  readonly records: readonly ClientRecord[];
+  /** Node clocks run at 1 ± this rate. */
+  readonly clockSkew: number;
+  /** How much earlier than promised a lease may expire, counted from its request. */
+  readonly shortensMs: number;
+  /** When the last fault ended. Undefined if the run failed before that. */
+  readonly healedMs: number | undefined;
+  readonly endMs: number;
+}

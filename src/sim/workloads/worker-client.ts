@@ -1,0 +1,103 @@
+import type { Prng } from "../../kernel/prng.ts";
+import type {
+  BasicCommand,
+  DeliveryId,
+  NumberedCommand,
+  QueueCommand,
+  QueueResult,
+  Subscribe,
+} from "../../queue/commands.ts";
+import { type CommandSource, QueueClient, simQueues } from "./queue-client.ts";
+
+/** The share of unanswered requests that are repeated. The floor passes the others while copies may still arrive. */
+const RETRIES = 0.85;
+/** A worker with this many deliveries grants no credit, so that a resume fits the smallest `maxUncommittedBytes`. */
+const CAPACITY = 8;
+
+/**
+ * Generates the commands of a client that numbers its changes (rule Q1) and runs one worker (rule U4). It follows the
+ * wire protocol, and so also sends sequences that the client library does not, such as a resume with credit.
+ */
+export class WorkerClient implements CommandSource {
+  requests = 0;
+  private readonly plain: QueueClient;
+  private readonly queue: string;
+  private readonly unfinished = new Set<number>();
+  private readonly retries: NumberedCommand[] = [];
+  private epoch = 1;
+  private mustResume = false;
+  private readonly running: DeliveryId[] = [];
+  private readonly unconfirmedAcks = new Set<DeliveryId>();
+
+  constructor(
+    readonly id: number,
+    private readonly random: Prng,
+  ) {
+    this.plain = new QueueClient(id, random);
+    this.queue = simQueues[id % simQueues.length] ?? simQueues[0];
+  }
+
+  next(): QueueCommand {
+    const { random, queue, running, plain } = this;
+    const retry = this.retries.shift();
+    if (retry !== undefined) return this.numbered(retry.command, retry.id.sequence);
+    const dice = random.next();
+    if (dice < 0.45) return this.subscribe(random.int(running.length + 1), random.pick([0, 30, 400]));
+    if (dice < 0.55 && running.length > 0) {
+      const settlement = plain.settlement();
+      const receipts = settlement.type === "extend" ? [...running] : running.splice(0, 1);
+      return this.numbered({ type: "settle", queue, receipts, settlement });
+    }
+    return this.numbered(plain.publish(random.pick(simQueues)));
+  }
+
+  drain(): QueueCommand {
+    return this.subscribe(this.running.length, 1_000, CAPACITY);
+  }
+
+  learn(command: QueueCommand, result: QueueResult): void {
+    if (result.type === "error") return this.unanswered(command);
+    if (command.type === "numbered") this.unfinished.delete(command.id.sequence);
+    if (command.type !== "subscribe" || (result.type !== "received" && result.type !== "partlyAcked")) return;
+    for (const receipt of command.acks) this.unconfirmedAcks.delete(receipt);
+    if (command.epoch < this.epoch) return;
+    this.mustResume = false;
+    for (const { message, attempt, nonce } of result.messages) this.running.push({ message, attempt, nonce });
+  }
+
+  unanswered(command: QueueCommand): void {
+    if (command.type === "numbered") {
+      if (this.random.chance(RETRIES)) this.retries.push(command);
+      else this.unfinished.delete(command.id.sequence);
+    } else if (command.type === "subscribe" && command.epoch === this.epoch) {
+      // A request without credit cannot have lost a delivery, so its epoch may continue.
+      if (command.max > 0) this.epoch++;
+      this.mustResume = true;
+    }
+  }
+
+  private numbered(command: BasicCommand, sequence = ++this.requests): NumberedCommand {
+    this.unfinished.add(sequence);
+    return { type: "numbered", id: { client: this.id, sequence, floor: Math.min(...this.unfinished) }, command };
+  }
+
+  /** @param finished how many of the running deliveries to ack */
+  private subscribe(finished: number, waitMs: number, credit = 1 + this.random.int(3)): Subscribe {
+    const { random, running, epoch } = this;
+    const acks = running.splice(0, finished);
+    const max = Math.max(0, Math.min(credit, CAPACITY - running.length - this.unconfirmedAcks.size));
+    for (const receipt of acks) this.unconfirmedAcks.add(receipt);
+    const receive = this.plain.receive(this.queue, waitMs, random.pick([300, 1_500, 5_000]));
+    const request: Subscribe = {
+      ...receive,
+      type: "subscribe",
+      subscription: this.id,
+      epoch,
+      max,
+      acks,
+      held: undefined,
+    };
+    if (!this.mustResume) return request;
+    return { ...request, acks: [...this.unconfirmedAcks], held: [...running], max: random.pick([0, max]) };
+  }
+}

@@ -1,0 +1,26 @@
+import type { commands } from "../../../src/cli/application.ts";
+import { kebabCase } from "../../../src/settings/definitions.ts";
+
+interface CommandInTree {
+  /** `lock ls` */
+  readonly name: string;
+  /** The visible flags, such as `--fencing-token`. */
+  readonly flags: readonly string[];
+  /** The flags that take a value, such as `["--delay", "SECONDS"]`. */
+  readonly placeholders: readonly (readonly [string, string])[];
+}
+
+type Target = ReturnType<typeof commands.getAllEntries>[number]["target"];
+
+export function commandsUnder(target: Target, path: readonly string[] = []): CommandInTree[] {
+  if ("getAllEntries" in target) {
+    return target.getAllEntries().flatMap((entry) => commandsUnder(entry.target, [...path, entry.name.original]));
+  }
+  const flags = Object.entries(target.parameters.flags ?? {}).filter(([, flag]) => !("hidden" in flag && flag.hidden));
+  const placeholders = flags.flatMap(([name, flag]) =>
+    "placeholder" in flag && flag.placeholder !== undefined
+      ? [[`--${kebabCase(name)}`, flag.placeholder] as const]
+      : [],
+  );
+  return [{ name: path.join(" "), flags: flags.map(([name]) => `--${kebabCase(name)}`), placeholders }];
+}

@@ -1,0 +1,388 @@
+import { existsSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { CACHE_LEVEL } from "../../../src/kernel/feature-level.ts";
+import { writeFirstToken } from "../../../src/server/access/first-token.ts";
+import { bearerHeaders } from "../../../src/server/access/secret.ts";
+import { type SecurityConfiguration, tlsFileName } from "../../../src/server/configuration.ts";
+import type { Credentials } from "../../../src/server/outgoing/credentials.ts";
+import { GENESIS_FILE, secretsFile, writeGenesis } from "../../../src/server/ledger/genesis.ts";
+import { writeCertificates } from "../../../src/server/tls/key-directory.ts";
+import { type ClusterNetwork, LoopbackNetwork, type NetworkFactory, ProxyNetwork } from "./cluster-network.ts";
+import { eventually } from "../eventually.ts";
+import { freePorts } from "../free-ports.ts";
+import { NodeClient } from "./node-client.ts";
+
+/** How a node is started: the sources under Bun, or the built executable. */
+export type Program = readonly string[];
+
+export const sourceProgram: Program = [process.execPath, join(import.meta.dir, "../../../src/main.ts")];
+export const executableProgram: Program = [join(import.meta.dir, "../../../dist/mufakat")];
+
+/** Prefers the executable if it is built. MUFAKAT_PROGRAM overrides this with `source` or an executable's path. */
+export function defaultProgram(): Program {
+  const chosen = process.env["MUFAKAT_PROGRAM"];
+  if (chosen === "source") return sourceProgram;
+  if (chosen !== undefined && chosen !== "") return [chosen];
+  return existsSync(executableProgram[0] ?? "") ? executableProgram : sourceProgram;
+}
+
+export interface ClusterOptions {
+  readonly size: number;
+  readonly program?: Program;
+  /** Peers reach each other through proxies that {@link ProcessCluster.partition} can block. */
+  readonly proxied?: boolean;
+  /** Replaces the loopback network and overrides `proxied`. */
+  readonly network?: NetworkFactory;
+  /** The parent of the data directories, which is removed on disposal. Defaults to a new temporary directory. */
+  readonly directory?: string;
+  /** Called when a process exits although the test did not stop or kill it. */
+  readonly onOwnExit?: (id: string, code: number | null, lastLine: string) => void;
+  readonly flags?: readonly string[];
+  /** Extra environment variables for a node. */
+  readonly environment?: (id: string) => Readonly<Record<string, string>>;
+  /** Makes every node a ledger validator. */
+  readonly ledger?: boolean;
+  /** Requires TLS on all ports, and tokens. Clients need {@link ProcessCluster.credentials}. */
+  readonly secure?: boolean;
+  /** Makes the nodes check tokens, starting with {@link ProcessCluster.adminToken}. */
+  readonly tokens?: "accept" | "require";
+  /** Gives every node a certificate in {@link ProcessCluster.keys}, and this value of `--peer-tls`. */
+  readonly peerTls?: SecurityConfiguration["peerTls"];
+  /** The nodes to start, by default all founders. `start` waits for a leader only if they are a majority. */
+  readonly startOnly?: readonly string[];
+  /** The first `founders` nodes create the cluster, and the others join when started. Defaults to all. */
+  readonly founders?: number;
+}
+
+/** `GET /` of one node. */
+export interface RootStatus {
+  readonly node_id: string;
+  readonly role: string;
+  readonly leader: string | null;
+  readonly term: number;
+}
+
+interface NodeProcess {
+  readonly id: string;
+  readonly clientPort: number;
+  readonly peerPort: number;
+  readonly dataDirectory: string;
+  process: Bun.Subprocess<"ignore", "pipe", "pipe"> | undefined;
+  /** Whether SIGSTOP has paused the process. */
+  paused: boolean;
+  /** Whether the test has sent it a terminating signal. */
+  ending: boolean;
+  /** The tail of the node's standard output and error, across restarts. */
+  output: string;
+}
+
+/** test/run.ts may choose a folder in memory. Benchmarks and torture runs use the disk. */
+export const DATA_ROOT = process.env["MUFAKAT_TEST_DATA"] ?? tmpdir();
+const MAX_OUTPUT = 200_000;
+/** Processes start slowly on a busy machine. */
+const START_MS = 60_000;
+
+/** A cluster of real node processes on loopback, each with a data directory of its own. */
+export class ProcessCluster implements AsyncDisposable {
+  readonly directory: string;
+  readonly nodes: NodeProcess[] = [];
+  private network: ClusterNetwork = new LoopbackNetwork();
+
+  /** The program for nodes that start from now on. */
+  program: Program;
+  /** The token that this class and its clients send. */
+  adminToken: string | undefined;
+  /** The text of `ca.pem`, in a secure cluster. */
+  ca: string | undefined;
+
+  private constructor(private readonly options: ClusterOptions) {
+    this.directory = options.directory ?? mkdtempSync(join(DATA_ROOT, "mufakat-cluster-"));
+    this.program = options.program ?? defaultProgram();
+  }
+
+  /** Starts the nodes and waits until they agree on a leader. */
+  static async start(given: ClusterOptions): Promise<ProcessCluster> {
+    const options: ClusterOptions = given.secure === true ? { ...given, peerTls: "require", tokens: "require" } : given;
+    const cluster = new ProcessCluster(options);
+    try {
+      cluster.allocate();
+      if (options.peerTls !== undefined) await cluster.certify();
+      if (options.secure === true) cluster.ca = readFileSync(cluster.caFile, "utf8");
+      const first = options.startOnly ?? cluster.ids.slice(0, options.founders);
+      for (const id of first) cluster.startNode(id);
+      if (first.length > (options.founders ?? options.size) / 2) await cluster.leader(cluster.runningIds, START_MS);
+      return cluster;
+    } catch (error) {
+      await cluster[Symbol.asyncDispose]();
+      throw error;
+    }
+  }
+
+  url(id: string): string {
+    return `${this.options.secure === true ? "https" : "http"}://${this.network.host(id)}:${this.node(id).clientPort}`;
+  }
+
+  /** The directory of the nodes' keys and certificates. */
+  get keys(): string {
+    return join(this.directory, "keys");
+  }
+
+  get caFile(): string {
+    return join(this.keys, "ca.pem");
+  }
+
+  /** The options for `connect`. */
+  get credentials(): Credentials {
+    return { token: this.adminToken, ca: this.ca };
+  }
+
+  /** The path of the genesis file, which lists the ledger's validators. */
+  get genesis(): string {
+    return join(this.keys, GENESIS_FILE);
+  }
+
+  client(id: string, token: string | undefined = this.adminToken): NodeClient {
+    return new NodeClient(this.url(id), token, this.ca);
+  }
+
+  get ids(): string[] {
+    return this.nodes.map((node) => node.id);
+  }
+
+  node(id: string): NodeProcess {
+    const node = this.nodes.find((candidate) => candidate.id === id);
+    if (node === undefined) throw new Error(`no node ${id}`);
+    return node;
+  }
+
+  others(id: string): string[] {
+    return this.ids.filter((other) => other !== id);
+  }
+
+  /** Whether the node is in the initial configuration. */
+  isFounder(id: string): boolean {
+    return this.ids.slice(0, this.options.founders).includes(id);
+  }
+
+  /** Returns a node's command line, for tests that start it themselves. `changed` overrides flag values. */
+  command(id: string, changed: Readonly<Record<string, string>> = {}): string[] {
+    const node = this.node(id);
+    const host = this.network.host(id);
+    const isFounder = this.isFounder(id);
+    const founders = this.nodes.slice(0, this.options.founders);
+    // A joining node lists only its own address.
+    const peers = (isFounder ? founders : [node]).map(
+      (peer) => `${peer.id}=${this.network.peerAddress(peer.id, peer.peerPort)}`,
+    );
+    const flags = {
+      "--id": id,
+      "--cluster": "test",
+      "--data": node.dataDirectory,
+      "--listen": `${host}:${node.clientPort}`,
+      "--peer-listen": `${host}:${node.peerPort}`,
+      "--peers": peers.join(","),
+      ...(isFounder ? {} : { "--join": this.url("node1") }),
+      ...(this.options.tokens && { "--tokens": this.options.tokens, "--access": join(this.directory, "access.json") }),
+      ...(this.options.secure === true && {
+        "--client-tls": "require",
+        "--token-file": join(this.directory, "admin.token"),
+      }),
+      "--log-format": "json",
+      ...(this.options.peerTls && { "--peer-tls": this.options.peerTls, "--tls": join(this.keys, tlsFileName(id)) }),
+      ...changed,
+    };
+    if (this.options.ledger === true) {
+      Object.assign(flags, { "--genesis": this.genesis, "--secrets": join(this.keys, secretsFile(id)) });
+    }
+    const program = this.network.programAt(id, this.program);
+    const others = [...(this.options.secure === true ? [] : this.network.flags), ...(this.options.flags ?? [])];
+    return [...program, "serve", ...Object.entries(flags).flat(), ...others];
+  }
+
+  /** @param changed overrides flag values */
+  startNode(id: string, changed: Readonly<Record<string, string>> = {}): void {
+    const node = this.node(id);
+    const child = Bun.spawn(this.command(id, changed), {
+      stdin: "ignore",
+      stdout: "pipe",
+      stderr: "pipe",
+      env: { ...cleanEnvironment(), ...this.options.environment?.(id) },
+    });
+    node.process = child;
+    node.paused = false;
+    node.ending = false;
+    const collected = Promise.all([collect(child.stdout, node), collect(child.stderr, node)]);
+    void child.exited.then(async (code) => {
+      if (node.process !== child || node.ending) return;
+      await collected;
+      this.options.onOwnExit?.(id, code, node.output.trimEnd().split("\n").at(-1) ?? "");
+    });
+  }
+
+  /** Sends SIGKILL and waits for the exit. */
+  async kill(id: string): Promise<void> {
+    this.signal(id, "SIGKILL");
+    await this.node(id).process?.exited;
+  }
+
+  /** Sends SIGTERM and resolves with the exit code. */
+  async stop(id: string): Promise<number | undefined> {
+    this.signal(id, "SIGTERM");
+    return this.node(id).process?.exited;
+  }
+
+  signal(id: string, signal: NodeJS.Signals): void {
+    const node = this.node(id);
+    if (["SIGKILL", "SIGTERM", "SIGINT"].includes(signal)) node.ending = true;
+    node.process?.kill(signal);
+    if (signal === "SIGSTOP" || signal === "SIGCONT") node.paused = signal === "SIGSTOP";
+  }
+
+  /** Waits until the node accepts requests. */
+  async ready(id: string, deadlineMs = START_MS): Promise<void> {
+    await eventually(async () => (await this.client(id).call("GET", "/readyz", { timeoutMs: 1_000 })).status === 200, {
+      deadlineMs,
+      what: () => `${id} is ready\n${this.outputs()}`,
+    });
+  }
+
+  async root(id: string, timeoutMs = 1_000): Promise<RootStatus | undefined> {
+    try {
+      const response = await fetch(`${this.url(id)}/`, {
+        headers: bearerHeaders(this.adminToken),
+        tls: { ca: this.ca },
+        signal: AbortSignal.timeout(timeoutMs),
+      });
+      // A node that is still reading its disk replies with an error.
+      return response.ok ? ((await response.json()) as RootStatus) : undefined;
+    } catch {
+      return undefined;
+    }
+  }
+
+  /** Waits until the nodes agree on a leader, and that node reports itself as leader. */
+  async leader(ids: readonly string[] = this.runningIds, deadlineMs = 30_000): Promise<string> {
+    return eventually(
+      async () => {
+        const roots = await Promise.all(ids.map((id) => this.root(id)));
+        const leaders = new Set(roots.map((root) => root?.leader ?? undefined));
+        const [leader] = leaders;
+        if (leaders.size !== 1 || leader === undefined) return undefined;
+        return roots.some((root) => root?.node_id === leader && root.role === "leader") ? leader : undefined;
+      },
+      { deadlineMs, what: () => `a leader that ${ids.join(", ")} agree on\n${this.outputs()}` },
+    );
+  }
+
+  /** Waits until every group of a new cluster has left its initial feature level, which it does in a single step. */
+  async featureLevelRaised(): Promise<void> {
+    const isRaised = async () => {
+      const pages = await Promise.all(
+        this.runningIds.map(async (id) =>
+          (
+            await fetch(`${this.url(id)}/metrics`, { headers: bearerHeaders(this.adminToken), tls: { ca: this.ca } })
+          ).text(),
+        ),
+      );
+      const levels = pages.join("").matchAll(/^mufakat_feature_level\{group="(\d+)"\} (\d+)$/gm);
+      const groups = [...Map.groupBy(levels, ([, group]) => group).values()];
+      return (
+        groups.length > 0 && groups.every((replicas) => replicas.some(([, , level]) => Number(level) >= CACHE_LEVEL))
+      );
+    };
+    await eventually(isRaised, {
+      deadlineMs: START_MS,
+      intervalMs: 50,
+      what: "every group to raise its feature level",
+    });
+  }
+
+  get runningIds(): string[] {
+    return this.nodes
+      .filter(({ process: child, paused }) => !paused && child?.exitCode === null && child.signalCode === null)
+      .map((node) => node.id);
+  }
+
+  /** Partitions the groups from each other. This and the next two methods need proxies or namespaces. */
+  partition(...groups: readonly (readonly string[])[]): void {
+    for (const from of this.ids) {
+      for (const to of this.others(from)) {
+        const together = groups.some((group) => group.includes(from) && group.includes(to));
+        if (together) this.network.unblock(from, to);
+        else this.network.block(from, to);
+      }
+    }
+  }
+
+  /** Blocks traffic from `from` to `to`. The reverse direction stays open. */
+  blockOneWay(from: string, to: string): void {
+    this.network.block(from, to);
+  }
+
+  /** Blocks the node's incoming peer traffic. Its outgoing traffic still passes. */
+  deafen(id: string): void {
+    for (const other of this.others(id)) this.network.block(other, id);
+  }
+
+  heal(): void {
+    this.network.heal();
+  }
+
+  outputs(): string {
+    return this.nodes.map((node) => `--- ${node.id}\n${node.output.slice(-4_000)}`).join("\n");
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    for (const node of this.nodes) {
+      node.ending = true;
+      node.process?.kill("SIGCONT");
+      node.process?.kill("SIGKILL");
+    }
+    await Promise.all(this.nodes.map((node) => node.process?.exited));
+    this.network.close();
+    rmSync(this.directory, { recursive: true, force: true });
+  }
+
+  private certify(): Promise<void> {
+    const addresses = this.nodes.map(
+      ({ id, peerPort }) => [id, { host: this.network.host(id), port: peerPort }] as const,
+    );
+    return writeCertificates(this.keys, "test", new Map(addresses));
+  }
+
+  private allocate(): void {
+    const ports = freePorts(this.options.size * 2);
+    for (let i = 0; i < this.options.size; i++) {
+      const id = `node${i + 1}`;
+      const [clientPort = 0, peerPort = 0] = ports.slice(2 * i);
+      const dataDirectory = join(this.directory, id);
+      const state = { process: undefined, paused: false, ending: false, output: "" };
+      this.nodes.push({ id, clientPort, peerPort, dataDirectory, ...state });
+    }
+    const { network, proxied, ledger } = this.options;
+    const addresses = this.nodes.map(({ id, peerPort }) => [id, { host: "127.0.0.1", port: peerPort }] as const);
+    if (ledger === true) writeGenesis(this.keys, "test", new Map(addresses));
+    if (this.options.tokens !== undefined) {
+      this.adminToken = readFileSync(writeFirstToken(this.directory).token, "utf8").trim();
+    }
+    if (network !== undefined) this.network = network(this.nodes);
+    else if (proxied === true) this.network = new ProxyNetwork(this.nodes);
+  }
+}
+
+/** The environment without anything that would configure a node or colour its output. */
+export function cleanEnvironment(): Record<string, string> {
+  const kept: Record<string, string> = {};
+  for (const [name, value] of Object.entries(process.env)) {
+    if (value !== undefined && !/^(MUFAKAT_|PORT$|NODE_ID$|ALL_NODES$|REDIS_|OTEL_)/.test(name)) kept[name] = value;
+  }
+  return kept;
+}
+
+async function collect(stream: ReadableStream<Uint8Array>, node: NodeProcess): Promise<void> {
+  const decoder = new TextDecoder();
+  for await (const chunk of stream) {
+    node.output = (node.output + decoder.decode(chunk, { stream: true })).slice(-MAX_OUTPUT);
+  }
+}

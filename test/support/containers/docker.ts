@@ -1,0 +1,53 @@
+import { join } from "node:path";
+import { projectRoot } from "../source-files.ts";
+
+const PUBLIC_BASE = "gcr.io/distroless/base-nossl-debian12";
+const STAND_IN_BASE = "mufakat-test/glibc-base";
+const RYUK = "testcontainers/ryuk";
+const PULL_TIMEOUT_MS = 60_000;
+
+function docker(inputs: readonly string[], timeoutMs = 30_000): { ok: boolean; output: string } {
+  try {
+    const result = Bun.spawnSync(["docker", ...inputs], { timeout: timeoutMs, stderr: "ignore" });
+    return { ok: result.exitCode === 0, output: result.stdout.toString().trim() };
+  } catch {
+    return { ok: false, output: "" };
+  }
+}
+
+/** Whether a Docker daemon answers. */
+export function hasDocker(): boolean {
+  return docker(["info", "--format", "{{.ServerVersion}}"]).ok;
+}
+
+/**
+ * Disables Ryuk, the cleanup container of testcontainers, unless its image is present: not every machine can pull it.
+ * Call this before starting the first container.
+ */
+export function disableRyukWhereAbsent(): void {
+  if (docker(["images", "-q", RYUK]).output === "") process.env["TESTCONTAINERS_RYUK_DISABLED"] = "true";
+}
+
+/** Returns the public image, or a stand-in if that is unavailable. @param script builds the stand-in */
+function imageOr(standIn: string, published: string, script: string): string {
+  if (docker(["image", "inspect", published]).ok) return published;
+  if (docker(["image", "inspect", standIn]).ok) return standIn;
+  if (docker(["pull", published], PULL_TIMEOUT_MS).ok) return published;
+  const path = join(projectRoot, "test/support", script);
+  const made = Bun.spawnSync([path, standIn], { stdio: ["ignore", "inherit", "inherit"] });
+  if (made.exitCode !== 0) throw new Error(`cannot pull ${published} or build a stand-in`);
+  return standIn;
+}
+
+export function redisImage(): string {
+  return imageOr("mufakat-test/redis", "redis:7", "redis/redis-image.sh");
+}
+
+/** The base of deploy/Dockerfile, or its stand-in. */
+export function baseImage(): string {
+  return imageOr(STAND_IN_BASE, PUBLIC_BASE, "containers/glibc-base-image.sh");
+}
+
+export function removeImage(name: string): void {
+  docker(["image", "rm", "--force", name]);
+}

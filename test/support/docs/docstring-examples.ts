@@ -1,0 +1,39 @@
+import { sourceFiles } from "../source-files.ts";
+
+export interface DocstringExample {
+  /** `file:line` */
+  readonly place: string;
+  readonly code: string;
+}
+
+/** @throws if an `@example` has no TypeScript fence */
+export function docstringExamples(): DocstringExample[] {
+  return sourceFiles("src/client", "src/testing").flatMap(({ path, text }) =>
+    [...text.matchAll(/@example.*?\*\//gs)].flatMap(({ 0: comment, index }) => {
+      const place = `${path}:${text.slice(0, index).split("\n").length}`;
+      const fences = [...comment.replace(/^ *\* ?/gm, "").matchAll(/```ts\n(.*?)```/gs)];
+      if (fences.length === 0) throw new Error(`the example at ${place} has no \`\`\`ts fence`);
+      return fences.map(([, code = ""]) => ({ place, code }));
+    }),
+  );
+}
+
+/** A TypeScript program that runs each example against a new cluster, and prints `ok PLACE` or the failure. */
+export async function programOf(examples: readonly DocstringExample[]): Promise<string> {
+  const exported = ["mufakat", "mufakat/hono", "mufakat/testing"].map(
+    async (entry) => `import { ${Object.keys(await import(entry)).join(", ")} } from "${entry}";`,
+  );
+  const runs = examples.map(
+    ({ place, code }) => `
+      try {
+        await using cluster = memoryCluster();
+        { ${code} }
+        report("ok ${place}");
+      } catch (error) {
+        report("${place}: " + String(error));
+      }`,
+  );
+  // Workers and the node log their failures instead of throwing them.
+  const silence = "const report = console.log; console.log = () => {}; console.error = report;";
+  return [...(await Promise.all(exported)), 'import { Hono } from "hono";', silence, ...runs].join("\n");
+}

@@ -1,0 +1,206 @@
+import { bearerHeaders } from "../../../src/server/access/secret.ts";
+import { eventually } from "../eventually.ts";
+
+/** The parts of an OpenAPI operation that a client needs. */
+interface Described {
+  readonly operationId: string;
+  readonly parameters?: readonly { readonly name: string; readonly in: "path" | "query" }[];
+  readonly requestBody?: {
+    readonly content: Readonly<Record<string, { readonly schema: { readonly properties?: object } }>>;
+  };
+}
+
+export interface ApiDocument {
+  readonly paths: Readonly<Record<string, Readonly<Record<string, Described>>>>;
+}
+
+export interface Example {
+  readonly input: Readonly<Record<string, unknown>>;
+  readonly output: unknown;
+}
+
+type Outputs = Readonly<Record<string, Example>>;
+
+/** Every operation, in an order in which each succeeds. Each input is built from earlier outputs. */
+const stops: readonly (readonly [string, (earlier: Outputs) => Example["input"]])[] = [
+  ["node.status", () => ({})],
+  ["node.health", () => ({})],
+  ["node.readiness", () => ({})],
+  ["locks.acquire", () => ({ lock_name: "orders", lock_type: "exclusive", owner: "worker-1", ttl: 60, timeout: 5 })],
+  ["node.figures", () => ({})],
+  ["node.timeline", () => ({})],
+  ["node.rights", () => ({})],
+  ["locks.inspect", () => ({ lock_name: "orders" })],
+  ["locks.overview", () => ({})],
+  ["locks.list", () => ({})],
+  ["locks.release", () => ({ lock_name: "orders", owner: "worker-1" })],
+  ["locks.acquireAll", () => ({ owner: "worker-1", ttl: 60, locks: [{ name: "account-7" }, { name: "account-9" }] })],
+  ["fences.check", () => ({ resource: "orders", token: 7 })],
+  ["semaphores.acquire", () => ({ semaphore: "gpu", limit: 3, permits: 1, owner: "worker-1", ttl: 60 })],
+  ["semaphores.inspect", () => ({ semaphore: "gpu" })],
+  ["semaphores.release", () => ({ semaphore: "gpu", owner: "worker-1" })],
+  ["sessions.open", () => ({ ttl: 30 })],
+  ["sessions.renew", ({ "sessions.open": opened }) => ({ session: text(opened, "session") })],
+  ["sessions.list", () => ({})],
+  ["sessions.close", ({ "sessions.open": opened }) => ({ session: text(opened, "session") })],
+  ["queues.publish", () => ({ queue: "mail", data: { to: "a@example.com" }, priority: 5 })],
+  [
+    "queues.publishBatch",
+    () => ({ queue: "mail", messages: [{ data: { to: "b@example.com" } }, { data: 3 }, { data: 4 }] }),
+  ],
+  ["queues.browse", () => ({ queue: "mail", limit: 1 })],
+  ["queues.receive", () => ({ queue: "mail", wait: 10 })],
+  ["queues.extend", ({ "queues.receive": received }) => ({ ack_token: text(received, "ack_token"), visibility: 60 })],
+  ["queues.ack", ({ "queues.receive": received }) => ({ ack_token: text(received, "ack_token") })],
+  ["queues.configure", () => ({ queue: "mail", max_deliveries: 1, visibility: 60 })],
+  ["queues.settings", () => ({ queue: "mail" })],
+  ["queues.receiveBatch", () => ({ queue: "mail", max: 2, wait: 10 })],
+  [
+    "queues.nack",
+    ({ "queues.receiveBatch": received }) => ({ ack_tokens: tokens(received), reason: "no such address" }),
+  ],
+  ["queues.stats", () => ({ queue: "mail" })],
+  ["queues.overview", () => ({})],
+  ["queues.list", () => ({})],
+  ["queues.pause", () => ({ queue: "mail" })],
+  ["queues.resume", () => ({ queue: "mail" })],
+  ["queues.dead", () => ({ queue: "mail" })],
+  ["queues.message", ({ "queues.dead": dead }) => ({ queue: "mail", id: firstId(dead) })],
+  ["queues.redriveMessage", ({ "queues.dead": dead }) => ({ queue: "mail", id: firstId(dead) })],
+  ["queues.redrive", () => ({ queue: "mail" })],
+  ["queues.drop", ({ "queues.dead": dead }) => ({ queue: "mail", id: firstId(dead) })],
+  ["queues.subscribe", () => ({ queue: "mail", subscription: 4_815_162_342, epoch: 1, credit: 1, wait: 10 })],
+  ["queues.purge", () => ({ queue: "mail" })],
+  [
+    "schedules.set",
+    () => ({ queue: "mail", schedule: "daily", cron: "0 9 * * *", zone: "Asia/Jakarta", data: "report" }),
+  ],
+  ["schedules.list", () => ({ queue: "mail" })],
+  ["schedules.remove", () => ({ queue: "mail", schedule: "daily" })],
+  ["cache.write", () => ({ key: "user:7", data: { name: "Ayu" }, ttl: 300 })],
+  ["cache.line", () => ({ key: "user:7" })],
+  ["cache.read", () => ({ key: "user:7" })],
+  ["cache.invalidate", () => ({ key: "user:7" })],
+  ["cache.writeContent", () => ({ key: "greeting", content: "hello" })],
+  [
+    "cache.batch",
+    () => ({
+      operations: [
+        { op: "get", key: "user:7" },
+        { op: "delete", key: "greeting" },
+      ],
+    }),
+  ],
+  ["cache.statistics", () => ({})],
+  ["cache.delete", () => ({ key: "user:7" })],
+  ["cache.beginFill", () => ({ key: "price:7", lease: 30, wait: 5 })],
+  [
+    "cache.extendFill",
+    ({ "cache.beginFill": begun }) => ({ key: "price:7", fill_token: text(begun, "fill_token"), lease: 30 }),
+  ],
+  [
+    "cache.completeFill",
+    ({ "cache.beginFill": begun }) => ({ key: "price:7", fill_token: text(begun, "fill_token"), data: 995, ttl: 30 }),
+  ],
+  ["cache.cancelFill", ({ "cache.beginFill": begun }) => ({ key: "price:7", fill_token: text(begun, "fill_token") })],
+  ["ledger.submit", () => ({ operation: { operation: "transfer", amount: 100 }, client: "till-7", timestamp: 1 })],
+  ["ledger.entry", () => ({ sequence: 1 })],
+  ["ledger.entries", () => ({ from: 1, limit: 10 })],
+  ["ledger.batches", () => ({ from: 1, limit: 1 })],
+  ["ledger.proof", () => ({ sequence: 1 })],
+  ["ledger.status", () => ({})],
+  ["ledger.evidence", () => ({})],
+  ["ledger.misbehave", () => ({ behavior_type: "none" })],
+  ["cluster.status", () => ({})],
+  ["tokens.create", () => ({ role: "writer", label: "billing", allow: ["locks:billing.*"], expires: 7_776_000 })],
+  ["tokens.list", () => ({})],
+  ["tokens.revoke", (earlier) => ({ id: text(earlier["tokens.create"], "id") })],
+  ["cluster.transfer", () => ({})],
+  ["cluster.add", () => ({ node_id: "node4", peer_address: "127.0.0.1:9004" })],
+  ["cluster.remove", () => ({ node_id: "node4" })],
+];
+
+/**
+ * Calls every operation on a cluster, building each request from the OpenAPI document alone.
+ *
+ * @param token an admin token; without one, the operations on tokens are left out
+ * @returns the input and output of each operation, by name
+ */
+export async function tourOf(url: string, document: ApiDocument, token?: string): Promise<Outputs> {
+  const seen: Record<string, Example> = {};
+  for (const [name, inputOf] of stops) {
+    if (token === undefined && name.startsWith("tokens.")) continue;
+    const input = inputOf(seen);
+    const reply = await eventually(() => ask(url, document, name, input, token), { deadlineMs: 30_000, what: name });
+    if (!reply.ok) throw new Error(`${name}: ${reply.said}`);
+    seen[name] = { input, output: JSON.parse(reply.said) as unknown };
+  }
+  return { ...seen, ...fixedExamples };
+}
+
+/** Fixed examples for operations that succeed only after disks are lost. */
+const fixedExamples: Outputs = {
+  "cluster.recoverShard": {
+    input: { shard: 4, accept_loss: true },
+    output: { status: "recovered", shard: 4, node_id: "node1" },
+  },
+};
+
+/** @returns undefined after a 503, so that the caller retries */
+async function ask(
+  url: string,
+  document: ApiDocument,
+  name: string,
+  input: Example["input"],
+  token: string | undefined,
+) {
+  const { method, target, body } = requestOf(document, name, input);
+  const response = await fetch(`${url}${target}`, {
+    method,
+    headers: bearerHeaders(token),
+    ...(body === undefined ? {} : { body }),
+  });
+  const said = await response.text();
+  return response.status === 503 ? undefined : { ok: response.ok, said };
+}
+
+function requestOf(document: ApiDocument, name: string, input: Example["input"]) {
+  for (const [path, methods] of Object.entries(document.paths)) {
+    for (const [method, described] of Object.entries(methods)) {
+      if (described.operationId !== name) continue;
+      const placed = new Map(described.parameters?.map((parameter) => [parameter.name, parameter.in]));
+      const target = path.replaceAll(/\{(\w+)\}/g, (_, field: string) => encodeURIComponent(String(input[field])));
+      const fields = Object.entries(input);
+      const query = fields.filter(([field]) => placed.get(field) === "query");
+      const search = new URLSearchParams(query.map(([field, value]) => [field, String(value)])).toString();
+      const inBody = fields.filter(([field]) => !placed.has(field));
+      const schema = Object.values(described.requestBody?.content ?? {})[0]?.schema;
+      // If the schema has no properties, the body is the value of the one remaining field.
+      const content = schema?.properties === undefined ? inBody[0]?.[1] : Object.fromEntries(inBody);
+      const body = schema && JSON.stringify(content);
+      return { method: method.toUpperCase(), target: search === "" ? target : `${target}?${search}`, body };
+    }
+  }
+  throw new Error(`the document has no ${name}`);
+}
+
+function text(example: Example | undefined, field: string): string {
+  return String((example?.output as Record<string, unknown> | undefined)?.[field]);
+}
+
+interface ShownMessage {
+  readonly id: string;
+  readonly ack_token?: string;
+}
+
+function messagesOf(example: Example | undefined): readonly ShownMessage[] {
+  return (example?.output as { readonly messages: readonly ShownMessage[] } | undefined)?.messages ?? [];
+}
+
+function tokens(received: Example | undefined): readonly (string | undefined)[] {
+  return messagesOf(received).map((message) => message.ack_token);
+}
+
+function firstId(shown: Example | undefined): string | undefined {
+  return messagesOf(shown)[0]?.id;
+}

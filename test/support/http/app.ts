@@ -1,0 +1,49 @@
+import { createApp } from "../../../routes/app.ts";
+import type { ErrorBody } from "../../../src/api/errors.ts";
+import { ApiError } from "../../../src/api/errors.ts";
+import type { CacheBackend } from "../../../src/engine/cache/cache-backend.ts";
+import type { QueueBackend } from "../../../src/server/queues/backend.ts";
+import type { ApplicationOptions } from "../../../src/server/application.ts";
+import { CacheApi } from "../../../src/server/cache/cache-api.ts";
+import type { ControlGroup } from "../../../src/server/cluster/control-group.ts";
+import { HttpStatistics } from "../../../src/server/telemetry/http-statistics.ts";
+import type { LedgerService } from "../../../src/server/ledger/ledger-service.ts";
+import { Metrics } from "../../../src/server/telemetry/metrics.ts";
+import { randomId } from "../../../src/server/random-id.ts";
+import { createRun } from "../../../src/server/dispatch/run.ts";
+import { emptyStatistics } from "../engine/scripted-control-group.ts";
+
+const NO_BACKUPS = { open: () => Promise.reject(new ApiError("backup_failed")) };
+
+/** Builds the HTTP API over a group and collects its internal errors. */
+export function appOver(
+  group: ControlGroup,
+  backups: ApplicationOptions["backups"] = NO_BACKUPS,
+  queues?: QueueBackend,
+  cached?: CacheBackend,
+  ledger?: LedgerService,
+) {
+  const cache = cached && new CacheApi(cached);
+  const http = new HttpStatistics();
+  const internalErrors: unknown[] = [];
+  const app = createApp({
+    run: createRun({ group, queues, cache, ledger, randomId }),
+    metrics: new Metrics({ group, statistics: () => emptyStatistics, http, cache, ledger }),
+    statistics: http,
+    cache,
+    backups,
+    allowedHosts: ["node1.example", "mufakat-0.mufakat-nodes"],
+    onInternalError: (error) => internalErrors.push(error),
+  });
+  return { app, http, internalErrors };
+}
+
+/** Sends one request to the HTTP API over the group. */
+export async function ask(group: ControlGroup, method: string, path: string, init: RequestInit = {}) {
+  const response = await appOver(group).app.request(path, { method, ...init });
+  return {
+    status: response.status,
+    headers: response.headers,
+    body: (await response.json()) as ErrorBody & Record<string, unknown>,
+  };
+}

@@ -1,0 +1,74 @@
+/* A generator for the messages that engines exchange. */
+import fc from "fast-check";
+import { type PeerMessage } from "../../../src/engine/peer-messages.ts";
+import { diskStates } from "../../../src/engine/disk-report.ts";
+import { membershipEnds } from "../../../src/engine/consensus/membership-change.ts";
+import { transferRefusals } from "../../../src/engine/consensus/transfers.ts";
+import { nodeFactsOf } from "../engine/engine-fakes.ts";
+
+const whole = fc.maxSafeNat();
+const proposal = fc.record({
+  ingress: whole,
+  sequence: whole,
+  attempt: whole,
+  reserved: fc.boolean(),
+  payload: fc.uint8Array({ maxLength: 40 }),
+});
+export const peerMessage: fc.Arbitrary<PeerMessage> = fc.oneof(
+  fc.record({
+    type: fc.constant("raft" as const),
+    message: fc.record({
+      type: fc.constant("heartbeatReply" as const),
+      ...{ group: whole, from: whole, to: whole, term: whole, round: whole },
+    }),
+  }),
+  fc.record({ type: fc.constant("proposals" as const), group: whole, proposals: fc.array(proposal, { maxLength: 8 }) }),
+  fc.record({
+    type: fc.constant("refused" as const),
+    group: whole,
+    reason: fc.constantFrom("notLeader" as const, "overloaded" as const, "diskFull" as const),
+    ingress: whole,
+    attempts: fc.array(fc.record({ sequence: whole, attempt: whole }), { maxLength: 8 }),
+  }),
+  fc.record({ type: fc.constant("readRequest" as const), group: whole, id: whole }),
+  fc.record({ type: fc.constant("readReply" as const), group: whole, id: whole, index: whole }),
+  fc.record({ type: fc.constant("transferRequest" as const), group: whole, id: whole, to: whole }),
+  fc.record({
+    type: fc.constant("transferRefused" as const),
+    group: whole,
+    id: whole,
+    reason: fc.constantFrom(...transferRefusals),
+  }),
+  fc.record({
+    type: fc.constant("membershipRequest" as const),
+    ...{ group: whole, term: whole, id: whole, triedFrom: whole },
+    change: fc.oneof(
+      fc.record({ type: fc.constant("remove" as const), replica: whole }),
+      fc.record({ type: fc.constant("remove" as const), replica: whole, isLost: fc.constant(true) }),
+      fc.record({ type: fc.constant("acceptLoss" as const), group: whole, generation: whole }),
+      fc.constant({ type: "add" as const, node: nodeFactsOf(4) }),
+    ),
+  }),
+  fc.record({
+    type: fc.constant("membershipReply" as const),
+    ...{ group: whole, term: whole, id: whole },
+    end: fc.record({ type: fc.constantFrom(...membershipEnds), replica: whole }),
+  }),
+  fc.record({
+    type: fc.constant("inSync" as const),
+    ...{ group: whole, term: whole, inSync: fc.array(whole, { maxLength: 7 }) },
+  }),
+  fc.record({
+    type: fc.constant("remnant" as const),
+    ...{ group: whole, term: whole, lastIndex: whole, lastTerm: whole },
+    floor: fc.option(fc.record({ index: whole, term: whole }), { nil: undefined }),
+    configuration: fc.constantFrom({ voters: [1, 2], learners: [3] }, { voters: [], learners: [] }),
+  }),
+  fc.record({
+    type: fc.constant("places" as const),
+    places: fc.array(fc.constant({ replica: 3, address: { host: "node3.example", port: 9003 } }), { maxLength: 7 }),
+  }),
+  fc.record({ type: fc.constant("features" as const), level: whole }),
+  fc.record({ type: fc.constant("disk" as const), state: fc.constantFrom(...diskStates), medianSyncUs: whole }),
+  fc.record({ type: fc.constant("stateHash" as const), group: whole, formula: whole, index: whole, hash: whole }),
+);

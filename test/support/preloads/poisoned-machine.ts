@@ -1,0 +1,18 @@
+/**
+ * A `bun --preload` module that crashes the state machine on an acquire of the lock `poison`, so the product needs no
+ * test switch. POISON_ENDS_BY is `throw` to simulate a broken invariant, or `kill` to simulate a kill by the kernel.
+ */
+import { decodeCommand } from "../../../src/locks/codec.ts";
+import { LockMachine } from "../../../src/locks/lock-machine.ts";
+
+type Apply = (this: LockMachine, ...parameters: Parameters<LockMachine["apply"]>) => void;
+const apply = Reflect.get(LockMachine.prototype, "apply") as Apply;
+
+LockMachine.prototype.apply = function poisoned(entry, emit): void {
+  apply.call(this, entry, emit);
+  if (entry.kind !== "command") return;
+  const { command } = decodeCommand(entry.payload);
+  if (command.type !== "acquire" || command.lock !== "poison") return;
+  if (process.env["POISON_ENDS_BY"] === "kill") process.kill(process.pid, "SIGKILL");
+  throw new Error("this lock is poison");
+};

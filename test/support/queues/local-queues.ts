@@ -1,0 +1,31 @@
+import { EmbeddedQueues } from "../../../src/server/queues/embedded/embedded-queues.ts";
+import { ScheduleFirer } from "../../../src/server/queues/embedded/schedule-firer.ts";
+import { LocalShard } from "./local-shard.ts";
+
+const FIRE_MS = 100;
+const ignore = (): void => {};
+const log = { debug: ignore, info: ignore, warn: ignore, error: ignore };
+
+export function localNonce(): number {
+  return Math.floor(Math.random() * 2 ** 48);
+}
+
+/** The embedded backend over in-process shards. Schedules fire until it is closed. */
+export function localQueues(count = 2): EmbeddedQueues {
+  const shards = Array.from({ length: count }, (_, i) => new LocalShard(i + 1));
+  const firer = new ScheduleFirer(shards, log);
+  const firing = setInterval(() => firer.tick(Date.now()), FIRE_MS);
+  firing.unref();
+  const [first] = shards;
+  const close = first!.client.close;
+  first!.client.close = () => {
+    clearInterval(firing);
+    close();
+  };
+  return new EmbeddedQueues({
+    shards,
+    shardOf: (queue) => queue.length % count,
+    nonce: localNonce,
+    wallMs: () => Date.now(),
+  });
+}

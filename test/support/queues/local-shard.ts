@@ -1,0 +1,103 @@
+import { CORRECTIONS_LEVEL, encodeFeatureLevel, FEATURE_LEVEL } from "../../../src/kernel/feature-level.ts";
+import { encodeCommand } from "../../../src/queue/codec.ts";
+import type { QueueCommand, QueueResult } from "../../../src/queue/commands.ts";
+import { answerTo, type QueueAnswer, type QueueQuestion } from "../../../src/queue/questions.ts";
+import { QueueMachine } from "../../../src/queue/queue-machine.ts";
+import { GroupError, type SubmitOptions } from "../../../src/server/cluster/control-group.ts";
+import type { QueueShard } from "../../../src/server/queues/embedded/shard-client.ts";
+
+const INGRESS = 1;
+
+/** The lease time of an unreplicated shard. */
+export interface LeaseClock {
+  nowMs(): number;
+  /** Calls `ring` at `atMs`. Replaces any earlier alarm. */
+  ringAt(atMs: number, ring: () => void): void;
+  stop(): void;
+}
+
+/** Follows real time. */
+export class RunningClock implements LeaseClock {
+  private readonly startMs = performance.now();
+  private timer: ReturnType<typeof setTimeout> | undefined;
+
+  nowMs(): number {
+    return Math.floor(performance.now() - this.startMs) + 1_000;
+  }
+
+  ringAt(atMs: number, ring: () => void): void {
+    this.stop();
+    this.timer = setTimeout(ring, Math.max(1, atMs - this.nowMs()));
+    this.timer.unref();
+  }
+
+  stop(): void {
+    clearTimeout(this.timer);
+  }
+}
+
+/** A single-replica shard without log or disk. It applies every command to the real state machine at once. */
+export class LocalShard implements QueueShard {
+  readonly machine = new QueueMachine();
+  readonly client: QueueShard["client"] = {
+    submit: (command, options) => this.submit(command, options),
+    close: () => this.clock.stop(),
+  };
+  private readonly waiting = new Map<number, (result: QueueResult) => void>();
+  private index = 0;
+  private sequence = 0;
+
+  constructor(
+    readonly group: number,
+    private readonly clock: LeaseClock = new RunningClock(),
+    level = FEATURE_LEVEL,
+  ) {
+    this.apply("feature", encodeFeatureLevel(level));
+    void this.submit({ type: "registerIngress", node: "node1" });
+  }
+
+  async read(question: QueueQuestion): Promise<QueueAnswer> {
+    return answerTo(this.machine, question, this.leaseTimeMs());
+  }
+
+  async takesCorrections(): Promise<boolean> {
+    return this.machine.featureLevel >= CORRECTIONS_LEVEL;
+  }
+
+  leads(): boolean {
+    return true;
+  }
+
+  leaseTimeMs(): number {
+    return this.clock.nowMs();
+  }
+
+  private submit(command: QueueCommand, options: SubmitOptions = {}): Promise<QueueResult> {
+    const { idempotencyKey, signal } = options;
+    if (signal?.aborted === true) return Promise.reject(new GroupError("aborted"));
+    const sequence = ++this.sequence;
+    const { promise, resolve, reject } = Promise.withResolvers<QueueResult>();
+    this.waiting.set(sequence, resolve);
+    signal?.addEventListener("abort", () => {
+      if (!this.waiting.delete(sequence)) return;
+      void this.submit({ type: "cancel", ingress: INGRESS, sequence });
+      reject(new GroupError("aborted"));
+    });
+    const floor = Math.min(...this.waiting.keys());
+    this.apply("command", encodeCommand({ ingress: INGRESS, sequence, floor, idempotencyKey, command }));
+    if (this.waiting.has(sequence)) options.onWaiting?.();
+    return promise;
+  }
+
+  private apply(kind: "command" | "time" | "feature", payload: Uint8Array): void {
+    const entry = { index: ++this.index, kind, leaseTimeMs: this.leaseTimeMs(), payload };
+    this.machine.apply(entry, ({ sequence, result }) => {
+      if (result === undefined) return;
+      this.waiting.get(sequence)?.(result);
+      this.waiting.delete(sequence);
+    });
+    const deadlineMs = this.machine.nextDeadlineMs();
+    if (deadlineMs === undefined) this.clock.stop();
+    else this.clock.ringAt(deadlineMs, () => this.apply("time", new Uint8Array(0)));
+  }
+}

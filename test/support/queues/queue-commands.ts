@@ -1,0 +1,45 @@
+/* Samples of the queue commands. */
+import { limits } from "../../../src/kernel/limits.ts";
+import type { QueueCommand } from "../../../src/queue/commands.ts";
+import { message } from "../../unit/queue/harness.ts";
+
+const { dedupeId: _, ...scheduled } = message("tick", { priority: 3 });
+export const plain = scheduled;
+const receipts = [
+  { message: 1, attempt: 2, nonce: 2 ** 48 - 1 },
+  { message: 2 ** 52, attempt: 1, nonce: 0 },
+];
+export const COMMANDS: readonly QueueCommand[] = [
+  { type: "registerIngress", node: "elsewhere" },
+  {
+    type: "publish",
+    queue: "q/ä",
+    wallMs: 1_790_000_000_000,
+    messages: [message("x", { delayMs: 5, dedupeId: "d", groupKey: "g", expiresMs: 9 }), message("")],
+  },
+  { type: "receive", queue: "q", max: limits.maxReceiveMessages, waitMs: 60_000, visibilityMs: undefined, nonce: 3 },
+  { type: "receive", queue: "q", max: 1, waitMs: 0, visibilityMs: limits.minVisibilityMs, nonce: 0 },
+  { type: "giveBack", queue: "q", receipts },
+  { type: "settle", queue: "q", receipts, settlement: { type: "ack" } },
+  { type: "settle", queue: "q", receipts, settlement: { type: "nack", delayMs: undefined } },
+  { type: "settle", queue: "q", receipts, settlement: { type: "nack", delayMs: 0 } },
+  { type: "settle", queue: "q", receipts, settlement: { type: "extend", visibilityMs: 1_000 } },
+  { type: "cancel", ingress: 2 ** 53 - 1, sequence: 7 },
+  { type: "configure", queue: "q", changes: { maxDeliveries: 0, rateLimit: 5 } },
+  { type: "configure", queue: "q", changes: {} },
+  { type: "pause", queue: "q", paused: true },
+  { type: "purge", queue: "q", part: "dead" },
+  { type: "redrive", queue: "q", max: 10 },
+  { type: "settle", queue: "q", receipts, settlement: { type: "nack", delayMs: 5, reason: "no such address" } },
+  { type: "dropMessage", queue: "q", message: 2 ** 52 },
+  { type: "redriveMessage", queue: "q", message: 1 },
+  { type: "correctSchedule", queue: "q", id: "nightly", firedAtMs: 1_790_000_000_000, lastMs: 0, wallMs: 1 },
+  {
+    type: "setSchedule",
+    queue: "q",
+    wallMs: 1,
+    schedule: { id: "s", cron: "* * * * *", zone: "UTC", missed: "skip", message: plain },
+  },
+  { type: "removeSchedule", queue: "q", id: "s" },
+  { type: "fireSchedule", queue: "q", id: "s", instantMs: 5 },
+];

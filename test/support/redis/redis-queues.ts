@@ -1,0 +1,27 @@
+import type { RedisTimings } from "../../../src/io/redis/connection.ts";
+import { randomNonce } from "../../../src/server/random-id.ts";
+import { parseRedisUrl } from "../../../src/server/queues/redis/redis-url.ts";
+import { RedisParts } from "../../../src/server/queues/redis/redis-parts.ts";
+import { RedisQueues } from "../../../src/server/queues/redis/redis-queues.ts";
+import type { Logger } from "../../../src/server/running-node.ts";
+
+const silent: Logger = { debug() {}, info() {}, warn() {}, error() {} };
+
+export interface OpenOptions {
+  readonly clusterName?: string;
+  readonly nodeId?: string;
+  readonly log?: Logger;
+  readonly timings?: Partial<RedisTimings>;
+}
+
+/** Opens one node's queue backend on the Redis at `url`. */
+export async function openRedisQueues(url: string, options: OpenOptions = {}) {
+  const address = parseRedisUrl(url);
+  if (address === undefined) throw new Error(`invalid Redis URL: ${url}`);
+  const parts = new RedisParts({
+    ...{ address, clusterName: "test", nodeId: "node1", log: silent, nonce: randomNonce, wallMs: () => Date.now() },
+    ...options,
+  });
+  await parts.start();
+  return { parts, queues: new RedisQueues(parts) };
+}

@@ -1,0 +1,74 @@
+import { mkdtempSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { Redis } from "ioredis";
+import { eventually } from "../eventually.ts";
+import { freePorts } from "../free-ports.ts";
+
+/** Whether `redis-server` is on the PATH. If not, warns that `what` is skipped. */
+export function hasRedisServer(what: string): boolean {
+  if (Bun.which("redis-server") !== null) return true;
+  console.warn(`SKIPPED, there is no redis-server on the PATH: ${what}`);
+  return false;
+}
+
+/** A Redis process for one test, with its own port and directory. */
+export class RedisServer implements AsyncDisposable {
+  readonly port = freePorts(1)[0] ?? 0;
+  private readonly directory = mkdtempSync(join(tmpdir(), "mufakat-redis-"));
+  private process: Bun.Subprocess | undefined;
+
+  private constructor(private readonly settings: readonly string[]) {}
+
+  /** @param settings command-line arguments, such as `--maxmemory`, `8mb` */
+  static async start(...settings: readonly string[]): Promise<RedisServer> {
+    const server = new RedisServer(settings);
+    await server.start();
+    return server;
+  }
+
+  get url(): string {
+    return `redis://127.0.0.1:${this.port}`;
+  }
+
+  /** Starts the process. After {@link kill}, it recovers from its disk. */
+  async start(): Promise<void> {
+    const own = ["--port", String(this.port), "--bind", "127.0.0.1", "--dir", this.directory, "--save", ""];
+    this.process = Bun.spawn(["redis-server", ...own, ...this.settings], { stdio: ["ignore", "ignore", "ignore"] });
+    const isUp = (): Promise<boolean> =>
+      this.ask("PING").then(
+        () => true,
+        // An error reply means that the server is up, but needs a password or is loading.
+        (error: unknown) => error instanceof Error && error.name === "ReplyError",
+      );
+    await eventually(isUp, { deadlineMs: 10_000, what: "redis-server answers" });
+  }
+
+  async kill(): Promise<void> {
+    this.process?.kill("SIGKILL");
+    await this.process?.exited;
+  }
+
+  signal(signal: NodeJS.Signals): void {
+    this.process?.kill(signal);
+  }
+
+  /** Sends one command on a new connection. */
+  async ask(command: string, ...inputs: (string | number)[]): Promise<unknown> {
+    const plain = { retryStrategy: () => null, lazyConnect: true, enableReadyCheck: false, protocol: 2 } as const;
+    const redis = new Redis({ host: "127.0.0.1", port: this.port, ...plain });
+    redis.on("error", () => {});
+    try {
+      await redis.connect();
+      return await redis.call(command, ...inputs);
+    } finally {
+      redis.disconnect();
+    }
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    this.signal("SIGCONT");
+    await this.kill();
+    rmSync(this.directory, { recursive: true, force: true });
+  }
+}

@@ -1,0 +1,181 @@
+/** A script of commands with their exit codes. It states what releases do, so add to it but change no line. */
+import { expect } from "bun:test";
+import { writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { cli } from "../cli/cli-context.ts";
+import { eventually } from "../eventually.ts";
+import { freePorts } from "../free-ports.ts";
+import { ProcessCluster, type Program } from "../cluster/process-cluster.ts";
+import { executableOf, isAfterFirst, type Release } from "./releases.ts";
+import { type CommandRun, runCommand } from "../cli/run-command.ts";
+
+export type Commands = (words: readonly string[], variables: Readonly<Record<string, string>>) => Promise<CommandRun>;
+
+export function commandsOf(release: Release): Commands {
+  return (words, variables) => {
+    const assignments = Object.entries(variables).map(([name, value]) => `${name}=${value}`);
+    return runCommand(["env", ...assignments, executableOf(release), ...words]);
+  };
+}
+
+/** These run in this process, because starting a process for each command takes most of a tour's time. */
+export const currentCommands: Commands = (words, variables) =>
+  cli(words, { environment: { PATH: process.env["PATH"], ...variables } });
+
+/** The variables that direct commands to node1. */
+export function variablesOf(
+  cluster: ProcessCluster,
+  token: string | undefined = cluster.adminToken,
+): Record<string, string> {
+  const access = token !== undefined && { MUFAKAT_CA: cluster.caFile, MUFAKAT_TOKEN: token };
+  return { MUFAKAT_URL: cluster.url("node1"), ...access };
+}
+
+/** The fields that later commands of the script use. */
+interface Printed {
+  readonly id: string;
+  readonly ack_token: string;
+  readonly token: string;
+}
+
+/** On one line, or indented over several. */
+const JSON_OBJECT = /^\{(.*\}|[^]*?^\})$/m;
+
+class Shell {
+  /** The first JSON object that each command printed, by its place in the script. */
+  readonly printed: Record<string, unknown> = {};
+
+  constructor(
+    private readonly commands: Commands,
+    readonly cluster: ProcessCluster,
+  ) {}
+
+  file(name: string): string {
+    return join(this.cluster.directory, name);
+  }
+
+  /** Runs `line` with `--json`. Its standard output stays in the file `output`. */
+  async exits(code: number, line: string, token?: string): Promise<Printed> {
+    const isJson = !/^(lock run|ledger export) /.test(`${line} `);
+    const words = [...line.split(" "), ...(isJson ? ["--json"] : [])];
+    const run = await this.commands(words, variablesOf(this.cluster, token));
+    expect(run.code, `${line}\n${run.stdout}${run.stderr}`).toBe(code);
+    writeFileSync(this.file("output"), run.stdout);
+    const printed = JSON.parse(JSON_OBJECT.exec(run.stdout + run.stderr)?.[0] ?? "{}") as Printed;
+    this.printed[`${Object.keys(this.printed).length} ${/^\w+( [a-z]+)?/.exec(line)?.[0]}`] = printed;
+    return printed;
+  }
+
+  async succeed(...lines: readonly string[]): Promise<void> {
+    for (const line of lines) await this.exits(0, line);
+  }
+}
+
+/**
+ * Runs the commands that `release` has on a new cluster, with TLS and tokens if it has them.
+ *
+ * @returns what the commands printed while all nodes were up
+ */
+export async function commandTour(release: Release, commands: Commands, nodes: Program): Promise<object> {
+  const isFull = isAfterFirst(release);
+  await using cluster = await ProcessCluster.start({ size: 4, program: nodes, ledger: true, secure: isFull });
+  for (const id of cluster.ids) await cluster.ready(id);
+  await cluster.featureLevelRaised();
+  const shell = new Shell(commands, cluster);
+  await useLocks(shell, isFull);
+  await useQueues(shell, isFull);
+  // Otherwise the first entry would be an anchor of the audit log in only some runs.
+  const isAnchored = async () => (await cluster.client("node1").call("GET", "/pbft/log/1")).status === 200;
+  if (isFull) await eventually(isAnchored, { deadlineMs: 60_000, intervalMs: 100, what: "an anchor" });
+  await useCacheAndLedger(shell);
+  if (isFull) await useTokens(shell);
+  await operate(shell);
+  const printed = { ...shell.printed };
+  await loseNodes(shell);
+  return printed;
+}
+
+async function useLocks(shell: Shell, isFull: boolean): Promise<void> {
+  const node = shell.cluster.client("node1");
+  await node.acquire("held", { owner: "a", ttl: 600 });
+  const { session } = (await node.openSession(600)).body;
+  await shell.succeed("lock ls", "session ls", "lock run free -- true");
+  await shell.exits(1, "lock run free -- false");
+  await shell.exits(74, "lock run held --wait 0 -- true");
+  await shell.exits(1, "lock release held --owner b");
+  await shell.exits(0, "lock release held --owner a");
+  await shell.exits(64, "lock ls --no-such-flag");
+  if (!isFull) return;
+  await node.acquirePermits("gpu", { owner: "a", limit: 2, ttl: 600 });
+  await shell.succeed("semaphore show gpu", "semaphore release gpu --owner a", `session close ${session}`);
+}
+
+async function useQueues(shell: Shell, isFull: boolean): Promise<void> {
+  await shell.succeed("queue settings q --max-deliveries 1", "queue settings q", "queue publish q 1");
+  const { id, ack_token: token } = await shell.exits(0, "queue receive q --wait 10");
+  await shell.exits(0, `queue extend ${token}`);
+  await shell.exits(0, `queue nack ${token}${isFull ? " --reason busy" : ""}`);
+  await shell.exits(1, `queue ack ${token}`);
+  await shell.exits(1, "queue receive q");
+  await shell.succeed("queue peek q --state dead", "queue redrive q", "queue stats q", "queue ls", "ring show q");
+  if (isFull) await shell.succeed(`queue show q ${id}`, `queue drop q ${id}`, "queue publish q 2");
+  await shell.succeed("queue receive q --ack --wait 10", "queue pause q", "queue resume q", "queue purge q");
+  await shell.succeed("queue schedule set q s 1 --cron @yearly", "queue schedule ls q", "queue schedule rm q s");
+  await shell.exits(65, "queue publish q {");
+}
+
+async function useCacheAndLedger(shell: Shell): Promise<void> {
+  await shell.succeed("cache set k 1", "cache get k", "cache stats", "cache del k");
+  await shell.exits(1, "cache get k");
+  const verify = `ledger verify ${shell.file("output")} --genesis ${shell.cluster.genesis}`;
+  await shell.succeed('ledger submit {"a":1}', verify, "ledger get 1", verify, "ledger export", verify);
+  await shell.succeed("ledger tail --from 1", "ledger evidence", "ledger status");
+  await shell.exits(65, verify);
+  await shell.exits(1, "ledger get 999999");
+}
+
+async function useTokens(shell: Shell): Promise<void> {
+  const { cluster } = shell;
+  const { id, token } = await shell.exits(0, "token create --role reader --allow locks:a* --expires 1d --rate 100");
+  await shell.exits(0, "status", token);
+  await shell.exits(1, "queue publish q 1", token);
+  await shell.exits(69, "lock run a -- true", token);
+  await shell.succeed("token ls", `token revoke ${id}`);
+  await shell.exits(1, "lock ls", token);
+  await shell.exits(1, `token revoke ${id}`);
+  const data = `--data ${cluster.node("node1").dataDirectory}`;
+  await shell.succeed(`audit tail ${data} --lines 1000`, `audit verify ${data} --genesis ${cluster.genesis}`);
+  await shell.succeed(`certs show ${cluster.caFile}`, `certs renew node4 --dir ${cluster.keys}`);
+}
+
+async function operate(shell: Shell): Promise<void> {
+  const { cluster } = shell;
+  await shardsSettle(cluster);
+  await shell.succeed("healthcheck", "status", `backup ${shell.file("backup")}`, "cluster transfer node2");
+  await shell.exits(78, `backup ${shell.file("backup")}`);
+  await shell.exits(65, `restore ${cluster.genesis} --data ${shell.file("restored")}`);
+  await shell.exits(1, "cluster transfer node9");
+}
+
+/** Replies have further fields while a node is down or being replaced. */
+async function loseNodes(shell: Shell): Promise<void> {
+  const { cluster } = shell;
+  await cluster.stop("node4");
+  await shell.succeed("status", "cluster replace node4", "status", "ledger status", "ring show");
+  await shell.succeed("cluster remove node4", `cluster add node5 127.0.0.1:${freePorts(1)[0]}`);
+  await Promise.all(cluster.runningIds.map((id) => cluster.kill(id)));
+  await shell.exits(69, "status");
+  await shell.exits(69, `backup ${shell.file("none")}`);
+  await shell.exits(1, "healthcheck");
+}
+
+/** Waits until every shard has a leader and exactly its three replicas. */
+export async function shardsSettle(cluster: ProcessCluster): Promise<void> {
+  const haveSettled = async () => {
+    const shards = (await cluster.client("node1").cluster()).body.groups.slice(1);
+    return shards.every(
+      ({ leader, voters, learners }) => leader !== null && voters?.length === 3 && learners?.length === 0,
+    );
+  };
+  await eventually(haveSettled, { deadlineMs: 60_000, intervalMs: 100, what: "the shards have settled" });
+}

@@ -1,0 +1,69 @@
+/** Opens the files that `record-release.ts` wrote with a release. */
+import { existsSync, readFileSync } from "node:fs";
+import { join } from "node:path";
+import { eventually } from "../eventually.ts";
+import { freePorts } from "../free-ports.ts";
+import { NodeClient } from "../cluster/node-client.ts";
+import { cleanEnvironment, type Program } from "../cluster/process-cluster.ts";
+import { projectRoot } from "../source-files.ts";
+
+export function dataArchive(commit: string): string {
+  return join(projectRoot, "test/recorded", `${commit}-data.tar.gz`);
+}
+
+/** Extracts the data directory `node1`, its keys, `receipt.json` and `backup` into `path`. */
+export function unpack(commit: string, path: string): void {
+  const { exitCode, stderr } = Bun.spawnSync(["tar", "--no-same-owner", "-xzf", dataArchive(commit), "-C", path]);
+  if (exitCode !== 0) throw new Error(stderr.toString());
+}
+
+export interface RecordedNode {
+  /** Sends the first admin token, if the node has tokens. */
+  readonly client: NodeClient;
+  readonly ca: string | undefined;
+  /** The variables that direct commands to the node. */
+  readonly variables: Readonly<Record<string, string>>;
+}
+
+/**
+ * Runs a node on `path`/`data` until `work` is done, with the keys in `path`. It requires TLS and tokens if they include a CA.
+ */
+export async function withNode(
+  program: Program,
+  path: string,
+  data: string,
+  work: (node: RecordedNode) => Promise<void>,
+): Promise<void> {
+  const [port = 0, peerPort = 0] = freePorts(2);
+  const file = (name: string) => join(path, name);
+  const isSecure = existsSync(file("ca.pem"));
+  const flags = {
+    listen: `127.0.0.1:${port}`,
+    "peer-listen": `127.0.0.1:${peerPort}`,
+    data: file(data),
+    genesis: file("genesis.json"),
+    secrets: file("node1.secrets.json"),
+    ...(isSecure && { tls: file("node1.tls.pem"), "peer-tls": "require", "client-tls": "require" }),
+    ...(isSecure && { access: file("access.json"), tokens: "require" }),
+  };
+  const given = Object.entries(flags).flatMap(([name, value]) => [`--${name}`, value]);
+  const node = Bun.spawn([...program, "serve", "--log-format", "json", ...given], {
+    env: cleanEnvironment(),
+    stdio: ["ignore", "pipe", "pipe"],
+  });
+  const output = Promise.all([new Response(node.stdout).text(), new Response(node.stderr).text()]);
+  const url = `${isSecure ? "https" : "http"}://127.0.0.1:${port}`;
+  const [token, ca] = isSecure ? ["admin.token", "ca.pem"].map((name) => readFileSync(file(name), "utf8").trim()) : [];
+  const client = new NodeClient(url, token, ca);
+  const access = token !== undefined && { MUFAKAT_CA: file("ca.pem"), MUFAKAT_TOKEN: token };
+  try {
+    const ready = async () => (await client.call("GET", "/readyz", { timeoutMs: 1_000 })).status === 200;
+    await eventually(ready, { deadlineMs: 60_000, what: "the node is ready" });
+    await work({ client, ca, variables: { MUFAKAT_URL: url, ...access } });
+  } catch (error) {
+    node.kill("SIGKILL");
+    throw new Error((await output).join("\n"), { cause: error });
+  }
+  node.kill("SIGTERM");
+  await node.exited;
+}

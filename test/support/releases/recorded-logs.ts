@@ -1,0 +1,43 @@
+/**
+ * The state machine logs that `record-release.ts` wrote with a release. Later releases must compute the same state
+ * hashes, because both versions apply the same entries during a rolling upgrade.
+ */
+import { readFileSync } from "node:fs";
+import { join } from "node:path";
+import { limits } from "../../../src/kernel/limits.ts";
+import { LockMachine } from "../../../src/locks/lock-machine.ts";
+import type { MachineEntry } from "../../../src/machine/types.ts";
+import { QueueMachine } from "../../../src/queue/queue-machine.ts";
+import { projectRoot } from "../source-files.ts";
+
+export interface RecordedLog {
+  readonly machine: "locks" | "queues";
+  /** Limits of the machine that differ from the release's own. */
+  readonly limits: Partial<Record<keyof typeof limits, number>>;
+  /** Kind, lease time in ms, payload in base64. The first entry has index 1. */
+  readonly entries: readonly (readonly [kind: MachineEntry["kind"], leaseTimeMs: number, payload: string])[];
+  /** The state hash after every `HASH_EVERY` entries. */
+  readonly hashes: readonly number[];
+}
+
+export const HASH_EVERY = 25;
+
+export function logsArchive(commit: string): string {
+  return join(projectRoot, "test/recorded", `${commit}-logs.json.gz`);
+}
+
+export function readLogs(commit: string): readonly RecordedLog[] {
+  return JSON.parse(new TextDecoder().decode(Bun.gunzipSync(readFileSync(logsArchive(commit))))) as RecordedLog[];
+}
+
+/** Applies the log to a machine of this release. */
+export function hashesOf(log: Omit<RecordedLog, "hashes">): number[] {
+  const bounds = { ...limits, ...log.limits } as typeof limits;
+  const machine = log.machine === "locks" ? new LockMachine(bounds) : new QueueMachine(bounds);
+  const hashes: number[] = [];
+  for (const [i, [kind, leaseTimeMs, payload]] of log.entries.entries()) {
+    machine.apply({ index: i + 1, kind, leaseTimeMs, payload: Buffer.from(payload, "base64") }, () => {});
+    if ((i + 1) % HASH_EVERY === 0) hashes.push(machine.stateHash());
+  }
+  return hashes;
+}

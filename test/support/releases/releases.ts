@@ -1,0 +1,53 @@
+/** The releases that this version stays compatible with, and their programs, built from the git history. */
+import { existsSync, mkdirSync, symlinkSync } from "node:fs";
+import { join } from "node:path";
+import { projectRoot } from "../source-files.ts";
+
+export interface Release {
+  readonly version: string;
+  /** Also names its files in test/recorded. */
+  readonly commit: string;
+  /** The highest feature level that it supports. */
+  readonly level: number;
+}
+
+/** Oldest first. Add each new release. */
+export const releases: Release[] = [
+  { version: "0.1.0", commit: "cc42d79", level: 5 },
+  { version: "0.2.0", commit: "b810a136", level: 7 },
+];
+
+/** Whether the release has what 0.2.0 added: TLS, tokens, the audit log, the client, subscriptions and request ids. */
+export function isAfterFirst(release: Release): boolean {
+  return release !== releases[0];
+}
+
+function git(...inputs: readonly string[]): Bun.SyncSubprocess<"pipe", "ignore"> {
+  return Bun.spawnSync(["git", ...inputs], { cwd: projectRoot, stdout: "pipe", stderr: "ignore" });
+}
+
+/** False outside a git checkout, and in a shallow one. */
+export function hasHistory(): boolean {
+  if (Bun.which("git") === null) return false;
+  return releases.every(({ commit }) => git("cat-file", "-e", `${commit}^{commit}`).exitCode === 0);
+}
+
+/** Unpacks a release into dist/, once, and links this checkout's packages into it. */
+export function sourceOf({ commit }: Release): string {
+  const folder = join(projectRoot, "dist/earlier", `source-${commit}`);
+  if (existsSync(join(folder, "node_modules"))) return folder;
+  mkdirSync(folder, { recursive: true });
+  Bun.spawnSync(["tar", "-x", "-C", folder], { stdin: git("archive", "--format=tar", commit).stdout });
+  symlinkSync(join(projectRoot, "node_modules"), join(folder, "node_modules"));
+  return folder;
+}
+
+/** Builds a release's executable, once. */
+export function executableOf(release: Release): string {
+  const source = sourceOf(release);
+  const executable = join(source, "dist/mufakat");
+  if (existsSync(executable)) return executable;
+  const built = Bun.spawnSync([process.execPath, "run", "build"], { cwd: source });
+  if (built.exitCode !== 0) throw new Error(`cannot build ${release.commit}: ${built.stderr.toString()}`);
+  return executable;
+}

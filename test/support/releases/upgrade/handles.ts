@@ -1,0 +1,107 @@
+/** What one version gives its clients, for them to present to another. */
+import { expect } from "bun:test";
+import { type NodeClient, success } from "../../cluster/node-client.ts";
+import type { ProcessCluster } from "../../cluster/process-cluster.ts";
+
+export interface Handles {
+  /** Presents every handle, and leaves it valid. */
+  check(): Promise<void>;
+  /** Releases, acks and resumes with the handles. */
+  spend(): Promise<void>;
+}
+
+interface Message {
+  readonly id: string;
+  readonly ack_token: string;
+  readonly data: unknown;
+}
+
+const HOUR = 3_600;
+
+/** Repeats a request that had no effect because a group was electing its leader. */
+export function caller(node: NodeClient) {
+  return async <Body>(method: string, path: string, body?: unknown, headers: Record<string, string> = {}) => {
+    for (let tries = 1; ; tries++) {
+      const reply = await node.call<Body>(method, path, { body, headers });
+      if (reply.status !== 503 || tries === 100) return success(reply);
+      await Bun.sleep(100);
+    }
+  };
+}
+
+/** A session with a lock, a grant under an idempotency key, a delivery, dedupe ids, a delay and a schedule. */
+export async function basicHandles(node: NodeClient, name: string): Promise<Handles> {
+  const call = caller(node);
+  const queue = `/queue/${name}`;
+  const { session } = await call<{ session: string }>("POST", `/session?ttl=${HOUR}`);
+  const { fencing_token } = await call<{ fencing_token: number }>("POST", `/lock/${name}`, { session });
+  const acquireOnce = () =>
+    call<{ session: string }>("POST", `/lock/${name}-keyed`, { ttl: HOUR }, { "Idempotency-Key": name });
+  const keyed = await acquireOnce();
+  await call("PUT", `${queue}/settings`, { dedupe_window: HOUR, visibility: HOUR });
+  const publish = (data: string) => call<Message>("POST", `${queue}?group=g&dedupe_id=${data}`, data);
+  const [first, second] = [await publish("first"), await publish("second")];
+  await call("POST", `${queue}?delay=${HOUR}`, "delayed");
+  await call("PUT", `${queue}/schedules/rare`, { cron: "0 0 29 2 *", data: "report" });
+  const { ack_token } = await call<Message>("GET", `${queue}?wait=10`);
+  return {
+    async check() {
+      await call("PUT", `/session/${session}`);
+      expect(await call("GET", `/lock/${name}`)).toMatchObject({ fencing_token });
+      expect((await acquireOnce()).session).toBe(keyed.session);
+      await call("POST", "/queue/extend", { ack_token, visibility: HOUR });
+      expect(await publish("second")).toMatchObject({ id: second.id, duplicate: true });
+      expect(await call("GET", `${queue}/browse?state=in_flight`)).toMatchObject({ messages: [{ id: first.id }] });
+      expect(await call("GET", `${queue}/schedules`)).toMatchObject({ schedules: [{ cron: "0 0 29 2 *" }] });
+    },
+    async spend() {
+      await call("DELETE", `/lock/${name}?session=${session}&fencing_token=${fencing_token}`);
+      await call("POST", `/queue/ack/${ack_token}`);
+      expect(await call("GET", `${queue}?wait=10`)).toMatchObject({ id: second.id, data: "second" });
+      expect(await call("GET", `${queue}/stats`)).toMatchObject({ ready: 0, delayed: 1, in_flight: 1 });
+    },
+  };
+}
+
+/** A request id, and a subscription with one delivery that its worker holds and one that it missed. */
+export async function workerHandles(node: NodeClient, name: string, client: number): Promise<Handles> {
+  const call = caller(node);
+  const queue = `/queue/${name}-work`;
+  const publish = (number: number) => call<Message>("POST", `${queue}?request_id=${client}:${number}:1`, number);
+  const subscribe = (fields: object) =>
+    call<{ messages: Message[] }>("POST", `${queue}/subscribe`, { subscription: client, visibility: HOUR, ...fields });
+  const [first, second] = [await publish(1), await publish(2)];
+  const held = (await subscribe({ epoch: 1, credit: 2 })).messages[0]!.ack_token;
+  return {
+    async check() {
+      expect((await publish(1)).id).toBe(first.id);
+      expect(await call("GET", `${queue}/stats`)).toMatchObject({ ready: 0, in_flight: 2 });
+    },
+    async spend() {
+      expect(await subscribe({ epoch: 2, credit: 2, held: [held] })).toMatchObject({ messages: [{ id: second.id }] });
+      expect(await subscribe({ epoch: 2, credit: 0, ack_tokens: [held] })).toMatchObject({ results: ["acknowledged"] });
+    },
+  };
+}
+
+/** A token with grants, and a revoked one. */
+export async function tokenHandles(cluster: ProcessCluster, name: string): Promise<Handles> {
+  const call = caller(cluster.client("node1"));
+  const create = () =>
+    call<{ id: string; token: string }>("POST", "/tokens", { role: "writer", allow: [`locks:${name}`], expires: HOUR });
+  const [kept, revoked] = [await create(), await create()];
+  await call("DELETE", `/tokens/${revoked.id}`);
+  return {
+    async check() {
+      for (const id of cluster.runningIds) {
+        await caller(cluster.client(id, kept.token))("GET", `/lock/${name}`);
+        expect((await cluster.client(id, kept.token).inspect("other")).status).toBe(403);
+        expect((await cluster.client(id, revoked.token).inspect(name)).status).toBe(401);
+      }
+    },
+    async spend() {
+      await call("DELETE", `/tokens/${kept.id}`);
+      expect((await cluster.client("node1", kept.token).inspect(name)).status).toBe(401);
+    },
+  };
+}

@@ -1,0 +1,150 @@
+/** The clients that keep working while a cluster changes its version. */
+import { expect } from "bun:test";
+import { join } from "node:path";
+import type * as Client from "../../../../src/client/index.ts";
+import { eventually } from "../../eventually.ts";
+import { faultsOf } from "../../locks/lock-history.ts";
+import { LockLoad } from "../../locks/lock-load.ts";
+import { success } from "../../cluster/node-client.ts";
+import type { ProcessCluster } from "../../cluster/process-cluster.ts";
+import { QueueLoad } from "../../queues/queue-load.ts";
+import { isAfterFirst, type Release, sourceOf } from "../releases.ts";
+
+export interface Load {
+  readonly name: string;
+  /** How many operations have completed. */
+  done(): number;
+  /** Stops the clients and checks what they saw. */
+  finish(): Promise<void>;
+}
+
+export const DEADLINE_MS = 90_000;
+/** The pause between a client's requests, which leaves processor time for the nodes that start. */
+const PAUSE_MS = 50;
+
+export async function startLoads(cluster: ProcessCluster, release: Release): Promise<Load[]> {
+  const urls = cluster.ids.map((id) => cluster.url(id));
+  const loads = [locks(cluster, urls), queues(cluster, urls), ledger(cluster)];
+  return isAfterFirst(release) ? [...loads, await releasedClient(cluster, urls, release)] : loads;
+}
+
+function locks(cluster: ProcessCluster, urls: readonly string[]): Load {
+  const load = new LockLoad({
+    urls,
+    credentials: cluster.credentials,
+    clients: 3,
+    locks: ["x", "y"],
+    seed: 1,
+    pauseMs: PAUSE_MS,
+  });
+  return {
+    name: "locks",
+    done: () => load.holds.length,
+    async finish() {
+      await load.stop();
+      expect(load.surprises).toEqual([]);
+      expect(faultsOf(load.holds)).toEqual([]);
+      for (const lock of ["x", "y"]) expect(success(await cluster.client("node1").inspect(lock)).owners).toEqual([]);
+    },
+  };
+}
+
+function queues({ credentials }: ProcessCluster, urls: readonly string[]): Load {
+  const load = new QueueLoad({ urls, credentials, queue: "load", producers: 1, consumers: 2, pauseMs: PAUSE_MS });
+  return {
+    name: "queues",
+    done: () => load.deliveredAtMs.length,
+    async finish() {
+      await load.stop(DEADLINE_MS);
+      expect(load.surprises).toEqual([]);
+      expect(load.missing).toEqual([]);
+      expect(load.repeated).toEqual([]);
+    },
+  };
+}
+
+/** Submits the timestamps 1, 2, … through the nodes in turn, and repeats each until it is confirmed. */
+function ledger(cluster: ProcessCluster): Load {
+  const confirmed: Entry[] = [];
+  const stopping = new AbortController();
+  const running = (async () => {
+    for (let turn = 0, isOpen = false; isOpen || !stopping.signal.aborted; turn++) {
+      const timestamp = confirmed.length + 1;
+      const reply = await cluster
+        .client(cluster.ids[turn % cluster.ids.length]!)
+        .call<Entry>("POST", `/pbft/request?client=load&timestamp=${timestamp}`, {
+          body: { timestamp },
+          timeoutMs: 5_000,
+        })
+        .catch(() => undefined);
+      isOpen = reply?.status !== 200;
+      if (reply?.status === 200) confirmed.push({ sequence: reply.body.sequence, client: "load", timestamp });
+      await Bun.sleep(PAUSE_MS);
+    }
+  })();
+  return {
+    name: "the ledger",
+    done: () => confirmed.length,
+    async finish() {
+      stopping.abort();
+      await running;
+      for (const id of cluster.ids) {
+        const caughtUp = async () => {
+          const entries = (await entriesOf(cluster, id)).filter(({ client }) => client === "load");
+          return entries.length >= confirmed.length && entries;
+        };
+        const entries = await eventually(caughtUp, { deadlineMs: DEADLINE_MS, what: `the ledger of ${id}` });
+        expect(entries).toMatchObject(confirmed);
+      }
+    },
+  };
+}
+
+interface Entry {
+  readonly sequence: number;
+  readonly client: string;
+  readonly timestamp: number;
+}
+
+async function entriesOf(cluster: ProcessCluster, id: string): Promise<Entry[]> {
+  const entries: Entry[] = [];
+  for (;;) {
+    const path = `/pbft/log?from=${entries.length + 1}`;
+    const page = success(await cluster.client(id).call<{ entries: Entry[] }>("GET", path));
+    if (page.entries.length === 0) return entries;
+    entries.push(...page.entries);
+  }
+}
+
+/** The release's own client publishes under request ids, and its worker subscribes over the connection. */
+async function releasedClient(cluster: ProcessCluster, urls: readonly string[], release: Release): Promise<Load> {
+  const { connect } = (await import(join(sourceOf(release), "src/client/index.ts"))) as typeof Client;
+  const client = connect(urls, { ...cluster.credentials, transport: "connection", timeoutMs: DEADLINE_MS });
+  const queue = client.queue<number>("jobs");
+  /** The number in each message, by the message's id. */
+  const [published, handled] = [new Map<string, number>(), new Map<string, number>()];
+  const worker = queue.work((number, { id }) => void handled.set(id, number), { onError: () => {} });
+  const stopping = new AbortController();
+  const running = (async () => {
+    for (let number = 0; !stopping.signal.aborted; number++) {
+      published.set((await queue.publish(number)).id, number);
+      await Bun.sleep(PAUSE_MS);
+    }
+  })();
+  return {
+    name: "the released client",
+    done: () => handled.size,
+    async finish() {
+      stopping.abort();
+      await running;
+      const isDrained = async () => {
+        const { ready, delayed, inFlight } = await queue.stats();
+        return ready + delayed + inFlight === 0;
+      };
+      await eventually(isDrained, { deadlineMs: DEADLINE_MS, what: "the worker has acked every message" });
+      await worker.stop();
+      await client.close();
+      expect(handled).toEqual(published);
+    },
+  };
+}

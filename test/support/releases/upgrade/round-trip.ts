@@ -1,0 +1,147 @@
+import { expect } from "bun:test";
+import { writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { FEATURE_LEVEL } from "../../../../src/kernel/feature-level.ts";
+import { bearerHeaders } from "../../../../src/server/access/secret.ts";
+import { commandsOf, type Commands, currentCommands, shardsSettle, variablesOf } from "../command-tour.ts";
+import { eventually } from "../../eventually.ts";
+import { type ClusterOptions, defaultProgram, ProcessCluster, type Program } from "../../cluster/process-cluster.ts";
+import { executableOf, isAfterFirst, type Release } from "../releases.ts";
+import { basicHandles, type Handles, tokenHandles, workerHandles } from "./handles.ts";
+import { DEADLINE_MS, type Load, startLoads } from "./load.ts";
+
+/**
+ * Upgrades a cluster of `release` under a held level, rolls it back, and upgrades it for good (rule R7). The nodes restart
+ * one at a time, under load, with TLS and tokens if the release has them.
+ */
+export async function roundTrip(release: Release, options: Pick<ClusterOptions, "size" | "flags">): Promise<void> {
+  const [earlier, current] = [[executableOf(release)], defaultProgram()];
+  const secure = isAfterFirst(release);
+  await using cluster = await ProcessCluster.start({ ...options, program: earlier, ledger: true, secure });
+  for (const id of cluster.ids) await cluster.ready(id);
+  await until("the release's level", async () => Bun.deepEquals(await levels(cluster), [release.level]));
+  await shardsSettle(cluster);
+  const trip = new Trip(cluster, release, await startLoads(cluster, release));
+  await trip.issueHandles("before");
+
+  // The hold of one node counts for shards that it does not replicate, and while it is down.
+  const holder = cluster.ids.at(-1)!;
+  // The first release must ignore the audit log that a node with tokens writes.
+  const hold = { "--hold-level": String(release.level), ...(!secure && { "--tokens": "accept" }) };
+  for (const id of cluster.ids) await trip.restart(id, current, id === holder ? hold : {});
+  await until("the hold is logged", () => cluster.node(holder).output.includes(`is at feature level ${release.level}`));
+  await trip.check(currentCommands);
+  await cluster.stop(holder);
+  await trip.issueHandles("in-a-snapshot");
+  await takeSnapshots(cluster);
+  await trip.issueHandles("in-the-log");
+  expect(await levels(cluster)).toEqual([release.level]);
+
+  for (const id of cluster.ids.toReversed()) await trip.restart(id, earlier);
+  await trip.check(commandsOf(release));
+  await trip.issueHandles("after-the-rollback");
+
+  for (const id of cluster.ids) await trip.restart(id, current);
+  await until("every group rises", async () => Bun.deepEquals(await levels(cluster), [FEATURE_LEVEL]));
+  await trip.finish();
+  for (const { output } of cluster.nodes) expect(output).not.toMatch(/damaged|"level":"error"/);
+}
+
+class Trip {
+  private readonly handles: Handles[] = [];
+
+  constructor(
+    private readonly cluster: ProcessCluster,
+    private readonly release: Release,
+    private readonly loads: readonly Load[],
+  ) {}
+
+  async issueHandles(name: string): Promise<void> {
+    const { cluster, handles } = this;
+    handles.push(await basicHandles(cluster.client("node1"), name));
+    if (!isAfterFirst(this.release)) return;
+    handles.push(await workerHandles(cluster.client("node1"), name, handles.length), await tokenHandles(cluster, name));
+  }
+
+  async restart(id: string, program: Program, flags: Readonly<Record<string, string>> = {}): Promise<void> {
+    await this.cluster.stop(id);
+    this.cluster.program = program;
+    this.cluster.startNode(id, flags);
+    await this.cluster.ready(id);
+    await this.progress();
+  }
+
+  /** Presents all handles, and verifies the ledger and the audit logs with the commands of the running version. */
+  async check(commands: Commands): Promise<void> {
+    const { cluster } = this;
+    for (const handles of this.handles) await handles.check();
+    const succeed = async (...words: string[]) => {
+      const { code, stdout, stderr } = await commands(words, variablesOf(cluster));
+      expect(code, `${words.join(" ")}\n${stdout.slice(-2_000)}${stderr}`).toBe(0);
+      return stdout;
+    };
+    const ledger = join(cluster.directory, "ledger.jsonl");
+    writeFileSync(ledger, await succeed("ledger", "export"));
+    await succeed("ledger", "verify", ledger, "--genesis", cluster.genesis);
+    if (!isAfterFirst(this.release)) return;
+    for (const { id, dataDirectory } of cluster.nodes) {
+      await succeed(
+        "audit",
+        "verify",
+        "--id",
+        id,
+        "--data",
+        dataDirectory,
+        "--genesis",
+        cluster.genesis,
+        "--ledger",
+        ledger,
+      );
+    }
+  }
+
+  async finish(): Promise<void> {
+    await this.progress();
+    await Promise.all(this.loads.map((load) => load.finish()));
+    await this.check(currentCommands);
+    for (const handles of this.handles) await handles.spend();
+  }
+
+  private async progress(): Promise<void> {
+    const waits = this.loads.map((load) => {
+      const wanted = load.done() + 3;
+      const what = () => `progress of ${load.name}\n${this.cluster.outputs()}`;
+      return eventually(() => load.done() >= wanted, { deadlineMs: DEADLINE_MS, what });
+    });
+    await Promise.all(waits);
+  }
+}
+
+function until(what: string, check: () => boolean | Promise<boolean>): Promise<unknown> {
+  return eventually(check, { deadlineMs: DEADLINE_MS, intervalMs: 100, what });
+}
+
+function get(cluster: ProcessCluster, id: string, path: string): Promise<Response> {
+  const headers = bearerHeaders(cluster.adminToken);
+  return fetch(cluster.url(id) + path, { headers, tls: { ca: cluster.ca }, keepalive: false });
+}
+
+/** The distinct levels of the groups. A group's level is the highest that a running node reports. */
+async function levels(cluster: ProcessCluster): Promise<number[]> {
+  const pages = cluster.runningIds.map(async (id) => (await get(cluster, id, "/metrics")).text());
+  const rows = (await Promise.all(pages)).join("").matchAll(/^mufakat_feature_level(\S*) (\d+)$/gm);
+  const groups = Map.groupBy(rows, ([, group]) => group).values();
+  return [...new Set(groups.map((replicas) => Math.max(...replicas.map(([, , level]) => Number(level)))))];
+}
+
+/** A backup makes a node take a snapshot of each of its groups. */
+async function takeSnapshots(cluster: ProcessCluster): Promise<void> {
+  for (const id of cluster.runningIds) {
+    await until(`a backup through ${id}`, async () => {
+      const backup = await get(cluster, id, "/cluster/backup");
+      await backup.bytes();
+      return backup.ok;
+    });
+    await until(`a snapshot on ${id}`, () => /"group":0,.*snapshot taken/.test(cluster.node(id).output));
+  }
+}

@@ -17,7 +17,9 @@ const SUBMIT_MS = 20_000;
 export function pbftRoutes(api: Hono<HttpEnv>, tools: EndpointTools): void {
   const keepsJson = true;
   serve(api, tools, "POST", "/pbft/request", submitEntry, {
-    ...{ body: { whole: "operation" }, keepsJson, waitMs: () => SUBMIT_MS },
+    body: { whole: "operation" },
+    keepsJson,
+    waitMs: () => SUBMIT_MS,
   });
   serve(api, tools, "GET", "/pbft/log", listEntries, { keepsJson });
   serve(api, tools, "GET", "/pbft/log/:sequence", readEntry, { segment: "sequence", keepsJson });

@@ -125,7 +125,10 @@ async function run(scenario: string | undefined): Promise<Record<string, Summary
     }
     case "backlog":
       return benchBacklog({
-        ...{ program, size, messages: Number(values.messages), sample: Number(values.samples ?? 200_000) },
+        program,
+        size,
+        messages: Number(values.messages),
+        sample: Number(values.samples ?? 200_000),
         restarts: Number(values.runs ?? 3),
       });
     case "snapshots":

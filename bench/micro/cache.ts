@@ -27,7 +27,11 @@ function loneNode(maxEntries: number): EngineCache {
   const random = { identity: () => 7 };
   const host = new CacheHost(
     {
-      ...{ bounds, clock: systemClock, random, leaseMs: 1e9, roster: () => roster },
+      bounds,
+      clock: systemClock,
+      random,
+      leaseMs: 1e9,
+      roster: () => roster,
       group: {
         raft: { ...raft, log, propose: () => "accepted" },
         machine: { featureLevel: 99 },

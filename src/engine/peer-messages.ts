@@ -269,15 +269,8 @@ function readPeerMessage(reader: ByteReader): PeerMessage {
       return { type: "raft", message: readMessage(reader) };
     case PROPOSALS:
       return { type: "proposals", group: reader.varint(), proposals: readProposals(reader) };
-    case REFUSED: {
-      const group = reader.varint();
-      const reason = readOneOf(reader, proposalRefusals);
-      const ingress = reader.varint();
-      const count = announced(reader, 2);
-      const attempts: RefusedAttempt[] = [];
-      for (let i = 0; i < count; i++) attempts.push({ sequence: reader.varint(), attempt: reader.varint() });
-      return { type: "refused", group, reason, ingress, attempts };
-    }
+    case REFUSED:
+      return readRefused(reader);
     case READ_REQUEST:
       return { type: "readRequest", group: reader.varint(), id: reader.varint() };
     case READ_REPLY:
@@ -322,8 +315,11 @@ function readPeerMessage(reader: ByteReader): PeerMessage {
       return { type: "disk", state: readOneOf(reader, diskStates), medianSyncUs: reader.varint() };
     case STATE_HASH:
       return {
-        ...{ type: "stateHash", group: reader.varint(), formula: reader.varint() },
-        ...{ index: reader.varint(), hash: reader.varint() },
+        type: "stateHash",
+        group: reader.varint(),
+        formula: reader.varint(),
+        index: reader.varint(),
+        hash: reader.varint(),
       };
     default: {
       const message = readShardMessage(type, reader);
@@ -331,6 +327,16 @@ function readPeerMessage(reader: ByteReader): PeerMessage {
       return message;
     }
   }
+}
+
+function readRefused(reader: ByteReader): PeerMessage {
+  const group = reader.varint();
+  const reason = readOneOf(reader, proposalRefusals);
+  const ingress = reader.varint();
+  const count = announced(reader, 2);
+  const attempts: RefusedAttempt[] = [];
+  for (let i = 0; i < count; i++) attempts.push({ sequence: reader.varint(), attempt: reader.varint() });
+  return { type: "refused", group, reason, ingress, attempts };
 }
 
 /** Writes the header shared by requests and replies. */

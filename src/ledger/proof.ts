@@ -62,7 +62,11 @@ export class BatchProver {
     );
     this.results ??= this.resultTree();
     return {
-      ...{ sequence, request, result: entry.result, node: bundle.replica, bundle: bundle.number },
+      sequence,
+      request,
+      result: entry.result,
+      node: bundle.replica,
+      bundle: bundle.number,
       timeMs: body.header.timeMs,
       inBundle: placeIn(this.requestTree(entry.bundle), entry.request),
       inBatch: placeIn(this.bundles, entry.bundle),

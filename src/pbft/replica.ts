@@ -56,7 +56,10 @@ export class Replica {
     const outbox = new Outbox();
     const certificates = new Certificates(validators, options.bounds);
     this.core = {
-      ...{ options, validators, certificates, outbox },
+      options,
+      validators,
+      certificates,
+      outbox,
       views: new ViewState(),
       window: new Window(options.bounds, options.application.executed),
       pool: new Pool(options.replicas, options.bounds.maxPendingBundles),

@@ -186,7 +186,9 @@ export class PagedList {
     const id = this.host.store(content);
     const numbers = messages.map(({ number }) => number);
     return {
-      ...{ id, size: content.length, count: messages.length },
+      id,
+      size: content.length,
+      count: messages.length,
       bytes: messages.reduce((sum, { body }) => sum + body.length, 0),
       minNumber: Math.min(...numbers),
       maxNumber: Math.max(...numbers),

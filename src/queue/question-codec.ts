@@ -175,9 +175,16 @@ function readQueue(reader: ByteReader): QueueView {
   const settings = readSettings(reader);
   const counters = Object.fromEntries(COUNTERS.map((name) => [name, reader.varint()])) as unknown as QueueCounters;
   return {
-    ...{ queue, paused, settings, ...counters },
-    ...{ ready: reader.varint(), delayed: reader.varint(), inFlight: reader.varint(), dead: reader.varint() },
-    ...{ bytes: reader.varint(), receivers: reader.varint() },
+    queue,
+    paused,
+    settings,
+    ...counters,
+    ready: reader.varint(),
+    delayed: reader.varint(),
+    inFlight: reader.varint(),
+    dead: reader.varint(),
+    bytes: reader.varint(),
+    receivers: reader.varint(),
     oldestReadyAtMs: readFlag(reader) ? reader.varint() : undefined,
   };
 }
@@ -197,8 +204,12 @@ function readMessageView(reader: ByteReader, withReason: boolean): StoredMessage
   const message = reader.varint();
   const state = oneOf(STATES, reader) ?? "ready";
   return {
-    ...{ message, state, body: reader.blob() },
-    ...{ attempt: reader.varint(), failures: reader.varint(), priority: reader.varint() },
+    message,
+    state,
+    body: reader.blob(),
+    attempt: reader.varint(),
+    failures: reader.varint(),
+    priority: reader.varint(),
     groupKey: readFlag(reader) ? reader.string() : undefined,
     publishedAtMs: reader.varint(),
     dueAtMs: reader.varint(),

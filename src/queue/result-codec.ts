@@ -139,7 +139,10 @@ function writeTaken(writer: ByteWriter, taken: TakenMessage): void {
 
 function readTaken(reader: ByteReader): TakenMessage {
   return {
-    ...{ message: reader.varint(), attempt: reader.varint(), nonce: reader.varint(), priority: reader.varint() },
+    message: reader.varint(),
+    attempt: reader.varint(),
+    nonce: reader.varint(),
+    priority: reader.varint(),
     groupKey: readFlag(reader) ? reader.string() : undefined,
     publishedAtMs: reader.varint(),
     body: reader.blob(),

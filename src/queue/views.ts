@@ -39,7 +39,9 @@ export function viewOf(name: string, queue: Queue | undefined): QueueView {
   const { settings = DEFAULT_SETTINGS, paused = false, counters = NO_COUNTERS } = queue ?? {};
   return {
     ...counters,
-    ...{ queue: name, settings, paused },
+    queue: name,
+    settings,
+    paused,
     ready: queue?.readyCount ?? 0,
     delayed: queue?.delayed.size ?? 0,
     inFlight: queue?.inFlight ?? 0,
@@ -175,8 +177,17 @@ function viewRecord(message: Message): StoredMessageView {
   const { deadReason, reason } = message;
   const dueAtMs = state === "delayed" || state === "in_flight" ? deadlineMs : 0;
   return {
-    ...{ message: number, state, body, attempt, failures, priority, groupKey, publishedAtMs, dueAtMs },
-    ...{ deadReason, reason },
+    message: number,
+    state,
+    body,
+    attempt,
+    failures,
+    priority,
+    groupKey,
+    publishedAtMs,
+    dueAtMs,
+    deadReason,
+    reason,
   };
 }
 

@@ -203,7 +203,10 @@ class Node implements RunningNode {
     const nodeIdOf = (replica: ReplicaId): string | undefined => host.followMembers().replicas.get(replica)?.nodeId;
     const group = new EngineControlGroup(nodeId, engine, host, machine, status, nodeIdOf);
     const backups = new Backups({
-      ...{ group, sources: groups.backupSources(group), store: snapshots.store, wallMs: () => systemClock.wallMs() },
+      group,
+      sources: groups.backupSources(group),
+      store: snapshots.store,
+      wallMs: () => systemClock.wallMs(),
       cluster: () => directory.identity,
       dial: this.files.clientPort.dial,
       log: this.parts.log,
@@ -382,7 +385,10 @@ class Node implements RunningNode {
     const { peerAddress } = this.configuration;
     const clientAddress = this.advertised.port === 0 ? undefined : this.advertised;
     return {
-      ...{ clusterId: id, nodeId, replica, incarnation: String(incarnation) },
+      clusterId: id,
+      nodeId,
+      replica,
+      incarnation: String(incarnation),
       peerAddress: peerAddress.port === 0 ? { host: peerAddress.host, port: this.peerAddress.port } : peerAddress,
       clientAddress,
       queueStore: this.stores.own,
@@ -490,7 +496,10 @@ class Node implements RunningNode {
     };
     this.opened.push(logLevelHold(engine.features, this.parts.log));
     const options = {
-      ...{ engine, random: systemRandom, electionTimeoutMs, heartbeatIntervalMs },
+      engine,
+      random: systemRandom,
+      electionTimeoutMs,
+      heartbeatIntervalMs,
       journal: this.openJournal(directory),
       suspectsFile: join(directory.path, SUSPECTS_FILE),
     };
@@ -592,7 +601,9 @@ class Node implements RunningNode {
     opened(() => monitor.stop());
     return this.parts.createApp({
       run: createRun({
-        ...{ ...parts, queues, monitor },
+        ...parts,
+        queues,
+        monitor,
         validators: served.validators,
         queueConflict: () => this.stores.conflict(),
         tokens: access?.store,
@@ -610,7 +621,10 @@ class Node implements RunningNode {
         access,
         audit,
       }),
-      ...{ statistics, cache: parts.cache, backups, assets: pageAsset },
+      statistics,
+      cache: parts.cache,
+      backups,
+      assets: pageAsset,
       access,
       status: group.status,
       dashboard: { page: dashboardPage, addresses: () => Object.values(monitor.addresses()) },

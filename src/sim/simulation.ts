@@ -197,8 +197,13 @@ export class Simulation implements World {
     const { profile, replicas, nemesis, workload, scheduler, healedMs } = this;
     const names = new Set([...replicas.values()].map(({ name }) => name));
     return {
-      ...{ nodes: [...names], clients: profile.clients, faults: nemesis.counts },
-      ...{ records: workload.recorded(), clockSkew: profile.clockSkew, healedMs, endMs: scheduler.nowMs },
+      nodes: [...names],
+      clients: profile.clients,
+      faults: nemesis.counts,
+      records: workload.recorded(),
+      clockSkew: profile.clockSkew,
+      healedMs,
+      endMs: scheduler.nowMs,
       shortensMs: -this.checks.lease.leastMs(0, this.jumpedMs),
     };
   }

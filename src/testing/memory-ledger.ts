@@ -33,8 +33,14 @@ export function openMemoryLedger(
 
   const checks = new Ed25519Checks([publicKey]);
   const settings = {
-    ...{ realm: { clusterId, validatorSet: 1 }, validators: [node], self: 0, sign: ed25519Signer({ publicKey, seed }) },
-    ...{ sha256, program: appendProgram, bounds: limits, timing: ledgerTiming },
+    realm: { clusterId, validatorSet: 1 },
+    validators: [node],
+    self: 0,
+    sign: ed25519Signer({ publicKey, seed }),
+    sha256,
+    program: appendProgram,
+    bounds: limits,
+    timing: ledgerTiming,
   };
   const ports = { engine, nodes, clock: systemClock, store: new MemoryLedgerStore(), checks, maySign: () => true };
   const host = new LedgerHost(settings, ports);

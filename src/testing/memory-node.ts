@@ -93,8 +93,12 @@ function createEngine(scheduler: EventLoopTurns): Engine {
   const storage = { log: new MemoryLog(), snapshots: emptySnapshots(), syncTimes: new SyncTimes() };
   const ports = { ...storage, clock: systemClock, network, scheduler, node: () => NODE, shards: { replicas: 1 } };
   return new Engine(REPLICA, ports, {
-    ...{ leaderChanged: ignore, handingOver: ignore, diskChanged: ignore, turnTooLong: ignore },
-    ...{ repaired: ignore, snapshotNews: ignore },
+    leaderChanged: ignore,
+    handingOver: ignore,
+    diskChanged: ignore,
+    turnTooLong: ignore,
+    repaired: ignore,
+    snapshotNews: ignore,
     failed(error) {
       throw error;
     },
@@ -117,13 +121,24 @@ function hostGroups(engine: Engine, machine: LockMachine, { define }: QueueShard
 
 function statusOf(engine: Engine, groups: HostedGroups): () => NodeStatus {
   const identity = {
-    ...{ ...NODE, replica: REPLICA, clusterName: CLUSTER, clusterId: clusterId(CLUSTER, configuration, SHARDS) },
-    ...{ membership: configuration, shards: SHARDS, shardReplicas: 1 },
+    ...NODE,
+    replica: REPLICA,
+    clusterName: CLUSTER,
+    clusterId: clusterId(CLUSTER, configuration, SHARDS),
+    membership: configuration,
+    shards: SHARDS,
+    shardReplicas: 1,
   };
   const fixed = {
-    ...{ identity, peerAddress: ADDRESS, advertised: ADDRESS, startedAtMs: systemClock.wallMs() },
-    ...{ disk: engine.disk, shards: engine.shards, isConnected: () => false },
-    ...{ queueStore: "embedded", queueStoreOf: () => undefined },
+    identity,
+    peerAddress: ADDRESS,
+    advertised: ADDRESS,
+    startedAtMs: systemClock.wallMs(),
+    disk: engine.disk,
+    shards: engine.shards,
+    isConnected: () => false,
+    queueStore: "embedded",
+    queueStoreOf: () => undefined,
   };
   return () => nodeStatus({ ...fixed, members: membersOf(groups.control.followMembers()), groups: groups.sources() });
 }

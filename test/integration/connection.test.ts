@@ -36,13 +36,11 @@ describe.concurrent("the connection", () => {
     using client = await greet();
     expect(client.socket.protocol).toBe("mufakat.v1");
     expect(client.announcements[0]).toMatchObject({
-      ...{
-        type: "welcome",
-        node_id: "node1",
-        version: expect.any(String),
-        members: { length: 3 },
-        groups: { length: 9 },
-      },
+      type: "welcome",
+      node_id: "node1",
+      version: expect.any(String),
+      members: { length: 3 },
+      groups: { length: 9 },
       abilities: expect.arrayContaining(["locks.acquire", "queues.subscribe", "cache.read"]),
     });
   });

@@ -116,7 +116,8 @@ describe("the edge gateway", () => {
     });
     // This server drops the connection, so the gateway cannot tell whether the request was executed.
     const broken = Bun.listen({
-      ...{ port: 0, hostname: "127.0.0.1" },
+      port: 0,
+      hostname: "127.0.0.1",
       socket: { data: (socket) => socket.terminate() },
     });
     try {

@@ -70,7 +70,8 @@ describe.skipIf(!present)("queues in Redis", () => {
     await using redis = await startFaultyRedis();
     const stores = new Map([["node2", "embedded"]]);
     const environment = (id: string) => ({
-      ...{ MUFAKAT_QUEUE_STORE: stores.get(id) ?? "redis", MUFAKAT_REDIS: redis.url },
+      MUFAKAT_QUEUE_STORE: stores.get(id) ?? "redis",
+      MUFAKAT_REDIS: redis.url,
     });
     await using cluster = await ProcessCluster.start({ size: 2, environment });
     for (const id of cluster.ids) await cluster.ready(id);

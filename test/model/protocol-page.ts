@@ -17,12 +17,16 @@ interface Transition {
 
 const machines: Readonly<Record<string, Machine>> = {
   line: {
-    ...{ states: lineStates, events: { ...localEvents, ...messageEvents } },
-    ...{ actions: lineActions, table: lineTable },
+    states: lineStates,
+    events: { ...localEvents, ...messageEvents },
+    actions: lineActions,
+    table: lineTable,
   },
   directory: {
-    ...{ states: directoryStates, events: directoryEvents },
-    ...{ actions: directoryActions, table: directoryTable },
+    states: directoryStates,
+    events: directoryEvents,
+    actions: directoryActions,
+    table: directoryTable,
   },
 };
 

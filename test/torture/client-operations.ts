@@ -44,7 +44,9 @@ function lostGrants(request: TortureRequest, input: AcquireRequest | AcquirePerm
   return lost.map(({ from_us: invokedUs, n, node }) => ({
     source: request,
     input: principalOf(request.input) === undefined ? { ...input, principal: `once:of ${n}`, shown: node } : input,
-    ...{ output: undefined, invokedUs, returnedUs: Infinity },
+    output: undefined,
+    invokedUs,
+    returnedUs: Infinity,
   }));
 }
 
@@ -71,7 +73,8 @@ function listed(request: TortureRequest, locks: ReadonlySet<string>): TortureOpe
     source: request,
     input: { type: "read", lock },
     output: shown(states[lock] ?? { owners: [] }),
-    ...{ invokedUs, returnedUs },
+    invokedUs,
+    returnedUs,
   }));
 }
 
@@ -92,8 +95,11 @@ function inputOf(request: TortureRequest): ClientRequest | undefined {
     }
     case "semaphores.release":
       return {
-        ...{ type: "releasePermits", semaphore, principal },
-        ...{ shown: nodeOf(request), token: numberOf(input, "fencing_token") },
+        type: "releasePermits",
+        semaphore,
+        principal,
+        shown: nodeOf(request),
+        token: numberOf(input, "fencing_token"),
       };
     case "semaphores.inspect":
       return { type: "readPermits", semaphore };
@@ -150,8 +156,11 @@ function answerOf(request: TortureRequest): ClientAnswer | undefined {
       return { type: "highest", highest: Number(output["highest"]) };
     case "semaphores.acquire":
       return {
-        ...{ type: "permitsGranted", limit: Number(output["limit"]), slots: output["slots"] as number[] },
-        ...{ token: Number(output["fencing_token"]), shown: String(output["owner"]) },
+        type: "permitsGranted",
+        limit: Number(output["limit"]),
+        slots: output["slots"] as number[],
+        token: Number(output["fencing_token"]),
+        shown: String(output["owner"]),
       };
     case "semaphores.inspect":
       return permitsShown(output);
@@ -186,7 +195,9 @@ function shown(state: Fields): ClientAnswer {
 
 function permitsShown(state: Fields): ClientAnswer {
   const holders = (state["holders"] as readonly Fields[]).map((holder) => ({
-    ...{ owner: String(holder["owner"]), slots: holder["slots"] as number[], token: Number(holder["fencing_token"]) },
+    owner: String(holder["owner"]),
+    slots: holder["slots"] as number[],
+    token: Number(holder["fencing_token"]),
   }));
   return { type: "permitsShown", limit: numberOf(state, "limit"), available: numberOf(state, "available"), holders };
 }

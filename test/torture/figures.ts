@@ -62,7 +62,8 @@ function unavailable(records: readonly HistoryRecord[], load: Load): Unavailable
   const gap = longestGap(records, load);
   const withMajority = longestGapWithMajority(records, load);
   return {
-    ...{ longest_ms: toMs(gap.lengthUs), longest_from_ms: toMs(gap.fromUs) },
+    longest_ms: toMs(gap.lengthUs),
+    longest_from_ms: toMs(gap.fromUs),
     with_majority_ms: toMs(withMajority.lengthUs),
     with_majority_from_ms: toMs(withMajority.fromUs),
   };

@@ -70,7 +70,11 @@ function readOptions(): Omit<TortureOptions, "signal" | "log"> | string {
       nodes: positive("nodes", values.nodes, 7),
       clients: positive("clients", values.clients, 1_000),
       seed: positive("seed", values.seed, Number.MAX_SAFE_INTEGER, 0),
-      ...{ load, faults, network, preloads, keep: values.keep },
+      load,
+      faults,
+      network,
+      preloads,
+      keep: values.keep,
       program: program === undefined ? programs.default : program === "source" ? programs.source : [program],
     };
   } catch (error) {

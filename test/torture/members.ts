@@ -183,7 +183,9 @@ export class Members {
         return reply?.status === 200;
       },
       {
-        ...{ deadlineMs: CHANGE_MS, intervalMs: 300, signal: this.signal },
+        deadlineMs: CHANGE_MS,
+        intervalMs: 300,
+        signal: this.signal,
         what: `${method} ${path} ${JSON.stringify(body ?? {})}`,
       },
     );

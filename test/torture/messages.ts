@@ -202,8 +202,13 @@ export interface Delivery {
 
 function deliveryOf(message: Message, given: Fields, request: TortureRequest): Delivery {
   return {
-    ...{ message, request, settlements: [], takenFromUs: request.invokedUs },
-    ...{ id: String(given["id"]), attempt: Number(given["attempt"]), token: String(given["ack_token"]) },
+    message,
+    request,
+    settlements: [],
+    takenFromUs: request.invokedUs,
+    id: String(given["id"]),
+    attempt: Number(given["attempt"]),
+    token: String(given["ack_token"]),
     visibilityUs: Number(given["visibility_ms"]) * 1_000,
   };
 }

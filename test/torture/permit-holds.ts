@@ -68,11 +68,15 @@ export class PermitHolds {
 function grantOf(request: TortureRequest, principal: string): PermitGrant {
   const { output, invokedUs, returnedUs } = request;
   return {
-    ...{ semaphore: String(output["semaphore"]), principal, owner: String(output["owner"]) },
+    semaphore: String(output["semaphore"]),
+    principal,
+    owner: String(output["owner"]),
     limit: numberOf(output, "limit") ?? 0,
     slots: output["slots"] as readonly number[],
     token: Number(output["fencing_token"]),
-    ...{ invokedUs, returnedUs, request },
+    invokedUs,
+    returnedUs,
+    request,
   };
 }
 

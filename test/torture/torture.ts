@@ -118,9 +118,16 @@ class Run {
     const grows = memberFaults.some((kind) => options.faults.includes(kind));
     const size = grows ? Math.max(options.nodes, MAX_MEMBERS) : options.nodes;
     history.add<RunRecord>({
-      ...{ type: "run", format: HISTORY_FORMAT, seed: options.seed, clients: options.clients, load: options.load },
+      type: "run",
+      format: HISTORY_FORMAT,
+      seed: options.seed,
+      clients: options.clients,
+      load: options.load,
       nodes: Array.from({ length: options.nodes }, (_, i) => `node${i + 1}`),
-      ...{ faults: options.faults, network: options.network, program: options.program.join(" "), version },
+      faults: options.faults,
+      network: options.network,
+      program: options.program.join(" "),
+      version,
       started_at: new Date().toISOString(),
       ...(this.clocks !== undefined && { max_drift: MAX_DRIFT }),
     });
@@ -131,7 +138,12 @@ class Run {
     const { program } = options;
     return ProcessCluster.start({
       ...(this.fillsDisks && { startOnly: [] }),
-      ...{ size, founders: options.nodes, program, directory, onOwnExit, proxied: options.network === "proxy" },
+      size,
+      founders: options.nodes,
+      program,
+      directory,
+      onOwnExit,
+      proxied: options.network === "proxy",
       environment: (id) => this.environment(id),
       ...(options.network === "namespaces" && {
         network: (nodes) => (this.namespaces = new NamespaceNetwork(nodes)),

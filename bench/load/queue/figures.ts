@@ -19,7 +19,8 @@ const TARGETS: readonly Demand[] = [
     [1, 10].map((batch) => ({
       row: `BullMQ over HTTP, ${persistence}` as const,
       ours: `mufakat on Redis, ${persistence}` as const,
-      ...{ batch, atLeast: 1 },
+      batch,
+      atLeast: 1,
       what: `on Redis, ${persistence}, ${batch === 1 ? "single messages" : "batches of 10"}: ours / BullMQ, both over HTTP`,
     })),
   ),

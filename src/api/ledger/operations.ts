@@ -71,9 +71,13 @@ export const listEntries = operation({
     entries: z
       .array(
         z.strictObject({
-          ...{ sequence: z.int(), batch: z.int(), node: z.string(), time_ms: z.int() },
+          sequence: z.int(),
+          batch: z.int(),
+          node: z.string(),
+          time_ms: z.int(),
           ...clientFields,
-          ...{ operation: AnyJson, result: AnyJson },
+          operation: AnyJson,
+          result: AnyJson,
         }),
       )
       .readonly(),

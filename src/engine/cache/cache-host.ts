@@ -393,8 +393,12 @@ export class CacheHost {
     this.asked.set(id, [nowMs, options.clock.wallMs()]);
     for (const old of this.asked.keys()) if (old <= id - MAX_ASKED) this.asked.delete(old);
     const request: LeaseRequest = {
-      ...{ id, identity: this.identity, member: this.self?.id ?? 0, epoch: this.node.settledEpoch },
-      ...{ intent: this.intent, hears: links.heard(SILENT * this.leaseMs, nowMs) },
+      id,
+      identity: this.identity,
+      member: this.self?.id ?? 0,
+      epoch: this.node.settledEpoch,
+      intent: this.intent,
+      hears: links.heard(SILENT * this.leaseMs, nowMs),
     };
     if (leader === services.self) this.keeper.asked(leader, request, nowMs);
     else services.send(leader, { type: "leaseRequest", request });

@@ -26,8 +26,15 @@ export interface EngineCacheOptions {
 
 /** A line in a transient state is reported in the stable state that it is leaving. */
 const shown: Readonly<Record<InnerState, LineState>> = {
-  ...{ M: "M", E: "E", S: "S", I: "I" },
-  ...{ IS: "I", IM: "I", SM: "S", EM: "E", SI: "S" },
+  M: "M",
+  E: "E",
+  S: "S",
+  I: "I",
+  IS: "I",
+  IM: "I",
+  SM: "S",
+  EM: "E",
+  SI: "S",
 };
 
 /** A hit on a local line. A packed value is unpacked lazily, because many clients only compare versions. */
@@ -129,9 +136,18 @@ export class EngineCache implements CacheBackend {
     const { entries, bytes } = lines;
     const { maxEntries, maxBytes } = lines.bounds;
     return {
-      ...{ hits, misses, ...counts, staleMessages: host.staleMessages },
-      ...{ entries, bytes, maxEntries, maxBytes, states },
-      ...{ hasLease: host.hasLease, epoch, latenciesMs: host.latenciesMs },
+      hits,
+      misses,
+      ...counts,
+      staleMessages: host.staleMessages,
+      entries,
+      bytes,
+      maxEntries,
+      maxBytes,
+      states,
+      hasLease: host.hasLease,
+      epoch,
+      latenciesMs: host.latenciesMs,
     };
   }
 

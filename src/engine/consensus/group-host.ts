@@ -91,16 +91,27 @@ export class GroupHost<Command, Result> {
     this.router = new Router(ingress, barriers, replica, services);
     this.refilling = raft.repairing;
     this.exchange = new StateExchange({
-      ...{ group, self: services.self, formula: machine.stateHashFormula, every },
+      group,
+      self: services.self,
+      formula: machine.stateHashFormula,
+      every,
       send: (peer, message) => services.send(peer, message),
       onDecided: (stop) => this.applier.stop(stop),
     });
     this.captures = new StateCaptures({
-      ...{ group, self: services.self, machine, pace },
+      group,
+      self: services.self,
+      machine,
+      pace,
       send: (peer, message) => services.send(peer, message),
     });
     this.applier = new Applier({
-      ...{ group, log: raft.log, machine, journal, checkpointEvery: every, supportedLevel: services.features.own },
+      group,
+      log: raft.log,
+      machine,
+      journal,
+      checkpointEvery: every,
+      supportedLevel: services.features.own,
       onOutcome: this.router.deliverOutcome,
       onCheckpoint: (index) => this.exchange.checkpoint(index, machine.stateHash(), raft.log.commitIndex),
       onApplied: (index, appliedBytes) => this.snapshots.applied(index, appliedBytes),
@@ -113,7 +124,15 @@ export class GroupHost<Command, Result> {
     this.membership = new Membership(raft, this.membershipServices(), ingress.identity);
     const { log, snapshots, statistics } = services;
     this.snapshots = new GroupSnapshots({
-      ...{ group, self: services.self, captures: this.captures, raft, machine, log, pace, statistics, ...snapshots },
+      group,
+      self: services.self,
+      captures: this.captures,
+      raft,
+      machine,
+      log,
+      pace,
+      statistics,
+      ...snapshots,
       appliedBytes: () => this.applier.appliedBytes,
       nowMs: () => services.nowMs(),
       wake: () => services.wake(),
@@ -381,7 +400,9 @@ export class GroupHost<Command, Result> {
   private membershipServices(): MembershipServices {
     const { services, group, machine } = this;
     return {
-      ...{ self: services.self, group, features: services.features },
+      self: services.self,
+      group,
+      features: services.features,
       featureLevel: () => machine.featureLevel,
       send: (peer, message) => services.send(peer, message),
       isConnected: (peer) => services.isConnected(peer),

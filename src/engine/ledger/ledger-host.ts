@@ -120,7 +120,9 @@ export class LedgerHost implements LoopComponent {
     this.records = new RecordLog(engine.log, LEDGER_GROUP);
     const records = this.records.read(sha256);
     const { replica, ledger, hasForgotten } = openReplica(settings, records, {
-      ...{ store, archive: this.archive, clock },
+      store,
+      archive: this.archive,
+      clock,
       onExecuted: (execution) => {
         this.archive.executed(execution);
         this.pending.execute(execution);
@@ -400,7 +402,14 @@ function openReplica(
   const hasForgotten = store.hasSpoken && records.length === 0;
   const replica = new Replica(
     {
-      ...{ self, replicas: validators.length, realm, sha256, sign, application: ledger, bounds, timing },
+      self,
+      replicas: validators.length,
+      realm,
+      sha256,
+      sign,
+      application: ledger,
+      bounds,
+      timing,
       history: { read: (batch) => archive.decidedBatch(batch) },
       observes: hasForgotten,
     },

@@ -131,7 +131,11 @@ function refuseOther(path: string, found: DirectoryIdentity, wanted: WantedIdent
 function encode(identity: DirectoryIdentity): string {
   const { clusterId, clusterName, nodeId, incarnation, replica, membership, shards, shardReplicas } = identity;
   const wire = {
-    ...{ cluster_id: clusterId, cluster_name: clusterName, node_id: nodeId, incarnation, replica },
+    cluster_id: clusterId,
+    cluster_name: clusterName,
+    node_id: nodeId,
+    incarnation,
+    replica,
     membership: membership === undefined ? undefined : encodeMembership(membership),
     shards: shards === 0 ? undefined : shards,
     shard_replicas: shardReplicas,

@@ -297,7 +297,10 @@ export class TcpPeerNetwork implements PeerNetwork {
     const { members, settledBelow } = this;
     return checkGreeting(greeting, {
       self: self(),
-      ...{ members, settledBelow, dialedNodeId, overridesLog },
+      members,
+      settledBelow,
+      dialedNodeId,
+      overridesLog,
       knownIncarnation: (replica) => host.knownIncarnation(replica),
       liveIncarnation: (replica) => this.liveIncarnation(replica),
     });

@@ -53,8 +53,14 @@ export interface RedisTimings {
 }
 
 const TIMINGS: RedisTimings = {
-  ...{ startMs: 2_000, patienceMs: 5_000 },
-  ...{ beatMs: 1_000, examineMs: 5_000, silenceMs: 5_000, maxBackOffMs: 2_000, againMs: 250, drainMs: 1_000 },
+  startMs: 2_000,
+  patienceMs: 5_000,
+  beatMs: 1_000,
+  examineMs: 5_000,
+  silenceMs: 5_000,
+  maxBackOffMs: 2_000,
+  againMs: 250,
+  drainMs: 1_000,
 };
 
 export type RedisArgument = string | number | Buffer;
@@ -134,7 +140,9 @@ export class RedisConnection {
       // The ready check reconnects in a loop if INFO is forbidden. `examine` replaces it.
       enableReadyCheck: false,
       // A command in flight may have run when the connection breaks. Only its caller knows whether a retry is safe.
-      ...{ enableOfflineQueue: false, autoResendUnfulfilledCommands: false, maxRetriesPerRequest: 0 },
+      enableOfflineQueue: false,
+      autoResendUnfulfilledCommands: false,
+      maxRetriesPerRequest: 0,
       retryStrategy: (attempt: number) =>
         Math.min(maxBackOffMs, 20 * 2 ** Math.min(attempt, 10)) * (0.5 + Math.random() / 2),
     };

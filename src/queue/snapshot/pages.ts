@@ -61,7 +61,10 @@ function readMetadata({ bytes }: BlockReader, state: QueueState): Page {
   const size = readPositive(bytes);
   demand(size <= MAX_PAGE_BYTES, "a page is too large");
   return {
-    ...{ id, size, count: readPositive(bytes), bytes: bytes.varint() },
+    id,
+    size,
+    count: readPositive(bytes),
+    bytes: bytes.varint(),
     minNumber: bytes.varint(),
     maxNumber: readUpTo(bytes, state.messageCounter),
     firstPublishedAtMs: bytes.varint(),

@@ -81,7 +81,10 @@ export async function restoreBackup(options: RestoreOptions, progress: Progress)
   try {
     const { head, snapshot, machine, shards } = backup;
     const inherited: InheritedState = {
-      ...{ ...inheritedFrom(machine, snapshot), machine, shards, nodeId },
+      ...inheritedFrom(machine, snapshot),
+      machine,
+      shards,
+      nodeId,
       configuration: snapshot.configuration,
       clusterName: clusterName ?? head.clusterName,
     };

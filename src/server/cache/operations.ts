@@ -169,10 +169,14 @@ function cacheStatisticsOperations(register: Register, cache: CacheApi, nodeId: 
     const { hits, misses, invalidations, evictions, entries, bytes, states, epoch, latenciesMs } = counted;
     return {
       node: nodeId,
-      ...{ hits, misses, invalidations, evictions },
+      hits,
+      misses,
+      invalidations,
+      evictions,
       write_backs: counted.writeBacks,
       stale_messages: counted.staleMessages,
-      ...{ entries, bytes },
+      entries,
+      bytes,
       max_entries: counted.maxEntries,
       max_bytes: counted.maxBytes,
       states,

@@ -37,7 +37,9 @@ export function memberOperations(register: Register, { group, loopbackOnly }: Ha
       replica,
       next_replica: nextReplica,
       members: members.map((each) => ({
-        ...{ node_id: each.nodeId, replica: each.replica, peer_address: each.peerAddress },
+        node_id: each.nodeId,
+        replica: each.replica,
+        peer_address: each.peerAddress,
       })),
     };
   });

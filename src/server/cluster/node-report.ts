@@ -68,7 +68,10 @@ export function nodeStatus(sources: ReportSources): NodeStatus {
   const { raft, ingress } = control.host;
   return {
     ...status,
-    ...{ nodeId, clusterName, clusterId, incarnation: String(incarnation) },
+    nodeId,
+    clusterName,
+    clusterId,
+    incarnation: String(incarnation),
     version,
     queueReplicas: identity.shardReplicas ?? SHARD_REPLICAS,
     address: formatHostPort(sources.advertised),

@@ -175,9 +175,17 @@ function groupView(status: GroupStatus) {
   const { group, leader, term, commitIndex, appliedIndex, snapshotIndex, compactedIndex, stopped } = status;
   const role = status.isElsewhere ? ("none" as const) : status.role;
   return {
-    ...{ group, role, leader: leader ?? null, term, commit_index: commitIndex, applied_index: appliedIndex },
-    ...{ snapshot_index: snapshotIndex, compacted_index: compactedIndex },
-    ...{ voters: status.voters, learners: status.learners, replicas_wanted: status.replicasWanted },
+    group,
+    role,
+    leader: leader ?? null,
+    term,
+    commit_index: commitIndex,
+    applied_index: appliedIndex,
+    snapshot_index: snapshotIndex,
+    compacted_index: compactedIndex,
+    voters: status.voters,
+    learners: status.learners,
+    replicas_wanted: status.replicasWanted,
     ...(status.inSync !== undefined && { in_sync: status.inSync }),
     ...(status.remnants !== undefined && { lost: status.remnants.map(remnantView) }),
     ...(status.wish !== undefined && {

@@ -133,7 +133,9 @@ export function readGenesis(path: string): LedgerGenesis {
   }
   const { cluster, cluster_id: clusterId, validators } = file;
   return {
-    ...{ cluster, clusterId, validatorSet: 1 },
+    cluster,
+    clusterId,
+    validatorSet: 1,
     nodes: validators.map(({ node }) => node),
     keys: validators.map(({ public_key: key }) => Uint8Array.fromHex(key)),
     addresses: validators.map(({ address }) => address),

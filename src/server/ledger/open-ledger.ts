@@ -44,8 +44,14 @@ export function openLedger(
   opened(() => store.close());
   const checks = new Ed25519Checks(genesis.keys);
   const settings = {
-    ...{ realm: genesis, validators: genesis.nodes, self: indexOfKey(identity), sha256, sign: ed25519Signer(keys) },
-    ...{ program: appendProgram, bounds: limits, timing: ledgerTiming },
+    realm: genesis,
+    validators: genesis.nodes,
+    self: indexOfKey(identity),
+    sha256,
+    sign: ed25519Signer(keys),
+    program: appendProgram,
+    bounds: limits,
+    timing: ledgerTiming,
   };
   const roomChanged = (refusal: Error | undefined): void => {
     if (refusal === undefined) log.info({}, "the ledger resumed: disk space is available again");

@@ -29,8 +29,13 @@ export class LedgerTexts {
   certificate(proof: EntryProof): z.input<typeof Certificate> {
     const { sequence, node, bundle, request, result, timeMs, commit, executed } = proof;
     return {
-      ...{ sequence, node: this.nameOf(node), bundle, ...clientText(request) },
-      ...{ operation: textOf(request.operation), result: textOf(result), time_ms: timeMs },
+      sequence,
+      node: this.nameOf(node),
+      bundle,
+      ...clientText(request),
+      operation: textOf(request.operation),
+      result: textOf(result),
+      time_ms: timeMs,
       in_bundle: placeText(proof.inBundle),
       in_batch: placeText(proof.inBatch),
       in_results: placeText(proof.inResults),
@@ -63,7 +68,9 @@ export class LedgerTexts {
       time_ms: body.header.timeMs,
       commit: this.commit(commit),
       bundles: body.bundles.map(({ replica, number, signature, requests }) => ({
-        ...{ node: this.nameOf(replica), number, signature: signature.toHex() },
+        node: this.nameOf(replica),
+        number,
+        signature: signature.toHex(),
         requests: requests.map((request) => ({ ...clientText(request), operation: textOf(request.operation) })),
       })),
       results: results.map(({ sequence, bundle, request, result }) => {

@@ -153,8 +153,13 @@ async function* bytesOf(chunks: AsyncIterable<Uint8Array | string>): AsyncGenera
 function checkSaid(said: Readonly<Record<string, unknown>>, certificate: z.output<typeof Certificate>): void {
   const { commit, executed, sequence, operation, result } = certificate;
   const proven: Readonly<Record<string, unknown>> = {
-    ...{ status: "executed", sequence, view: commit.view, digest: commit.digest, checkpoint: executed.batch },
-    ...{ operation: valueOf(operation), result: valueOf(result) },
+    status: "executed",
+    sequence,
+    view: commit.view,
+    digest: commit.digest,
+    checkpoint: executed.batch,
+    operation: valueOf(operation),
+    result: valueOf(result),
   };
   for (const [name, value] of Object.entries(said)) {
     if (name === "checkpoint" && value === null) continue;

@@ -49,7 +49,11 @@ export class Metrics {
     const values = plainFigures(sources).map(([name, , , read]) => [jsonName(name), read(sources)]);
     const [control] = groups.map(jsonFigures);
     return {
-      ...{ node_id: nodeId, role, leader: leader ?? null, version, ...control },
+      node_id: nodeId,
+      role,
+      leader: leader ?? null,
+      version,
+      ...control,
       ...Object.fromEntries(values),
       ...(cache !== undefined && cacheJson(cache, mayShow)),
       ...(groups.length > 1 && { groups: groups.map((group) => ({ group: group.group, ...jsonFigures(group) })) }),

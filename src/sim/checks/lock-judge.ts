@@ -154,8 +154,12 @@ export class LockJudge {
     const place = waits ? this.queues.waits(key, command) : undefined;
     if (idempotencyKey !== undefined)
       this.keys.set(idempotencyKey, {
-        ...{ place, result: undefined, waiting: waits ? 1 : 0 },
-        ...{ first: undefined, told: new Set(), keptUntilMs: undefined },
+        place,
+        result: undefined,
+        waiting: waits ? 1 : 0,
+        first: undefined,
+        told: new Set(),
+        keptUntilMs: undefined,
       });
     if (isAcquire(command)) this.renew(command.principal);
     if (own.result?.type !== "error") this.effect(envelope.ingress, command, machine);

@@ -115,8 +115,15 @@ export class LedgerNode {
     const settled = this.disk.settled.slice(0, settledBefore(records));
     for (const { body } of settled) ledger.execute(body);
     const options = {
-      ...{ self, replicas: profile.replicas, realm, sha256: simSha256, sign: keys.signerOf(self), application: ledger },
-      ...{ bounds: profile.bounds, timing: profile.timing, observes: false },
+      self,
+      replicas: profile.replicas,
+      realm,
+      sha256: simSha256,
+      sign: keys.signerOf(self),
+      application: ledger,
+      bounds: profile.bounds,
+      timing: profile.timing,
+      observes: false,
       history: { read: (batch: number) => this.disk.settled[batch - 1] },
     };
     const replica = new Replica(options, records, clock.monotonicMs(), clock.wallMs());

@@ -54,7 +54,9 @@ export function drawLedgerProfile(random: Prng, overrides: LedgerOverrides): Led
   const requestTimeoutMs = Math.max(300, (replicas + 1) * roundMs);
   const checkpointEvery = random.pick([1, 2, 4, 8]);
   return {
-    ...{ base, replicas, isCalm },
+    base,
+    replicas,
+    isCalm,
     adversaries:
       isCalm && adversary === undefined ? [] : drawAdversaries(random, replicas, requestTimeoutMs, adversary),
     bounds: {

@@ -317,7 +317,11 @@ export class SimNode {
     const engine = new Engine(
       id,
       {
-        ...{ clock: this.clock, network: world.network.port(id), scheduler, log, syncTimes: this.syncTimes },
+        clock: this.clock,
+        network: world.network.port(id),
+        scheduler,
+        log,
+        syncTimes: this.syncTimes,
         snapshots: { store, maker: this.newMaker(volume) },
         node: () => this.origin.facts,
         featureLevel: this.featureLevel,
@@ -338,7 +342,9 @@ export class SimNode {
     this.process = this.host(engine, log);
     for (const { host, machine } of this.process.groups) checkRestored(id, host.raft, machine);
     world.network.attach(id, {
-      ...{ events: this.heardBy(engine), facts: this.origin.facts, isAlive: () => life === this.life },
+      events: this.heardBy(engine),
+      facts: this.origin.facts,
+      isAlive: () => life === this.life,
       removed: () => this.removed(),
       met: () => (this.hasMet = true),
     });
@@ -476,7 +482,10 @@ export class SimNode {
   private newMaker(volume: Volume): SimSnapshotMaker {
     const { random } = this.world;
     return new SimSnapshotMaker({
-      ...{ files: this.disk.snapshots, checkpoints: () => this.disk.openCheckpoints(), volume, random },
+      files: this.disk.snapshots,
+      checkpoints: () => this.disk.openCheckpoints(),
+      volume,
+      random,
       machine: (group) => this.machines.ofSnapshot(group),
       later: (delayMs, work) => this.later(delayMs, work),
     });

@@ -37,7 +37,8 @@ export function withChecks(shard: SimShard, checks: AnyGroupChecks): SimGroup {
     get host() {
       return shard.host;
     },
-    ...{ machine: shard.queues, checks },
+    machine: shard.queues,
+    checks,
   };
 }
 

@@ -115,8 +115,12 @@ export class QueueClient implements CommandSource {
 
   private plain(): NewMessage {
     return {
-      ...{ body: utf8.encode(`${this.id}/${this.requests}/${this.random.int(1_000)}`), delayMs: 0, priority: 0 },
-      ...{ dedupeId: undefined, groupKey: undefined, expiresMs: 0 },
+      body: utf8.encode(`${this.id}/${this.requests}/${this.random.int(1_000)}`),
+      delayMs: 0,
+      priority: 0,
+      dedupeId: undefined,
+      groupKey: undefined,
+      expiresMs: 0,
     };
   }
 

@@ -31,7 +31,11 @@ export class CacheHosts {
     const voters = Array.from({ length: count }, (_, i) => i + 1);
     const log = { lastIndex: 0, appliedIndex: 0 };
     const raft = (self: number) => ({
-      ...{ role: self === 1 ? ("leader" as const) : ("follower" as const), term: 1, established: true, leader: 1, log },
+      role: self === 1 ? ("leader" as const) : ("follower" as const),
+      term: 1,
+      established: true,
+      leader: 1,
+      log,
       configuration: { voters, learners: [] },
       propose: (_kind: string, payload: Uint8Array) => {
         this.roster = rosterAfter(this.roster, decodeRosterEntry(payload));
@@ -50,12 +54,10 @@ export class CacheHosts {
         readBarrier: (_nowMs: number, done: (index: number | undefined) => void) => done(0),
       };
       const services = {
-        ...{
-          self,
-          wakeComponents: () => {},
-          isConnected: () => true,
-          peers: () => voters.filter((other) => other !== self),
-        },
+        self,
+        wakeComponents: () => {},
+        isConnected: () => true,
+        peers: () => voters.filter((other) => other !== self),
         send: (to: number, message: PeerMessage) =>
           void this.network.push({ from: self, to, message: carried(message) }),
       };

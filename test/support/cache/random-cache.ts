@@ -14,8 +14,19 @@ const utf8 = new TextEncoder();
 
 /** The relative frequency of each action. */
 const WEIGHTS = {
-  ...{ read: 3, change: 3, giveUp: 1, wait: 1, lease: 1, joinOrLeave: 1 },
-  ...{ enter: 2, settle: 2, store: 2, deliver: 6, count: 1, depart: 2, burst: 1 },
+  read: 3,
+  change: 3,
+  giveUp: 1,
+  wait: 1,
+  lease: 1,
+  joinOrLeave: 1,
+  enter: 2,
+  settle: 2,
+  store: 2,
+  deliver: 6,
+  count: 1,
+  depart: 2,
+  burst: 1,
 } as const;
 type Act = keyof typeof WEIGHTS;
 const acts = (Object.keys(WEIGHTS) as Act[]).flatMap((act) => Array.from({ length: WEIGHTS[act] }, () => act));
@@ -91,7 +102,10 @@ export class RandomCache {
     );
     const place = (key: string, nodes: readonly number[]): number => nodes[(key.charCodeAt(0) * 7) % nodes.length] ?? 0;
     this.members = Array.from({ length: NODES }, (_, i) => ({
-      ...{ place: i + 1, identity: ++this.lastIdentity, hasLease: false, rosters: [] },
+      place: i + 1,
+      identity: ++this.lastIdentity,
+      hasLease: false,
+      rosters: [],
       cache: new CacheNode({ self: i + 1, bounds: this.bounds, place, backing }),
     }));
     this.decide(...this.members.map(({ place: node, identity }) => ({ type: "join" as const, node, identity })));

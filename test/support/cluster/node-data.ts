@@ -26,8 +26,12 @@ export const registration: LockCommand = { type: "registerIngress", node: "node1
 
 export function exclusive(lock: string, owner: string, waitMs = 0): LockCommand {
   return {
-    ...{ type: "acquire", lock, mode: "exclusive", principal: { kind: "owner", name: owner } },
-    ...{ ttlMs: 86_400_000, waitMs },
+    type: "acquire",
+    lock,
+    mode: "exclusive",
+    principal: { kind: "owner", name: owner },
+    ttlMs: 86_400_000,
+    waitMs,
   };
 }
 
@@ -70,7 +74,9 @@ export async function writeNodeData({
   shards = 0,
 }: NodeData): Promise<void> {
   const directory = openDataDirectory(path, {
-    ...{ nodeId, clusterName: undefined, clusterId: undefined },
+    nodeId,
+    clusterName: undefined,
+    clusterId: undefined,
     identity: () => 12_345,
     fresh: () => ({ clusterId: "c0", clusterName: "orders", nodeId, replica: 2, membership: threeNodes, shards }),
   });

@@ -124,7 +124,11 @@ export class LedgerHosts {
     const clock = { monotonicMs: () => this.time, wallMs: () => this.time };
     const { bounds, timing } = this.options;
     const settings = {
-      ...{ realm: this.genesis, validators: this.genesis.nodes, self: place, sha256, program: appendProgram },
+      realm: this.genesis,
+      validators: this.genesis.nodes,
+      self: place,
+      sha256,
+      program: appendProgram,
       sign: ed25519Signer(this.keys[place]!),
       bounds: { ...limits, ...bounds },
       timing: { ...ledgerTiming, ...timing },

@@ -85,15 +85,15 @@ export class PbftCluster {
     const application = new Ledger({ sha256: simSha256, nodes: this.count, program: simProgram(), onExecuted });
     for (const { body } of settled.slice(0, settledBefore(records))) application.execute(body);
     const options = {
-      ...{
-        self,
-        replicas: this.count,
-        realm: testRealm,
-        sha256: simSha256,
-        sign: this.keys.signerOf(self),
-        application,
-      },
-      ...{ bounds: { ...testBounds, ...this.bounds }, timing: this.timing, observes },
+      self,
+      replicas: this.count,
+      realm: testRealm,
+      sha256: simSha256,
+      sign: this.keys.signerOf(self),
+      application,
+      bounds: { ...testBounds, ...this.bounds },
+      timing: this.timing,
+      observes,
       history: { read: (batch: number) => settled[batch - 1] },
     };
     return new Replica(options, records, this.nowMs, this.nowMs + this.wallAheadMs);

@@ -45,21 +45,27 @@ const outcome = fc.record({ digest, resultRoot: digest, chainHash: digest });
 const committed: fc.Arbitrary<CommitCertificate> = fc.record({ view, batch: number, digest, commits: signatures });
 const executed: fc.Arbitrary<ExecutedCertificate> = fc.record({ batch: number, outcome, executed: signatures });
 const prepared: fc.Arbitrary<PreparedCertificate> = fc.record({
-  ...{ view, batch: number, digest },
-  ...{ prePrepare: signature, prepares: signatures },
+  view,
+  batch: number,
+  digest,
+  prePrepare: signature,
+  prepares: signatures,
 });
 const voteOf = <Type extends string>(type: Type) =>
   fc.record({ type: fc.constant(type), view, batch: number, digest, replica, signature });
 const vote: fc.Arbitrary<SignedVote> = fc.oneof(voteOf("prePrepare"), voteOf("prepare"), voteOf("commit"));
 const viewChange: fc.Arbitrary<ViewChange> = fc.record({
   type: fc.constant("viewChange" as const),
-  ...{ replica, view: number, signature },
+  replica,
+  view: number,
+  signature,
   stable: fc.option(executed, { nil: undefined }),
   prepared: fc.array(prepared, few),
 });
 const newView: fc.Arbitrary<NewView> = fc.record({
   type: fc.constant("newView" as const),
-  ...{ view: number, signature },
+  view: number,
+  signature,
   viewChanges: fc.array(viewChange, few),
   chosen: fc.array(fc.record({ batch: number, digest, signature }), few),
 });
@@ -77,8 +83,12 @@ export const anyMessage: fc.Arbitrary<Message> = fc.oneof(
   viewChange,
   newView,
   fc.record({
-    ...{ ...of("status"), view, changing: fc.boolean() },
-    ...{ stable: fc.maxSafeNat(), executed: fc.maxSafeNat(), certified: fc.maxSafeNat() },
+    ...of("status"),
+    view,
+    changing: fc.boolean(),
+    stable: fc.maxSafeNat(),
+    executed: fc.maxSafeNat(),
+    certified: fc.maxSafeNat(),
   }),
   fc.record({ ...of("fetch"), batch: number, digest }),
   fc.record({ ...of("body"), batch: number, body: batch }),

@@ -254,8 +254,14 @@ export class ScriptedPeer {
 export function greetingOf(changes: Partial<Greeting> = {}): Greeting {
   const peerAddress = { host: "127.0.0.1", port: 9002 };
   return {
-    ...{ clusterId: CLUSTER_ID, nodeId: "node2", replica: 2, incarnation: "incarnation-2", targetNodeId: "node1" },
-    ...{ peerAddress, clientAddress: undefined, queueStore: "embedded" },
+    clusterId: CLUSTER_ID,
+    nodeId: "node2",
+    replica: 2,
+    incarnation: "incarnation-2",
+    targetNodeId: "node1",
+    peerAddress,
+    clientAddress: undefined,
+    queueStore: "embedded",
     ...changes,
   };
 }

@@ -105,8 +105,13 @@ export class HttpQueues implements QueueBackend {
   async subscribe(queue: string, request: SubscribeRequest, options?: AskOptions): Promise<Subscribed> {
     const { subscription, epoch, max, waitMs, visibilityMs, acks, held } = request;
     const body = {
-      ...{ subscription, epoch, credit: max, wait: seconds(waitMs), visibility: seconds(visibilityMs) },
-      ...{ ack_tokens: acks.map(encodeAckToken), held: held?.map(encodeAckToken) },
+      subscription,
+      epoch,
+      credit: max,
+      wait: seconds(waitMs),
+      visibility: seconds(visibilityMs),
+      ack_tokens: acks.map(encodeAckToken),
+      held: held?.map(encodeAckToken),
     };
     const { output, bytes } = await this.ask(subscribe, "POST", path(queue, "subscribe"), { ...options, body });
     const slices = listed(bytes, "messages");
@@ -238,10 +243,17 @@ export class HttpQueues implements QueueBackend {
     const { output, bytes } = await this.ask(listSchedules, "GET", path(queue, "schedules"), options);
     const slices = listed(bytes, "schedules");
     return output.schedules.map(({ schedule: id, cron, zone, missed, ...rest }, i) => ({
-      ...{ id, cron, zone, missed, firedAtMs: rest.fired_at_ms ?? undefined },
+      id,
+      cron,
+      zone,
+      missed,
+      firedAtMs: rest.fired_at_ms ?? undefined,
       message: {
-        ...{ body: member(slices[i], "data"), delayMs: rest.delay_ms, priority: rest.priority },
-        ...{ groupKey: rest.group, expiresMs: rest.expires_ms },
+        body: member(slices[i], "data"),
+        delayMs: rest.delay_ms,
+        priority: rest.priority,
+        groupKey: rest.group,
+        expiresMs: rest.expires_ms,
       },
     }));
   }
@@ -349,9 +361,14 @@ function deliveryOf(
   const receipt = decodeAckToken(message.ack_token);
   if (receipt === undefined) throw new Error(`invalid ack token: ${message.ack_token}`);
   return {
-    ...{ id: message.id, body: member(bytes, "data"), attempt: message.attempt, receipt },
-    ...{ priority: message.priority, groupKey: message.group },
-    ...{ publishedAtMs: message.published_at_ms, visibilityMs: message.visibility_ms },
+    id: message.id,
+    body: member(bytes, "data"),
+    attempt: message.attempt,
+    receipt,
+    priority: message.priority,
+    groupKey: message.group,
+    publishedAtMs: message.published_at_ms,
+    visibilityMs: message.visibility_ms,
   };
 }
 
@@ -360,10 +377,17 @@ function viewOf(
   bytes: Uint8Array | undefined,
 ): MessageView {
   return {
-    ...{ id: message.id, state: message.state, body: member(bytes, "data") },
-    ...{ attempt: message.attempt, failures: message.failures, priority: message.priority },
-    ...{ groupKey: message.group, publishedAtMs: message.published_at_ms, dueInMs: message.due_in_ms },
-    ...{ deadReason: message.dead_reason, reason: message.reason },
+    id: message.id,
+    state: message.state,
+    body: member(bytes, "data"),
+    attempt: message.attempt,
+    failures: message.failures,
+    priority: message.priority,
+    groupKey: message.group,
+    publishedAtMs: message.published_at_ms,
+    dueInMs: message.due_in_ms,
+    deadReason: message.dead_reason,
+    reason: message.reason,
   };
 }
 
@@ -385,9 +409,24 @@ function statisticsOf(output: OperationOutput<typeof listQueues>["queues"][numbe
   const { queue, paused, ready, delayed, dead, bytes, receivers } = output;
   const { published, duplicates, delivered, acked, nacked, returned, redriven, purged } = output;
   return {
-    ...{ queue, paused, ready, delayed, inFlight: output.in_flight, dead, bytes, receivers },
+    queue,
+    paused,
+    ready,
+    delayed,
+    inFlight: output.in_flight,
+    dead,
+    bytes,
+    receivers,
     oldestReadyMs: output.oldest_ready_ms ?? undefined,
-    ...{ published, duplicates, delivered, acked, nacked, timedOut: output.timed_out, returned },
-    ...{ deadLettered: output.dead_lettered, redriven, purged },
+    published,
+    duplicates,
+    delivered,
+    acked,
+    nacked,
+    timedOut: output.timed_out,
+    returned,
+    deadLettered: output.dead_lettered,
+    redriven,
+    purged,
   };
 }

@@ -19,7 +19,12 @@ export async function openRedisQueues(url: string, options: OpenOptions = {}) {
   const address = parseRedisUrl(url);
   if (address === undefined) throw new Error(`invalid Redis URL: ${url}`);
   const parts = new RedisParts({
-    ...{ address, clusterName: "test", nodeId: "node1", log: silent, nonce: randomNonce, wallMs: () => Date.now() },
+    address,
+    clusterName: "test",
+    nodeId: "node1",
+    log: silent,
+    nonce: randomNonce,
+    wallMs: () => Date.now(),
     ...options,
   });
   await parts.start();

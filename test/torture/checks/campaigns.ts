@@ -153,7 +153,9 @@ function shownLocks({ requests }: Holds): Shown[] {
 function shownBy(read: TortureRequest, state: Fields): Shown {
   const { value, fencing_token: token } = state;
   return {
-    ...{ read, lock: String(state["lock_name"]), revision: Number(state["revision"]) },
+    read,
+    lock: String(state["lock_name"]),
+    revision: Number(state["revision"]),
     value: typeof value === "string" ? value : undefined,
     owners: state["owners"] as readonly string[],
     token: typeof token === "number" ? token : undefined,

@@ -5,8 +5,13 @@ import { type Check, type Violation, violation } from "./violation.ts";
 /** For conflicting grants, g1 returned before g2 was requested ⇒ token1 < token2. Readers' tokens never fall. */
 export const checkTokenOrder: Check = ({ holds }) => {
   const grants = holds.grants.map((grant) => ({
-    ...{ lock: grant.lock, mode: grant.mode, token: grant.token, owner: grant.principal, grant },
-    ...{ invokedMs: grant.invokedUs / 1_000, grantedMs: grant.returnedUs / 1_000 },
+    lock: grant.lock,
+    mode: grant.mode,
+    token: grant.token,
+    owner: grant.principal,
+    grant,
+    invokedMs: grant.invokedUs / 1_000,
+    grantedMs: grant.returnedUs / 1_000,
   }));
   return misordered(grants).map(([{ grant: earlier }, { grant: later }]) => {
     const what = `${described(later)} was requested after ${described(earlier)} had been granted`;

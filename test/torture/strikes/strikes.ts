@@ -9,10 +9,21 @@ import type { Strike } from "./strike.ts";
 
 /** Maps each kind of fault to the function that injects it. */
 export const strikes: Readonly<Record<FaultKind, Strike>> = {
-  ...{ kill, pause, "restart-all": restartAll, rolling, transfer },
-  ...{ partition, "one-way": oneWay },
-  ...{ "clock-step": clockStep, "clock-drift": clockDrift },
-  ...{ grow, shrink, wipe: replace },
-  ...{ "bit-flip": bitFlip, "truncate-file": truncate, "lose-file": lose, amnesia },
+  kill,
+  pause,
+  "restart-all": restartAll,
+  rolling,
+  transfer,
+  partition,
+  "one-way": oneWay,
+  "clock-step": clockStep,
+  "clock-drift": clockDrift,
+  grow,
+  shrink,
+  wipe: replace,
+  "bit-flip": bitFlip,
+  "truncate-file": truncate,
+  "lose-file": lose,
+  amnesia,
   "disk-full": diskFull,
 };

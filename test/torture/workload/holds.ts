@@ -14,7 +14,9 @@ export const holds: WorkloadKind = {
     const name = client.fresh();
     const keyed = prng.chance(0.4);
     const asked = {
-      ...{ lock_name: lock, lock_type: prng.chance(0.4) ? "shared" : "exclusive", ttl: TTL_SECONDS },
+      lock_name: lock,
+      lock_type: prng.chance(0.4) ? "shared" : "exclusive",
+      ttl: TTL_SECONDS,
       timeout: prng.pick([0, 0.5, 2]),
     };
     const grant = await client.settle("locks.acquire", (n) => ({ ...asked, owner: `${name}.${n}` }), { keyed });

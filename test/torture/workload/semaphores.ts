@@ -26,7 +26,10 @@ async function hold(client: TortureClient, { semaphore, limit }: Semaphore): Pro
   const name = client.fresh();
   const keyed = prng.chance(0.4);
   const asked = {
-    ...{ semaphore, permits: 1 + prng.int(limit), ttl: TTL_SECONDS, timeout: prng.pick([0, 0.5, 2]) },
+    semaphore,
+    permits: 1 + prng.int(limit),
+    ttl: TTL_SECONDS,
+    timeout: prng.pick([0, 0.5, 2]),
     limit: prng.chance(0.05) ? limit + 1 : limit,
   };
   const grant = await client.settle("semaphores.acquire", (n) => ({ ...asked, owner: `${name}.${n}` }), { keyed });

@@ -75,7 +75,9 @@ describe("cluster add, remove and replace", () => {
     const message = "The last node cannot be removed.";
     const url = node({ detail: message, error: { code: "last_voter", message } }, 409);
     expect(await cli(["cluster", "remove", "node1", "--url", url])).toEqual({
-      ...{ code: 1, stdout: "", stderr: `mufakat: ${message}\n` },
+      code: 1,
+      stdout: "",
+      stderr: `mufakat: ${message}\n`,
     });
     expect(await cli(["cluster", "remove", "node1", "--url", "http://127.0.0.1:1"])).toMatchObject({ code: 69 });
   });

@@ -15,7 +15,8 @@ test("output larger than the pipe buffer reaches a slow reader in full", () => {
   const text = notices();
   expect(text.length).toBeGreaterThan(64 * 1024);
   expect(shell(`set -o pipefail; ${program} licenses | { sleep 0.5; cat; }`)).toEqual({
-    ...{ exitCode: 0, stderr: "" },
+    exitCode: 0,
+    stderr: "",
     stdout: text,
   });
 });

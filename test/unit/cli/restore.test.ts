@@ -57,7 +57,11 @@ describe("mufakat restore", () => {
     const { code, stdout } = await cli(["restore", writeBackup(), ...flags]);
     expect(code).toBe(0);
     expect(JSON.parse(stdout)).toMatchObject({
-      ...{ cluster: "shop", node_id: "node1", data, holds: 1, version: "0.1.0" },
+      cluster: "shop",
+      node_id: "node1",
+      data,
+      holds: 1,
+      version: "0.1.0",
     });
   });
 
@@ -80,7 +84,8 @@ describe("mufakat restore", () => {
     writeFileSync(letter, "dear");
     const foreign = await cli(["restore", letter, "--data", data]);
     expect(foreign).toEqual({
-      ...{ code: 65, stdout: "" },
+      code: 65,
+      stdout: "",
       stderr: `mufakat: ${letter} is not a mufakat backup; nothing was changed: pass a file that "mufakat backup" wrote.\n`,
     });
     expect(readdirSync(folder).sort()).toEqual(["backup", "letter"]);
@@ -100,7 +105,11 @@ describe("mufakat recover", () => {
     const done = await cli(["recover", "--from-survivor", "--accept-loss", "--data", data, "--json"]);
     expect([done.code, done.stderr]).toEqual([0, ""]);
     expect(JSON.parse(done.stdout)).toMatchObject({
-      ...{ recovered: true, node_id: "node2", data, last_index: 2, old_data: `${data}.before-recovery` },
+      recovered: true,
+      node_id: "node2",
+      data,
+      last_index: 2,
+      old_data: `${data}.before-recovery`,
     });
   });
 

@@ -4,8 +4,14 @@ import { cli } from "../../support/cli/cli-context.ts";
 
 const common = { term: 3, commit_index: 4, applied_index: 4, snapshot_index: 0, compacted_index: 0 };
 const shard = (group: number, preferred: string) => ({
-  ...{ group, role: "follower", leader: "node2", ...common, voters: ["node1", "node2"], learners: ["node3"] },
-  ...{ preferred_leader: preferred, ring_order: ["node1", "node2", "node3"] },
+  group,
+  role: "follower",
+  leader: "node2",
+  ...common,
+  voters: ["node1", "node2"],
+  learners: ["node3"],
+  preferred_leader: preferred,
+  ring_order: ["node1", "node2", "node3"],
 });
 
 let server: Bun.Server<undefined>;

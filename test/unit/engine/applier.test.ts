@@ -62,11 +62,20 @@ class Machine {
       },
     };
     return new Applier<never>({
-      ...{ group: 0, log, journal: unseen, checkpointEvery: 1_000, supportedLevel: 1 },
+      group: 0,
+      log,
+      journal: unseen,
+      checkpointEvery: 1_000,
+      supportedLevel: 1,
       machine: {
-        ...{ apply, nextDeadlineMs: () => undefined, digest: () => "", stateHash: () => 0, stateHashFormula: 1 },
+        apply,
+        nextDeadlineMs: () => undefined,
+        digest: () => "",
+        stateHash: () => 0,
+        stateHashFormula: 1,
         featureLevel: 1,
-        ...{ snapshot: () => [], restore: () => ({ take: () => {}, refer: () => {}, finish: () => {} }) },
+        snapshot: () => [],
+        restore: () => ({ take: () => {}, refer: () => {}, finish: () => {} }),
       },
       onOutcome: () => {},
       onCheckpoint: () => {},

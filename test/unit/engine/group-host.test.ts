@@ -33,7 +33,10 @@ describe("a forwarded proposal", () => {
     follower.turn();
     expect(follower.network.take().map(({ message }) => message)).toEqual([
       {
-        ...{ type: "refused", group: 0, reason: "notLeader", ingress: 900 },
+        type: "refused",
+        group: 0,
+        reason: "notLeader",
+        ingress: 900,
         attempts: [
           { sequence: 1, attempt: 1 },
           { sequence: 2, attempt: 2 },

@@ -25,7 +25,9 @@ function orderFor(index: number, base?: Snapshot): SnapshotOrder {
   const from = (base?.index ?? 0) + 1;
   const { term, leaseTimeMs } = log[index - 1]!;
   return {
-    ...{ group: 0, base, excerpt: { group: 0, from, to: index, segments: [], positions: [] } },
+    group: 0,
+    base,
+    excerpt: { group: 0, from, to: index, segments: [], positions: [] },
     point: { index, term, leaseTimeMs, configuration },
     stateHash: machineAt(index).stateHash(),
   };

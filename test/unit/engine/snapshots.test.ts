@@ -13,7 +13,7 @@ const tiny = {
 };
 
 /** A cluster of three that node 1 leads. */
-function started(limits = tiny): { nodes: FakeNodes; leader: FakeNode } {
+function started(limits: typeof tiny & { maxTrailingBytes?: number } = tiny): { nodes: FakeNodes; leader: FakeNode } {
   const nodes = new FakeNodes(3, [], limits);
   nodes.pass(1_000);
   const leader = nodes.nodes.find(({ host }) => host.raft.role === "leader");
@@ -69,7 +69,7 @@ describe("a node that takes snapshots", () => {
 
   test("keeps fewer trailing entries for lagging followers when entries are large", () => {
     const kept = [1_000_000, 300].map((maxTrailingBytes) => {
-      const { nodes, leader } = started({ ...tiny, maxTrailingEntries: 15, ...{ maxTrailingBytes } });
+      const { nodes, leader } = started({ ...tiny, maxTrailingEntries: 15, maxTrailingBytes });
       for (let i = 0; i < 5; i++) takeOne(nodes, leader);
       const { compacted, snapshot } = leader.host.raft.log;
       return (snapshot?.index ?? 0) - compacted.index;

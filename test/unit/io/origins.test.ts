@@ -106,7 +106,8 @@ describe("an origin at a URL", () => {
   test("is tried at most twice if it closes every connection", async () => {
     let requests = 0;
     const server = Bun.listen({
-      ...{ hostname: "127.0.0.1", port: 0 },
+      hostname: "127.0.0.1",
+      port: 0,
       socket: {
         data(socket) {
           if (++requests === 1) socket.write("HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nok");

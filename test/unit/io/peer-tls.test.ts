@@ -33,7 +33,9 @@ function using(own: CertifiedKey, step: PeerTls["step"] | "off" = "require", tru
 function nodeWithServer(options: TestNodeOptions = {}, tls?: Bun.TLSOptions, sent: Uint8Array = new Uint8Array(0)) {
   const received: number[] = [];
   const server = Bun.listen({
-    ...{ hostname: "127.0.0.1", port: 0, ...(tls && { tls }) },
+    hostname: "127.0.0.1",
+    port: 0,
+    ...(tls && { tls }),
     socket: {
       handshake: (socket) => void socket.write(sent),
       data: (_socket, chunk) => void received.push(chunk.length),

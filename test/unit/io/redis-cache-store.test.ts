@@ -11,7 +11,12 @@ const text = (value: string, contentType = "text/plain") => ({ body: new TextEnc
 
 async function openStore(server: RedisServer, timings: Partial<RedisTimings> = {}) {
   const connection = new RedisConnection({
-    ...{ address: parseRedisUrl(server.url)!, name: "test", log, timings, keeps: "cached values", clusterName: "c1" },
+    address: parseRedisUrl(server.url)!,
+    name: "test",
+    log,
+    timings,
+    keeps: "cached values",
+    clusterName: "c1",
   });
   await connection.start();
   return {

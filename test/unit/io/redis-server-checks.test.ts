@@ -39,7 +39,10 @@ describe("a Redis", () => {
 
   test("that hides its configuration is accepted", () => {
     expect(fitnessOf({}, HERE)).toEqual({
-      ...{ durability: "redis_memory", refusal: undefined, isTransient: false, notices: [] },
+      durability: "redis_memory",
+      refusal: undefined,
+      isTransient: false,
+      notices: [],
     });
   });
 

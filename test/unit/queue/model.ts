@@ -203,9 +203,22 @@ export class Model {
     const ofQueue = settings.expiresMs > 0 && this.isCorrected ? settings.expiresMs + news.delayMs : settings.expiresMs;
     const expiresMs = news.expiresMs > 0 ? news.expiresMs : ofQueue;
     const message: ModelMessage = {
-      ...{ number: ++this.lastNumber, queue, body: news.body, priority: news.priority, groupKey: news.groupKey },
-      ...{ publishedAtMs: wallMs, expiresAtMs: expiresMs > 0 ? this.nowMs + expiresMs : 0, state: "ready" as const },
-      ...{ attempt: 0, failures: 0, nonce: 0, dueAtMs: 0, takenBy: 0, turn: 0, died: 0, reason: undefined },
+      number: ++this.lastNumber,
+      queue,
+      body: news.body,
+      priority: news.priority,
+      groupKey: news.groupKey,
+      publishedAtMs: wallMs,
+      expiresAtMs: expiresMs > 0 ? this.nowMs + expiresMs : 0,
+      state: "ready" as const,
+      attempt: 0,
+      failures: 0,
+      nonce: 0,
+      dueAtMs: 0,
+      takenBy: 0,
+      turn: 0,
+      died: 0,
+      reason: undefined,
     };
     this.messages.push(message);
     if (news.delayMs > 0) this.delay(message, news.delayMs);

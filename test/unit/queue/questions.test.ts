@@ -35,7 +35,8 @@ describe("a question about a shard", () => {
     { type: "configure", queue: "b", changes: { maxDeliveries: 3 } },
     {
       type: "setSchedule",
-      ...{ queue: "b", wallMs: 5 },
+      queue: "b",
+      wallMs: 5,
       schedule: { id: "s", cron: "* * * * *", zone: "UTC", missed: "skip", message: { ...plain, body: body("tick") } },
     },
   ]);

@@ -158,7 +158,13 @@ describe("lease time", () => {
     cluster.crash(1);
     cluster.deliver({
       type: "heartbeat",
-      ...{ group: 0, from: 1, to: 3, term: term + 1, round: 1, commitIndex: 0, leaseTimeMs: 90_000 },
+      group: 0,
+      from: 1,
+      to: 3,
+      term: term + 1,
+      round: 1,
+      commitIndex: 0,
+      leaseTimeMs: 90_000,
     });
     cluster.settle();
     cluster.forgetLeader(3);

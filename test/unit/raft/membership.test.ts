@@ -85,7 +85,8 @@ describe("a configuration", () => {
       expect(decodeConfiguration(encodeConfiguration(each))).toEqual(each);
     }
     const head = encodeSnapshotHead({
-      ...{ group: 0, heldBytes: 1 },
+      group: 0,
+      heldBytes: 1,
       snapshot: {
         index: 1,
         term: 1,

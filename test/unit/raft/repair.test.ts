@@ -67,8 +67,14 @@ describe("a replica that lost its log but knows its last index (rule D7)", () =>
     cluster.pass(10 * ELECTION_MS, { only: [2] });
     expect(cluster.raft(2).role).toBe("follower");
     cluster.deliver({
-      ...{ type: "heartbeat", group: 0, from: 1, to: 2, term: 1 },
-      ...{ round: 1, commitIndex: 0, leaseTimeMs: 0 },
+      type: "heartbeat",
+      group: 0,
+      from: 1,
+      to: 2,
+      term: 1,
+      round: 1,
+      commitIndex: 0,
+      leaseTimeMs: 0,
     });
     cluster.deliver({ type: "timeoutNow", group: 0, from: 1, to: 2, term: 1 });
     expect(cluster.raft(2).role).toBe("follower");

@@ -64,7 +64,11 @@ describe("GET /cache", () => {
     const { body } = await ask("GET", "/cache");
     expect(cacheStatistics.output.parse(body)).toMatchObject({
       node: "node1",
-      ...{ hits: 1, misses: 1, evictions: 1, entries: 2, max_entries: 2 },
+      hits: 1,
+      misses: 1,
+      evictions: 1,
+      entries: 2,
+      max_entries: 2,
       states: { M: 2, E: 0, S: 0, I: 0 },
       has_lease: true,
       latency: { local_hit: { count: 1 }, remote_fill: { count: 0, mean_ms: null } },

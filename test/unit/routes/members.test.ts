@@ -29,7 +29,8 @@ describe("POST /cluster/nodes", () => {
       {
         type: "add",
         node: {
-          ...{ nodeId: "node4", incarnation: 77 },
+          nodeId: "node4",
+          incarnation: 77,
           peerAddress: { host: "127.0.0.1", port: 9004 },
           clientAddress: { host: "::1", port: 8004 },
         },

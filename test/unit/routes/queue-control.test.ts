@@ -18,9 +18,27 @@ describe("GET /queue/:name/stats", () => {
     queues.advance(2_000);
     const { body } = await ask("GET", "/queue/x/stats");
     expect(queueStatistics.output.parse(body)).toEqual({
-      ...{ queue: "x", paused: false, ready: 1, delayed: 1, in_flight: 0, dead: 0, bytes: 2, receivers: 0 },
-      ...{ oldest_ready_ms: 2_000, published: 3, duplicates: 0, delivered: 1, acked: 1, nacked: 0, timed_out: 0 },
-      ...{ returned: 0, dead_lettered: 0, redriven: 0, purged: 0, node: "node1", durability: "majority_disk" },
+      queue: "x",
+      paused: false,
+      ready: 1,
+      delayed: 1,
+      in_flight: 0,
+      dead: 0,
+      bytes: 2,
+      receivers: 0,
+      oldest_ready_ms: 2_000,
+      published: 3,
+      duplicates: 0,
+      delivered: 1,
+      acked: 1,
+      nacked: 0,
+      timed_out: 0,
+      returned: 0,
+      dead_lettered: 0,
+      redriven: 0,
+      purged: 0,
+      node: "node1",
+      durability: "majority_disk",
     });
   });
 });
@@ -108,7 +126,11 @@ describe("settings", () => {
     const after = changeSettings.output.parse((await ask("PUT", "/queue/x/settings", sent)).body);
     expect(after).toEqual({
       ...before,
-      ...{ visibility_ms: 1_500, max_deliveries: 0, backoff_ms: 0, rate_limit: 10, rate_interval_ms: 1 },
+      visibility_ms: 1_500,
+      max_deliveries: 0,
+      backoff_ms: 0,
+      rate_limit: 10,
+      rate_interval_ms: 1,
     });
   });
 

@@ -129,10 +129,18 @@ describe("successful replies have exactly the fields of their schema", () => {
     expect(cluster.members.map((member) => member.is_leader)).toEqual([false, true, false]);
     expect(cluster.groups).toEqual([
       {
-        ...{ group: 0, role: "follower", leader: "node2", term: 3, commit_index: 44, applied_index: 43 },
-        ...{ snapshot_index: 40, compacted_index: 30 },
-        ...{ voters: ["node1", "node2", "node3"], learners: [] },
-        ...{ replicas_wanted: 3, in_sync: ["node1", "node2", "node3"] },
+        group: 0,
+        role: "follower",
+        leader: "node2",
+        term: 3,
+        commit_index: 44,
+        applied_index: 43,
+        snapshot_index: 40,
+        compacted_index: 30,
+        voters: ["node1", "node2", "node3"],
+        learners: [],
+        replicas_wanted: 3,
+        in_sync: ["node1", "node2", "node3"],
       },
     ]);
   });

@@ -14,11 +14,17 @@ const DEFINITION = { machine: new LockMachine(), protocol: lockProtocol("node1")
 function hosted(node: FakeNode): HostedGroups {
   const configuration = { voters: [1, 2], learners: [] };
   const definition = (group: number) => ({
-    ...{ group, configuration, machine: new LockMachine(), protocol: lockProtocol(`node${node.self}`) },
+    group,
+    configuration,
+    machine: new LockMachine(),
+    protocol: lockProtocol(`node${node.self}`),
   });
   const opening = HostedGroups.open(definition(0), [definition(1)], {
-    ...{ engine: node.engine, journal: node.journal, suspectsFile: "suspects.json" },
-    ...{ electionTimeoutMs: 300, heartbeatIntervalMs: 50 },
+    engine: node.engine,
+    journal: node.journal,
+    suspectsFile: "suspects.json",
+    electionTimeoutMs: 300,
+    heartbeatIntervalMs: 50,
     random: { next: () => node.self / 10, identity: () => 100 * node.self },
   });
   return runAtOnce(opening);

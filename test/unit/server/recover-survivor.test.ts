@@ -65,7 +65,10 @@ describe("recovering from a survivor", () => {
     await writeNodeData({ path, records: [hardState(0, 6, 1), entries(0, ...log)] });
     const before = folderDigest(path);
     expect(surveySurvivor(path, silent)).toMatchObject({
-      ...{ path, nodeId: "node2", clusterName: "orders", clusterId: "c0" },
+      path,
+      nodeId: "node2",
+      clusterName: "orders",
+      clusterId: "c0",
       last: { index: 3, term: 4 },
       counts: { holds: 2 },
     });
@@ -104,14 +107,18 @@ describe("recovering a node with several groups", () => {
     group: 2,
     entries: [
       {
-        ...{ index: 1, term: 3, kind: "configuration", leaseTimeMs: 0 },
+        index: 1,
+        term: 3,
+        kind: "configuration",
+        leaseTimeMs: 0,
         payload: encodeConfiguration({ voters: [1, 3], learners: [] }),
       },
     ],
   };
   const write = (): Promise<void> =>
     writeNodeData({
-      ...{ path, shards: 3 },
+      path,
+      shards: 3,
       records: [hardState(0, 6, 1), entries(0, ...log), hardState(1, 8, 2), entries(1, ...shardLog), moved],
     });
 

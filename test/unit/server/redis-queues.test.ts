@@ -251,7 +251,8 @@ describe.skipIf(!present)("queues in Redis", () => {
       ({ id: `${id}`, cron: "0 0 1 1 *", zone: "UTC", missed: "once", message: tick }) as const;
     await Promise.all(Array.from({ length: 100 }, (_none, id) => queues.setSchedule(queue, schedule(id))));
     await expect(queues.setSchedule(queue, schedule(100))).rejects.toMatchObject({
-      ...{ code: "limit", details: { limit: "maxSchedulesPerQueue" } },
+      code: "limit",
+      details: { limit: "maxSchedulesPerQueue" },
     });
   });
 

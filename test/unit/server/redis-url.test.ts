@@ -12,7 +12,11 @@ describe("the URL of a Redis", () => {
   test("is shown without credentials", () => {
     const address = parseRedisUrl("rediss://me:p%40ss@[::1]:7000/3");
     expect(address?.options).toEqual({
-      ...{ host: "::1", port: 7000, db: 3, username: "me", password: "p@ss" },
+      host: "::1",
+      port: 7000,
+      db: 3,
+      username: "me",
+      password: "p@ss",
       tls: {},
     });
     // SNI does not allow IP addresses.

@@ -16,9 +16,18 @@ test("a node passes health checks before it has joined or loaded data, and rejec
   const stop = new AbortController();
   const quiet = { debug() {}, info() {}, warn() {}, error: console.error };
   const configuration = {
-    ...{ nodeId: "node4", clusterName: undefined, members: undefined, dataDirectory: join(temporary.path, "data") },
-    ...{ listen, advertise: listen, peerListen, peerAddress: peerListen, join: `http://127.0.0.1:${nowhere}` },
-    ...{ insecure: false, heartbeatIntervalMs: 50, electionTimeoutMs: 1_000 },
+    nodeId: "node4",
+    clusterName: undefined,
+    members: undefined,
+    dataDirectory: join(temporary.path, "data"),
+    listen,
+    advertise: listen,
+    peerListen,
+    peerAddress: peerListen,
+    join: `http://127.0.0.1:${nowhere}`,
+    insecure: false,
+    heartbeatIntervalMs: 50,
+    electionTimeoutMs: 1_000,
   };
   const started = startNode(configuration, { createApp, log: quiet, signal: stop.signal });
   const url = `http://127.0.0.1:${port}`;

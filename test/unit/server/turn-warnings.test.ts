@@ -3,8 +3,12 @@ import type { LongTurn } from "../../../src/engine/turn-watch.ts";
 import { TurnWarnings } from "../../../src/server/telemetry/logging.ts";
 
 const turn: LongTurn = {
-  ...{ durationMs: 33.4, phase: "flush", phaseMs: 30.2 },
-  ...{ messages: 3, flushedEntries: 40, appliedEntries: 39 },
+  durationMs: 33.4,
+  phase: "flush",
+  phaseMs: 30.2,
+  messages: 3,
+  flushedEntries: 40,
+  appliedEntries: 39,
 };
 
 test("long turns are logged at most every ten seconds, with a count of suppressed warnings", () => {

@@ -71,7 +71,12 @@ describe("the observer check", () => {
     to_us: (10 + tookMs) * 1_000,
   });
   const rolling = (nodes: string[]): FaultRecord => ({
-    ...{ type: "fault", n: 0, fault: "rolling", nodes, from_us: 0, to_us: 2_000_000 },
+    type: "fault",
+    n: 0,
+    fault: "rolling",
+    nodes,
+    from_us: 0,
+    to_us: 2_000_000,
   });
 
   test("finds an unchanged revision returned before the wait ends", () => {

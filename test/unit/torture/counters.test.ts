@@ -7,8 +7,11 @@ import { History } from "../../torture/history.ts";
 test("counters are summed across restarts, even if the new process has already reached the old count", async () => {
   using temporary = temporaryDirectory();
   const process = (started: number, repairs: number, changes: number) => ({
-    ...{ process_start_time_seconds: started, repairs_total: repairs, configuration_changes_total: changes },
-    ...{ http_requests_total: 7, version: "0" },
+    process_start_time_seconds: started,
+    repairs_total: repairs,
+    configuration_changes_total: changes,
+    http_requests_total: 7,
+    version: "0",
   });
   const answers = [process(1, 1, 2), process(1, 1, 5), process(2, 1, 1), process(2, 1, 1)];
   let asked = 0;

@@ -6,8 +6,17 @@ import { publish, receive } from "./message-records.ts";
 import { acquire, historyOf, inspect, refused } from "./records.ts";
 
 const run: RunRecord = {
-  ...{ type: "run", n: 0, format: 1, seed: 7, nodes: ["node1", "node2", "node3"], clients: 1, faults: [] },
-  ...{ network: "proxy", program: "p", version: "0", started_at: "2026-01-01T00:00:00Z" },
+  type: "run",
+  n: 0,
+  format: 1,
+  seed: 7,
+  nodes: ["node1", "node2", "node3"],
+  clients: 1,
+  faults: [],
+  network: "proxy",
+  program: "p",
+  version: "0",
+  started_at: "2026-01-01T00:00:00Z",
 };
 const end: EndRecord = { type: "end", n: 0, healed_us: 0, at_us: 100_000_000 };
 
@@ -86,7 +95,13 @@ test("figures count operations by outcome, faults by kind and elections by term,
   ];
   const records = historyOf(run, ...operations, fault(1, 2, []), leads(1), leads(3), counters, end);
   expect(figuresOf(records, [{ rule: "r", what: "", records: [] }])).toMatchObject({
-    ...{ seed: 7, nodes: 3, faults: { kill: 1 }, elections: 1, requests: 5, grants: 2, lasted_ms: 100_000 },
+    seed: 7,
+    nodes: 3,
+    faults: { kill: 1 },
+    elections: 1,
+    requests: 5,
+    grants: 2,
+    lasted_ms: 100_000,
     deliveries: 1,
     operations: { "locks.acquire": { ok: 2, errors: { lock_held: 1 }, unknown: {} } },
     counters: { repairs_total: 2 },

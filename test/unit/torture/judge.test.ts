@@ -297,10 +297,22 @@ describe("wait cycles", () => {
 
 describe("the cluster", () => {
   const view = (node: string, role: string, term: number): HistoryRecord => ({
-    ...{ type: "view", n: 0, node, role, term, leader: null, from_us: 0, to_us: 1 },
+    type: "view",
+    n: 0,
+    node,
+    role,
+    term,
+    leader: null,
+    from_us: 0,
+    to_us: 1,
   });
   const replica = (node: string, locks: object): HistoryRecord => ({
-    ...{ type: "replica", n: 0, node, as_of_index: 7, locks: { ...locks }, sessions: [] },
+    type: "replica",
+    n: 0,
+    node,
+    as_of_index: 7,
+    locks: { ...locks },
+    sessions: [],
   });
 
   test("has one leader per term, and its terms never fall", () => {

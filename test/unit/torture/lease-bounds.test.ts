@@ -4,8 +4,17 @@ import { verdictOn } from "../../torture/verdict.ts";
 import { acquire, historyOf } from "./records.ts";
 
 const run: RunRecord = {
-  ...{ type: "run", n: 0, format: 1, seed: 1, nodes: ["node1"], clients: 1, faults: [], network: "proxy" },
-  ...{ program: "p", version: "0", started_at: "2026-01-01T00:00:00Z" },
+  type: "run",
+  n: 0,
+  format: 1,
+  seed: 1,
+  nodes: ["node1"],
+  clients: 1,
+  faults: [],
+  network: "proxy",
+  program: "p",
+  version: "0",
+  started_at: "2026-01-01T00:00:00Z",
 };
 const drifting: RunRecord = { ...run, max_drift: 0.01 };
 

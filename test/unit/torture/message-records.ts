@@ -44,9 +44,14 @@ export function publishBatch(atMs: number, names: readonly string[], said: Said 
 export function receive(atMs: number, given: string | Given, changes: Changes = {}): OperationRecord {
   const { name, attempt = 1, id, group, priority = 0, data } = typeof given === "string" ? { name: given } : given;
   const message = {
-    ...{ id: id ?? `1-${name}`, attempt, ack_token: `${name}#${attempt}`, data: data ?? bodyOf(name), priority },
+    id: id ?? `1-${name}`,
+    attempt,
+    ack_token: `${name}#${attempt}`,
+    data: data ?? bodyOf(name),
+    priority,
     ...(group !== undefined && { group }),
-    ...{ published_at_ms: 1, visibility_ms: 10_000 },
+    published_at_ms: 1,
+    visibility_ms: 10_000,
   };
   const output = { status: "consumed", ...confirmed, messages: [message] };
   return operation("queues.receiveBatch", atMs, { queue: QUEUE, max: 1, visibility: 10 }, output, changes);
@@ -94,8 +99,15 @@ export function statistics(atMs: number, figures: Fields, node: string = "node1"
 
 export function deadLetters(atMs: number, names: readonly string[], letter: Fields = {}, node: string = "node1") {
   const messages = names.map((name) => ({
-    ...{ id: `1-${name}`, data: bodyOf(name), attempt: 4, failures: 4, priority: 0 },
-    ...{ published_at_ms: 1, due_in_ms: 0, dead_reason: "deliveries", ...letter },
+    id: `1-${name}`,
+    data: bodyOf(name),
+    attempt: 4,
+    failures: 4,
+    priority: 0,
+    published_at_ms: 1,
+    due_in_ms: 0,
+    dead_reason: "deliveries",
+    ...letter,
   }));
   const output = { ...confirmed, node, state: "dead", messages };
   return operation("queues.dead", atMs, { queue: QUEUE }, output, { node });

@@ -182,8 +182,18 @@ describe("deliveries", () => {
 
   test("may end earlier if clocks ran fast", () => {
     const run: RunRecord = {
-      ...{ type: "run", n: 1, format: 1, seed: 1, nodes: ["node1"], clients: 1, faults: [], network: "proxy" },
-      ...{ program: "", version: "", started_at: "", max_drift: 0.01 },
+      type: "run",
+      n: 1,
+      format: 1,
+      seed: 1,
+      nodes: ["node1"],
+      clients: 1,
+      faults: [],
+      network: "proxy",
+      program: "",
+      version: "",
+      started_at: "",
+      max_drift: 0.01,
     };
     const clocked = (atMs: number) => judge(asClocksAllow(historyOf(run, ...out, receive(atMs, second("a")))));
     expect(clocked(9_850).map(({ rule }) => rule)).toEqual([early]);

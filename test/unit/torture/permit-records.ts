@@ -20,8 +20,17 @@ export function permits(
 ): OperationRecord {
   const { semaphore = "x", owner = "a", limit = 3, ttl = 10, permits: count = slots.length } = asked;
   const output = {
-    ...{ status: "acquired", semaphore, permits: count, limit, slots, owner, fencing_token: token },
-    ...{ session: `owner:${owner}`, expires_in_ms: ttl * 1_000, leader: "node1", term: 1 },
+    status: "acquired",
+    semaphore,
+    permits: count,
+    limit,
+    slots,
+    owner,
+    fencing_token: token,
+    session: `owner:${owner}`,
+    expires_in_ms: ttl * 1_000,
+    leader: "node1",
+    term: 1,
   };
   const input = { semaphore, permits: count, limit, owner, ttl, timeout: 1 };
   return operation("semaphores.acquire", atMs, input, output, changes);
@@ -49,7 +58,12 @@ export interface ShownPermits {
 /** A read of semaphore `x`, which exists only if it has holders or waiters. */
 export function inspectSemaphore(atMs: number, index: number, { held = {}, queue = [], ...shown }: ShownPermits = {}) {
   const holders = Object.entries(held).map(([owner, [fencing_token, ...slots]]) => ({
-    ...{ owner, permits: slots.length, slots, fencing_token, held_for_ms: 1, expires_in_ms: 1 },
+    owner,
+    permits: slots.length,
+    slots,
+    fencing_token,
+    held_for_ms: 1,
+    expires_in_ms: 1,
   }));
   const used = holders.reduce((sum, { slots }) => sum + slots.length, 0);
   const exists = holders.length + queue.length > 0;

@@ -23,7 +23,13 @@ export function operation(name: OperationName, atMs: number, input: Fields, outp
   const { code } = changes;
   const refusal = failed && code !== undefined ? { output: { detail: code, error: { code, message: code } } } : {};
   const record: OperationRecord = {
-    ...{ type: "operation", n: 0, client: "c1", node: "node1", operation: name, input, outcome: "ok" },
+    type: "operation",
+    n: 0,
+    client: "c1",
+    node: "node1",
+    operation: name,
+    input,
+    outcome: "ok",
     ...times,
     ...answered,
     ...refusal,
@@ -49,8 +55,15 @@ export function acquire(atMs: number, token: number, asked: Asked = {}, changes:
   const owner = session === undefined ? (asked.owner ?? "a") : undefined;
   const holder = owner === undefined ? { session } : { owner, ttl };
   const output = {
-    ...{ status: "acquired", lock_name: lock, lock_type: mode, fencing_token: token, expires_in_ms: ttl * 1_000 },
-    ...{ owner: owner ?? `session-${session}`, session: session ?? `owner:${owner}`, leader: "node1", term: 1 },
+    status: "acquired",
+    lock_name: lock,
+    lock_type: mode,
+    fencing_token: token,
+    expires_in_ms: ttl * 1_000,
+    owner: owner ?? `session-${session}`,
+    session: session ?? `owner:${owner}`,
+    leader: "node1",
+    term: 1,
   };
   const said = asked.value === undefined ? {} : { value: asked.value };
   const input = { lock_name: lock, lock_type: mode, timeout, ...holder, ...said };
@@ -65,7 +78,9 @@ export function acquireAll(
   changes: Changes = {},
 ): OperationRecord {
   const given = Object.entries(tokens).map(([lock_name, fencing_token]) => ({
-    ...{ lock_name, lock_type: lock_name.startsWith("r") ? "shared" : "exclusive", fencing_token },
+    lock_name,
+    lock_type: lock_name.startsWith("r") ? "shared" : "exclusive",
+    fencing_token,
     expires_in_ms: ttl * 1_000,
   }));
   const locks = given.map(({ lock_name: name, lock_type }) => ({ name, lock_type }));
@@ -126,10 +141,17 @@ export function inspect(
   const { lock = "x", observing = {}, owners = [], token, waiters = [], value } = shown;
   const revision = shown.revision ?? (owners.length === 0 ? 0 : (token ?? 1));
   const output = {
-    ...{ lock_name: lock, status: owners.length === 0 ? "available" : "held", as_of_index: index },
+    lock_name: lock,
+    status: owners.length === 0 ? "available" : "held",
+    as_of_index: index,
     ...(owners.length === 0 ? {} : { type: "exclusive" }),
-    ...{ owners, waiters: waiters.map((owner) => [owner, "exclusive"]), fencing_token: token ?? null },
-    ...{ holders: [], queue: [], revision, ...(value === undefined ? {} : { value }) },
+    owners,
+    waiters: waiters.map((owner) => [owner, "exclusive"]),
+    fencing_token: token ?? null,
+    holders: [],
+    queue: [],
+    revision,
+    ...(value === undefined ? {} : { value }),
   };
   return operation("locks.inspect", atMs, { lock_name: lock, ...observing }, output);
 }

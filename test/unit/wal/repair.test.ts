@@ -67,8 +67,11 @@ describe("a damaged log (rule D7)", () => {
     const log = opened(on);
     const floor = { index: 6, term: 3 };
     expect(log.recovered.get(0)).toEqual({
-      ...{ group: 0, hardState: { term: 3, vote: 2, floor } },
-      ...{ lastIndex: 0, termRuns: [], leaseTimeMs: 0 },
+      group: 0,
+      hardState: { term: 3, vote: 2, floor },
+      lastIndex: 0,
+      termRuns: [],
+      leaseTimeMs: 0,
     });
     expect(log.repair).toEqual({
       damage: `The log is damaged in ${FIRST} at offset ${starts[2]} (a durable flush is unreadable, as offset ${starts[3]} shows)`,
@@ -133,7 +136,8 @@ describe("a damaged log (rule D7)", () => {
     flush(log, hardState(0, 9, 1));
     corrupt(on, start);
     expect(opened(on).recovered.get(0)?.hardState).toEqual({
-      ...{ term: 9, vote: 1 },
+      term: 9,
+      vote: 1,
       floor: { index: UNKNOWN_INDEX, term: 9 },
     });
   });

@@ -32,8 +32,14 @@ export function historyLines(history: SimHistory, seed: number): string[] {
   const kinds = struck.map(([kind]) => kind);
   const known = { format: FORMAT, seed, nodes, clients, faults: kinds, network: "simulated", program: "simulation" };
   const everything = {
-    ...{ type: "fault", fault: "simulated", nodes, without: [], from_us: 0, to_us: us(healedMs ?? endMs) },
-    ...{ detail: struck.map(([kind, count]) => `${count} ${kind}`).join(", "), shortens_us: us(shortensMs) },
+    type: "fault",
+    fault: "simulated",
+    nodes,
+    without: [],
+    from_us: 0,
+    to_us: us(healedMs ?? endMs),
+    detail: struck.map(([kind, count]) => `${count} ${kind}`).join(", "),
+    shortens_us: us(shortensMs),
   };
   const lines: Fields[] = [
     { type: "run", ...known, version, started_at: STARTED_AT, max_drift: clockSkew },
@@ -151,7 +157,9 @@ function endOf({ command }: AttemptRecord, end: AttemptEnd): Fields {
 function failure(error: ApiError): Fields {
   const { status, outcome } = errorCodes[error.code];
   return {
-    ...{ outcome: outcome === "definite" ? "error" : "unknown", status, code: error.code },
+    outcome: outcome === "definite" ? "error" : "unknown",
+    status,
+    code: error.code,
     output: error.body(),
   };
 }

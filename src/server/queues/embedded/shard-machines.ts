@@ -124,7 +124,9 @@ function shardFrom(engine: Engine, groups: HostedGroups, group: GroupId, machine
     isBlocked: () => engine.features.hasNodeBelow(CLIENT_LEVEL),
   });
   return {
-    ...{ group, client, machine },
+    group,
+    client,
+    machine,
     read: (question) => reader.read(question),
     takesCorrections: () => reader.hasLevel(CORRECTIONS_LEVEL),
     awaitClientLevel: () => gate.pass(),

@@ -41,7 +41,8 @@ export function messageOperations(register: Register, tools: HandlerTools): void
     const published = await publish(store.backend, queue, messages.map(newMessage), changeOptions(request_id, context));
     return {
       status: "produced" as const,
-      ...{ queue, ...store.confirmed() },
+      queue,
+      ...store.confirmed(),
       ids: published.map(({ id }) => id),
       duplicates: published.flatMap(({ duplicate }, place) => (duplicate ? [place] : [])),
     };

@@ -41,7 +41,9 @@ async function browse(store: QueueStore, queue: string, asked: BrowseRequest, { 
   const shown = withinBytes(found.slice(0, limit));
   const last = found.length > shown.length ? shown.at(-1) : undefined;
   return {
-    ...{ queue, ...store.confirmed(), state },
+    queue,
+    ...store.confirmed(),
+    state,
     messages: shown.map(messageOutput),
     ...(last === undefined ? {} : { next: last.id }),
   };
@@ -63,7 +65,11 @@ function withinBytes(views: readonly MessageView[]): readonly MessageView[] {
 export function messageOutput(view: MessageView) {
   const { id, body, attempt, failures, priority, groupKey, publishedAtMs, dueInMs, deadReason, reason } = view;
   return {
-    ...{ id, data: new JsonText(body), attempt, failures, priority },
+    id,
+    data: new JsonText(body),
+    attempt,
+    failures,
+    priority,
     ...(groupKey === undefined ? {} : { group: groupKey }),
     published_at_ms: publishedAtMs,
     due_in_ms: dueInMs,
@@ -76,14 +82,24 @@ function figures(of: QueueStatistics) {
   const { queue, paused, ready, delayed, dead, bytes, receivers } = of;
   const { published, duplicates, delivered, acked, nacked, returned, redriven, purged } = of;
   return {
-    ...{ queue, paused, ready, delayed },
+    queue,
+    paused,
+    ready,
+    delayed,
     in_flight: of.inFlight,
-    ...{ dead, bytes, receivers },
+    dead,
+    bytes,
+    receivers,
     oldest_ready_ms: of.oldestReadyMs ?? null,
-    ...{ published, duplicates, delivered, acked, nacked },
+    published,
+    duplicates,
+    delivered,
+    acked,
+    nacked,
     timed_out: of.timedOut,
     returned,
     dead_lettered: of.deadLettered,
-    ...{ redriven, purged },
+    redriven,
+    purged,
   };
 }

@@ -75,8 +75,16 @@ function viewsOf(queue: string, fields: readonly ViewField[]): MessageView[] {
     const { priority, groupKey, body } = decodeRecord(fields[i + 7] as Buffer);
     const reason = String(fields[i + 6]);
     views.push({
-      ...{ id: messageId(queue, number), state: STATES[state] ?? "ready", body, attempt, failures, priority, groupKey },
-      ...{ dueInMs, publishedAtMs: publishedAtMs(number), deadReason: REASONS[why] },
+      id: messageId(queue, number),
+      state: STATES[state] ?? "ready",
+      body,
+      attempt,
+      failures,
+      priority,
+      groupKey,
+      dueInMs,
+      publishedAtMs: publishedAtMs(number),
+      deadReason: REASONS[why],
       reason: reason === "" ? undefined : reason,
     });
   }

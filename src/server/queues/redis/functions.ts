@@ -59,18 +59,39 @@ const prelude = [
 
 /** Each script's body, preceded by the helpers that it needs. */
 const bodies = {
-  ...{ advance, leave, giveBack, taken, pause, purge, redrive, drop, forget, arrange },
-  ...{ publish: [publishing, publish], receive: [rate, receiving, receive], configure: [rate, configure] },
-  ...{ look: [views, look], browse: [places, views, browse], statistics: [places, statistics] },
-  ...{ purgePage: [places, purgePage], settle: [settling, settle], subscribe: [rate, receiving, settling, subscribe] },
-  ...{ setSchedule, removeSchedule, correctSchedule, fireSchedule: [publishing, fireSchedule] },
+  advance,
+  leave,
+  giveBack,
+  taken,
+  pause,
+  purge,
+  redrive,
+  drop,
+  forget,
+  arrange,
+  publish: [publishing, publish],
+  receive: [rate, receiving, receive],
+  configure: [rate, configure],
+  look: [views, look],
+  browse: [places, views, browse],
+  statistics: [places, statistics],
+  purgePage: [places, purgePage],
+  settle: [settling, settle],
+  subscribe: [rate, receiving, settling, subscribe],
+  setSchedule,
+  removeSchedule,
+  correctSchedule,
+  fireSchedule: [publishing, fireSchedule],
 };
 
 export type QueueFunction = keyof typeof bodies;
 
 /** Lua conditions under which a script needs lua/endings.lua even if nothing is due. */
 const needsEndings: Partial<Record<QueueFunction, string>> = {
-  ...{ settle: "ARGV[3] == 'nack'", giveBack: "true", drop: "true", purgePage: "true" },
+  settle: "ARGV[3] == 'nack'",
+  giveBack: "true",
+  drop: "true",
+  purgePage: "true",
   subscribe: "ARGV[#ARGV] ~= ''",
 };
 

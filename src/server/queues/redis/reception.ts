@@ -146,7 +146,12 @@ function deliveryOf(
   const { priority, groupKey, body } = decodeRecord(record);
   const { message, attempt } = delivery;
   return {
-    ...{ id: messageId(queue, message), body, attempt, priority, groupKey, visibilityMs },
+    id: messageId(queue, message),
+    body,
+    attempt,
+    priority,
+    groupKey,
+    visibilityMs,
     receipt: { shard: INSTANCE, queue, ...delivery },
     publishedAtMs: publishedAtMs(message),
   };

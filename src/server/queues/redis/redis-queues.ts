@@ -286,7 +286,14 @@ function statisticsOf(queue: string, reply: readonly number[]): QueueStatistics 
   const counters = Object.fromEntries(COUNTERS.map((name, index) => [name, counts[index] ?? 0]));
   return {
     ...(counters as unknown as QueueCounters),
-    ...{ queue, paused: paused === 1, ready, delayed, inFlight, dead, bytes, receivers },
+    queue,
+    paused: paused === 1,
+    ready,
+    delayed,
+    inFlight,
+    dead,
+    bytes,
+    receivers,
     oldestReadyMs: oldestReadyMs < 0 ? undefined : oldestReadyMs,
   };
 }

@@ -24,7 +24,9 @@ export function parseRedisUrl(text: string): RedisAddress | undefined {
   if (secret === undefined || username === undefined) return undefined;
   return {
     options: {
-      ...{ host, port, db },
+      host,
+      port,
+      db,
       ...(username !== "" && { username }),
       ...(secret !== "" && { password: secret }),
       // SNI does not allow IP addresses. They are only checked against the certificate.

@@ -80,7 +80,10 @@ export const singleMessages: Topic = {
       expect(await queue.backend.redriveMessage(queue.name, id)).toBe("not_dead");
       expect(await queue.texts("dead")).toEqual(["a", "c"]);
       expect(await queue.backend.message(queue.name, id)).toMatchObject({
-        ...{ state: "ready", attempt: 1, failures: 0, deadReason: undefined },
+        state: "ready",
+        attempt: 1,
+        failures: 0,
+        deadReason: undefined,
       });
       expect(await queue.take()).toMatchObject({ id, attempt: 2 });
       expect(await queue.statistics()).toMatchObject({ redriven: 1, dead: 2 });

@@ -1,5 +1,5 @@
 import type { Member, Roster } from "../kernel/roster.ts";
-import { Homes, type Place } from "./homes.ts";
+import { Homes, type ChooseHome } from "./homes.ts";
 import type { Change, Outcome } from "./line.ts";
 import type { CacheBounds } from "./lines.ts";
 import type { CacheMessage, NodeId, ToHome } from "./messages.ts";
@@ -7,7 +7,7 @@ import type { CacheMessage, NodeId, ToHome } from "./messages.ts";
 export interface CacheOptions {
   readonly self: NodeId;
   readonly bounds: CacheBounds;
-  readonly place: Place;
+  readonly place: ChooseHome;
   /** The cache's backend. A store is written through; an origin is read-only. */
   readonly backing: "none" | "store" | "origin";
 }

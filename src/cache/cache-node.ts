@@ -4,7 +4,7 @@ import type { Roster } from "../kernel/roster.ts";
 import type { Loaded } from "./directory-entry.ts";
 import { Directory } from "./directory.ts";
 import type { Change, SeenLine } from "./line.ts";
-import { LineController, type SaveEnd } from "./line-controller.ts";
+import { LineController, type SaveResult } from "./line-controller.ts";
 import type { Lines } from "./lines.ts";
 import type { CacheMessage, NodeId, ToHome } from "./messages.ts";
 import type { PackedRef, PackedEntries } from "./packed-entries.ts";
@@ -185,7 +185,7 @@ export class CacheNode {
     this.run(() => this.directory.loaded(id, loaded));
   }
 
-  saved(id: number, end: SaveEnd): void {
+  saved(id: number, end: SaveResult): void {
     this.run(() => this.controller.saved(id, end));
   }
 

@@ -3,7 +3,7 @@ import type { Member, Roster } from "../kernel/roster.ts";
 import type { NodeId } from "./messages.ts";
 
 /** Picks a key's home. It must depend only on the key and the set of nodes, and move few keys when the set changes. */
-export type Place = (key: string, nodes: readonly NodeId[]) => NodeId;
+export type ChooseHome = (key: string, nodes: readonly NodeId[]) => NodeId;
 
 interface Epoch extends Roster {
   /** The members that can be homes. */
@@ -21,7 +21,7 @@ export class Homes {
   /** Consecutive epochs, oldest first. */
   private epochs: readonly Epoch[] = [];
 
-  constructor(private readonly place: Place) {}
+  constructor(private readonly place: ChooseHome) {}
 
   enter(roster: Roster): void {
     const before = this.epochs.at(-1);

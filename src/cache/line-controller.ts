@@ -20,7 +20,7 @@ interface Saving {
 }
 
 /** The result of a store write: applied, definitely not applied, or unknown. */
-export type SaveEnd = "saved" | "unsaved" | "unsure";
+export type SaveResult = "saved" | "unsaved" | "unsure";
 
 /**
  * The caching side of the protocol. It queues client requests on each line, serves them when the line's state allows,
@@ -117,7 +117,7 @@ export class LineController {
   }
 
   /** Completes a `save` effect. */
-  saved(id: number, end: SaveEnd): void {
+  saved(id: number, end: SaveResult): void {
     const saving = this.savings.get(id);
     if (saving === undefined) return;
     this.savings.delete(id);

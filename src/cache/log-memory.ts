@@ -2,7 +2,7 @@ import { assert } from "../kernel/assert.ts";
 import { type Linked, LinkedList } from "../kernel/linked-list.ts";
 
 /** A record's address, valid until the record moves. 0 means none. */
-export type Place = number;
+export type RecordAddress = number;
 
 /** Record alignment. */
 const UNIT_BYTES = 16;
@@ -58,24 +58,24 @@ export class LogMemory {
   usedBytes = 0;
 
   /** @param moved called after a record is relocated; must not allocate, free or move records */
-  constructor(private readonly moved: (from: Place, to: Place) => void) {}
+  constructor(private readonly moved: (from: RecordAddress, to: RecordAddress) => void) {}
 
-  segmentAt(place: Place): Segment {
+  segmentAt(place: RecordAddress): Segment {
     return this.byNumber[place >>> UNIT_BITS] as Segment;
   }
 
   /** The record's byte offset in its segment. */
-  offsetAt(place: Place): number {
+  offsetAt(place: RecordAddress): number {
     return (place & (2 ** UNIT_BITS - 1)) * UNIT_BYTES;
   }
 
   /** The record's size, including its first word. */
-  sizeAt(place: Place): number {
+  sizeAt(place: RecordAddress): number {
     return sizeOf(this.segmentAt(place), this.offsetAt(place));
   }
 
   /** Allocates a record with unspecified content. @param size in bytes, including the first word */
-  allocate(size: number): Place {
+  allocate(size: number): RecordAddress {
     const room = roomFor(size);
     const segment = this.segmentFor(room);
     const offset = segment.end;
@@ -86,7 +86,7 @@ export class LogMemory {
     return placeOf(segment, offset);
   }
 
-  free(place: Place): void {
+  free(place: RecordAddress): void {
     const segment = this.segmentAt(place);
     const word = this.offsetAt(place) >>> 2;
     const first = segment.words[word] ?? 0;
@@ -113,7 +113,7 @@ export class LogMemory {
   }
 
   /** Moves a record to the end of the log. */
-  move(from: Place): void {
+  move(from: RecordAddress): void {
     const [source, start] = [this.segmentAt(from), this.offsetAt(from)];
     const size = sizeOf(source, start);
     const to = this.allocate(size);
@@ -123,7 +123,7 @@ export class LogMemory {
   }
 
   /** The oldest live record, or 0 if there is none. */
-  oldest(): Place {
+  oldest(): RecordAddress {
     for (let segment = this.segments.first; segment !== undefined; segment = segment.next) {
       while (segment.first < segment.end && !isUsed(segment, segment.first)) {
         segment.first += roomFor(sizeOf(segment, segment.first));
@@ -139,8 +139,8 @@ export class LogMemory {
    *
    * @returns an empty array at the end
    */
-  following(position: Position, maxRecords: number): Place[] {
-    const places: Place[] = [];
+  following(position: Position, maxRecords: number): RecordAddress[] {
+    const places: RecordAddress[] = [];
     for (let segment = this.segments.first; segment !== undefined; segment = segment.next) {
       if (segment.age < position.age) continue;
       if (segment.age > position.age) position.offset = 0;
@@ -155,7 +155,7 @@ export class LogMemory {
   }
 
   /** Iterates over live records, newest first. Nothing may change during iteration. */
-  *newest(): Generator<Place> {
+  *newest(): Generator<RecordAddress> {
     for (let segment = this.segments.last; segment !== undefined; segment = segment.previous) {
       yield* [...placesIn(segment)].reverse();
     }
@@ -222,7 +222,7 @@ function copy(source: Segment, start: number, size: number, target: Segment, off
   for (let word = 0; word * 4 < size; word++) target.words[to + word] = source.words[from + word] ?? 0;
 }
 
-function placeOf({ number }: Segment, offset: number): Place {
+function placeOf({ number }: Segment, offset: number): RecordAddress {
   return number * 2 ** UNIT_BITS + offset / UNIT_BYTES;
 }
 
@@ -238,7 +238,7 @@ function wastedIn({ bytes, usedBytes }: Segment): number {
   return bytes.length - usedBytes;
 }
 
-function* placesIn(segment: Segment): Generator<Place> {
+function* placesIn(segment: Segment): Generator<RecordAddress> {
   for (let offset = segment.first; offset < segment.end; offset += roomFor(sizeOf(segment, offset))) {
     if (isUsed(segment, offset)) yield placeOf(segment, offset);
   }

@@ -1,5 +1,5 @@
 import { ByteWriter } from "../kernel/bytes.ts";
-import type { Place, Position } from "./log-memory.ts";
+import type { RecordAddress, Position } from "./log-memory.ts";
 import { PackedMap } from "./packed-map.ts";
 
 /** Converts idle items to bytes and back. */
@@ -14,7 +14,7 @@ export interface Packing<Item> {
 /** The location of a packed item, valid until the map next changes. */
 export interface PackedRef {
   readonly map: PackedMap;
-  readonly place: Place;
+  readonly place: RecordAddress;
 }
 
 /** Tag bit: the item was used since it was packed. The other bits belong to the {@link Packing}. */
@@ -149,7 +149,7 @@ export class PackedEntries<Item extends { readonly key: string }> {
     this.packed.add(item.key, this.writer.written(), tag);
   }
 
-  private unpack(place: Place): Item | undefined {
+  private unpack(place: RecordAddress): Item | undefined {
     const { packed } = this;
     if (packed === undefined || place === 0) return undefined;
     const item = this.packing.unpack(packed.keyAt(place), { map: packed, place });

@@ -1,7 +1,7 @@
 import { assert } from "../kernel/assert.ts";
 import { ByteReader } from "../kernel/bytes.ts";
 import { bucketOf, hashText } from "../kernel/hash-table.ts";
-import { LogMemory, type Place, type Position } from "./log-memory.ts";
+import { LogMemory, type RecordAddress, type Position } from "./log-memory.ts";
 import { readUtf8, utf8Length, writeUtf8 } from "../kernel/utf8.ts";
 
 /** The header words after LogMemory's own: next record in the chain, key hash, key length, tag. */
@@ -31,7 +31,7 @@ export class PackedMap {
   }
 
   /** @returns 0 if the key is absent */
-  find(key: string): Place {
+  find(key: string): RecordAddress {
     const hash = hashText(key) >>> 0;
     let place = this.buckets[this.bucketOf(hash)] ?? 0;
     while (place !== 0) {
@@ -44,7 +44,7 @@ export class PackedMap {
     return place;
   }
 
-  keyAt(place: Place): string {
+  keyAt(place: RecordAddress): string {
     const { bytes } = this.memory.segmentAt(place);
     const start = this.memory.offsetAt(place) + HEAD_BYTES;
     const key = readUtf8(bytes, start, start + this.wordAt(place, KEY));
@@ -53,12 +53,12 @@ export class PackedMap {
   }
 
   /** The record's size in bytes, including header and key. */
-  sizeAt(place: Place): number {
+  sizeAt(place: RecordAddress): number {
     return this.memory.sizeAt(place);
   }
 
   /** A reader over the record's value. */
-  readerAt(place: Place): ByteReader {
+  readerAt(place: RecordAddress): ByteReader {
     const offset = this.memory.offsetAt(place);
     const start = offset + HEAD_BYTES + this.wordAt(place, KEY);
     return new ByteReader(this.memory.segmentAt(place).bytes, start, offset + this.memory.sizeAt(place));
@@ -81,7 +81,7 @@ export class PackedMap {
     this.memory.tidy();
   }
 
-  remove(place: Place): void {
+  remove(place: RecordAddress): void {
     this.replace(this.wordAt(place, HASH), place, this.wordAt(place, NEXT));
     this.memory.free(place);
     this.memory.tidy();
@@ -91,33 +91,33 @@ export class PackedMap {
   }
 
   /** The record's tag: a 32-bit number that can be updated in place. */
-  tagAt(place: Place): number {
+  tagAt(place: RecordAddress): number {
     return this.wordAt(place, TAG);
   }
 
-  setTag(place: Place, tag: number): void {
+  setTag(place: RecordAddress, tag: number): void {
     this.setWord(place, TAG, tag);
   }
 
   /** Sets the tag and makes the record the newest. */
-  renew(place: Place, tag: number): void {
+  renew(place: RecordAddress, tag: number): void {
     this.setTag(place, tag);
     this.changes++;
     this.memory.move(place);
   }
 
   /** The oldest record, or 0 if the map is empty. */
-  oldest(): Place {
+  oldest(): RecordAddress {
     return this.memory.oldest();
   }
 
   /** See {@link LogMemory.following}. */
-  following(position: Position, max: number): Place[] {
+  following(position: Position, max: number): RecordAddress[] {
     return this.memory.following(position, max);
   }
 
   /** Iterates newest first. The map must not change during iteration. */
-  newest(): Generator<Place> {
+  newest(): Generator<RecordAddress> {
     return this.memory.newest();
   }
 
@@ -125,14 +125,14 @@ export class PackedMap {
     return bucketOf(hash, this.level, this.bucketCount);
   }
 
-  private link(place: Place): void {
+  private link(place: RecordAddress): void {
     const bucket = this.bucketOf(this.wordAt(place, HASH));
     this.setWord(place, NEXT, this.buckets[bucket] ?? 0);
     this.buckets[bucket] = place;
   }
 
   /** Redirects the link to `place` in the chain for `hash`. */
-  private replace(hash: number, place: Place, by: Place): void {
+  private replace(hash: number, place: RecordAddress, by: RecordAddress): void {
     const bucket = this.bucketOf(hash);
     let other = this.buckets[bucket] ?? 0;
     if (other === place) {
@@ -173,7 +173,7 @@ export class PackedMap {
     this.relink(chain);
   }
 
-  private relink(chain: Place): void {
+  private relink(chain: RecordAddress): void {
     for (let place = chain; place !== 0;) {
       const next = this.wordAt(place, NEXT);
       this.link(place);
@@ -181,11 +181,11 @@ export class PackedMap {
     }
   }
 
-  private wordAt(place: Place, word: number): number {
+  private wordAt(place: RecordAddress, word: number): number {
     return this.memory.segmentAt(place).words[(this.memory.offsetAt(place) >>> 2) + word] ?? 0;
   }
 
-  private setWord(place: Place, word: number, value: number): void {
+  private setWord(place: RecordAddress, word: number, value: number): void {
     this.memory.segmentAt(place).words[(this.memory.offsetAt(place) >>> 2) + word] = value;
   }
 }

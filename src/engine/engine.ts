@@ -20,7 +20,7 @@ import {
   type GroupMessage,
   groupOf,
   isForCache,
-  type NodePlace,
+  type ReplicaAddress,
   type PeerMessage,
   readPeerMessages,
   writePeerMessage,
@@ -28,7 +28,7 @@ import {
 import type { Clock, PeerEvents, PeerNetwork, TurnScheduler } from "./ports.ts";
 import { type ShardOptions, Shards } from "./shards/shards.ts";
 import { ChunkQueue } from "./snapshots/chunk-queue.ts";
-import type { SnapshotNews, SnapshotPorts } from "./snapshots/group-snapshots.ts";
+import type { SnapshotEvent, SnapshotPorts } from "./snapshots/group-snapshots.ts";
 import { EngineStatistics } from "./statistics.ts";
 import type { SyncTimes } from "./sync-times.ts";
 import { type LongTurn, TurnWatch } from "./turn-watch.ts";
@@ -65,7 +65,7 @@ export interface EngineEvents {
   repaired(group: GroupId, lastIndex: number): void;
   /** The local replica has stopped applying and serving; the node stays up (rules R7, R8). Called once per group. */
   groupStopped(group: GroupId, stop: GroupStop): void;
-  snapshotNews(group: GroupId, news: SnapshotNews): void;
+  snapshotEvent(group: GroupId, news: SnapshotEvent): void;
 }
 
 const CONTROL_GROUP = 0;
@@ -210,8 +210,8 @@ export class Engine implements PeerEvents, GroupServices {
     this.events.groupStopped(group, stop);
   }
 
-  snapshotNews(group: GroupId, news: SnapshotNews): void {
-    this.events.snapshotNews(group, news);
+  snapshotEvent(group: GroupId, news: SnapshotEvent): void {
+    this.events.snapshotEvent(group, news);
   }
 
   fail(error: Error): void {
@@ -510,7 +510,7 @@ export class Engine implements PeerEvents, GroupServices {
     }
   }
 
-  private heardPlaces(places: readonly NodePlace[]): void {
+  private heardPlaces(places: readonly ReplicaAddress[]): void {
     for (const { replica, address } of places) {
       if (!this.announcements.has(replica)) this.ports.network.told?.(replica, address);
     }

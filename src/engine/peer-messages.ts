@@ -17,7 +17,7 @@ import { type Proposal, type ProposalRefusal, proposalRefusals, type RefusedAtte
 import {
   type MembershipAnswer,
   type MembershipChange,
-  type MembershipEnd,
+  type MembershipResult,
   membershipEnds,
   type MembershipQuestion,
 } from "./consensus/membership-change.ts";
@@ -25,7 +25,7 @@ import { type TransferRefusal, transferRefusals } from "./consensus/transfers.ts
 import { type DiskReport, diskStates } from "./disk-report.ts";
 import { readShardMessage, type ShardMessage, writeShardMessage } from "./shards/shard-messages.ts";
 
-export interface NodePlace {
+export interface ReplicaAddress {
   readonly replica: ReplicaId;
   readonly address: NodeAddress;
 }
@@ -59,7 +59,7 @@ export type PeerMessage =
   /** The highest feature level that the sender supports (rule R7). */
   | { readonly type: "features"; readonly level: number }
   /** The announced addresses of the sender's connected peers. The receiver must support `CORRECTIONS_LEVEL`. */
-  | { readonly type: "places"; readonly places: readonly NodePlace[] }
+  | { readonly type: "places"; readonly places: readonly ReplicaAddress[] }
   /** Coherence traffic between cache members. */
   | { readonly type: "cache"; readonly parcel: Parcel }
   /** Sent to the control leader, which manages cache membership (rule C2). */
@@ -198,7 +198,7 @@ function writeLedgerMessage(writer: ByteWriter, message: Extract<PeerMessage, { 
   else writer.u8(Number(message.signs));
 }
 
-function writePlaces(writer: ByteWriter, places: readonly NodePlace[]): void {
+function writePlaces(writer: ByteWriter, places: readonly ReplicaAddress[]): void {
   writer.u8(PLACES);
   writer.varint(places.length);
   for (const { replica, address } of places) {
@@ -301,7 +301,7 @@ function readPeerMessage(reader: ByteReader): PeerMessage {
       return { type: "features", level: reader.varint() };
     case PLACES: {
       const count = announced(reader, 3);
-      const places: NodePlace[] = [];
+      const places: ReplicaAddress[] = [];
       for (let i = 0; i < count; i++) places.push({ replica: reader.varint(), address: readAddress(reader) });
       return { type: "places", places };
     }
@@ -370,7 +370,7 @@ function writeChange(writer: ByteWriter, change: MembershipChange): void {
   }
 }
 
-function writeEnd(writer: ByteWriter, { type, replica }: MembershipEnd): void {
+function writeEnd(writer: ByteWriter, { type, replica }: MembershipResult): void {
   writer.u8(membershipEnds.indexOf(type));
   writer.varint(replica);
 }

@@ -1,6 +1,6 @@
 import type { Sha256 } from "../kernel/digest.ts";
 import { merkleNode } from "../kernel/merkle.ts";
-import type { Place } from "./proof.ts";
+import type { InclusionProof } from "./proof.ts";
 
 /**
  * Returns the roots of the full subtrees that a new leaf completes, with 1, 2, 4, … leaves. Exactly one leaf completes
@@ -28,7 +28,7 @@ export function completedSubtrees(
 export type SubtreeAt = (index: number, level: number) => Uint8Array;
 
 /** A batch's inclusion path in a history of `size` batches (RFC 9162 §2.1.3.1). Reads O(log² size) subtrees. */
-export function placeInTree(sha256: Sha256, batch: number, size: number, subtreeAt: SubtreeAt): Place {
+export function placeInTree(sha256: Sha256, batch: number, size: number, subtreeAt: SubtreeAt): InclusionProof {
   const rootOf = (level: number, place: number): Uint8Array => {
     const end = (place + 1) * 2 ** level;
     if (end <= size) return subtreeAt(end - 1, level);

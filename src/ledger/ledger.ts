@@ -30,7 +30,7 @@ export interface LedgerProgram {
 }
 
 /** The outcome of one request in a bundle. */
-export type RequestEnd =
+export type RequestResult =
   | { readonly type: "executed"; readonly sequence: number }
   /** A duplicate of the entry `sequence`. */
   | { readonly type: "repeated"; readonly sequence: number }
@@ -39,7 +39,7 @@ export type RequestEnd =
 export interface BundleExecution {
   readonly node: ReplicaId;
   readonly number: number;
-  readonly ends: readonly RequestEnd[];
+  readonly ends: readonly RequestResult[];
 }
 
 export interface BatchExecution extends BatchSummary {
@@ -155,7 +155,7 @@ export class Ledger implements Application {
     place: number,
     results: LedgerEntry[],
     leaves: Uint8Array[],
-  ): RequestEnd {
+  ): RequestResult {
     const { sha256, program } = this.options;
     const { client, timestamp, operation } = request;
     const leaf = requests[place] as Uint8Array;

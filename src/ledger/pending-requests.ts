@@ -1,12 +1,12 @@
 import { limits } from "../kernel/limits.ts";
 import { requestSize } from "../pbft/content.ts";
 import type { ReplicaId, PbftRequest } from "../pbft/types.ts";
-import type { BatchExecution, RequestEnd } from "./ledger.ts";
+import type { BatchExecution, RequestResult } from "./ledger.ts";
 
 /** A request's outcome and the batch that contains it. */
 export interface Answer<Ticket> {
   readonly ticket: Ticket;
-  readonly end: RequestEnd;
+  readonly end: RequestResult;
   readonly batch: number;
 }
 
@@ -75,7 +75,7 @@ export class PendingRequests<Ticket> {
       if (tickets === undefined) continue;
       this.submitted.delete(number);
       const answers = this.executed.get(batch) ?? [];
-      for (const [i, ticket] of tickets.entries()) answers.push({ ticket, end: ends[i] as RequestEnd, batch });
+      for (const [i, ticket] of tickets.entries()) answers.push({ ticket, end: ends[i] as RequestResult, batch });
       this.executed.set(batch, answers);
     }
   }

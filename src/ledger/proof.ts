@@ -7,7 +7,7 @@ import { type BatchSummary, batchLeaf, resultLeaf } from "./entries.ts";
 import type { BatchExecution } from "./ledger.ts";
 
 /** A Merkle inclusion proof: a leaf's index, the tree's size and the sibling hashes up to the root. */
-export interface Place {
+export interface InclusionProof {
   readonly index: number;
   readonly size: number;
   readonly path: readonly Uint8Array[];
@@ -28,11 +28,11 @@ export interface EntryProof {
   /** The batch's time, from the primary's wall clock. */
   readonly timeMs: number;
   /** `inBundle` and `inBatch` lead from the request to the digest in `commit`. */
-  readonly inBundle: Place;
-  readonly inBatch: Place;
+  readonly inBundle: InclusionProof;
+  readonly inBatch: InclusionProof;
   /** `inResults` and `inHistory` lead from the result to the chain hash in `executed`. */
-  readonly inResults: Place;
-  readonly inHistory: Place;
+  readonly inResults: InclusionProof;
+  readonly inHistory: InclusionProof;
   readonly commit: CommitCertificate;
   /** Certifies this batch or a later one. */
   readonly executed: ExecutedCertificate;
@@ -103,11 +103,11 @@ export function proveEntry(
 }
 
 /** A batch's inclusion path in the history. @param summaries all batches of that history */
-export function placeInHistory(sha256: Sha256, summaries: readonly BatchSummary[], batch: number): Place {
+export function placeInHistory(sha256: Sha256, summaries: readonly BatchSummary[], batch: number): InclusionProof {
   const leaves = summaries.map((summary) => batchLeaf(sha256, summary));
   return placeIn(merkleLevels(sha256, leaves), batch - 1);
 }
 
-function placeIn(levels: MerkleLevels, index: number): Place {
+function placeIn(levels: MerkleLevels, index: number): InclusionProof {
   return { index, size: levels[0]?.length ?? 0, path: pathIn(levels, index) };
 }

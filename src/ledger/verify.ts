@@ -8,7 +8,7 @@ import { requestBytes } from "../pbft/statement.ts";
 import type { Bundle, CommitCertificate, Evidence, ExecutedCertificate } from "../pbft/types.ts";
 import { Validators } from "../pbft/validators.ts";
 import { batchLeaf, resultLeaf } from "./entries.ts";
-import type { EntryProof, Place } from "./proof.ts";
+import type { EntryProof, InclusionProof } from "./proof.ts";
 
 /** The root of trust, from the genesis file (rule P6). */
 export interface Genesis {
@@ -115,6 +115,6 @@ export class Verifier {
   }
 }
 
-function rootOf(sha256: Sha256, leaf: Uint8Array, place: Place): Uint8Array | undefined {
+function rootOf(sha256: Sha256, leaf: Uint8Array, place: InclusionProof): Uint8Array | undefined {
   return rootOfPath(sha256, leaf, place, place.path);
 }

@@ -1,14 +1,14 @@
 import { type CommandTraits, type CommonCommand, type Envelope, isReserved, type Refusal } from "../machine/types.ts";
 import type {
-  DropEnd,
+  DropResult,
   MessageState,
   NewMessage,
   QueueSettings,
-  RedriveEnd,
+  RedriveResult,
   RequestId,
   Schedule,
   Settlement,
-  SettlementEnd,
+  SettlementResult,
 } from "./types.ts";
 
 /** A receipt within its shard and queue: see {@link import("./types.ts").Receipt}. */
@@ -169,15 +169,15 @@ export type QueueResult =
   | { readonly type: "published"; readonly messages: readonly PublishedMessage[] }
   | Received
   /** The result of a subscribe with a failed ack. If all its acks succeed, the result is `received`. */
-  | (Omit<Received, "type"> & { readonly type: "partlyAcked"; readonly ends: readonly SettlementEnd[] })
-  | { readonly type: "settled"; readonly ends: readonly SettlementEnd[] }
+  | (Omit<Received, "type"> & { readonly type: "partlyAcked"; readonly ends: readonly SettlementResult[] })
+  | { readonly type: "settled"; readonly ends: readonly SettlementResult[] }
   | { readonly type: "cancelled" }
   | { readonly type: "configured"; readonly settings: QueueSettings }
   | { readonly type: "done" }
   /** The number of messages purged or redriven, or of schedules removed or fired (0 or 1). */
   | { readonly type: "counted"; readonly count: number }
   /** The result of `dropMessage` or `redriveMessage`. */
-  | { readonly type: "single"; readonly end: DropEnd | RedriveEnd }
+  | { readonly type: "single"; readonly end: DropResult | RedriveResult }
   | QueueRefusal;
 
 export type QueueRefusal =

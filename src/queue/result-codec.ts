@@ -4,7 +4,7 @@ import { limits } from "../kernel/limits.ts";
 import { readFlag, writeOptional } from "../machine/codec.ts";
 import type { QueueRefusal, QueueResult, TakenMessage } from "./commands.ts";
 import { readSettings, writeChanges } from "./fields.ts";
-import type { DropEnd, RedriveEnd, SettlementEnd } from "./types.ts";
+import type { DropResult, RedriveResult, SettlementResult } from "./types.ts";
 
 // The wire format of results, for nodes without a replica of the shard. An index in these tables is a code on the
 // wire and in snapshots: append only.
@@ -30,8 +30,8 @@ export const ERROR_CODES: readonly QueueRefusal["code"][] = [
   "stale_request",
   "request_id_reused",
 ];
-export const SETTLEMENT_ENDS: readonly SettlementEnd[] = ["done", "dead", "stale_attempt", "unknown_receipt"];
-export const SINGLE_ENDS: readonly (DropEnd | RedriveEnd)[] = ["done", "in_flight", "not_dead", "not_found"];
+export const SETTLEMENT_ENDS: readonly SettlementResult[] = ["done", "dead", "stale_attempt", "unknown_receipt"];
+export const SINGLE_ENDS: readonly (DropResult | RedriveResult)[] = ["done", "in_flight", "not_dead", "not_found"];
 
 export function encodeResult(result: QueueResult): Uint8Array {
   const writer = new ByteWriter(64);
@@ -125,7 +125,7 @@ function readResult(reader: ByteReader): QueueResult {
   }
 }
 
-function writeEnds(writer: ByteWriter, ends: readonly SettlementEnd[]): void {
+function writeEnds(writer: ByteWriter, ends: readonly SettlementResult[]): void {
   writer.varint(ends.length);
   for (const end of ends) writer.u8(SETTLEMENT_ENDS.indexOf(end));
 }

@@ -4,7 +4,7 @@ import { deadLetter, removeAcked, requeue } from "./messages.ts";
 import type { Message } from "./records.ts";
 import type { QueueState } from "./state.ts";
 import { changes } from "./transitions.ts";
-import type { Settlement, SettlementEnd } from "./types.ts";
+import type { Settlement, SettlementResult } from "./types.ts";
 
 /** Settles each receipt independently. */
 export function settle(state: QueueState, command: Extract<QueueCommand, { type: "settle" }>): QueueResult {
@@ -35,7 +35,12 @@ export function timeOut(state: QueueState, message: Message): void {
   fail(state, message, 0);
 }
 
-export function settleOne(state: QueueState, name: string, receipt: DeliveryId, settlement: Settlement): SettlementEnd {
+export function settleOne(
+  state: QueueState,
+  name: string,
+  receipt: DeliveryId,
+  settlement: Settlement,
+): SettlementResult {
   const message = delivered(state, name, receipt);
   if (typeof message === "string") return message;
   const { queue } = message;
@@ -73,7 +78,7 @@ export function delivered(
 }
 
 /** Requeues or dead-letters a failed delivery. @param delayMs undefined selects the queue's back-off */
-function fail(state: QueueState, message: Message, delayMs: number | undefined): SettlementEnd {
+function fail(state: QueueState, message: Message, delayMs: number | undefined): SettlementResult {
   const { settings } = message.queue;
   message.failures += 1;
   if (settings.maxDeliveries > 0 && message.failures >= settings.maxDeliveries) {

@@ -6,7 +6,7 @@ import type { Queue } from "./queue.ts";
 import { Message } from "./records.ts";
 import type { QueueState } from "./state.ts";
 import { changes } from "./transitions.ts";
-import type { DropEnd, MessageState, RedriveEnd } from "./types.ts";
+import type { DropResult, MessageState, RedriveResult } from "./types.ts";
 
 // Operations on a single message, addressed by number.
 
@@ -25,7 +25,7 @@ export function findMessage(state: QueueState, queue: Queue, number: number): Fo
 }
 
 /** Drops a message unless it is in flight. */
-export function dropMessage(state: QueueState, queue: Queue, number: number): DropEnd {
+export function dropMessage(state: QueueState, queue: Queue, number: number): DropResult {
   const live = findLive(state, queue, number);
   if (live?.state === "in_flight") return "in_flight";
   const message = live === undefined ? queue.dead.take(number) : takeLive(queue, live.message);
@@ -42,7 +42,7 @@ export function dropMessage(state: QueueState, queue: Queue, number: number): Dr
   return "done";
 }
 
-export function redriveMessage(state: QueueState, queue: Queue, number: number): RedriveEnd {
+export function redriveMessage(state: QueueState, queue: Queue, number: number): RedriveResult {
   const message = queue.dead.take(number);
   if (message === undefined) return findLive(state, queue, number) === undefined ? "not_found" : "not_dead";
   redriveOne(state, message);

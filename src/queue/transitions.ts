@@ -3,7 +3,7 @@ import { hashText } from "../kernel/hash-table.ts";
 import type { TransitionHash } from "../machine/transition-hash.ts";
 import type { QueueRefusal, QueueResult } from "./commands.ts";
 import { SETTING_NAMES } from "./settings.ts";
-import type { DropEnd, RedriveEnd, SettlementEnd } from "./types.ts";
+import type { DropResult, RedriveResult, SettlementResult } from "./types.ts";
 
 /** The version of the state hash. Increase it when the notes, their order or a code below changes. */
 export const QUEUE_FORMULA = 1;
@@ -54,8 +54,8 @@ export const changes = {
 export type Change = (typeof changes)[keyof typeof changes];
 export type Transitions = TransitionHash<Change>;
 
-const ENDS: Readonly<Record<SettlementEnd, number>> = { done: 1, dead: 2, stale_attempt: 3, unknown_receipt: 4 };
-const SINGLE_ENDS: Readonly<Record<DropEnd | RedriveEnd, number>> = {
+const ENDS: Readonly<Record<SettlementResult, number>> = { done: 1, dead: 2, stale_attempt: 3, unknown_receipt: 4 };
+const SINGLE_ENDS: Readonly<Record<DropResult | RedriveResult, number>> = {
   done: 1,
   in_flight: 2,
   not_dead: 3,

@@ -77,13 +77,13 @@ export type Settlement =
  * - `stale_attempt`: the attempt already ended in an ack, nack or timeout.
  * - `unknown_receipt`: the queue never made this delivery.
  */
-export type SettlementEnd = "done" | "dead" | "stale_attempt" | "unknown_receipt";
+export type SettlementResult = "done" | "dead" | "stale_attempt" | "unknown_receipt";
 
 /** The result of dropping one message. */
-export type DropEnd = "done" | "in_flight" | "not_found";
+export type DropResult = "done" | "in_flight" | "not_found";
 
 /** The result of redriving one message. `not_dead` means that it exists in another state. */
-export type RedriveEnd = "done" | "not_dead" | "not_found";
+export type RedriveResult = "done" | "not_dead" | "not_found";
 
 /** `dead` messages are in the queue's dead-letter part, which has no dead-letter part of its own (rule U3). */
 export type MessageState = "ready" | "delayed" | "in_flight" | "dead";

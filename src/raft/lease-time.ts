@@ -39,7 +39,7 @@ export class LeaseTime {
   }
 
   /** The term of the leader that the current value came from. */
-  get of(): number {
+  get sourceTerm(): number {
     return this.term;
   }
 

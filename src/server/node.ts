@@ -254,7 +254,7 @@ class Node implements RunningNode {
       },
       handingOver: (group, term, to) => this.handingOver(group, term, to),
       diskChanged: (state, refusal) => this.diskChanged(directory.path, state, refusal),
-      snapshotNews: (group, news) => logSnapshotEvent(this.parts.log, group, news),
+      snapshotEvent: (group, news) => logSnapshotEvent(this.parts.log, group, news),
     });
     this.opened.push(() => engine.stop());
     return engine;

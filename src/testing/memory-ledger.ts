@@ -49,15 +49,15 @@ export function openMemoryLedger(
 }
 
 class MemoryLedgerStore implements LedgerStore {
-  hasSpoken = false;
+  hasSigned = false;
   private readonly kept: KeptBatch[] = [];
 
   get batches(): number {
     return this.kept.length;
   }
 
-  speaks(): void {
-    this.hasSpoken = true;
+  markSigned(): void {
+    this.hasSigned = true;
   }
 
   append(batches: readonly KeptBatch[]): void {

@@ -98,7 +98,7 @@ function createEngine(scheduler: EventLoopTurns): Engine {
     diskChanged: ignore,
     turnTooLong: ignore,
     repaired: ignore,
-    snapshotNews: ignore,
+    snapshotEvent: ignore,
     failed(error) {
       throw error;
     },

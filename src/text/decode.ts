@@ -6,7 +6,7 @@ export class TextError extends Error {
 }
 
 /** A position in a text. Lines and columns start at 1. */
-export interface Place {
+export interface TextPosition {
   readonly line: number;
   readonly column: number;
 }
@@ -68,7 +68,7 @@ function firstInvalid(bytes: Uint8Array): number {
 }
 
 /** @param index an offset in UTF-16 code units */
-export function placeIn(text: string, index: number, firstLine = 1): Place {
+export function placeIn(text: string, index: number, firstLine = 1): TextPosition {
   let line = firstLine;
   let start = 0;
   const before = text.slice(0, index);

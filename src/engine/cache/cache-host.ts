@@ -3,7 +3,7 @@ import { CacheNode } from "../../cache/cache-node.ts";
 import { homesOf } from "../../cache/homes.ts";
 import type { Loaded } from "../../cache/directory-entry.ts";
 import { Lease, LEASE_MS } from "../../cache/lease.ts";
-import type { SaveEnd } from "../../cache/line-controller.ts";
+import type { SaveResult } from "../../cache/line-controller.ts";
 import type { Change, Outcome, SeenLine } from "../../cache/line.ts";
 import { unreachable } from "../../kernel/assert.ts";
 import { emptyRoster, type Member, type Roster } from "../../kernel/roster.ts";
@@ -32,7 +32,7 @@ export interface CacheServices {
 export interface Backing {
   readonly kind: "store" | "origin";
   load(key: string, fence: string, done: (loaded: Loaded) => void): void;
-  save(key: string, version: string, change: Change, done: (end: SaveEnd) => void): void;
+  save(key: string, version: string, change: Change, done: (end: SaveResult) => void): void;
 }
 
 export interface CacheHostOptions {
@@ -49,7 +49,7 @@ export interface CacheHostOptions {
   readonly leaseMs?: number;
 }
 
-export type CacheEnd =
+export type CacheResult =
   | Outcome
   /** The request timed out. If `isDefinite`, it had no effect and never will. */
   | { readonly type: "unreachable"; readonly isDefinite: boolean };
@@ -58,7 +58,7 @@ interface CacheRequest {
   readonly key: string;
   readonly isRead: boolean;
   readonly startMs: number;
-  readonly done: (end: CacheEnd) => void;
+  readonly done: (end: CacheResult) => void;
 }
 
 /** The renewal interval, as a fraction of the lease. The lease survives three lost requests. */
@@ -339,7 +339,7 @@ export class CacheHost {
     }
   }
 
-  private end(id: number, end: CacheEnd): void {
+  private end(id: number, end: CacheResult): void {
     const request = this.requests.get(id);
     if (request === undefined) return;
     this.requests.delete(id);

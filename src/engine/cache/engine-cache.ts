@@ -15,7 +15,7 @@ import {
   type WriteOptions,
   type Written,
 } from "./cache-backend.ts";
-import type { CacheEnd, CacheHost } from "./cache-host.ts";
+import type { CacheResult, CacheHost } from "./cache-host.ts";
 
 export interface EngineCacheOptions {
   readonly maxEntries: number;
@@ -175,9 +175,9 @@ export class EngineCache implements CacheBackend {
   }
 
   /** Returns synchronously if `work` completes at once. Resolves to undefined if the signal aborts first. */
-  private ask(work: (done: (end: CacheEnd) => void) => number, signal: CancelSignal | undefined): Ended {
-    let end: CacheEnd | undefined;
-    let later: ((end: CacheEnd | undefined) => void) | undefined;
+  private ask(work: (done: (end: CacheResult) => void) => number, signal: CancelSignal | undefined): Ended {
+    let end: CacheResult | undefined;
+    let later: ((end: CacheResult | undefined) => void) | undefined;
     const id = work((result) => {
       if (later === undefined) end = result;
       else later(result);
@@ -198,7 +198,7 @@ export class EngineCache implements CacheBackend {
   }
 }
 
-type Ended = CacheEnd | Promise<CacheEnd | undefined>;
+type Ended = CacheResult | Promise<CacheResult | undefined>;
 
 async function written(ended: Ended): Promise<Written> {
   const end = await settled(ended);
@@ -207,7 +207,7 @@ async function written(ended: Ended): Promise<Written> {
 }
 
 /** @throws {CacheError} if the change failed or its outcome is unknown */
-async function settled(ended: Ended): Promise<CacheEnd> {
+async function settled(ended: Ended): Promise<CacheResult> {
   const end = await ended;
   if (end?.type === "mismatch") throw new CacheError("version_mismatch", end.version);
   if (end?.type === "unavailable") throw new CacheError(end.isDefinite ? "store_unavailable" : "outcome_unknown");

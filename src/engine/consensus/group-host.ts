@@ -23,7 +23,7 @@ import { GroupReplica } from "./replica.ts";
 import { Router } from "./router.ts";
 import { StateExchange } from "./state-agreement.ts";
 import type { StateMachine } from "./state-machine.ts";
-import type { TransferEnd, Transfers } from "./transfers.ts";
+import type { TransferResult, Transfers } from "./transfers.ts";
 
 export interface ApplyOptions<Command, Result> {
   /** Creates an empty host for the same group; see {@link GroupHost.renewed}. */
@@ -136,7 +136,7 @@ export class GroupHost<Command, Result> {
       appliedBytes: () => this.applier.appliedBytes,
       nowMs: () => services.nowMs(),
       wake: () => services.wake(),
-      news: (news) => services.snapshotNews(group, news),
+      news: (news) => services.snapshotEvent(group, news),
       jumped: () => this.jumped(),
       failed: (error) => services.fail(error),
     });
@@ -325,7 +325,7 @@ export class GroupHost<Command, Result> {
    *
    * @param to the target, or 0 for the voter that can take over soonest
    */
-  transferLeadership(to: ReplicaId, nowMs: number, done: (end: TransferEnd) => void): void {
+  transferLeadership(to: ReplicaId, nowMs: number, done: (end: TransferResult) => void): void {
     const { leader } = this.raft;
     if (leader === this.services.self) this.handOver(to, nowMs, done);
     else if (leader === 0 || !this.services.isConnected(leader)) done("notLeader");
@@ -450,7 +450,7 @@ export class GroupHost<Command, Result> {
     });
   }
 
-  private handOver(to: ReplicaId, nowMs: number, done: (end: TransferEnd) => void): void {
+  private handOver(to: ReplicaId, nowMs: number, done: (end: TransferResult) => void): void {
     const { raft, services } = this;
     const before = raft.transferee;
     const target = to !== 0 ? to : before !== 0 ? before : this.successor();

@@ -4,7 +4,7 @@ import type { WriteAheadLog } from "../../wal/records.ts";
 import type { DiskWatch } from "../disk-watch.ts";
 import type { PeerMessage } from "../peer-messages.ts";
 import type { ShardLeader } from "../shards/shard-reports.ts";
-import type { SnapshotNews, SnapshotPorts } from "../snapshots/group-snapshots.ts";
+import type { SnapshotEvent, SnapshotPorts } from "../snapshots/group-snapshots.ts";
 import type { EngineStatistics } from "../statistics.ts";
 import type { FeatureLevels } from "./feature-levels.ts";
 import type { GroupStop } from "./group-stop.ts";
@@ -42,7 +42,7 @@ export interface GroupServices {
   handingOver(group: GroupId, term: number, to: ReplicaId): void;
   /** Reports, once, that this replica has stopped applying and serving. */
   groupStopped(group: GroupId, stop: GroupStop): void;
-  snapshotNews(group: GroupId, news: SnapshotNews): void;
+  snapshotEvent(group: GroupId, news: SnapshotEvent): void;
   /** Replaces the group's host with one that has no log or state. */
   renew(group: GroupId): void;
   /** Stops the node after a disk failure (rule D9). */

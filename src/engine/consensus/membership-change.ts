@@ -37,7 +37,7 @@ export const membershipEnds = [
   "unreached",
 ] as const;
 
-export interface MembershipEnd {
+export interface MembershipResult {
   readonly type: (typeof membershipEnds)[number];
   /** The replica that was added or removed, or that blocks the change. 0 if none. */
   readonly replica: ReplicaId;
@@ -56,7 +56,7 @@ export interface MembershipQuestion {
 export interface MembershipAnswer {
   readonly id: number;
   readonly term: number;
-  readonly end: MembershipEnd;
+  readonly end: MembershipResult;
 }
 
 /** The result of accepting that a shard has lost its majority. */
@@ -70,7 +70,7 @@ export type Acceptance =
 /** The leader's next action for a change. */
 export type MembershipStep =
   | { readonly type: "propose"; readonly configuration: Configuration }
-  | { readonly type: "end"; readonly end: MembershipEnd };
+  | { readonly type: "end"; readonly end: MembershipResult };
 
 /**
  * Derives the next step from the configuration alone, so that any leader can continue a change without repeating a
@@ -171,6 +171,6 @@ function isSame(one: NodeFacts["clientAddress"], other: NodeFacts["clientAddress
   return one?.host === other?.host && one?.port === other?.port;
 }
 
-function ended(type: MembershipEnd["type"], replica: ReplicaId): MembershipStep {
+function ended(type: MembershipResult["type"], replica: ReplicaId): MembershipStep {
   return { type: "end", end: { type, replica } };
 }

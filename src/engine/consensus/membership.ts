@@ -8,7 +8,7 @@ import {
   type Acceptance,
   type MembershipAnswer,
   type MembershipChange,
-  type MembershipEnd,
+  type MembershipResult,
   type MembershipQuestion,
   nextReplica,
   nextStep,
@@ -39,7 +39,7 @@ export interface MembershipServices {
   giveWay(): boolean;
 }
 
-export type MembershipDone = (end: MembershipEnd) => void;
+export type MembershipDone = (end: MembershipResult) => void;
 
 /** A change requested at this node, waiting for the leader's answer. */
 interface PendingChange {
@@ -91,7 +91,7 @@ export class Membership {
   private requests: PendingChange[] = [];
   private work: Work[] = [];
   /** The results of this term's requests, by peer and id, oldest first. */
-  private readonly ended = new Map<string, MembershipEnd>();
+  private readonly ended = new Map<string, MembershipResult>();
   private endedTerm = 0;
   /** Since when a replica has been marked as leaving without a pending request to remove it. */
   private abandonedSinceMs: number | undefined;
@@ -152,7 +152,7 @@ export class Membership {
     this.finish(request, end);
   }
 
-  private finish(request: PendingChange, end: MembershipEnd): void {
+  private finish(request: PendingChange, end: MembershipResult): void {
     this.requests = this.requests.filter((each) => each !== request);
     request.done(end);
   }
@@ -199,7 +199,7 @@ export class Membership {
     }
   }
 
-  private get unsentEnd(): MembershipEnd["type"] {
+  private get unsentEnd(): MembershipResult["type"] {
     const { leader } = this.raft;
     return leader !== 0 && this.services.isConnected(leader) ? "outdated" : "timedOut";
   }
@@ -221,7 +221,7 @@ export class Membership {
   }
 
   /** @returns the result, or undefined while the change is in progress */
-  private step(work: Work, nowMs: number): MembershipEnd | undefined {
+  private step(work: Work, nowMs: number): MembershipResult | undefined {
     const { raft, services } = this;
     const { self } = services;
     const { change, term } = work.question;
@@ -274,7 +274,7 @@ export class Membership {
     work: Work,
     { group, generation }: Extract<MembershipChange, { readonly type: "acceptLoss" }>,
     isLate: boolean,
-  ): MembershipEnd | undefined {
+  ): MembershipResult | undefined {
     const { raft, services } = this;
     const { configuration } = raft;
     const before = revivalOf(configuration, group);
@@ -360,7 +360,7 @@ export class Membership {
     return raft.established && raft.transferee === 0 && configurations.current.index <= commitIndex;
   }
 
-  private answer(peer: ReplicaId, { id, term }: MembershipQuestion, end: MembershipEnd, nowMs: number): void {
+  private answer(peer: ReplicaId, { id, term }: MembershipQuestion, end: MembershipResult, nowMs: number): void {
     const { self, group } = this.services;
     if (peer === self) this.answered({ id, term, end }, nowMs);
     else this.services.send(peer, { type: "membershipReply", group, id, term, end });
@@ -369,13 +369,13 @@ export class Membership {
   /**
    * The recorded result for a duplicate request. ↯ A request gets a definite refusal, and its late copy is carried out.
    */
-  private endOf(peer: ReplicaId, { id }: MembershipQuestion): MembershipEnd | undefined {
+  private endOf(peer: ReplicaId, { id }: MembershipQuestion): MembershipResult | undefined {
     if (this.endedTerm !== this.raft.term) this.ended.clear();
     this.endedTerm = this.raft.term;
     return this.ended.get(`${peer} ${id}`);
   }
 
-  private remember({ peer, question }: Work, end: MembershipEnd): void {
+  private remember({ peer, question }: Work, end: MembershipResult): void {
     if (this.endedTerm !== question.term) return;
     this.ended.set(`${peer} ${question.id}`, end);
     const [oldest] = this.ended.keys();
@@ -388,7 +388,7 @@ export class Membership {
  * leader's entry may still commit (rule Q2). Refusals made while idle are definite regardless: an entry of this term
  * has committed by then, and no entry of an earlier term can follow it.
  */
-function unfinished({ triedFrom }: MembershipQuestion, proposed: boolean): MembershipEnd {
+function unfinished({ triedFrom }: MembershipQuestion, proposed: boolean): MembershipResult {
   return { type: proposed || triedFrom !== 0 ? "timedOut" : "busy", replica: 0 };
 }
 

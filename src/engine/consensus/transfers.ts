@@ -14,7 +14,7 @@ import { LEADER_WAIT_MS } from "./ingress.ts";
  * - `timedOut`: the target did not take over in time, but a slow one still may.
  */
 export type TransferRefusal = (typeof transferRefusals)[number];
-export type TransferEnd = "transferred" | TransferRefusal;
+export type TransferResult = "transferred" | TransferRefusal;
 
 /** Codes on the wire: append only, never renumber. */
 export const transferRefusals = ["notLeader", "busy", "unreachable", "elsewhere", "timedOut", "notVoter"] as const;
@@ -23,7 +23,7 @@ interface Transfer {
   readonly id: number;
   /** The target, or 0 for the voter that can take over soonest. */
   readonly to: ReplicaId;
-  readonly done: (end: TransferEnd) => void;
+  readonly done: (end: TransferResult) => void;
   readonly term: number;
   readonly createdAtMs: number;
 }
@@ -92,7 +92,7 @@ export class Transfers {
     );
   }
 
-  private end(ended: (transfer: Transfer) => boolean, end: (transfer: Transfer) => TransferEnd): void {
+  private end(ended: (transfer: Transfer) => boolean, end: (transfer: Transfer) => TransferResult): void {
     const over = this.waiting.filter(ended);
     if (over.length === 0) return;
     this.waiting = this.waiting.filter((transfer) => !ended(transfer));

@@ -3,7 +3,7 @@ import type { Sha256 } from "../../kernel/digest.ts";
 import { batchLeaf } from "../../ledger/entries.ts";
 import { completedSubtrees, placeInTree } from "../../ledger/history-path.ts";
 import type { BatchExecution } from "../../ledger/ledger.ts";
-import { BatchProver, type EntryProof, type Place } from "../../ledger/proof.ts";
+import { BatchProver, type EntryProof, type InclusionProof } from "../../ledger/proof.ts";
 import type { SettledBatch } from "../../pbft/outbox.ts";
 import type { CommitCertificate, DecidedBatch, ExecutedCertificate } from "../../pbft/types.ts";
 import type { KeptBatch, LedgerStore } from "./ledger-store.ts";
@@ -24,7 +24,7 @@ interface ProvenBatch {
   readonly prover: BatchProver;
   readonly commit: CommitCertificate;
   /** The batch's path in the history tree of the certificate used last. */
-  inHistory: Place | undefined;
+  inHistory: InclusionProof | undefined;
 }
 
 /** Serves lookups and proofs for every executed batch. Recent batches are in memory, and settled ones in the store. */
@@ -139,7 +139,7 @@ export class Archive {
     return this.newest !== undefined && this.newest.batch >= batch ? this.newest : undefined;
   }
 
-  private placeOf(batch: number, size: number): Place {
+  private placeOf(batch: number, size: number): InclusionProof {
     const fresh = this.fresh.get(batch);
     if (fresh !== undefined && size === batch) return { index: batch - 1, size, path: fresh.execution.historyPath };
     return placeInTree(this.sha256, batch, size, (index, level) => this.subtree(index + 1, level));

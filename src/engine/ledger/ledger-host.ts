@@ -238,7 +238,7 @@ export class LedgerHost implements LoopComponent {
   private sendWritten(nowMs: number): boolean {
     const { unsent } = this;
     if (unsent === undefined) return true;
-    if (!this.tryStore(nowMs, () => this.ports.store.speaks())) return false;
+    if (!this.tryStore(nowMs, () => this.ports.store.markSigned())) return false;
     if (this.signs) this.ports.signing?.();
     this.unsent = undefined;
     this.finish(unsent);
@@ -399,7 +399,7 @@ function openReplica(
   const { store, archive, clock, onExecuted } = parts;
   const ledger = new Ledger({ sha256, nodes: validators.length, program, onExecuted });
   executeSettled(ledger, store, Math.min(settledBefore(records), store.batches));
-  const hasForgotten = store.hasSpoken && records.length === 0;
+  const hasForgotten = store.hasSigned && records.length === 0;
   const replica = new Replica(
     {
       self,

@@ -24,9 +24,9 @@ export interface LedgerStore {
   /** The store holds batches 1…`batches`. */
   readonly batches: number;
   /** Whether this node's key has ever signed. If it has and the log has no records, they were lost (rule P5). */
-  readonly hasSpoken: boolean;
-  /** Sets `hasSpoken`. Durable on return. */
-  speaks(): void;
+  readonly hasSigned: boolean;
+  /** Sets `hasSigned`. Durable on return. */
+  markSigned(): void;
   /** The batches must directly follow the stored ones. Durable on return. */
   append(batches: readonly KeptBatch[]): void;
   read(batch: number): KeptBatch | undefined;

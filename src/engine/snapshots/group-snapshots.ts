@@ -18,7 +18,7 @@ export interface SnapshotPorts {
 }
 
 /** Snapshot events for the operator's log. */
-export type SnapshotNews =
+export type SnapshotEvent =
   | { readonly type: "taken"; readonly snapshot: Snapshot; readonly durationMs: number; readonly isCaptured: boolean }
   | { readonly type: "failed"; readonly index: number; readonly failure: SnapshotFailure }
   | { readonly type: "installed"; readonly snapshot: Snapshot }
@@ -38,7 +38,7 @@ export interface GroupSnapshotsOptions extends SnapshotPorts {
   readonly appliedBytes: () => number;
   readonly nowMs: () => number;
   readonly wake: () => void;
-  readonly news: (news: SnapshotNews) => void;
+  readonly news: (news: SnapshotEvent) => void;
   /** Called when an installed snapshot has replaced the state. */
   readonly jumped: () => void;
   /** The disk failed (rule D9). */

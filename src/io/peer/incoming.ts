@@ -59,7 +59,7 @@ export class IncomingConnection {
     return this.socket.source;
   }
 
-  get hasSpoken(): boolean {
+  get hasSigned(): boolean {
     return this.socket.openingBytes > 0;
   }
 

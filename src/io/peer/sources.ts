@@ -2,7 +2,7 @@ import { limits } from "../../kernel/limits.ts";
 
 interface Handshake {
   readonly source: string;
-  readonly hasSpoken: boolean;
+  readonly hasSigned: boolean;
 }
 
 /**
@@ -50,6 +50,6 @@ export class PeerSources {
     const bySource = Map.groupBy(strangers.length > 1 ? strangers : oldestFirst, ({ source }) => source);
     const [busiest = []] = [...bySource.values()].sort((one, other) => other.length - one.length);
     // The newest connection has had no time to speak.
-    return busiest.slice(0, -1).find(({ hasSpoken }) => !hasSpoken) ?? busiest[0];
+    return busiest.slice(0, -1).find(({ hasSigned }) => !hasSigned) ?? busiest[0];
   }
 }

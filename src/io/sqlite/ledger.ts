@@ -125,11 +125,11 @@ export class SqliteLedger implements LedgerStore {
     }
   }
 
-  get hasSpoken(): boolean {
+  get hasSigned(): boolean {
     return this.spoken;
   }
 
-  speaks(): void {
+  markSigned(): void {
     if (this.spoken) return;
     this.change((database) => remember(database, "spoken", "yes"));
     this.spoken = true;

@@ -13,7 +13,7 @@ import { readFlag, readText, readUpTo, writeOptional } from "../../machine/codec
 import type { PublishedMessage, QueueRefusal, QueueResult, TakenMessage } from "../commands.ts";
 import { MAX_NONCE, readSettings, writeChanges } from "../fields.ts";
 import { ERROR_CODES, RESULT_TYPES, SETTLEMENT_ENDS, SINGLE_ENDS } from "../result-codec.ts";
-import type { DropEnd, RedriveEnd, SettlementEnd } from "../types.ts";
+import type { DropResult, RedriveResult, SettlementResult } from "../types.ts";
 import { readBytes, writeBytes } from "./bytes.ts";
 
 /** Writes a result that is kept for retries (rule Q1). */
@@ -126,17 +126,17 @@ function* readTakenMessages(input: BlockReader): Steps<TakenMessage[]> {
   return messages;
 }
 
-function writeEnd(writer: ByteWriter, end: SettlementEnd): void {
+function writeEnd(writer: ByteWriter, end: SettlementResult): void {
   writer.u8(SETTLEMENT_ENDS.indexOf(end));
 }
 
-function readEnd(reader: ByteReader): SettlementEnd {
+function readEnd(reader: ByteReader): SettlementResult {
   const end = SETTLEMENT_ENDS[reader.u8()];
   if (end === undefined) throw new DecodeError("unknown settlement result");
   return end;
 }
 
-function readSingleEnd(reader: ByteReader): DropEnd | RedriveEnd {
+function readSingleEnd(reader: ByteReader): DropResult | RedriveResult {
   const end = SINGLE_ENDS[reader.u8()];
   if (end === undefined) throw new DecodeError("unknown drop or redrive result");
   return end;

@@ -1,6 +1,6 @@
 import type { Loaded } from "../../cache/directory-entry.ts";
 import type { Change } from "../../cache/line.ts";
-import type { SaveEnd } from "../../cache/line-controller.ts";
+import type { SaveResult } from "../../cache/line-controller.ts";
 import { CacheError } from "../../engine/cache/cache-backend.ts";
 import type { Backing } from "../../engine/cache/cache-host.ts";
 import type { CacheStore } from "../../engine/cache/cache-store.ts";
@@ -46,7 +46,7 @@ async function loadFrom(store: CacheStore, key: string, fence: string, knowsRepl
   }
 }
 
-async function saveTo(store: CacheStore, key: string, version: string, { value, ttlMs }: Change): Promise<SaveEnd> {
+async function saveTo(store: CacheStore, key: string, version: string, { value, ttlMs }: Change): Promise<SaveResult> {
   // A placeholder stays in memory. It is written only while the store has no value, so losing it leaves the key absent.
   if (isPlaceholder(value)) return "saved";
   try {

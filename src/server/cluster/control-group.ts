@@ -1,7 +1,7 @@
 import type { CancelSignal } from "../../kernel/interrupt.ts";
 import { ApiError } from "../../api/errors.ts";
-import type { MembershipChange, MembershipEnd } from "../../engine/consensus/membership-change.ts";
-import type { TransferEnd } from "../../engine/consensus/transfers.ts";
+import type { MembershipChange, MembershipResult } from "../../engine/consensus/membership-change.ts";
+import type { TransferResult } from "../../engine/consensus/transfers.ts";
 import type { DiskReport, DiskState } from "../../engine/disk-report.ts";
 import type { ShardTarget } from "../../engine/shards/desired-placement.ts";
 import type { LockCommand, LockResult, LockView, SemaphoreView, SessionView, WaitEdge } from "../../locks/types.ts";
@@ -86,13 +86,13 @@ export interface ControlGroup {
    *
    * @throws {GroupError} `no_leader`
    */
-  transferLeadership(to: MemberStatus | undefined): Promise<TransferEnd>;
+  transferLeadership(to: MemberStatus | undefined): Promise<TransferResult>;
   /**
    * Asks the leader to change the membership and resolves with the outcome.
    *
    * @throws {GroupError} `no_leader`
    */
-  changeMembers(change: MembershipChange): Promise<MembershipEnd>;
+  changeMembers(change: MembershipChange): Promise<MembershipResult>;
   /** This node's applied state: stale unless read after {@link readBarrier}, in the same turn. */
   readonly state: LockStateReader;
   /** Must be cheap: it is called for every grant. */

@@ -2,8 +2,8 @@ import type { Engine } from "../../engine/engine.ts";
 import type { GroupHost } from "../../engine/consensus/group-host.ts";
 import { operationOptions } from "../../engine/consensus/lock-protocol.ts";
 import { limits } from "../../kernel/limits.ts";
-import type { MembershipChange, MembershipEnd } from "../../engine/consensus/membership-change.ts";
-import type { TransferEnd } from "../../engine/consensus/transfers.ts";
+import type { MembershipChange, MembershipResult } from "../../engine/consensus/membership-change.ts";
+import type { TransferResult } from "../../engine/consensus/transfers.ts";
 import type { LockMachine } from "../../locks/lock-machine.ts";
 import type { LockCommand, LockResult } from "../../locks/types.ts";
 import type { ReplicaId } from "../../raft/types.ts";
@@ -111,11 +111,11 @@ export class EngineControlGroup implements ControlGroup {
     return this.observers.wait(lock, options);
   }
 
-  transferLeadership(to: MemberStatus | undefined): Promise<TransferEnd> {
+  transferLeadership(to: MemberStatus | undefined): Promise<TransferResult> {
     return this.client.ask((resolve) => this.host.transferLeadership(to?.replica ?? 0, this.engine.nowMs(), resolve));
   }
 
-  changeMembers(change: MembershipChange): Promise<MembershipEnd> {
+  changeMembers(change: MembershipChange): Promise<MembershipResult> {
     return this.client.ask((resolve) => this.host.changeMembers(change, this.engine.nowMs(), resolve));
   }
 

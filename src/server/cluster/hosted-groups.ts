@@ -4,7 +4,7 @@ import type { GroupHost } from "../../engine/consensus/group-host.ts";
 import type { GroupStop } from "../../engine/consensus/group-stop.ts";
 import type { OperationProtocol } from "../../engine/consensus/ingress.ts";
 import type { StateMachine } from "../../engine/consensus/state-machine.ts";
-import type { TransferEnd } from "../../engine/consensus/transfers.ts";
+import type { TransferResult } from "../../engine/consensus/transfers.ts";
 import type { Engine } from "../../engine/engine.ts";
 import type { Random } from "../../engine/ports.ts";
 import { firstShardConfiguration } from "../../engine/shards/desired-placement.ts";
@@ -199,7 +199,7 @@ export async function handOver<Command, Result>(
   const deadlineMs = engine.nowMs() + HAND_OVER_MS;
   const hasPeer = (): boolean => raft.configuration.voters.some((voter) => voter !== raft.self && isConnected(voter));
   while (raft.role === "leader" && engine.nowMs() < deadlineMs && hasPeer()) {
-    const { promise, resolve } = Promise.withResolvers<TransferEnd | "deadline">();
+    const { promise, resolve } = Promise.withResolvers<TransferResult | "deadline">();
     const timer = setTimeout(() => resolve("deadline"), deadlineMs - engine.nowMs());
     host.transferLeadership(0, engine.nowMs(), resolve);
     engine.wake();

@@ -1,7 +1,7 @@
 import { ApiError } from "../../api/errors.ts";
 import { addNode, recoverShard, removeNode } from "../../api/members.ts";
 import type { OperationInput } from "../../api/operation.ts";
-import type { MembershipChange, MembershipEnd } from "../../engine/consensus/membership-change.ts";
+import type { MembershipChange, MembershipResult } from "../../engine/consensus/membership-change.ts";
 import { formatHostPort, type HostPort, isLoopback, readHostPort } from "../../kernel/addresses.ts";
 import { assert, unreachable } from "../../kernel/assert.ts";
 import { limits } from "../../kernel/limits.ts";
@@ -110,7 +110,7 @@ async function addInPlace(
   group: ControlGroup,
   wanted: Extract<MembershipChange, { readonly type: "add" }>,
   before: number | undefined,
-): Promise<MembershipEnd> {
+): Promise<MembershipResult> {
   const end = await group.changeMembers(wanted);
   if (end.type === "exists" && end.replica !== before) return { type: "done", replica: end.replica };
   const error = errorOf(end, group);
@@ -131,7 +131,7 @@ function nodeFacts(node: NewNode, before: MemberStatus | undefined) {
 }
 
 /** @throws {ApiError} */
-async function change(group: ControlGroup, wanted: MembershipChange): Promise<MembershipEnd> {
+async function change(group: ControlGroup, wanted: MembershipChange): Promise<MembershipResult> {
   const end = await group.changeMembers(wanted);
   const why = end.type === "busy" && wanted.type === "remove" ? removalBlocker(wanted.replica, group) : undefined;
   const error = why ?? errorOf(end, group);
@@ -169,7 +169,7 @@ function removalBlocker(replica: number, group: ControlGroup): ApiError | undefi
   return reason(`other nodes are still copying queue shard ${numbers(held)}`, "Try again until it is done.");
 }
 
-function errorOf(end: MembershipEnd, group: ControlGroup): ApiError | undefined {
+function errorOf(end: MembershipResult, group: ControlGroup): ApiError | undefined {
   const { members } = group.status();
   const node = members.find(({ replica }) => replica === end.replica)?.nodeId ?? `replica ${end.replica}`;
   switch (end.type) {

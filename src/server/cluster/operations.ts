@@ -1,6 +1,6 @@
 import { clusterStatus, health, nodeStatus, readiness, transferLeadership } from "../../api/cluster.ts";
 import { ApiError } from "../../api/errors.ts";
-import type { TransferEnd } from "../../engine/consensus/transfers.ts";
+import type { TransferResult } from "../../engine/consensus/transfers.ts";
 import { unreachable } from "../../kernel/assert.ts";
 import { NO_SECURITY } from "../configuration.ts";
 import type { ControlGroup, GroupStatus, NodeStatus, RemnantStatus } from "./control-group.ts";
@@ -75,7 +75,7 @@ function unknownNode(members: NodeStatus["members"]): ApiError {
   return new ApiError("bad_request", { message: `to: ${message}`, details: { fields: [{ field: "to", message }] } });
 }
 
-function transferError(end: Exclude<TransferEnd, "transferred">): ApiError {
+function transferError(end: Exclude<TransferResult, "transferred">): ApiError {
   switch (end) {
     case "notLeader":
       return new ApiError("no_leader");

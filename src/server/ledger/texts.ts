@@ -10,7 +10,7 @@ import type {
 import type { KeptBatch } from "../../engine/ledger/ledger-store.ts";
 import type { Sha256 } from "../../kernel/digest.ts";
 import type { LoggedBatch } from "../../ledger/log-verifier.ts";
-import type { EntryProof, Place } from "../../ledger/proof.ts";
+import type { EntryProof, InclusionProof } from "../../ledger/proof.ts";
 import { makeBatch, makeBundle } from "../../pbft/content.ts";
 import type {
   Client,
@@ -169,11 +169,11 @@ function voteText({ type, view, batch, digest, signature }: SignedVote) {
   return { type, view, batch, digest, signature: signature.toHex() };
 }
 
-function placeText({ index, size, path }: Place) {
+function placeText({ index, size, path }: InclusionProof) {
   return { index, size, path: path.map((hash) => hash.toHex()) };
 }
 
-function readPlace({ index, size, path }: { index: number; size: number; path: readonly string[] }): Place {
+function readPlace({ index, size, path }: { index: number; size: number; path: readonly string[] }): InclusionProof {
   return { index, size, path: path.map((hash) => Uint8Array.fromHex(hash)) };
 }
 

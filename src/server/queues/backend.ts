@@ -1,7 +1,7 @@
 import type { CancelSignal } from "../../kernel/interrupt.ts";
 import type {
   Delivery,
-  DropEnd,
+  DropResult,
   MessageState,
   MessageView,
   NewMessage,
@@ -9,12 +9,12 @@ import type {
   QueueSettings,
   QueueStatistics,
   Receipt,
-  RedriveEnd,
+  RedriveResult,
   RequestId,
   Schedule,
   ScheduleView,
   Settlement,
-  SettlementEnd,
+  SettlementResult,
 } from "../../queue/types.ts";
 
 /**
@@ -84,7 +84,7 @@ export interface SubscribeOptions extends AskOptions {
 
 export interface Subscribed {
   /** The result of each ack, in request order. */
-  readonly ends: readonly SettlementEnd[];
+  readonly ends: readonly SettlementResult[];
   readonly deliveries: readonly Delivery[];
 }
 
@@ -131,7 +131,7 @@ export interface QueueBackend {
     receipts: readonly Receipt[],
     settlement: Settlement,
     options?: ChangeOptions,
-  ): Promise<readonly SettlementEnd[]>;
+  ): Promise<readonly SettlementResult[]>;
 
   browse(queue: string, request: BrowseRequest, options?: AskOptions): Promise<readonly MessageView[]>;
   statistics(queue: string, options?: AskOptions): Promise<QueueStatistics>;
@@ -155,9 +155,9 @@ export interface QueueBackend {
   /** One message in any state, by its id. @returns undefined if the queue does not hold it */
   message(queue: string, id: string, options?: AskOptions): Promise<MessageView | undefined>;
   /** Drops one message that is ready, delayed or dead, and forgets its dedupe id. */
-  dropMessage(queue: string, id: string, options?: ChangeOptions): Promise<DropEnd>;
+  dropMessage(queue: string, id: string, options?: ChangeOptions): Promise<DropResult>;
   /** {@link redrive} for one dead letter. */
-  redriveMessage(queue: string, id: string, options?: ChangeOptions): Promise<RedriveEnd>;
+  redriveMessage(queue: string, id: string, options?: ChangeOptions): Promise<RedriveResult>;
 
   /** Creates the schedule, or replaces the one with the same id. */
   setSchedule(queue: string, schedule: Schedule, options?: ChangeOptions): Promise<void>;

@@ -1,4 +1,4 @@
-import type { SnapshotNews, SnapshotPorts } from "../../engine/snapshots/group-snapshots.ts";
+import type { SnapshotEvent, SnapshotPorts } from "../../engine/snapshots/group-snapshots.ts";
 import { SnapshotQueue } from "../../engine/snapshots/snapshot-queue.ts";
 import type { DataDirectory } from "../../io/disk/data-directory.ts";
 import { SnapshotDirectory } from "../../io/disk/snapshot-directory.ts";
@@ -43,7 +43,7 @@ export async function openSnapshots(
 }
 
 /** Logs a snapshot event. */
-export function logSnapshotEvent(log: Logger, group: number, news: SnapshotNews): void {
+export function logSnapshotEvent(log: Logger, group: number, news: SnapshotEvent): void {
   switch (news.type) {
     case "taken": {
       const { index, totalBytes: bytes } = news.snapshot;

@@ -20,7 +20,13 @@ import { check } from "./violation.ts";
 import { answeredToo, type JudgedLease, type JudgedSession, takeOrphans } from "./judged.ts";
 import { operationKey } from "./map-keys.ts";
 import { PermitJudge } from "./permit-judge.ts";
-import { type JudgedClaim, type JudgedResource, type Place, WaitQueueJudge, claimantOf } from "./wait-queue-judge.ts";
+import {
+  type JudgedClaim,
+  type JudgedResource,
+  type WaiterPosition,
+  WaitQueueJudge,
+  claimantOf,
+} from "./wait-queue-judge.ts";
 
 interface JudgedHold extends JudgedLease {
   mode: LockMode;
@@ -29,7 +35,7 @@ interface JudgedHold extends JudgedLease {
 
 /** An idempotency key, with its result and the number of operations waiting for it. */
 interface JudgedKey {
-  readonly place: Place | undefined;
+  readonly place: WaiterPosition | undefined;
   result: LockResult | undefined;
   waiting: number;
   /** The operation that got a grant. */

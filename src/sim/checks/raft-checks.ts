@@ -162,7 +162,7 @@ export class RaftChecks {
     this.members.observe(node, raft);
     const { log, leaseTime } = raft;
     // Includes lease time that a leader reached, but never sent, in the turn in which it was deposed.
-    if (this.leaders.get(leaseTime.of) === node) this.origins.reached(leaseTime.of, leaseTime.nowMs);
+    if (this.leaders.get(leaseTime.sourceTerm) === node) this.origins.reached(leaseTime.sourceTerm, leaseTime.nowMs);
     if (raft.role === "leader") {
       this.leads(node, raft.term);
       if (!this.judged.has(raft.term)) this.checkElected(node, raft);

@@ -11,7 +11,7 @@ import type {
 } from "../../queue/commands.ts";
 import type { QueueMachine } from "../../queue/queue-machine.ts";
 import { DEFAULT_SETTINGS } from "../../queue/settings.ts";
-import type { SettlementEnd } from "../../queue/types.ts";
+import type { SettlementResult } from "../../queue/types.ts";
 import type { Entry } from "../../raft/types.ts";
 import { hashBytes } from "../hash-bytes.ts";
 import { check } from "./violation.ts";
@@ -249,7 +249,7 @@ export class ShardJudge {
     }
   }
 
-  private settles({ receipts, settlement }: Settle, ends: readonly SettlementEnd[], nowMs: number): void {
+  private settles({ receipts, settlement }: Settle, ends: readonly SettlementResult[], nowMs: number): void {
     for (const [i, receipt] of receipts.entries()) {
       const end = ends[i];
       const message = this.current(receipt);

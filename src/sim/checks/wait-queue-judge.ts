@@ -9,7 +9,7 @@ interface Wanted {
 }
 
 /** A waiter's position in the wait queue of every resource that it wants. */
-export interface Place {
+export interface WaiterPosition {
   readonly claimant: string;
   readonly wanted: readonly Wanted[];
   /** 0 for locks. */
@@ -27,13 +27,13 @@ type ResourceOf = (name: string, mode: ShownMode) => JudgedResource;
 /** Checks the wait queues of locks and semaphores: no grant overtakes a conflicting waiter (rules L5, L6). */
 export class WaitQueueJudge {
   /** In the order of arrival. */
-  private places: Place[] = [];
-  private readonly placeOf = new Map<number, Place>();
+  private places: WaiterPosition[] = [];
+  private readonly placeOf = new Map<number, WaiterPosition>();
   /** There are places that {@link checkWaits} has not seen. */
   private grew = false;
 
   /** Queues the operation and returns its place. */
-  waits(operation: number, command: LockCommand): Place | undefined {
+  waits(operation: number, command: LockCommand): WaiterPosition | undefined {
     if (!isAcquire(command)) return undefined;
     const asked = placeOf(command);
     let place = this.places.find((other) => other.claimant === asked.claimant && other.key === asked.key);
@@ -76,7 +76,7 @@ export class WaitQueueJudge {
   }
 
   /** A retry by idempotency key waits where the first request does. */
-  joins(operation: number, place: Place): void {
+  joins(operation: number, place: WaiterPosition): void {
     place.operations.add(operation);
     this.placeOf.set(operation, place);
   }
@@ -115,7 +115,7 @@ export class WaitQueueJudge {
   }
 }
 
-function placeOf(command: AnyAcquire): Place {
+function placeOf(command: AnyAcquire): WaiterPosition {
   const wanted = wantedBy(command);
   const permits = command.type === "acquirePermits" ? command.permits : 0;
   const names = JSON.stringify([...wanted.map(({ name, mode }) => `${name} ${mode}`)].sort());
@@ -158,13 +158,13 @@ export interface JudgedResource {
  * @param places in order of arrival
  */
 function stuckWaiters(
-  places: readonly Place[],
+  places: readonly WaiterPosition[],
   resource: (name: string, mode: ShownMode) => JudgedResource,
 ): ReadonlySet<string> {
   const stuck = new Set(places.map(({ claimant }) => claimant));
   const isFree = (claimant: string, self: string): boolean => claimant === self || !stuck.has(claimant);
 
-  const comes = (place: Place, at: number): boolean => {
+  const comes = (place: WaiterPosition, at: number): boolean => {
     for (const { name, mode } of place.wanted) {
       const { holds, limit } = resource(name, mode);
       const ahead = places.slice(0, at).filter((other) => wants(other, name, mode));
@@ -186,7 +186,7 @@ function stuckWaiters(
   return stuck;
 }
 
-function wants(place: Place, name: string, mode: ShownMode): boolean {
+function wants(place: WaiterPosition, name: string, mode: ShownMode): boolean {
   return place.wanted.some((other) => other.name === name && conflicts(other.mode, mode));
 }
 

@@ -18,7 +18,7 @@ export interface SimHooks {
   readonly log?: (log: WriteAheadLog) => WriteAheadLog;
   /** Rewrites each outgoing message. */
   readonly message?: (message: PeerMessage) => PeerMessage;
-  readonly machine?: (machine: LockMachine, place: HookedPlace) => StateMachine<LockResult>;
+  readonly machine?: (machine: LockMachine, place: HookedReplica) => StateMachine<LockResult>;
   readonly queueMachine?: (machine: QueueMachine) => StateMachine<QueueResult>;
   readonly journal?: (journal: ApplyJournal) => ApplyJournal;
   /** Whether this error is an intended crash rather than a failure of the run. */
@@ -34,7 +34,7 @@ export interface SimHooks {
 }
 
 /** Where a machine runs. */
-export interface HookedPlace {
+export interface HookedReplica {
   readonly node: ReplicaId;
   readonly localMs: () => number;
   /** The node runs a newer program version than at the start. */

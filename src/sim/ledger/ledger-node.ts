@@ -1,5 +1,5 @@
 import { PendingRequests } from "../../ledger/pending-requests.ts";
-import { Ledger, type RequestEnd } from "../../ledger/ledger.ts";
+import { Ledger, type RequestResult } from "../../ledger/ledger.ts";
 import type { Prng } from "../../kernel/prng.ts";
 import { RequiredSignatures } from "../../pbft/required-signatures.ts";
 import type { PeerNetwork } from "../../engine/ports.ts";
@@ -22,7 +22,7 @@ import { simSha256 } from "./sim-keys.ts";
 
 /** A simulated client's callback for one request. */
 export interface Ticket {
-  readonly answer: (end: RequestEnd, batch: number) => void;
+  readonly answer: (end: RequestResult, batch: number) => void;
 }
 
 interface Process {

@@ -7,7 +7,7 @@ import { groupOf, readPeerMessages } from "../../engine/peer-messages.ts";
 import type { PeerEvents } from "../../engine/ports.ts";
 import { queueProtocol } from "../../engine/shards/queue-protocol.ts";
 import { firstShardConfiguration } from "../../engine/shards/desired-placement.ts";
-import type { SnapshotNews } from "../../engine/snapshots/group-snapshots.ts";
+import type { SnapshotEvent } from "../../engine/snapshots/group-snapshots.ts";
 import { SyncTimes } from "../../engine/sync-times.ts";
 import type { Prng } from "../../kernel/prng.ts";
 import type { GroupId, ReplicaId } from "../../raft/types.ts";
@@ -334,7 +334,7 @@ export class SimNode {
         turnTooLong: () => {},
         repaired: (_group, index) => world.trace.add(world.scheduler.nowMs, id, `finishes its repair at ${index}`),
         groupStopped: (group, stop) => this.groupStopped(group, stop),
-        snapshotNews: (_group, news) => this.snapshotNews(news),
+        snapshotEvent: (_group, news) => this.snapshotEvent(news),
         handingOver: (_group, term, to) =>
           world.trace.add(world.scheduler.nowMs, id, `hands over to node${to}`, { term }),
       },
@@ -491,7 +491,7 @@ export class SimNode {
     });
   }
 
-  private snapshotNews(news: SnapshotNews): void {
+  private snapshotEvent(news: SnapshotEvent): void {
     const { trace, scheduler } = this.world;
     this.snapshots[news.type]++;
     if (news.type === "taken" && news.isCaptured) this.snapshots.captured++;

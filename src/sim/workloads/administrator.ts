@@ -1,4 +1,4 @@
-import type { MembershipChange, MembershipEnd } from "../../engine/consensus/membership-change.ts";
+import type { MembershipChange, MembershipResult } from "../../engine/consensus/membership-change.ts";
 import type { Prng } from "../../kernel/prng.ts";
 import type { GroupId, ReplicaId } from "../../raft/types.ts";
 import { factsOf, type NodeOrigin, toldToJoiner } from "../nodes/node-origin.ts";
@@ -14,7 +14,7 @@ const TIMEOUT_MS = 3_000;
  */
 const OPEN_MS = 15_000;
 /** Outcomes that need no retry. */
-const DEFINITE = new Set<MembershipEnd["type"]>(["done", "exists", "tooMany", "lastVoter"]);
+const DEFINITE = new Set<MembershipResult["type"]>(["done", "exists", "tooMany", "lastVoter"]);
 
 /**
  * The simulated operator. Adds, removes and replaces nodes as a caller of the HTTP API would: sends the change to any
@@ -67,7 +67,7 @@ export class Administrator {
     });
   }
 
-  private ask(change: MembershipChange, ended: (end: MembershipEnd, by: SimProcess) => void): void {
+  private ask(change: MembershipChange, ended: (end: MembershipResult, by: SimProcess) => void): void {
     this.pending++;
     this.attempt(change, (end, by) => {
       this.pending--;
@@ -79,7 +79,7 @@ export class Administrator {
   /** @param beforeMs when the previous attempt was sent */
   private attempt(
     change: MembershipChange,
-    ended: (end: MembershipEnd, by: SimProcess) => void,
+    ended: (end: MembershipResult, by: SimProcess) => void,
     beforeMs = Number.NEGATIVE_INFINITY,
   ): void {
     const { scheduler } = this.world;

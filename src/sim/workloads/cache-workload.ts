@@ -1,5 +1,5 @@
 import type { Change, Copy } from "../../cache/line.ts";
-import type { CacheEnd, CacheHost } from "../../engine/cache/cache-host.ts";
+import type { CacheResult, CacheHost } from "../../engine/cache/cache-host.ts";
 import type { Prng } from "../../kernel/prng.ts";
 import { type CacheFloor, CacheJudge } from "../checks/cache-judge.ts";
 import type { SimNode } from "../nodes/sim-node.ts";
@@ -156,7 +156,7 @@ export class CacheWorkload {
       this.answered(request, { type: "hit", copy: line.copy, by: "local", state: line.state });
       return;
     }
-    const done = (end: CacheEnd): void => this.answered(request, end);
+    const done = (end: CacheResult): void => this.answered(request, end);
     request.id = change === undefined ? cache.read(key, done) : cache.change(key, change, done);
     if (this.requests.has(request) && this.random.chance(ABANDONS)) this.abandonLater(request);
   }
@@ -170,7 +170,7 @@ export class CacheWorkload {
     });
   }
 
-  private answered(request: CacheAttempt, end: CacheEnd): void {
+  private answered(request: CacheAttempt, end: CacheResult): void {
     if (!this.requests.has(request)) return;
     const { judge } = this;
     const { floor, change, node, cache } = request;

@@ -14,10 +14,10 @@ export interface AttemptRecord {
   readonly idempotencyKey: string | undefined;
   readonly fromMs: number;
   readonly toMs: number;
-  readonly end: AttemptEnd;
+  readonly end: AttemptResult;
 }
 
-export type AttemptEnd =
+export type AttemptResult =
   | { readonly type: "answered"; readonly result: LockResult }
   | { readonly type: "failed"; readonly failure: OperationFailure }
   /** The node is down. */

@@ -7,7 +7,7 @@ import { operationKey } from "../checks/map-keys.ts";
 import type { Question } from "../checks/client-checks.ts";
 import { Client, isAcquire, semaphores } from "./lock-client.ts";
 import { type Asked, ClientHistory } from "./client-history.ts";
-import type { AttemptEnd, AttemptRecord, ClientRecord } from "./client-records.ts";
+import type { AttemptResult, AttemptRecord, ClientRecord } from "./client-records.ts";
 import type { SimNode } from "../nodes/sim-node.ts";
 import type { SimProcess } from "../nodes/sim-process.ts";
 import { check } from "../checks/violation.ts";
@@ -213,7 +213,7 @@ export class Workload {
     asked.unknownMs.push(askedMs);
   }
 
-  private end(attempt: Attempt, how: string, end: AttemptEnd, retry: boolean): void {
+  private end(attempt: Attempt, how: string, end: AttemptResult, retry: boolean): void {
     this.attempts.delete(attempt);
     this.records.push(this.recordOf(attempt, end));
     this.count(how);
@@ -228,7 +228,7 @@ export class Workload {
 
   private recordOf(
     { client: { id: client }, node: { name: node }, command, idempotencyKey, askedMs: fromMs }: Attempt,
-    end: AttemptEnd,
+    end: AttemptResult,
   ): AttemptRecord {
     const { nowMs: toMs } = this.world.scheduler;
     return { type: "attempt", client, node, command, idempotencyKey, fromMs, toMs, end };

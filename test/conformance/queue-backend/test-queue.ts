@@ -16,7 +16,7 @@ import type {
   QueueSettings,
   QueueStatistics,
   Settlement,
-  SettlementEnd,
+  SettlementResult,
 } from "../../../src/queue/types.ts";
 import { eventually } from "../../support/eventually.ts";
 import { HOUR_MS, message, textsOf } from "./messages.ts";
@@ -69,17 +69,17 @@ export class TestQueue {
   settle(
     settlement: Settlement,
     ...deliveries: readonly Pick<Delivery, "receipt">[]
-  ): Promise<readonly SettlementEnd[]> {
+  ): Promise<readonly SettlementResult[]> {
     const receipts = deliveries.map(({ receipt }) => receipt);
     return this.backend.settle(this.name, receipts, settlement);
   }
 
-  ack(...deliveries: readonly Pick<Delivery, "receipt">[]): Promise<readonly SettlementEnd[]> {
+  ack(...deliveries: readonly Pick<Delivery, "receipt">[]): Promise<readonly SettlementResult[]> {
     return this.settle({ type: "ack" }, ...deliveries);
   }
 
   /** @param delayMs defaults to the queue's backoff */
-  async nack(delivery: Delivery, delayMs?: number): Promise<SettlementEnd | undefined> {
+  async nack(delivery: Delivery, delayMs?: number): Promise<SettlementResult | undefined> {
     return (await this.settle({ type: "nack", delayMs }, delivery))[0];
   }
 

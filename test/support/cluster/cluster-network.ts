@@ -1,11 +1,11 @@
 import { type Direction, TcpProxy } from "./tcp-proxy.ts";
 
-export interface NodePlace {
+export interface ReplicaAddress {
   readonly id: string;
   readonly peerPort: number;
 }
 
-export type NetworkFactory = (nodes: readonly NodePlace[]) => ClusterNetwork;
+export type NetworkFactory = (nodes: readonly ReplicaAddress[]) => ClusterNetwork;
 
 /** The addresses of a cluster's nodes and the network faults between them. */
 export interface ClusterNetwork {
@@ -55,7 +55,7 @@ export class LoopbackNetwork implements ClusterNetwork {
 export class ProxyNetwork extends LoopbackNetwork {
   private readonly proxies = new Map<string, TcpProxy>();
 
-  constructor(nodes: readonly NodePlace[]) {
+  constructor(nodes: readonly ReplicaAddress[]) {
     super();
     const ids = nodes.map(({ id }) => id);
     const dialer = (bytes: Uint8Array): string => dialerIn(bytes, ids);

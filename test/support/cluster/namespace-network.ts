@@ -1,5 +1,5 @@
 import { existsSync, readdirSync, readFileSync } from "node:fs";
-import type { ClusterNetwork, NodePlace } from "./cluster-network.ts";
+import type { ClusterNetwork, ReplicaAddress } from "./cluster-network.ts";
 
 const NAMESPACES = "/run/netns";
 const PREFIX = "mufakat";
@@ -34,7 +34,7 @@ export class NamespaceNetwork implements ClusterNetwork {
   private readonly clientLink = `mfk${process.pid}`;
   private readonly cut = new Set<string>();
 
-  constructor(private readonly nodes: readonly NodePlace[]) {
+  constructor(private readonly nodes: readonly ReplicaAddress[]) {
     try {
       this.create();
     } catch (error) {

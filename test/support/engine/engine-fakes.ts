@@ -3,12 +3,12 @@ import type { GroupHost } from "../../../src/engine/consensus/group-host.ts";
 import type { GroupStop } from "../../../src/engine/consensus/group-stop.ts";
 import type { Members } from "../../../src/engine/consensus/members.ts";
 import type { Outcome, StateMachine, StateRestoration } from "../../../src/engine/consensus/state-machine.ts";
-import type { TransferEnd } from "../../../src/engine/consensus/transfers.ts";
+import type { TransferResult } from "../../../src/engine/consensus/transfers.ts";
 import type { DiskState } from "../../../src/engine/disk-report.ts";
 import { Engine, type EngineEvents } from "../../../src/engine/engine.ts";
 import { type PeerMessage, readPeerMessages, writePeerMessage } from "../../../src/engine/peer-messages.ts";
 import type { PeerNetwork } from "../../../src/engine/ports.ts";
-import type { SnapshotNews } from "../../../src/engine/snapshots/group-snapshots.ts";
+import type { SnapshotEvent } from "../../../src/engine/snapshots/group-snapshots.ts";
 import { SnapshotBuild } from "../../../src/engine/snapshots/snapshot-build.ts";
 import type {
   SnapshotFailure,
@@ -273,7 +273,7 @@ export class FakeNode {
   readonly files = new MemorySnapshotFiles();
   readonly store = new SnapshotStore(this.files);
   readonly maker = new FakeSnapshotMaker(this.files, this.log);
-  readonly news: SnapshotNews[] = [];
+  readonly news: SnapshotEvent[] = [];
   readonly engine: Engine;
   readonly host: GroupHost<string, string>;
   readonly failures: Error[] = [];
@@ -303,7 +303,7 @@ export class FakeNode {
       repaired: (_group, index) => this.repairedTo.push(index),
       turnTooLong: (turn) => this.longTurns.push(turn),
       groupStopped: (_group, stop) => this.stops.push(stop),
-      snapshotNews: (_group, news) => this.news.push(news),
+      snapshotEvent: (_group, news) => this.news.push(news),
     };
     const clock = { monotonicMs: () => this.nowMs, wallMs: () => this.nowMs };
     const scheduler = { requestTurn: () => void (this.turnWanted = true) };
@@ -363,7 +363,7 @@ export class FakeNode {
     return this.engine.onFrame(from, writer.copy());
   }
 
-  transfer(to: ReplicaId, ends: TransferEnd[] = []): TransferEnd[] {
+  transfer(to: ReplicaId, ends: TransferResult[] = []): TransferResult[] {
     this.host.transferLeadership(to, this.nowMs, (end) => ends.push(end));
     return ends;
   }

@@ -1,6 +1,6 @@
-import type { MembershipChange, MembershipEnd } from "../../../src/engine/consensus/membership-change.ts";
+import type { MembershipChange, MembershipResult } from "../../../src/engine/consensus/membership-change.ts";
 import type { ShardTarget } from "../../../src/engine/shards/desired-placement.ts";
-import type { TransferEnd } from "../../../src/engine/consensus/transfers.ts";
+import type { TransferResult } from "../../../src/engine/consensus/transfers.ts";
 import type {
   LockCommand,
   LockResult,
@@ -68,7 +68,7 @@ export class ScriptedControlGroup implements ControlGroup {
   readonly nodeId = "node1";
   readonly submitted: { command: LockCommand; options: SubmitOptions | undefined }[] = [];
   readonly transfers: (string | undefined)[] = [];
-  transferEnd: TransferEnd = "transferred";
+  transferEnd: TransferResult = "transferred";
   /** The calls to `observe`. Each returns when `change` resolves. */
   readonly observed: { readonly lock: string; readonly options: ObserveOptions }[] = [];
   change: (lock: string, options: ObserveOptions) => Promise<void> = async () => undefined;
@@ -115,7 +115,7 @@ export class ScriptedControlGroup implements ControlGroup {
   shards: GroupStatus[] = [];
 
   readonly changes: MembershipChange[] = [];
-  changeEnd: (change: MembershipChange) => MembershipEnd = (change) => ({
+  changeEnd: (change: MembershipChange) => MembershipResult = (change) => ({
     type: "done",
     replica: change.type === "add" ? 4 : change.type === "remove" ? change.replica : 1,
   });
@@ -132,12 +132,12 @@ export class ScriptedControlGroup implements ControlGroup {
     return this.keepalives(session);
   }
 
-  async transferLeadership(to: MemberStatus | undefined): Promise<TransferEnd> {
+  async transferLeadership(to: MemberStatus | undefined): Promise<TransferResult> {
     this.transfers.push(to?.nodeId);
     return this.transferEnd;
   }
 
-  async changeMembers(change: MembershipChange): Promise<MembershipEnd> {
+  async changeMembers(change: MembershipChange): Promise<MembershipResult> {
     this.changes.push(change);
     return this.changeEnd(change);
   }

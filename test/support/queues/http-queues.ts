@@ -36,18 +36,18 @@ import {
 import { elementSlices, memberSlice } from "../../../src/text/json-slices.ts";
 import type {
   Delivery,
-  DropEnd,
+  DropResult,
   MessageView,
   NewMessage,
   Published,
   QueueSettings,
   QueueStatistics,
   Receipt,
-  RedriveEnd,
+  RedriveResult,
   Schedule,
   ScheduleView,
   Settlement,
-  SettlementEnd,
+  SettlementResult,
 } from "../../../src/queue/types.ts";
 import { query, segment } from "../cluster/node-client.ts";
 
@@ -129,7 +129,7 @@ export class HttpQueues implements QueueBackend {
     receipts: readonly Receipt[],
     settlement: Settlement,
     options?: ChangeOptions,
-  ): Promise<SettlementEnd[]> {
+  ): Promise<SettlementResult[]> {
     // A token names its queue. A receipt from another queue becomes a forged token, which the node must reject.
     const tokens = receipts.map((receipt) => encodeAckToken({ ...receipt, queue }));
     const [only] = tokens;
@@ -161,7 +161,7 @@ export class HttpQueues implements QueueBackend {
     return found === undefined ? undefined : viewOf(found.output, found.bytes);
   }
 
-  async dropMessage(queue: string, id: string, options?: ChangeOptions): Promise<DropEnd> {
+  async dropMessage(queue: string, id: string, options?: ChangeOptions): Promise<DropResult> {
     try {
       const dropped = this.ask(dropMessage, "DELETE", path(queue, "messages", id), options);
       return (await this.unlessMissing(dropped)) === undefined ? "not_found" : "done";
@@ -171,7 +171,7 @@ export class HttpQueues implements QueueBackend {
     }
   }
 
-  async redriveMessage(queue: string, id: string, options?: ChangeOptions): Promise<RedriveEnd> {
+  async redriveMessage(queue: string, id: string, options?: ChangeOptions): Promise<RedriveResult> {
     try {
       const redriven = this.ask(redriveMessage, "POST", path(queue, "messages", id, "redrive"), options);
       return (await this.unlessMissing(redriven)) === undefined ? "not_found" : "done";
@@ -333,7 +333,7 @@ function settlementFields(settlement: Settlement): object {
   }
 }
 
-function endOf(result: string): SettlementEnd {
+function endOf(result: string): SettlementResult {
   if (isEnd(result)) return result;
   if (result === "dead_lettered") return "dead";
   if (["acknowledged", "returned", "extended"].includes(result)) return "done";

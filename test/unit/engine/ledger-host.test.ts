@@ -98,7 +98,7 @@ describe("a hosted replica", () => {
     cluster.maySign = (place) => (place < 2 ? true : undefined);
     cluster.node(0).host.ask(requestOf("{}", 1), (answer) => void cluster.answers.push(answer));
     expect(() => cluster.until("an answer", () => cluster.answers.length > 0, 3_000)).toThrow("not within");
-    expect(cluster.nodes.map(({ store }) => store.hasSpoken)).toEqual([true, true, false, false]);
+    expect(cluster.nodes.map(({ store }) => store.hasSigned)).toEqual([true, true, false, false]);
     cluster.maySign = (place) => place < 3;
     cluster.until("an answer", () => cluster.answers.length > 0);
     expect(cluster.nodes.map(({ host }) => host.signs)).toEqual([true, true, true, false]);
@@ -165,7 +165,7 @@ describe("a hosted replica", () => {
       details: { nodes: ["node4"] },
     });
 
-    for (const method of ["append", "speaks"]) Reflect.deleteProperty(store, method);
+    for (const method of ["append", "markSigned"]) Reflect.deleteProperty(store, method);
     cluster.until("the replica has every entry", () => host.sequence === 12 && store.batches > 4);
     cluster.append(3);
     expect(host.refusal).toBeUndefined();

@@ -1,7 +1,7 @@
 import { describe, expect, test } from "bun:test";
 import {
   type MembershipChange,
-  type MembershipEnd,
+  type MembershipResult,
   nextStep,
 } from "../../../src/engine/consensus/membership-change.ts";
 import type { PeerMessage } from "../../../src/engine/peer-messages.ts";
@@ -101,8 +101,8 @@ function greeted(size: number, levels?: readonly number[]): FakeNodes {
   return nodes;
 }
 
-function change(nodes: FakeNodes, through: number, wanted: MembershipChange): MembershipEnd[] {
-  const ends: MembershipEnd[] = [];
+function change(nodes: FakeNodes, through: number, wanted: MembershipChange): MembershipResult[] {
+  const ends: MembershipResult[] = [];
   const node = nodes.node(through);
   node.host.changeMembers(wanted, node.nowMs, (end) => ends.push(end));
   return ends;

@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import type { MembershipChange, MembershipEnd } from "../../../src/engine/consensus/membership-change.ts";
+import type { MembershipChange, MembershipResult } from "../../../src/engine/consensus/membership-change.ts";
 import { CORRECTIONS_LEVEL } from "../../../src/kernel/feature-level.ts";
 import { generationOf } from "../../../src/kernel/group-generation.ts";
 import { FakeNodes, nodeFactsOf } from "../../support/engine/engine-fakes.ts";
@@ -26,8 +26,8 @@ const leaderOf = (nodes: FakeNodes, group: number, among = allNodes): number =>
   among.find((id) => raftOf(nodes, id, group).established) ?? 0;
 
 /** Requests a change at the control leader and waits for the result. */
-function change(nodes: FakeNodes, wanted: MembershipChange, among: readonly number[]): MembershipEnd | undefined {
-  const ends: MembershipEnd[] = [];
+function change(nodes: FakeNodes, wanted: MembershipChange, among: readonly number[]): MembershipResult | undefined {
+  const ends: MembershipResult[] = [];
   const node = nodes.node(leaderOf(nodes, 0, [...among]));
   node.host.changeMembers(wanted, node.nowMs, (end) => ends.push(end));
   for (let steps = 0; ends.length === 0 && steps < 900; steps++) nodes.pass(10);

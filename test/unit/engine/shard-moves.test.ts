@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import type { MembershipEnd } from "../../../src/engine/consensus/membership-change.ts";
+import type { MembershipResult } from "../../../src/engine/consensus/membership-change.ts";
 import { FakeNodes, nodeFactsOf } from "../../support/engine/engine-fakes.ts";
 
 const LEVEL = 5;
@@ -27,8 +27,8 @@ function configurationOf(nodes: FakeNodes, group: number) {
   return nodes.node(leaderOf(nodes, group)).engine.group(group)!.raft.configuration;
 }
 
-function remove(nodes: FakeNodes, replica: number): MembershipEnd[] {
-  const ends: MembershipEnd[] = [];
+function remove(nodes: FakeNodes, replica: number): MembershipResult[] {
+  const ends: MembershipResult[] = [];
   const node = nodes.node(leaderOf(nodes, 0));
   node.host.changeMembers({ type: "remove", replica }, node.nowMs, (end) => ends.push(end));
   return ends;
@@ -118,7 +118,7 @@ describe("a node that is being removed", () => {
   test("leaves alone, so one of the last two nodes stays when both are removed", () => {
     const nodes = cluster(2, 1);
     const ends = [1, 2].map((replica) => {
-      const told: MembershipEnd[] = [];
+      const told: MembershipResult[] = [];
       const { host, nowMs } = nodes.node(replica);
       host.changeMembers({ type: "remove", replica }, nowMs, (end) => told.push(end));
       return told;

@@ -216,7 +216,7 @@ test("strangers use up neither the handshake budget nor the slot of a peer's add
   expect(granted(() => "stranger")).toBe(limits.maxTlsHandshakesPerStranger);
   sources.tick();
   expect([granted(String), granted(() => "peer")]).toEqual([limits.maxStrangerTlsHandshakes, 500]);
-  const closed = (...names: string[]) => sources.surplus(names.map((source) => ({ source, hasSpoken: true })))?.source;
+  const closed = (...names: string[]) => sources.surplus(names.map((source) => ({ source, hasSigned: true })))?.source;
   expect([closed("peer", "peer", "a", "b"), closed("moved", "a", "a")]).toEqual(["a", "a"]);
 });
 

@@ -25,16 +25,16 @@ describe.if(SmallDisk.available)("a ledger on a full disk", () => {
     // The second start finds the remains of the first.
     for (let start = 0; start < 2; start++) {
       const ledger = new SqliteLedger(path, "c1", sha256);
-      expect([ledger.batches, ledger.hasSpoken, ledger.read(1)]).toEqual([0, false, undefined]);
-      expect(refusal(() => ledger.speaks())).toBe("no room");
-      expect(ledger.hasSpoken).toBe(false);
+      expect([ledger.batches, ledger.hasSigned, ledger.read(1)]).toEqual([0, false, undefined]);
+      expect(refusal(() => ledger.markSigned())).toBe("no room");
+      expect(ledger.hasSigned).toBe(false);
       ledger.close();
     }
     const ledger = new SqliteLedger(path, "c1", sha256);
     disk.clear();
-    ledger.speaks();
+    ledger.markSigned();
     ledger.close();
-    expect(new SqliteLedger(path, "c1", sha256).hasSpoken).toBe(true);
+    expect(new SqliteLedger(path, "c1", sha256).hasSigned).toBe(true);
     expect(() => new SqliteLedger(path, "c2", sha256)).toThrow(OtherLedgerError);
   });
 
@@ -43,7 +43,7 @@ describe.if(SmallDisk.available)("a ledger on a full disk", () => {
     using disk = new SmallDisk(join(temporary.path, "disk"), 1, 12);
     const path = join(disk.path, "ledger.db");
     const first = new SqliteLedger(path, "c1", sha256);
-    first.speaks();
+    first.markSigned();
     first.saveState(7, new Uint8Array(5_000));
     first.close();
     // The WAL file may be absent.
@@ -51,7 +51,7 @@ describe.if(SmallDisk.available)("a ledger on a full disk", () => {
     disk.fill();
     disk.takeInodes();
     const ledger = new SqliteLedger(path, "c1", sha256);
-    expect([ledger.hasSpoken, ledger.stateUpTo(9)?.batches]).toEqual([true, 7]);
+    expect([ledger.hasSigned, ledger.stateUpTo(9)?.batches]).toEqual([true, 7]);
     const save = (): void => ledger.saveState(8, new Uint8Array(300_000));
     for (let i = 0; i < 3; i++) expect(refusal(save)).toBe("no room");
     expect(ledger.stateUpTo(9)?.batches).toBe(7);

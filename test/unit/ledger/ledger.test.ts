@@ -1,7 +1,7 @@
 import { describe, expect, test } from "bun:test";
 import { DecodeError } from "../../../src/kernel/bytes.ts";
 import { Clients } from "../../../src/ledger/clients.ts";
-import { type BatchExecution, Ledger, type RequestEnd } from "../../../src/ledger/ledger.ts";
+import { type BatchExecution, Ledger, type RequestResult } from "../../../src/ledger/ledger.ts";
 import { makeBatch, makeBundle } from "../../../src/pbft/content.ts";
 import type { Client, PbftRequest } from "../../../src/pbft/types.ts";
 import { simSha256 as sha256 } from "../../../src/sim/ledger/sim-keys.ts";
@@ -26,7 +26,7 @@ class Harness {
     requests: readonly PbftRequest[],
     number = ++this.numbers[node]!,
     timeMs = 1,
-  ): readonly RequestEnd[] {
+  ): readonly RequestResult[] {
     const bundle = makeBundle(sha256, { replica: node, number, requests, signature });
     this.ledger.execute(makeBatch(sha256, timeMs, [bundle]));
     return this.executions.at(-1)?.bundles[0]?.ends ?? [];

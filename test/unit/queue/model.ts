@@ -2,7 +2,7 @@ import { backOffMs, deliveryNonce } from "../../../src/queue/back-off.ts";
 import type { QueueCommand, QueueResult, TakenMessage } from "../../../src/queue/commands.ts";
 import { DEFAULT_SETTINGS } from "../../../src/queue/settings.ts";
 import type { QueueLimits } from "../../../src/queue/state.ts";
-import type { MessageState, NewMessage, QueueSettings, SettlementEnd } from "../../../src/queue/types.ts";
+import type { MessageState, NewMessage, QueueSettings, SettlementResult } from "../../../src/queue/types.ts";
 
 // A reference model of the queue: one array of messages and linear scans. It is slow, but easy to verify.
 
@@ -320,7 +320,7 @@ export class Model {
   private out(
     queue: string,
     receipt: { message: number; attempt: number; nonce: number },
-  ): ModelMessage | SettlementEnd {
+  ): ModelMessage | SettlementResult {
     const message = this.messages.find(({ number, state }) => number === receipt.message && state === "in_flight");
     if (message === undefined) return receipt.message <= this.lastNumber ? "stale_attempt" : "unknown_receipt";
     if (message.queue !== queue || receipt.attempt > message.attempt) return "unknown_receipt";
@@ -330,7 +330,7 @@ export class Model {
   private settle(
     { queue, settlement }: Extract<QueueCommand, { type: "settle" }>,
     receipt: { message: number; attempt: number; nonce: number },
-  ): SettlementEnd {
+  ): SettlementResult {
     const message = this.out(queue, receipt);
     if (typeof message === "string") return message;
     this.touched.add(queue);
@@ -357,7 +357,7 @@ export class Model {
     this.cancelled.add(sequence);
   }
 
-  private fail(message: ModelMessage, delayMs: number | undefined): SettlementEnd {
+  private fail(message: ModelMessage, delayMs: number | undefined): SettlementResult {
     const { settings } = this.queue(message.queue);
     message.failures += 1;
     if (settings.maxDeliveries > 0 && message.failures >= settings.maxDeliveries) {

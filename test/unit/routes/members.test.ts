@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import type { MembershipEnd } from "../../../src/engine/consensus/membership-change.ts";
+import type { MembershipResult } from "../../../src/engine/consensus/membership-change.ts";
 import { appOver } from "../../support/http/app.ts";
 import { groupStatus, ScriptedControlGroup } from "../../support/engine/scripted-control-group.ts";
 
@@ -8,7 +8,7 @@ async function send(group: ScriptedControlGroup, method: string, path: string) {
   return { status: response.status, body: await response.json() };
 }
 
-function ending(type: MembershipEnd["type"], replica = 2): ScriptedControlGroup {
+function ending(type: MembershipResult["type"], replica = 2): ScriptedControlGroup {
   const group = new ScriptedControlGroup();
   group.changeEnd = () => ({ type, replica });
   return group;
@@ -98,7 +98,7 @@ describe("POST /cluster/nodes", () => {
     expect([status, body.error.code, group.changes]).toEqual([409, "wrong_cluster", []]);
   });
 
-  test.each<[MembershipEnd["type"], number, string]>([
+  test.each<[MembershipResult["type"], number, string]>([
     ["exists", 409, "node_exists"],
     ["tooMany", 429, "limit"],
     ["outdated", 503, "feature_level"],
@@ -120,7 +120,7 @@ describe("DELETE /cluster/nodes/:id", () => {
     expect(group.changes).toEqual([{ type: "remove", replica: 3 }]);
   });
 
-  test.each<[MembershipEnd["type"], number, string]>([
+  test.each<[MembershipResult["type"], number, string]>([
     ["lastVoter", 409, "last_voter"],
     ["quorum", 503, "quorum_at_risk"],
   ])("maps the outcome %s to %i %s", async (end, status, code) => {
@@ -178,7 +178,7 @@ describe("a removal that has to wait", () => {
 });
 
 describe("POST /cluster/shards/:shard/recover", () => {
-  const lost = (type: MembershipEnd["type"]): ScriptedControlGroup => {
+  const lost = (type: MembershipResult["type"]): ScriptedControlGroup => {
     const group = ending(type, 3);
     group.shards = [groupStatus(1), { ...groupStatus(2), generation: 4 }];
     return group;
@@ -199,7 +199,7 @@ describe("POST /cluster/shards/:shard/recover", () => {
     expect(group.changes).toEqual([]);
   });
 
-  test.each<[MembershipEnd["type"], string]>([
+  test.each<[MembershipResult["type"], string]>([
     ["notLost", "Shard 2 is not lost: node2 leads it."],
     ["unreached", "node3 is unreachable and may have more of shard 2 than the other nodes"],
   ])("explains the outcome %s", async (end, sentence) => {

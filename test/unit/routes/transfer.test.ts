@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import type { TransferEnd } from "../../../src/engine/consensus/transfers.ts";
+import type { TransferResult } from "../../../src/engine/consensus/transfers.ts";
 import { appOver } from "../../support/http/app.ts";
 import { ScriptedControlGroup } from "../../support/engine/scripted-control-group.ts";
 
@@ -9,7 +9,7 @@ async function post(group: ScriptedControlGroup, path: string) {
 }
 
 /** A group led by node2 whose transfers have the given outcome. */
-function ending(end: TransferEnd): ScriptedControlGroup {
+function ending(end: TransferResult): ScriptedControlGroup {
   const group = new ScriptedControlGroup();
   group.transferEnd = end;
   return group;
@@ -30,7 +30,7 @@ describe("POST /cluster/transfer", () => {
     expect([body, group.transfers]).toEqual([{ status: "unchanged", leader: "node2", term: 3 }, []]);
   });
 
-  test.each<[TransferEnd, number, string]>([
+  test.each<[TransferResult, number, string]>([
     ["busy", 409, "transfer_refused"],
     ["unreachable", 409, "transfer_refused"],
     ["notVoter", 409, "transfer_refused"],

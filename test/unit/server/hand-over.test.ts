@@ -1,14 +1,14 @@
 import { describe, expect, test } from "bun:test";
-import type { TransferEnd } from "../../../src/engine/consensus/transfers.ts";
+import type { TransferResult } from "../../../src/engine/consensus/transfers.ts";
 import { handOver } from "../../../src/server/cluster/hosted-groups.ts";
 
 /** A node that leads until a transfer succeeds. `ends` scripts the outcome of each transfer. */
-function node(ends: (TransferEnd | "never")[], role: "leader" | "follower" = "leader") {
+function node(ends: (TransferResult | "never")[], role: "leader" | "follower" = "leader") {
   const raft = { role, leader: 1, self: 1, configuration: { voters: [1, 2, 3], learners: [] } };
   let asked = 0;
   const host = {
     raft,
-    transferLeadership(to: number, _nowMs: number, done: (end: TransferEnd) => void) {
+    transferLeadership(to: number, _nowMs: number, done: (end: TransferResult) => void) {
       expect(to).toBe(0);
       const end = ends[asked++] ?? "never";
       if (end === "transferred") raft.role = "follower";

@@ -3,7 +3,7 @@ import { unreachable } from "../../../kernel/assert.ts";
 import * as outputs from "../../../server/locks/replies.ts";
 import { version } from "../../../server/version.ts";
 import type {
-  AttemptEnd,
+  AttemptResult,
   AttemptRecord,
   ClientRecord,
   ReadRecord,
@@ -21,7 +21,7 @@ const ONCE = "once_";
 
 type Fields = Readonly<Record<string, unknown>>;
 type Command = AttemptRecord["command"];
-type Result = Extract<AttemptEnd, { type: "answered" }>["result"];
+type Result = Extract<AttemptResult, { type: "answered" }>["result"];
 type Acquire = Extract<Command, { type: "acquire" }>;
 type Release = Extract<Command, { type: "release" }>;
 
@@ -131,7 +131,7 @@ function meantBy({ holder, fencingToken }: Pick<Release, "holder" | "fencingToke
   }
 }
 
-function endOf({ command }: AttemptRecord, end: AttemptEnd): Fields {
+function endOf({ command }: AttemptRecord, end: AttemptResult): Fields {
   switch (end.type) {
     case "answered": {
       const { result } = end;

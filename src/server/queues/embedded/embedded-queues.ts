@@ -19,18 +19,18 @@ import type {
 } from "../../../queue/commands.ts";
 import type {
   Delivery,
-  DropEnd,
+  DropResult,
   MessageView,
   NewMessage,
   Published,
   QueueSettings,
   QueueStatistics,
   Receipt,
-  RedriveEnd,
+  RedriveResult,
   Schedule,
   ScheduleView,
   Settlement,
-  SettlementEnd,
+  SettlementResult,
 } from "../../../queue/types.ts";
 import { ageMs, type QueueView } from "../../../queue/views.ts";
 import { ask, endsOf, look, type QueueShard, takesCorrections } from "./shard-client.ts";
@@ -112,7 +112,7 @@ export class EmbeddedQueues implements QueueBackend {
     receipts: readonly Receipt[],
     settlement: Settlement,
     options: ChangeOptions = {},
-  ): Promise<readonly SettlementEnd[]> {
+  ): Promise<readonly SettlementResult[]> {
     const shard = this.shard(queue);
     const isOwn = (receipt: Receipt): boolean => receipt.queue === queue && receipt.shard === shard.group;
     const own = receipts.filter(isOwn).map(deliveryId);
@@ -184,13 +184,13 @@ export class EmbeddedQueues implements QueueBackend {
     return messages.map((stored) => viewOf(shard, stored, nowMs))[0];
   }
 
-  async dropMessage(queue: string, id: string, options: ChangeOptions = {}): Promise<DropEnd> {
+  async dropMessage(queue: string, id: string, options: ChangeOptions = {}): Promise<DropResult> {
     const end = await this.askOne("dropMessage", queue, id, options);
     assert(end !== "not_dead", "a message can be dropped in any state");
     return end;
   }
 
-  async redriveMessage(queue: string, id: string, options: ChangeOptions = {}): Promise<RedriveEnd> {
+  async redriveMessage(queue: string, id: string, options: ChangeOptions = {}): Promise<RedriveResult> {
     const end = await this.askOne("redriveMessage", queue, id, options);
     assert(end !== "in_flight", "a message in flight is not dead");
     return end;
@@ -229,7 +229,7 @@ export class EmbeddedQueues implements QueueBackend {
     queue: string,
     id: string,
     options: ChangeOptions,
-  ): Promise<DropEnd | RedriveEnd> {
+  ): Promise<DropResult | RedriveResult> {
     const shard = this.shard(queue);
     const message = numberOf(shard, id);
     if (message === 0) return "not_found";

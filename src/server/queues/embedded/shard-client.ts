@@ -4,7 +4,7 @@ import { type QueueFailure, QueueError } from "../backend.ts";
 import { assert } from "../../../kernel/assert.ts";
 import type { QueueCommand, QueueRefusal, QueueResult } from "../../../queue/commands.ts";
 import type { QueueAnswer, QueueQuestion } from "../../../queue/questions.ts";
-import type { Receipt, SettlementEnd } from "../../../queue/types.ts";
+import type { Receipt, SettlementResult } from "../../../queue/types.ts";
 import type { GroupId } from "../../../raft/types.ts";
 import { GroupError, type SubmitOptions } from "../../cluster/control-group.ts";
 import type { GroupClient } from "../../cluster/group-client.ts";
@@ -73,8 +73,8 @@ export function takesCorrections(shard: QueueShard): Promise<boolean> {
 export function endsOf(
   receipts: readonly Receipt[],
   isOwn: (receipt: Receipt) => boolean,
-  ends: readonly SettlementEnd[],
-): readonly SettlementEnd[] {
+  ends: readonly SettlementResult[],
+): readonly SettlementResult[] {
   if (ends.length === receipts.length) return ends;
   let next = 0;
   return receipts.map((receipt) => (isOwn(receipt) ? ends[next++] : undefined) ?? "unknown_receipt");

@@ -3,7 +3,7 @@ import { ApiError } from "../../../api/errors.ts";
 import { ackMessages, extendMessages, nackMessages } from "../../../api/queues/settlements.ts";
 import { type ChangeOptions, type QueueBackend, QueueError, type QueueFailure } from "../backend.ts";
 import { assert } from "../../../kernel/assert.ts";
-import type { RequestId, Settlement, SettlementEnd } from "../../../queue/types.ts";
+import type { RequestId, Settlement, SettlementResult } from "../../../queue/types.ts";
 import type { HandlerTools, Register, RunContext } from "../../dispatch/handler.ts";
 import { changeOptions, queueStore, type QueueStore } from "./store.ts";
 
@@ -20,7 +20,7 @@ interface Words<Done extends string> {
 }
 
 /** The result for one token of a list: its outcome, or the error from its queue. */
-type End = SettlementEnd | Exclude<QueueFailure, "aborted" | "limit">;
+type TokenResult = SettlementResult | Exclude<QueueFailure, "aborted" | "limit">;
 
 /** Handlers for ack, nack and extend. */
 export function settlementOperations(register: Register, tools: HandlerTools): void {
@@ -80,7 +80,7 @@ async function settleAll(
   receipts: readonly ReceiptFields[],
   settlement: Settlement,
   options: ChangeOptions,
-): Promise<End[]> {
+): Promise<TokenResult[]> {
   const places = new Map<string, number[]>();
   for (const [place, { queue }] of receipts.entries()) {
     const found = places.get(queue);
@@ -91,7 +91,7 @@ async function settleAll(
   if (places.size === 1 && queue !== undefined) {
     return [...(await backend.settle(queue, receipts, settlement, options))];
   }
-  const ends = new Array<End>(receipts.length);
+  const ends = new Array<TokenResult>(receipts.length);
   const asked = [...places].map(async ([name, own]) => {
     const theirs = own.flatMap((place) => receipts[place] ?? []);
     // Omit the key or request id, which cannot cover several commands. A retry finds the receipts stale.
@@ -106,7 +106,7 @@ async function settleAll(
   return ends;
 }
 
-function failureOf(error: unknown): End {
+function failureOf(error: unknown): TokenResult {
   if (!(error instanceof QueueError)) throw error;
   // Neither code is expected, since settlements use reserved capacity and have no signal. Assume an unknown outcome.
   return error.code === "aborted" || error.code === "limit" ? "outcome_unknown" : error.code;

@@ -9,7 +9,7 @@ const AGAIN_MS = 5_000;
  * Receives pub/sub notifications on a dedicated connection. Delivery is at most once, so listeners must recheck their
  * state after a reconnect.
  */
-export class RedisNews {
+export class RedisNotifications {
   private readonly redis: Redis;
   private readonly heartbeat: Heartbeat;
   private isSubscribed = false;

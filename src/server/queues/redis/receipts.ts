@@ -1,8 +1,8 @@
-import type { Receipt, SettlementEnd } from "../../../queue/types.ts";
+import type { Receipt, SettlementResult } from "../../../queue/types.ts";
 import { INSTANCE, isNonceOf } from "./message-ids.ts";
 
 /** The index is the code in lua/settling.lua. */
-const ENDS: readonly SettlementEnd[] = ["done", "dead", "stale_attempt", "unknown_receipt"];
+const ENDS: readonly SettlementResult[] = ["done", "dead", "stale_attempt", "unknown_receipt"];
 
 /** Whether the queue can have issued the receipt. */
 export function isReceiptOf(receipt: Receipt, queue: string): boolean {
@@ -14,6 +14,6 @@ export function receiptInputs(receipts: readonly Receipt[]): number[] {
   return receipts.flatMap(({ message, attempt, nonce }) => [message, attempt, nonce]);
 }
 
-export function decodeEnds(codes: readonly number[]): SettlementEnd[] {
+export function decodeEnds(codes: readonly number[]): SettlementResult[] {
   return codes.map((code) => ENDS[code] ?? "unknown_receipt");
 }

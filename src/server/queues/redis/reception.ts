@@ -2,7 +2,7 @@ import { QueueError, type SubscribeRequest } from "../backend.ts";
 import { decodeRecord } from "./records.ts";
 import { EPOCH_SECONDS } from "./functions.ts";
 import { endsDeliveries } from "../../../queue/commands.ts";
-import type { Delivery, SettlementEnd } from "../../../queue/types.ts";
+import type { Delivery, SettlementResult } from "../../../queue/types.ts";
 import { INSTANCE, markedNonce, messageId } from "./message-ids.ts";
 import type { QueueCalls } from "./queue-calls.ts";
 import type { LostReply, LostDeliveries } from "./lost-deliveries.ts";
@@ -31,7 +31,7 @@ export interface Taken {
   /** Time until a message may become available without a new publish; undefined means never. */
   readonly nextInMs: number | undefined;
   /** The results of a worker's acks. */
-  readonly ends?: readonly SettlementEnd[];
+  readonly ends?: readonly SettlementResult[];
   /** A resume has ended the worker's epoch. */
   readonly isSuperseded?: boolean;
 }

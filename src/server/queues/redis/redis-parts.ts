@@ -1,6 +1,6 @@
 import { type RedisAddress, RedisConnection, type RedisTimings } from "../../../io/redis/connection.ts";
 import { RedisKeys } from "../../../io/redis/keys.ts";
-import { RedisNews } from "./notifications.ts";
+import { RedisNotifications } from "./notifications.ts";
 import type { Receipt } from "../../../queue/types.ts";
 import type { Logger } from "../../running-node.ts";
 import { ScheduleFirer } from "../embedded/schedule-firer.ts";
@@ -40,7 +40,7 @@ export class RedisParts {
   readonly receivers: AllReceivers;
   readonly schedules: RedisSchedules;
   private readonly lostDeliveries: LostDeliveries;
-  private readonly news: RedisNews;
+  private readonly news: RedisNotifications;
   private readonly firer: ScheduleFirer;
   private readonly timers: ReturnType<typeof setInterval>[] = [];
 
@@ -55,7 +55,7 @@ export class RedisParts {
     this.receivers = new AllReceivers(nonce().toString(36), this.keys, this.receiverStore());
     this.schedules = new RedisSchedules(this.calls, wallMs);
     this.firer = new ScheduleFirer([this.schedules], log);
-    this.news = new RedisNews(this.connection, this.keys.news, {
+    this.news = new RedisNotifications(this.connection, this.keys.news, {
       onNews: (subject) => this.onNews(subject),
       onHearing: () => {
         this.receivers.lookEverywhere();

@@ -18,18 +18,18 @@ import { COUNTERS, type QueueCounters } from "../../../queue/queue.ts";
 import { SETTING_NAMES } from "../../../queue/settings.ts";
 import type {
   Delivery,
-  DropEnd,
+  DropResult,
   MessageView,
   NewMessage,
   Published,
   QueueSettings,
   QueueStatistics,
   Receipt,
-  RedriveEnd,
+  RedriveResult,
   Schedule,
   ScheduleView,
   Settlement,
-  SettlementEnd,
+  SettlementResult,
 } from "../../../queue/types.ts";
 import { endsOf } from "../embedded/shard-client.ts";
 import { browse, lookAt } from "./browse.ts";
@@ -102,7 +102,7 @@ export class RedisQueues implements QueueBackend {
     receipts: readonly Receipt[],
     settlement: Settlement,
     options: ChangeOptions = {},
-  ): Promise<readonly SettlementEnd[]> {
+  ): Promise<readonly SettlementResult[]> {
     const isOwn = (receipt: Receipt): boolean => isReceiptOf(receipt, queue);
     const own = receipts.filter(isOwn);
     if (own.length === 0) return receipts.map(() => "unknown_receipt");
@@ -164,7 +164,7 @@ export class RedisQueues implements QueueBackend {
     return message === 0 ? undefined : lookAt(this.parts.calls, queue, message);
   }
 
-  async dropMessage(queue: string, id: string, options: ChangeOptions = {}): Promise<DropEnd> {
+  async dropMessage(queue: string, id: string, options: ChangeOptions = {}): Promise<DropResult> {
     const message = messageNumber(queue, id);
     if (message === 0) return "not_found";
     const { calls } = this.parts;
@@ -181,7 +181,7 @@ export class RedisQueues implements QueueBackend {
     }
   }
 
-  async redriveMessage(queue: string, id: string, options: ChangeOptions = {}): Promise<RedriveEnd> {
+  async redriveMessage(queue: string, id: string, options: ChangeOptions = {}): Promise<RedriveResult> {
     const message = messageNumber(queue, id);
     if (message === 0) return "not_found";
     const command = { type: "redriveMessage", queue, message } as const;

@@ -1,6 +1,6 @@
 import { QueueError, type Subscribed, type SubscribeOptions, type SubscribeRequest } from "../backend.ts";
 import { endsDeliveries } from "../../../queue/commands.ts";
-import type { Receipt, SettlementEnd } from "../../../queue/types.ts";
+import type { Receipt, SettlementResult } from "../../../queue/types.ts";
 import { endsOf } from "../embedded/shard-client.ts";
 import { isReceiptOf } from "./receipts.ts";
 import { NO_WAITERS, type WorkerRequest } from "./reception.ts";
@@ -34,8 +34,8 @@ async function takeOrWait(
   worker: WorkerRequest,
   { signal, onWaiting }: SubscribeOptions,
 ): Promise<Subscribed> {
-  let ends: readonly SettlementEnd[] | undefined;
-  const onApplied = (applied: readonly SettlementEnd[]): void => void (ends = applied);
+  let ends: readonly SettlementResult[] | undefined;
+  const onApplied = (applied: readonly SettlementResult[]): void => void (ends = applied);
   try {
     const deliveries = await parts.receivers.receive(queue, request, signal, { worker, onApplied, onWaiting });
     return { ends: ends ?? [], deliveries };

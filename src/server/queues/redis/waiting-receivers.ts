@@ -1,7 +1,7 @@
 import { QueueError } from "../backend.ts";
 import type { CancelSignal } from "../../../kernel/interrupt.ts";
 import { limits } from "../../../kernel/limits.ts";
-import type { Delivery, SettlementEnd } from "../../../queue/types.ts";
+import type { Delivery, SettlementResult } from "../../../queue/types.ts";
 import type { Asked, Taken, WorkerRequest } from "./reception.ts";
 
 interface WaitRequest {
@@ -18,7 +18,7 @@ interface WaitRequest {
 export interface Subscribing {
   readonly worker: WorkerRequest;
   /** Called after the first call, with the results of the acks. */
-  readonly onApplied: (ends: readonly SettlementEnd[]) => void;
+  readonly onApplied: (ends: readonly SettlementResult[]) => void;
   readonly onWaiting: (() => void) | undefined;
 }
 

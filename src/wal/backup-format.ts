@@ -6,7 +6,7 @@ import { SNAPSHOT_HEAD_BYTES, encodeSnapshotHead } from "./snapshot-header.ts";
 
 /**
  * A backup is one file: a header, then each group's snapshot (header and content, as in a snapshot file), then a
- * trailer with a CRC of everything before it. See docs/storage.md.
+ * trailer with a CRC of everything before it. See docs/internals/storage.md.
  *
  * The layout of the magic, version, header length and header CRC never changes, so every release can distinguish a
  * newer format from damage.

@@ -15,7 +15,7 @@ import { recordExplored } from "./explored.ts";
 import { modelPlants } from "./plants.ts";
 import { withProtocol } from "./protocol-page.ts";
 
-const PAGE = join(import.meta.dir, "..", "..", "docs", "cache-protocol.md");
+const PAGE = join(import.meta.dir, "..", "..", "docs", "internals", "cache-protocol.md");
 
 interface ModelFlags {
   readonly states: number;
@@ -49,7 +49,7 @@ const modelCommand = buildCommand<ModelFlags, [], CliContext>({
       document: {
         kind: "boolean",
         default: false,
-        brief: "Only regenerate the tables in docs/cache-protocol.md",
+        brief: "Only regenerate the tables in docs/internals/cache-protocol.md",
         withNegated: false,
       },
     },

@@ -1,7 +1,7 @@
 import { directoryActions, directoryEvents, directoryStates, directoryTable } from "../../src/cache/directory-table.ts";
 import { lineActions, lineStates, lineTable, localEvents, messageEvents } from "../../src/cache/line-table.ts";
 
-/** A state machine from which a section of docs/cache-protocol.md is generated. */
+/** A state machine from which a section of docs/internals/cache-protocol.md is generated. */
 interface Machine {
   readonly states: Readonly<Record<string, string>>;
   readonly events: Readonly<Record<string, string>>;

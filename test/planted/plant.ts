@@ -8,7 +8,7 @@ import { type Patch, withPatches } from "./patch.ts";
 
 /** A planted fault: a deliberate bug that the simulator's checks must find. */
 export interface Plant extends SimHooks {
-  /** The ids of the broken rules in docs/protocols.md, main rule first. */
+  /** The ids of the broken rules in docs/internals/rules.md, main rule first. */
   readonly rules: readonly [string, ...string[]];
   /** How it breaks the rule. */
   readonly breaks: string;

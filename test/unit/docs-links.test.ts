@@ -60,7 +60,8 @@ test("every page that the code names exists", () => {
 });
 
 test("detects a link to a missing file or heading", () => {
-  const markdown = "[a](protocols.md#d4) [b](none.md) [c](cli.md#none) [d](https://example.com) [e](#names) [f](#none)";
+  const markdown =
+    "[a](internals/rules.md#d4) [b](none.md) [c](cli.md#none) [d](https://example.com) [e](#names) [f](#none)";
   expect(brokenLinks("docs/locks.md", markdown)).toEqual(["none.md", "cli.md#none", "#none"]);
 });
 
@@ -70,6 +71,6 @@ test("detects a missing path in a document", () => {
 });
 
 test("detects a missing page or heading in code", () => {
-  const code = "// See docs/none.md, docs/protocols.md#d4 and docs/protocols.md#none.";
-  expect(missingPages(code)).toEqual(["docs/none.md", "docs/protocols.md#none"]);
+  const code = "// See docs/none.md, docs/internals/rules.md#d4 and docs/internals/rules.md#none.";
+  expect(missingPages(code)).toEqual(["docs/none.md", "docs/internals/rules.md#none"]);
 });

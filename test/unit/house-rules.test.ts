@@ -200,10 +200,10 @@ describe("package.json", () => {
   const text = readFileSync(join(projectRoot, "package.json"), "utf8");
   const { dependencies, devDependencies } = JSON.parse(text) as Record<string, Record<string, string>>;
 
-  test("pins every library to one version and docs/dependencies.md says why it is there", () => {
+  test("pins every library to one version and docs/internals/dependencies.md says why it is there", () => {
     const all = { ...dependencies, ...devDependencies };
     expect(Object.entries(all).filter(([, version]) => !/^\d+\.\d+\.\d+(-[\w.]+)?$/.test(version))).toEqual([]);
-    const documented = readFileSync(join(projectRoot, "docs", "dependencies.md"), "utf8");
+    const documented = readFileSync(join(projectRoot, "docs", "internals", "dependencies.md"), "utf8");
     expect(Object.keys(all).filter((name) => !documented.includes(`| \`${name}\` |`))).toEqual([]);
   });
 

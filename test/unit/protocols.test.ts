@@ -1,4 +1,4 @@
-/** Keeps docs/protocols.md and the citations of its rules consistent. */
+/** Keeps docs/internals/rules.md and the citations of its rules consistent. */
 import { describe, expect, test } from "bun:test";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
@@ -15,7 +15,7 @@ function citedIn(text: string): string[] {
   return (text.match(CITATION) ?? []).flatMap((citation) => citation.match(ID) ?? []);
 }
 
-const rules = readFileSync(join(projectRoot, "docs/protocols.md"), "utf8")
+const rules = readFileSync(join(projectRoot, "docs/internals/rules.md"), "utf8")
   .split(/^#+ /m)
   .flatMap((text) => (/^[A-Z]\d+\n/.test(text) ? [{ id: text.slice(0, text.indexOf("\n")), text }] : []));
 const ids = rules.map(({ id }) => id);
@@ -28,7 +28,7 @@ function rulesNotCitedIn(paths: RegExp): string[] {
   return ids.filter((id) => !cited.has(id));
 }
 
-describe("every rule in docs/protocols.md", () => {
+describe("every rule in docs/internals/rules.md", () => {
   test("has a unique id", () => {
     expect(ids).toContain("D4");
     expect(ids).toEqual([...new Set(ids)]);
@@ -48,7 +48,7 @@ describe("every rule in docs/protocols.md", () => {
 });
 
 describe("citations", () => {
-  test("all resolve in docs/protocols.md", () => {
+  test("all resolve in docs/internals/rules.md", () => {
     expect(citations.filter(({ id }) => !ids.includes(id))).toEqual([]);
   });
 

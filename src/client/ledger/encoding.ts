@@ -1,6 +1,6 @@
 import { encoder } from "../json.ts";
 
-// The ledger's signed encoding (docs/ledger-protocol.md). The node's own code needs synchronous hashes, which WebCrypto
+// The ledger's signed encoding (docs/internals/ledger-protocol.md). The node's own code needs synchronous hashes, which WebCrypto
 // lacks. Every value is checked as it is encoded, so that no two JSON values give the same bytes.
 
 export type Bytes = Uint8Array<ArrayBuffer>;

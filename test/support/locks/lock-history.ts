@@ -16,7 +16,7 @@ export interface Hold {
  *
  * For conflicting grants, g1 returned before g2 was invoked ⇒ token1 < token2. Conflicting holds also must not overlap.
  * That second check is valid only if leases last much longer than holds. See "What histories are checked
- * against" in docs/protocols.md.
+ * against" in docs/internals/rules.md.
  */
 export function faultsOf(holds: readonly Hold[]): string[] {
   const byLock = Map.groupBy(holds, (hold) => hold.lock);

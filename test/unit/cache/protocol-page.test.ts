@@ -4,8 +4,8 @@ import { join } from "node:path";
 import { lineTable } from "../../../src/cache/line-table.ts";
 import { withProtocol } from "../../model/protocol-page.ts";
 
-describe("docs/cache-protocol.md", () => {
-  const page = readFileSync(join(import.meta.dir, "..", "..", "..", "docs", "cache-protocol.md"), "utf8");
+describe("docs/internals/cache-protocol.md", () => {
+  const page = readFileSync(join(import.meta.dir, "..", "..", "..", "docs", "internals", "cache-protocol.md"), "utf8");
 
   test("matches the protocol tables (regenerate with: npm run model -- --document)", () => {
     expect(withProtocol(page)).toBe(page);

@@ -5,7 +5,7 @@ import type { Command, RouteMap } from "@stricli/core";
 import { commands } from "../../src/cli/application.ts";
 import { ownCodes } from "../../src/cli/support/cli-error.ts";
 import { kebabCase } from "../../src/settings/definitions.ts";
-import { SETTINGS_HELP } from "../../src/settings/load-settings.ts";
+import { SETTINGS_HELP } from "../../src/cli/support/setting-flags.ts";
 import type { CliContext } from "../../src/cli/context.ts";
 import { exitCode, exitCodeMeanings } from "../../src/cli/support/exit-code.ts";
 import { caFlag, jsonFlag, tokenFileFlag, urlFlag, urlsFlag } from "../../src/cli/support/flags.ts";

@@ -1,5 +1,6 @@
 import type { CommandContext, StricliProcess } from "@stricli/core";
 import type { StartNode } from "../server/running-node.ts";
+import type { Environment } from "../settings/settings.ts";
 
 /** A command's access to the process. `main.ts` supplies the real implementation, and tests supply fakes. */
 export interface CliContext extends CommandContext {
@@ -38,8 +39,6 @@ export interface CliContext extends CommandContext {
    */
   outputTaken(signal?: AbortSignal): Promise<boolean>;
 }
-
-export type Environment = Readonly<Record<string, string | undefined>>;
 
 export interface CliProcess extends StricliProcess {
   exitCode?: number;

@@ -1,6 +1,6 @@
 import { readdirSync, readlinkSync } from "node:fs";
 import { basename } from "node:path";
-import type { Environment } from "./context.ts";
+import type { Environment } from "../settings/settings.ts";
 
 /** Bun refuses to start with an option that it does not know, and does not promise to keep any. */
 const TESTED_BUN = "1.4.5";

@@ -126,3 +126,28 @@ export function splitList(text: string): string[] {
     .map((item) => item.trim())
     .filter((item) => item !== "");
 }
+
+export type Scheme = "http" | "https";
+
+/** Parses a comma-separated list of addresses. @throws {StartError} */
+export function parseUrls(text: string, source: string, scheme: Scheme): string[] {
+  const items = text.split(",").filter((item) => item.trim() !== "");
+  if (items.length === 0) return [parseUrl(text, source, scheme)];
+  return [...new Set(items.map((item) => parseUrl(item, source, scheme)))];
+}
+
+/**
+ * Parses a URL, or `HOST:PORT` as `mufakat status` prints it. A bare host is rejected: it could mean port 80 or 8001.
+ *
+ * @returns an origin, without a trailing slash
+ * @throws {StartError}
+ */
+export function parseUrl(text: string, source: string, scheme: Scheme = "http"): string {
+  const given = text.trim();
+  const full = /^[^/]+:\d+\/?$/.test(given) ? `${scheme}://${given}` : given;
+  const url = URL.canParse(full) ? new URL(full) : undefined;
+  if (url !== undefined && /^https?:$/.test(url.protocol)) return url.origin;
+  throw new StartError(
+    `${source} must be the address of a node, such as 127.0.0.1:8001 or http://127.0.0.1:8001, not "${text}".`,
+  );
+}

@@ -1,7 +1,6 @@
 import { FEATURE_LEVEL, LEDGER_LEVEL } from "../kernel/feature-level.ts";
 import { limits } from "../kernel/limits.ts";
 import { DEFAULT_CACHE, DEFAULT_IDLE_SECONDS, DEFAULT_METRICS_QUEUES } from "../server/configuration.ts";
-import { logFormats, logLevels } from "../cli/support/log.ts";
 
 /**
  * Defines one setting. Its camelCase name (`peerListen`) yields a flag (`--peer-listen`), an environment variable
@@ -28,6 +27,12 @@ export type SettingDefinition = { readonly brief: string } & (
 );
 
 export type SettingDefinitions = Readonly<Record<string, SettingDefinition>>;
+
+export const logFormats = ["json", "text"] as const;
+export type LogFormat = (typeof logFormats)[number];
+
+export const logLevels = ["debug", "info", "warn", "error", "silent"] as const;
+export type LogLevel = (typeof logLevels)[number];
 
 const monitoring = {
   metricsQueues: {

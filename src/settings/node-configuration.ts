@@ -2,25 +2,23 @@ import { formatHostPort, type HostPort, isLoopback, isWildcard } from "../kernel
 import { limits } from "../kernel/limits.ts";
 import { StartError } from "../kernel/start-error.ts";
 import { DEFAULT_IDLE_SECONDS, DEFAULT_METRICS_QUEUES, type NodeConfiguration } from "../server/configuration.ts";
-import type { Environment } from "../cli/context.ts";
-import type { LogFormat, LogLevel } from "../cli/support/log.ts";
-import { parseUrls } from "../cli/support/node-url.ts";
 import {
   checkName,
   listenAddress,
   parseClientUrls,
   parseHostPort,
   parsePeers,
+  parseUrls,
   peerPortOf,
   splitList,
 } from "./addresses.ts";
-import { nodeSettings, variableName } from "./definitions.ts";
+import { type LogFormat, type LogLevel, nodeSettings, variableName } from "./definitions.ts";
 import { readHoldLevel } from "./hold-level.ts";
 import { genesisMembers, readLedger } from "./ledger.ts";
 import { loadSettings } from "./load-settings.ts";
 import { didYouMean } from "./nearest.ts";
 import { readSecurity } from "./security.ts";
-import { findVariable, type Setting, type SettingFlags, type Settings } from "./settings.ts";
+import { type Environment, findVariable, type Setting, type SettingFlags, type Settings } from "./settings.ts";
 import { readCache, readRedis, redisSetting } from "./stores.ts";
 import { readTraceExport } from "./trace-export.ts";
 import { checkWorkingDirectory } from "./working-directory.ts";

@@ -5,11 +5,10 @@ import { formatHostPort, type HostPort, isLoopback } from "../kernel/addresses.t
 import { StartError } from "../kernel/start-error.ts";
 import { ACCESS_FILE, type SecurityConfiguration, tlsFileName } from "../server/configuration.ts";
 import { checkToken, readTokenFile } from "../server/outgoing/credentials.ts";
-import type { Environment } from "../cli/context.ts";
-import { shellWord } from "../cli/support/output.ts";
+import { shellWord } from "../text/shell-word.ts";
 import { listenAddress } from "./addresses.ts";
 import type { nodeSettings } from "./definitions.ts";
-import { findVariable, type Settings } from "./settings.ts";
+import { type Environment, findVariable, type Settings } from "./settings.ts";
 
 type NodeSettings = Settings<typeof nodeSettings>;
 

@@ -1,6 +1,7 @@
 import { StartError } from "../kernel/start-error.ts";
-import type { Environment } from "../cli/context.ts";
 import { kebabCase, type SettingDefinitions, variableName } from "./definitions.ts";
+
+export type Environment = Readonly<Record<string, string | undefined>>;
 
 /** The raw text of a setting and its source. */
 export interface Setting {

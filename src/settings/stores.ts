@@ -2,9 +2,8 @@
 import { StartError } from "../kernel/start-error.ts";
 import type { CacheConfiguration, NodeConfiguration } from "../server/configuration.ts";
 import { parseRedisUrl } from "../server/queues/redis/redis-url.ts";
-import type { Environment } from "../cli/context.ts";
 import type { clusterSettings, nodeSettings } from "./definitions.ts";
-import { findVariable, type Setting, type Settings } from "./settings.ts";
+import { type Environment, findVariable, type Setting, type Settings } from "./settings.ts";
 
 export type StoreSettings = Pick<
   Settings<typeof nodeSettings> | Settings<typeof clusterSettings>,

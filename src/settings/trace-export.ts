@@ -1,7 +1,6 @@
 import { StartError } from "../kernel/start-error.ts";
 import { readOtelVariables } from "../server/telemetry/tracing/variables.ts";
-import type { Environment } from "../cli/context.ts";
-import type { Setting } from "./settings.ts";
+import type { Environment, Setting } from "./settings.ts";
 
 export interface TraceExport {
   /** Undefined if the node exports no spans. */

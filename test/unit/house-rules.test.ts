@@ -42,7 +42,7 @@ const allowed: Readonly<Record<string, readonly string[]>> = {
     "client",
   ],
   sim: ["kernel", "raft", "wal", "locks", "queue", "cache", "ring", "pbft", "ledger", "engine"],
-  settings: ["kernel", "text", "server"],
+  settings: ["kernel", "text", "server", "sim"],
   cli: ["kernel", "text", "ring", "api", "client", "settings", "server", "sim"],
   routes: ["kernel", "text", "api", "server"],
   testing: [

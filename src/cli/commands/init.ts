@@ -20,7 +20,8 @@ import { checkWorkingDirectory } from "../../settings/working-directory.ts";
 import type { CliContext } from "../context.ts";
 import { jsonFlag, nameFlag, switchFlag } from "../support/flags.ts";
 import { help } from "../support/help.ts";
-import { jsonText, printable, programName, shellWord } from "../support/output.ts";
+import { shellWord } from "../../text/shell-word.ts";
+import { jsonText, printable, programName } from "../support/output.ts";
 
 interface InitFlags extends CertificateFlags {
   readonly nodes: ReturnType<typeof parsePeers>;

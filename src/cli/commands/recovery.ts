@@ -13,11 +13,13 @@ import { CliError } from "../support/cli-error.ts";
 import { checkName, listenAddress } from "../../settings/addresses.ts";
 import { loadSettings } from "../../settings/load-settings.ts";
 import { checkWorkingDirectory } from "../../settings/working-directory.ts";
-import type { CliContext, Environment } from "../context.ts";
+import type { Environment } from "../../settings/settings.ts";
+import type { CliContext } from "../context.ts";
 import { exitCode } from "../support/exit-code.ts";
 import { jsonFlag, nameFlag, switchFlag, textFlag } from "../support/flags.ts";
 import { help } from "../support/help.ts";
-import { jsonText, plain, printable, programName, progressBar, shellWord } from "../support/output.ts";
+import { shellWord } from "../../text/shell-word.ts";
+import { jsonText, plain, printable, programName, progressBar } from "../support/output.ts";
 
 /** Flags of the commands that create a data directory. They mean the same as for `serve`. */
 interface DataFlags {

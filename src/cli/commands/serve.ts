@@ -8,7 +8,8 @@ import type { RedisProbe, RedisProbes } from "../../server/queues/redis/probe.ts
 import type { RunningNode } from "../../server/running-node.ts";
 import { CliError, supervised } from "../support/cli-error.ts";
 import { nodeSettings } from "../../settings/definitions.ts";
-import { configFlag, flagsOf, loadSettings, SETTINGS_HELP } from "../../settings/load-settings.ts";
+import { configFlag, flagsOf, SETTINGS_HELP } from "../support/setting-flags.ts";
+import { loadSettings } from "../../settings/load-settings.ts";
 import {
   type CheckedConfiguration,
   nodeConfiguration,

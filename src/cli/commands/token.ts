@@ -27,7 +27,8 @@ import {
   textFlag,
 } from "../support/flags.ts";
 import { help } from "../support/help.ts";
-import { jsonText, plain, shellWord, tableText } from "../support/output.ts";
+import { shellWord } from "../../text/shell-word.ts";
+import { jsonText, plain, tableText } from "../support/output.ts";
 import { clusterTarget } from "../support/target.ts";
 
 interface CreateFlags extends ClientFlags {

@@ -1,11 +1,6 @@
 import { pino } from "pino";
 import type { Logger } from "../../server/running-node.ts";
-
-export const logFormats = ["json", "text"] as const;
-export type LogFormat = (typeof logFormats)[number];
-
-export const logLevels = ["debug", "info", "warn", "error", "silent"] as const;
-export type LogLevel = (typeof logLevels)[number];
+import type { LogFormat, LogLevel } from "../../settings/definitions.ts";
 
 export interface AdjustableLogger extends Logger {
   /** @param format undefined for the default */

@@ -3,7 +3,9 @@ import { SingleBar } from "cli-progress";
 import { type JsonPlaces, printJson, RawJson } from "../../client/json.ts";
 import type { Progress } from "../../server/backup/found-cluster.ts";
 import { parseExactly } from "../../text/exact-json.ts";
-import { type CliContext, type CliStream, type Environment, usesColour } from "../context.ts";
+import type { Environment } from "../../settings/settings.ts";
+import { type CliContext, type CliStream, usesColour } from "../context.ts";
+import { shellWord } from "../../text/shell-word.ts";
 
 /** Control and format characters, except U+200C and U+200D, which join letters and emoji. */
 const CONTROLS = /[[\p{Cc}\p{Cf}\u2028\u2029]--[\u200c\u200d]]/gv;
@@ -168,11 +170,6 @@ export function progressBar(stream: CliStream, unit: ProgressUnit, isTotalKnown 
 
 function megabytes(bytes: number): string {
   return `${(bytes / 1e6).toFixed(1)} MB`;
-}
-
-/** Quotes an argument for a shell, if necessary. */
-export function shellWord(text: string): string {
-  return /^[\w@%+=:,./-]+$/.test(text) ? text : `'${text.replaceAll("'", "'\\''")}'`;
 }
 
 /**

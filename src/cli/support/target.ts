@@ -2,8 +2,7 @@
 import { checkToken, type Credentials, readCaFile, readTokenFile } from "../../server/outgoing/credentials.ts";
 import { loadLocalSettings } from "../../settings/load-settings.ts";
 import { localTlsFile } from "../../settings/security.ts";
-import { findVariable } from "../../settings/settings.ts";
-import type { Environment } from "../context.ts";
+import { type Environment, findVariable } from "../../settings/settings.ts";
 import type { TargetFlags } from "./flags.ts";
 import { nodeUrls } from "./node-url.ts";
 

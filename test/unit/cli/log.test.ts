@@ -1,5 +1,6 @@
 import { expect, test } from "bun:test";
-import { createLogger, type LogFormat } from "../../../src/cli/support/log.ts";
+import type { LogFormat } from "../../../src/settings/definitions.ts";
+import { createLogger } from "../../../src/cli/support/log.ts";
 
 function lineOf(format: LogFormat, fields: object): string {
   let line = "";

@@ -6,10 +6,9 @@ import { PassingStartError, StartError } from "../../../kernel/start-error.ts";
 import type { SurveyedData } from "../../../server/startup/data-survey.ts";
 import { GENESIS_FILE, readGenesis, secretsFile, writeGenesis } from "../../../server/ledger/genesis.ts";
 import { PEER_PORT_OFFSET } from "../../../settings/addresses.ts";
-import { type clusterSettings, kebabCase } from "../../../settings/definitions.ts";
+import { type clusterSettings, kebabCase, type LogFormat } from "../../../settings/definitions.ts";
 import type { Settings } from "../../../settings/settings.ts";
 import { checkWorkingDirectory } from "../../../settings/working-directory.ts";
-import type { LogFormat } from "../../support/log.ts";
 
 type ClusterSettings = Settings<typeof clusterSettings>;
 

@@ -1,0 +1,212 @@
+import { assert } from "../kernel/assert.ts";
+import { type ByteReader, type ByteWriter, demand } from "../kernel/bytes.ts";
+import { limits } from "../kernel/limits.ts";
+import type { BlockReader, BlockWriter, Pieces, Steps } from "../kernel/snapshot-blocks.ts";
+import { readFlag, readText, writeText } from "./codec.ts";
+
+/** The format of one value. The writer asserts what the reader checks, so an undecodable value is never stored. */
+export interface Field<Value> {
+  write(this: void, writer: ByteWriter, value: Value): void;
+  /**
+   * @param level refuses what a later feature level introduces, as an older release would (rule R7)
+   * @throws {DecodeError}
+   */
+  read(this: void, reader: ByteReader, level?: number): Value;
+  /** Its form in a snapshot, if that differs: a long value spans several blocks there. */
+  readonly stored?: StoredForm<Value> | undefined;
+}
+
+export interface StoredForm<Value> {
+  write(this: void, out: BlockWriter, value: Value): Pieces;
+  read(this: void, input: BlockReader): Steps<Value>;
+}
+
+/** Named fields. They are written in the order in which they are listed. */
+export type Fields = Readonly<Record<string, Field<unknown>>>;
+export type ValueOf<F> = F extends Field<infer Value> ? Value : never;
+export type Values<Named extends Fields> = { readonly [Name in keyof Named]: ValueOf<Named[Name]> };
+
+/** An integer in 0…2⁵³−1. */
+export const varint: Field<number> = {
+  write: (writer, value) => writer.varint(value),
+  read: (reader) => reader.varint(),
+};
+
+export const byte: Field<number> = { write: (writer, value) => writer.u8(value), read: (reader) => reader.u8() };
+
+export const flag: Field<boolean> = { write: (writer, value) => writer.u8(value ? 1 : 0), read: readFlag };
+
+/** Text of any length. */
+export const string: Field<string> = {
+  write: (writer, value) => writer.string(value),
+  read: (reader) => reader.string(),
+};
+
+/** Bytes of any length. Reading returns a view, not a copy. */
+export const blob: Field<Uint8Array> = {
+  write: (writer, value) => writer.blob(value),
+  read: (reader) => reader.blob(),
+};
+
+export const positive: Field<number> = between(1, Number.MAX_SAFE_INTEGER);
+export const name: Field<string> = text(1, limits.maxNameBytes);
+
+/** An integer in `min`…`max`. */
+export function between(min: number, max: number): Field<number> {
+  const rule = `number must be ${min} to ${max}`;
+  return {
+    write(writer, value) {
+      assert(value >= min && value <= max, rule);
+      writer.varint(value);
+    },
+    read(reader) {
+      const value = reader.varint();
+      demand(value >= min && value <= max, rule);
+      return value;
+    },
+  };
+}
+
+export function upTo(max: number): Field<number> {
+  return between(0, max);
+}
+
+export function text(minBytes: number, maxBytes: number): Field<string> {
+  return {
+    write: (writer, value) => writeText(writer, value, minBytes, maxBytes),
+    read: (reader) => readText(reader, minBytes, maxBytes),
+  };
+}
+
+/** One byte: the value's index in `values`. Append only. */
+export function oneOf<const Value>(values: readonly Value[]): Field<Value> {
+  return {
+    write(writer, value) {
+      const code = values.indexOf(value);
+      assert(code >= 0, "the value has no code");
+      writer.u8(code);
+    },
+    read(reader) {
+      const code = reader.u8();
+      demand(code < values.length, "unknown code");
+      return values[code] as Value;
+    },
+  };
+}
+
+/** Takes no bytes. */
+export function constant<const Value>(value: Value): Field<Value> {
+  return { write() {}, read: () => value };
+}
+
+/** A flag, then the value if there is one. In a snapshot, the value must fit into one block. */
+export function optional<Value>(field: Field<Value>): Field<Value | undefined> {
+  return {
+    write(writer, value) {
+      writer.u8(value === undefined ? 0 : 1);
+      if (value !== undefined) field.write(writer, value);
+    },
+    read: (reader, level) => (readFlag(reader) ? field.read(reader, level) : undefined),
+  };
+}
+
+/** A count, then the items. An item must take at least one byte, so that a forged count cannot allocate much. */
+export function list<Item>(item: Field<Item>, min = 0, max = Number.MAX_SAFE_INTEGER): Field<readonly Item[]> {
+  const count = between(min, max);
+  return {
+    write(writer, items) {
+      count.write(writer, items.length);
+      for (const each of items) item.write(writer, each);
+    },
+    read(reader, level) {
+      const items: Item[] = [];
+      for (let left = count.read(reader); left > 0; left--) items.push(item.read(reader, level));
+      return items;
+    },
+    stored: {
+      *write(out, items) {
+        count.write(out.bytes, items.length);
+        for (const each of items) {
+          if (out.isFull) yield out.take();
+          if (item.stored === undefined) item.write(out.bytes, each);
+          else yield* item.stored.write(out, each);
+        }
+      },
+      *read(input) {
+        const items: Item[] = [];
+        for (let left = count.read(input.bytes); left > 0; left--) {
+          if (input.isEmpty) yield;
+          items.push(item.stored === undefined ? item.read(input.bytes) : yield* item.stored.read(input));
+        }
+        return items;
+      },
+    },
+  };
+}
+
+/** An object with these fields. */
+export function struct<Named extends Fields>(fields: Named): Field<Values<Named>> {
+  const members = Object.entries(fields).map(([key, field]) => ({ key, field }));
+  const stored: StoredForm<Values<Named>> = {
+    *write(out, value) {
+      for (const { key, field } of members) {
+        if (field.stored === undefined) field.write(out.bytes, value[key]);
+        else yield* field.stored.write(out, value[key]);
+      }
+    },
+    *read(input) {
+      const value: Record<string, unknown> = {};
+      for (const { key, field } of members) {
+        value[key] = field.stored === undefined ? field.read(input.bytes) : yield* field.stored.read(input);
+      }
+      return value as Values<Named>;
+    },
+  };
+  return {
+    write(writer, value) {
+      for (const { key, field } of members) field.write(writer, value[key]);
+    },
+    read(reader, level) {
+      const value: Record<string, unknown> = {};
+      for (const { key, field } of members) value[key] = field.read(reader, level);
+      return value as Values<Named>;
+    },
+    stored: members.some(({ field }) => field.stored !== undefined) ? stored : undefined,
+  };
+}
+
+/** Adds a rule that the value must follow. In a snapshot, the value must fit into one block. */
+export function checked<Value>(field: Field<Value>, holds: (value: Value) => boolean, rule: string): Field<Value> {
+  return {
+    write(writer, value) {
+      assert(holds(value), rule);
+      field.write(writer, value);
+    },
+    read(reader, level) {
+      const value = field.read(reader, level);
+      demand(holds(value), rule);
+      return value;
+    },
+  };
+}
+
+/** A value that has one format in messages and another in snapshots. */
+export function storedAs<Value>(sent: Field<Value>, stored: Field<Value>): Field<Value> {
+  return { write: sent.write, read: sent.read, stored: storedForm(stored) };
+}
+
+/** How a snapshot holds the field. */
+export function storedForm<Value>(field: Field<Value>): StoredForm<Value> {
+  return (
+    field.stored ?? {
+      *write(out, value) {
+        yield* [];
+        field.write(out.bytes, value);
+      },
+      *read(input) {
+        yield* [];
+        return field.read(input.bytes);
+      },
+    }
+  );
+}

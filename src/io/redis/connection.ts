@@ -1,9 +1,8 @@
 import { Redis } from "ioredis";
-import { type Durability, QueueError } from "../../server/queues/backend.ts";
 import { StartError } from "../../kernel/start-error.ts";
 import type { PeerLogger } from "../peer/options.ts";
-import { failureOf, isForbidden, unreachable, withRemedy } from "./failures.ts";
-import { barredBy, examine, type Fitness } from "./server-checks.ts";
+import { failureOf, isForbidden, RedisError, type RedisFailure, unreachable, withRemedy } from "./failures.ts";
+import { barredBy, examine, type Fitness, type RedisDurability } from "./server-checks.ts";
 import type { LuaFunction } from "./lua-function.ts";
 import { Heartbeat } from "./heartbeat.ts";
 import { missingRules, type RedisUse } from "./permissions.ts";
@@ -32,6 +31,8 @@ export interface RedisConnectionOptions {
   /** What is stored there. It selects the required permissions and appears in messages. */
   readonly keeps: RedisUse;
   readonly clusterName: string;
+  /** The class of error to throw in place of {@link RedisError}. */
+  readonly failWith?: new (code: RedisFailure, message: string) => Error;
 }
 
 export interface RedisTimings {
@@ -119,7 +120,7 @@ export class RedisConnection {
   }
 
   /** The durability of Redis's current settings, or the weakest level while they are unknown. */
-  get durability(): Durability {
+  get durability(): RedisDurability {
     return this.fitness?.durability ?? "redis_memory";
   }
 
@@ -198,7 +199,7 @@ export class RedisConnection {
    * Runs a Lua script.
    *
    * @param isChange whether the script has effects, so that a lost reply means `outcome_unknown`
-   * @throws {QueueError}
+   * @throws {RedisError}
    */
   async run(
     what: LuaFunction,
@@ -218,8 +219,8 @@ export class RedisConnection {
     }
   }
 
-  /** Runs plain Redis commands. @throws {QueueError} */
-  async ask<T>(question: (redis: Redis) => Promise<T>): Promise<T> {
+  /** Runs plain Redis commands. @throws {RedisError} */
+  async query<T>(question: (redis: Redis) => Promise<T>): Promise<T> {
     if (!this.isUsable) await this.usable();
     try {
       return await question(this.redis);
@@ -263,16 +264,21 @@ export class RedisConnection {
       this.isAllowed = false;
       void this.examine();
     }
-    return failure;
+    return this.reported(failure);
   }
 
-  /** Waits out a brief outage. @throws {QueueError} */
+  private reported({ code, message }: RedisError): Error {
+    return new (this.options.failWith ?? RedisError)(code, message);
+  }
+
+  /** Waits out a brief outage. @throws {RedisError} */
   private async usable(): Promise<void> {
     const deadlineMs = (this.awaySinceMs ?? performance.now()) + this.timings.patienceMs;
     while (!this.isUsable) {
       const leftMs = deadlineMs - performance.now();
-      if (this.fitness?.refusal !== undefined) throw new QueueError("store_unavailable", this.fitness.refusal);
-      if (leftMs <= 0) throw unreachable(this.shown, this.reason);
+      if (this.fitness?.refusal !== undefined)
+        throw this.reported(new RedisError("store_unavailable", this.fitness.refusal));
+      if (leftMs <= 0) throw this.reported(unreachable(this.shown, this.reason));
       await this.changed(leftMs);
     }
   }

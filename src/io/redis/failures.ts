@@ -1,4 +1,16 @@
-import { QueueError } from "../../server/queues/backend.ts";
+/** `outcome_unknown`: the command may have run. The other codes are definite (rule Q2). */
+export type RedisFailure = "store_unavailable" | "store_full" | "outcome_unknown";
+
+export class RedisError extends Error {
+  override name = "RedisError";
+
+  constructor(
+    readonly code: RedisFailure,
+    message: string = code,
+  ) {
+    super(message);
+  }
+}
 
 /** Redis error codes that guarantee that the command had no effect. */
 const REFUSALS: Readonly<Record<string, string>> = {
@@ -35,19 +47,19 @@ const UNSENT = "Stream isn't writeable";
  * @param isChange whether the command has effects, which may have been applied if there was no reply
  * @returns undefined if the error comes from the command itself rather than from a Redis failure
  */
-export function failureOf(error: unknown, isChange: boolean, shown: string): QueueError | undefined {
+export function failureOf(error: unknown, isChange: boolean, shown: string): RedisError | undefined {
   if (!(error instanceof Error)) return undefined;
   const { message, name } = error;
   if (name === "ReplyError") {
     const [first = ""] = (IN_SCRIPT.exec(message)?.[1] ?? message).split(" ", 1);
     const code = isForbidden(message) ? "NOPERM" : first;
     // The denial interrupted the script, which may have been partly applied.
-    if (code !== first && isChange) return new QueueError("outcome_unknown");
-    if (code === "OOM") return new QueueError("store_full", fullSentence(shown));
+    if (code !== first && isChange) return new RedisError("outcome_unknown");
+    if (code === "OOM") return new RedisError("store_full", fullSentence(shown));
     const reason = code === "WRONGTYPE" ? foreignKey(message) : REFUSALS[code];
-    return reason === undefined ? undefined : new QueueError("store_unavailable", `${shown} ${reason}.`);
+    return reason === undefined ? undefined : new RedisError("store_unavailable", `${shown} ${reason}.`);
   }
-  if (isChange && !message.startsWith(UNSENT)) return new QueueError("outcome_unknown");
+  if (isChange && !message.startsWith(UNSENT)) return new RedisError("outcome_unknown");
   return unreachable(shown, "the connection was lost");
 }
 
@@ -69,8 +81,8 @@ export function withRemedy(reason: string, isSecure: boolean): string {
   return reason;
 }
 
-export function unreachable(shown: string, reason: string): QueueError {
-  return new QueueError("store_unavailable", `${shown} is unreachable (${reason}). The request had no effect.`);
+export function unreachable(shown: string, reason: string): RedisError {
+  return new RedisError("store_unavailable", `${shown} is unreachable (${reason}). The request had no effect.`);
 }
 
 function fullSentence(shown: string): string {

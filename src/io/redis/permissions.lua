@@ -10,7 +10,7 @@ local missing = {}
 
 -- Before Redis 7, the only way to check a permission is to run the command.
 local function isRefused(command, inputs)
-  -- ↯ Checking SET without a key crashes Redis.
+  -- A check of SET without a key would crash Redis.
   if redis.acl_check_cmd and command == 'set' then return not redis.acl_check_cmd(command, inputs[1]) end
   if redis.acl_check_cmd then return not redis.acl_check_cmd(command) end
   local reply = redis.pcall(command, unpack(inputs))

@@ -1,5 +1,4 @@
 import type { Redis } from "ioredis";
-import { RedisKeys } from "./keys.ts";
 import permissions from "./permissions.lua" with { type: "text" };
 
 /** What a connection is for. */
@@ -47,6 +46,11 @@ const QUEUE_COMMANDS = (Object.keys(TRIALS) as KeyCommand[]).filter((name) => na
 /** Every command that queues use, in scripts or directly. */
 export const queueCommands: readonly string[] = [...QUEUE_COMMANDS, "time", "publish", "subscribe"];
 
+/** The pub/sub channel that announces available messages and schedule changes. */
+export function newsChannel(clusterName: string): string {
+  return `${clusterName}:news`;
+}
+
 /** Missing ACL rules, in `ACL SETUSER` syntax. */
 export interface MissingRules {
   /** Redis is unusable without these. */
@@ -59,7 +63,7 @@ export interface MissingRules {
 export async function missingRules(redis: Redis, use: RedisUse, clusterName: string): Promise<MissingRules> {
   const isQueues = use === "queues";
   const prefix = isQueues ? `${clusterName}:` : `${clusterName}:cache:`;
-  const channel = isQueues ? new RedisKeys(clusterName).news : "";
+  const channel = isQueues ? newsChannel(clusterName) : "";
   const trial = `${prefix}{}:trial`;
   const trials = [
     ...(isQueues ? QUEUE_COMMANDS : CACHE_COMMANDS).map((name) => [name, trial, ...TRIALS[name]]),

@@ -1,10 +1,12 @@
 import type { Redis } from "ioredis";
-import type { Durability } from "../../server/queues/backend.ts";
 import { limits } from "../../kernel/limits.ts";
+
+/** What Redis's persistence settings guarantee for a confirmed write. A failover may still lose it. */
+export type RedisDurability = "redis_always" | "redis_everysec" | "redis_memory";
 
 /** The result of checking a Redis instance's configuration. */
 export interface Fitness {
-  readonly durability: Durability;
+  readonly durability: RedisDurability;
   /** Why the instance must not be used, with the remedy. Undefined if it is usable. */
   readonly refusal: string | undefined;
   /** The refusal may be temporary, because a replica can be promoted. */
@@ -53,7 +55,7 @@ export function fitnessOf(facts: RedisFacts, shown: string): Fitness {
 }
 
 /** The durability of a write that Redis has acknowledged (rule U2). */
-export function durabilityOf(facts: RedisFacts): Durability {
+export function durabilityOf(facts: RedisFacts): RedisDurability {
   const isAppendOnly = (facts["aof_enabled"] ?? facts["appendonly"]?.replace("yes", "1")) === "1";
   // `no-appendfsync-on-rewrite` acts like `appendfsync no` during a rewrite, which can lose about 30 s of writes.
   if (!isAppendOnly || facts["no-appendfsync-on-rewrite"] === "yes") return "redis_memory";

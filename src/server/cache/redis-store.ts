@@ -1,6 +1,6 @@
 import { type CachedValue, CacheError } from "../../engine/cache/cache-backend.ts";
 import type { CacheStore, StoredValue } from "../../engine/cache/cache-store.ts";
-import { QueueError } from "../queues/backend.ts";
+import { RedisError } from "../../io/redis/failures.ts";
 import type { RedisArgument, RedisConnection } from "../../io/redis/connection.ts";
 import { luaFunction } from "../../io/redis/lua-function.ts";
 import entry from "./lua/cache-entry.lua" with { type: "text" };
@@ -59,13 +59,12 @@ export class RedisCacheStore implements CacheStore {
     try {
       return await this.connection.run(functions[name], [`${this.clusterName}:cache:${key}`], inputs, isChange);
     } catch (error) {
-      throw error instanceof QueueError ? cacheErrorOf(error) : error;
+      throw error instanceof RedisError ? cacheErrorOf(error) : error;
     }
   }
 }
 
-/** The connection reports failures as queue errors. */
-function cacheErrorOf({ code, message }: QueueError): CacheError {
+function cacheErrorOf({ code, message }: RedisError): CacheError {
   if (code === "outcome_unknown") return new CacheError(code);
   return new CacheError("store_unavailable", undefined, message);
 }

@@ -1,6 +1,6 @@
 import type { CancelSignal } from "../../../kernel/interrupt.ts";
 import type { ReceiveRequest } from "../backend.ts";
-import type { RedisKeys } from "../../../io/redis/keys.ts";
+import type { RedisKeys } from "./keys.ts";
 import type { Delivery } from "../../../queue/types.ts";
 import { type ReceiverStore, type Subscribing, WaitingReceivers } from "./waiting-receivers.ts";
 

@@ -55,7 +55,7 @@ async function inFlight(calls: QueueCalls, queue: string, after: number, limit: 
 
 async function numbersOut(calls: QueueCalls, queue: string, after: number): Promise<number[]> {
   const found = new Set<number>();
-  await calls.connection.ask(async (redis) => {
+  await calls.connection.query(async (redis) => {
     let cursor = "0";
     do {
       const [next, members] = await redis.zscan(calls.keys.one(queue, "flight"), cursor, "COUNT", SCAN_PAGE);

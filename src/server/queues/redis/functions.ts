@@ -1,7 +1,7 @@
 import { limits } from "../../../kernel/limits.ts";
 import { COUNTERS } from "../../../queue/queue.ts";
 import { DEFAULT_SETTINGS, SETTING_NAMES } from "../../../queue/settings.ts";
-import { QUEUE_KEYS } from "../../../io/redis/keys.ts";
+import { QUEUE_KEYS } from "./keys.ts";
 import { type LuaFunction, luaFunction } from "../../../io/redis/lua-function.ts";
 import advance from "./lua/advance.lua" with { type: "text" };
 import arrange from "./lua/arrange.lua" with { type: "text" };

@@ -1,7 +1,7 @@
 import { type ChangeOptions, QueueError } from "../backend.ts";
 import type { RedisArgument, RedisConnection } from "../../../io/redis/connection.ts";
 import { type QueueFunction, queueFunctions } from "./functions.ts";
-import type { RedisKeys } from "../../../io/redis/keys.ts";
+import type { RedisKeys } from "./keys.ts";
 import type { BasicCommand } from "../../../queue/commands.ts";
 import { fingerprint, shapeOf } from "../../../queue/fingerprint.ts";
 import { refusal } from "../embedded/shard-client.ts";

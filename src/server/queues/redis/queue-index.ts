@@ -1,6 +1,6 @@
 import type { RedisConnection } from "../../../io/redis/connection.ts";
 import { queueFunctions } from "./functions.ts";
-import type { RedisKeys } from "../../../io/redis/keys.ts";
+import type { RedisKeys } from "./keys.ts";
 import { limits } from "../../../kernel/limits.ts";
 
 /** Names checked per sweep. */
@@ -20,7 +20,7 @@ export class QueueIndex {
   ) {}
 
   async add(queue: string): Promise<void> {
-    await this.connection.ask(async (redis) => {
+    await this.connection.query(async (redis) => {
       await redis.zadd(this.keys.queues, 0, encoded(queue));
       await redis.hset(this.keys.one(queue, "state"), "listed", 1);
     });
@@ -29,7 +29,7 @@ export class QueueIndex {
   async page({ prefix, after, limit }: { prefix: string; after: string; limit: number }): Promise<string[]> {
     const from = after >= prefix && after !== "" ? exclusive(after) : inclusive(prefix);
     const to = prefix === "" ? "+" : Buffer.concat([inclusive(prefix), Buffer.from([0xff, 0xff, 0xff])]);
-    const found = await this.connection.ask((redis) =>
+    const found = await this.connection.query((redis) =>
       redis.zrangebylexBuffer(this.keys.queues, from, to, "LIMIT", 0, limit),
     );
     return found.map(decoded);
@@ -51,7 +51,7 @@ export class QueueIndex {
       number,
     ];
     if (isGone === 0) return false;
-    return this.connection.ask(async (redis) => {
+    return this.connection.query(async (redis) => {
       await redis.zrem(this.keys.queues, encoded(queue));
       if ((await redis.exists(this.keys.one(queue, "state"))) === 0) return true;
       await redis.zadd(this.keys.queues, 0, encoded(queue));

@@ -1,8 +1,9 @@
 import { type RedisAddress, RedisConnection, type RedisTimings } from "../../../io/redis/connection.ts";
-import { RedisKeys } from "../../../io/redis/keys.ts";
+import { RedisKeys } from "./keys.ts";
 import { RedisNotifications } from "./notifications.ts";
 import type { Receipt } from "../../../queue/types.ts";
 import type { Logger } from "../../running-node.ts";
+import { QueueError } from "../backend.ts";
 import { ScheduleFirer } from "../embedded/schedule-firer.ts";
 import { AllReceivers } from "./all-receivers.ts";
 import { QueueCalls } from "./queue-calls.ts";
@@ -47,7 +48,15 @@ export class RedisParts {
   constructor({ address, clusterName, nodeId, log, nonce, wallMs, timings = {} }: RedisQueuesOptions) {
     this.keys = new RedisKeys(clusterName);
     const name = `${clusterName}-${nodeId}`;
-    this.connection = new RedisConnection({ address, name, log, timings, keeps: "queues", clusterName });
+    this.connection = new RedisConnection({
+      address,
+      name,
+      log,
+      timings,
+      keeps: "queues",
+      clusterName,
+      failWith: QueueError,
+    });
     this.index = new QueueIndex(this.connection, this.keys);
     this.calls = new QueueCalls(this.connection, this.keys, this.index, () => nonce().toString(36));
     this.lostDeliveries = new LostDeliveries(this.recoveryStore());

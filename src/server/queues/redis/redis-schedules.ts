@@ -60,7 +60,7 @@ export class RedisSchedules implements FiredShard {
   /** A queue's schedules, sorted by id. */
   async of(queue: string): Promise<ScheduleState[]> {
     const { connection, keys } = this.calls;
-    const found = await connection.ask((redis) => redis.hgetallBuffer(keys.one(queue, "schedules")));
+    const found = await connection.query((redis) => redis.hgetallBuffer(keys.one(queue, "schedules")));
     const schedules = Object.entries(found).map(([id, kept]) => decodeSchedule(id, kept));
     return schedules.sort((a, b) => (a.schedule.id < b.schedule.id ? -1 : 1));
   }
@@ -68,13 +68,13 @@ export class RedisSchedules implements FiredShard {
   /** Adds the queue to the set of queues that may have schedules. */
   async list(queue: string): Promise<void> {
     const { connection, keys } = this.calls;
-    await connection.ask((redis) => redis.sadd(keys.scheduled, queue));
+    await connection.query((redis) => redis.sadd(keys.scheduled, queue));
   }
 
   /** Notifies all nodes, including this one. The periodic reload covers missed notifications. */
   async changed(): Promise<void> {
     const { connection, keys } = this.calls;
-    await connection.ask((redis) => redis.publish(keys.news, keys.scheduled)).catch(() => {});
+    await connection.query((redis) => redis.publish(keys.news, keys.scheduled)).catch(() => {});
   }
 
   /** Reloads all schedules. Never rejects: after an outage they are reloaded on reconnect. */
@@ -118,14 +118,14 @@ export class RedisSchedules implements FiredShard {
 
   private async readClock(): Promise<void> {
     const askedAtMs = this.wallMs();
-    const [seconds, micros] = await this.calls.connection.ask((redis) => redis.time());
+    const [seconds, micros] = await this.calls.connection.query((redis) => redis.time());
     const betweenMs = (askedAtMs + this.wallMs()) / 2;
     this.aheadMs = Number(seconds) * 1_000 + Number(micros) / 1_000 - betweenMs;
   }
 
   private async readAll(): Promise<void> {
     const { connection, keys } = this.calls;
-    const queues = await connection.ask((redis) => redis.smembers(keys.scheduled));
+    const queues = await connection.query((redis) => redis.smembers(keys.scheduled));
     const read = queues.map(async (queue) => ({ queue, schedules: await this.of(queue) }));
     this.known = await Promise.all(read);
     for (const { queue, schedules } of this.known) if (schedules.length === 0) await this.forget(queue);
@@ -134,7 +134,7 @@ export class RedisSchedules implements FiredShard {
   /** Checks again after unlisting. ↯ A schedule is set between the first check and the removal. */
   private async forget(queue: string): Promise<void> {
     const { connection, keys } = this.calls;
-    await connection.ask(async (redis) => {
+    await connection.query(async (redis) => {
       await redis.srem(keys.scheduled, queue);
       if ((await redis.exists(keys.one(queue, "schedules"))) === 1) await redis.sadd(keys.scheduled, queue);
     });

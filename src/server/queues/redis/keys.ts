@@ -1,3 +1,5 @@
+import { newsChannel } from "../../../io/redis/permissions.ts";
+
 /** A queue's keys, in the order that lua/queue.lua expects. Only `state` outlives the last message, by a day. */
 export const QUEUE_KEYS = [
   "state",
@@ -27,14 +29,13 @@ export class RedisKeys {
   readonly queues: string;
   /** The set of queues that may have schedules. */
   readonly scheduled: string;
-  /** The pub/sub channel that announces available messages and schedule changes. */
   readonly news: string;
   private readonly known = new Map<string, readonly string[]>();
 
   constructor(private readonly cluster: string) {
     this.queues = `${cluster}:queues`;
     this.scheduled = `${cluster}:scheduled`;
-    this.news = `${cluster}:news`;
+    this.news = newsChannel(cluster);
   }
 
   /** All keys of a queue. */

@@ -1,7 +1,7 @@
 import { bench, do_not_optimize, group, run } from "mitata";
-import { decodeCommand, encodeCommand } from "../../src/locks/codec.ts";
-import { LockMachine } from "../../src/locks/lock-machine.ts";
-import type { LockCommand } from "../../src/locks/types.ts";
+import { decodeCommand, encodeCommand } from "../../src/control/commands.ts";
+import { ControlMachine } from "../../src/control/control-machine.ts";
+import type { ControlCommand } from "../../src/control/types.ts";
 
 /**
  * Measures the lock state machine per operation, including the codec. A long waiter queue should slow neither its own
@@ -11,7 +11,7 @@ import type { LockCommand } from "../../src/locks/types.ts";
 const WAITERS = 100_000;
 
 class Feed {
-  readonly machine = new LockMachine();
+  readonly machine = new ControlMachine();
   private index = 0;
   private sequence = 0;
 
@@ -19,7 +19,7 @@ class Feed {
     this.apply({ type: "registerIngress", node: "node1" });
   }
 
-  apply(command: LockCommand): void {
+  apply(command: ControlCommand): void {
     const sequence = ++this.sequence;
     const payload = encodeCommand({ ingress: 7, sequence, floor: sequence, idempotencyKey: undefined, command });
     this.machine.apply({ index: ++this.index, kind: "command", leaseTimeMs: 0, payload }, ignore);
@@ -33,7 +33,7 @@ class Feed {
 
 function ignore(): void {}
 
-const acquire: LockCommand = {
+const acquire: ControlCommand = {
   type: "acquire",
   lock: "orders/4711",
   mode: "exclusive",
@@ -41,7 +41,7 @@ const acquire: LockCommand = {
   ttlMs: 30_000,
   waitMs: 10_000,
 };
-const release: LockCommand = {
+const release: ControlCommand = {
   type: "release",
   lock: "orders/4711",
   holder: { kind: "owner", name: "billing-worker-3" },
@@ -95,7 +95,7 @@ group("multi-locks and permits, encoding included", () => {
 });
 
 group("beside long queues, encoding included", () => {
-  const besides: [string, (i: number) => LockCommand][] = [
+  const besides: [string, (i: number) => ControlCommand][] = [
     ["waiters of one lock", (i) => ({ ...acquire, lock: "hot", principal: owner(`w${i}`) })],
     ["waiters for permits", (i) => ({ ...permitOf("pool"), principal: owner(`w${i}`) })],
     ["waiting shared multi-locks", (i) => ({ ...reading("orders/4711", "hot"), principal: owner(`w${i}`) })],
@@ -123,11 +123,11 @@ group("beside long queues, encoding included", () => {
   }
 });
 
-function permitOf(semaphore: string): Extract<LockCommand, { type: "acquirePermits" }> {
+function permitOf(semaphore: string): Extract<ControlCommand, { type: "acquirePermits" }> {
   return { type: "acquirePermits", semaphore, permits: 1, limit: 1, ...claim };
 }
 
-function reading(first: string, then: string): Extract<LockCommand, { type: "acquireAll" }> {
+function reading(first: string, then: string): Extract<ControlCommand, { type: "acquireAll" }> {
   const locks = [
     { lock: first, mode: "shared" as const },
     { lock: then, mode: "exclusive" as const },

@@ -1,8 +1,9 @@
 import { bench, do_not_optimize, run } from "mitata";
 import { limits } from "../../src/kernel/limits.ts";
-import { encodeCommand } from "../../src/locks/codec.ts";
-import { LockMachine } from "../../src/locks/lock-machine.ts";
-import type { LockCommand, Principal } from "../../src/locks/types.ts";
+import { encodeCommand } from "../../src/control/commands.ts";
+import { ControlMachine } from "../../src/control/control-machine.ts";
+import type { ControlCommand } from "../../src/control/types.ts";
+import type { Principal } from "../../src/locks/types.ts";
 
 /** Measures writing and restoring a snapshot of many locks: the total time and the longest step (rule D10). */
 
@@ -10,10 +11,10 @@ const LOCKS = 200_000;
 const SESSIONS = 20_000;
 const PIECE_BYTES = limits.maxSnapshotChunkBytes / 4;
 
-function loaded(): LockMachine {
-  const machine = new LockMachine();
+function loaded(): ControlMachine {
+  const machine = new ControlMachine();
   let index = 0;
-  const apply = (command: LockCommand): void => {
+  const apply = (command: ControlCommand): void => {
     const sequence = ++index;
     const payload = encodeCommand({ ingress: 2 ** 50, sequence, floor: sequence, idempotencyKey: undefined, command });
     machine.apply({ index, kind: "command", leaseTimeMs: 1_000_000_000, payload }, () => {});
@@ -57,7 +58,7 @@ class Steps {
   }
 }
 
-function write(machine: LockMachine, steps: Steps): Buffer {
+function write(machine: ControlMachine, steps: Steps): Buffer {
   const pieces: Uint8Array[] = [];
   const content = machine.snapshot()[Symbol.iterator]();
   for (let next = steps.time(() => content.next()); next.done !== true; next = steps.time(() => content.next())) {
@@ -66,8 +67,8 @@ function write(machine: LockMachine, steps: Steps): Buffer {
   return Buffer.concat(pieces);
 }
 
-function restore(content: Uint8Array, steps: Steps): LockMachine {
-  const machine = new LockMachine();
+function restore(content: Uint8Array, steps: Steps): ControlMachine {
+  const machine = new ControlMachine();
   const restoration = machine.restore();
   for (let at = 0; at < content.length; at += PIECE_BYTES) {
     steps.time(() => restoration.take(content.subarray(at, at + PIECE_BYTES)));

@@ -5,7 +5,7 @@ import { emptyRoster } from "../kernel/roster.ts";
 import { Deadlines } from "../machine/deadlines.ts";
 import { type MachineLimits, MachineState, type MachineTypes } from "../machine/state.ts";
 import type { MachineOutcome } from "../machine/types.ts";
-import type { AccessTable } from "./access/table.ts";
+import type { AccessTable } from "../control/access/table.ts";
 import { Fences } from "./fences.ts";
 import { hadNoEffect, type LockKey, LockKeys } from "./idempotency.ts";
 import { LockTable } from "./lock-table.ts";
@@ -171,7 +171,7 @@ class Observers {
   private isChanged = false;
   private isObserved = false;
 
-  /** See `LockMachine.observe`. */
+  /** See `ControlMachine.observe`. */
   observe(lock: string, listener: () => void): () => void {
     // Wrap the listener, because the same function may be registered twice.
     const key = (): void => listener();

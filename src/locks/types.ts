@@ -1,5 +1,5 @@
 import type { CommandTraits, CommonCommand, Envelope, Refusal } from "../machine/types.ts";
-import type { AccessChange } from "./access/table.ts";
+import type { AccessChange } from "../control/access/table.ts";
 
 /** Commands, results and views of the lock machine. Their snake_case wire forms are in `api/`. */
 

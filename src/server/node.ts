@@ -1,6 +1,6 @@
 import { join } from "node:path";
 import type { GroupStop } from "../engine/consensus/group-stop.ts";
-import { lockProtocol } from "../engine/consensus/lock-protocol.ts";
+import { controlProtocol } from "../engine/consensus/control-protocol.ts";
 import type { DiskState } from "../engine/disk-report.ts";
 import { Engine, type EnginePorts } from "../engine/engine.ts";
 import type { QueueBackend } from "./queues/backend.ts";
@@ -19,7 +19,7 @@ import type { HostPort } from "../kernel/addresses.ts";
 import { assert } from "../kernel/assert.ts";
 import { CORRECTIONS_LEVEL } from "../kernel/feature-level.ts";
 import { StartError } from "../kernel/start-error.ts";
-import { LockMachine } from "../locks/lock-machine.ts";
+import { ControlMachine } from "../control/control-machine.ts";
 import type { Configuration, GroupId, NodeFacts, ReplicaId } from "../raft/types.ts";
 import { SnapshotFormatError } from "../wal/errors.ts";
 import type { SegmentedLog } from "../wal/log.ts";
@@ -183,7 +183,7 @@ class Node implements RunningNode {
     const { shardReplicas: replicas = SHARD_REPLICAS } = directory.identity;
     const ports = { ...io, syncTimes: this.syncTimes, node, shards: { replicas } };
     const engine = this.createEngine(directory, self, ports);
-    const machine = new LockMachine();
+    const machine = new ControlMachine();
     const shards = new QueueShards(this.configuration.nodeId, directory.path);
     this.opened.push(() => shards.close());
     const groups = await this.hostGroups(directory, engine, machine, shards);
@@ -485,7 +485,7 @@ class Node implements RunningNode {
   private async hostGroups(
     directory: DataDirectory,
     engine: Engine,
-    machine: LockMachine,
+    machine: ControlMachine,
     { define }: QueueShards,
   ): Promise<HostedGroups> {
     const { nodeId, electionTimeoutMs, heartbeatIntervalMs, holdLevel } = this.configuration;
@@ -504,7 +504,7 @@ class Node implements RunningNode {
       suspectsFile: join(directory.path, SUSPECTS_FILE),
     };
     const configuration = this.membershipOf(directory);
-    const control = { group: CONTROL_GROUP, machine, protocol: lockProtocol(nodeId), configuration };
+    const control = { group: CONTROL_GROUP, machine, protocol: controlProtocol(nodeId), configuration };
     const shards = shardDefinitions(directory.identity.shards, configuration, define);
     try {
       this.groups = await runWithPauses(HostedGroups.open(control, shards, options), this.parts.signal);
@@ -518,7 +518,7 @@ class Node implements RunningNode {
     directory: DataDirectory,
     engine: Engine,
     host: HostedGroups["control"],
-    control: LockMachine,
+    control: ControlMachine,
   ) {
     const { ledger: identity } = this.configuration;
     if (identity === undefined) return undefined;

@@ -1,7 +1,7 @@
 import type { CacheBounds } from "../cache/lines.ts";
 import type { Prng } from "../kernel/prng.ts";
-import type { LockMachine } from "../locks/lock-machine.ts";
-import type { LockResult } from "../locks/types.ts";
+import type { ControlMachine } from "../control/control-machine.ts";
+import type { ControlResult } from "../control/types.ts";
 import type { QueueResult } from "../queue/commands.ts";
 import type { QueueMachine } from "../queue/queue-machine.ts";
 import type { GroupId } from "../raft/types.ts";
@@ -15,7 +15,7 @@ import type { Scheduler } from "./scheduler.ts";
 import type { Trace } from "./report/trace.ts";
 
 /** The checks on the control group and its clients. */
-export interface Checks extends GroupChecks<LockResult, LockMachine> {
+export interface Checks extends GroupChecks<ControlResult, ControlMachine> {
   readonly clients: ClientChecks;
 }
 

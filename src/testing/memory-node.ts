@@ -1,4 +1,4 @@
-import { lockProtocol } from "../engine/consensus/lock-protocol.ts";
+import { controlProtocol } from "../engine/consensus/control-protocol.ts";
 import { Engine } from "../engine/engine.ts";
 import { SyncTimes } from "../engine/sync-times.ts";
 import { systemClock } from "../io/clocks.ts";
@@ -7,7 +7,7 @@ import { EventLoopTurns } from "../io/turns.ts";
 import { assert } from "../kernel/assert.ts";
 import { FEATURE_LEVEL } from "../kernel/feature-level.ts";
 import { runAtOnce } from "../kernel/steps.ts";
-import { LockMachine } from "../locks/lock-machine.ts";
+import { ControlMachine } from "../control/control-machine.ts";
 import type { NodeFacts } from "../raft/types.ts";
 import { NodeCache } from "../server/cache/node-cache.ts";
 import { DEFAULT_CACHE } from "../server/configuration.ts";
@@ -47,7 +47,7 @@ export interface MemoryNode {
 export function startMemoryNode(): MemoryNode {
   const turns = new EventLoopTurns();
   const engine = createEngine(turns);
-  const machine = new LockMachine();
+  const machine = new ControlMachine();
   const shards = new QueueShards(NODE.nodeId, undefined);
   const groups = hostGroups(engine, machine, shards);
   const { control } = groups;
@@ -108,8 +108,14 @@ function createEngine(scheduler: EventLoopTurns): Engine {
   });
 }
 
-function hostGroups(engine: Engine, machine: LockMachine, { define }: QueueShards): HostedGroups {
-  const control = { group: CONTROL_GROUP, machine, protocol: lockProtocol(NODE.nodeId), configuration, snapshotLimits };
+function hostGroups(engine: Engine, machine: ControlMachine, { define }: QueueShards): HostedGroups {
+  const control = {
+    group: CONTROL_GROUP,
+    machine,
+    protocol: controlProtocol(NODE.nodeId),
+    configuration,
+    snapshotLimits,
+  };
   const shards = shardDefinitions(SHARDS, configuration, (group, first) => ({
     ...define(group, first),
     snapshotLimits,

@@ -22,7 +22,7 @@ describe("the pinned HTTP exchanges", () => {
     const { group, send } = node();
     await replay(exchanges, send);
     await replay(exchanges, send);
-    expect(group.state.counts).toMatchObject({ locks: 0, semaphores: 0, holds: 0, waiters: 0, sessions: 0 });
+    expect(group.state.locks.counts).toMatchObject({ locks: 0, semaphores: 0, holds: 0, waiters: 0, sessions: 0 });
   });
 
   test("cover every route", () => {

@@ -1,8 +1,8 @@
 /* Valid logs for both state machines, at each feature level. */
 import { CLIENT_LEVEL, CORRECTIONS_LEVEL, FEATURE_LEVEL } from "../../src/kernel/feature-level.ts";
 import { Prng } from "../../src/kernel/prng.ts";
-import type { AccessChange, AccessToken } from "../../src/locks/access/table.ts";
-import type { LockCommand } from "../../src/locks/types.ts";
+import type { AccessChange, AccessToken } from "../../src/control/access/table.ts";
+import type { ControlCommand } from "../../src/control/types.ts";
 import type { MachineEntry } from "../../src/machine/types.ts";
 import type { QueueCommand } from "../../src/queue/commands.ts";
 import { adminToken } from "../../src/server/access/secret.ts";
@@ -35,7 +35,7 @@ const ACCESS_CHANGES: readonly AccessChange[] = [
 
 export function lockLog(level: number, seed: number, length: number = LENGTH): MachineEntry[] {
   const leaseTimeMs = 1_000;
-  const commands: LockCommand[] = [
+  const commands: ControlCommand[] = [
     { type: "registerIngress", node: "node3" },
     ...["s0", "s1"].map((session) => ({ type: "openSession" as const, session, ttlMs: 5_000 })),
     ...(level >= CLIENT_LEVEL ? ACCESS_CHANGES : []).map((change) => ({ type: "access" as const, change })),

@@ -121,9 +121,9 @@ describe("a backup", () => {
       success(await later);
       const { machine, snapshot } = readBackup(file, () => {});
       expect([snapshot.index, machine.appliedIndex]).toEqual([last_index, last_index]);
-      const tokens = locks.map((lock) => machine.view(lock).fencingToken);
+      const tokens = locks.map((lock) => machine.locks.view(lock).fencingToken);
       expect(tokens).toEqual(granted.locks.map(({ fencing_token }) => fencing_token));
-      const [c, d] = ["c", "d"].map((lock) => machine.view(`${lock}-${round}`).holders.length);
+      const [c, d] = ["c", "d"].map((lock) => machine.locks.view(`${lock}-${round}`).holders.length);
       expect(c).toBe(d ?? -1);
     }
     await running.stop();

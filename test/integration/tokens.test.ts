@@ -213,7 +213,7 @@ test("a backup fetches shards from other nodes; restore and recover void all tok
   for (const id of nodes.ids) await nodes.kill(id);
 
   const data = nodes.node("node1").dataDirectory;
-  const storedIds = () => readSurvivor(data, () => {}).machine.access.tokens.map(({ id }) => id);
+  const storedIds = () => readSurvivor(data, () => {}).machine.access.table.tokens.map(({ id }) => id);
   for (const command of [
     ["recover", "--from-survivor", "--accept-loss"],
     ["restore", file],

@@ -1,12 +1,12 @@
 import type { StateMachine } from "../../src/engine/consensus/state-machine.ts";
-import { decodeCommand } from "../../src/locks/codec.ts";
+import { decodeCommand } from "../../src/control/commands.ts";
 import { addHold, grantOf } from "../../src/locks/holds.ts";
-import type { LockMachine } from "../../src/locks/lock-machine.ts";
+import type { ControlMachine } from "../../src/control/control-machine.ts";
 import { detachAll, leaveQueues } from "../../src/locks/operations.ts";
 import type { Lock } from "../../src/locks/records.ts";
 import type { PermitHold } from "../../src/locks/semaphores.ts";
 import type { LockState } from "../../src/locks/state.ts";
-import type { LockCommand, LockResult } from "../../src/locks/types.ts";
+import type { ControlCommand, ControlResult } from "../../src/control/types.ts";
 import { discard } from "../../src/machine/state.ts";
 import { withApply } from "./machines.ts";
 
@@ -15,10 +15,10 @@ import { withApply } from "./machines.ts";
  * comparing replicas cannot detect the fault.
  */
 export function meddling(
-  machine: LockMachine,
+  machine: ControlMachine,
   meddle: (state: LockState) => void,
-  before?: (state: LockState, command: LockCommand) => void,
-): StateMachine<LockResult> {
+  before?: (state: LockState, command: ControlCommand) => void,
+): StateMachine<ControlResult> {
   return withApply(machine, (entry, emit) => {
     // Read the private state each time, because a restore replaces it.
     const state = machine["state"];
@@ -85,7 +85,7 @@ function contested({ locks }: LockState): Lock[] {
 }
 
 /** A reader upgrades although there are other readers. */
-export function upgradesOneOfSeveral(state: LockState, command: LockCommand): void {
+export function upgradesOneOfSeveral(state: LockState, command: ControlCommand): void {
   if (command.type !== "acquire" || command.mode !== "exclusive") return;
   const hold = state.claimants.findPrincipal(command.principal)?.hold(command.lock);
   if (hold === undefined || hold.lock.mode !== "shared" || hold.lock.holders.size < 2) return;
@@ -94,7 +94,7 @@ export function upgradesOneOfSeveral(state: LockState, command: LockCommand): vo
 }
 
 /** A re-entry is not recognized while the lock has waiters. */
-export function reentersBehindWaiters(machine: LockMachine): StateMachine<LockResult> {
+export function reentersBehindWaiters(machine: ControlMachine): StateMachine<ControlResult> {
   return withApply(machine, (entry, emit) => {
     const state = machine["state"];
     const command = entry.kind === "command" ? decodeCommand(entry.payload).command : undefined;

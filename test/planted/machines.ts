@@ -1,15 +1,16 @@
 import type { ApplyJournal } from "../../src/engine/consensus/apply-journal.ts";
 import type { StateMachine } from "../../src/engine/consensus/state-machine.ts";
-import { decodeCommand, encodeCommand } from "../../src/locks/codec.ts";
-import type { LockMachine } from "../../src/locks/lock-machine.ts";
+import { decodeCommand, encodeCommand } from "../../src/control/commands.ts";
+import type { ControlMachine } from "../../src/control/control-machine.ts";
 import type { LockDeadlines } from "../../src/locks/state.ts";
 import { changes } from "../../src/locks/transitions.ts";
-import type { LockResult, LockWish } from "../../src/locks/types.ts";
+import type { ControlResult } from "../../src/control/types.ts";
+import type { LockWish } from "../../src/locks/types.ts";
 
 /** Offset added to a duplicate's sequence number. */
 const COPY = 20_000;
 
-type Machine = StateMachine<LockResult>;
+type Machine = StateMachine<ControlResult>;
 
 /** Wraps the machine with a different `apply`. */
 export function withApply<Result>(
@@ -63,7 +64,7 @@ export function skipping(machine: Machine, index: number): Machine {
 }
 
 /** Drops all fences when restoring a snapshot. */
-export function forgettingFences(machine: LockMachine): Machine {
+export function forgettingFences(machine: ControlMachine): Machine {
   return Object.assign(
     withApply(machine, (entry, emit) => machine.apply(entry, emit)),
     {
@@ -118,7 +119,7 @@ export function diesUnseen(journal: ApplyJournal): ApplyJournal {
 }
 
 /** Expires due deadlines in reverse order. */
-export function unordered(machine: LockMachine): Machine {
+export function unordered(machine: ControlMachine): Machine {
   return withApply(machine, (entry, emit) => {
     // Check on every entry, since a restore replaces the machine's private state.
     const { deadlines } = machine["state"];
@@ -137,7 +138,7 @@ function popLast(deadlines: LockDeadlines, nowMs: number): ReturnType<LockDeadli
 }
 
 /** Acquires only the first lock of a multi-lock but reports all as granted. */
-export function firstLockAlone(machine: LockMachine): Machine {
+export function firstLockAlone(machine: ControlMachine): Machine {
   return withApply(machine, (entry, emit) => {
     const cut = entry.kind === "command" ? firstLockOnly(entry.payload) : undefined;
     machine.apply(cut === undefined ? entry : { ...entry, payload: cut.payload }, (outcome) => {

@@ -24,7 +24,7 @@ const codeOf = (call: Promise<unknown>) =>
     () => "ok",
     (error: MufakatError) => error.code,
   );
-const ownersOf = (world: World) => world.machine.view("x").holderTimes.map(({ owner }) => owner);
+const ownersOf = (world: World) => world.machine.locks.view("x").holderTimes.map(({ owner }) => owner);
 
 function delayNext(world: World, message: string, delayMs: number): void {
   const delays = [delayMs];
@@ -55,7 +55,7 @@ scenario("waiters keep their order for ten minutes, and a long wait ends on time
   const startMs = time.nowMs;
   expect(await codeOf(cluster.lock("x", { waitMs: 500_000 }))).toBe("lock_held");
   expect(time.nowMs - startMs).toBeWithin(500_000, 500_010);
-  expect(world.machine.view("x").waiterTimes[0]?.enqueuedAtMs).toBeLessThan(100);
+  expect(world.machine.locks.view("x").waiterTimes[0]?.enqueuedAtMs).toBeLessThan(100);
   expect(await holder.release()).toBe(true);
   await Promise.all(waits);
   expect([order, ownersOf(world)]).toEqual([[0, 1, 2, 3], []]);

@@ -15,12 +15,13 @@ const allowed: Readonly<Record<string, readonly string[]>> = {
   wal: ["kernel", "raft"],
   machine: ["kernel"],
   locks: ["kernel", "machine"],
+  control: ["kernel", "machine", "locks"],
   queue: ["kernel", "machine"],
   cache: ["kernel"],
   ring: ["kernel"],
   pbft: ["kernel"],
   ledger: ["kernel", "pbft"],
-  engine: ["kernel", "raft", "wal", "machine", "locks", "queue", "cache", "ring", "pbft", "ledger"],
+  engine: ["kernel", "raft", "wal", "machine", "locks", "control", "queue", "cache", "ring", "pbft", "ledger"],
   text: ["kernel"],
   client: ["kernel", "text", "ring", "api"],
   api: ["kernel", "text"],
@@ -31,6 +32,7 @@ const allowed: Readonly<Record<string, readonly string[]>> = {
     "raft",
     "wal",
     "locks",
+    "control",
     "queue",
     "cache",
     "ring",
@@ -41,7 +43,7 @@ const allowed: Readonly<Record<string, readonly string[]>> = {
     "io",
     "client",
   ],
-  sim: ["kernel", "raft", "wal", "locks", "queue", "cache", "ring", "pbft", "ledger", "engine"],
+  sim: ["kernel", "raft", "wal", "locks", "control", "queue", "cache", "ring", "pbft", "ledger", "engine"],
   settings: ["kernel", "text", "server", "sim"],
   cli: ["kernel", "text", "ring", "api", "client", "settings", "server", "sim"],
   routes: ["kernel", "text", "api", "server"],
@@ -52,6 +54,7 @@ const allowed: Readonly<Record<string, readonly string[]>> = {
     "wal",
     "machine",
     "locks",
+    "control",
     "queue",
     "cache",
     "ring",
@@ -67,7 +70,19 @@ const allowed: Readonly<Record<string, readonly string[]>> = {
   ui: ["kernel", "ring", "client"],
   main: ["cli", "server", "routes"],
 };
-const pureFolders = ["kernel", "raft", "wal", "machine", "locks", "queue", "cache", "ring", "pbft", "ledger"];
+const pureFolders = [
+  "kernel",
+  "raft",
+  "wal",
+  "machine",
+  "locks",
+  "control",
+  "queue",
+  "cache",
+  "ring",
+  "pbft",
+  "ledger",
+];
 
 /** `src/raft/log.ts` → `raft`; `src/main.ts` → `main`; `routes/app.ts` → `routes`. */
 function partOf(path: string): string {

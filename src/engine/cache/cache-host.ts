@@ -7,7 +7,7 @@ import type { SaveResult } from "../../cache/line-controller.ts";
 import type { Change, Outcome, SeenLine } from "../../cache/line.ts";
 import { unreachable } from "../../kernel/assert.ts";
 import { emptyRoster, type Member, type Roster } from "../../kernel/roster.ts";
-import { firstEpochAt } from "../../locks/generation.ts";
+import { firstEpochAt } from "../../control/generation.ts";
 import type { ReplicaId } from "../../raft/types.ts";
 import { HashRing } from "../../ring/hash-ring.ts";
 import { hash64 } from "../../ring/hash64.ts";

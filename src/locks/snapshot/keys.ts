@@ -2,7 +2,7 @@ import { type ByteReader, type ByteWriter, DecodeError, demand } from "../../ker
 import { limits } from "../../kernel/limits.ts";
 import type { BlockReader, BlockWriter, Pieces, Steps } from "../../kernel/snapshot-blocks.ts";
 import { readText } from "../../machine/codec.ts";
-import { readId } from "../codec.ts";
+import { readId } from "../../control/commands.ts";
 import { LockKey } from "../idempotency.ts";
 import { principalId } from "../records.ts";
 import type { LockState } from "../state.ts";

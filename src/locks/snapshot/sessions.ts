@@ -1,7 +1,7 @@
 import { type ByteReader, type ByteWriter, DecodeError, demand } from "../../kernel/bytes.ts";
 import type { BlockReader, BlockWriter, Pieces, Steps } from "../../kernel/snapshot-blocks.ts";
 import { readCounter } from "../../machine/snapshot.ts";
-import { readId } from "../codec.ts";
+import { readId } from "../../control/commands.ts";
 import type { Claimant } from "../records.ts";
 import { Session } from "../sessions.ts";
 import type { LockState } from "../state.ts";

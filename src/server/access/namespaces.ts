@@ -55,11 +55,12 @@ export async function predatesToken(
   if (owner === undefined || rights.hasRole("operator")) return isRetry();
   const locks = input.lock_name === undefined ? (input.locks?.map(({ name }) => name) ?? []) : [input.lock_name];
   const target = { locks, semaphore: input.semaphore };
-  if (machine.isClaimedBy(ownName(rights, owner), target)) return false;
+  if (machine.locks.isClaimedBy(ownName(rights, owner), target)) return false;
   // Another node may have granted the hold a moment ago.
   if (!(await store.verify())) throw unverified(store.fault);
-  if (owner.includes("/") && machine.access.tokens.some(({ label }) => owner.startsWith(`${label}/`))) return isRetry();
-  return isRetry() || machine.isClaimedBy(owner, target);
+  if (owner.includes("/") && machine.access.table.tokens.some(({ label }) => owner.startsWith(`${label}/`)))
+    return isRetry();
+  return isRetry() || machine.locks.isClaimedBy(owner, target);
 }
 
 /** The owner that a request names, directly or as the `session` of its grant. */

@@ -1,6 +1,6 @@
 import { ApiError, badField } from "../../api/errors.ts";
 import { createToken, listTokens, revokeToken } from "../../api/tokens.ts";
-import type { AccessToken } from "../../locks/access/table.ts";
+import type { AccessToken } from "../../control/access/table.ts";
 import type { TokenStore } from "./token-store.ts";
 import type { HandlerTools, Register } from "../dispatch/handler.ts";
 

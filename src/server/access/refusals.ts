@@ -1,7 +1,7 @@
 import { ApiError } from "../../api/errors.ts";
 import { shownName } from "../../api/names.ts";
 import type { AccessRole } from "../../kernel/roles.ts";
-import type { AccessToken } from "../../locks/access/table.ts";
+import type { AccessToken } from "../../control/access/table.ts";
 import type { ClientLimit } from "../telemetry/http-statistics.ts";
 import type { Subsystem } from "./policy.ts";
 

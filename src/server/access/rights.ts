@@ -1,5 +1,5 @@
 import { type AccessRole, ROLES } from "../../kernel/roles.ts";
-import type { AccessToken } from "../../locks/access/table.ts";
+import type { AccessToken } from "../../control/access/table.ts";
 import type { Subsystem } from "./policy.ts";
 import { TokenShare } from "./token-share.ts";
 

@@ -2,8 +2,8 @@ import { join } from "node:path";
 import { readFileIfThere, writeFileDurably } from "../../io/disk/durable-file.ts";
 import { ByteReader, ByteWriter, demand } from "../../kernel/bytes.ts";
 import { crc32c } from "../../kernel/crc32c.ts";
-import { readAccessToken, writeAccessToken } from "../../locks/access/codec.ts";
-import type { AccessTable, AccessToken } from "../../locks/access/table.ts";
+import { readAccessToken, writeAccessToken } from "../../control/access/codec.ts";
+import type { AccessTable, AccessToken } from "../../control/access/table.ts";
 
 /*
  * A node keeps a copy of the tokens that it last applied. A restarted node applies its log only once it has a leader.

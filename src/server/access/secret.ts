@@ -1,5 +1,5 @@
 import { hash, randomBytes } from "node:crypto";
-import type { AccessToken } from "../../locks/access/table.ts";
+import type { AccessToken } from "../../control/access/table.ts";
 
 /** `mfk_`, a public id of 48 bits, and a secret of 256 bits. The prefix lets secret scanners find a leaked token. */
 const TOKEN = /^mfk_[0-9a-f]{12}_[0-9a-f]{64}$/;

@@ -1,4 +1,4 @@
-import type { AccessToken } from "../../locks/access/table.ts";
+import type { AccessToken } from "../../control/access/table.ts";
 import { type Exposition, seriesBy } from "../telemetry/exposition.ts";
 import type { AccessGate } from "./gate.ts";
 

@@ -1,8 +1,8 @@
 import { ApiError } from "../../api/errors.ts";
 import { CLIENT_LEVEL } from "../../kernel/feature-level.ts";
 import { limits } from "../../kernel/limits.ts";
-import { type AccessChange, type AccessToken, confirmedBy, hasSeen, isVoided } from "../../locks/access/table.ts";
-import type { LockMachine } from "../../locks/lock-machine.ts";
+import { type AccessChange, type AccessToken, confirmedBy, hasSeen, isVoided } from "../../control/access/table.ts";
+import type { ControlMachine } from "../../control/control-machine.ts";
 import { type ControlGroup, GroupError } from "../cluster/control-group.ts";
 import { expectResult } from "../locks/replies.ts";
 import type { Logger } from "../running-node.ts";
@@ -12,7 +12,7 @@ import { generateToken } from "./secret.ts";
 
 export interface TokenStoreOptions {
   readonly group: Pick<ControlGroup, "nodeId" | "submit" | "readBarrier" | "status">;
-  readonly machine: Pick<LockMachine, "access" | "featureLevel" | "hasKey" | "isClaimedBy">;
+  readonly machine: Pick<ControlMachine, "access" | "featureLevel" | "hasKey" | "locks">;
   readonly clock: { monotonicMs(): number; wallMs(): number };
   /** The token of the access file, if the node has one. */
   readonly first: AccessToken | undefined;
@@ -93,7 +93,7 @@ export class TokenStore {
 
   /** Catches up with the applied state, and marks the rights of revoked tokens. */
   follow(): void {
-    const { access } = this.options.machine;
+    const access = this.options.machine.access.table;
     if (access.revision > this.revision) this.index(access);
   }
 
@@ -116,7 +116,7 @@ export class TokenStore {
   /** The token of the access file, until the cluster has adopted it. */
   get unadopted(): AccessToken | undefined {
     const { first, machine } = this.options;
-    const { access } = machine;
+    const access = machine.access.table;
     if (first === undefined || access.adopted.length >= limits.maxAdoptedTokens) return undefined;
     return hasSeen(access, first.id) || isVoided(access, first) ? undefined : first;
   }
@@ -129,7 +129,9 @@ export class TokenStore {
       return `tokens need feature level ${CLIENT_LEVEL}: start every node once with this release, and remove --hold-level`;
     }
     if (this.unadopted !== undefined) return "the token of the access file is not stored yet";
-    return machine.access.revision === 0 ? "the cluster has no token: start a node with --access FILE" : undefined;
+    return machine.access.table.revision === 0
+      ? "the cluster has no token: start a node with --access FILE"
+      : undefined;
   }
 
   /** Catches up with all changes made before the call. Concurrent calls share a barrier. @returns false on failure */
@@ -167,7 +169,7 @@ export class TokenStore {
 
   async list(): Promise<readonly AccessToken[]> {
     await this.options.group.readBarrier();
-    return this.options.machine.access.tokens;
+    return this.options.machine.access.table.tokens;
   }
 
   /** @returns the nodes that have not confirmed the revocation */
@@ -181,7 +183,9 @@ export class TokenStore {
     if (!this.hasAdmin) log.warn({ id }, 'no admin token is left: run "mufakat token bootstrap" to get one');
     const untilMs = clock.monotonicMs() + limits.revocationWaitMs;
     for (;;) {
-      const others = group.status().members.filter(({ nodeId }) => confirmedBy(machine.access, nodeId) < revision);
+      const others = group
+        .status()
+        .members.filter(({ nodeId }) => confirmedBy(machine.access.table, nodeId) < revision);
       const isOver = others.every(({ connected }) => !connected) || clock.monotonicMs() >= untilMs;
       if (isOver) return others.map(({ nodeId }) => nodeId);
       await new Promise((resolve) => setTimeout(resolve, POLL_MS));
@@ -194,7 +198,7 @@ export class TokenStore {
    * @returns false if the table is full of valid tokens
    */
   private async makeRoom(): Promise<boolean> {
-    const { tokens } = this.machine.access;
+    const { tokens } = this.machine.access.table;
     const [oldest] = tokens.filter((token) => this.isExpired(token)).sort((a, b) => a.expiresAtMs - b.expiresAtMs);
     if (oldest === undefined) return tokens.length < limits.maxAccessTokens;
     const { id, label } = oldest;
@@ -222,7 +226,7 @@ export class TokenStore {
     }
     // From the first barrier on, the saved copy no longer counts, whatever revision it claims.
     if (this.verifiedAtMs === Number.NEGATIVE_INFINITY) {
-      const { revision, tokens } = machine.access;
+      const { revision, tokens } = machine.access.table;
       this.index({ revision, tokens: revision === 0 && first !== undefined ? [first] : tokens });
       this.warnIfVoided();
     }
@@ -232,9 +236,10 @@ export class TokenStore {
 
   private warnIfVoided(): void {
     const { first, machine, log } = this.options;
-    if (first === undefined || hasSeen(machine.access, first.id) || !isVoided(machine.access, first)) return;
+    if (first === undefined || hasSeen(machine.access.table, first.id) || !isVoided(machine.access.table, first))
+      return;
     log.warn(
-      { id: first.id, created_at_ms: first.createdAtMs, voided_at_ms: machine.access.voidedAtMs },
+      { id: first.id, created_at_ms: first.createdAtMs, voided_at_ms: machine.access.table.voidedAtMs },
       'the access file is ignored, because it predates a restore or recovery: use the token printed then, or check the clock and run "mufakat token bootstrap"',
     );
   }
@@ -254,7 +259,7 @@ export class TokenStore {
     const { unadopted, revision } = this;
     if (machine.featureLevel < CLIENT_LEVEL) return undefined;
     if (unadopted !== undefined) return { kind: "adopt", token: unadopted };
-    return confirmedBy(machine.access, group.nodeId) < revision ? { kind: "confirm", revision } : undefined;
+    return confirmedBy(machine.access.table, group.nodeId) < revision ? { kind: "confirm", revision } : undefined;
   }
 
   private async submitDue(change: AccessChange): Promise<void> {

@@ -12,8 +12,8 @@ import { FEATURE_LEVEL } from "../../kernel/feature-level.ts";
 import { limits } from "../../kernel/limits.ts";
 import { snapshotBytes } from "../../kernel/snapshot-pages.ts";
 import { StartError } from "../../kernel/start-error.ts";
-import type { EarlierTokens } from "../../locks/generation.ts";
-import type { LockMachine } from "../../locks/lock-machine.ts";
+import type { EarlierTokens } from "../../control/generation.ts";
+import type { ControlMachine } from "../../control/control-machine.ts";
 import { QueueMachine } from "../../queue/queue-machine.ts";
 import type { Configuration, GroupId, LogPoint, NodeAddress, ReplicaId, Snapshot } from "../../raft/types.ts";
 import type { SegmentedLog } from "../../wal/log.ts";
@@ -45,7 +45,7 @@ export interface InheritedGroup {
  */
 export interface InheritedState extends InheritedGroup {
   /** Its generation is raised by {@link raiseTokens}. */
-  readonly machine: LockMachine;
+  readonly machine: ControlMachine;
   /** Groups 1, 2, … */
   readonly shards: readonly InheritedGroup[];
   /** The old cluster's configuration. Its replica ids are not reused. */
@@ -67,7 +67,7 @@ export interface Founded {
   readonly tokenFloor: number;
   /** Why the token floor could not be recorded for the next restore from the same source. */
   readonly unnoted?: string | undefined;
-  readonly counts: LockMachine["counts"];
+  readonly counts: ControlMachine["locks"]["counts"];
   /** The only valid bearer token, if those of the old cluster were voided. */
   readonly adminToken?: string | undefined;
   /** Undefined if the cluster has no entries of the old ledger. */
@@ -79,7 +79,7 @@ export const MAX_EARLIER_TOKEN = (limits.maxGenerations - 1) * GENERATION_STEP -
 
 /** The state machines of the control group and the shards. */
 interface States {
-  readonly machine: LockMachine;
+  readonly machine: ControlMachine;
   readonly shards: readonly { readonly machine: StateMachine<unknown> }[];
 }
 
@@ -111,10 +111,10 @@ export function raiseTokens({ machine, shards }: States, wallMs: number, earlier
  *
  * @returns a new admin token, or undefined if the old cluster never had tokens
  */
-export function voidAccessTokens(machine: LockMachine, wallMs: number): string | undefined {
-  if (machine.access.revision === 0) return undefined;
+export function voidAccessTokens(machine: ControlMachine, wallMs: number): string | undefined {
+  if (machine.access.table.revision === 0) return undefined;
   const token = generateToken();
-  machine.replaceAccessTokens(adminToken(token, wallMs));
+  machine.access.replaceTokens(adminToken(token, wallMs));
   return token.text;
 }
 
@@ -155,8 +155,14 @@ export async function foundCluster(
 }
 
 /** @param machine the state at `point` */
-export function foundedOf(path: string, identity: DirectoryIdentity, point: LogPoint, machine: LockMachine): Founded {
-  const { generation, counts, lastToken: tokenFloor } = machine;
+export function foundedOf(
+  path: string,
+  identity: DirectoryIdentity,
+  point: LogPoint,
+  machine: ControlMachine,
+): Founded {
+  const { generation, lastToken: tokenFloor } = machine;
+  const { counts } = machine.locks;
   return { path, identity, point, generation, tokenFloor, counts };
 }
 

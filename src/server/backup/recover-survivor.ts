@@ -6,7 +6,7 @@ import { checkVersion } from "../../io/disk/directory-identity.ts";
 import { lockDirectory } from "../../io/disk/directory-lock.ts";
 import { finishDirectory, isSealed, moveDirectory, NewDataDirectory } from "../../io/disk/new-data-directory.ts";
 import { StartError } from "../../kernel/start-error.ts";
-import type { LockMachine } from "../../locks/lock-machine.ts";
+import type { ControlMachine } from "../../control/control-machine.ts";
 import { roleIn } from "../../raft/configuration.ts";
 import type { Floor, GroupId, LogPoint, ReplicaId } from "../../raft/types.ts";
 import { CONTROL_GROUP, type MachineFor } from "../cluster/group-kinds.ts";
@@ -34,7 +34,7 @@ export interface Survey {
   readonly last: LogPoint;
   /** Set if the log is damaged and unrepaired: acknowledged entries up to this point are lost. */
   readonly missing: Floor | undefined;
-  readonly counts: LockMachine["counts"];
+  readonly counts: ControlMachine["locks"]["counts"];
   /** Groups 1, 2, … */
   readonly shards: readonly ShardSurvey[];
   /** Undefined if the node was no validator. */
@@ -86,7 +86,7 @@ export function surveySurvivor(path: string, progress: Progress, machineFor?: Ma
     const { identity, last, machine, missing, ledger } = survivor;
     const { nodeId, clusterName, clusterId } = identity;
     const shards = shardSurveys(survivor);
-    return { path, nodeId, clusterName, clusterId, last, missing, counts: machine.counts, ledger, shards };
+    return { path, nodeId, clusterName, clusterId, last, missing, counts: machine.locks.counts, ledger, shards };
   });
 }
 

@@ -4,7 +4,7 @@ import { NewDataDirectory, requireFree } from "../../io/disk/new-data-directory.
 import { assert } from "../../kernel/assert.ts";
 import { BackupError } from "../../kernel/backup-error.ts";
 import { DecodeError } from "../../kernel/bytes.ts";
-import { LockMachine } from "../../locks/lock-machine.ts";
+import { ControlMachine } from "../../control/control-machine.ts";
 import type { GroupId, Snapshot } from "../../raft/types.ts";
 import { isStoredFile } from "../../text/read-file.ts";
 import type { BackupHead } from "../../wal/backup-format.ts";
@@ -54,7 +54,7 @@ export interface ReadBackup {
   readonly head: BackupHead;
   /** The control group's snapshot. */
   readonly snapshot: Snapshot;
-  readonly machine: LockMachine;
+  readonly machine: ControlMachine;
   /** Groups 1, 2, … */
   readonly shards: readonly InheritedGroup[];
 }
@@ -129,7 +129,7 @@ function inheritedFrom(machine: StateMachine<unknown>, snapshot: Snapshot): Inhe
 
 /** Restores state machines from the records of a backup. */
 class BackupContents {
-  private readonly machine = new LockMachine();
+  private readonly machine = new ControlMachine();
   private known: { head?: BackupHead; snapshot?: Snapshot } = {};
   private readonly shards: InheritedGroup[] = [];
   /** The restoration of the group being read. */

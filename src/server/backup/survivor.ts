@@ -12,7 +12,7 @@ import { DecodeError } from "../../kernel/bytes.ts";
 import { limits } from "../../kernel/limits.ts";
 import { StartError } from "../../kernel/start-error.ts";
 import { runAtOnce } from "../../kernel/steps.ts";
-import { LockMachine } from "../../locks/lock-machine.ts";
+import { ControlMachine } from "../../control/control-machine.ts";
 import { RaftLog } from "../../raft/log.ts";
 import type { Configuration, Floor, GroupId, LogPoint, Snapshot } from "../../raft/types.ts";
 import type { Checkpoints } from "../../wal/checkpoints.ts";
@@ -53,7 +53,7 @@ export interface SurvivingGroup {
 /** One node's data for all groups. The base fields describe the control group. */
 export interface Survivor extends SurvivingGroup {
   readonly identity: DirectoryIdentity;
-  readonly machine: LockMachine;
+  readonly machine: ControlMachine;
   /** Groups 1, 2, … A shard that this node never replicated is empty. */
   readonly shards: readonly SurvivingGroup[];
   readonly ledger: KeptLedger | undefined;
@@ -90,7 +90,7 @@ export function readSurvivor(path: string, progress: Progress, machineFor: Machi
     // ↯ With log and votes lost, an old snapshot or an empty state would silently pass for the node's latest data.
     if (!log.recovered.has(CONTROL_GROUP)) throw new LogDamageError(`There is nothing in ${join(path, LOG)}`);
     const files: Files = { directory, snapshots, found, checkpoints, databases, log, progress };
-    const machine = new LockMachine();
+    const machine = new ControlMachine();
     const control = { ...readGroup(files, CONTROL_GROUP, machine, identity.membership), machine, identity };
     const firstShard = identity.membership && firstShardConfiguration(identity.membership);
     const shards = groupsOf(identity.shards)

@@ -6,8 +6,8 @@ import { OriginCache } from "../../engine/cache/origin-cache.ts";
 import { systemClock } from "../../io/clocks.ts";
 import { systemRandom } from "../../io/crypto/random.ts";
 import { CLIENT_LEVEL, CORRECTIONS_LEVEL } from "../../kernel/feature-level.ts";
-import type { LockMachine } from "../../locks/lock-machine.ts";
-import type { LockCommand, LockResult } from "../../locks/types.ts";
+import type { ControlMachine } from "../../control/control-machine.ts";
+import type { ControlCommand, ControlResult } from "../../control/types.ts";
 import type { CacheConfiguration } from "../configuration.ts";
 import { cacheBacking } from "./backing.ts";
 import { CacheApi } from "./cache-api.ts";
@@ -24,8 +24,8 @@ export class NodeCache {
 
   constructor(
     engine: Engine,
-    group: GroupHost<LockCommand, LockResult>,
-    machine: LockMachine,
+    group: GroupHost<ControlCommand, ControlResult>,
+    machine: ControlMachine,
     { maxEntries, maxBytes }: CacheConfiguration,
     opened: OpenStore | undefined,
     onExcluded: (values: number) => void,
@@ -37,12 +37,12 @@ export class NodeCache {
       clock: systemClock,
       random: systemRandom,
       group,
-      roster: () => machine.roster,
+      roster: () => machine.roster.current,
       backing,
       onExcluded,
     };
     this.host = new CacheHost({ bounds, ...ports }, engine);
-    machine.onRoster = (roster) => this.host.rosterChanged(roster);
+    machine.roster.onChange = (roster) => this.host.rosterChanged(roster);
     engine.addCache(this.host);
     const nowMs = (): number => systemClock.monotonicMs();
     const cache =

@@ -4,7 +4,8 @@ import type { MembershipChange, MembershipResult } from "../../engine/consensus/
 import type { TransferResult } from "../../engine/consensus/transfers.ts";
 import type { DiskReport, DiskState } from "../../engine/disk-report.ts";
 import type { ShardTarget } from "../../engine/shards/desired-placement.ts";
-import type { LockCommand, LockResult, LockView, SemaphoreView, SessionView, WaitEdge } from "../../locks/types.ts";
+import type { LockReader } from "../../locks/lock-reader.ts";
+import type { ControlCommand, ControlResult } from "../../control/types.ts";
 import type { Role } from "../../raft/types.ts";
 import type { SecurityConfiguration } from "../configuration.ts";
 import type { StoppedGroup } from "./stopped-group.ts";
@@ -61,7 +62,7 @@ export interface ControlGroup {
    * @throws {GroupError}
    * @throws {ApiError} `group_stopped`, like the other methods
    */
-  submit(command: LockCommand, options?: SubmitOptions): Promise<LockResult>;
+  submit(command: ControlCommand, options?: SubmitOptions): Promise<ControlResult>;
   /**
    * Renews a session; all keepalives of a turn share one entry. @returns the remaining ms, or undefined for an unknown
    * session
@@ -112,25 +113,7 @@ export interface LockStateReader {
   readonly appliedIndex: number;
   /** The wall time of the last restore or recovery, or 0. */
   readonly restoredAtMs: number;
-  view(lock: string): LockView;
-  /** The lock's revision, or 0 while it is free. */
-  revision(lock: string): number;
-  semaphore(name: string): SemaphoreView;
-  /** Locks held or waited for, by name in code-unit order, after `after`, at most `limit`. */
-  page(options: { prefix: string; after: string; limit: number }): LockView[];
-  waitForGraph(limit: number): WaitEdge[];
-  /** Up to `limit` sessions after session `afterNumber`, in the order of opening. */
-  sessions(afterNumber: number, limit: number): SessionView[];
-  readonly counts: LockCounts;
-}
-
-export interface LockCounts {
-  readonly locks: number;
-  readonly semaphores: number;
-  readonly holds: number;
-  readonly waiters: number;
-  readonly sessions: number;
-  readonly fences: number;
+  readonly locks: Omit<LockReader, "observe" | "isClaimedBy">;
 }
 
 /** The status of one group on this node. */

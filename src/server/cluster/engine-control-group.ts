@@ -1,11 +1,11 @@
 import type { Engine } from "../../engine/engine.ts";
 import type { GroupHost } from "../../engine/consensus/group-host.ts";
-import { operationOptions } from "../../engine/consensus/lock-protocol.ts";
+import { operationOptions } from "../../engine/consensus/control-protocol.ts";
 import { limits } from "../../kernel/limits.ts";
 import type { MembershipChange, MembershipResult } from "../../engine/consensus/membership-change.ts";
 import type { TransferResult } from "../../engine/consensus/transfers.ts";
-import type { LockMachine } from "../../locks/lock-machine.ts";
-import type { LockCommand, LockResult } from "../../locks/types.ts";
+import type { ControlMachine } from "../../control/control-machine.ts";
+import type { ControlCommand, ControlResult } from "../../control/types.ts";
 import type { ReplicaId } from "../../raft/types.ts";
 import {
   type ControlGroup,
@@ -27,19 +27,19 @@ interface WaitingKeepalive {
 
 /** Implements {@link ControlGroup} on the engine. It adds keepalive batching and lock observers to a `GroupClient`. */
 export class EngineControlGroup implements ControlGroup {
-  private readonly client: GroupClient<LockCommand, LockResult>;
+  private readonly client: GroupClient<ControlCommand, ControlResult>;
   private keepalives = new Map<string, WaitingKeepalive[]>();
   private readonly observers: LockObservers;
 
   constructor(
     readonly nodeId: string,
     private readonly engine: Engine,
-    private readonly host: GroupHost<LockCommand, LockResult>,
-    readonly state: LockMachine,
+    private readonly host: GroupHost<ControlCommand, ControlResult>,
+    readonly state: ControlMachine,
     readonly status: () => NodeStatus,
     private readonly nodeIdOf: (replica: ReplicaId) => string | undefined,
   ) {
-    this.observers = new LockObservers(state);
+    this.observers = new LockObservers(state.locks);
     this.client = new GroupClient(engine, host.group, {
       optionsOf: (command, key) => operationOptions(command, key, state.isRenewal(command, key)),
       stoppedError: () => {
@@ -86,7 +86,7 @@ export class EngineControlGroup implements ControlGroup {
     this.observers.close();
   }
 
-  submit(command: LockCommand, options: SubmitOptions = {}): Promise<LockResult> {
+  submit(command: ControlCommand, options: SubmitOptions = {}): Promise<ControlResult> {
     if (!("principal" in command)) return this.client.submit(command, options);
     const isRefused = options.isBusy === true && !this.state.isRenewal(command, options.idempotencyKey);
     const submitted = isRefused ? Promise.reject(new GroupError("limit")) : this.client.submit(command, options);
@@ -123,7 +123,11 @@ export class EngineControlGroup implements ControlGroup {
    * Retries an acquire that was rejected for load or disk space, if it turns out to be a renewal after a read barrier.
    * The original grant may have gone through another node and not been applied here yet.
    */
-  private async submitRenewal(command: LockCommand, options: SubmitOptions, refusal: unknown): Promise<LockResult> {
+  private async submitRenewal(
+    command: ControlCommand,
+    options: SubmitOptions,
+    refusal: unknown,
+  ): Promise<ControlResult> {
     const isForRoom = refusal instanceof GroupError && (refusal.code === "limit" || refusal.code === "disk_full");
     const { idempotencyKey } = options;
     // A node that cannot write cannot catch up, so the barrier would only time out.

@@ -3,7 +3,7 @@ import type { StateMachine } from "../../engine/consensus/state-machine.ts";
 import { FilePages } from "../../io/disk/file-pages.ts";
 import { unreachable } from "../../kernel/assert.ts";
 import { limits } from "../../kernel/limits.ts";
-import { LockMachine } from "../../locks/lock-machine.ts";
+import { ControlMachine } from "../../control/control-machine.ts";
 import { QueueMachine } from "../../queue/queue-machine.ts";
 import type { GroupId } from "../../raft/types.ts";
 import type { CheckpointDatabases } from "../../wal/checkpoint-rows.ts";
@@ -41,7 +41,7 @@ export function groupsOf(shards: number): GroupId[] {
 export function machineOf(kind: GroupKind, directory?: string): StateMachine<unknown> {
   switch (kind) {
     case "control":
-      return new LockMachine();
+      return new ControlMachine();
     case "queue":
       return directory === undefined ? new QueueMachine() : newQueueMachine(directory);
     default:

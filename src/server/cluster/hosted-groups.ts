@@ -10,7 +10,7 @@ import type { Random } from "../../engine/ports.ts";
 import { firstShardConfiguration } from "../../engine/shards/desired-placement.ts";
 import { formatHostPort } from "../../kernel/addresses.ts";
 import type { Steps } from "../../kernel/steps.ts";
-import type { LockCommand, LockResult } from "../../locks/types.ts";
+import type { ControlCommand, ControlResult } from "../../control/types.ts";
 import { roleIn } from "../../raft/configuration.ts";
 import type { Configuration, GroupId, ReplicaId } from "../../raft/types.ts";
 import type { BackupSource } from "../backup/backups.ts";
@@ -61,13 +61,13 @@ const CANCEL_POLL_MS = 5;
 
 /** All Raft groups of a node, starting with the control group. Each group fails and stops independently. */
 export class HostedGroups {
-  readonly control: GroupHost<LockCommand, LockResult>;
+  readonly control: GroupHost<ControlCommand, ControlResult>;
   private readonly groups: GroupId[];
   /** Keyed by host, so that a replacement host does not inherit the stop. */
   private readonly stops = new Map<AnyHost | undefined, StoppedGroup>();
 
   private constructor(
-    control: GroupDefinition<LockCommand, LockResult>,
+    control: GroupDefinition<ControlCommand, ControlResult>,
     private readonly options: HostingOptions,
   ) {
     this.control = this.host(control);
@@ -80,7 +80,7 @@ export class HostedGroups {
    * @throws {SnapshotFormatError} if this version cannot read a group's snapshot
    */
   static *open(
-    control: GroupDefinition<LockCommand, LockResult>,
+    control: GroupDefinition<ControlCommand, ControlResult>,
     shards: readonly AnyDefinition[],
     options: HostingOptions,
   ): Steps<HostedGroups> {

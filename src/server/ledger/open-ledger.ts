@@ -12,7 +12,7 @@ import type { Sha256 } from "../../kernel/digest.ts";
 import { limits } from "../../kernel/limits.ts";
 import { StartError } from "../../kernel/start-error.ts";
 import { appendProgram } from "../../ledger/appending.ts";
-import type { LockMachine } from "../../locks/lock-machine.ts";
+import type { ControlMachine } from "../../control/control-machine.ts";
 import { CONTROL_GROUP } from "../cluster/group-kinds.ts";
 import { clusterId as idOfCluster, firstConfiguration } from "../cluster/membership.ts";
 import type { Logger } from "../running-node.ts";
@@ -33,7 +33,7 @@ export function openLedger(
   { identity, chaos }: { readonly identity: LedgerIdentity; readonly chaos: Adversaries | undefined },
   parts: Pick<LedgerPorts, "nodes" | "clock"> & {
     readonly engine: Engine;
-    readonly control: LockMachine;
+    readonly control: ControlMachine;
     readonly log: Logger;
     readonly opened: (close: () => void) => void;
   },

@@ -1,5 +1,5 @@
 /** Decides whether a validator without ledger records may sign, and explains why one does not (rule P5). */
-import type { LockMachine } from "../../locks/lock-machine.ts";
+import type { ControlMachine } from "../../control/control-machine.ts";
 import type { LedgerIdentity } from "./genesis.ts";
 import { isCreatedAfter, isMarkedUsed, USED } from "./key-use.ts";
 
@@ -10,7 +10,7 @@ export class Silence {
   /** @param isReplacement the node has just joined a cluster that it helped to found */
   constructor(
     private readonly identity: LedgerIdentity,
-    private readonly control: Pick<LockMachine, "appliedIndex" | "restoredAtMs">,
+    private readonly control: Pick<ControlMachine, "appliedIndex" | "restoredAtMs">,
     private readonly isReplacement: boolean,
   ) {
     this.wasUsed = isMarkedUsed(identity);

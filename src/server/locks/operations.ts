@@ -4,7 +4,8 @@ import { defaultTtlMs } from "../../api/names.ts";
 import { acquirePermits, inspectSemaphore, releasePermits } from "../../api/semaphores.ts";
 import { closeSession, listSessions, openSession, renewSession } from "../../api/sessions.ts";
 import { limits } from "../../kernel/limits.ts";
-import type { LockCommand, LockView, Principal, WaitEdge } from "../../locks/types.ts";
+import type { ControlCommand } from "../../control/types.ts";
+import type { LockView, Principal, WaitEdge } from "../../locks/types.ts";
 import type { ControlGroup, LockStateReader } from "../cluster/control-group.ts";
 import { stoppedError } from "../cluster/stopped-group.ts";
 import type { HandlerTools, Register } from "../dispatch/handler.ts";
@@ -26,7 +27,7 @@ import {
 
 /**
  * Registers the handlers for locks, semaphores, sessions and fences. A handler decides nothing: it submits one command
- * to the control group, `LockMachine` in `src/locks/` decides it when the entry is applied, and `lock-replies.ts` turns
+ * to the control group, `ControlMachine` in `src/locks/` decides it when the entry is applied, and `lock-replies.ts` turns
  * the result into the reply.
  */
 export function lockOperations(register: Register, tools: HandlerTools): void {
@@ -106,7 +107,7 @@ function semaphoreOperations(register: Register, tools: HandlerTools): void {
 
   register(inspectSemaphore, async ({ semaphore, consistency }) => {
     const index = await readIndex(group, consistency);
-    return semaphoreOutput(group.state.semaphore(semaphore), group.leaseTimeMs(), index);
+    return semaphoreOutput(group.state.locks.semaphore(semaphore), group.leaseTimeMs(), index);
   });
 }
 
@@ -133,7 +134,7 @@ function sessionOperations(register: Register, { group, randomId }: HandlerTools
   register(listSessions, async ({ after, limit, consistency }) => {
     const index = await readIndex(group, consistency);
     // Fetch one extra to detect a next page.
-    const views = group.state.sessions(after, limit + 1);
+    const views = group.state.locks.sessions(after, limit + 1);
     const shown = views.slice(0, limit);
     const last = views.length > limit ? shown.at(-1) : undefined;
     const nowMs = group.leaseTimeMs();
@@ -164,12 +165,12 @@ const MAX_WAIT_EDGES = 1000;
 function lockReadOperations(register: Register, { group }: HandlerTools): void {
   register(inspectLock, async ({ lock_name: lock, consistency, wait: waitMs, after }, context) => {
     let index = await readIndex(group, consistency);
-    if (waitMs !== undefined && after !== undefined && group.state.revision(lock) === after) {
+    if (waitMs !== undefined && after !== undefined && group.state.locks.revision(lock) === after) {
       await group.observe(lock, { after, waitMs, signal: context.signal });
       // No second barrier is needed: the state is at least as new as at the first.
       index = await readIndex(group, "local");
     }
-    return lockOutput(group.state.view(lock), group.leaseTimeMs(), index);
+    return lockOutput(group.state.locks.view(lock), group.leaseTimeMs(), index);
   });
 
   register(listLocks, async ({ prefix, after, limit, consistency }, { requester }) => {
@@ -187,7 +188,7 @@ function lockReadOperations(register: Register, { group }: HandlerTools): void {
       is_leader: role === "leader",
       locks,
       lock_table: locks,
-      wait_for_graph: waitForGraph(group.state.waitForGraph(MAX_WAIT_EDGES).filter(isGranted)),
+      wait_for_graph: waitForGraph(group.state.locks.waitForGraph(MAX_WAIT_EDGES).filter(isGranted)),
       ...(last === undefined ? {} : { next: last.lock }),
       as_of_index: index,
     };
@@ -204,7 +205,7 @@ function readPage(
   const shown: LockView[] = [];
   let last: LockView | undefined;
   for (let names = 0; ; names += (last?.holders.length ?? 0) + (last?.waiters.length ?? 0)) {
-    const [next] = state.page({ prefix, after: last?.lock ?? after, limit: 1 });
+    const [next] = state.locks.page({ prefix, after: last?.lock ?? after, limit: 1 });
     if (next === undefined) return { shown, last: undefined };
     if (shown.length === limit || names >= limits.maxListedNames) return { shown, last };
     shown.push(next);
@@ -236,7 +237,7 @@ const OWNER = "owner:";
 const ONCE = "once_";
 
 /** Identifies the hold to release: by principal, or as an anonymous hold. */
-type Holder = Extract<LockCommand, { type: "release" }>["holder"];
+type Holder = Extract<ControlCommand, { type: "release" }>["holder"];
 
 interface Identity {
   readonly owner?: string | undefined;

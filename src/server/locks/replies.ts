@@ -2,10 +2,10 @@ import { ApiError } from "../../api/errors.ts";
 import { shownName } from "../../api/names.ts";
 import { assert, unreachable } from "../../kernel/assert.ts";
 import { limits } from "../../kernel/limits.ts";
+import type { ControlResult } from "../../control/types.ts";
 import type {
   LockError,
   LockGrant,
-  LockResult,
   LockView,
   PermitGrant,
   RefusingHolder,
@@ -14,7 +14,7 @@ import type {
 } from "../../locks/types.ts";
 import type { Leadership } from "../cluster/control-group.ts";
 
-type Result<Type extends LockResult["type"]> = Extract<LockResult, { readonly type: Type }>;
+type Result<Type extends ControlResult["type"]> = Extract<ControlResult, { readonly type: Type }>;
 
 export function grantOutput(grant: LockGrant, leadership: Leadership) {
   return {
@@ -144,13 +144,13 @@ export function since(fromMs: number, toMs: number): number {
 }
 
 /** Narrows a result to the command's success type. @throws {ApiError} if the result is an error */
-export function expectResult<T extends Exclude<LockResult["type"], "error">>(
-  result: LockResult,
+export function expectResult<T extends Exclude<ControlResult["type"], "error">>(
+  result: ControlResult,
   type: T,
-): Extract<LockResult, { type: T }> {
+): Extract<ControlResult, { type: T }> {
   if (result.type === "error") throw lockError(result);
   assert(result.type === type, `expected the result ${type}, got ${result.type}`);
-  return result as Extract<LockResult, { type: T }>;
+  return result as Extract<ControlResult, { type: T }>;
 }
 
 /**
@@ -160,10 +160,10 @@ export function expectResult<T extends Exclude<LockResult["type"], "error">>(
  * @param key the request's idempotency key, if any
  */
 export function expectGrant<T extends "granted" | "grantedAll" | "permitsGranted">(
-  result: LockResult,
+  result: ControlResult,
   type: T,
   key: string | undefined,
-): Extract<LockResult, { type: T }> {
+): Extract<ControlResult, { type: T }> {
   if (result.type !== "error") return expectResult(result, type);
   if (result.code === "not_held") throw new ApiError("not_held", { message: GRANT_OVER });
   const error = type === "permitsGranted" ? permitError(result) : lockError(result);
@@ -177,10 +177,10 @@ const GRANT_OVER = `The grant for this request has expired or was released. ${NE
 
 /** {@link expectResult} for a release. If the request misidentifies the holder, the error explains how to name it. */
 export function expectRelease<T extends "released" | "permitsReleased">(
-  result: LockResult,
+  result: ControlResult,
   type: T,
   { owner, session, fencing_token: token }: ReleaseInput,
-): Extract<LockResult, { type: T }> {
+): Extract<ControlResult, { type: T }> {
   if (result.type !== "error") return expectResult(result, type);
   const error = type === "permitsReleased" ? permitError(result) : lockError(result);
   if (result.code !== "not_owner") throw error;

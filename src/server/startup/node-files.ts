@@ -1,4 +1,4 @@
-import type { AccessToken } from "../../locks/access/table.ts";
+import type { AccessToken } from "../../control/access/table.ts";
 import { firstTokenOf } from "../access/first-token.ts";
 import type { NodeConfiguration } from "../configuration.ts";
 import type { Logger, Reloaded } from "../running-node.ts";

@@ -1,5 +1,6 @@
 import { Hash } from "../../kernel/hash.ts";
-import type { LockCommand, LockMode, LockResult } from "../../locks/types.ts";
+import type { ControlCommand, ControlResult } from "../../control/types.ts";
+import type { LockMode } from "../../locks/types.ts";
 import { check } from "./violation.ts";
 import type { AppliedLog } from "./applied-log.ts";
 
@@ -42,17 +43,17 @@ export class ClientChecks {
   acknowledged = 0;
   reads = 0;
 
-  constructor(private readonly applied: Pick<AppliedLog<LockResult, never>, "result" | "mustNotHappen">) {}
+  constructor(private readonly applied: Pick<AppliedLog<ControlResult, never>, "result" | "mustNotHappen">) {}
 
   /** Call when a request is first sent. Retries reuse the returned value. */
-  ask(command?: LockCommand): Question {
+  ask(command?: ControlCommand): Question {
     const told = new Map<string, Told>();
     for (const name of command === undefined ? [] : namesOf(command)) told.set(name, this.told.get(name) ?? NOTHING);
     return { told, acknowledgedIndex: this.acknowledgedIndex };
   }
 
   /** Checks a result that a client received. */
-  answered(operation: number, command: LockCommand, result: LockResult, question: Question): void {
+  answered(operation: number, command: ControlCommand, result: ControlResult, question: Question): void {
     this.acknowledged++;
     const first = this.applied.result(operation);
     check(first?.hash === this.hash.reset().value(result).finish(), "answers match the log", () => {
@@ -101,7 +102,7 @@ export class ClientChecks {
     return token === told.any && told.exclusive === token && told.exclusiveHolder === principalId;
   }
 
-  private fenced(resource: string, token: number, result: LockResult, told: Told): void {
+  private fenced(resource: string, token: number, result: ControlResult, told: Told): void {
     if (result.type === "fenceAccepted") {
       check(result.highest === token && token >= told.fence, "L3 a fence is a max-register", () => {
         return `${resource} accepts ${token} after ${told.fence} was accepted`;
@@ -116,7 +117,7 @@ export class ClientChecks {
   }
 }
 
-function namesOf(command: LockCommand): string[] {
+function namesOf(command: ControlCommand): string[] {
   switch (command.type) {
     case "acquire":
       return [command.lock];
@@ -131,7 +132,7 @@ function namesOf(command: LockCommand): string[] {
   }
 }
 
-function grantsOf(result: LockResult): Granted[] {
+function grantsOf(result: ControlResult): Granted[] {
   if (result.type === "permitsGranted") {
     const { semaphore, slots, fencingToken: token, principalId } = result;
     return slots.map((slot) => ({ name: slotName(semaphore, slot), mode: "exclusive", token, principalId }));

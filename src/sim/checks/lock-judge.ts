@@ -1,19 +1,10 @@
 import { CORRECTIONS_LEVEL } from "../../kernel/feature-level.ts";
 import { limits } from "../../kernel/limits.ts";
-import { decodeCommand } from "../../locks/codec.ts";
-import type { LockMachine } from "../../locks/lock-machine.ts";
+import { decodeCommand } from "../../control/commands.ts";
+import type { ControlMachine } from "../../control/control-machine.ts";
 import type { LockOutcome } from "../../locks/state.ts";
-import type {
-  CommandEnvelope,
-  LockCommand,
-  LockGrant,
-  LockMode,
-  LockResult,
-  LockView,
-  PermitGrant,
-  Principal,
-  ShownMode,
-} from "../../locks/types.ts";
+import type { CommandEnvelope, ControlCommand, ControlResult } from "../../control/types.ts";
+import type { LockGrant, LockMode, LockView, PermitGrant, Principal, ShownMode } from "../../locks/types.ts";
 import type { Entry } from "../../raft/types.ts";
 import { type AnyAcquire, isAcquire } from "../workloads/lock-client.ts";
 import { check } from "./violation.ts";
@@ -36,7 +27,7 @@ interface JudgedHold extends JudgedLease {
 /** An idempotency key, with its result and the number of operations waiting for it. */
 interface JudgedKey {
   readonly place: WaiterPosition | undefined;
-  result: LockResult | undefined;
+  result: ControlResult | undefined;
   waiting: number;
   /** The operation that got a grant. */
   first: number | undefined;
@@ -86,7 +77,7 @@ export class LockJudge {
    * @param machine the machine after applying the entry
    * @param appendedMs when the leader appended the entry, in real ms
    */
-  apply(entry: Entry, outcomes: readonly LockOutcome[], machine: LockMachine, appendedMs: number): void {
+  apply(entry: Entry, outcomes: readonly LockOutcome[], machine: ControlMachine, appendedMs: number): void {
     this.appendedMs = appendedMs;
     this.leaseMs = Math.max(this.leaseMs, entry.leaseTimeMs);
     this.ingressEnds = false;
@@ -106,7 +97,7 @@ export class LockJudge {
     return !isOpen || this.cancelledOperations.has(operation);
   }
 
-  private expire(machine: LockMachine): void {
+  private expire(machine: ControlMachine): void {
     for (const [id, session] of this.sessions) {
       if (session.deadlineMs > this.leaseMs) continue;
       this.leaseEnded(session.ttlMs, this.appendedMs - session.sinceMs);
@@ -138,7 +129,7 @@ export class LockJudge {
   }
 
   /** Runs before the outcomes are read, so the command's releases precede the grants that they cause. */
-  private execute(envelope: CommandEnvelope, outcomes: readonly LockOutcome[], machine: LockMachine): void {
+  private execute(envelope: CommandEnvelope, outcomes: readonly LockOutcome[], machine: ControlMachine): void {
     const key = operationKey(envelope.ingress, envelope.sequence);
     if (this.executed.has(key)) return;
     const own = outcomes.find(
@@ -185,7 +176,7 @@ export class LockJudge {
   }
 
   /** Checks a wait or a deadlock refusal against the holds and waiters before the command. */
-  private checkAnswer(command: AnyAcquire, result: LockResult | undefined): void {
+  private checkAnswer(command: AnyAcquire, result: ControlResult | undefined): void {
     const claimant = claimantOf(command.principal);
     if (result === undefined && command.type === "acquire") {
       const holds = this.lock(command.lock).holds.some(({ holder }) => holder === claimant);
@@ -209,7 +200,7 @@ export class LockJudge {
     return { limit: 0, holds: this.lock(name).holds.map((hold) => ({ ...hold, permits: 0 })) };
   };
 
-  private effect(ingress: number, command: LockCommand, machine: LockMachine): void {
+  private effect(ingress: number, command: ControlCommand, machine: ControlMachine): void {
     switch (command.type) {
       case "registerIngress":
         this.activeIngress.set(command.node, ingress);
@@ -248,8 +239,8 @@ export class LockJudge {
   /** A retry under an idempotency key must return the first result and have no effect (rule Q1). */
   private repeated(
     operation: number,
-    command: LockCommand,
-    result: LockResult | undefined,
+    command: ControlCommand,
+    result: ControlResult | undefined,
     first: JudgedKey,
     name: string,
   ): void {
@@ -282,7 +273,13 @@ export class LockJudge {
   }
 
   /** From `CORRECTIONS_LEVEL` on, a retry must return the first result updated to the present. */
-  private retold(operation: number, command: LockCommand, result: LockResult, key: JudgedKey, name: string): void {
+  private retold(
+    operation: number,
+    command: ControlCommand,
+    result: ControlResult,
+    key: JudgedKey,
+    name: string,
+  ): void {
     const { result: first } = key;
     if (first === undefined) return;
     const text = (): string => `${JSON.stringify(result)} after ${JSON.stringify(first)}`;
@@ -316,7 +313,7 @@ export class LockJudge {
   }
 
   /** The hold for each part of the grant, or undefined where it has ended. */
-  private holdsOf(grant: LockResult, kind: Principal["kind"]): (JudgedLease | undefined)[] {
+  private holdsOf(grant: ControlResult, kind: Principal["kind"]): (JudgedLease | undefined)[] {
     if (grant.type === "permitsGranted") {
       return [this.permits.find(grant.semaphore, holderOf(kind, grant), grant.fencingToken)];
     }
@@ -356,7 +353,7 @@ export class LockJudge {
   }
 
   /** A multi-lock must be granted completely or not at all (rule L6). */
-  private granted(operation: number, command: AnyAcquire, result: LockResult): void {
+  private granted(operation: number, command: AnyAcquire, result: ControlResult): void {
     const { principal, ttlMs } = command;
     if (result.type === "permitsGranted") {
       this.grants++;
@@ -394,7 +391,7 @@ export class LockJudge {
     return { holder, session, operation, key, lengthMs, deadlineMs, sinceMs: this.appendedMs };
   }
 
-  private keyAnswered(operation: number, name: string, result: LockResult): void {
+  private keyAnswered(operation: number, name: string, result: ControlResult): void {
     const key = this.keys.get(name);
     if (key === undefined) return;
     if (isGrant(result)) this.tell(operation, key, name);
@@ -446,7 +443,7 @@ export class LockJudge {
     }
   }
 
-  private released({ lock: name, holder, fencingToken }: Extract<LockCommand, { type: "release" }>): void {
+  private released({ lock: name, holder, fencingToken }: Extract<ControlCommand, { type: "release" }>): void {
     const lock = this.lock(name);
     const own = lock.holds.findIndex((other) => isHeldBy(holder, other.holder));
     // A token alone identifies the hold only if there is a single holder.
@@ -462,7 +459,7 @@ export class LockJudge {
     lock.holds.splice(index, 1);
   }
 
-  private cancelled(ingress: number, operation: number, machine: LockMachine): void {
+  private cancelled(ingress: number, operation: number, machine: ControlMachine): void {
     this.cancelledOperations.add(operation);
     if (!this.isActive(ingress)) return;
     const name = this.executed.get(operation)?.idempotencyKey;
@@ -476,9 +473,9 @@ export class LockJudge {
     if (name !== undefined) this.keys.delete(name);
   }
 
-  private staysAsOrphan({ orphanOf, session = "" }: JudgedLease, machine: LockMachine): boolean {
+  private staysAsOrphan({ orphanOf, session = "" }: JudgedLease, machine: ControlMachine): boolean {
     const owner = this.sessions.get(session)?.name;
-    return orphanOf !== undefined && machine.view(orphanOf).holders.some((shown) => shown.owner === owner);
+    return orphanOf !== undefined && machine.locks.view(orphanOf).holders.some((shown) => shown.owner === owner);
   }
 
   private opened(id: string, ttlMs: number): void {
@@ -519,8 +516,8 @@ export class LockJudge {
     return lock;
   }
 
-  private compare(name: string, lock: JudgedLock, machine: LockMachine): void {
-    const view = machine.view(name);
+  private compare(name: string, lock: JudgedLock, machine: ControlMachine): void {
+    const view = machine.locks.view(name);
     if (view.holders.length > lock.holds.length) this.adoptOrphans(name, lock, view);
     if (view.fencingToken !== undefined && view.fencingToken !== lock.holds[0]?.token)
       this.upgradeOrphan(name, lock, view);
@@ -567,13 +564,13 @@ function holderOf(kind: Principal["kind"], { principalId }: LockGrant | PermitGr
   return kind === "owner" ? principalId : `${kind}:${principalId}`;
 }
 
-function isHeldBy(holder: Extract<LockCommand, { type: "release" }>["holder"], name: string): boolean {
+function isHeldBy(holder: Extract<ControlCommand, { type: "release" }>["holder"], name: string): boolean {
   if (holder.kind === "anonymous") return name.startsWith(`once:${holder.node}/`);
   if (holder.kind === "owner") return name === `owner:${holder.name}`;
   return name === (holder.kind === "session" ? `session:${holder.id}` : `once:${holder.id}`);
 }
 
-function grantsOf(result: LockResult): readonly LockGrant[] {
+function grantsOf(result: ControlResult): readonly LockGrant[] {
   if (result.type === "granted") return [result];
   return result.type === "grantedAll" ? result.grants : [];
 }
@@ -585,18 +582,18 @@ function wantedOf(command: AnyAcquire): { name: string; mode: LockMode }[] {
   return command.locks.map(({ lock, mode }) => ({ name: lock, mode }));
 }
 
-function isGrant(result: LockResult): boolean {
+function isGrant(result: ControlResult): boolean {
   return result.type === "granted" || result.type === "grantedAll" || result.type === "permitsGranted";
 }
 
 /** The remaining ms of each lease in the result. */
-function leftIn(result: LockResult): number[] {
+function leftIn(result: ControlResult): number[] {
   if (result.type === "grantedAll") return result.grants.map(({ expiresInMs }) => expiresInMs);
   return result.type === "granted" || result.type === "permitsGranted" ? [result.expiresInMs] : [];
 }
 
 /** Whether `now` is a valid answer to a retry of `first`: the same result, or an error saying that it has ended. */
-function isSameAsOfNow(first: LockResult, now: LockResult): boolean {
+function isSameAsOfNow(first: ControlResult, now: ControlResult): boolean {
   if (now.type !== "error") return timeless(first) === timeless(now);
   const { code } = now;
   if (first.type === "error") return code === first.code || (first.code === "not_owner" && code === "not_held");
@@ -605,6 +602,6 @@ function isSameAsOfNow(first: LockResult, now: LockResult): boolean {
   return first.type === "fenceAccepted" && code === "stale_token" && now.highest > first.highest;
 }
 
-function timeless(result: LockResult): string {
+function timeless(result: ControlResult): string {
   return JSON.stringify(result, (name, value: unknown) => (name === "expiresInMs" ? undefined : value));
 }

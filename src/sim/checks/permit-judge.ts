@@ -1,4 +1,4 @@
-import type { LockMachine } from "../../locks/lock-machine.ts";
+import type { ControlMachine } from "../../control/control-machine.ts";
 import type { PermitGrant, SemaphoreView } from "../../locks/types.ts";
 import { check } from "./violation.ts";
 import { answeredToo, type JudgedLease, type JudgedSession, takeOrphans } from "./judged.ts";
@@ -93,9 +93,9 @@ export class PermitJudge {
   }
 
   /** Compares the machine's semaphores with the state that the log implies. */
-  compare(machine: LockMachine, sessions: ReadonlyMap<string, JudgedSession>, nowMs: number): void {
+  compare(machine: ControlMachine, sessions: ReadonlyMap<string, JudgedSession>, nowMs: number): void {
     for (const [name, semaphore] of this.semaphores) {
-      const view = machine.semaphore(name);
+      const view = machine.locks.semaphore(name);
       if (view.holders.length > semaphore.holds.length) adoptOrphans(name, semaphore, view, sessions, nowMs);
       const shown = view.holders.map(({ slots, fencingToken }) => `${String(slots)} with ${fencingToken}`);
       const due = semaphore.holds.map(({ slots, token }) => `${String(slots)} with ${token}`);

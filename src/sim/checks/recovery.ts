@@ -1,4 +1,4 @@
-import type { LockResult } from "../../locks/types.ts";
+import type { ControlResult } from "../../control/types.ts";
 import { decodeAnswer, encodeQuestion } from "../../queue/question-codec.ts";
 import type { QueueAnswer } from "../../queue/questions.ts";
 import { roleIn } from "../../raft/configuration.ts";
@@ -307,11 +307,11 @@ export class Recovery {
     check(released.type === "released", "liveness", () => `${node.name} answers ${JSON.stringify(released)}`);
   }
 
-  private ask(node: SimNode, command: Parameters<SimProcess["host"]["ingress"]["submit"]>[0]): LockResult {
+  private ask(node: SimNode, command: Parameters<SimProcess["host"]["ingress"]["submit"]>[0]): ControlResult {
     const { process } = node;
     if (process === undefined) throw new Violation("liveness", `${node.name} is down`);
     const idempotencyKey = `probe-${++this.asked}`;
-    let result: LockResult | undefined;
+    let result: ControlResult | undefined;
     const submit = (tries: number): void => {
       process.host.ingress.submit(command, process.engine.nowMs(), { idempotencyKey }, (end) => {
         if ("result" in end) result = end.result;
@@ -323,7 +323,7 @@ export class Recovery {
     };
     submit(PROBE_TRIES);
     this.until(`${node.name} answers`, () => result !== undefined);
-    return result as LockResult;
+    return result as ControlResult;
   }
 
   private describe(): string {

@@ -1,4 +1,5 @@
-import type { LockCommand, Principal, ShownMode } from "../../locks/types.ts";
+import type { ControlCommand } from "../../control/types.ts";
+import type { Principal, ShownMode } from "../../locks/types.ts";
 import { type AnyAcquire, isAcquire } from "../workloads/lock-client.ts";
 import { check } from "./violation.ts";
 
@@ -33,7 +34,7 @@ export class WaitQueueJudge {
   private grew = false;
 
   /** Queues the operation and returns its place. */
-  waits(operation: number, command: LockCommand): WaiterPosition | undefined {
+  waits(operation: number, command: ControlCommand): WaiterPosition | undefined {
     if (!isAcquire(command)) return undefined;
     const asked = placeOf(command);
     let place = this.places.find((other) => other.claimant === asked.claimant && other.key === asked.key);

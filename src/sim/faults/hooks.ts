@@ -1,8 +1,8 @@
 import type { ApplyJournal } from "../../engine/consensus/apply-journal.ts";
 import type { PeerMessage } from "../../engine/peer-messages.ts";
 import type { StateMachine } from "../../engine/consensus/state-machine.ts";
-import type { LockMachine } from "../../locks/lock-machine.ts";
-import type { LockResult } from "../../locks/types.ts";
+import type { ControlMachine } from "../../control/control-machine.ts";
+import type { ControlResult } from "../../control/types.ts";
 import type { QueueResult } from "../../queue/commands.ts";
 import type { QueueMachine } from "../../queue/queue-machine.ts";
 import type { ReplicaId } from "../../raft/types.ts";
@@ -18,7 +18,7 @@ export interface SimHooks {
   readonly log?: (log: WriteAheadLog) => WriteAheadLog;
   /** Rewrites each outgoing message. */
   readonly message?: (message: PeerMessage) => PeerMessage;
-  readonly machine?: (machine: LockMachine, place: HookedReplica) => StateMachine<LockResult>;
+  readonly machine?: (machine: ControlMachine, place: HookedReplica) => StateMachine<ControlResult>;
   readonly queueMachine?: (machine: QueueMachine) => StateMachine<QueueResult>;
   readonly journal?: (journal: ApplyJournal) => ApplyJournal;
   /** Whether this error is an intended crash rather than a failure of the run. */

@@ -1,8 +1,8 @@
 import { CacheHost } from "../../engine/cache/cache-host.ts";
 import type { Engine } from "../../engine/engine.ts";
 import type { GroupHost } from "../../engine/consensus/group-host.ts";
-import type { LockMachine } from "../../locks/lock-machine.ts";
-import type { LockCommand, LockResult } from "../../locks/types.ts";
+import type { ControlMachine } from "../../control/control-machine.ts";
+import type { ControlCommand, ControlResult } from "../../control/types.ts";
 import type { Prng } from "../../kernel/prng.ts";
 import { DISK_CORRUPTION, type Profile } from "../profile.ts";
 import type { SimClock } from "../fakes/sim-clock.ts";
@@ -38,15 +38,15 @@ export function hostSimCache(
   world: World,
   clock: SimClock,
   engine: Engine,
-  group: GroupHost<LockCommand, LockResult>,
-  locks: LockMachine,
+  group: GroupHost<ControlCommand, ControlResult>,
+  locks: ControlMachine,
 ): CacheHost | undefined {
   const { cacheBounds: bounds } = world;
   if (bounds === undefined) return undefined;
   const random = { identity: () => world.identity() };
-  const options = { bounds, clock, random, group, roster: () => locks.roster, leaseMs: SIM_LEASE_MS };
+  const options = { bounds, clock, random, group, roster: () => locks.roster.current, leaseMs: SIM_LEASE_MS };
   const cache = new CacheHost(options, engine);
-  locks.onRoster = (roster) => cache.rosterChanged(roster);
+  locks.roster.onChange = (roster) => cache.rosterChanged(roster);
   engine.addCache(cache);
   return cache;
 }

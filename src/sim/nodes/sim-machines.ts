@@ -1,7 +1,7 @@
 import { limits } from "../../kernel/limits.ts";
 import type { StateMachine } from "../../engine/consensus/state-machine.ts";
-import { LockMachine } from "../../locks/lock-machine.ts";
-import type { LockResult } from "../../locks/types.ts";
+import { ControlMachine } from "../../control/control-machine.ts";
+import type { ControlResult } from "../../control/types.ts";
 import type { QueueResult } from "../../queue/commands.ts";
 import { QueueMachine } from "../../queue/queue-machine.ts";
 import type { QueueLimits } from "../../queue/state.ts";
@@ -20,9 +20,9 @@ export class SimMachines {
     private readonly localMs: () => number,
   ) {}
 
-  locks(): { readonly machine: StateMachine<LockResult>; readonly locks: LockMachine } {
+  locks(): { readonly machine: StateMachine<ControlResult>; readonly locks: ControlMachine } {
     const { hooks, upgraded } = this.world;
-    const locks = new LockMachine();
+    const locks = new ControlMachine();
     const place = { node: this.node, localMs: this.localMs, upgraded };
     return { machine: hooks.machine?.(locks, place) ?? locks, locks };
   }

@@ -1,7 +1,7 @@
 import type { ApplyJournal } from "../../engine/consensus/apply-journal.ts";
 import { createGroup } from "../../engine/consensus/create-group.ts";
 import { ApplyError, type GroupStop } from "../../engine/consensus/group-stop.ts";
-import { lockProtocol } from "../../engine/consensus/lock-protocol.ts";
+import { controlProtocol } from "../../engine/consensus/control-protocol.ts";
 import { Engine } from "../../engine/engine.ts";
 import { groupOf, readPeerMessages } from "../../engine/peer-messages.ts";
 import type { PeerEvents } from "../../engine/ports.ts";
@@ -364,7 +364,7 @@ export class SimNode {
 
     const { machine: program, locks } = this.machines.locks();
     const control = { group: 0, configuration, machine: new ObservedMachine(id, program, locks, checks.applied) };
-    const host = createGroup({ ...common, ...control, protocol: lockProtocol(name) }, engine, log, source);
+    const host = createGroup({ ...common, ...control, protocol: controlProtocol(name) }, engine, log, source);
     engine.addGroup(host);
     const groups: SimGroup[] = [{ host, machine: locks, checks }];
     const cache = hostSimCache(world, this.clock, engine, host, locks);

@@ -1,8 +1,8 @@
 import type { CacheHost } from "../../engine/cache/cache-host.ts";
 import type { Engine } from "../../engine/engine.ts";
 import type { GroupHost } from "../../engine/consensus/group-host.ts";
-import type { LockMachine } from "../../locks/lock-machine.ts";
-import type { LockCommand, LockResult } from "../../locks/types.ts";
+import type { ControlMachine } from "../../control/control-machine.ts";
+import type { ControlCommand, ControlResult } from "../../control/types.ts";
 import type { QueueCommand, QueueResult } from "../../queue/commands.ts";
 import type { QueueMachine } from "../../queue/queue-machine.ts";
 import type { GroupId } from "../../raft/types.ts";
@@ -12,7 +12,7 @@ import type { AnyGroupChecks } from "../checks/group-checks.ts";
 export interface SimGroup {
   // oxlint-disable-next-line typescript/no-explicit-any -- existential type: Command and Result differ by group
   readonly host: GroupHost<any, any>;
-  readonly machine: LockMachine | QueueMachine;
+  readonly machine: ControlMachine | QueueMachine;
   readonly checks: AnyGroupChecks;
 }
 
@@ -46,8 +46,8 @@ export function withChecks(shard: SimShard, checks: AnyGroupChecks): SimGroup {
 export interface SimProcess {
   readonly engine: Engine;
   /** The control group's host. */
-  readonly host: GroupHost<LockCommand, LockResult>;
-  readonly locks: LockMachine;
+  readonly host: GroupHost<ControlCommand, ControlResult>;
+  readonly locks: ControlMachine;
   /** Undefined in runs without queues. */
   readonly shard: SimShard | undefined;
   /** Undefined in runs without the cache. */

@@ -1,5 +1,6 @@
 import { unreachable } from "../../kernel/assert.ts";
-import type { LockCommand, LockResult, LockView, Principal, SemaphoreView } from "../../locks/types.ts";
+import type { ControlCommand, ControlResult } from "../../control/types.ts";
+import type { LockView, Principal, SemaphoreView } from "../../locks/types.ts";
 import { isAcquire } from "./lock-client.ts";
 import {
   type ClientAnswer,
@@ -9,18 +10,18 @@ import {
   type ReleaseRequest,
 } from "../checks/linearizability/client-operation.ts";
 
-type Release = Extract<LockCommand, { type: "release" }>;
+type Release = Extract<ControlCommand, { type: "release" }>;
 
 /** One logical request: all attempts under one idempotency key. */
 export interface Asked {
-  readonly command: LockCommand;
+  readonly command: ControlCommand;
   readonly invokedMs: number;
   /** The send times of attempts with unknown outcome. */
   readonly unknownMs: number[];
   /** Part of a multi-lock. */
   readonly joint?: boolean;
   /** Undefined until the client gets an answer. */
-  answer: { readonly result: LockResult; readonly atMs: number } | undefined;
+  answer: { readonly result: ControlResult; readonly atMs: number } | undefined;
 }
 
 interface Read {
@@ -34,7 +35,7 @@ export class ClientHistory {
   private readonly asked: Asked[] = [];
   private readonly reads: Read[] = [];
 
-  ask(command: LockCommand, invokedMs: number): Asked {
+  ask(command: ControlCommand, invokedMs: number): Asked {
     const asked: Asked = { command, invokedMs, unknownMs: [], answer: undefined };
     this.asked.push(asked);
     return asked;
@@ -74,7 +75,7 @@ function apart(asked: Asked): readonly Asked[] {
   if (command.type !== "acquireAll") return [asked];
   const { principal, ttlMs, waitMs } = command;
   return command.locks.map(({ lock, mode }) => {
-    const one: LockCommand = { type: "acquire", lock, mode, principal, ttlMs, waitMs };
+    const one: ControlCommand = { type: "acquire", lock, mode, principal, ttlMs, waitMs };
     return {
       ...asked,
       command: one,
@@ -85,7 +86,7 @@ function apart(asked: Asked): readonly Asked[] {
 }
 
 /** A multi-lock refusal says nothing about any single lock, unless it is `session_expired`. */
-function partOf(result: LockResult, lock: string): LockResult {
+function partOf(result: ControlResult, lock: string): ControlResult {
   if (result.type === "grantedAll") return result.grants.find((granted) => granted.lock === lock) ?? result;
   return result.type === "error" && result.code !== "session_expired" ? { type: "cancelled" } : result;
 }
@@ -115,8 +116,8 @@ function operation(
 }
 
 function requestOf(
-  command: LockCommand,
-  result: LockResult | undefined,
+  command: ControlCommand,
+  result: ControlResult | undefined,
   leastMs: (ttlMs: number) => number,
 ): ClientRequest | undefined {
   switch (command.type) {
@@ -165,7 +166,7 @@ function meant({
 }
 
 /** Undefined if the request had no effect and the answer reveals nothing. */
-function answerOf(command: LockCommand, result: LockResult): ClientAnswer | undefined {
+function answerOf(command: ControlCommand, result: ControlResult): ClientAnswer | undefined {
   switch (result.type) {
     case "granted":
       return { type: "granted", mode: result.mode, token: result.fencingToken, shown: result.owner };

@@ -1,5 +1,6 @@
 import type { OperationFailure } from "../../engine/consensus/ingress.ts";
-import type { LockCommand, LockResult, LockView, SemaphoreView } from "../../locks/types.ts";
+import type { ControlCommand, ControlResult } from "../../control/types.ts";
+import type { LockView, SemaphoreView } from "../../locks/types.ts";
 
 /** One request of a client to one node, or one read. Times in virtual ms. */
 export type ClientRecord = AttemptRecord | ReadRecord;
@@ -9,7 +10,7 @@ export interface AttemptRecord {
   /** A client has one request at a time. */
   readonly client: number;
   readonly node: string;
-  readonly command: LockCommand;
+  readonly command: ControlCommand;
   /** Attempts with the same key form one logical request. */
   readonly idempotencyKey: string | undefined;
   readonly fromMs: number;
@@ -18,7 +19,7 @@ export interface AttemptRecord {
 }
 
 export type AttemptResult =
-  | { readonly type: "answered"; readonly result: LockResult }
+  | { readonly type: "answered"; readonly result: ControlResult }
   | { readonly type: "failed"; readonly failure: OperationFailure }
   /** The node is down. */
   | { readonly type: "refused" }

@@ -1,13 +1,6 @@
 import type { Prng } from "../../kernel/prng.ts";
-import type {
-  LockCommand,
-  LockGrant,
-  LockMode,
-  LockResult,
-  LockWish,
-  PermitGrant,
-  Principal,
-} from "../../locks/types.ts";
+import type { ControlCommand, ControlResult } from "../../control/types.ts";
+import type { LockGrant, LockMode, LockWish, PermitGrant, Principal } from "../../locks/types.ts";
 
 interface KnownHold {
   readonly kind: "lock" | "semaphore";
@@ -18,8 +11,8 @@ interface KnownHold {
   readonly node: string;
 }
 
-type Release = Extract<LockCommand, { type: "release" | "releasePermits" }>;
-export type AnyAcquire = Extract<LockCommand, { type: "acquire" | "acquireAll" | "acquirePermits" }>;
+type Release = Extract<ControlCommand, { type: "release" | "releasePermits" }>;
+export type AnyAcquire = Extract<ControlCommand, { type: "acquire" | "acquireAll" | "acquirePermits" }>;
 
 /** Each has a different limit. */
 export const semaphores = ["pool-0", "pool-1"] as const;
@@ -41,7 +34,7 @@ export class Client {
   ) {}
 
   /** @param node the node that will receive the command */
-  next(node: string): LockCommand {
+  next(node: string): ControlCommand {
     this.requests++;
     const { random } = this;
     const dice = random.next();
@@ -56,7 +49,7 @@ export class Client {
     return this.acquire(node);
   }
 
-  learn(command: LockCommand, result: LockResult, node: string): void {
+  learn(command: ControlCommand, result: ControlResult, node: string): void {
     if (result.type === "sessionOpened") this.session = result.session;
     else if (result.type === "error" && result.code === "session_expired") this.forgetSession();
     else if (command.type === "closeSession") this.forgetSession();
@@ -65,7 +58,7 @@ export class Client {
     else if (isAcquire(command)) this.learnGrants(command, result, node);
   }
 
-  private learnGrants({ principal }: AnyAcquire, result: LockResult, node: string): void {
+  private learnGrants({ principal }: AnyAcquire, result: ControlResult, node: string): void {
     if (result.type === "granted") this.hold("lock", result.lock, principal, result, node);
     else if (result.type === "permitsGranted") this.hold("semaphore", result.semaphore, principal, result, node);
     else if (result.type === "grantedAll") {
@@ -93,7 +86,7 @@ export class Client {
     this.holds = this.holds.filter((hold) => !gone.includes(hold));
   }
 
-  private acquire(node: string): LockCommand {
+  private acquire(node: string): ControlCommand {
     const { random } = this;
     const principal = this.principal(node);
     const waitMs = random.chance(0.3) ? 0 : random.int(1500);
@@ -149,7 +142,7 @@ export class Client {
     return { type: "releasePermits", semaphore: name, holder, fencingToken };
   }
 
-  private fence(): LockCommand {
+  private fence(): ControlCommand {
     const resource = this.lock();
     return { type: "fence", resource, token: this.tokens.get(resource) ?? 0 };
   }
@@ -168,6 +161,6 @@ export class Client {
   }
 }
 
-export function isAcquire(command: LockCommand): command is AnyAcquire {
+export function isAcquire(command: ControlCommand): command is AnyAcquire {
   return command.type === "acquire" || command.type === "acquireAll" || command.type === "acquirePermits";
 }

@@ -1,8 +1,9 @@
 import type { OperationFailure } from "../../engine/consensus/ingress.ts";
-import { operationOptions } from "../../engine/consensus/lock-protocol.ts";
+import { operationOptions } from "../../engine/consensus/control-protocol.ts";
 import type { Prng } from "../../kernel/prng.ts";
-import type { LockMachine } from "../../locks/lock-machine.ts";
-import type { LockCommand, LockResult, LockView, SemaphoreView } from "../../locks/types.ts";
+import type { ControlMachine } from "../../control/control-machine.ts";
+import type { ControlCommand, ControlResult } from "../../control/types.ts";
+import type { LockView, SemaphoreView } from "../../locks/types.ts";
 import { operationKey } from "../checks/map-keys.ts";
 import type { Question } from "../checks/client-checks.ts";
 import { Client, isAcquire, semaphores } from "./lock-client.ts";
@@ -16,7 +17,7 @@ import type { World } from "../world.ts";
 /** One request of a client to one node. */
 interface Attempt {
   readonly client: Client;
-  readonly command: LockCommand;
+  readonly command: ControlCommand;
   readonly idempotencyKey: string | undefined;
   readonly question: Question;
   readonly asked: Asked;
@@ -168,7 +169,7 @@ export class Workload {
     });
   }
 
-  private answered(attempt: Attempt, result: LockResult): void {
+  private answered(attempt: Attempt, result: ControlResult): void {
     const { client, command, process, node, question } = attempt;
     if (process === undefined) return;
     if (isAcquire(command) && result.type !== "error" && this.random.chance(LOST_ANSWERS)) {
@@ -287,6 +288,6 @@ export class Workload {
   }
 }
 
-export function viewOf(locks: LockMachine, name: string): LockView | SemaphoreView {
-  return semaphores.some((semaphore) => semaphore === name) ? locks.semaphore(name) : locks.view(name);
+export function viewOf(locks: ControlMachine, name: string): LockView | SemaphoreView {
+  return semaphores.some((semaphore) => semaphore === name) ? locks.locks.semaphore(name) : locks.locks.view(name);
 }

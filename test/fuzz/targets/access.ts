@@ -5,7 +5,7 @@ import { bearerToken } from "../../../routes/http/guard.ts";
 import { createToken } from "../../../src/api/tokens.ts";
 import { ByteReader, DecodeError } from "../../../src/kernel/bytes.ts";
 import { StartError } from "../../../src/kernel/start-error.ts";
-import { readAccessToken, writeAccessToken } from "../../../src/locks/access/codec.ts";
+import { readAccessToken, writeAccessToken } from "../../../src/control/access/codec.ts";
 import { readFirstToken, writeFirstToken } from "../../../src/server/access/first-token.ts";
 import { Rights } from "../../../src/server/access/rights.ts";
 import { loadTokens, saveTokens } from "../../../src/server/access/saved-tokens.ts";

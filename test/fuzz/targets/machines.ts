@@ -4,10 +4,10 @@ import { FEATURE_LEVEL } from "../../../src/kernel/feature-level.ts";
 import { BLOCK_LENGTH_BYTES, BlockReader, BlockWriter } from "../../../src/kernel/snapshot-blocks.ts";
 import { snapshotBytes } from "../../../src/kernel/snapshot-pages.ts";
 import { runAtOnce } from "../../../src/kernel/steps.ts";
-import * as lockCodec from "../../../src/locks/codec.ts";
-import { LockMachine } from "../../../src/locks/lock-machine.ts";
+import * as lockCodec from "../../../src/control/commands.ts";
+import { ControlMachine } from "../../../src/control/control-machine.ts";
 import * as lockResults from "../../../src/locks/snapshot/results.ts";
-import type { LockResult } from "../../../src/locks/types.ts";
+import type { ControlResult } from "../../../src/control/types.ts";
 import type { MachineEntry } from "../../../src/machine/types.ts";
 import * as queueCodec from "../../../src/queue/codec.ts";
 import { decodePage, encodePage, type PagedMessage } from "../../../src/queue/pages.ts";
@@ -21,12 +21,12 @@ import { joinParts, splitParts } from "../inputs.ts";
 import { LEVELS, lockLog, QUEUE_LIMITS, queueRun } from "../machine-logs.ts";
 import { assertSame, encoderOf, roundTrip, type Subject, type Target, unlessRefused } from "../target.ts";
 
-type Machine = LockMachine | QueueMachine;
+type Machine = ControlMachine | QueueMachine;
 
 const KINDS: readonly MachineEntry["kind"][] = ["noop", "command", "time", "feature", "roster"];
 const NOTHING = new Uint8Array(0);
 const STEP_MS = 10;
-const newLocks = (): Machine => new LockMachine();
+const newLocks = (): Machine => new ControlMachine();
 const newQueues = (): Machine => new QueueMachine(QUEUE_LIMITS);
 let lockSamples: MachineEntry[][] | undefined;
 let queueSamples: ReturnType<typeof queueRun>[] | undefined;
@@ -118,13 +118,13 @@ function queueCommands(): Subject {
 }
 
 function lockResultCodec(): Subject {
-  const values: LockResult[] = [];
+  const values: ControlResult[] = [];
   for (const log of lockLogs()) {
-    const machine = new LockMachine();
+    const machine = new ControlMachine();
     for (const entry of log) machine.apply(entry, ({ result }) => result && values.push(result));
   }
   const out = new BlockWriter();
-  return roundTrip<LockResult>({
+  return roundTrip<ControlResult>({
     values,
     encode: (result) =>
       joined([...lockResults.writeResult(out, result), out.take()].map((block) => block.subarray(BLOCK_LENGTH_BYTES))),

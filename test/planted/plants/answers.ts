@@ -1,7 +1,8 @@
 import type { StateMachine } from "../../../src/engine/consensus/state-machine.ts";
-import type { LockMachine } from "../../../src/locks/lock-machine.ts";
+import type { ControlMachine } from "../../../src/control/control-machine.ts";
 import { Semaphore } from "../../../src/locks/semaphores.ts";
-import type { LockGrant, LockResult } from "../../../src/locks/types.ts";
+import type { ControlResult } from "../../../src/control/types.ts";
+import type { LockGrant } from "../../../src/locks/types.ts";
 import { withApply } from "../machines.ts";
 import { patch } from "../patch.ts";
 import type { Plants } from "../plant.ts";
@@ -54,8 +55,8 @@ function withoutFirst(grants: readonly LockGrant[]): readonly LockGrant[] {
   return grants.length > 1 ? grants.slice(1) : grants;
 }
 
-function answering(change: (result: LockResult, sequence: number) => LockResult) {
-  return (machine: LockMachine): StateMachine<LockResult> =>
+function answering(change: (result: ControlResult, sequence: number) => ControlResult) {
+  return (machine: ControlMachine): StateMachine<ControlResult> =>
     withApply(machine, (entry, emit) => {
       machine.apply(entry, (outcome) => {
         const { result, sequence } = outcome;

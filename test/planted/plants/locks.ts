@@ -1,11 +1,11 @@
 import { Ingress } from "../../../src/engine/consensus/ingress.ts";
-import { decodeCommand } from "../../../src/locks/codec.ts";
+import { decodeCommand } from "../../../src/control/commands.ts";
 import { CycleSearch } from "../../../src/locks/deadlock.ts";
 import { Fences } from "../../../src/locks/fences.ts";
 import { Claimant, Claimants, Lock } from "../../../src/locks/records.ts";
 import { Sessions } from "../../../src/locks/sessions.ts";
 import { LockState } from "../../../src/locks/state.ts";
-import type { LockCommand } from "../../../src/locks/types.ts";
+import type { ControlCommand } from "../../../src/control/types.ts";
 import {
   forgetsPlaces,
   grantsNameByName,
@@ -187,7 +187,7 @@ export const lockPlants: Plants = {
   },
 };
 
-function firstName(command: LockCommand): string {
+function firstName(command: ControlCommand): string {
   if (command.type === "acquirePermits") return command.semaphore;
   if (command.type === "acquireAll") return command.locks[0]?.lock ?? "";
   return command.type === "acquire" ? command.lock : "";

@@ -137,8 +137,8 @@ export class Run {
 
   private isHeld({ held, token }: Handler): boolean {
     const { machine } = this.world;
-    if (this.isSemaphore) return machine.semaphore("x").holders[0]?.fencingToken === token;
-    const { fencingToken, holderTimes } = machine.view("x");
+    if (this.isSemaphore) return machine.locks.semaphore("x").holders[0]?.fencingToken === token;
+    const { fencingToken, holderTimes } = machine.locks.view("x");
     return fencingToken === token && holderTimes.some(({ owner }) => owner === held.owner);
   }
 }

@@ -3,24 +3,24 @@ import { refusalError } from "../../../src/client/errors.ts";
 import { type Cluster, connect } from "../../../src/client/index.ts";
 import type { Attempt, Link } from "../../../src/client/transport.ts";
 import { encodeFeatureLevel, FEATURE_LEVEL } from "../../../src/kernel/feature-level.ts";
-import { encodeCommand } from "../../../src/locks/codec.ts";
-import { LockMachine } from "../../../src/locks/lock-machine.ts";
-import type { LockCommand, LockResult } from "../../../src/locks/types.ts";
+import { encodeCommand } from "../../../src/control/commands.ts";
+import { ControlMachine } from "../../../src/control/control-machine.ts";
+import type { ControlCommand, ControlResult } from "../../../src/control/types.ts";
 import type { ControlGroup } from "../../../src/server/cluster/control-group.ts";
 import { lockOperations } from "../../../src/server/locks/operations.ts";
 import type { Timeline } from "./timeline.ts";
 
 export const NODES = ["http://node1", "http://node2", "http://node3"];
 
-/** Three simulated nodes in front of the real schemas, handlers and `LockMachine`. */
+/** Three simulated nodes in front of the real schemas, handlers and `ControlMachine`. */
 export class World {
-  readonly machine = new LockMachine();
+  readonly machine = new ControlMachine();
   /** The names of the client's requests. */
   readonly sent: string[] = [];
   /** The travel time of a message. `Infinity` loses it. */
   delayMs: (url: string, message: string) => number = () => 1;
   private readonly handlers = new Map<string, (input: unknown) => Promise<unknown>>();
-  private readonly waiting = new Map<number, (result: LockResult) => void>();
+  private readonly waiting = new Map<number, (result: ControlResult) => void>();
   private offsetMs = 0;
   private index = 0;
   private sequence = 0;
@@ -30,7 +30,7 @@ export class World {
     readonly time: Timeline,
     private readonly rate = 1,
   ) {
-    const group = { submit: (command: LockCommand) => this.submit(command), leadership: () => ({ term: 1 }) };
+    const group = { submit: (command: ControlCommand) => this.submit(command), leadership: () => ({ term: 1 }) };
     lockOperations(
       ({ name, input }, handler) => void this.handlers.set(name, (given) => handler(input.parse(given), {})),
       { group: group as unknown as ControlGroup, randomId: () => "" },
@@ -88,7 +88,7 @@ export class World {
     if (delayMs < Infinity) this.time.inClient(delayMs, deliver);
   }
 
-  private submit(command: LockCommand): Promise<LockResult> {
+  private submit(command: ControlCommand): Promise<ControlResult> {
     return new Promise((resolve) => {
       const sequence = ++this.sequence;
       this.waiting.set(sequence, resolve);

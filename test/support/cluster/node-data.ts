@@ -1,9 +1,9 @@
-import { encodeCommand } from "../../../src/locks/codec.ts";
+import { encodeCommand } from "../../../src/control/commands.ts";
 import { openDataDirectory } from "../../../src/io/disk/data-directory.ts";
 import { FileVolume } from "../../../src/io/disk/file-volume.ts";
 import { SnapshotDirectory } from "../../../src/io/disk/snapshot-directory.ts";
-import type { LockMachine } from "../../../src/locks/lock-machine.ts";
-import type { LockCommand } from "../../../src/locks/types.ts";
+import type { ControlMachine } from "../../../src/control/control-machine.ts";
+import type { ControlCommand } from "../../../src/control/types.ts";
 import type { Configuration, Entry, LogPoint, Snapshot } from "../../../src/raft/types.ts";
 import type { LogRecord } from "../../../src/wal/records.ts";
 import type { SegmentedLog } from "../../../src/wal/log.ts";
@@ -14,7 +14,7 @@ import { countingIdentity } from "../storage/wal.ts";
 const INGRESS = 77;
 
 /** Builds entries of one term from one ingress. The log's first command must be {@link registration}. */
-export function commandEntries(first: number, term: number, commands: readonly LockCommand[]): Entry[] {
+export function commandEntries(first: number, term: number, commands: readonly ControlCommand[]): Entry[] {
   return commands.map((command, i) => {
     const envelope = { ingress: INGRESS, sequence: first + i, floor: 1, idempotencyKey: undefined, command };
     const index = first + i;
@@ -22,9 +22,9 @@ export function commandEntries(first: number, term: number, commands: readonly L
   });
 }
 
-export const registration: LockCommand = { type: "registerIngress", node: "node1" };
+export const registration: ControlCommand = { type: "registerIngress", node: "node1" };
 
-export function exclusive(lock: string, owner: string, waitMs = 0): LockCommand {
+export function exclusive(lock: string, owner: string, waitMs = 0): ControlCommand {
   return {
     type: "acquire",
     lock,
@@ -60,7 +60,7 @@ export interface NodeData {
   readonly nodeId?: string;
   readonly records: readonly LogRecord[];
   /** An initial state and the last entry that it covers. */
-  readonly snapshot?: { readonly machine: LockMachine; readonly point: LogPoint };
+  readonly snapshot?: { readonly machine: ControlMachine; readonly point: LogPoint };
   /** Defaults to 0. */
   readonly shards?: number;
 }

@@ -1,14 +1,7 @@
 import { encodeFeatureLevel, FEATURE_LEVEL } from "../../../src/kernel/feature-level.ts";
-import { encodeCommand } from "../../../src/locks/codec.ts";
-import { LockMachine } from "../../../src/locks/lock-machine.ts";
-import type {
-  LockCommand,
-  LockResult,
-  LockView,
-  SemaphoreView,
-  SessionView,
-  WaitEdge,
-} from "../../../src/locks/types.ts";
+import { encodeCommand } from "../../../src/control/commands.ts";
+import { ControlMachine } from "../../../src/control/control-machine.ts";
+import type { ControlCommand, ControlResult } from "../../../src/control/types.ts";
 import {
   type ControlGroup,
   GroupError,
@@ -25,9 +18,9 @@ const INGRESS = 1;
 /** A single-node cluster without log or disk. It applies every command to the real state machine at once. */
 export class LocalControlGroup implements ControlGroup {
   readonly nodeId = "node1";
-  private readonly machine = new LockMachine();
-  readonly observers = new LockObservers(this.machine);
-  private readonly waiting = new Map<number, (result: LockResult) => void>();
+  private readonly machine = new ControlMachine();
+  readonly observers = new LockObservers(this.machine.locks);
+  private readonly waiting = new Map<number, (result: ControlResult) => void>();
   private readonly startMs = performance.now();
   private index = 0;
   private sequence = 0;
@@ -38,9 +31,9 @@ export class LocalControlGroup implements ControlGroup {
     this.apply("feature", encodeFeatureLevel(FEATURE_LEVEL));
   }
 
-  submit(command: LockCommand, options: SubmitOptions = {}): Promise<LockResult> {
+  submit(command: ControlCommand, options: SubmitOptions = {}): Promise<ControlResult> {
     const sequence = ++this.sequence;
-    const { promise, resolve, reject } = Promise.withResolvers<LockResult>();
+    const { promise, resolve, reject } = Promise.withResolvers<ControlResult>();
     this.waiting.set(sequence, resolve);
     options.signal?.addEventListener("abort", () => {
       if (!this.waiting.delete(sequence)) return;
@@ -74,19 +67,8 @@ export class LocalControlGroup implements ControlGroup {
     return this.machine.appliedIndex;
   }
 
-  get state() {
-    const { machine } = this;
-    return {
-      appliedIndex: machine.appliedIndex,
-      counts: machine.counts,
-      view: (lock: string): LockView => machine.view(lock),
-      restoredAtMs: 0,
-      revision: (lock: string): number => machine.revision(lock),
-      semaphore: (name: string): SemaphoreView => machine.semaphore(name),
-      page: (options: { prefix: string; after: string; limit: number }): LockView[] => machine.page(options),
-      waitForGraph: (limit: number): WaitEdge[] => machine.waitForGraph(limit),
-      sessions: (after: number, limit: number): SessionView[] => machine.sessions(after, limit),
-    };
+  get state(): ControlMachine {
+    return this.machine;
   }
 
   leadership(): Leadership {

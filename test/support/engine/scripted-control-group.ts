@@ -1,15 +1,8 @@
 import type { MembershipChange, MembershipResult } from "../../../src/engine/consensus/membership-change.ts";
 import type { ShardTarget } from "../../../src/engine/shards/desired-placement.ts";
 import type { TransferResult } from "../../../src/engine/consensus/transfers.ts";
-import type {
-  LockCommand,
-  LockResult,
-  LockView,
-  Principal,
-  SemaphoreView,
-  SessionView,
-  WaitEdge,
-} from "../../../src/locks/types.ts";
+import type { ControlCommand, ControlResult } from "../../../src/control/types.ts";
+import type { LockView, Principal, SemaphoreView, SessionView, WaitEdge } from "../../../src/locks/types.ts";
 import {
   type ControlGroup,
   GroupError,
@@ -66,7 +59,7 @@ export function groupStatus(group: number): GroupStatus {
 /** A control group that returns scripted results and records its calls. */
 export class ScriptedControlGroup implements ControlGroup {
   readonly nodeId = "node1";
-  readonly submitted: { command: LockCommand; options: SubmitOptions | undefined }[] = [];
+  readonly submitted: { command: ControlCommand; options: SubmitOptions | undefined }[] = [];
   readonly transfers: (string | undefined)[] = [];
   transferEnd: TransferResult = "transferred";
   /** The calls to `observe`. Each returns when `change` resolves. */
@@ -74,9 +67,10 @@ export class ScriptedControlGroup implements ControlGroup {
   change: (lock: string, options: ObserveOptions) => Promise<void> = async () => undefined;
   /** The number of read barriers requested. */
   barriers = 0;
-  answer: (command: LockCommand, options: SubmitOptions | undefined) => LockResult | Promise<LockResult> = granted;
+  answer: (command: ControlCommand, options: SubmitOptions | undefined) => ControlResult | Promise<ControlResult> =
+    granted;
   /** Selects the commands that a busy node still accepts. */
-  isRenewal: (command: LockCommand) => boolean = () => false;
+  isRenewal: (command: ControlCommand) => boolean = () => false;
   keepalives: (session: string) => number | undefined = () => 30_000;
   barrier: () => number = () => 42;
   views: LockView[] = [];
@@ -120,7 +114,7 @@ export class ScriptedControlGroup implements ControlGroup {
     replica: change.type === "add" ? 4 : change.type === "remove" ? change.replica : 1,
   });
 
-  async submit(command: LockCommand, options?: SubmitOptions): Promise<LockResult> {
+  async submit(command: ControlCommand, options?: SubmitOptions): Promise<ControlResult> {
     // Read the key first, as the real group does, so an invalid key is rejected before anything is proposed.
     const idempotencyKey = options?.idempotencyKey;
     if (options?.isBusy === true && !this.isRenewal(command)) throw new GroupError("limit");
@@ -168,33 +162,35 @@ export class ScriptedControlGroup implements ControlGroup {
   readonly state = {
     appliedIndex: 43,
     restoredAtMs: 0,
-    counts: { locks: 1, semaphores: 6, holds: 2, waiters: 3, sessions: 4, fences: 5 },
-    view: (lock: string): LockView =>
-      this.views.find((view) => view.lock === lock) ?? {
-        lock,
-        mode: undefined,
-        holders: [],
-        waiters: [],
-        fencingToken: undefined,
-        value: undefined,
-        revision: 0,
-        holderTimes: [],
-        waiterTimes: [],
-      },
-    revision: (lock: string): number => this.views.find((view) => view.lock === lock)?.revision ?? 0,
-    semaphore: (name: string): SemaphoreView =>
-      this.semaphores.find((view) => view.semaphore === name) ?? {
-        semaphore: name,
-        limit: undefined,
-        available: undefined,
-        holders: [],
-        waiters: [],
-      },
-    page: ({ prefix, after, limit }: { prefix: string; after: string; limit: number }): LockView[] =>
-      this.views.filter((view) => view.lock.startsWith(prefix) && view.lock > after).slice(0, limit),
-    waitForGraph: (limit: number): WaitEdge[] => this.edges.slice(0, limit),
-    sessions: (after: number, limit: number): SessionView[] =>
-      this.sessions.filter((session) => Number(session.name.slice("session-".length)) > after).slice(0, limit),
+    locks: {
+      counts: { locks: 1, semaphores: 6, holds: 2, waiters: 3, sessions: 4, fences: 5 },
+      view: (lock: string): LockView =>
+        this.views.find((view) => view.lock === lock) ?? {
+          lock,
+          mode: undefined,
+          holders: [],
+          waiters: [],
+          fencingToken: undefined,
+          value: undefined,
+          revision: 0,
+          holderTimes: [],
+          waiterTimes: [],
+        },
+      revision: (lock: string): number => this.views.find((view) => view.lock === lock)?.revision ?? 0,
+      semaphore: (name: string): SemaphoreView =>
+        this.semaphores.find((view) => view.semaphore === name) ?? {
+          semaphore: name,
+          limit: undefined,
+          available: undefined,
+          holders: [],
+          waiters: [],
+        },
+      page: ({ prefix, after, limit }: { prefix: string; after: string; limit: number }): LockView[] =>
+        this.views.filter((view) => view.lock.startsWith(prefix) && view.lock > after).slice(0, limit),
+      waitForGraph: (limit: number): WaitEdge[] => this.edges.slice(0, limit),
+      sessions: (after: number, limit: number): SessionView[] =>
+        this.sessions.filter((session) => Number(session.name.slice("session-".length)) > after).slice(0, limit),
+    },
   };
 }
 
@@ -204,7 +200,7 @@ function shownAs(principal: Principal): { readonly owner: string; readonly princ
 }
 
 /** Returns a successful result for any command. */
-function granted(command: LockCommand): LockResult {
+function granted(command: ControlCommand): ControlResult {
   switch (command.type) {
     case "acquire": {
       const { lock, mode, principal, ttlMs: expiresInMs } = command;

@@ -2,13 +2,13 @@
  * A `bun --preload` module that crashes the state machine on an acquire of the lock `poison`, so the product needs no
  * test switch. POISON_ENDS_BY is `throw` to simulate a broken invariant, or `kill` to simulate a kill by the kernel.
  */
-import { decodeCommand } from "../../../src/locks/codec.ts";
-import { LockMachine } from "../../../src/locks/lock-machine.ts";
+import { decodeCommand } from "../../../src/control/commands.ts";
+import { ControlMachine } from "../../../src/control/control-machine.ts";
 
-type Apply = (this: LockMachine, ...parameters: Parameters<LockMachine["apply"]>) => void;
-const apply = Reflect.get(LockMachine.prototype, "apply") as Apply;
+type Apply = (this: ControlMachine, ...parameters: Parameters<ControlMachine["apply"]>) => void;
+const apply = Reflect.get(ControlMachine.prototype, "apply") as Apply;
 
-LockMachine.prototype.apply = function poisoned(entry, emit): void {
+ControlMachine.prototype.apply = function poisoned(entry, emit): void {
   apply.call(this, entry, emit);
   if (entry.kind !== "command") return;
   const { command } = decodeCommand(entry.payload);

@@ -5,7 +5,7 @@
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { limits } from "../../../src/kernel/limits.ts";
-import { LockMachine } from "../../../src/locks/lock-machine.ts";
+import { ControlMachine } from "../../../src/control/control-machine.ts";
 import type { MachineEntry } from "../../../src/machine/types.ts";
 import { QueueMachine } from "../../../src/queue/queue-machine.ts";
 import { projectRoot } from "../source-files.ts";
@@ -33,7 +33,7 @@ export function readLogs(commit: string): readonly RecordedLog[] {
 /** Applies the log to a machine of this release. */
 export function hashesOf(log: Omit<RecordedLog, "hashes">): number[] {
   const bounds = { ...limits, ...log.limits } as typeof limits;
-  const machine = log.machine === "locks" ? new LockMachine(bounds) : new QueueMachine(bounds);
+  const machine = log.machine === "locks" ? new ControlMachine(bounds) : new QueueMachine(bounds);
   const hashes: number[] = [];
   for (const [i, [kind, leaseTimeMs, payload]] of log.entries.entries()) {
     machine.apply({ index: i + 1, kind, leaseTimeMs, payload: Buffer.from(payload, "base64") }, () => {});

@@ -82,7 +82,9 @@ test("ten seconds without a leader leave status, metrics and health to known tok
 
 test("a restarted node trusts its saved tokens over an older snapshot, and no token if they are damaged", async () => {
   const revoked = await node.token("reader");
-  const snapshot = Object.create(node.options.machine, { access: { value: node.options.machine.access } });
+  const snapshot = Object.create(node.options.machine, {
+    access: { value: { table: node.options.machine.access.table } },
+  });
   await node.revoke(revoked);
   const created = await node.token("reader");
   node.gate.tick();
@@ -108,7 +110,7 @@ test.each(["revoked", "expired"])("waits and downloads end when their token is %
   node.gate.tick();
   for (const { body } of await Promise.all(waits)) expect(body.detail).toContain(fate);
   expect(await download.bytes().catch(String)).toContain(fate);
-  expect([node.group.state.counts.waiters, node.gate.watches.size]).toEqual([0, 0]);
+  expect([node.group.state.locks.counts.waiters, node.gate.watches.size]).toEqual([0, 0]);
 });
 
 test("a rate limit refuses new work until the budget refills, but no keepalive, ack or release", async () => {
@@ -182,7 +184,7 @@ test("a token file given as the access file is refused without being quoted", ()
 
 test("a restored node ignores an older access file, says so once, and is ready", async () => {
   const first = readFirstToken(writeFirstToken(node.options.directory).access);
-  node.group["machine"].replaceAccessTokens(adminToken(generateToken(), Date.now() + 1));
+  node.group["machine"].access.replaceTokens(adminToken(generateToken(), Date.now() + 1));
   const warnings: string[] = [];
   const store = new TokenStore({ ...node.options, first, log: { info() {}, warn: (_, text) => warnings.push(text) } });
   await store.verify();
@@ -219,7 +221,7 @@ test("an admin's act waits until its start is recorded", async () => {
   const seen: [string, number][] = [];
   node.gate.observer!.acted = async ({ result }) => {
     await new Promise(setImmediate);
-    seen.push([result, node.options.machine.access.tokens.length]);
+    seen.push([result, node.options.machine.access.table.tokens.length]);
   };
   await node.ask(node.first.text, "POST /tokens?role=admin");
   expect(seen).toEqual([
@@ -241,7 +243,7 @@ test("expired tokens make room for new ones, the longest expired first", async (
   const reasonOf = async (token: string) => (await node.ask(token, "GET /")).body.error.details?.["reason"];
   expect([await reasonOf(sooner), await reasonOf(later)]).toEqual(["unknown", "expired"]);
   expect((await Promise.all([create(), create()])).map(({ status }) => status)).toContainAllValues([200, 429]);
-  expect(node.options.machine.access.tokens).toHaveLength(limits.maxAccessTokens);
+  expect(node.options.machine.access.table.tokens).toHaveLength(limits.maxAccessTokens);
 });
 
 test("a token counts as expiring for 14 days or the last quarter of its life, whichever is less", async () => {

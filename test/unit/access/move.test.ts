@@ -31,9 +31,9 @@ describe.each([
     ["w".repeat(256), `owner=${"w".repeat(256)}`],
   ])("is renewed and released by its owner (%#)", async (owner, holder) => {
     await acquire(undefined, `owner=${owner}`);
-    const { holds } = node.group.state.counts;
+    const { holds } = node.group.state.locks.counts;
     expect((await acquire(token, `owner=${owner}`)).body).toMatchObject({ owner });
-    expect(node.group.state.counts.holds).toBe(holds);
+    expect(node.group.state.locks.counts.holds).toBe(holds);
     expect(await node.status(token, `DELETE ${path}?${holder}`)).toBe(200);
     expect(await insecure("label")).toEqual([2]);
   });
@@ -69,7 +69,7 @@ test("a new hold gets the label beside an earlier one, and another label cannot 
 test("a waiter keeps its place", async () => {
   await node.ask(undefined, "POST /lock/x?owner=holder");
   const first = node.ask(undefined, "POST /lock/x?owner=w");
-  await eventually(() => node.group.state.counts.waiters === 1, { what: "the waiter" });
+  await eventually(() => node.group.state.locks.counts.waiters === 1, { what: "the waiter" });
   const second = node.ask(token, "POST /lock/x?owner=w");
   await eventually(async () => (await insecure("label"))[0] === 1, { what: "its repeat" });
   await node.ask(undefined, "DELETE /lock/x?owner=holder");

@@ -124,7 +124,7 @@ test("the wait graph and a deadlock's cycle leave out locks beyond the grants", 
   await node.ask(token, "POST /lock/a1?owner=w");
   for (const target of ["a2?owner=x", "hidden?owner=y"]) await node.ask(admin, `POST /lock/${target}`);
   for (const target of ["hidden?owner=x", "a1?owner=y"]) void node.ask(admin, `POST /lock/${target}`);
-  await eventually(() => node.group.state.counts.waiters === 2, { what: "both waiters" });
+  await eventually(() => node.group.state.locks.counts.waiters === 2, { what: "both waiters" });
   expect((await node.ask(token, "GET /locks")).body["wait_for_graph"]).toEqual({ y: ["s/w"] });
   const { error } = (await node.ask(token, "POST /lock/a2?owner=w")).body;
   expect(error).toMatchObject({ code: "deadlock", details: { cycle_length: 3 } });

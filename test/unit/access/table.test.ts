@@ -1,14 +1,14 @@
 import { expect, test } from "bun:test";
 import { encodeFeatureLevel } from "../../../src/kernel/feature-level.ts";
 import { limits } from "../../../src/kernel/limits.ts";
-import type { AccessChange, AccessToken } from "../../../src/locks/access/table.ts";
-import { encodeCommand } from "../../../src/locks/codec.ts";
-import { LockMachine } from "../../../src/locks/lock-machine.ts";
-import type { LockCommand, LockResult } from "../../../src/locks/types.ts";
+import type { AccessChange, AccessToken } from "../../../src/control/access/table.ts";
+import { encodeCommand } from "../../../src/control/commands.ts";
+import { ControlMachine } from "../../../src/control/control-machine.ts";
+import type { ControlCommand, ControlResult } from "../../../src/control/types.ts";
 import { adminToken } from "../../../src/server/access/secret.ts";
 
-function apply(machine: LockMachine, kind: "command" | "feature", payload: Uint8Array): LockResult | undefined {
-  let result: LockResult | undefined;
+function apply(machine: ControlMachine, kind: "command" | "feature", payload: Uint8Array): ControlResult | undefined {
+  let result: ControlResult | undefined;
   machine.apply(
     { index: machine.appliedIndex + 1, kind, leaseTimeMs: 0, payload },
     (outcome) => (result = outcome.result),
@@ -16,7 +16,7 @@ function apply(machine: LockMachine, kind: "command" | "feature", payload: Uint8
   return result;
 }
 
-function submit(machine: LockMachine, command: LockCommand): LockResult | undefined {
+function submit(machine: ControlMachine, command: ControlCommand): ControlResult | undefined {
   const sequence = machine.appliedIndex;
   return apply(
     machine,
@@ -25,16 +25,16 @@ function submit(machine: LockMachine, command: LockCommand): LockResult | undefi
   );
 }
 
-function machineAfter(level: number, ...changes: AccessChange[]): LockMachine {
-  const machine = new LockMachine();
+function machineAfter(level: number, ...changes: AccessChange[]): ControlMachine {
+  const machine = new ControlMachine();
   apply(machine, "feature", encodeFeatureLevel(level));
   submit(machine, { type: "registerIngress", node: "node1" });
   for (const change of changes) submit(machine, { type: "access", change });
   return machine;
 }
 
-function restored(machine: LockMachine): LockMachine {
-  const copy = new LockMachine();
+function restored(machine: ControlMachine): ControlMachine {
+  const copy = new ControlMachine();
   const restoration = copy.restore();
   for (const piece of machine.snapshot()) restoration.take(piece);
   restoration.finish();
@@ -59,9 +59,9 @@ test("below level 7 a token command is undecodable, and snapshots keep format 1 
 
 test("an adopted token does not return after its revocation, a snapshot or a restore", () => {
   const machine = restored(machineAfter(7, { kind: "adopt", token }, { kind: "revoke", id: token.id }));
-  machine.replaceAccessTokens(tokenOf(1));
+  machine.access.replaceTokens(tokenOf(1));
   submit(machine, { type: "access", change: { kind: "adopt", token } });
-  expect(machine.access.tokens).toEqual([tokenOf(1)]);
+  expect(machine.access.table.tokens).toEqual([tokenOf(1)]);
 });
 
 test("each field of a token enters the state hash and the digest", () => {
@@ -94,8 +94,8 @@ test("a full table of the largest tokens survives a snapshot, and still adopts a
   });
   expect(submit(machine, { type: "access", change: { kind: "adopt", token } })).toMatchObject({ revision: 1001 });
   const copy = restored(machine);
-  expect([copy.access, copy.stateHash(), copy.digest()]).toEqual([
-    machine.access,
+  expect([copy.access.table, copy.stateHash(), copy.digest()]).toEqual([
+    machine.access.table,
     machine.stateHash(),
     machine.digest(),
   ]);
@@ -103,11 +103,11 @@ test("a full table of the largest tokens survives a snapshot, and still adopts a
 
 test("a restore also voids an access file that its state has never seen, but not a later one", () => {
   const before = machineAfter(7, { kind: "adopt", token });
-  before.replaceAccessTokens({ ...tokenOf(1), createdAtMs: 100 });
+  before.access.replaceTokens({ ...tokenOf(1), createdAtMs: 100 });
   const machine = restored(before);
   expect(machine.digest()).toEqual(before.digest());
   for (const createdAtMs of [99, 101]) {
     submit(machine, { type: "access", change: { kind: "adopt", token: { ...tokenOf(createdAtMs), createdAtMs } } });
   }
-  expect(machine.access.tokens.map(({ createdAtMs }) => createdAtMs)).toEqual([100, 101]);
+  expect(machine.access.table.tokens.map(({ createdAtMs }) => createdAtMs)).toEqual([100, 101]);
 });

@@ -97,7 +97,7 @@ describe("lock run on a held lock", () => {
     expect(stderr).toMatch(/^mufakat: busy is held by a \(exclusive for \d+ ms\)\.\n$/);
     const flags = ["busy", "--wait", "0", "--conflict-exit-code", "9"];
     expect((await run([...flags, ...script("exit 3")])).code).toBe(9);
-    expect(node.group.state.counts).toMatchObject({ sessions: 0, waiters: 0 });
+    expect(node.group.state.locks.counts).toMatchObject({ sessions: 0, waiters: 0 });
   });
 
   test("replaces control characters in the holder's name", async () => {
@@ -173,7 +173,7 @@ describe("a command that cannot be started", () => {
       stderr: expect.stringContaining("too long"),
     });
     await free("start");
-    expect(node.group.state.counts.sessions).toBe(0);
+    expect(node.group.state.locks.counts.sessions).toBe(0);
   });
 
   test("falls back to sh if it is a script without #!", async () => {
@@ -220,7 +220,7 @@ describe("a stop signal", () => {
     await eventually(async () => (await node.client.inspect("stop")).body.waiters.length === 1, { what: "a waiter" });
     signals.send("SIGTERM");
     expect(await running).toEqual({ code: 143, stdout: "", stderr: "" });
-    expect(node.group.state.counts).toMatchObject({ sessions: 0, waiters: 0 });
+    expect(node.group.state.locks.counts).toMatchObject({ sessions: 0, waiters: 0 });
   });
 
   test("is forwarded to the running command", async () => {

@@ -3,7 +3,7 @@ import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSy
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { progressBar } from "../../../src/cli/support/output.ts";
-import { LockMachine } from "../../../src/locks/lock-machine.ts";
+import { ControlMachine } from "../../../src/control/control-machine.ts";
 import { backupFile } from "../../support/cluster/backup-file.ts";
 import { cli } from "../../support/cli/cli-context.ts";
 import { commandEntries, exclusive, registration, threeNodes, writeNodeData } from "../../support/cluster/node-data.ts";
@@ -19,7 +19,7 @@ afterEach(() => {
 const log = commandEntries(1, 4, [registration, exclusive("x", "a")]);
 
 function writeBackup(damage = false): string {
-  const machine = new LockMachine();
+  const machine = new ControlMachine();
   for (const entry of log) machine.apply(entry, () => {});
   const bytes = backupFile([contentOf(machine)], { index: 2, term: 4, leaseTimeMs: 20, configuration: threeNodes });
   if (damage) bytes[9_000] = 255 - (bytes[9_000] ?? 0);

@@ -1,7 +1,7 @@
 import { describe, expect, test } from "bun:test";
 import { FeatureLevels } from "../../../src/engine/consensus/feature-levels.ts";
 import { encodeFeatureLevel } from "../../../src/kernel/feature-level.ts";
-import { LockMachine } from "../../../src/locks/lock-machine.ts";
+import { ControlMachine } from "../../../src/control/control-machine.ts";
 import { FakeNodes, nodeFactsOf } from "../../support/engine/engine-fakes.ts";
 
 const levelsOf = (nodes: FakeNodes): number[] => nodes.nodes.map(({ machine }) => machine.featureLevel);
@@ -74,8 +74,8 @@ describe("the lock machine's feature level", () => {
   const entry = (index: number, payload: Uint8Array) => ({ index, kind: "feature" as const, leaseTimeMs: 0, payload });
 
   test("is part of its state and never decreases", () => {
-    const raised = new LockMachine();
-    const other = new LockMachine();
+    const raised = new ControlMachine();
+    const other = new ControlMachine();
     raised.apply(entry(1, encodeFeatureLevel(2)), () => {});
     other.apply({ ...entry(1, new Uint8Array(0)), kind: "noop" }, () => {});
     expect(raised.featureLevel).toBe(2);
@@ -86,7 +86,7 @@ describe("the lock machine's feature level", () => {
   });
 
   test("is not changed by a malformed entry", () => {
-    const machine = new LockMachine();
+    const machine = new ControlMachine();
     machine.apply(entry(1, new Uint8Array([0])), () => {});
     machine.apply(entry(2, new Uint8Array(0)), () => {});
     expect(machine.featureLevel).toBe(1);

@@ -2,7 +2,7 @@ import { describe, expect, test } from "bun:test";
 import type { SnapshotFailure, SnapshotOrder } from "../../../src/engine/snapshots/snapshot-maker.ts";
 import { SnapshotBuild } from "../../../src/engine/snapshots/snapshot-build.ts";
 import type { StateMachine } from "../../../src/engine/consensus/state-machine.ts";
-import { LockMachine } from "../../../src/locks/lock-machine.ts";
+import { ControlMachine } from "../../../src/control/control-machine.ts";
 import type { Entry, Snapshot } from "../../../src/raft/types.ts";
 import { MemorySnapshotFiles } from "../../../src/sim/fakes/memory-snapshot-files.ts";
 import { LogCorruptError } from "../../../src/wal/errors.ts";
@@ -15,8 +15,8 @@ const configuration = { voters: [1, 2, 3], learners: [] };
 const log: readonly Entry[] = randomLog(7, 600).map((entry, i) => ({ ...encodeEntry(entry, i + 1), term: 1 }));
 
 /** The loop's state machine at the given index. */
-function machineAt(index: number): LockMachine {
-  const machine = new LockMachine();
+function machineAt(index: number): ControlMachine {
+  const machine = new ControlMachine();
   for (const entry of log.slice(0, index)) machine.apply(entry, () => {});
   return machine;
 }
@@ -40,7 +40,7 @@ interface Made {
 
 class Workshop {
   readonly files = new MemorySnapshotFiles();
-  machine: StateMachine<unknown> = new LockMachine();
+  machine: StateMachine<unknown> = new ControlMachine();
   read: (from: number, to: number) => Entry[] = (from, to) => log.slice(from - 1, Math.min(to, from + 49));
 
   make(order: SnapshotOrder): Made {
@@ -50,7 +50,7 @@ class Workshop {
     const making = new SnapshotBuild(order, parts, (failure, snapshot) => ends.push({ failure, snapshot }));
     while (making.step());
     expect(ends).toHaveLength(1);
-    this.machine = new LockMachine();
+    this.machine = new ControlMachine();
     return ends[0]!;
   }
 }

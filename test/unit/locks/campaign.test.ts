@@ -4,7 +4,7 @@ import { errorOf, Harness, once, owner, session, tokenOf } from "./harness.ts";
 const shared = { mode: "shared" } as const;
 
 function shown(h: Harness, lock = "x"): { value: string | undefined; revision: number } {
-  const { value, revision } = h.machine.view(lock);
+  const { value, revision } = h.machine.locks.view(lock);
   return { value, revision };
 }
 
@@ -144,7 +144,7 @@ describe("the revision of a lock", () => {
 describe("an observer of a lock", () => {
   function observed(h: Harness, lock = "x"): { seen: number[]; end: () => void } {
     const seen: number[] = [];
-    const end = h.machine.observe(lock, () => seen.push(h.machine.view(lock).revision));
+    const end = h.machine.locks.observe(lock, () => seen.push(h.machine.locks.view(lock).revision));
     return { seen, end };
   }
 
@@ -188,7 +188,7 @@ describe("an observer of a lock", () => {
     const h = new Harness();
     let calls = 0;
     const again = (): void => {
-      const end = h.machine.observe("x", () => {
+      const end = h.machine.locks.observe("x", () => {
         calls++;
         end();
         again();

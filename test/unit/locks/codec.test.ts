@@ -2,8 +2,9 @@ import { describe, expect, test } from "bun:test";
 import fc from "fast-check";
 import { DecodeError } from "../../../src/kernel/bytes.ts";
 import { limits } from "../../../src/kernel/limits.ts";
-import { decodeCommand, encodeCommand } from "../../../src/locks/codec.ts";
-import type { CommandEnvelope, LockCommand, LockWish, Principal } from "../../../src/locks/types.ts";
+import { decodeCommand, encodeCommand } from "../../../src/control/commands.ts";
+import type { CommandEnvelope, ControlCommand } from "../../../src/control/types.ts";
+import type { LockWish, Principal } from "../../../src/locks/types.ts";
 
 const id = fc.string({ maxLength: 40, unit: "grapheme" });
 const name = fc.string({ minLength: 1, maxLength: 40, unit: "grapheme" });
@@ -26,7 +27,7 @@ const released = { holder, fencingToken: fc.option(token, { nil: undefined }) };
 const permits = fc
   .tuple(fc.integer({ min: 1, max: limits.maxPermits }), fc.integer({ min: 1, max: limits.maxPermits }))
   .map(([a, b]) => ({ permits: Math.min(a, b), limit: Math.max(a, b) }));
-const command: fc.Arbitrary<LockCommand> = fc.oneof(
+const command: fc.Arbitrary<ControlCommand> = fc.oneof(
   fc.record({ type: fc.constant("registerIngress" as const), node: id }),
   fc.record({ type: fc.constant("openSession" as const), session: id, ttlMs }),
   fc.record({ type: fc.constant("keepalive" as const), sessions: fc.array(id) }),
@@ -137,7 +138,7 @@ describe("the lock command codec", () => {
     expect(() => decodeCommand(bytes)).toThrow("unknown format");
   });
 
-  test.each<LockCommand>([
+  test.each<ControlCommand>([
     { type: "fence", resource: "", token: 1 },
     { type: "fence", resource: "x".repeat(limits.maxNameBytes + 1), token: 1 },
     { type: "fence", resource: "é".repeat(limits.maxNameBytes / 2 + 1), token: 1 },
@@ -157,7 +158,7 @@ describe("the lock command codec", () => {
     expect(() => encodeCommand({ ...plain, command: bad })).toThrow();
   });
 
-  test.each<[what: string, command: LockCommand, written: readonly number[], forged: readonly number[]]>([
+  test.each<[what: string, command: ControlCommand, written: readonly number[], forged: readonly number[]]>([
     [
       "a value in shared mode",
       { type: "acquire", lock: "x", mode: "exclusive", value: "v", ...wanted },
@@ -206,7 +207,7 @@ describe("the lock command codec", () => {
   });
 
   test("accepts names and ids of maximum length", () => {
-    const longest: LockCommand = {
+    const longest: ControlCommand = {
       type: "acquire",
       lock: "é".repeat(limits.maxNameBytes / 2),
       mode: "shared",

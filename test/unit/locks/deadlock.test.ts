@@ -18,7 +18,7 @@ describe("deadlock detection (L4)", () => {
         { owner: "a", lock: "y", mode: "exclusive", blockedBy: "b" },
       ],
     });
-    expect(h.machine.counts.waiters).toBe(1);
+    expect(h.machine.locks.counts.waiters).toBe(1);
   });
 
   // Rule L4.
@@ -55,7 +55,7 @@ describe("deadlock detection (L4)", () => {
     h.acquire("y", once("r2"));
     h.wait("y", once("r3"));
     h.wait("x", once("r4"));
-    expect(h.machine.waitForGraph(10)).toHaveLength(2);
+    expect(h.machine.locks.waitForGraph(10)).toHaveLength(2);
   });
 
   test("when the cycle is broken by a release, the same request may wait", () => {
@@ -97,11 +97,11 @@ describe("deadlock detection (L4)", () => {
     h.acquire("x", owner("a"));
     h.wait("x", owner("b"));
     h.wait("x", owner("c"));
-    expect(h.machine.waitForGraph(10)).toEqual([
+    expect(h.machine.locks.waitForGraph(10)).toEqual([
       { owner: "b", lock: "x", mode: "exclusive", blockedBy: "a" },
       { owner: "c", lock: "x", mode: "exclusive", blockedBy: "a" },
       { owner: "c", lock: "x", mode: "exclusive", blockedBy: "b" },
     ]);
-    expect(h.machine.waitForGraph(2)).toHaveLength(2);
+    expect(h.machine.locks.waitForGraph(2)).toHaveLength(2);
   });
 });

@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import type { LockCommand } from "../../../src/locks/types.ts";
+import type { ControlCommand } from "../../../src/control/types.ts";
 import { acquire, acquireAll, errorOf, Harness, once, owner, permitsOf, session, tokenOf } from "./harness.ts";
 import { contentOf, restoreInto } from "./snapshots.ts";
 
@@ -19,7 +19,7 @@ describe("a hold whose holder hangs", () => {
     permitsOf(h.permits("p", "1/2", session("ses_secret")));
     expect(h.release("x", named("session-1"))).toMatchObject({ releasedBy: "session-1", fencingToken: token });
     expect(h.releasePermits("p", named("session-1"))).toMatchObject({ releasedBy: "session-1" });
-    expect(h.machine.counts).toMatchObject({ holds: 0, sessions: 1 });
+    expect(h.machine.locks.counts).toMatchObject({ holds: 0, sessions: 1 });
   });
 
   test("is released by its fencing token alone, for any holder and through any node", () => {
@@ -36,7 +36,7 @@ describe("a hold whose holder hangs", () => {
     const [first, second] = [h.permits("p", "1/3", owner("a")), h.permits("p", "1/3", session("ses_secret"))];
     const { fencingToken } = permitsOf(second);
     expect(h.releasePermits("p", anonymous(), fencingToken)).toMatchObject({ releasedBy: "session-1", fencingToken });
-    expect(h.machine.semaphore("p").holders.map((holder) => holder.owner)).toEqual(["a"]);
+    expect(h.machine.locks.semaphore("p").holders.map((holder) => holder.owner)).toEqual(["a"]);
     expect(errorOf(h.releasePermits("p", anonymous(), fencingToken))).toBe("not_owner");
     expect(permitsOf(first).fencingToken).toBeLessThan(fencingToken);
   });
@@ -78,13 +78,13 @@ test("reports its token when it is released anonymously", () => {
 });
 
 describe("renewals use the reserve (R9)", () => {
-  const renewals: readonly (readonly [string, LockCommand])[] = [
+  const renewals: readonly (readonly [string, ControlCommand])[] = [
     ["one lock", acquire("x", owner("a"))],
     ["a multi-lock", acquireAll(["x", "y"], owner("a"))],
     ["a session's lock", acquire("z", session("ses_secret"))],
     ["permits", { ...permits("p", 2), principal: owner("a") }],
   ];
-  const others: readonly (readonly [string, LockCommand])[] = [
+  const others: readonly (readonly [string, ControlCommand])[] = [
     ["a new lock", acquire("w", owner("a"))],
     ["a multi-lock with one new lock", acquireAll(["x", "w"], owner("a"))],
     ["a lock of another owner", acquire("x", owner("b"))],
@@ -124,7 +124,7 @@ describe("renewals use the reserve (R9)", () => {
     h.wait("z", owner("c"), { mode: "shared" });
     h.wait("z", owner("d"), { mode: "shared" });
     h.release("z", owner("b"));
-    expect(h.machine.counts.holds).toBe(4);
+    expect(h.machine.locks.counts.holds).toBe(4);
     expect(errorOf(h.acquireAll(["x", "y"], owner("a")))).toBe("grantedAll");
   });
 

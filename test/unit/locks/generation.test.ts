@@ -1,7 +1,7 @@
 import { describe, expect, test } from "bun:test";
 import { limits } from "../../../src/kernel/limits.ts";
 import { Prng } from "../../../src/kernel/prng.ts";
-import { firstEpochAt, raiseGeneration } from "../../../src/locks/generation.ts";
+import { firstEpochAt, raiseGeneration } from "../../../src/control/generation.ts";
 import { LockState } from "../../../src/locks/state.ts";
 
 const AT = Date.UTC(2026, 5, 1, 23, 59, 0);

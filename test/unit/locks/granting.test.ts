@@ -26,13 +26,13 @@ describe("granting", () => {
       lock: "x",
       holders: [{ owner: "a", mode: "exclusive", heldForMs: 0, expiresInMs: 30_000 }],
     });
-    expect(h.machine.counts.waiters).toBe(0);
+    expect(h.machine.locks.counts.waiters).toBe(0);
   });
 
   test("a one-shot request is shown as its node and identified by its secret", () => {
     const h = new Harness();
     expect(h.acquire("x", once("secret"))).toMatchObject({ owner: "node1", principalId: "secret" });
-    expect(JSON.stringify(h.machine.view("x"))).not.toContain("secret");
+    expect(JSON.stringify(h.machine.locks.view("x"))).not.toContain("secret");
   });
 
   test("a session is shown by its number, never by its secret id", () => {
@@ -43,7 +43,7 @@ describe("granting", () => {
       principalId: "secret",
       expiresInMs: 10_000,
     });
-    expect(JSON.stringify(h.machine.view("x"))).not.toContain("secret");
+    expect(JSON.stringify(h.machine.locks.view("x"))).not.toContain("secret");
   });
 
   // Rule L1.
@@ -111,7 +111,7 @@ describe("granting", () => {
     const h = new Harness();
     h.acquire("x", owner("a"));
     h.release("x", owner("a"));
-    expect(h.machine.counts).toEqual({
+    expect(h.machine.locks.counts).toEqual({
       locks: 0,
       semaphores: 0,
       holds: 0,
@@ -119,7 +119,7 @@ describe("granting", () => {
       sessions: 0,
       fences: 0,
     });
-    expect(h.machine.view("x")).toEqual({
+    expect(h.machine.locks.view("x")).toEqual({
       lock: "x",
       mode: undefined,
       holders: [],
@@ -233,7 +233,7 @@ describe("re-entry and upgrade (L5)", () => {
     h.release("x", owner("a"));
     expect(h.resultOf(asShared)).toMatchObject({ mode: "exclusive", expiresInMs: 90_000 });
     expect(tokenOf(h.resultOf(asShared))).toBe(tokenOf(h.resultOf(exclusive)));
-    expect(h.machine.counts.waiters).toBe(0);
+    expect(h.machine.locks.counts.waiters).toBe(0);
   });
 
   test("a shared grant answers the same owner's wait for exclusive as an upgrade", () => {

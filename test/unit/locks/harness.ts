@@ -1,25 +1,18 @@
 import { CORRECTIONS_LEVEL, encodeFeatureLevel } from "../../../src/kernel/feature-level.ts";
 import { limits } from "../../../src/kernel/limits.ts";
-import { encodeCommand } from "../../../src/locks/codec.ts";
-import { LockMachine } from "../../../src/locks/lock-machine.ts";
+import { encodeCommand } from "../../../src/control/commands.ts";
+import { ControlMachine } from "../../../src/control/control-machine.ts";
 import type { LockLimits, LockOutcome } from "../../../src/locks/state.ts";
-import type {
-  CommandEnvelope,
-  LockCommand,
-  LockMode,
-  LockResult,
-  LockWish,
-  PermitGrant,
-  Principal,
-} from "../../../src/locks/types.ts";
+import type { CommandEnvelope, ControlCommand, ControlResult } from "../../../src/control/types.ts";
+import type { LockMode, LockWish, PermitGrant, Principal } from "../../../src/locks/types.ts";
 import type { MachineEntry } from "../../../src/machine/types.ts";
 
 export const NODE1 = 1001;
 
 /** A lock machine, a twin that applies the same entries, and their log. */
 export class Harness {
-  readonly machine: LockMachine;
-  readonly twin: LockMachine;
+  readonly machine: ControlMachine;
+  readonly twin: ControlMachine;
   readonly log: MachineEntry[] = [];
   /** Everything emitted, in order. */
   readonly outcomes: LockOutcome[] = [];
@@ -29,8 +22,8 @@ export class Harness {
   private sequences = new Map<number, number>();
 
   constructor(bounds: Partial<LockLimits> = {}) {
-    this.machine = new LockMachine({ ...limits, ...bounds });
-    this.twin = new LockMachine({ ...limits, ...bounds });
+    this.machine = new ControlMachine({ ...limits, ...bounds });
+    this.twin = new ControlMachine({ ...limits, ...bounds });
     this.register(NODE1, "node1");
   }
 
@@ -44,7 +37,7 @@ export class Harness {
     return this.last;
   }
 
-  propose(command: LockCommand, options: Partial<CommandEnvelope> = {}): LockOutcome[] {
+  propose(command: ControlCommand, options: Partial<CommandEnvelope> = {}): LockOutcome[] {
     const ingress = options.ingress ?? NODE1;
     const sequence = options.sequence ?? this.next(ingress);
     return this.entry(
@@ -67,7 +60,7 @@ export class Harness {
   }
 
   /** @returns the command's own result; undefined when it waits */
-  run(command: LockCommand, options: Partial<CommandEnvelope> = {}): LockResult | undefined {
+  run(command: ControlCommand, options: Partial<CommandEnvelope> = {}): ControlResult | undefined {
     const sequence = options.sequence ?? this.next(options.ingress);
     const ingress = options.ingress ?? NODE1;
     this.propose(command, { ...options, ingress, sequence });
@@ -75,15 +68,15 @@ export class Harness {
   }
 
   /** Final result of an operation, from whichever entry it came. */
-  resultOf(sequence: number, ingress = NODE1): LockResult | undefined {
+  resultOf(sequence: number, ingress = NODE1): ControlResult | undefined {
     return this.outcomes.findLast((outcome) => outcome.ingress === ingress && outcome.sequence === sequence)?.result;
   }
 
-  register(ingress: number, node: string, options: Partial<CommandEnvelope> = {}): LockResult | undefined {
+  register(ingress: number, node: string, options: Partial<CommandEnvelope> = {}): ControlResult | undefined {
     return this.run({ type: "registerIngress", node }, { ingress, ...options });
   }
 
-  acquire(lock: string, principal: Principal, options: AcquireOptions = {}): LockResult | undefined {
+  acquire(lock: string, principal: Principal, options: AcquireOptions = {}): ControlResult | undefined {
     return this.run(acquire(lock, principal, options), options.envelope);
   }
 
@@ -93,7 +86,7 @@ export class Harness {
   }
 
   /** Each lock is written as `x` or `x/shared`. */
-  acquireAll(locks: readonly string[], principal: Principal, options: AcquireOptions = {}): LockResult | undefined {
+  acquireAll(locks: readonly string[], principal: Principal, options: AcquireOptions = {}): ControlResult | undefined {
     return this.run(acquireAll(locks, principal, options), options.envelope);
   }
 
@@ -108,7 +101,7 @@ export class Harness {
     share: string,
     principal: Principal,
     options: AcquireOptions = {},
-  ): LockResult | undefined {
+  ): ControlResult | undefined {
     return this.run(acquirePermits(semaphore, share, principal, options), options.envelope);
   }
 
@@ -118,7 +111,7 @@ export class Harness {
     return this.mustWait(command, options.envelope);
   }
 
-  releasePermits(semaphore: string, holder: Holder, fencingToken?: number): LockResult | undefined {
+  releasePermits(semaphore: string, holder: Holder, fencingToken?: number): ControlResult | undefined {
     return this.run({ type: "releasePermits", semaphore, holder, fencingToken });
   }
 
@@ -126,22 +119,22 @@ export class Harness {
     return tokenOf(this.acquire(lock, principal, options));
   }
 
-  mustWait(command: LockCommand, envelope: Partial<CommandEnvelope> = {}): number {
+  mustWait(command: ControlCommand, envelope: Partial<CommandEnvelope> = {}): number {
     const sequence = envelope.sequence ?? this.next(envelope.ingress);
     const result = this.run(command, { ...envelope, sequence });
     if (result !== undefined) throw new Error(`expected a wait, got ${JSON.stringify(result)}`);
     return sequence;
   }
 
-  release(lock: string, holder: Holder, fencingToken?: number): LockResult | undefined {
+  release(lock: string, holder: Holder, fencingToken?: number): ControlResult | undefined {
     return this.run({ type: "release", lock, holder, fencingToken });
   }
 
-  open(session: string, ttlMs = 10_000): LockResult | undefined {
+  open(session: string, ttlMs = 10_000): ControlResult | undefined {
     return this.run({ type: "openSession", session, ttlMs });
   }
 
-  cancel(sequence: number, ingress = NODE1): LockResult | undefined {
+  cancel(sequence: number, ingress = NODE1): ControlResult | undefined {
     return this.run({ type: "cancel", ingress, sequence });
   }
 
@@ -152,15 +145,15 @@ export class Harness {
   }
 
   holders(lock: string): string[] {
-    return this.machine.view(lock).holders.map((holder) => holder.owner);
+    return this.machine.locks.view(lock).holders.map((holder) => holder.owner);
   }
 
   waiters(lock: string): string[] {
-    return this.machine.view(lock).waiters.map((waiter) => waiter.owner);
+    return this.machine.locks.view(lock).waiters.map((waiter) => waiter.owner);
   }
 }
 
-type Holder = Extract<LockCommand, { type: "release" }>["holder"];
+type Holder = Extract<ControlCommand, { type: "release" }>["holder"];
 
 export interface AcquireOptions {
   readonly mode?: LockMode;
@@ -170,13 +163,17 @@ export interface AcquireOptions {
   readonly envelope?: Partial<CommandEnvelope>;
 }
 
-export function acquire(lock: string, principal: Principal, options: AcquireOptions = {}): LockCommand {
+export function acquire(lock: string, principal: Principal, options: AcquireOptions = {}): ControlCommand {
   const { mode = "exclusive", ttlMs = 30_000, waitMs = 0, value } = options;
   const leaseMs = principal.kind === "session" ? 0 : ttlMs;
   return { type: "acquire", lock, mode, principal, ttlMs: leaseMs, waitMs, value };
 }
 
-export function acquireAll(locks: readonly string[], principal: Principal, options: AcquireOptions = {}): LockCommand {
+export function acquireAll(
+  locks: readonly string[],
+  principal: Principal,
+  options: AcquireOptions = {},
+): ControlCommand {
   const { ttlMs = 30_000, waitMs = 0 } = options;
   const leaseMs = principal.kind === "session" ? 0 : ttlMs;
   return { type: "acquireAll", locks: locks.map(wish), principal, ttlMs: leaseMs, waitMs };
@@ -187,7 +184,7 @@ export function acquirePermits(
   share: string,
   principal: Principal,
   { ttlMs = 30_000, waitMs = 0 }: AcquireOptions = {},
-): LockCommand {
+): ControlCommand {
   const [permits = 0, limit = 0] = share.split("/").map(Number);
   const leaseMs = principal.kind === "session" ? 0 : ttlMs;
   return { type: "acquirePermits", semaphore, permits, limit, principal, ttlMs: leaseMs, waitMs };
@@ -210,22 +207,22 @@ export function once(id: string, node = "node1"): Principal {
   return { kind: "once", id, node };
 }
 
-export function tokenOf(result: LockResult | undefined): number {
+export function tokenOf(result: ControlResult | undefined): number {
   if (result?.type !== "granted") throw new Error(`expected a grant, got ${JSON.stringify(result)}`);
   return result.fencingToken;
 }
 
-export function permitsOf(result: LockResult | undefined): PermitGrant {
+export function permitsOf(result: ControlResult | undefined): PermitGrant {
   if (result?.type !== "permitsGranted") throw new Error(`expected a grant, got ${JSON.stringify(result)}`);
   return result;
 }
 
 /** The tokens of a multi-lock grant, in order. */
-export function tokensOf(result: LockResult | undefined): number[] {
+export function tokensOf(result: ControlResult | undefined): number[] {
   if (result?.type !== "grantedAll") throw new Error(`expected a grant, got ${JSON.stringify(result)}`);
   return result.grants.map((grant) => grant.fencingToken);
 }
 
-export function errorOf(result: LockResult | undefined): string | undefined {
+export function errorOf(result: ControlResult | undefined): string | undefined {
   return result?.type === "error" ? result.code : result?.type;
 }

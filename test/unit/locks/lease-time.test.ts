@@ -249,7 +249,7 @@ describe("how a wait ends (L7)", () => {
     h.time(1_000);
     expect(errorOf(h.resultOf(waiting))).toBe("session_expired");
     h.release("x", owner("a"));
-    expect(h.machine.counts).toMatchObject({ locks: 0, holds: 0, waiters: 0 });
+    expect(h.machine.locks.counts).toMatchObject({ locks: 0, holds: 0, waiters: 0 });
   });
 
   test("ending a waiting session unblocks later shared waiters", () => {

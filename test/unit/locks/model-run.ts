@@ -1,10 +1,11 @@
 import fc from "fast-check";
 import { CORRECTIONS_LEVEL, encodeFeatureLevel } from "../../../src/kernel/feature-level.ts";
 import { limits } from "../../../src/kernel/limits.ts";
-import { encodeCommand } from "../../../src/locks/codec.ts";
-import { LockMachine } from "../../../src/locks/lock-machine.ts";
+import { encodeCommand } from "../../../src/control/commands.ts";
+import { ControlMachine } from "../../../src/control/control-machine.ts";
 import type { LockOutcome } from "../../../src/locks/state.ts";
-import type { LockCommand, LockMode, LockResult, Principal } from "../../../src/locks/types.ts";
+import type { ControlCommand, ControlResult } from "../../../src/control/types.ts";
+import type { LockMode, Principal } from "../../../src/locks/types.ts";
 import { LockModel } from "./model.ts";
 import type { Ask, ModelWish, ClaimantId } from "./model-records.ts";
 
@@ -140,10 +141,10 @@ interface Proposed {
 /** Drives model, machine and twin through the same steps. Operations are numbered across restarts. */
 export class Run {
   readonly model: LockModel;
-  readonly machine = new LockMachine(limits);
-  readonly twin = new LockMachine(limits);
+  readonly machine = new ControlMachine(limits);
+  readonly twin = new ControlMachine(limits);
   /** Every machine outcome with a result, by operation, in the order in which they came. */
-  readonly results = new Map<number, LockResult>();
+  readonly results = new Map<number, ControlResult>();
   private readonly proposed = new Map<number, Proposed>();
   private index = 0;
   private ingress = 1;
@@ -214,7 +215,7 @@ export class Run {
     const principal = principalOf(claimant);
     const ttlMs = principal.kind === "session" ? 0 : next.ttlMs;
     const claim = { principal, ttlMs, waitMs };
-    const propose = (command: LockCommand): Ask => {
+    const propose = (command: ControlCommand): Ask => {
       return { operation: this.propose(command, next, key), claimant, ttlMs, waitMs, key };
     };
     switch (next.do) {
@@ -263,7 +264,7 @@ export class Run {
     }
   }
 
-  private propose(command: LockCommand, asked?: Acquiring, key?: string): number {
+  private propose(command: ControlCommand, asked?: Acquiring, key?: string): number {
     const sequence = ++this.operation;
     const { ingress } = this;
     const payload = encodeCommand({ ingress, sequence, floor: 1, idempotencyKey: key, command });

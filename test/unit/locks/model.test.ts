@@ -1,7 +1,8 @@
 import { describe, expect, setDefaultTimeout, test } from "bun:test";
 import fc from "fast-check";
-import type { LockMachine } from "../../../src/locks/lock-machine.ts";
-import type { LockGrant, LockResult } from "../../../src/locks/types.ts";
+import type { ControlMachine } from "../../../src/control/control-machine.ts";
+import type { ControlResult } from "../../../src/control/types.ts";
+import type { LockGrant } from "../../../src/locks/types.ts";
 import type { LockModel } from "./model.ts";
 import type { ModelEnd } from "./model-records.ts";
 import { acquireStep, LOCKS, principals, Run, SEMAPHORES, step, type Step } from "./model-run.ts";
@@ -17,19 +18,19 @@ const steps = (arbitrary: fc.Arbitrary<Step>, maxLength: number): fc.Arbitrary<S
 const level = fc.boolean();
 
 /** The observable state, as lines of text. */
-function seenOf(machine: LockMachine): string[] {
+function seenOf(machine: ControlMachine): string[] {
   const locks = LOCKS.map((name) => {
-    const { holders, waiters, fencingToken, value, revision } = machine.view(name);
+    const { holders, waiters, fencingToken, value, revision } = machine.locks.view(name);
     const principals = [holders, waiters].map((list) => list.map(({ owner, mode }) => `${owner}/${mode}`).join());
     return `${name} held by ${principals[0]} token ${fencingToken} value ${value} at ${revision}, wanted by ${principals[1]}`;
   });
   const semaphores = SEMAPHORES.map((name) => {
-    const { limit, available, holders, waiters } = machine.semaphore(name);
+    const { limit, available, holders, waiters } = machine.locks.semaphore(name);
     const held = holders.map(({ owner, slots, fencingToken }) => `${owner}/${slots.join("+")}/${fencingToken}`);
     const wanted = waiters.map(({ owner, permits }) => `${owner}/${permits}`);
     return `${name} of ${limit} free ${available} held by ${held.join()}, wanted by ${wanted.join()}`;
   });
-  const { holds, waiters } = machine.counts;
+  const { holds, waiters } = machine.locks.counts;
   return [...locks, ...semaphores, `${holds} holds, ${waiters} places, until ${machine.nextDeadlineMs()}`];
 }
 
@@ -63,7 +64,7 @@ function seenOfModel(model: LockModel): string[] {
 }
 
 /** Converts a result to the model's form. */
-function endOf(result: LockResult | undefined): ModelEnd | undefined {
+function endOf(result: ControlResult | undefined): ModelEnd | undefined {
   switch (result?.type) {
     case "granted":
       return { code: result.type, tokens: [result.fencingToken] };
@@ -192,7 +193,7 @@ describe("the lock machine (L1–L8, Q1, T2)", () => {
   });
 });
 
-function grantsOf(result: LockResult): { of: string; token: number; mode: string; claimant: string }[] {
+function grantsOf(result: ControlResult): { of: string; token: number; mode: string; claimant: string }[] {
   const grant = ({ lock, fencingToken, mode, principalId }: LockGrant) => {
     return { of: lock, token: fencingToken, mode, claimant: principalId };
   };

@@ -33,7 +33,7 @@ describe("a multi-lock (L6)", () => {
       holders: [{ owner: "x", mode: "exclusive", heldForMs: 0, expiresInMs: 30_000 }],
     });
     expect(heldBy(h, "abc")).toEqual({ a: "", b: "x", c: "y" });
-    expect(h.machine.counts).toMatchObject({ locks: 2, waiters: 0 });
+    expect(h.machine.locks.counts).toMatchObject({ locks: 2, waiters: 0 });
   });
 
   // Rule L6.
@@ -47,7 +47,7 @@ describe("a multi-lock (L6)", () => {
     h.release("c", owner("y"));
     expect(tokensOf(h.resultOf(m))).toEqual([3, 4, 5]);
     expect(heldBy(h, "abc")).toEqual({ a: "m", b: "m", c: "m" });
-    expect(h.machine.counts.waiters).toBe(0);
+    expect(h.machine.locks.counts.waiters).toBe(0);
   });
 
   // Rule L6.
@@ -149,7 +149,7 @@ describe("a waiting multi-lock (L6, L7)", () => {
       lock: "b",
       holders: [{ owner: "x", mode: "exclusive", heldForMs: 1_000, expiresInMs: 29_000 }],
     });
-    expect(h.machine.counts).toMatchObject({ locks: 2, waiters: 0 });
+    expect(h.machine.locks.counts).toMatchObject({ locks: 2, waiters: 0 });
   });
 
   test("leaves every queue and gets nothing when its session ends", () => {
@@ -235,7 +235,7 @@ describe("a lock that the claimant already holds (L5, L6)", () => {
     const m = h.waitAll(["b", "d"], owner("c"));
     h.release("d", owner("x"));
     expect(tokensOf(h.resultOf(m))).toHaveLength(2);
-    expect(h.machine.view("b").mode).toBe("exclusive");
+    expect(h.machine.locks.view("b").mode).toBe("exclusive");
   });
 
   test("fails immediately with upgrade_conflict if there are other readers", () => {
@@ -297,7 +297,7 @@ describe("a claimant that waits for a lock twice (L5, L6)", () => {
     h.release("a", owner("x"));
     expect([h.resultOf(m), h.resultOf(alone)].map(errorOf)).toEqual(["grantedAll", "granted"]);
     expect(heldBy(h, "a")).toEqual({ a: "c" });
-    expect(h.machine.counts.holds).toBe(1);
+    expect(h.machine.locks.counts.holds).toBe(1);
   });
 });
 
@@ -308,7 +308,7 @@ describe("a repeated multi-lock request (L6, Q1)", () => {
     const m = h.waitAll(["a", "b"], owner("c"));
     h.wait("a", owner("y"));
     const again = h.waitAll(["b", "a"], owner("c"));
-    expect(h.machine.counts.waiters).toBe(3);
+    expect(h.machine.locks.counts.waiters).toBe(3);
     h.release("b", owner("x"));
     expect(h.resultOf(again)).toEqual(h.resultOf(m) as never);
     h.cancel(m);
@@ -320,7 +320,7 @@ describe("a repeated multi-lock request (L6, Q1)", () => {
     h.acquire("b", owner("x"));
     h.waitAll(["a", "b"], owner("c"));
     h.waitAll(["a/shared", "b"], owner("c"));
-    expect(h.machine.counts.waiters).toBe(4);
+    expect(h.machine.locks.counts.waiters).toBe(4);
   });
 
   test("gets the same grants with the same key, and cancelling one attempt does not release them", () => {
@@ -381,7 +381,7 @@ describe("a deadlock with multi-locks (L4, L6)", () => {
         { owner: "x", lock: "z", mode: "exclusive", blockedBy: "m" },
       ],
     });
-    expect(h.machine.counts).toMatchObject({ locks: 2, waiters: 1 });
+    expect(h.machine.locks.counts).toMatchObject({ locks: 2, waiters: 1 });
   });
 
   test("is found through a bundle that waits ahead and holds nothing there", () => {
@@ -413,7 +413,7 @@ describe("a deadlock with multi-locks (L4, L6)", () => {
     h.waitAll(["a", "b"], owner("c"));
     h.waitAll(["a/shared", "b"], owner("c"));
     h.wait("b", owner("c"));
-    expect(h.machine.counts.waiters).toBe(5);
+    expect(h.machine.locks.counts.waiters).toBe(5);
   });
 
   // Rule L4.
@@ -432,9 +432,9 @@ describe("a deadlock with multi-locks (L4, L6)", () => {
         { owner: "c", lock: "l", mode: "shared", blockedBy: "d" },
       ],
     });
-    expect(h.machine.view("l").mode).toBe("shared");
+    expect(h.machine.locks.view("l").mode).toBe("shared");
     expect(errorOf(h.acquireAll(["l", "f"], owner("d"), waiting))).toBe("deadlock");
-    expect(h.machine.view("f").mode).toBeUndefined();
+    expect(h.machine.locks.view("f").mode).toBeUndefined();
   });
 
   test("shows in the wait-for graph with an edge for each place", () => {
@@ -443,7 +443,7 @@ describe("a deadlock with multi-locks (L4, L6)", () => {
     h.acquire("b", owner("y"));
     h.waitAll(["a", "b"], owner("m"));
     h.wait("b", owner("z"));
-    const shown = h.machine
+    const shown = h.machine.locks
       .waitForGraph(10)
       .map(({ owner: claimant, lock, blockedBy }) => `${claimant} ${lock} ${blockedBy}`);
     expect(shown).toEqual(["m a x", "m b y", "z b y", "z b m"]);
@@ -462,7 +462,7 @@ describe("limits of multi-locks", () => {
     const h = new Harness(bounds);
     h.acquire("b", owner("x"));
     expect(asking(waiting, h)).toEqual({ type: "error", code: "limit", limit });
-    expect(h.machine.counts).toMatchObject({ locks: 1, waiters: 0 });
+    expect(h.machine.locks.counts).toMatchObject({ locks: 1, waiters: 0 });
   });
 
   test.each([
@@ -471,7 +471,7 @@ describe("limits of multi-locks", () => {
   ] as const)("%s counts every lock of a granted multi-lock", (limit, bounds) => {
     const h = new Harness(bounds);
     expect(asking({}, h)).toEqual({ type: "error", code: "limit", limit });
-    expect(h.machine.counts).toMatchObject({ locks: 0, holds: 0 });
+    expect(h.machine.locks.counts).toMatchObject({ locks: 0, holds: 0 });
   });
 
   test("the digest covers a bundle's locks, their order and its deadline", () => {
@@ -492,7 +492,7 @@ describe("limits of multi-locks", () => {
     h.open("s1");
     h.acquire("b", owner("x"));
     h.waitAll(["a", "b"], session("s1"));
-    expect(h.machine.sessions(0, 10)[0]).toMatchObject({ holds: 0, waiters: 2 });
+    expect(h.machine.locks.sessions(0, 10)[0]).toMatchObject({ holds: 0, waiters: 2 });
     expect(h.waiters("a")).toEqual(["session-1"]);
   });
 });

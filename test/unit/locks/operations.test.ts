@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import { encodeCommand } from "../../../src/locks/codec.ts";
+import { encodeCommand } from "../../../src/control/commands.ts";
 import { acquire, errorOf, Harness, NODE1, once, owner, session, tokenOf } from "./harness.ts";
 
 const NODE2 = 2001;
@@ -13,7 +13,7 @@ describe("operation ids (Q1)", () => {
     const first = h.run(command, { sequence: 10 });
     const second = h.run(command, { sequence: 10 });
     expect(second).toEqual(first as never);
-    expect(h.machine.counts.holds).toBe(1);
+    expect(h.machine.locks.counts.holds).toBe(1);
   });
 
   test("a release that is proposed twice does not release a later hold", () => {
@@ -40,7 +40,7 @@ describe("operation ids (Q1)", () => {
     const h = new Harness();
     h.run(acquire("x", owner("a")), { sequence: 20, floor: 15 });
     expect(errorOf(h.run(acquire("y", owner("a")), { sequence: 14, floor: 1 }))).toBe("stale_operation");
-    expect(h.machine.counts.locks).toBe(1);
+    expect(h.machine.locks.counts.locks).toBe(1);
   });
 
   test("a waiting operation survives the floor passing it", () => {
@@ -58,7 +58,7 @@ describe("operation ids (Q1)", () => {
   test("an operation of an unknown ingress is refused", () => {
     const h = new Harness();
     expect(errorOf(h.run(acquire("x", owner("a")), { ingress: 77, sequence: 1 }))).toBe("stale_operation");
-    expect(h.machine.counts.locks).toBe(0);
+    expect(h.machine.locks.counts.locks).toBe(0);
   });
 
   test("every copy of an operation beyond the window is refused", () => {
@@ -170,7 +170,7 @@ describe("a restarted ingress (Q1, L7)", () => {
     h.cancel(ended);
     h.cancel(renewed);
     expect([h.holders("x"), h.holders("y")]).toEqual([["b"], ["a"]]);
-    expect(h.machine.counts.holds).toBe(2);
+    expect(h.machine.locks.counts.holds).toBe(2);
     expect(errorOf(h.acquire("x", owner("c")))).toBe("lock_held");
   });
 
@@ -193,7 +193,7 @@ describe("idempotency keys (Q1)", () => {
       envelope: { idempotencyKey: "k", ingress: NODE2 },
     });
     expect(retry).toEqual(first as never);
-    expect(h.machine.counts.holds).toBe(1);
+    expect(h.machine.locks.counts.holds).toBe(1);
   });
 
   test("a retry of a request that waits joins it, and both get the same grant", () => {
@@ -202,7 +202,7 @@ describe("idempotency keys (Q1)", () => {
     h.acquire("x", owner("a"));
     const first = h.wait("x", once("r1"), key);
     const retry = h.wait("x", once("r2", "node2"), { envelope: { idempotencyKey: "k", ingress: NODE2 } });
-    expect(h.machine.counts.waiters).toBe(1);
+    expect(h.machine.locks.counts.waiters).toBe(1);
     h.release("x", owner("a"));
     expect(h.resultOf(retry, NODE2)).toMatchObject({ type: "granted", principalId: "r1" });
     expect(h.resultOf(first)).toEqual(h.resultOf(retry, NODE2));
@@ -234,14 +234,14 @@ describe("idempotency keys (Q1)", () => {
     h.acquire("x", owner("a"), key);
     expect(errorOf(h.acquire("y", owner("a"), key))).toBe("idempotency_key_reused");
     expect(errorOf(h.acquire("x", owner("b"), key))).toBe("idempotency_key_reused");
-    expect(h.machine.counts.locks).toBe(1);
+    expect(h.machine.locks.counts.locks).toBe(1);
   });
 
   test("a retry opens no second session, although each attempt has its own random id", () => {
     const h = new Harness();
     const open = (id: string) => h.run({ type: "openSession", session: id, ttlMs: 5_000 }, { idempotencyKey: "k" });
     expect(open("s2")).toEqual(open("s1") as never);
-    expect(h.machine.counts.sessions).toBe(1);
+    expect(h.machine.locks.counts.sessions).toBe(1);
   });
 
   test("a retry after a cancel executes again", () => {
@@ -352,7 +352,7 @@ describe("limits and bad entries", () => {
     });
     expect(h.entry("command", good.subarray(0, good.length - 1))).toEqual([]);
     expect(h.machine.undecodable).toBe(1);
-    expect(h.machine.counts.locks).toBe(1);
+    expect(h.machine.locks.counts.locks).toBe(1);
   });
 
   test("minimum and maximum durations are accepted unchanged", () => {

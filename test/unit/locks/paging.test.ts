@@ -3,7 +3,7 @@ import fc from "fast-check";
 import { Harness, owner } from "./harness.ts";
 
 const names = (h: Harness, prefix = "", after = "", limit = 1_000) =>
-  h.machine.page({ prefix, after, limit }).map((view) => view.lock);
+  h.machine.locks.page({ prefix, after, limit }).map((view) => view.lock);
 
 function holding(locks: readonly string[]): Harness {
   const h = new Harness();
@@ -72,9 +72,9 @@ describe("pages of locks", () => {
     const h = new Harness();
     h.acquire("x", owner("a"));
     for (let i = 0; i < 10_005; i++) h.wait("x", owner(`w${i}`));
-    const waiters = h.machine.view("x").waiters.map((waiter) => waiter.owner);
+    const waiters = h.machine.locks.view("x").waiters.map((waiter) => waiter.owner);
     expect([waiters.length, waiters[0], waiters.at(-1)]).toEqual([10_000, "w0", "w9999"]);
-    expect(h.machine.counts.waiters).toBe(10_005);
+    expect(h.machine.locks.counts.waiters).toBe(10_005);
   });
 
   test("list every lock once under random changes", () => {

@@ -2,8 +2,9 @@ import { ByteWriter } from "../../../src/kernel/bytes.ts";
 import { CORRECTIONS_LEVEL, encodeFeatureLevel } from "../../../src/kernel/feature-level.ts";
 import { Prng } from "../../../src/kernel/prng.ts";
 import { type RosterChange, writeRosterEntry } from "../../../src/kernel/roster.ts";
-import { encodeCommand } from "../../../src/locks/codec.ts";
-import type { CommandEnvelope, LockCommand, LockMode, Principal } from "../../../src/locks/types.ts";
+import { encodeCommand } from "../../../src/control/commands.ts";
+import type { CommandEnvelope, ControlCommand } from "../../../src/control/types.ts";
+import type { LockMode, Principal } from "../../../src/locks/types.ts";
 import type { MachineEntry } from "../../../src/machine/types.ts";
 
 export type RandomEntry =
@@ -26,7 +27,7 @@ export function randomLog(seed: number, length: number): RandomEntry[] {
   let identity = FIRST_IDENTITY + NODES.length;
   let leaseTimeMs = 1_000;
 
-  const propose = (ingress: (typeof ingresses)[number], command: LockCommand, key?: string): void => {
+  const propose = (ingress: (typeof ingresses)[number], command: ControlCommand, key?: string): void => {
     ingress.sequence += 1;
     if (random.chance(0.2)) ingress.floor = Math.max(ingress.floor, ingress.sequence - random.int(6));
     const { id, sequence, floor } = ingress;
@@ -85,7 +86,7 @@ function payloadOf(entry: RandomEntry): Uint8Array {
   return entry.kind === "feature" ? encodeFeatureLevel(entry.level) : new Uint8Array(0);
 }
 
-function randomCommand(random: Prng, ingress: { readonly id: number; sequence: number; node: string }): LockCommand {
+function randomCommand(random: Prng, ingress: { readonly id: number; sequence: number; node: string }): ControlCommand {
   const dice = random.next();
   const ttlMs = 100 + random.int(2_000);
   const waitMs = random.chance(0.3) ? 0 : random.int(1_500);

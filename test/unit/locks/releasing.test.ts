@@ -79,7 +79,7 @@ describe("sessions", () => {
     h.nowMs = 4_000;
     expect(h.open("s1", 6_000)).toMatchObject({ name: "session-1", expiresInMs: 6_000 });
     h.time(9_999);
-    expect(h.machine.counts.sessions).toBe(1);
+    expect(h.machine.locks.counts.sessions).toBe(1);
   });
 
   test("release their holds and end their waits when closed", () => {
@@ -102,7 +102,7 @@ describe("sessions", () => {
   test("must exist to acquire a lock", () => {
     const h = new Harness();
     expect(errorOf(h.acquire("x", session("unknown")))).toBe("session_expired");
-    expect(h.machine.counts.locks).toBe(0);
+    expect(h.machine.locks.counts.locks).toBe(0);
   });
 
   test("are renewed by each acquire", () => {
@@ -111,9 +111,9 @@ describe("sessions", () => {
     h.nowMs = 4_000;
     h.acquire("x", session("s1"));
     h.time(8_999);
-    expect(h.machine.counts.sessions).toBe(1);
+    expect(h.machine.locks.counts.sessions).toBe(1);
     h.time(9_000);
-    expect(h.machine.counts).toMatchObject({ sessions: 0, holds: 0 });
+    expect(h.machine.locks.counts).toMatchObject({ sessions: 0, holds: 0 });
   });
 
   test("are answered in request order by a batched keepalive", () => {

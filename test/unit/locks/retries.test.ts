@@ -1,7 +1,7 @@
 import { describe, expect, test } from "bun:test";
 import { limits } from "../../../src/kernel/limits.ts";
-import { LockMachine } from "../../../src/locks/lock-machine.ts";
-import type { LockCommand, LockResult } from "../../../src/locks/types.ts";
+import { ControlMachine } from "../../../src/control/control-machine.ts";
+import type { ControlCommand, ControlResult } from "../../../src/control/types.ts";
 import { acquire, acquireAll, acquirePermits, errorOf, Harness, once, owner, session } from "./harness.ts";
 import { contentOf, restoreInto } from "./snapshots.ts";
 
@@ -9,7 +9,7 @@ const KEPT_MS = limits.unheardGrantKeepMs;
 const RETRY_TTL_MS = 30_000;
 
 /** Every kind of acquire, named and anonymous. */
-const claims: readonly (readonly [string, (attempt: string) => LockCommand])[] = [
+const claims: readonly (readonly [string, (attempt: string) => ControlCommand])[] = [
   ["a lock of an owner", () => acquire("x", owner("a"), { waitMs: 1_000 })],
   ["a lock of a session", () => acquire("x", session("s1"), { waitMs: 1_000 })],
   ["an anonymous lock", (attempt) => acquire("x", once(attempt), { waitMs: 1_000 })],
@@ -25,12 +25,15 @@ function corrected(): Harness {
 }
 
 /** Sends the command with the idempotency key `k`. */
-function ask(h: Harness, command: LockCommand): { readonly sequence: number; readonly result: LockResult | undefined } {
+function ask(
+  h: Harness,
+  command: ControlCommand,
+): { readonly sequence: number; readonly result: ControlResult | undefined } {
   const sequence = h.next();
   return { sequence, result: h.run(command, { sequence, idempotencyKey: "k" }) };
 }
 
-function tokenText(result: LockResult | undefined): string {
+function tokenText(result: ControlResult | undefined): string {
   if (result?.type === "grantedAll") return result.grants.map(({ fencingToken }) => fencingToken).join();
   if (result?.type === "granted" || result?.type === "permitsGranted") return String(result.fencingToken);
   throw new Error(`expected a grant, got ${JSON.stringify(result)}`);
@@ -38,7 +41,7 @@ function tokenText(result: LockResult | undefined): string {
 
 /** The number of holds of locks and permits. */
 function held(h: Harness): number {
-  return h.machine.counts.holds;
+  return h.machine.locks.counts.holds;
 }
 
 describe.each(claims)("one key, one grant: %s", (_, command) => {
@@ -101,7 +104,7 @@ describe.each(claims)("one key, one grant: %s", (_, command) => {
     h.cancel(second.sequence);
     expect(tokenText(ask(h, command("3")).result)).toBe(token);
     h.time(2 * KEPT_MS);
-    expect(h.machine.counts.waiters).toBe(0);
+    expect(h.machine.locks.counts.waiters).toBe(0);
     expect(held(h)).toBeGreaterThan(0);
   });
 
@@ -168,7 +171,7 @@ describe("a retry gets an up-to-date result", () => {
 
   test("an opened session reports its remaining time, and later its expiry", () => {
     const h = corrected();
-    const open = (id: string): LockCommand => ({ type: "openSession", session: id, ttlMs: 3_000 });
+    const open = (id: string): ControlCommand => ({ type: "openSession", session: id, ttlMs: 3_000 });
     ask(h, open("s2"));
     h.nowMs = 1_000;
     expect(ask(h, open("s3")).result).toMatchObject({ session: "s2", expiresInMs: 2_000 });
@@ -196,7 +199,7 @@ describe("a retry gets an up-to-date result", () => {
 
   test("a fence refuses a token that was accepted, once it has seen a larger one", () => {
     const h = corrected();
-    const offer = (token: number): LockCommand => ({ type: "fence", resource: "r", token });
+    const offer = (token: number): ControlCommand => ({ type: "fence", resource: "r", token });
     ask(h, offer(33));
     expect(ask(h, offer(33)).result).toEqual({ type: "fenceAccepted", highest: 33 });
     h.run(offer(34));
@@ -206,7 +209,7 @@ describe("a retry gets an up-to-date result", () => {
   test("a hold that continues in a restored cluster reports a new token", () => {
     const h = corrected();
     const before = ask(h, acquire("x", owner("a"))).result;
-    const restored = restoreInto(new LockMachine(), contentOf(h.machine));
+    const restored = restoreInto(new ControlMachine(), contentOf(h.machine));
     restored.raiseGeneration(Date.now());
     restoreInto(h.machine, contentOf(restored));
     restoreInto(h.twin, contentOf(restored));

@@ -5,11 +5,13 @@ const waiting = { waitMs: 10_000 };
 
 /** Holders of the semaphore with their slots, as `a:0,1`. */
 function holders(h: Harness, semaphore = "s"): string[] {
-  return h.machine.semaphore(semaphore).holders.map(({ owner: claimant, slots }) => `${claimant}:${slots.join()}`);
+  return h.machine.locks
+    .semaphore(semaphore)
+    .holders.map(({ owner: claimant, slots }) => `${claimant}:${slots.join()}`);
 }
 
 function waiters(h: Harness): string[] {
-  return h.machine.semaphore("s").waiters.map(({ owner: claimant, permits }) => `${claimant}:${permits}`);
+  return h.machine.locks.semaphore("s").waiters.map(({ owner: claimant, permits }) => `${claimant}:${permits}`);
 }
 
 describe("a semaphore (L1, L2)", () => {
@@ -39,7 +41,7 @@ describe("a semaphore (L1, L2)", () => {
       ...permitsOf(h.permits("s", `${permits}/1024`, owner(`${i}`))).slots,
     ]);
     expect(slots).toEqual(Array.from({ length: 1024 }, (_, i) => i));
-    expect(h.machine.semaphore("s").available).toBe(0);
+    expect(h.machine.locks.semaphore("s").available).toBe(0);
   });
 
   // Rule L2.
@@ -61,7 +63,7 @@ describe("a semaphore (L1, L2)", () => {
     const h = new Harness();
     h.permits("x", "1/1", owner("a"));
     expect(errorOf(h.acquire("x", owner("b")))).toBe("granted");
-    expect(h.machine.counts).toMatchObject({ locks: 1, semaphores: 1, holds: 2 });
+    expect(h.machine.locks.counts).toMatchObject({ locks: 1, semaphores: 1, holds: 2 });
   });
 
   test("refuses a request that does not wait and lists its holders", () => {
@@ -89,10 +91,10 @@ describe("a semaphore (L1, L2)", () => {
     h.permits("s", "1/1", owner("a"));
     h.waitPermits("s", "1/1", owner("b"));
     h.releasePermits("s", owner("a"));
-    expect(h.machine.counts.semaphores).toBe(1);
+    expect(h.machine.locks.counts.semaphores).toBe(1);
     h.releasePermits("s", owner("b"));
-    expect(h.machine.counts).toMatchObject({ semaphores: 0, holds: 0, waiters: 0 });
-    expect(h.machine.semaphore("s")).toEqual({
+    expect(h.machine.locks.counts).toMatchObject({ semaphores: 0, holds: 0, waiters: 0 });
+    expect(h.machine.locks.semaphore("s")).toEqual({
       semaphore: "s",
       limit: undefined,
       available: undefined,
@@ -108,7 +110,7 @@ describe("a semaphore (L1, L2)", () => {
     h.nowMs = 100;
     h.permits("s", "1/3", session("s1"));
     h.waitPermits("s", "2/3", owner("b"));
-    expect(h.machine.semaphore("s")).toEqual({
+    expect(h.machine.locks.semaphore("s")).toEqual({
       semaphore: "s",
       limit: 3,
       available: 0,
@@ -118,7 +120,7 @@ describe("a semaphore (L1, L2)", () => {
       ],
       waiters: [{ owner: "b", permits: 2, enqueuedAtMs: 100 }],
     });
-    expect(h.machine.sessions(0, 1)[0]).toMatchObject({ holds: 1, waiters: 0 });
+    expect(h.machine.locks.sessions(0, 1)[0]).toMatchObject({ holds: 1, waiters: 0 });
   });
 });
 
@@ -207,7 +209,7 @@ describe("waiting for permits (L7, FIFO)", () => {
     const b = h.waitPermits("s", "1/1", owner("b"), { waitMs: 1_000 });
     h.time(1_000);
     expect(h.resultOf(b)).toMatchObject({ code: "lock_held", lock: "s", holders: [{ owner: "a", heldForMs: 1_000 }] });
-    expect(h.machine.counts.waiters).toBe(0);
+    expect(h.machine.locks.counts.waiters).toBe(0);
   });
 
   test("ending a wait unblocks a later, smaller request", () => {
@@ -311,7 +313,7 @@ describe("a deadlock with semaphores (L4)", () => {
         { owner: "a", lock: "x", mode: "exclusive", blockedBy: "w" },
       ],
     });
-    expect(h.machine.counts.waiters).toBe(2);
+    expect(h.machine.locks.counts.waiters).toBe(2);
   });
 
   test("is not reported while a holder with enough permits can proceed", () => {
@@ -370,7 +372,7 @@ describe("a deadlock with semaphores (L4)", () => {
     h.waitPermits("s", "2/3", owner("v"));
     h.acquire("x", owner("w"));
     h.wait("x", owner("a"));
-    expect(h.machine.semaphore("s").available).toBe(1);
+    expect(h.machine.locks.semaphore("s").available).toBe(1);
     h.waitPermits("s", "1/3", owner("w"));
   });
 
@@ -434,11 +436,11 @@ describe("a deadlock with semaphores (L4)", () => {
     h.permits("s", "1/2", owner("b"));
     h.waitPermits("s", "1/2", owner("c"));
     h.waitPermits("s", "1/2", owner("d"));
-    const shown = h.machine
+    const shown = h.machine.locks
       .waitForGraph(10)
       .map(({ owner: claimant, mode, blockedBy }) => `${claimant} ${mode} ${blockedBy}`);
     expect(shown).toEqual(["c semaphore a", "c semaphore b", "d semaphore a", "d semaphore b", "d semaphore c"]);
-    expect(h.machine.waitForGraph(3)).toHaveLength(3);
+    expect(h.machine.locks.waitForGraph(3)).toHaveLength(3);
   });
 });
 

@@ -2,7 +2,7 @@ import { describe, expect, test } from "bun:test";
 import fc from "fast-check";
 import { ByteWriter, DecodeError } from "../../../src/kernel/bytes.ts";
 import { limits } from "../../../src/kernel/limits.ts";
-import { LockMachine } from "../../../src/locks/lock-machine.ts";
+import { ControlMachine } from "../../../src/control/control-machine.ts";
 import { encodeHead, SnapshotVersionError } from "../../../src/kernel/block-restoration.ts";
 import { LOCK_SNAPSHOT } from "../../../src/locks/snapshot/content.ts";
 import { encodeEntry, logOfLevel } from "./random-log.ts";
@@ -10,16 +10,16 @@ import { contentOf, restoreInto } from "./snapshots.ts";
 
 /** Snapshots that contain every kind of record. */
 const contents = [3, 5, 8].map((seed) => {
-  const machine = new LockMachine();
+  const machine = new ControlMachine();
   for (const [i, entry] of logOfLevel(seed, 500).entries()) machine.apply(encodeEntry(entry, i + 1), () => {});
   return contentOf(machine);
 });
 const aContent = fc.constantFrom(...contents);
 
 /** @returns undefined if the snapshot is rejected, which must be with a DecodeError */
-function tryRestore(content: Uint8Array): LockMachine | undefined {
+function tryRestore(content: Uint8Array): ControlMachine | undefined {
   try {
-    return restoreInto(new LockMachine(), content);
+    return restoreInto(new ControlMachine(), content);
   } catch (error) {
     expect(error).toBeInstanceOf(DecodeError);
     return undefined;
@@ -27,11 +27,11 @@ function tryRestore(content: Uint8Array): LockMachine | undefined {
 }
 
 /** Checks that an accepted state can apply further entries and be snapshotted again. */
-function expectUsable(machine: LockMachine): void {
+function expectUsable(machine: ControlMachine): void {
   const from = machine.appliedIndex + 1;
   for (const [i, entry] of logOfLevel(76, 120).entries()) machine.apply(encodeEntry(entry, from + i), () => {});
   const content = contentOf(machine);
-  expect(contentOf(restoreInto(new LockMachine(), content))).toEqual(content);
+  expect(contentOf(restoreInto(new ControlMachine(), content))).toEqual(content);
 }
 
 describe("a damaged snapshot", () => {
@@ -129,17 +129,17 @@ describe("a forged snapshot", () => {
   test("that declares a 4 GB block is rejected before the block arrives", () => {
     const content = contents[0]?.slice(0, 16) ?? new Uint8Array(0);
     content.fill(0xff, 12);
-    expect(() => new LockMachine().restore().take(content)).toThrow(DecodeError);
+    expect(() => new ControlMachine().restore().take(content)).toThrow(DecodeError);
   });
 
   // Rule R7.
   test("with another format number is reported as a version error, not as damage", () => {
     const newer = forge(() => {}, LOCK_SNAPSHOT.format + 1);
-    expect(() => new LockMachine().restore().take(newer)).toThrow(SnapshotVersionError);
-    expect(() => new LockMachine().restore().take(newer)).toThrow(`format ${LOCK_SNAPSHOT.format + 1}`);
+    expect(() => new ControlMachine().restore().take(newer)).toThrow(SnapshotVersionError);
+    expect(() => new ControlMachine().restore().take(newer)).toThrow(`format ${LOCK_SNAPSHOT.format + 1}`);
     const foreign = contents[0]?.slice() ?? new Uint8Array(0);
     foreign[0] = 0;
-    expect(() => new LockMachine().restore().take(foreign)).not.toThrow(SnapshotVersionError);
+    expect(() => new ControlMachine().restore().take(foreign)).not.toThrow(SnapshotVersionError);
   });
 });
 
@@ -147,7 +147,7 @@ describe("a failed restore", () => {
   // Rule R7.
   test("leaves the machine unchanged and accepts no more input", () => {
     const content = contents[0] ?? new Uint8Array(0);
-    const machine = restoreInto(new LockMachine(), contents[1] ?? content);
+    const machine = restoreInto(new ControlMachine(), contents[1] ?? content);
     const before = machine.digest();
     const restoration = machine.restore();
     const broken = content.slice();
@@ -160,6 +160,6 @@ describe("a failed restore", () => {
 
   test("results from a snapshot that exceeds the limits", () => {
     const few = { ...limits, maxLocks: 1, maxSessions: 0, maxFences: 0, maxIdempotencyKeys: 0 };
-    for (const content of contents) expect(() => restoreInto(new LockMachine(few), content)).toThrow(DecodeError);
+    for (const content of contents) expect(() => restoreInto(new ControlMachine(few), content)).toThrow(DecodeError);
   });
 });

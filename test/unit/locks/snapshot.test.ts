@@ -1,7 +1,7 @@
 import { describe, expect, test } from "bun:test";
 import { limits } from "../../../src/kernel/limits.ts";
 import { Prng } from "../../../src/kernel/prng.ts";
-import { LockMachine } from "../../../src/locks/lock-machine.ts";
+import { ControlMachine } from "../../../src/control/control-machine.ts";
 import type { LockOutcome } from "../../../src/locks/state.ts";
 import { Harness, NODE1, once, owner, session } from "./harness.ts";
 import { encodeEntry, type RandomEntry, logOfLevel } from "./random-log.ts";
@@ -12,13 +12,13 @@ const ENTRIES = 400;
 /** Small limits, so that the logs reach them. */
 const tight = { ...limits, maxHolds: 9, maxWaiters: 12, maxIdempotencyKeys: 9, maxExpiriesPerEntry: 3 };
 
-function applyAll(machine: LockMachine, log: readonly RandomEntry[], from = 0): LockMachine {
+function applyAll(machine: ControlMachine, log: readonly RandomEntry[], from = 0): ControlMachine {
   for (const [i, entry] of log.entries()) machine.apply(encodeEntry(entry, from + i + 1), () => {});
   return machine;
 }
 
 /** Applies the log to all machines and expects identical behaviour. */
-function expectSame(machines: readonly LockMachine[], log: readonly RandomEntry[], from: number): void {
+function expectSame(machines: readonly ControlMachine[], log: readonly RandomEntry[], from: number): void {
   const [first, ...others] = machines.map((machine) => ({ machine, told: [] as LockOutcome[] }));
   for (const [i, entry] of log.entries()) {
     const index = from + i + 1;
@@ -39,15 +39,16 @@ function expectSame(machines: readonly LockMachine[], log: readonly RandomEntry[
   }
 }
 
-function viewsOf(machine: LockMachine): unknown {
-  const locks = machine.page({ prefix: "", after: "", limit: 100 });
-  const semaphores = ["p0", "p1"].map((name) => machine.semaphore(name));
-  const { counts, appliedIndex, leaseTimeMs, undecodable } = machine;
-  const edges = machine.waitForGraph(1_000);
+function viewsOf(machine: ControlMachine): unknown {
+  const locks = machine.locks.page({ prefix: "", after: "", limit: 100 });
+  const semaphores = ["p0", "p1"].map((name) => machine.locks.semaphore(name));
+  const { appliedIndex, leaseTimeMs, undecodable } = machine;
+  const { counts } = machine.locks;
+  const edges = machine.locks.waitForGraph(1_000);
   return {
     locks,
     semaphores,
-    sessions: machine.sessions(0, 100),
+    sessions: machine.locks.sessions(0, 100),
     edges,
     counts,
     appliedIndex,
@@ -64,10 +65,10 @@ describe("a restored machine", () => {
       const bounds = random.chance(0.5) ? tight : limits;
       const log = logOfLevel(seed, ENTRIES);
       const cut = random.int(log.length);
-      const original = applyAll(new LockMachine(bounds), log.slice(0, cut));
+      const original = applyAll(new ControlMachine(bounds), log.slice(0, cut));
       const content = contentOf(original);
-      const fresh = restoreInto(new LockMachine(bounds), content, 1 + random.int(content.length + 1));
-      const other = restoreInto(applyAll(new LockMachine(bounds), logOfLevel(seed + 1_000, 200)), content);
+      const fresh = restoreInto(new ControlMachine(bounds), content, 1 + random.int(content.length + 1));
+      const other = restoreInto(applyAll(new ControlMachine(bounds), logOfLevel(seed + 1_000, 200)), content);
       expect(fresh.digest()).toBe(original.digest());
       expect(viewsOf(fresh)).toEqual(viewsOf(original));
       expect(contentOf(fresh)).toEqual(content);
@@ -79,7 +80,7 @@ describe("a restored machine", () => {
   });
 
   /** Restores the harness's twin from a snapshot of its machine. Later entries must keep both equal. */
-  function restoredTwin(h: Harness): LockMachine {
+  function restoredTwin(h: Harness): ControlMachine {
     return restoreInto(h.twin, contentOf(h.machine));
   }
 
@@ -92,18 +93,18 @@ describe("a restored machine", () => {
   test("answers a repeated proposal from its window without executing it (rule Q1)", () => {
     const h = new Harness();
     h.acquire("x", owner("a"), { envelope: { sequence: 40, idempotencyKey: "k" } });
-    const machine = restoreInto(new LockMachine(), contentOf(h.machine));
+    const machine = restoreInto(new ControlMachine(), contentOf(h.machine));
     const told: LockOutcome[] = [];
     const again = h.log.at(-1)!;
     machine.apply({ ...again, index: again.index + 1 }, (outcome) => told.push(outcome));
     expect(told).toEqual([{ ingress: NODE1, sequence: 40, result: h.resultOf(40)! }]);
-    expect(machine.counts.holds).toBe(1);
+    expect(machine.locks.counts.holds).toBe(1);
   });
 
   test("answers a repeated request for permits with identical JSON", () => {
     const h = new Harness();
     h.permits("p", "2/3", owner("a"), { envelope: { sequence: 40 } });
-    const machine = restoreInto(new LockMachine(), contentOf(h.machine));
+    const machine = restoreInto(new ControlMachine(), contentOf(h.machine));
     const again = h.log.at(-1)!;
     const told: LockOutcome[] = [];
     machine.apply({ ...again, index: again.index + 1 }, (outcome) => told.push(outcome));
@@ -116,7 +117,7 @@ describe("a restored machine", () => {
     restoredTwin(h);
     h.release("x", owner("a"));
     expect(h.token("x", owner("b"))).toBe(token + 1);
-    expect(h.twin.view("x").fencingToken).toBe(token + 1);
+    expect(h.twin.locks.view("x").fencingToken).toBe(token + 1);
     expectTwins(h);
   });
 
@@ -175,7 +176,7 @@ describe("a restored machine", () => {
     h.register(78, "node0");
     restoredTwin(h);
     expectTwins(h);
-    const other = new LockMachine();
+    const other = new ControlMachine();
     const [node1, ...node0] = h.log;
     for (const [i, entry] of [...node0, node1!].entries()) other.apply({ ...entry, index: i + 1 }, () => {});
     // Skip the state hash, which differs between histories.
@@ -187,10 +188,10 @@ describe("an observer of a lock", () => {
   test("is notified by a restore, even if the lock is free", () => {
     const h = new Harness();
     h.acquire("x", owner("a"));
-    const machine = new LockMachine();
+    const machine = new ControlMachine();
     const seen: string[] = [];
-    const end = machine.observe("x", () => seen.push(`x ${machine.view("x").holders.length}`));
-    machine.observe("y", () => seen.push("y"));
+    const end = machine.locks.observe("x", () => seen.push(`x ${machine.locks.view("x").holders.length}`));
+    machine.locks.observe("y", () => seen.push("y"));
     const restoration = machine.restore();
     restoration.take(contentOf(h.machine));
     expect(seen).toEqual([]);
@@ -222,7 +223,7 @@ describe("a snapshot piece", () => {
 /** Raises the generation of both machines, as a cluster restore does. */
 function raised(h: Harness): void {
   for (const machine of [h.machine, h.twin]) {
-    const restored = restoreInto(new LockMachine(), contentOf(machine));
+    const restored = restoreInto(new ControlMachine(), contentOf(machine));
     restored.raiseGeneration(0);
     restoreInto(machine, contentOf(restored));
   }
@@ -238,7 +239,10 @@ describe("raising the generation", () => {
     raised(h);
     const floor = 2 ** 40;
     // Tokens stay unchanged until a request touches the lock.
-    expect([h.machine.view("x").fencingToken, h.machine.view("r").fencingToken]).toEqual([shared - 1, shared]);
+    expect([h.machine.locks.view("x").fencingToken, h.machine.locks.view("r").fencingToken]).toEqual([
+      shared - 1,
+      shared,
+    ]);
     expect(h.token("x", owner("a"))).toBe(floor + 1);
     expect(h.token("x", owner("a"))).toBe(floor + 1);
     expect(h.token("r", owner("b"), { mode: "shared" })).toBe(floor + 2);
@@ -258,7 +262,7 @@ describe("raising the generation", () => {
     const h = new Harness();
     const before = h.token("x", owner("a"));
     const [made, again] = [0, 1].map(() => {
-      const machine = restoreInto(new LockMachine(), contentOf(h.machine));
+      const machine = restoreInto(new ControlMachine(), contentOf(h.machine));
       expect(machine.raiseGeneration(0)).toBeUndefined();
       return machine;
     });
@@ -266,7 +270,7 @@ describe("raising the generation", () => {
     expect(made!.stateHash()).not.toBe(h.machine.stateHash());
     restoreInto(h.machine, contentOf(made!));
     expect(h.machine.generation).toBe(1);
-    expect(h.machine.view("x").fencingToken).toBe(before);
+    expect(h.machine.locks.view("x").fencingToken).toBe(before);
     expect(h.token("y", owner("b"))).toBe(2 ** 40 + 1);
     h.release("x", owner("a"));
     expect(h.token("x", owner("b"))).toBe(2 ** 40 + 2);
@@ -274,7 +278,7 @@ describe("raising the generation", () => {
 
   test("uses the day's generation or the next one, and a wrong clock cannot exhaust them", () => {
     const generation = (wallMs: number, before = 0): number => {
-      const machine = new LockMachine();
+      const machine = new ControlMachine();
       for (let i = 0; i < before; i++) machine.raiseGeneration(0);
       machine.raiseGeneration(wallMs);
       return machine.generation;
@@ -286,13 +290,13 @@ describe("raising the generation", () => {
 
   // Rule L2.
   test("is refused if tokens would no longer be safe integers", () => {
-    const machine = new LockMachine();
+    const machine = new ControlMachine();
     for (let i = 1; i < limits.maxGenerations; i++) expect(machine.raiseGeneration(0)).toBeUndefined();
     const before = machine.stateHash();
     expect(machine.raiseGeneration(0)).toEqual({ type: "error", code: "limit", limit: "maxGenerations" });
     expect(machine.generation).toBe(limits.maxGenerations - 1);
     expect(machine.stateHash()).toBe(before);
     expect(Number.isSafeInteger(limits.maxGenerations * 2 ** 40 - 1)).toBe(true);
-    expect(restoreInto(new LockMachine(), contentOf(machine)).generation).toBe(machine.generation);
+    expect(restoreInto(new ControlMachine(), contentOf(machine)).generation).toBe(machine.generation);
   });
 });

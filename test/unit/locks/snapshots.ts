@@ -1,7 +1,7 @@
-import type { LockMachine } from "../../../src/locks/lock-machine.ts";
+import type { ControlMachine } from "../../../src/control/control-machine.ts";
 
 /** The whole snapshot as one buffer. */
-export function contentOf(machine: LockMachine): Uint8Array<ArrayBuffer> {
+export function contentOf(machine: ControlMachine): Uint8Array<ArrayBuffer> {
   return concatenate([...machine.snapshot()]);
 }
 
@@ -16,7 +16,7 @@ export function concatenate(pieces: readonly Uint8Array[]): Uint8Array<ArrayBuff
 }
 
 /** @param pieceBytes the size of the pieces that the content is fed in */
-export function restoreInto(machine: LockMachine, content: Uint8Array, pieceBytes = content.length): LockMachine {
+export function restoreInto(machine: ControlMachine, content: Uint8Array, pieceBytes = content.length): ControlMachine {
   const restoration = machine.restore();
   for (let at = 0; at < content.length; at += pieceBytes) restoration.take(content.subarray(at, at + pieceBytes));
   restoration.finish();

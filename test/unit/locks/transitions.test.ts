@@ -2,11 +2,11 @@ import { afterEach, describe, expect, test } from "bun:test";
 import { InvariantError } from "../../../src/kernel/assert.ts";
 import { CLIENT_LEVEL, encodeFeatureLevel } from "../../../src/kernel/feature-level.ts";
 import { limits } from "../../../src/kernel/limits.ts";
-import { LockMachine } from "../../../src/locks/lock-machine.ts";
+import { ControlMachine } from "../../../src/control/control-machine.ts";
 import { SESSION_EXPIRED } from "../../../src/locks/operations.ts";
 import type { LockOutcome } from "../../../src/locks/state.ts";
 import { type Change, changes } from "../../../src/locks/transitions.ts";
-import type { LockCommand } from "../../../src/locks/types.ts";
+import type { ControlCommand } from "../../../src/control/types.ts";
 import { TransitionHash } from "../../../src/machine/transition-hash.ts";
 import { CANCELLED, STALE_OPERATION } from "../../../src/machine/types.ts";
 import { adminToken } from "../../../src/server/access/secret.ts";
@@ -28,7 +28,7 @@ const bounds = {
 
 /** A machine and its outcomes as text. */
 class Replica {
-  readonly machine = new LockMachine(bounds);
+  readonly machine = new ControlMachine(bounds);
   private readonly told: string[] = [];
   private index = 0;
 
@@ -157,7 +157,7 @@ function* variations(entry: RandomEntry): Generator<RandomEntry> {
   for (const [field, value] of Object.entries(envelope.command)) {
     const other = otherThan(value);
     if (other === undefined || field === "type") continue;
-    yield { ...entry, envelope: { ...envelope, command: { ...envelope.command, [field]: other } as LockCommand } };
+    yield { ...entry, envelope: { ...envelope, command: { ...envelope.command, [field]: other } as ControlCommand } };
   }
 }
 
@@ -181,8 +181,8 @@ function otherThan(value: unknown): unknown {
 /** For each command type: an example, the notes it must cause, and the commands that must precede it. */
 const kinds: Readonly<
   Record<
-    LockCommand["type"],
-    { command: LockCommand; notes: readonly (keyof typeof changes)[]; before?: LockCommand[] }
+    ControlCommand["type"],
+    { command: ControlCommand; notes: readonly (keyof typeof changes)[]; before?: ControlCommand[] }
   >
 > = {
   registerIngress: { command: { type: "registerIngress", node: "node2" }, notes: ["ingress"] },

@@ -2,8 +2,8 @@ import { describe, expect, test } from "bun:test";
 import { encodeFeatureLevel, FEATURE_LEVEL } from "../../../src/kernel/feature-level.ts";
 import { limits } from "../../../src/kernel/limits.ts";
 import { snapshotBytes } from "../../../src/kernel/snapshot-pages.ts";
-import { encodeCommand as encodeLockCommand } from "../../../src/locks/codec.ts";
-import { LockMachine } from "../../../src/locks/lock-machine.ts";
+import { encodeCommand as encodeLockCommand } from "../../../src/control/commands.ts";
+import { ControlMachine } from "../../../src/control/control-machine.ts";
 import type { OwnLockCommand } from "../../../src/locks/types.ts";
 import {
   CANCELLED,
@@ -27,7 +27,7 @@ const bounds = {
 };
 
 interface Subsystem<Command> {
-  readonly create: () => LockMachine | QueueMachine;
+  readonly create: () => ControlMachine | QueueMachine;
   readonly encode: (envelope: Envelope<Command | CommonCommand>) => Uint8Array;
   /** An unreserved command that adds a session or a message. A different `n` makes it a different request. */
   readonly add: (n: number) => Command;
@@ -46,8 +46,8 @@ function describeMachine<Command>(name: string, { create, encode, add, reserved 
     }
 
     get added(): number {
-      const { counts } = this.machine;
-      return "sessions" in counts ? counts.sessions : counts.messages;
+      const { machine } = this;
+      return "locks" in machine ? machine.locks.counts.sessions : machine.counts.messages;
     }
 
     apply(kind: MachineEntry["kind"], payload: Uint8Array, leaseTimeMs = 0): unknown {
@@ -163,7 +163,7 @@ function describeMachine<Command>(name: string, { create, encode, add, reserved 
 }
 
 describeMachine<OwnLockCommand>("locks", {
-  create: () => new LockMachine(bounds),
+  create: () => new ControlMachine(bounds),
   encode: encodeLockCommand,
   add: (n) => ({ type: "openSession", session: `s${n}`, ttlMs: 1_000 + n }),
   reserved: { type: "closeSession", session: "unknown" },

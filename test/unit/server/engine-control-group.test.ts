@@ -3,12 +3,12 @@ import type { Engine } from "../../../src/engine/engine.ts";
 import { EngineStatistics } from "../../../src/engine/statistics.ts";
 import type { GroupHost } from "../../../src/engine/consensus/group-host.ts";
 import type { OperationOptions, Settle } from "../../../src/engine/consensus/ingress.ts";
-import type { LockCommand, LockResult } from "../../../src/locks/types.ts";
+import type { ControlCommand, ControlResult } from "../../../src/control/types.ts";
 import { EngineControlGroup } from "../../../src/server/cluster/engine-control-group.ts";
 import { groupStatus, ScriptedControlGroup } from "../../support/engine/scripted-control-group.ts";
 import { acquire, acquireAll, acquirePermits, Harness, once, owner } from "../locks/harness.ts";
 
-const DONE: LockResult = { type: "cancelled" };
+const DONE: ControlResult = { type: "cancelled" };
 
 /** A node with a full disk. It accepts only reserved commands, and catches up with the log on a read barrier. */
 class FullNode {
@@ -22,7 +22,7 @@ class FullNode {
     const host = {
       group: 0,
       ingress: {
-        submit: (_: LockCommand, _nowMs: number, { reserved }: OperationOptions, settle: Settle<LockResult>) => {
+        submit: (_: ControlCommand, _nowMs: number, { reserved }: OperationOptions, settle: Settle<ControlResult>) => {
           this.proposed.push(reserved);
           settle(reserved === true ? { result: DONE } : { failure: "disk_full" });
         },
@@ -31,7 +31,7 @@ class FullNode {
         this.behind();
         done(1);
       },
-    } as unknown as GroupHost<LockCommand, LockResult>;
+    } as unknown as GroupHost<ControlCommand, ControlResult>;
     const shards = { remnantsOf: () => undefined };
     const engine = {
       nowMs: () => 0,
@@ -65,7 +65,7 @@ describe("on a full disk (rule R9)", () => {
     "%s is rejected if it is not a renewal",
     async (_, command) => {
       const node = new FullNode();
-      node.log.run({ ...command, principal: owner("b") } as LockCommand);
+      node.log.run({ ...command, principal: owner("b") } as ControlCommand);
       await expect(node.group.submit(command)).rejects.toThrow("disk_full");
     },
   );
@@ -83,7 +83,7 @@ describe("on a full disk (rule R9)", () => {
     node.disk = "exhausted";
     node.behind = () => node.log.acquire("x", owner("a"));
     await expect(node.group.submit(acquire("x", owner("a")))).rejects.toThrow("disk_full");
-    expect(node.log.machine.counts.holds).toBe(0);
+    expect(node.log.machine.locks.counts.holds).toBe(0);
   });
 });
 

@@ -1,14 +1,14 @@
 import { describe, expect, test } from "bun:test";
-import { lockProtocol } from "../../../src/engine/consensus/lock-protocol.ts";
+import { controlProtocol } from "../../../src/engine/consensus/control-protocol.ts";
 import { runAtOnce } from "../../../src/kernel/steps.ts";
-import { LockMachine } from "../../../src/locks/lock-machine.ts";
+import { ControlMachine } from "../../../src/control/control-machine.ts";
 import type { Configuration } from "../../../src/raft/types.ts";
 import { HostedGroups, shardDefinitions } from "../../../src/server/cluster/hosted-groups.ts";
 import { clusterId, firstConfiguration } from "../../../src/server/cluster/membership.ts";
 import { type FakeNode, FakeNodes } from "../../support/engine/engine-fakes.ts";
 
 /** A lock machine substitutes for a shard's machine. */
-const DEFINITION = { machine: new LockMachine(), protocol: lockProtocol("node1") };
+const DEFINITION = { machine: new ControlMachine(), protocol: controlProtocol("node1") };
 
 /** The groups of one node in a two-node cluster. Group 1 is a second lock group. */
 function hosted(node: FakeNode): HostedGroups {
@@ -16,8 +16,8 @@ function hosted(node: FakeNode): HostedGroups {
   const definition = (group: number) => ({
     group,
     configuration,
-    machine: new LockMachine(),
-    protocol: lockProtocol(`node${node.self}`),
+    machine: new ControlMachine(),
+    protocol: controlProtocol(`node${node.self}`),
   });
   const opening = HostedGroups.open(definition(0), [definition(1)], {
     engine: node.engine,

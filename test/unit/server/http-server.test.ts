@@ -194,10 +194,10 @@ describe("the application on a real socket", () => {
     const waiting = fetch(`${url}/lock/x?owner=b&timeout=60`, { method: "POST", signal: abort.signal }).catch(
       () => "gone",
     );
-    await eventually(() => group.state.view("x").waiters.length === 1);
+    await eventually(() => group.state.locks.view("x").waiters.length === 1);
     abort.abort();
     expect(await waiting).toBe("gone");
-    await eventually(() => group.state.view("x").waiters.length === 0);
+    await eventually(() => group.state.locks.view("x").waiters.length === 0);
   });
 
   test("cancels the multi-lock and semaphore waiters of disconnected clients", async () => {
@@ -212,9 +212,9 @@ describe("the application on a real socket", () => {
       fetch(`${url}/semaphore/s?owner=b&limit=1&timeout=60`, { method: "POST", signal }),
     ].map((request) => request.catch(() => "gone"));
     const places = () => [
-      group.state.view("x").waiters.length,
-      group.state.view("y").waiters.length,
-      group.state.semaphore("s").waiters.length,
+      group.state.locks.view("x").waiters.length,
+      group.state.locks.view("y").waiters.length,
+      group.state.locks.semaphore("s").waiters.length,
     ];
     await eventually(() => Bun.deepEquals(places(), [1, 1, 1]));
     abort.abort();

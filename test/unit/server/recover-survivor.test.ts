@@ -4,7 +4,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { lockDirectory } from "../../../src/io/disk/directory-lock.ts";
 import { SqliteCheckpoints } from "../../../src/io/sqlite/checkpoints.ts";
-import { LockMachine } from "../../../src/locks/lock-machine.ts";
+import { ControlMachine } from "../../../src/control/control-machine.ts";
 import { recoverSurvivor, surveySurvivor } from "../../../src/server/backup/recover-survivor.ts";
 import { readSurvivor } from "../../../src/server/backup/survivor.ts";
 import { encodeConfiguration } from "../../../src/raft/configuration.ts";
@@ -26,8 +26,8 @@ afterEach(() => {
 
 const log: readonly Entry[] = commandEntries(1, 4, [registration, exclusive("x", "a"), exclusive("y", "b")]);
 
-function stateAfter(list: readonly Entry[]): LockMachine {
-  const machine = new LockMachine();
+function stateAfter(list: readonly Entry[]): ControlMachine {
+  const machine = new ControlMachine();
   for (const entry of list) machine.apply(entry, () => {});
   return machine;
 }
@@ -100,7 +100,7 @@ describe("recovering from a survivor", () => {
 });
 
 describe("recovering a node with several groups", () => {
-  const locks = (): LockMachine => new LockMachine();
+  const locks = (): ControlMachine => new ControlMachine();
   const shardLog = commandEntries(1, 8, [registration, exclusive("s", "a")]);
   const moved: LogRecord = {
     type: "entries",

@@ -6,7 +6,7 @@ import { openDataDirectory } from "../../../src/io/disk/data-directory.ts";
 import { NewDataDirectory } from "../../../src/io/disk/new-data-directory.ts";
 import { BackupError } from "../../../src/kernel/backup-error.ts";
 import { snapshotBytes } from "../../../src/kernel/snapshot-pages.ts";
-import { LockMachine } from "../../../src/locks/lock-machine.ts";
+import { ControlMachine } from "../../../src/control/control-machine.ts";
 import type { QueueMachine } from "../../../src/queue/queue-machine.ts";
 import { restoreBackup, type Restored } from "../../../src/server/backup/restore-backup.ts";
 import { readSurvivor } from "../../../src/server/backup/survivor.ts";
@@ -25,8 +25,8 @@ afterEach(() => {
   for (const name of readdirSync(folder)) rmSync(join(folder, name), { recursive: true });
 });
 
-function machineWithLocks(): LockMachine {
-  const machine = new LockMachine();
+function machineWithLocks(): ControlMachine {
+  const machine = new ControlMachine();
   const session = { kind: "session", id: "s" } as const;
   const commands = [
     registration,
@@ -73,12 +73,12 @@ describe("restoring a backup", () => {
     expect(identity).toMatchObject({ clusterName: "orders", nodeId: "node1", replica: 9 });
     expect(identity.clusterId).toMatch(/^[0-9a-f]{32}$/);
     expect(identity.clusterId).not.toBe("0123456789abcdef0123456789abcdef");
-    expect([counts, generation]).toEqual([machine.counts, 1]);
+    expect([counts, generation]).toEqual([machine.locks.counts, 1]);
     const survivor = readBack(path);
     expect(survivor.identity).toEqual(identity);
     expect(survivor.last).toEqual({ index: LAST_INDEX, term: 4, leaseTimeMs: 60 });
     expect([survivor.configuration.voters, survivor.configuration.facts?.nextReplica]).toEqual([[9], 10]);
-    for (const lock of ["x", "y", "z"]) expect(survivor.machine.view(lock)).toEqual(machine.view(lock));
+    for (const lock of ["x", "y", "z"]) expect(survivor.machine.locks.view(lock)).toEqual(machine.locks.view(lock));
     machine.raiseGeneration(0, { takenAtMs: backupHead.wallMs });
     expect(survivor.machine.digest()).toBe(machine.digest());
   });
@@ -88,7 +88,7 @@ describe("restoring a backup", () => {
     const machine = machineWithLocks();
     const { path, tokenFloor } = await restored(backupFile([contentOf(machine)], place));
     // The old cluster issues more tokens after the backup.
-    const old = restoreInto(new LockMachine(), contentOf(machine));
+    const old = restoreInto(new ControlMachine(), contentOf(machine));
     const grants: number[] = [];
     for (const entry of commandEntries(
       LAST_INDEX + 1,
@@ -187,22 +187,22 @@ describe("restoring a backup", () => {
 });
 
 describe("restoring a backup of several groups", () => {
-  const locks = (): LockMachine => new LockMachine();
+  const locks = (): ControlMachine => new ControlMachine();
   const options = () => ({ dataDirectory: join(folder, `data-${++made}`), nodeId: "node1", clusterName: undefined });
 
   // Rule M2.
   test("restores every group and the shard count, and raises tokens only in the control group", async () => {
     const machine = machineWithLocks();
-    const shard = new LockMachine();
+    const shard = new ControlMachine();
     for (const entry of commandEntries(1, 4, [registration, exclusive("s", "a")])) shard.apply(entry, () => {});
-    const file = fileOf(backupFile([contentOf(machine), contentOf(shard), contentOf(new LockMachine())], place));
+    const file = fileOf(backupFile([contentOf(machine), contentOf(shard), contentOf(new ControlMachine())], place));
     const { path, identity } = await restoreBackup({ ...options(), file, wallMs: 0, machineFor: locks }, () => {});
     expect([identity.shards, identity.replica]).toEqual([2, 9]);
     const survivor = readSurvivor(path, () => {}, locks);
     expect(survivor.identity).toEqual(identity);
     machine.raiseGeneration(0, { takenAtMs: backupHead.wallMs });
     const digests = [survivor, ...survivor.shards].map((group) => group.machine.digest());
-    expect(digests).toEqual([machine, shard, new LockMachine()].map((each) => each.digest()));
+    expect(digests).toEqual([machine, shard, new ControlMachine()].map((each) => each.digest()));
     for (const { last, configuration } of survivor.shards) {
       expect(last).toEqual({ index: LAST_INDEX, term: 4, leaseTimeMs: 60 });
       // Only the control group's configuration has node facts.
@@ -211,7 +211,7 @@ describe("restoring a backup of several groups", () => {
   });
 
   test("reads the whole file to distinguish an unknown group from damage", async () => {
-    const contents = [machineWithLocks(), new LockMachine()].map(contentOf);
+    const contents = [machineWithLocks(), new ControlMachine()].map(contentOf);
     const file = backupFile(contents, place);
     const machineFor = () => undefined;
     const unknown = await refusal(restoreBackup({ ...options(), file: fileOf(file), machineFor }, () => {}));

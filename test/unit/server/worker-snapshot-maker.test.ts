@@ -7,7 +7,7 @@ import { SnapshotDirectory } from "../../../src/io/disk/snapshot-directory.ts";
 import { SqliteCheckpoints } from "../../../src/io/sqlite/checkpoints.ts";
 import { crc32c } from "../../../src/kernel/crc32c.ts";
 import { snapshotBytes } from "../../../src/kernel/snapshot-pages.ts";
-import { LockMachine } from "../../../src/locks/lock-machine.ts";
+import { ControlMachine } from "../../../src/control/control-machine.ts";
 import { encodeCommand } from "../../../src/queue/codec.ts";
 import { QueueMachine } from "../../../src/queue/queue-machine.ts";
 import type { Entry, Snapshot } from "../../../src/raft/types.ts";
@@ -81,7 +81,7 @@ class Place implements AsyncDisposable {
 }
 
 function orderFor(log: SegmentedLog, index: number, base?: Snapshot, group = 0): SnapshotOrder {
-  const machine = new LockMachine();
+  const machine = new ControlMachine();
   for (const entry of all.slice(0, index)) machine.apply(entry, () => {});
   const { leaseTimeMs } = all[index - 1]!;
   const { excerpt } = log.pin(group, (base?.index ?? 0) + 1, index);
@@ -108,7 +108,7 @@ describe("the snapshot worker", () => {
     for (const index of [150, 400]) {
       const { failure, snapshot } = await made(maker, orderFor(log, index, base));
       expect(failure).toBeUndefined();
-      const machine = new LockMachine();
+      const machine = new ControlMachine();
       for (const entry of all.slice(0, index)) machine.apply(entry, () => {});
       expect(readSnapshot(place.files, 0, snapshot!, 0, snapshot!.totalBytes)).toEqual(contentOf(machine));
       base = snapshot;
@@ -167,7 +167,7 @@ describe("the snapshot worker", () => {
     const log = await place.openLog();
     const maker = place.maker({ kindOf: (group) => (group === 1 ? "control" : "queue") });
     const { snapshot } = await made(maker, orderFor(log, 150, undefined, 1));
-    const machine = new LockMachine();
+    const machine = new ControlMachine();
     for (const entry of all.slice(0, 150)) machine.apply(entry, () => {});
     expect(readSnapshot(place.files, 1, snapshot!, 0, snapshot!.totalBytes)).toEqual(contentOf(machine));
     // The wrong kind of machine reaches a different state, which is detected.

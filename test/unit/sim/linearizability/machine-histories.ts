@@ -1,5 +1,6 @@
 import { Prng } from "../../../../src/kernel/prng.ts";
-import type { LockCommand, LockResult, Principal } from "../../../../src/locks/types.ts";
+import type { ControlCommand, ControlResult } from "../../../../src/control/types.ts";
+import type { Principal } from "../../../../src/locks/types.ts";
 import { ClientHistory, type Asked } from "../../../../src/sim/workloads/client-history.ts";
 import type { ClientOperation } from "../../../../src/sim/checks/linearizability/client-operation.ts";
 import { Harness } from "../../locks/harness.ts";
@@ -28,7 +29,7 @@ export function machineHistory(
   const harness = new Harness();
   const history = new ClientHistory();
   const open = new Map<number, Asked>();
-  const answer = (asked: Asked, result: LockResult): void => {
+  const answer = (asked: Asked, result: ControlResult): void => {
     asked.answer = { result, atMs: harness.nowMs + random.next() * overlapMs };
   };
   const answerAll = (): void => {
@@ -46,7 +47,7 @@ export function machineHistory(
     const invokedMs = harness.nowMs - random.next() * overlapMs;
     if (random.chance(0.25)) {
       const name = random.pick(permits ? SEMAPHORES : LOCKS);
-      const view = permits ? harness.machine.semaphore(name) : harness.machine.view(name);
+      const view = permits ? harness.machine.locks.semaphore(name) : harness.machine.locks.view(name);
       history.read(view, invokedMs, harness.nowMs + random.next() * overlapMs);
       continue;
     }
@@ -67,7 +68,7 @@ export function machineHistory(
   return history.operations((ttlMs) => ttlMs);
 }
 
-function draw(random: Prng, number: number, harness: Harness): LockCommand {
+function draw(random: Prng, number: number, harness: Harness): ControlCommand {
   const lock = random.pick(LOCKS);
   const session = random.pick(SESSIONS);
   const dice = random.next();
@@ -87,14 +88,14 @@ function draw(random: Prng, number: number, harness: Harness): LockCommand {
     const mode = random.chance(0.5) ? "exclusive" : "shared";
     return { type: "acquire", lock, mode, principal, ttlMs, waitMs };
   }
-  const { fencingToken } = harness.machine.view(lock);
+  const { fencingToken } = harness.machine.locks.view(lock);
   const named = random.pick([undefined, fencingToken, fencingToken, (fencingToken ?? 0) + 1]);
   const anonymous = { kind: "anonymous", node: "node1" } as const;
   const holder = principal.kind === "once" ? anonymous : principal;
   return { type: "release", lock, holder, fencingToken: named };
 }
 
-function drawPermits(random: Prng, number: number, harness: Harness): LockCommand {
+function drawPermits(random: Prng, number: number, harness: Harness): ControlCommand {
   const semaphore = random.pick(SEMAPHORES);
   const session = random.pick(SESSIONS);
   const dice = random.next();
@@ -109,7 +110,7 @@ function drawPermits(random: Prng, number: number, harness: Harness): LockComman
     const permits = random.chance(0.6) ? 1 : 1 + random.int(limit);
     return { type: "acquirePermits", semaphore, permits, limit, principal, ttlMs, waitMs };
   }
-  const { holders } = harness.machine.semaphore(semaphore);
+  const { holders } = harness.machine.locks.semaphore(semaphore);
   const token = holders.length > 0 ? random.pick(holders).fencingToken : 0;
   const fencingToken = random.pick([undefined, undefined, token, token + 1]);
   const anonymous = { kind: "anonymous", node: "node1" } as const;

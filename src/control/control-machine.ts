@@ -2,41 +2,30 @@ import { unreachable } from "../kernel/assert.ts";
 import type { BlockRestoration } from "../kernel/block-restoration.ts";
 import { decodeWallTime, RESTORE_LEVEL } from "../kernel/feature-level.ts";
 import { limits } from "../kernel/limits.ts";
-import { decodeRosterEntry, type Roster, rosterAfter } from "../kernel/roster.ts";
+import { decodeRosterEntry } from "../kernel/roster.ts";
 import { type MachineRules, ReplicatedMachine } from "../machine/replicated-machine.ts";
 import { limitReached } from "../machine/types.ts";
-import { type ClaimTarget, isClaimedBy } from "./access/claims.ts";
-import { changeAccess, replaceAccessTokens } from "./access/commands.ts";
-import type { AccessTable, AccessToken } from "./access/table.ts";
-import { acquireAll, bundleHeld } from "./acquire-all.ts";
-import { acquire, lockHeld } from "./acquire.ts";
-import { cancelWait, retire, revokeGrant } from "./cancel.ts";
-import { decodeCommand } from "./codec.ts";
-import { digestOf } from "./digest.ts";
+import { LockReader } from "../locks/lock-reader.ts";
+import { AccessPart, changeAccess } from "./access/access-part.ts";
+import { RosterPart } from "./roster/roster-part.ts";
+import { acquireAll, bundleHeld } from "../locks/acquire-all.ts";
+import { acquire, lockHeld } from "../locks/acquire.ts";
+import { cancelWait, retire, revokeGrant } from "../locks/cancel.ts";
+import { decodeCommand } from "./commands.ts";
+import { digestOf } from "../locks/digest.ts";
 import { type EarlierTokens, raiseGeneration, startFromClock } from "./generation.ts";
-import { grantFreed } from "./holds.ts";
-import { fingerprint } from "./idempotency.ts";
-import { removeWait } from "./operations.ts";
-import { acquirePermits, permitsHeld, releasePermits } from "./permit-commands.ts";
-import type { LockOperation } from "./records.ts";
-import { release } from "./release.ts";
-import { claimKey, giveBack, isRenewal, isRetryOfHold, releaseKept, retry } from "./retries.ts";
-import { closeSession, endSession, keepalive, openSession } from "./session-commands.ts";
-import { lockSnapshot } from "./snapshot/content.ts";
-import { type Due, type LockLimits, LockState, type LockTypes } from "./state.ts";
-import { changes, TRANSITIONS_FORMULA } from "./transitions.ts";
-import {
-  LOCK_TRAITS,
-  type LockCommand,
-  type LockError,
-  type LockResult,
-  type LockView,
-  type OwnLockCommand,
-  type SemaphoreView,
-  type SessionView,
-  type WaitEdge,
-} from "./types.ts";
-import { revisionOf, viewLock, viewOf, viewSemaphore, viewSessions, waitForEdges } from "./views.ts";
+import { grantFreed } from "../locks/holds.ts";
+import { fingerprint } from "../locks/idempotency.ts";
+import { removeWait } from "../locks/operations.ts";
+import { acquirePermits, permitsHeld, releasePermits } from "../locks/permit-commands.ts";
+import type { LockOperation } from "../locks/records.ts";
+import { release } from "../locks/release.ts";
+import { claimKey, giveBack, isRenewal, isRetryOfHold, releaseKept, retry } from "../locks/retries.ts";
+import { closeSession, endSession, keepalive, openSession } from "../locks/session-commands.ts";
+import { lockSnapshot } from "../locks/snapshot/content.ts";
+import { type Due, type LockLimits, LockState, type LockTypes } from "../locks/state.ts";
+import { changes, TRANSITIONS_FORMULA } from "../locks/transitions.ts";
+import { LOCK_TRAITS, type LockCommand, type LockError, type LockResult, type OwnLockCommand } from "../locks/types.ts";
 
 const rules: MachineRules<LockTypes, LockState> = {
   hashFormula: TRANSITIONS_FORMULA,
@@ -69,43 +58,16 @@ const rules: MachineRules<LockTypes, LockState> = {
  * session, and the same entry grants the lock to the next waiters.
  *
  * @example
- * const machine = new LockMachine();
+ * const machine = new ControlMachine();
  * machine.apply(entry, ({ ingress, sequence, result }) => { … });
  */
-export class LockMachine extends ReplicatedMachine<LockTypes, LockState> {
+export class ControlMachine extends ReplicatedMachine<LockTypes, LockState> {
+  readonly locks = new LockReader(() => this.state);
+  readonly access = new AccessPart(() => this.state);
+  readonly roster = new RosterPart(() => this.state);
+
   constructor(bounds: LockLimits = limits) {
     super(rules, new LockState(bounds));
-  }
-
-  /**
-   * @param listener called after each entry that changes the lock's holders, mode or value, and after a restore. It
-   * must not throw or apply entries.
-   * @returns a function that removes the listener
-   */
-  observe(lock: string, listener: () => void): () => void {
-    return this.state.observers.observe(lock, listener);
-  }
-
-  /** Called with each new cache roster, including one from a snapshot. It must not throw or apply entries. */
-  onRoster: (roster: Roster) => void = () => {};
-
-  /** The members of the cache. */
-  get roster(): Roster {
-    return this.state.roster;
-  }
-
-  /** The bearer tokens of clients. */
-  get access(): AccessTable {
-    return this.state.access;
-  }
-
-  /** Voids all bearer tokens and adds one. Like {@link raiseGeneration}, it prepares the state for a new cluster. */
-  replaceAccessTokens(token: AccessToken): void {
-    replaceAccessTokens(this.state, token);
-  }
-
-  isClaimedBy(owner: string, target: ClaimTarget): boolean {
-    return isClaimedBy(this.state, owner, target);
   }
 
   hasKey(idempotencyKey: string): boolean {
@@ -135,7 +97,7 @@ export class LockMachine extends ReplicatedMachine<LockTypes, LockState> {
     return this.restoreInto(new LockState(bounds, observers), () => {
       observers.touchAll();
       observers.notify();
-      this.onRoster(this.roster);
+      this.roster.onChange(this.roster.current);
     });
   }
 
@@ -165,66 +127,13 @@ export class LockMachine extends ReplicatedMachine<LockTypes, LockState> {
     return this.state.lastToken;
   }
 
-  view(lock: string): LockView {
-    return viewLock(this.state, lock);
-  }
-
-  /** The lock's revision, without building a view. */
-  revision(lock: string): number {
-    return revisionOf(this.state.locks.find(lock));
-  }
-
-  semaphore(name: string): SemaphoreView {
-    return viewSemaphore(this.state, name);
-  }
-
-  /** Locks held or waited for, by name in code-unit order, after `after`, at most `limit`. */
-  page(options: { readonly prefix: string; readonly after: string; readonly limit: number }): LockView[] {
-    return this.state.locks.page(options).map((lock) => viewOf(this.state, lock));
-  }
-
-  /** Up to `limit` sessions with a number above `afterNumber`, oldest first. */
-  sessions(afterNumber: number, limit: number): SessionView[] {
-    return viewSessions(this.state, afterNumber, limit);
-  }
-
-  /** Up to `limit` edges, locks before semaphores. */
-  waitForGraph(limit: number): WaitEdge[] {
-    return waitForEdges(this.state, limit);
-  }
-
-  /** `holds` and `waiters` cover both locks and semaphores. */
-  get counts(): {
-    locks: number;
-    semaphores: number;
-    holds: number;
-    waiters: number;
-    sessions: number;
-    fences: number;
-  } {
-    const { locks, semaphores, holds, waiters, sessions, fences } = this.state;
-    return {
-      locks: locks.size,
-      semaphores: semaphores.size,
-      holds,
-      waiters,
-      sessions: sessions.size,
-      fences: fences.size,
-    };
-  }
-
   protected override applyWallTime(payload: Uint8Array): void {
     if (this.featureLevel >= RESTORE_LEVEL) startFromClock(this.state, this.tryDecode(payload, decodeWallTime) ?? 0);
   }
 
   protected override applyRoster(payload: Uint8Array): void {
-    const { state } = this;
     const entry = this.tryDecode(payload, decodeRosterEntry);
-    const roster = entry === undefined ? state.roster : rosterAfter(state.roster, entry);
-    if (roster === state.roster) return;
-    state.roster = roster;
-    state.transitions.note(changes.roster, roster.epoch, roster.members.length);
-    this.onRoster(roster);
+    if (entry !== undefined) this.roster.apply(entry);
   }
 }
 

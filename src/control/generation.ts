@@ -2,9 +2,9 @@ import { DAY_MS, EPOCH_MS, GENERATION_STEP, LAST_CLOCK_GENERATION, numberAt } fr
 import { RESTORE_LEVEL } from "../kernel/feature-level.ts";
 import { limits } from "../kernel/limits.ts";
 import { limitReached } from "../machine/types.ts";
-import type { LockState } from "./state.ts";
-import { changes } from "./transitions.ts";
-import type { LockError } from "./types.ts";
+import type { LockState } from "../locks/state.ts";
+import { changes } from "../locks/transitions.ts";
+import type { LockError } from "../locks/types.ts";
 
 /** An upper bound on the cache epochs of one cluster. */
 const EPOCHS_OF_GENERATION = 2 ** 24;

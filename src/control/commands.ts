@@ -17,7 +17,7 @@ import {
   writeUpTo,
 } from "../machine/codec.ts";
 import { readAccessChange, writeAccessChange } from "./access/codec.ts";
-import type { CommandEnvelope, LockCommand, LockMode, LockWish, Principal } from "./types.ts";
+import type { CommandEnvelope, LockCommand, LockMode, LockWish, Principal } from "../locks/types.ts";
 
 /** The index is the code in the log: append only. `campaign` is an `acquire` with a value. */
 const TYPES: readonly (LockCommand["type"] | "campaign")[] = [

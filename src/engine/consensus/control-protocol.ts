@@ -1,10 +1,11 @@
-import { encodeCommand } from "../../locks/codec.ts";
-import { LOCK_TRAITS, type LockCommand, type LockResult } from "../../locks/types.ts";
+import { encodeCommand } from "../../control/commands.ts";
+import type { ControlCommand, ControlResult } from "../../control/types.ts";
+import { LOCK_TRAITS } from "../../locks/types.ts";
 import { isReserved } from "../../machine/types.ts";
 import type { OperationOptions, OperationProtocol } from "./ingress.ts";
 
 /** The protocol between the ingress of `nodeId` and the lock machine. */
-export function lockProtocol(nodeId: string): OperationProtocol<LockCommand, LockResult> {
+export function controlProtocol(nodeId: string): OperationProtocol<ControlCommand, ControlResult> {
   return {
     encode: encodeCommand,
     register: { type: "registerIngress", node: nodeId },
@@ -16,10 +17,10 @@ export function lockProtocol(nodeId: string): OperationProtocol<LockCommand, Loc
 /**
  * The ingress options for a command. Commands that release or renew use the reserved capacity (rule R9).
  *
- * @param isRenewal judged from this node's local state; see `LockMachine.isRenewal`
+ * @param isRenewal judged from this node's local state; see `ControlMachine.isRenewal`
  */
 export function operationOptions(
-  command: LockCommand,
+  command: ControlCommand,
   idempotencyKey: string | undefined,
   isRenewal: boolean,
 ): OperationOptions {

@@ -1,4 +1,4 @@
-import type { LockState } from "../state.ts";
+import type { LockState } from "./state.ts";
 
 /** Locks and semaphores have separate names. */
 export interface ClaimTarget {

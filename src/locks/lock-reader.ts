@@ -1,0 +1,75 @@
+import { type ClaimTarget, isClaimedBy } from "./claims.ts";
+import type { LockState } from "./state.ts";
+import type { LockView, SemaphoreView, SessionView, WaitEdge } from "./types.ts";
+import { revisionOf, viewLock, viewOf, viewSemaphore, viewSessions, waitForEdges } from "./views.ts";
+
+/** Reads the locks, semaphores and sessions of one replica of the control machine. */
+export class LockReader {
+  /** @param currentState a function, because restoring a snapshot replaces the state */
+  constructor(private readonly currentState: () => LockState) {}
+
+  /**
+   * @param listener called after each entry that changes the lock's holders, mode or value, and after a restore. It
+   * must not throw or apply entries.
+   * @returns a function that removes the listener
+   */
+  observe(lock: string, listener: () => void): () => void {
+    return this.state.observers.observe(lock, listener);
+  }
+
+  isClaimedBy(owner: string, target: ClaimTarget): boolean {
+    return isClaimedBy(this.state, owner, target);
+  }
+
+  view(lock: string): LockView {
+    return viewLock(this.state, lock);
+  }
+
+  /** The lock's revision, without building a view. */
+  revision(lock: string): number {
+    return revisionOf(this.state.locks.find(lock));
+  }
+
+  semaphore(name: string): SemaphoreView {
+    return viewSemaphore(this.state, name);
+  }
+
+  /** Locks held or waited for, by name in code-unit order, after `after`, at most `limit`. */
+  page(options: { readonly prefix: string; readonly after: string; readonly limit: number }): LockView[] {
+    return this.state.locks.page(options).map((lock) => viewOf(this.state, lock));
+  }
+
+  /** Up to `limit` sessions with a number above `afterNumber`, oldest first. */
+  sessions(afterNumber: number, limit: number): SessionView[] {
+    return viewSessions(this.state, afterNumber, limit);
+  }
+
+  /** Up to `limit` edges, locks before semaphores. */
+  waitForGraph(limit: number): WaitEdge[] {
+    return waitForEdges(this.state, limit);
+  }
+
+  /** `holds` and `waiters` cover both locks and semaphores. */
+  get counts(): {
+    locks: number;
+    semaphores: number;
+    holds: number;
+    waiters: number;
+    sessions: number;
+    fences: number;
+  } {
+    const { locks, semaphores, holds, waiters, sessions, fences } = this.state;
+    return {
+      locks: locks.size,
+      semaphores: semaphores.size,
+      holds,
+      waiters,
+      sessions: sessions.size,
+      fences: fences.size,
+    };
+  }
+
+  private get state(): LockState {
+    return this.currentState();
+  }
+}

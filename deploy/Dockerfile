@@ -33,6 +33,8 @@ ENV PATH=/usr/local/bin \
   MUFAKAT_DATA=/var/lib/mufakat \
   MUFAKAT_LISTEN=[::]:8001 \
   MUFAKAT_PEER_LISTEN=[::]:9001
+# Spreads the JIT compiler's work over the first minutes of load. Bun's default is 64000.
+ENV BUN_JSC_thresholdForFTLOptimizeAfterWarmUp=500000
 EXPOSE 8001 9001
 # Generous limits: a failed check can get the node killed, and it may only be busy or replaying a long log.
 HEALTHCHECK --interval=5s --timeout=10s --start-period=60s --retries=5 CMD ["mufakat", "healthcheck"]

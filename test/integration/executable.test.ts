@@ -7,7 +7,6 @@ import packageJson from "../../package.json" with { type: "json" };
 import { plants } from "../planted/plants.ts";
 import { eventually } from "../support/eventually.ts";
 import { freePorts } from "../support/free-ports.ts";
-import { ProcessCluster } from "../support/cluster/process-cluster.ts";
 import { projectRoot } from "../support/source-files.ts";
 
 const executable = join(projectRoot, "dist/mufakat");
@@ -31,22 +30,6 @@ function environment(): Record<string, string | undefined> {
   const foreign = /^(MUFAKAT_|PORT$|NODE_ID$|ALL_NODES$|REDIS_)/;
   return Object.fromEntries(Object.entries(process.env).filter(([name]) => !foreign.test(name)));
 }
-
-describe.skipIf(process.platform !== "linux")("the restart of `serve` with the JIT settings", () => {
-  test("keeps the process id and the arguments", async () => {
-    await using cluster = await ProcessCluster.start({ size: 1, program: [executable] });
-    const read = (name: string) => readFileSync(`/proc/${cluster.node("node1").process!.pid}/${name}`, "utf8");
-    expect(read("environ")).toContain("BUN_JSC_thresholdForFTLOptimizeAfterWarmUp=");
-    expect(read("cmdline")).toStartWith(`${executable}\0serve\0`);
-  });
-
-  test("does not close a descriptor that the node inherited", () => {
-    writeFileSync(join(folder, "node.toml"), 'id = "inherited"\n');
-    const script = 'exec "$0" serve --check --config /dev/fd/9 9<node.toml';
-    const { stdout, stderr } = Bun.spawnSync(["sh", "-c", script, executable], { cwd: folder, env: environment() });
-    expect(stdout.toString(), stderr.toString()).toContain("node      inherited");
-  });
-});
 
 describe("the executable", () => {
   test("prints its version, its commit and Bun's version", () => {

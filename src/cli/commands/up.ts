@@ -12,7 +12,7 @@ import type { CliContext } from "../context.ts";
 import { exitCode } from "../support/exit-code.ts";
 import { jsonFlag } from "../support/flags.ts";
 import { help } from "../support/help.ts";
-import { jitSettings } from "../jit-settings.ts";
+import { jitSettings } from "./up/jit-settings.ts";
 import { programName } from "../support/output.ts";
 import { UpConsole } from "./up/console.ts";
 import { checkPortsAreFree, type ClusterPlan, planCluster, withLedger } from "./up/plan.ts";

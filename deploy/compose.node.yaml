@@ -11,7 +11,7 @@ services:
       MUFAKAT_PUBLISHED: >-
         node1=127.0.0.1:${PORT1:-8001}, node2=127.0.0.1:${PORT2:-8002}, node3=127.0.0.1:${PORT3:-8003},
         node4=127.0.0.1:${PORT4:-8004}, node5=127.0.0.1:${PORT5:-8005}
-      # Nodes require TLS and tokens. Set these only while moving a cluster that has neither (docs/deployment.md).
+      # Set these only while moving a cluster to TLS and tokens (docs/operating/secure.md).
       MUFAKAT_INSECURE: ${MUFAKAT_INSECURE:-}
       MUFAKAT_PEER_TLS: ${MUFAKAT_PEER_TLS:-}
       MUFAKAT_CLIENT_TLS: ${MUFAKAT_CLIENT_TLS:-}

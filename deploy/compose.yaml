@@ -8,7 +8,7 @@
 # They serve https://localhost:8001, 8002 and 8003. Clients need keys/ca.pem and a token, at first keys/admin.token.
 # The profile `five` adds two nodes to the running cluster.
 #
-# `docker compose` (v2) takes the same commands. See docs/deployment.md.
+# `docker compose` (v2) takes the same commands. See docs/operating/containers.md.
 x-cluster: &cluster
   MUFAKAT_PEERS: node1=node1:9001,node2=node2:9001,node3=node3:9001
 x-joiner: &joiner

@@ -8,7 +8,7 @@
 #   kubectl apply -f deploy/kubernetes.yaml
 #
 # Replace `default` with your namespace. Push the image to your registry and set its name below. In-cluster clients use
-# https://mufakat:8001 with keys/ca.pem and a token. See docs/deployment.md for other namespaces and for adding nodes.
+# https://mufakat:8001 with keys/ca.pem and a token. docs/operating/containers.md covers other namespaces and more nodes.
 
 # Balances client requests over the ready nodes.
 apiVersion: v1

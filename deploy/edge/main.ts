@@ -1,6 +1,6 @@
 /**
  * The gateway's entry point for serverless platforms, which expect a default export with `fetch`.
- * docs/deployment.md lists its variables.
+ * docs/operating/proxies.md lists its variables.
  */
 import { createGateway } from "./gateway.ts";
 

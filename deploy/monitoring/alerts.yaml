@@ -1,4 +1,4 @@
-# Prometheus alert rules. docs/operations.md says what to do about each alert.
+# Prometheus alert rules. docs/operating/alerts.md says what to do about each alert.
 # They expect one scrape job per cluster, with "mufakat" in its name.
 groups:
   - name: mufakat

@@ -26,7 +26,7 @@ export interface ConnectOptions {
   readonly parse?: ((text: string) => unknown) | undefined;
   /** Replaces `JSON.stringify` for them. It must return JSON. */
   readonly stringify?: ((value: unknown) => string) | undefined;
-  /** Wraps each call in a span, and supplies its W3C `traceparent`: see docs/monitoring.md. */
+  /** Wraps each call in a span, and supplies its W3C `traceparent`: see docs/reference/client.md. */
   readonly trace?: TraceHook | undefined;
   readonly fetch?: Fetch | undefined;
   /** For Node 20, which has none of its own: pass the class of the `ws` package. */

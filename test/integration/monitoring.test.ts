@@ -98,11 +98,12 @@ test("every metric and label of the alerts, the dashboard and the manual exists"
     }
   }
   const names = new Set(samples.map(({ name }) => name.replace(/_bucket$/, "")));
-  expect(metricsIn(read("docs/monitoring.md")).filter((name) => !names.has(name))).toEqual([]);
+  const pages = ["operating/monitor.md", "internals/telemetry.md"].map((page) => read(`docs/${page}`));
+  expect(pages.flatMap(metricsIn).filter((name) => !names.has(name))).toEqual([]);
 });
 
 test("every alert has a line in the runbook", () => {
-  const lines = read("docs/operations.md").matchAll(/^\| `(Mufakat\w+)` \| .+ \|$/gm);
+  const lines = read("docs/operating/alerts.md").matchAll(/^- `(Mufakat\w+)`: .+$/gm);
   expect([...lines].map(([, alert]) => alert)).toEqual(rules.map(({ alert }) => alert));
 });
 

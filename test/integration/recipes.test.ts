@@ -34,7 +34,7 @@ afterAll(() => nodes[Symbol.asyncDispose]());
 
 /** The first block of code in a page that has this language and contains the text. */
 function recipe(page: string, language: string, text: string = ""): string {
-  const blocks = readFileSync(join(projectRoot, "docs", page), "utf8").matchAll(/^```(\w*)\n(.*?)^```/gms);
+  const blocks = readFileSync(join(projectRoot, "docs/operating", page), "utf8").matchAll(/^```(\w*)\n(.*?)^```/gms);
   const found = [...blocks].find((block) => block[1] === language && block[2]!.includes(text));
   if (found === undefined) throw new Error(`${page} has no ${language} block with "${text}"`);
   return found[2]!;
@@ -55,7 +55,7 @@ test.if(hasProgram("prometheus", "the scrape jobs")).each(["static_configs", "dn
     const reader = await nodes.client("node1").call<{ token: string }>("POST", "/tokens?role=reader");
     writeFileSync(join(folder, "reader.token"), `${success(reader).token}\n`);
     cpSync(join(projectRoot, "deploy/monitoring/alerts.yaml"), join(folder, "alerts.yaml"));
-    const text = recipe("monitoring.md", "yaml", discovery);
+    const text = recipe("monitor.md", "yaml", discovery);
     writeFileSync(file, text);
     expect(await runCommand(["promtool", "check", "config", file])).toMatchObject({ code: 0 });
 
@@ -70,7 +70,7 @@ test.if(hasProgram("prometheus", "the scrape jobs")).each(["static_configs", "dn
       return ((await reply.json()) as { data: { result: object[] } }).data.result;
     };
     await eventually(async () => (await found("mufakat_build_info")).length > 0, { ...SLOW, what: "a scrape" });
-    expect(await found(recipe("deployment.md", "promql"))).toEqual([]);
+    expect(await found(recipe("secure.md", "promql"))).toEqual([]);
   },
 );
 
@@ -79,7 +79,7 @@ test.if(hasProgram("nginx", "the proxy"))("nginx passes HTTP and the connection 
   cpSync(join(nodes.keys, "node1.tls.pem"), join(folder, "site.pem"));
   cpSync(join(nodes.keys, "node1.tls.pem"), join(folder, "site.key"));
   const listen = `127.0.0.1:${freePorts(1)[0]}`;
-  const site = recipe("deployment.md", "nginx")
+  const site = recipe("proxies.md", "nginx")
     .replaceAll(/10\.0\.0\.\d:8001/g, address)
     .replaceAll("/etc/nginx", folder)
     .replace("listen 443", `listen ${listen}`);

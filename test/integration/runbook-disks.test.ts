@@ -1,4 +1,4 @@
-/** Follows the sections of docs/operations.md about full and damaged disks, and stopped groups. */
+/** Follows the sections of the runbook about full and damaged disks, and stopped groups. */
 import { expect, test } from "bun:test";
 import { readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";

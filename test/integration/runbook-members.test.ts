@@ -1,4 +1,4 @@
-/** Follows the sections of docs/operations.md that change the members. */
+/** Follows the sections of the runbook that change the members. */
 import { expect, test } from "bun:test";
 import { rmSync } from "node:fs";
 import { Deployment } from "../support/docs/runbook/deployment.ts";
@@ -16,13 +16,16 @@ function hasFiveNodes(ring: string): boolean {
 }
 
 async function addNode(deployment: Deployment, section: Section): Promise<void> {
-  const node = await deployment.addCertifiedNode("node5");
+  const node = deployment.addNode("node5");
+  await deployment.operator.run(section.command("certs issue", { node4: node.id, "10.0.0.4": "127.0.0.1" }));
+  deployment.copyKeys(node, "node5.tls.pem");
   await deployment.operator.run(section.command("cluster add", { NODE: node.id, "HOST:PEERPORT": node.peerAddress }));
   const serve = section.command("mufakat serve", {
     node4: node.id,
     "10.0.0.4:8001": node.address,
-    "http://10.0.0.1:8001": deployment.node("node1").url,
-    "…": `--token-file ${deployment.operator.path("keys/admin.token")}`,
+    "https://10.0.0.1:8001": deployment.node("node1").url,
+    "node4.tls.pem": "keys/node5.tls.pem",
+    "admin.token": deployment.operator.path("keys/admin.token"),
   });
   await deployment.startNode(node, serve);
   await deployment.operator.runUntil(section.command("ring show"), hasFiveNodes);
@@ -67,12 +70,14 @@ test("an operator adds, removes, moves and replaces a node", async () => {
   const check = new HealthCheck(deployment);
   await check.everything();
 
-  await follow("Nodes that join and leave", async (section) => {
-    for (const procedure of [addNode, removeNode, moveNode, replaceNode]) {
-      await procedure(deployment, section);
-      await check.everything();
-    }
-  });
+  const checked = (procedure: typeof addNode) => async (section: Section) => {
+    await procedure(deployment, section);
+    await check.everything();
+  };
+  await follow("Add a node", checked(addNode));
+  await follow("Remove a node", checked(removeNode));
+  await follow("Change a node's address", checked(moveNode));
+  await follow("Replace a node", checked(replaceNode));
 
   // Only three validators still sign, and the ledger needs all of them.
   const [node1, node4] = [deployment.node("node1"), deployment.node("node4")];

@@ -1,4 +1,4 @@
-/** Follows the sections of docs/operations.md that restart nodes. */
+/** Follows the sections of the runbook that restart nodes. */
 import { expect, test } from "bun:test";
 import { renameSync, rmSync } from "node:fs";
 import { freePorts } from "../support/free-ports.ts";
@@ -21,7 +21,7 @@ test("an operator stops, kills and starts nodes, moves the leader, and answers a
   const check = new HealthCheck(deployment);
   await check.everything();
 
-  await follow("Stop, start, upgrade", async (section) => {
+  await follow("Stopping a node", async (section) => {
     const transfer = (node: string) => operator.run(section.command("cluster transfer", { "[NODE]": node }));
     expect((await transfer("")).stdout).toContain("is now the leader");
     expect((await transfer("node2")).stdout).toMatch(/^node2 is (now|already) the leader/);
@@ -35,7 +35,7 @@ test("an operator stops, kills and starts nodes, moves the leader, and answers a
     await check.everything();
   });
 
-  await follow("Monitoring", async (section) => {
+  await follow("Alerts", async (section) => {
     expect((await operator.run(section.command("mufakat status"))).stdout).toContain("4 of 4 nodes answer");
     await operator.run(section.command("certs renew"));
     for (const node of nodes) {
@@ -65,7 +65,7 @@ test("an operator applies each remedy for a node that does not start", async () 
     (await machine.run(line, code)).stderr;
   await check.everything();
 
-  await follow("Troubleshooting", async (section) => {
+  await follow("A node does not start", async (section) => {
     const laptop = deployment.addMachine("laptop");
     const start = (port: string): string => `env -C ${projectRoot} ${section.command("npm start", { 18001: port })}`;
     Object.assign(laptop.settings, { MUFAKAT_DATA: laptop.path("data"), npm_config_update_notifier: "false" });

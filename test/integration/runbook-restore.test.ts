@@ -1,4 +1,4 @@
-/** Follows the sections of docs/operations.md that create a new cluster from old state. */
+/** Follows the sections of the runbook that create a new cluster from old state. */
 import { expect, test } from "bun:test";
 import { copyFileSync, existsSync, renameSync } from "node:fs";
 import { freePorts } from "../support/free-ports.ts";
@@ -32,13 +32,15 @@ test("an operator restores a backup onto the same machines, and again with a flo
   await check.everything();
   const saved = structuredClone(check.state);
 
-  await follow("Backup and restore", async (section) => {
+  await follow("Back up and restore", async (section) => {
     const { url } = deployment.node("node2");
     await operator.run(section.command("mufakat backup FILE", { FILE: "backup", "http://127.0.0.1:8001": url }));
     await operator.run(`${section.command("ledger export")} > exported.jsonl`);
-    // These writes are lost, but their identifiers must not return.
-    await check.everything();
+  });
+  // These writes are lost, but their identifiers must not return.
+  await check.everything();
 
+  await follow("Restoring", async (section) => {
     for (const node of nodes) expect(await node.stop()).toBe(0);
     copyFileSync(operator.path("backup"), node1.path("backup"));
     const restore = section.command("mufakat restore FILE", { FILE: "backup", DIR: node1.data });

@@ -1,4 +1,4 @@
-/** Follows the sections of docs/operations.md about versions, from the last release. */
+/** Follows the sections of the runbook about versions, from the last release. */
 import { expect, test } from "bun:test";
 import { FEATURE_LEVEL } from "../../src/kernel/feature-level.ts";
 import { defaultProgram, type Program } from "../support/cluster/process-cluster.ts";
@@ -30,7 +30,7 @@ test.skipIf(!hasHistory())(
     };
     await check.everything();
 
-    await follow("Upgrading", async (section) => {
+    await follow("Upgrade", async (section) => {
       await operator.run("mufakat backup before-upgrade");
       await expectLevel(release.level);
       const hold = section.quote("--hold-level N", { N: String(release.level) });

@@ -1,12 +1,14 @@
-/** Ties docs/operations.md to the tests that follow it, test/integration/runbook-*.test.ts. */
+/** Ties the runbook to the tests that follow it, test/integration/runbook-*.test.ts. */
 import { expect, test } from "bun:test";
 import { commandsOf, filledIn, follow, sectionsOf } from "../support/docs/runbook/page.ts";
 import { sourceFiles } from "../support/source-files.ts";
 
-test("a test follows each section of the operations page", () => {
+test("a test follows each section of the runbook that has commands", () => {
   const tests = sourceFiles("test/integration").filter(({ path }) => path.includes("/runbook-"));
   const followed = tests.flatMap(({ text }) => text.match(/(?<=await follow\(")[^"]+/g) ?? []);
-  expect(followed.toSorted()).toEqual([...sectionsOf().keys()].toSorted());
+  const withCommands = [...sectionsOf()].filter(([, text]) => commandsOf(text).size > 0).map(([title]) => title);
+  expect(withCommands.filter((title) => !followed.includes(title))).toEqual([]);
+  expect(followed.filter((title) => !sectionsOf().has(title))).toEqual([]);
 });
 
 test("a test fails if it leaves out a command of its section", async () => {

@@ -52,8 +52,8 @@ describe.skipIf(!present)("a Redis with access control lists", () => {
     await queues.close();
   });
 
-  test("supports queues and cache with the user documented in docs/queue.md", async () => {
-    const docs = readFileSync(join(projectRoot, "docs/queue.md"), "utf8");
+  test("supports queues and cache with the user documented in docs/operating/redis.md", async () => {
+    const docs = readFileSync(join(projectRoot, "docs/operating/redis.md"), "utf8");
     const rules = /ACL SETUSER mufakat (.*)/.exec(docs)?.[1]?.split(" ") ?? [];
     await allow("mufakat", ...rules);
     const address = parseRedisUrl(`redis://mufakat:PASSWORD@127.0.0.1:${server.port}/2`)!;

@@ -1,4 +1,4 @@
-/** Four nodes with a ledger, TLS and tokens, installed as docs/deployment.md says, and their operator's machine. */
+/** Four nodes with a ledger, TLS and tokens, installed as docs/operating/deploy.md says, and their operator's machine. */
 import { copyFileSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { eventually } from "../../eventually.ts";
 import { NodeClient } from "../../cluster/node-client.ts";

@@ -1,12 +1,16 @@
-/** Gives tests the commands of docs/operations.md, and fails a test that leaves one out. */
+/** Gives tests the commands of the runbook, and fails a test that leaves one out. */
 import { expect } from "bun:test";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { projectRoot } from "../../source-files.ts";
 
-/** The text below each heading of the page, by title. */
-export function sectionsOf(page = readFileSync(join(projectRoot, "docs/operations.md"), "utf8")): Map<string, string> {
-  const [, ...parts] = page.split(/^#{2,} (.+)$/m);
+/** The runbook: the pages of docs/operating/ that tell an operator what to do with a cluster that is already installed. */
+const PAGES = ["alerts", "upgrade", "membership", "backup", "recover", "troubleshoot"];
+
+/** The text below each heading of the runbook, by title. */
+export function sectionsOf(): Map<string, string> {
+  const pages = PAGES.map((page) => readFileSync(join(projectRoot, `docs/operating/${page}.md`), "utf8"));
+  const [, ...parts] = pages.join("").split(/^#+ (.+)$/m);
   return new Map(parts.flatMap((title, i) => (i % 2 === 0 ? [[title, parts[i + 1] ?? ""] as const] : [])));
 }
 
@@ -65,10 +69,10 @@ export class Section {
   }
 }
 
-/** Runs a section's steps, which must use all of its commands. test/unit/runbook.test.ts requires a call for each section. */
+/** Runs a section's steps, which must use all of its commands. test/unit/runbook.test.ts finds sections that lack a call. */
 export async function follow<Result>(title: string, steps: (section: Section) => Promise<Result>): Promise<Result> {
   const text = sectionsOf().get(title);
-  if (text === undefined) throw new Error(`docs/operations.md has no section "${title}"`);
+  if (text === undefined) throw new Error(`the runbook has no section "${title}"`);
   const section = new Section(title, text);
   const result = await steps(section);
   expect([...section.left], `commands of "${title}" that the test does not run`).toEqual([]);

@@ -17,7 +17,7 @@ import {
   writeUpTo,
 } from "../machine/codec.ts";
 import { readAccessChange, writeAccessChange } from "./access/codec.ts";
-import type { CommandEnvelope, LockCommand, LockMode, LockWish, Principal } from "../locks/types.ts";
+import type { CommandEnvelope, LockCommand, LockMode, LockRequest, Principal } from "../locks/types.ts";
 
 /** The index is the code in the log: append only. `campaign` is an `acquire` with a value. */
 const TYPES: readonly (LockCommand["type"] | "campaign")[] = [
@@ -82,7 +82,7 @@ function writeBody(writer: ByteWriter, command: LockCommand): void {
     case "acquireAll":
       assert(isDistinct(command.locks), `a multi-lock must name 1 to ${limits.maxLocksPerRequest} distinct locks`);
       writer.varint(command.locks.length);
-      for (const wish of command.locks) writeWish(writer, wish);
+      for (const request of command.locks) writeRequest(writer, request);
       return writeClaim(writer, command);
     case "release":
       writeName(writer, command.lock);
@@ -128,7 +128,7 @@ function readBody(reader: ByteReader): LockCommand {
     case "campaign":
       return readCampaign(reader);
     case "acquireAll":
-      return { type, locks: readWishes(reader), ...readClaim(reader) };
+      return { type, locks: readRequests(reader), ...readClaim(reader) };
     case "acquirePermits":
       return { type, semaphore: readName(reader), ...readPermits(reader), ...readClaim(reader) };
     case "release":
@@ -163,7 +163,7 @@ function readCampaign(reader: ByteReader): Acquire {
   return { ...acquire, value: readText(reader, 0, limits.maxValueBytes) };
 }
 
-function writeWish(writer: ByteWriter, { lock, mode }: LockWish): void {
+function writeRequest(writer: ByteWriter, { lock, mode }: LockRequest): void {
   writeName(writer, lock);
   writer.u8(mode === "exclusive" ? 1 : 0);
 }
@@ -172,18 +172,18 @@ function readMode(reader: ByteReader): LockMode {
   return readFlag(reader) ? "exclusive" : "shared";
 }
 
-function readWishes(reader: ByteReader): LockWish[] {
+function readRequests(reader: ByteReader): LockRequest[] {
   const count = reader.varint();
   if (count > limits.maxLocksPerRequest) throw new DecodeError("too many locks in one request");
-  const wishes: LockWish[] = [];
-  for (let i = 0; i < count; i++) wishes.push({ lock: readName(reader), mode: readMode(reader) });
-  if (!isDistinct(wishes)) throw new DecodeError("a multi-lock is empty or names a lock twice");
-  return wishes;
+  const requests: LockRequest[] = [];
+  for (let i = 0; i < count; i++) requests.push({ lock: readName(reader), mode: readMode(reader) });
+  if (!isDistinct(requests)) throw new DecodeError("a multi-lock is empty or names a lock twice");
+  return requests;
 }
 
-function isDistinct(wishes: readonly LockWish[]): boolean {
-  if (wishes.length === 0 || wishes.length > limits.maxLocksPerRequest) return false;
-  return new Set(wishes.map(({ lock }) => lock)).size === wishes.length;
+function isDistinct(requests: readonly LockRequest[]): boolean {
+  if (requests.length === 0 || requests.length > limits.maxLocksPerRequest) return false;
+  return new Set(requests.map(({ lock }) => lock)).size === requests.length;
 }
 
 function readPermits(reader: ByteReader): { permits: number; limit: number } {

@@ -8,7 +8,7 @@ import { limitReached } from "../machine/types.ts";
 import { LockReader } from "../locks/lock-reader.ts";
 import { AccessPart, changeAccess } from "./access/access-part.ts";
 import { RosterPart } from "./roster/roster-part.ts";
-import { acquireAll, bundleHeld } from "../locks/acquire-all.ts";
+import { acquireAll, multiLockHeld } from "../locks/acquire-all.ts";
 import { acquire, lockHeld } from "../locks/acquire.ts";
 import { cancelWait, retire, revokeGrant } from "../locks/cancel.ts";
 import { decodeCommand } from "./commands.ts";
@@ -32,7 +32,7 @@ const rules: MachineRules<LockTypes, LockState> = {
   changes,
   snapshot: lockSnapshot,
   traits: LOCK_TRAITS,
-  isRenewal: (state, command) => state.isCorrected && isRenewal(state, command),
+  isRenewal: (state, command) => state.renewsBeyondLimits && isRenewal(state, command),
   decode: decodeCommand,
   execute,
   fingerprint,
@@ -54,8 +54,8 @@ const rules: MachineRules<LockTypes, LockState> = {
  * decided in acquire.ts.
  *
  * A principal that holds or waits for something is a *claimant*. An acquire is refused, becomes a *hold*, or becomes a
- * *wait* with a *place* in the FIFO queue of each lock that it names. A hold ends by release, expiry or the end of its
- * session, and the same entry grants the lock to the next waiters.
+ * *wait* with a *position* in the FIFO queue of each lock that it names. A hold ends by release, expiry or the end of
+ * its session, and the same entry grants the lock to the next waiters.
  *
  * @example
  * const machine = new ControlMachine();
@@ -182,8 +182,8 @@ function expire(state: LockState, due: Due): number {
     case "waiter":
       removeWait(state, due, lockHeld(state, due.lock));
       break;
-    case "bundle":
-      removeWait(state, due, bundleHeld(state, due));
+    case "multiLock":
+      removeWait(state, due, multiLockHeld(state, due));
       break;
     case "permitWaiter":
       removeWait(state, due, permitsHeld(state, due.semaphore));

@@ -1,17 +1,24 @@
 import { assert } from "../kernel/assert.ts";
 import { limitReached } from "../machine/types.ts";
 import { admitPrincipal, lockHeld } from "./acquire.ts";
-import { findDeadlock, findUpgradeDeadlock, type Turn } from "./deadlock.ts";
+import { findDeadlock, findUpgradeDeadlock, type WaitPosition } from "./deadlock.ts";
 import { holdAll, upgradeConflict } from "./holds.ts";
 import { attach, enterQueue, linkGrants, SESSION_EXPIRED, waiterLimit } from "./operations.ts";
-import { Bundle, type Claimant, type Lock, type LockOperation, type Wish, wishKey } from "./records.ts";
+import {
+  MultiLockWait,
+  type Claimant,
+  type Lock,
+  type LockOperation,
+  type ResolvedRequest,
+  requestKey,
+} from "./records.ts";
 import type { LockState } from "./state.ts";
-import type { LockCommand, LockError, LockResult, LockWish } from "./types.ts";
+import type { LockCommand, LockError, LockResult, LockRequest } from "./types.ts";
 
 type AcquireAll = Extract<LockCommand, { type: "acquireAll" }>;
 
 /**
- * Grants all locks in this step, or grants none and takes a place in every queue (rule L6).
+ * Grants all locks in this step, or grants none and takes a position in every queue (rule L6).
  *
  * Locks that the claimant already holds are re-entered ahead of their waiters only if the whole request can be granted
  * now. Otherwise the request queues for those too, so that all its wait-for edges are known on arrival (rule L4).
@@ -35,30 +42,36 @@ export function acquireAll(state: LockState, operation: LockOperation, command: 
   if (blocking === undefined) return grantAtOnce(state, operation, command, publicName, known);
   if (waitMs === 0) return lockHeld(state, blocking, known);
 
-  const key = wishKey(command.locks);
-  const place = known?.bundle(key);
-  if (place !== undefined) {
+  const key = requestKey(command.locks);
+  const position = known?.multiLock(key);
+  if (position !== undefined) {
     const full = waiterLimit(state, 0);
     if (full !== undefined) return limitReached(full);
-    attach(state, place, operation, waitMs, ttlMs);
+    attach(state, position, operation, waitMs, ttlMs);
     return undefined;
   }
   const refusal = refuseWait(state, command, known);
   if (refusal !== undefined) return refusal;
 
   const claimant = known ?? state.claimants.findOrAdd(principal, publicName);
-  const bundle = new Bundle(claimant, key, state.nextSerial(), state.nowMs, findOrAddAll(state, command.locks));
-  for (const entered of bundle.places) enterQueue(state, entered);
-  claimant.others.addBundle(bundle);
-  attach(state, bundle, operation, waitMs, ttlMs);
+  const multiLock = new MultiLockWait(
+    claimant,
+    key,
+    state.nextSerial(),
+    state.nowMs,
+    findOrAddAll(state, command.locks),
+  );
+  for (const entered of multiLock.positions) enterQueue(state, entered);
+  claimant.others.addMultiLock(multiLock);
+  attach(state, multiLock, operation, waitMs, ttlMs);
   return undefined;
 }
 
-/** The timeout error of a bundle. It names the first lock that cannot be granted. */
-export function bundleHeld(state: LockState, { places, claimant }: Bundle): LockError {
+/** The timeout error of a multi-lock. It names the first lock that cannot be granted. */
+export function multiLockHeld(state: LockState, { positions, claimant }: MultiLockWait): LockError {
   // Every lock may have become free in the same step in which the wait timed out.
-  const blocking = places.find((place) => !place.lock.canGrant(place)) ?? places[0];
-  assert(blocking !== undefined, "a bundle must have at least one place");
+  const blocking = positions.find((position) => !position.lock.canGrant(position)) ?? positions[0];
+  assert(blocking !== undefined, "a multi-lock must have at least one position");
   return lockHeld(state, blocking.lock, claimant);
 }
 
@@ -73,21 +86,21 @@ function refuseWait(state: LockState, { locks }: AcquireAll, known: Claimant | u
   if (full !== undefined) return limitReached(full);
   if (state.names + unknown > state.limits.maxLocks) return limitReached("maxLocks");
   if (known === undefined) return undefined;
-  const cycle = findDeadlock(known, turnsOf(state, known, locks));
+  const cycle = findDeadlock(known, nextPositions(state, known, locks));
   return cycle === undefined ? undefined : { type: "error", code: "deadlock", cycle };
 }
 
-/** The places that the request would take, skipping locks that have no holder or waiter. */
-function turnsOf(state: LockState, claimant: Claimant, wishes: readonly LockWish[]): Turn[] {
+/** The positions that the request would take, skipping locks that have no holder or waiter. */
+function nextPositions(state: LockState, claimant: Claimant, requests: readonly LockRequest[]): WaitPosition[] {
   const serial = Number.POSITIVE_INFINITY;
-  return wishes.flatMap(({ lock: name, mode }) => {
+  return requests.flatMap(({ lock: name, mode }) => {
     const lock = state.locks.find(name);
     return lock === undefined ? [] : [{ claimant, lock, mode, serial }];
   });
 }
 
-function findOrAddAll(state: LockState, wishes: readonly LockWish[]): Wish[] {
-  return wishes.map(({ lock, mode }) => ({ lock: state.locks.find(lock) ?? state.locks.add(lock), mode }));
+function findOrAddAll(state: LockState, requests: readonly LockRequest[]): ResolvedRequest[] {
+  return requests.map(({ lock, mode }) => ({ lock: state.locks.find(lock) ?? state.locks.add(lock), mode }));
 }
 
 function grantAtOnce(
@@ -100,7 +113,7 @@ function grantAtOnce(
   const wanted = locks.filter(({ lock }) => known?.hold(lock) === undefined).length;
   // Re-entry needs no capacity. The count can already exceed `maxHolds`, because grants to waiters are not limited by
   // it.
-  if ((wanted > 0 || !state.isCorrected) && state.holds + wanted > state.limits.maxHolds)
+  if ((wanted > 0 || !state.renewsBeyondLimits) && state.holds + wanted > state.limits.maxHolds)
     return limitReached("maxHolds");
   const unknown = locks.filter(({ lock }) => state.locks.find(lock) === undefined).length;
   if (state.names + unknown > state.limits.maxLocks) return limitReached("maxLocks");
@@ -114,8 +127,8 @@ function grantAtOnce(
 }
 
 /** The locks that the claimant holds shared and now requests exclusively. */
-function upgraded(claimant: Claimant, wishes: readonly LockWish[]): Lock[] {
-  return wishes.flatMap(({ lock: name, mode }) => {
+function upgraded(claimant: Claimant, requests: readonly LockRequest[]): Lock[] {
+  return requests.flatMap(({ lock: name, mode }) => {
     const lock = mode === "exclusive" ? claimant.hold(name)?.lock : undefined;
     return lock?.mode === "shared" ? [lock] : [];
   });

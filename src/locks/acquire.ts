@@ -1,5 +1,5 @@
 import { limitReached } from "../machine/types.ts";
-import { findDeadlock, type Turn } from "./deadlock.ts";
+import { findDeadlock, type WaitPosition } from "./deadlock.ts";
 import { addHold, grantOf, reenter } from "./holds.ts";
 import { attach, enterQueue, linkGrant, SESSION_EXPIRED, unlinkGrant, waiterLimit } from "./operations.ts";
 import { type Claimant, type Lock, type LockOperation, Waiter } from "./records.ts";
@@ -34,19 +34,19 @@ export function acquire(state: LockState, operation: LockOperation, command: Acq
   if (waitMs === 0) return lockHeld(state, lock);
 
   const full = waiterLimit(state, 1);
-  const place = known?.waiter(lock.name, mode);
-  if (place !== undefined) {
-    // A claimant has one place per lock and mode. A repeated request joins that place.
+  const position = known?.waiter(lock.name, mode);
+  if (position !== undefined) {
+    // A claimant has one position per lock and mode. A repeated request joins that position.
     if (full !== undefined) return limitReached(full);
-    if (command.value !== undefined) place.value = command.value;
-    attach(state, place, operation, waitMs, ttlMs);
+    if (command.value !== undefined) position.value = command.value;
+    attach(state, position, operation, waitMs, ttlMs);
     return undefined;
   }
   if (full !== undefined) return limitReached(full);
   if (lock.queue.size >= state.limits.maxWaitersPerLock) {
     return limitReached("maxWaitersPerLock");
   }
-  const cycle = known === undefined ? undefined : findDeadlock(known, [turnOf(known, lock, mode)]);
+  const cycle = known === undefined ? undefined : findDeadlock(known, [nextPosition(known, lock, mode)]);
   if (cycle !== undefined) return { type: "error", code: "deadlock", cycle };
 
   const claimant = known ?? state.claimants.findOrAdd(principal, publicName);
@@ -58,7 +58,7 @@ export function acquire(state: LockState, operation: LockOperation, command: Acq
   return undefined;
 }
 
-function turnOf(claimant: Claimant, lock: Lock, mode: Acquire["mode"]): Turn {
+function nextPosition(claimant: Claimant, lock: Lock, mode: Acquire["mode"]): WaitPosition {
   return { claimant, lock, mode, serial: Number.POSITIVE_INFINITY };
 }
 

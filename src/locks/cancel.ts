@@ -27,7 +27,7 @@ export function revokeGrant(state: LockState, { id, granted }: LockIngress, sequ
   // The grant still lists holds that ended or were unlinked while this ingress was retired.
   const holds = (grant instanceof Set ? [...grant] : [grant]).filter((hold) => isLinkedTo(hold, id, sequence));
   const key = holds[0]?.soleOperation?.key;
-  if (state.isCorrected && key !== undefined && state.keys.find(key.key) === key) cancelFirst(state, key);
+  if (state.tracksRetries && key !== undefined && state.keys.find(key.key) === key) cancelFirst(state, key);
   else {
     for (const hold of holds) {
       if (key !== undefined) state.forgetKey(key);
@@ -37,7 +37,7 @@ export function revokeGrant(state: LockState, { id, granted }: LockIngress, sequ
   grantFreed(state);
 }
 
-/** Cancels the ingress's waiting operations. A session keeps its places, to resume them through another node. */
+/** Cancels the ingress's waiting operations. A session keeps its positions, to resume them through another node. */
 export function retire(state: LockState, ingress: LockIngress): void {
   for (const [sequence, wait] of [...ingress.waiting]) {
     detachCancelled(state, wait, ingress.id, sequence);

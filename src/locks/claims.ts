@@ -12,8 +12,8 @@ export function isClaimedBy(state: LockState, owner: string, { locks, semaphore 
   if (claimant === undefined) return false;
   if (locks.some((lock) => claimant.hold(lock) !== undefined)) return true;
   if (semaphore !== undefined && claimant.permitHold(semaphore) !== undefined) return true;
-  for (const place of claimant.turns()) {
-    if (place.kind === "permitWaiter" ? place.semaphore.name === semaphore : locks.includes(place.lock.name))
+  for (const position of claimant.positions()) {
+    if (position.kind === "permitWaiter" ? position.semaphore.name === semaphore : locks.includes(position.lock.name))
       return true;
   }
   return false;

@@ -1,32 +1,31 @@
-import { type Claimant, conflicts, type Hold, type Lock, type Place } from "./records.ts";
+import { type Claimant, conflicts, type Hold, type Lock, type QueuePosition } from "./records.ts";
 import type { PermitHold, PermitWaiter, Semaphore } from "./semaphores.ts";
 import type { LockMode, ShownMode, WaitEdge } from "./types.ts";
 
 /**
  * Returns the cycle that a request would close by waiting, starting at its claimant, or undefined.
  *
- * A waiter waits for every incompatible holder and every incompatible earlier place in its queue (rule L4). A grant
+ * A waiter waits for every incompatible holder and every incompatible earlier position in its queue (rule L4). A grant
  * only turns an edge to a waiter into an edge to a holder, so new edges come from new waiters and from upgrades (see
  * {@link findUpgradeDeadlock}). Checking at those two points is enough: there was no deadlock before, so any new one
  * includes this request.
  *
- * @param turns the places that the request would take
+ * @param positions the positions that the request would take
  */
-export function findDeadlock(claimant: Claimant, turns: readonly Turn[]): WaitEdge[] | undefined {
+export function findDeadlock(claimant: Claimant, positions: readonly WaitPosition[]): WaitEdge[] | undefined {
   // Fast path: a claimant without incoming edges is on no cycle.
-  return isAwaited(claimant) ? search(claimant, turns, turns) : undefined;
+  return isAwaited(claimant) ? search(claimant, positions, positions) : undefined;
 }
 
 /**
- * Returns the cycle that the sole reader of the locks would close by upgrading, or undefined. A shared place at the
- * front of a queue belongs to a bundle that is blocked elsewhere. It does not wait for a reader, but would wait for a
- * writer.
- * ↯ c holds k and waits for {l shared, m}; d holds l shared and waits for k; d upgrades l.
+ * Returns the cycle that the sole reader of the locks would close by upgrading, or undefined. A shared position at the
+ * front of a queue belongs to a multi-lock that is blocked elsewhere. It does not wait for a reader, but would wait for
+ * a writer. ↯ c holds k and waits for {l shared, m}; d holds l shared and waits for k; d upgrades l.
  */
 export function findUpgradeDeadlock(claimant: Claimant, locks: readonly Lock[]): WaitEdge[] | undefined {
   if (claimant.waiterCount === 0 || locks.every(({ queue }) => queue.first?.mode !== "shared")) return undefined;
   for (const lock of locks) lock.mode = "exclusive";
-  const cycle = search(claimant, [...claimant.turns()], []);
+  const cycle = search(claimant, [...claimant.positions()], []);
   for (const lock of locks) lock.mode = "shared";
   return cycle;
 }
@@ -34,31 +33,35 @@ export function findUpgradeDeadlock(claimant: Claimant, locks: readonly Lock[]):
 function isAwaited(claimant: Claimant): boolean {
   for (const { lock } of claimant.holds()) if (lock.queue.size > 0) return true;
   for (const { semaphore } of claimant.permitHolds()) if (semaphore.queue.size > 0) return true;
-  for (const turn of claimant.turns()) if (turn.next !== undefined) return true;
+  for (const position of claimant.positions()) if (position.next !== undefined) return true;
   return false;
 }
 
-/** @param added those of `turns` that are not in their queues yet */
-function search(claimant: Claimant, turns: readonly Turn[], added: readonly Turn[]): WaitEdge[] | undefined {
-  const cycle = new CycleSearch(claimant).from(turns);
+/** @param added those of `positions` that are not in their queues yet */
+function search(
+  claimant: Claimant,
+  positions: readonly WaitPosition[],
+  added: readonly WaitPosition[],
+): WaitEdge[] | undefined {
+  const cycle = new CycleSearch(claimant).from(positions);
   // A cycle of locks is a deadlock. A cycle through a semaphore need not be: other holders may release enough permits.
   if (cycle === undefined || cycle.every(({ mode }) => mode !== "semaphore")) return cycle;
   const stuck = stuckClaimants(claimant, added);
-  return stuck.has(claimant) ? new CycleSearch(claimant, stuck).from(turns) : undefined;
+  return stuck.has(claimant) ? new CycleSearch(claimant, stuck).from(positions) : undefined;
 }
 
-/** A place in a queue, or the place at its end that a request would take. */
-export type Turn = LockTurn | PermitTurn;
+/** A position in a queue, or the position at its end that a request would take. */
+export type WaitPosition = LockPosition | PermitPosition;
 
-interface LockTurn {
+interface LockPosition {
   readonly claimant: Claimant;
   readonly lock: Lock;
   readonly mode: LockMode;
-  /** Places with a smaller serial are ahead. */
+  /** Positions with a smaller serial are ahead. */
   readonly serial: number;
 }
 
-interface PermitTurn {
+interface PermitPosition {
   readonly claimant: Claimant;
   readonly semaphore: Semaphore;
   readonly mode: "semaphore";
@@ -66,11 +69,14 @@ interface PermitTurn {
   readonly serial: number;
 }
 
-type Queued = Place | PermitWaiter;
+type Queued = QueuePosition | PermitWaiter;
 
 /** How much of one lock a search has visited. */
 interface Progress {
-  /** The first place not yet visited: among all places, and among the exclusive ones (which block shared requests). */
+  /**
+   * The first position not yet visited: among all positions, and among the exclusive ones (which block shared
+   * requests).
+   */
   all: Queued | undefined;
   exclusive: Queued | undefined;
   holders: boolean;
@@ -79,15 +85,15 @@ interface Progress {
 /**
  * A breadth-first search of the wait-for graph for a cycle through one claimant.
  *
- * A place has edges to every incompatible holder and every incompatible earlier place; for a semaphore, to all of both.
- * Each queue is walked at most once per mode, plus once for each place of the start claimant.
+ * A position has edges to every incompatible holder and every incompatible earlier position; for a semaphore, to all of
+ * both. Each queue is walked at most once per mode, plus once for each position of the start claimant.
  */
 export class CycleSearch {
-  private readonly reachedFrom = new Map<Claimant, Turn>();
+  private readonly reachedFrom = new Map<Claimant, WaitPosition>();
   private readonly progress = new Map<Lock | Semaphore, Progress>();
   private readonly frontier: Claimant[] = [];
-  /** The place that closes the cycle by waiting for the start claimant. */
-  private closing: Turn | undefined = undefined;
+  /** The position that closes the cycle by waiting for the start claimant. */
+  private closing: WaitPosition | undefined = undefined;
 
   /** @param among restricts the search to these claimants */
   constructor(
@@ -96,90 +102,94 @@ export class CycleSearch {
   ) {}
 
   /**
-   * @param turns the start claimant's places
+   * @param positions the start claimant's positions
    * @returns a shortest cycle that begins and ends at the start claimant
    */
-  from(turns: Iterable<Turn>): WaitEdge[] | undefined {
-    this.visitAll(turns);
+  from(positions: Iterable<WaitPosition>): WaitEdge[] | undefined {
+    this.visitAll(positions);
     for (let next = 0; next < this.frontier.length && this.closing === undefined; next++) {
-      this.visitAll(this.frontier[next]?.turns() ?? []);
+      this.visitAll(this.frontier[next]?.positions() ?? []);
     }
     return this.closing === undefined ? undefined : this.path(this.closing);
   }
 
-  private visitAll(turns: Iterable<Turn>): void {
-    for (const turn of turns) {
-      this.visitBlockers(turn);
+  private visitAll(positions: Iterable<WaitPosition>): void {
+    for (const position of positions) {
+      this.visitBlockers(position);
       if (this.closing !== undefined) return;
     }
   }
 
-  private visitBlockers(turn: Turn): void {
-    const { mode } = turn;
-    const resource = resourceOf(turn);
+  private visitBlockers(position: WaitPosition): void {
+    const { mode } = position;
+    const resource = resourceOf(position);
     let progress = this.progress.get(resource);
     if (progress === undefined) {
       progress = { all: resource.queue.first, exclusive: resource.queue.first, holders: false };
       this.progress.set(resource, progress);
     }
-    this.visitHolders(turn, progress);
-    // Skip the places already visited on behalf of a later place.
-    let place = mode === "shared" ? later(progress.all, progress.exclusive) : progress.all;
-    for (; place !== undefined && place.serial < turn.serial; place = place.next) {
-      if (mode !== "shared" || place.mode === "exclusive") this.visit(place.claimant, turn);
+    this.visitHolders(position, progress);
+    // Skip the positions already visited on behalf of a later position.
+    let queued = mode === "shared" ? later(progress.all, progress.exclusive) : progress.all;
+    for (; queued !== undefined && queued.serial < position.serial; queued = queued.next) {
+      if (mode !== "shared" || queued.mode === "exclusive") this.visit(queued.claimant, position);
     }
-    // Record no progress for the start claimant: it ignores its own earlier places, but waiters in between must visit
-    // them.
-    if (turn.claimant === this.start) return;
-    if (mode === "shared") progress.exclusive = later(progress.exclusive, place);
-    else progress.all = later(progress.all, place);
+    // Record no progress for the start claimant: it ignores its own earlier positions, but waiters in between must
+    // visit them.
+    if (position.claimant === this.start) return;
+    if (mode === "shared") progress.exclusive = later(progress.exclusive, queued);
+    else progress.all = later(progress.all, queued);
   }
 
-  private visitHolders(turn: Turn, progress: Progress): void {
-    const resource = resourceOf(turn);
-    if (resource.mode === undefined || !conflicts(turn.mode, resource.mode) || progress.holders) return;
+  private visitHolders(position: WaitPosition, progress: Progress): void {
+    const resource = resourceOf(position);
+    if (resource.mode === undefined || !conflicts(position.mode, resource.mode) || progress.holders) return;
     // The start claimant ignores its own hold, but the waiters ahead of it must still visit that hold.
-    progress.holders = turn.claimant !== this.start;
+    progress.holders = position.claimant !== this.start;
     let hold: Hold | PermitHold | undefined = resource.holders.first;
-    for (; hold !== undefined; hold = hold.next) this.visit(hold.holder, turn);
+    for (; hold !== undefined; hold = hold.next) this.visit(hold.holder, position);
   }
 
-  private visit(blocker: Claimant, turn: Turn): void {
+  private visit(blocker: Claimant, position: WaitPosition): void {
     if (blocker === this.start) {
       // A claimant does not wait for itself.
-      if (turn.claimant !== this.start) this.closing ??= turn;
+      if (position.claimant !== this.start) this.closing ??= position;
       return;
     }
     if (this.reachedFrom.has(blocker) || this.among?.has(blocker) === false) return;
-    this.reachedFrom.set(blocker, turn);
+    this.reachedFrom.set(blocker, position);
     this.frontier.push(blocker);
   }
 
-  private path(closing: Turn): WaitEdge[] {
+  private path(closing: WaitPosition): WaitEdge[] {
     const edges: WaitEdge[] = [];
     let blockedBy = this.start;
-    for (let turn: Turn | undefined = closing; turn !== undefined; turn = this.reachedFrom.get(blockedBy)) {
-      edges.push(edge(turn, blockedBy));
-      if (turn.claimant === this.start) break;
-      blockedBy = turn.claimant;
+    for (
+      let position: WaitPosition | undefined = closing;
+      position !== undefined;
+      position = this.reachedFrom.get(blockedBy)
+    ) {
+      edges.push(edge(position, blockedBy));
+      if (position.claimant === this.start) break;
+      blockedBy = position.claimant;
     }
     return edges.reverse();
   }
 }
 
-/** The later of two places; undefined means the end of the queue. */
+/** The later of two positions; undefined means the end of the queue. */
 function later(a: Queued | undefined, b: Queued | undefined): Queued | undefined {
   if (a === undefined || b === undefined) return undefined;
   return a.serial > b.serial ? a : b;
 }
 
-function resourceOf(turn: Turn): Lock | Semaphore {
-  return turn.mode === "semaphore" ? turn.semaphore : turn.lock;
+function resourceOf(position: WaitPosition): Lock | Semaphore {
+  return position.mode === "semaphore" ? position.semaphore : position.lock;
 }
 
-export function edge(turn: Turn, blockedBy: Claimant): WaitEdge {
-  const { claimant, mode }: { claimant: Claimant; mode: ShownMode } = turn;
-  return { owner: claimant.publicName, lock: resourceOf(turn).name, mode, blockedBy: blockedBy.publicName };
+export function edge(position: WaitPosition, blockedBy: Claimant): WaitEdge {
+  const { claimant, mode }: { claimant: Claimant; mode: ShownMode } = position;
+  return { owner: claimant.publicName, lock: resourceOf(position).name, mode, blockedBy: blockedBy.publicName };
 }
 
 /** A claimant that waits. */
@@ -212,12 +222,12 @@ interface Supply {
  * ↯ a and b each hold one of two permits; W waits for one; a waits for a lock of W; then b requests that lock. None of
  * the three waits for b alone, yet all are stuck.
  *
- * Linear in places and holders: a place depends only on the incompatible places back to the nearest exclusive one,
- * which depends on the rest.
+ * Linear in positions and holders: a position depends only on the incompatible positions back to the nearest exclusive
+ * one, which depends on the rest.
  *
- * @param added places that the claimant would take
+ * @param added positions that the claimant would take
  */
-function stuckClaimants(claimant: Claimant, added: readonly (Turn | Queued)[]): ReadonlySet<Claimant> {
+function stuckClaimants(claimant: Claimant, added: readonly (WaitPosition | Queued)[]): ReadonlySet<Claimant> {
   return new Reduction(claimant, added).stuck();
 }
 
@@ -226,19 +236,19 @@ class Reduction {
   /** In discovery order. */
   private readonly found: Vertex[] = [];
   private readonly supplies = new Map<Semaphore, Supply>();
-  private readonly exclusiveAhead = new Map<Place, Place | undefined>();
+  private readonly exclusiveAhead = new Map<QueuePosition, QueuePosition | undefined>();
   /** The work list of vertices that can proceed. */
   private readonly free: Vertex[] = [];
 
   constructor(
     private readonly start: Claimant,
-    added: readonly (Turn | Queued)[],
+    added: readonly (WaitPosition | Queued)[],
   ) {
     const first = this.vertexOf(start);
-    if (first !== undefined) for (const turn of added) this.addNeeds(first, turn);
+    if (first !== undefined) for (const position of added) this.addNeeds(first, position);
     for (let i = 0; i < this.found.length; i++) {
       const vertex = this.found[i];
-      if (vertex !== undefined) for (const turn of vertex.claimant.turns()) this.addNeeds(vertex, turn);
+      if (vertex !== undefined) for (const position of vertex.claimant.positions()) this.addNeeds(vertex, position);
     }
   }
 
@@ -288,7 +298,7 @@ class Reduction {
   }
 
   private need(vertex: Vertex, claimant: Claimant): void {
-    // The claimant's own earlier place already depends on everything ahead of it.
+    // The claimant's own earlier position already depends on everything ahead of it.
     if (claimant === vertex.claimant) return;
     const other = this.vertexOf(claimant);
     if (other === undefined) return;
@@ -296,18 +306,18 @@ class Reduction {
     vertex.needs += 1;
   }
 
-  private addNeeds(vertex: Vertex, turn: Turn | Queued): void {
-    if (turn.mode === "semaphore") {
-      const { semaphore, permits, serial } = turn;
+  private addNeeds(vertex: Vertex, position: WaitPosition | Queued): void {
+    if (position.mode === "semaphore") {
+      const { semaphore, permits, serial } = position;
       this.supplyOf(semaphore).demands.push({ vertex, permits, serial });
       vertex.needs += 1;
-      const ahead = "kind" in turn ? turn.previous : semaphore.queue.last;
+      const ahead = "kind" in position ? position.previous : semaphore.queue.last;
       if (ahead !== undefined) this.need(vertex, ahead.claimant);
       return;
     }
-    const { lock, mode } = turn;
-    let ahead = "kind" in turn ? turn.previous : lock.queue.last;
-    if (mode === "shared") ahead = "kind" in turn ? this.exclusiveBefore(turn) : lastExclusive(lock);
+    const { lock, mode } = position;
+    let ahead = "kind" in position ? position.previous : lock.queue.last;
+    if (mode === "shared") ahead = "kind" in position ? this.exclusiveBefore(position) : lastExclusive(lock);
     for (; ahead !== undefined && ahead.mode === "shared"; ahead = ahead.previous) this.need(vertex, ahead.claimant);
     if (ahead !== undefined) this.need(vertex, ahead.claimant);
     else if (mode === "exclusive" || lock.mode === "exclusive") this.needHolders(vertex, lock);
@@ -328,10 +338,10 @@ class Reduction {
     return supply;
   }
 
-  /** Memoized, so that each run of shared places is walked once. */
-  private exclusiveBefore(place: Place): Place | undefined {
-    const passed = [place];
-    let ahead = place.previous;
+  /** Memoized, so that each run of shared positions is walked once. */
+  private exclusiveBefore(queued: QueuePosition): QueuePosition | undefined {
+    const passed = [queued];
+    let ahead = queued.previous;
     for (; ahead !== undefined && ahead.mode === "shared" && !this.exclusiveAhead.has(ahead); ahead = ahead.previous) {
       passed.push(ahead);
     }
@@ -341,8 +351,8 @@ class Reduction {
   }
 }
 
-function lastExclusive(lock: Lock): Place | undefined {
-  let place = lock.queue.last;
-  while (place !== undefined && place.mode === "shared") place = place.previous;
-  return place;
+function lastExclusive(lock: Lock): QueuePosition | undefined {
+  let queued = lock.queue.last;
+  while (queued !== undefined && queued.mode === "shared") queued = queued.previous;
+  return queued;
 }

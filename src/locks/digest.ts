@@ -1,6 +1,15 @@
 import { Hash } from "../kernel/hash.ts";
 import { type LockKey } from "./idempotency.ts";
-import type { Bundle, Claimant, Hold, Lock, LockIngress, LockOperation, Place, Wait } from "./records.ts";
+import type {
+  MultiLockWait,
+  Claimant,
+  Hold,
+  Lock,
+  LockIngress,
+  LockOperation,
+  QueuePosition,
+  Wait,
+} from "./records.ts";
 import type { PermitHold, Semaphore } from "./semaphores.ts";
 import type { Session } from "./sessions.ts";
 import type { LockState } from "./state.ts";
@@ -20,7 +29,7 @@ export function digestOf(state: LockState): string {
   total.integer(sum(state.fences.values(), (hash, { key, highest }) => hash.text(key).integer(highest)));
   total.integer(sum(state.ingresses.values(), hashNode));
   total.integer(sum(state.keys.values(), hashKey));
-  if (state.isCorrected) total.integer(state.firstToken);
+  if (state.storesFirstToken) total.integer(state.firstToken);
   if (state.firstRevision > 0) total.integer(state.firstRevision).integer(state.restoredAtMs);
   if (state.roster.epoch > 0) total.value(state.roster);
   if (state.access.revision > 0) total.value(state.access);
@@ -50,7 +59,7 @@ function hashLock(hash: Hash, lock: Lock): void {
     .integer(lock.holders.size)
     .integer(lock.queue.size);
   for (let hold = lock.holders.first; hold !== undefined; hold = hold.next) hashHold(hash, hold);
-  for (let place = lock.queue.first; place !== undefined; place = place.next) hashPlace(hash, place);
+  for (let position = lock.queue.first; position !== undefined; position = position.next) hashPosition(hash, position);
 }
 
 function hashSemaphore(hash: Hash, { name, limit, holders, queue }: Semaphore): void {
@@ -71,17 +80,17 @@ function hashHold(hash: Hash, hold: Hold | PermitHold): void {
   else hashOperation(hash, hold.soleOperation);
 }
 
-function hashPlace(hash: Hash, place: Place): void {
-  hash.text(place.kind).text(place.mode);
-  if (place.kind === "waiter") hashWait(hash.value(place.value), place);
-  // A bundle is hashed once, at its first place.
-  else if (place.bundle.places[0] === place) hashBundle(hash, place.bundle);
-  else hash.integer(place.serial);
+function hashPosition(hash: Hash, position: QueuePosition): void {
+  hash.text(position.kind === "waiter" ? "waiter" : "place").text(position.mode);
+  if (position.kind === "waiter") hashWait(hash.value(position.value), position);
+  // A multi-lock is hashed once, at its first position.
+  else if (position.multiLock.positions[0] === position) hashMultiLock(hash, position.multiLock);
+  else hash.integer(position.serial);
 }
 
-function hashBundle(hash: Hash, bundle: Bundle): void {
-  for (const { lock } of bundle.places) hash.text(lock.name);
-  hashWait(hash, bundle);
+function hashMultiLock(hash: Hash, multiLock: MultiLockWait): void {
+  for (const { lock } of multiLock.positions) hash.text(lock.name);
+  hashWait(hash, multiLock);
 }
 
 function hashWait(hash: Hash, wait: Wait): void {

@@ -2,7 +2,15 @@ import { assert } from "../kernel/assert.ts";
 import { findUpgradeDeadlock } from "./deadlock.ts";
 import { detachAll, leaveQueues, linkGrant, linkGrants, unlinkGrant } from "./operations.ts";
 import { grantPermits } from "./permits.ts";
-import { type Bundle, type Claimant, Hold, Lock, type Place, type Waiter, type Wish } from "./records.ts";
+import {
+  type MultiLockWait,
+  type Claimant,
+  Hold,
+  Lock,
+  type QueuePosition,
+  type Waiter,
+  type ResolvedRequest,
+} from "./records.ts";
 import type { LockState } from "./state.ts";
 import { changes } from "./transitions.ts";
 import type { LockError, LockGrant, LockMode } from "./types.ts";
@@ -90,12 +98,12 @@ export function reenter(
 export function holdAll(
   state: LockState,
   claimant: Claimant,
-  wishes: readonly Wish[],
+  requests: readonly ResolvedRequest[],
   ttlMs: number,
   ownTtlMs: (own: Hold) => number,
 ): { readonly made: readonly Hold[]; readonly grants: readonly LockGrant[] } {
   const made: Hold[] = [];
-  const grants = wishes.map(({ lock, mode }) => {
+  const grants = requests.map(({ lock, mode }) => {
     const own = claimant.hold(lock.name);
     if (own === undefined) made.push(addHold(state, lock, claimant, mode, ttlMs, undefined));
     else {
@@ -149,12 +157,12 @@ export function grantOf(state: LockState, hold: Hold): LockGrant {
   };
 }
 
-type Granted = Waiter | Bundle;
+type Granted = Waiter | MultiLockWait;
 
 /** Serves the waiters of everything in {@link LockState.freed}, in insertion order. */
 export function grantFreed(state: LockState): void {
   const { freed } = state;
-  // Granting a bundle adds its other locks to the set, and the iteration visits those too.
+  // Granting a multi-lock adds its other locks to the set, and the iteration visits those too.
   for (const resource of freed) {
     freed.delete(resource);
     if (resource instanceof Lock) grantWaiting(state, resource);
@@ -164,7 +172,7 @@ export function grantFreed(state: LockState): void {
 
 /**
  * Grants as much as possible from the head of the queue, and drops the lock if it is idle. Call it after removing a
- * hold or a place, and then call {@link grantFreed}.
+ * hold or a position, and then call {@link grantFreed}.
  *
  * @returns the public names of the new holders, at most `maxShownHolders`
  */
@@ -173,14 +181,14 @@ export function grantWaiting(state: LockState, lock: Lock): string[] {
   for (let step = grantFront(state, lock, names); step.length > 0; step = grantFront(state, lock, names)) {
     for (const wait of step) {
       if (wait.kind === "waiter") answerOtherWaits(state, wait, lock);
-      else for (const place of wait.places) answerOtherWaits(state, wait, place.lock);
+      else for (const position of wait.positions) answerOtherWaits(state, wait, position.lock);
     }
   }
   state.locks.dropIfIdle(lock);
   return names;
 }
 
-/** Grants one exclusive place, or the shared places ahead of the first exclusive one (rules L5, L6). */
+/** Grants one exclusive position, or the shared positions ahead of the first exclusive one (rules L5, L6). */
 function grantFront(state: LockState, lock: Lock, names: string[]): Granted[] {
   const granted: Granted[] = [];
   const { sharedDue } = lock;
@@ -188,52 +196,52 @@ function grantFront(state: LockState, lock: Lock, names: string[]): Granted[] {
   const head = lock.queue.first;
   if (head === undefined) return granted;
   if (head.mode === "exclusive") {
-    if (lock.canGrant(head)) grantPlace(state, head, granted, names);
+    if (lock.canGrant(head)) grantPosition(state, head, granted, names);
     return granted;
   }
-  // Shared places left at the front belong to bundles blocked elsewhere. Skip them unless something has changed.
+  // Shared positions left at the front belong to multi-locks blocked elsewhere. Skip them unless something has changed.
   if (!sharedDue && state.freed.size === 0) return granted;
-  for (let place: Place | undefined = head; place !== undefined && place !== lock.firstExclusive;) {
-    const { next }: Place = place;
-    if (lock.canGrant(place)) grantPlace(state, place, granted, names);
-    // An exclusive hold blocks every shared place except those of the holder's own bundles.
-    else if (lock.holders.first?.holder.hasBundles !== true) break;
-    place = next;
+  for (let position: QueuePosition | undefined = head; position !== undefined && position !== lock.firstExclusive;) {
+    const { next }: QueuePosition = position;
+    if (lock.canGrant(position)) grantPosition(state, position, granted, names);
+    // An exclusive hold blocks every shared position except those of the holder's own multi-locks.
+    else if (lock.holders.first?.holder.hasMultiLocks !== true) break;
+    position = next;
   }
   return granted;
 }
 
-/** Grants a waiter, or a bundle if all of its places can be granted (rule L6). */
-function grantPlace(state: LockState, place: Place, granted: Granted[], names: string[]): void {
-  if (place.kind === "place") {
-    const { bundle } = place;
-    if (!bundle.places.every((other) => other.lock.canGrant(other))) return;
-    if (bundle.claimant.hold(place.lock.name) === undefined) listHolder(state, names, bundle);
-    grantBundle(state, bundle, place.lock);
-    granted.push(bundle);
+/** Grants a waiter, or a multi-lock if all of its positions can be granted (rule L6). */
+function grantPosition(state: LockState, position: QueuePosition, granted: Granted[], names: string[]): void {
+  if (position.kind === "position") {
+    const { multiLock } = position;
+    if (!multiLock.positions.every((other) => other.lock.canGrant(other))) return;
+    if (multiLock.claimant.hold(position.lock.name) === undefined) listHolder(state, names, multiLock);
+    grantMultiLock(state, multiLock, position.lock);
+    granted.push(multiLock);
     return;
   }
-  // A bundle of the same claimant was granted in this step, so `answerOtherWaits` treats this wait as a re-entry.
-  if (place.claimant.hold(place.lock.name) !== undefined) return;
-  listHolder(state, names, place);
-  leaveQueues(state, place);
-  const hold = addHold(state, place.lock, place.claimant, place.mode, place.ttlMs, place.value);
-  const only = detachAll(state, place, grantOf(state, hold));
+  // A multi-lock of the same claimant was granted in this step, so `answerOtherWaits` treats this wait as a re-entry.
+  if (position.claimant.hold(position.lock.name) !== undefined) return;
+  listHolder(state, names, position);
+  leaveQueues(state, position);
+  const hold = addHold(state, position.lock, position.claimant, position.mode, position.ttlMs, position.value);
+  const only = detachAll(state, position, grantOf(state, hold));
   if (only !== undefined) linkGrant(state, hold, only);
-  granted.push(place);
+  granted.push(position);
 }
 
 function listHolder(state: LockState, names: string[], { claimant }: Granted): void {
   if (names.length < state.limits.maxShownHolders) names.push(claimant.publicName);
 }
 
-function grantBundle(state: LockState, bundle: Bundle, current: Lock): void {
-  const { claimant, places } = bundle;
-  leaveQueues(state, bundle);
-  for (const { lock } of places) if (lock !== current) state.freed.add(lock);
-  const ownTtlMs = (own: Hold): number => longerOf(state, own, bundle.ttlMs);
-  const { made, grants } = holdAll(state, claimant, places, bundle.ttlMs, ownTtlMs);
-  const only = detachAll(state, bundle, { type: "grantedAll", grants });
+function grantMultiLock(state: LockState, multiLock: MultiLockWait, current: Lock): void {
+  const { claimant, positions } = multiLock;
+  leaveQueues(state, multiLock);
+  for (const { lock } of positions) if (lock !== current) state.freed.add(lock);
+  const ownTtlMs = (own: Hold): number => longerOf(state, own, multiLock.ttlMs);
+  const { made, grants } = holdAll(state, claimant, positions, multiLock.ttlMs, ownTtlMs);
+  const only = detachAll(state, multiLock, { type: "grantedAll", grants });
   if (only !== undefined) linkGrants(state, made, only);
 }
 

@@ -110,9 +110,9 @@ class OrderedNames {
     const at = this.blockAfter(name) - 1;
     const block = this.blocks[at];
     if (block === undefined) return;
-    const place = firstNotBefore(block, name);
-    if (block[place] !== name) return;
-    block.splice(place, 1);
+    const index = firstNotBefore(block, name);
+    if (block[index] !== name) return;
+    block.splice(index, 1);
     if (block.length === 0) this.blocks.splice(at, 1);
   }
 
@@ -121,8 +121,8 @@ class OrderedNames {
     const start = prefix > after ? prefix : after;
     for (let at = Math.max(0, this.blockAfter(start) - 1); at < this.blocks.length; at++) {
       const block = this.blocks[at] ?? [];
-      for (let place = firstNotBefore(block, start); place < block.length; place++) {
-        const name = block[place] ?? "";
+      for (let index = firstNotBefore(block, start); index < block.length; index++) {
+        const name = block[index] ?? "";
         if (!name.startsWith(prefix)) return;
         if (name !== after) yield name;
       }

@@ -1,6 +1,6 @@
 import { assert, unreachable } from "../kernel/assert.ts";
 import { hashText } from "../kernel/hash-table.ts";
-import type { Hold, LockOperation, Place, Wait } from "./records.ts";
+import type { Hold, LockOperation, QueuePosition, Wait } from "./records.ts";
 import type { PermitHold, PermitWaiter } from "./semaphores.ts";
 import type { LockState } from "./state.ts";
 import { changes, codeOfMode } from "./transitions.ts";
@@ -49,7 +49,7 @@ export function detachAll(state: LockState, wait: Wait, result: LockResult): Loc
   for (const operation of operations) finishDetached(state, operation, result);
   const [first, ...others] = operations;
   if (others.length === 0) return first;
-  const key = state.isCorrected ? first?.key : undefined;
+  const key = state.tracksRetries ? first?.key : undefined;
   const areRetries = key !== undefined && others.every((other) => other.key === key);
   if (!areRetries || result.type === "error" || others.length > state.limits.maxToldRetries) return undefined;
   for (const retry of others) state.keys.addRetry(key, retry);
@@ -108,17 +108,17 @@ export function isLinkedTo(hold: Hold | PermitHold, ingress: number, sequence: n
   return hold.soleOperation?.ingress === ingress && hold.soleOperation.sequence === sequence;
 }
 
-/** The name of the limit that `places` more queue places would exceed, or undefined. */
-export function waiterLimit(state: LockState, places: number): string | undefined {
-  const waiting = Math.max(state.waiters + places, state.waitingOperations + 1);
+/** The name of the limit that `positions` more queue positions would exceed, or undefined. */
+export function waiterLimit(state: LockState, positions: number): string | undefined {
+  const waiting = Math.max(state.waiters + positions, state.waitingOperations + 1);
   return waiting > state.limits.maxWaiters ? "maxWaiters" : undefined;
 }
 
-export function enterQueue(state: LockState, place: Place): void {
-  const { lock } = place;
+export function enterQueue(state: LockState, position: QueuePosition): void {
+  const { lock } = position;
   if (lock.queue.size === 0) state.locks.contested.push(lock);
-  state.transitions.note(changes.entered, lock.hash, place.serial, codeOfMode(place.mode));
-  lock.enter(place);
+  state.transitions.note(changes.entered, lock.hash, position.serial, codeOfMode(position.mode));
+  lock.enter(position);
   state.waiters += 1;
 }
 
@@ -140,9 +140,9 @@ export function leaveQueues(state: LockState, wait: Wait): void {
       claimant.removeWaiter(wait);
       leaveQueue(state, wait);
       return;
-    case "bundle":
-      claimant.others.removeBundle(wait);
-      for (const place of wait.places) leaveQueue(state, place);
+    case "multiLock":
+      claimant.others.removeMultiLock(wait);
+      for (const position of wait.positions) leaveQueue(state, position);
       return;
     case "permitWaiter":
       claimant.others.removePermitWaiter(wait);
@@ -158,7 +158,7 @@ export function removeWait(state: LockState, wait: Wait, result: LockResult): Lo
   leaveQueues(state, wait);
   if (wait.kind === "waiter") state.freed.add(wait.lock);
   else if (wait.kind === "permitWaiter") state.freed.add(wait.semaphore);
-  else for (const { lock } of wait.places) state.freed.add(lock);
+  else for (const { lock } of wait.positions) state.freed.add(lock);
   const only = detachAll(state, wait, result);
   state.claimants.dropIfIdle(wait.claimant);
   return only;
@@ -172,10 +172,10 @@ function leaveSemaphore(state: LockState, waiter: PermitWaiter): void {
   state.waiters -= 1;
 }
 
-function leaveQueue(state: LockState, place: Place): void {
-  const { lock } = place;
-  state.transitions.note(changes.left, lock.hash, place.serial);
-  lock.leave(place);
+function leaveQueue(state: LockState, position: QueuePosition): void {
+  const { lock } = position;
+  state.transitions.note(changes.left, lock.hash, position.serial);
+  lock.leave(position);
   if (lock.queue.size === 0) state.locks.contested.remove(lock);
   state.waiters -= 1;
 }

@@ -41,11 +41,11 @@ export function acquirePermits(
   }
   if (waitMs === 0) return permitsHeld(state, semaphore);
 
-  const place = known?.others.permitWaiters(semaphore).find((other) => other.permits === permits);
-  const refusal = refuseWait(state, semaphore, permits, known, place);
+  const position = known?.others.permitWaiters(semaphore).find((other) => other.permits === permits);
+  const refusal = refuseWait(state, semaphore, permits, known, position);
   if (refusal !== undefined) return refusal;
-  if (place !== undefined) {
-    attach(state, place, operation, waitMs, ttlMs);
+  if (position !== undefined) {
+    attach(state, position, operation, waitMs, ttlMs);
     return undefined;
   }
   const claimant = known ?? state.claimants.findOrAdd(principal, publicName);
@@ -64,7 +64,7 @@ export function releasePermits(
   const semaphore = state.semaphores.find(name);
   if (semaphore === undefined || semaphore.holders.size === 0) return { type: "error", code: "not_held" };
   const known = findHold(state, semaphore, session === undefined ? holder : { kind: "session", id: session.id });
-  const isByToken = state.isCorrected && holder.kind === "anonymous" && fencingToken !== undefined;
+  const isByToken = state.releasesByToken && holder.kind === "anonymous" && fencingToken !== undefined;
   const hold = (isByToken ? holdWith(semaphore, fencingToken) : undefined) ?? known;
   if (hold === undefined) {
     return { type: "error", code: "not_owner", holders: refusingPermitHolders(state, semaphore) };
@@ -76,7 +76,7 @@ export function releasePermits(
   const names = grantPermits(state, semaphore);
   const grantedTo = names.length > 0 ? names : undefined;
   const result = { type: "permitsReleased", semaphore: name, releasedBy: hold.holder.publicName, grantedTo } as const;
-  return state.isCorrected ? { ...result, fencingToken: hold.token } : result;
+  return state.releasesByToken ? { ...result, fencingToken: hold.token } : result;
 }
 
 /** Finds a hold by its token, which is unique among grants of permits. */
@@ -122,11 +122,11 @@ function refuseWait(
   semaphore: Semaphore,
   permits: number,
   claimant: Claimant | undefined,
-  place: PermitWaiter | undefined,
+  position: PermitWaiter | undefined,
 ): LockError | undefined {
   const full = waiterLimit(state, 1);
   if (full !== undefined) return limitReached(full);
-  if (place !== undefined) return undefined;
+  if (position !== undefined) return undefined;
   if (semaphore.queue.size >= state.limits.maxWaitersPerLock) {
     return limitReached("maxWaitersPerLock");
   }

@@ -5,17 +5,17 @@ import type { IngressRecord } from "../machine/deduplication.ts";
 import type { AdmittedOperation } from "../machine/types.ts";
 import type { LockKey } from "./idempotency.ts";
 import type { PermitHold, PermitWaiter, Semaphore } from "./semaphores.ts";
-import type { LockMode, LockResult, LockWish, Principal, ShownMode } from "./types.ts";
+import type { LockMode, LockResult, LockRequest, Principal, ShownMode } from "./types.ts";
 
 /** A queued request. Several operations can share one wait and are answered together. */
-export type Wait = Waiter | Bundle | PermitWaiter;
+export type Wait = Waiter | MultiLockWait | PermitWaiter;
 /** A requested lock and mode. */
-export interface Wish {
+export interface ResolvedRequest {
   readonly lock: Lock;
   readonly mode: LockMode;
 }
 /** A position in the queue of a lock. */
-export type Place = Waiter | BundlePlace;
+export type QueuePosition = Waiter | MultiLockPosition;
 
 /** A waiting operation, or the one that a hold is linked to. */
 export type LockOperation = AdmittedOperation<LockKey>;
@@ -39,13 +39,13 @@ export class Lock implements Hashed<Lock>, Linked<Lock> {
   /** In grant order. Invariant: more than one only in shared mode. */
   readonly holders = new LinkedList<Hold>();
   /**
-   * FIFO: no request overtakes a place of an incompatible mode. Invariants: serials increase, and between entries no
-   * waiter or bundle is grantable.
+   * FIFO: no request overtakes a position of an incompatible mode. Invariants: serials increase, and between entries no
+   * waiter or multi-lock is grantable.
    */
-  readonly queue = new LinkedList<Place>();
-  /** Shared places before this one have no incompatible place ahead of them. */
-  firstExclusive: Place | undefined = undefined;
-  /** Whether shared places at the front may have become grantable. Invariant: false between entries. */
+  readonly queue = new LinkedList<QueuePosition>();
+  /** Shared positions before this one have no incompatible position ahead of them. */
+  firstExclusive: QueuePosition | undefined = undefined;
+  /** Whether shared positions at the front may have become grantable. Invariant: false between entries. */
   sharedDue = false;
 
   constructor(
@@ -68,30 +68,30 @@ export class Lock implements Hashed<Lock>, Linked<Lock> {
     return this.admits(mode) && (mode === "exclusive" ? this.queue.size === 0 : this.firstExclusive === undefined);
   }
 
-  /** Whether no holder and no earlier place of this lock blocks the place. */
-  canGrant(place: Place): boolean {
+  /** Whether no holder and no earlier position of this lock blocks the position. */
+  canGrant(position: QueuePosition): boolean {
     const { firstExclusive } = this;
     const first =
-      place.mode === "exclusive"
-        ? this.queue.first === place
-        : firstExclusive === undefined || place.serial < firstExclusive.serial;
-    return first && this.admits(place.mode, place.claimant);
+      position.mode === "exclusive"
+        ? this.queue.first === position
+        : firstExclusive === undefined || position.serial < firstExclusive.serial;
+    return first && this.admits(position.mode, position.claimant);
   }
 
-  enter(place: Place): void {
-    this.queue.push(place);
-    if (place.mode === "exclusive") this.firstExclusive ??= place;
+  enter(position: QueuePosition): void {
+    this.queue.push(position);
+    if (position.mode === "exclusive") this.firstExclusive ??= position;
   }
 
-  leave(place: Place): void {
-    if (place.mode === "exclusive") this.sharedDue = true;
-    if (place === this.firstExclusive) {
+  leave(position: QueuePosition): void {
+    if (position.mode === "exclusive") this.sharedDue = true;
+    if (position === this.firstExclusive) {
       // Amortized O(1): the pointer only moves forward.
-      let next = place.next;
+      let next = position.next;
       while (next !== undefined && next.mode === "shared") next = next.next;
       this.firstExclusive = next;
     }
-    this.queue.remove(place);
+    this.queue.remove(position);
   }
 }
 
@@ -123,11 +123,11 @@ export class Hold implements Timed, Linked<Hold>, Hashed<Hold> {
   }
 }
 
-/** A wait for a single lock. It doubles as its place in the queue. */
-export class Waiter implements Timed, Linked<Place> {
+/** A wait for a single lock. It doubles as its position in the queue. */
+export class Waiter implements Timed, Linked<QueuePosition> {
   readonly kind = "waiter";
-  previous: Place | undefined = undefined;
-  next: Place | undefined = undefined;
+  previous: QueuePosition | undefined = undefined;
+  next: QueuePosition | undefined = undefined;
   heapIndex = -1;
   deadlineMs = 0;
   /** The longest lease that its operations requested; 0 for a session. */
@@ -155,56 +155,56 @@ export function conflicts(a: ShownMode, b: ShownMode): boolean {
  * A waiting multi-lock request. It is granted, refused, cancelled or expired as a whole (rule L6). It enters all its
  * queues in one step and acquires nothing while it waits.
  */
-export class Bundle implements Timed {
-  readonly kind = "bundle";
+export class MultiLockWait implements Timed {
+  readonly kind = "multiLock";
   heapIndex = -1;
   deadlineMs = 0;
   /** See {@link Waiter.ttlMs}. */
   ttlMs = 0;
   readonly operations: LockOperation[] = [];
   /** In request order, without duplicates. */
-  readonly places: readonly BundlePlace[];
+  readonly positions: readonly MultiLockPosition[];
 
   constructor(
     readonly claimant: Claimant,
-    /** The {@link wishKey} of the requested locks. */
+    /** The {@link requestKey} of the requested locks. */
     readonly key: string,
     readonly serial: number,
     readonly enqueuedAtMs: number,
-    wishes: readonly Wish[],
+    requests: readonly ResolvedRequest[],
   ) {
-    this.places = wishes.map(({ lock, mode }) => new BundlePlace(this, lock, mode));
+    this.positions = requests.map(({ lock, mode }) => new MultiLockPosition(this, lock, mode));
   }
 }
 
-/** A bundle's place in the queue of one lock. */
-class BundlePlace implements Linked<Place> {
-  readonly kind = "place";
-  previous: Place | undefined = undefined;
-  next: Place | undefined = undefined;
+/** A multi-lock's position in the queue of one lock. */
+class MultiLockPosition implements Linked<QueuePosition> {
+  readonly kind = "position";
+  previous: QueuePosition | undefined = undefined;
+  next: QueuePosition | undefined = undefined;
 
   constructor(
-    readonly bundle: Bundle,
+    readonly multiLock: MultiLockWait,
     readonly lock: Lock,
     readonly mode: LockMode,
   ) {}
 
   get claimant(): Claimant {
-    return this.bundle.claimant;
+    return this.multiLock.claimant;
   }
 
   get serial(): number {
-    return this.bundle.serial;
+    return this.multiLock.serial;
   }
 
   get enqueuedAtMs(): number {
-    return this.bundle.enqueuedAtMs;
+    return this.multiLock.enqueuedAtMs;
   }
 }
 
 /** Identifies a set of locks and modes, regardless of their order. */
-export function wishKey(wishes: readonly LockWish[]): string {
-  return JSON.stringify(wishes.map(({ lock, mode }) => `${mode === "exclusive" ? "x" : "s"}${lock}`).sort());
+export function requestKey(requests: readonly LockRequest[]): string {
+  return JSON.stringify(requests.map(({ lock, mode }) => `${mode === "exclusive" ? "x" : "s"}${lock}`).sort());
 }
 
 /** A principal (rule L1) with its holds and waits. Claimants are the vertices of the wait-for graph. */
@@ -237,17 +237,17 @@ export class Claimant implements Hashed<Claimant> {
     return (this.held?.size ?? 0) + (this.otherClaims?.holdCount ?? 0);
   }
 
-  /** The number of its places in queues. */
+  /** The number of its positions in queues. */
   get waiterCount(): number {
     const single = this.waiting === undefined ? 0 : this.waiting.exclusive.size + this.waiting.shared.size;
     return single + (this.otherClaims?.waiterCount ?? 0);
   }
 
-  get hasBundles(): boolean {
-    return this.otherClaims?.hasBundles === true;
+  get hasMultiLocks(): boolean {
+    return this.otherClaims?.hasMultiLocks === true;
   }
 
-  /** Its bundles and permits, allocated lazily. */
+  /** Its multi-locks and permits, allocated lazily. */
   get others(): OtherClaims {
     this.otherClaims ??= new OtherClaims();
     return this.otherClaims;
@@ -261,9 +261,9 @@ export class Claimant implements Hashed<Claimant> {
     return this.waiting?.[mode].get(lock);
   }
 
-  /** @param key see {@link Bundle.key} */
-  bundle(key: string): Bundle | undefined {
-    return this.otherClaims?.bundle(key);
+  /** @param key see {@link MultiLockWait.key} */
+  multiLock(key: string): MultiLockWait | undefined {
+    return this.otherClaims?.multiLock(key);
   }
 
   /** In unspecified order, which may differ between replicas. */
@@ -289,10 +289,10 @@ export class Claimant implements Hashed<Claimant> {
     if (this.otherClaims !== undefined) yield* this.otherClaims.waits();
   }
 
-  /** Its places: exclusive waiters, shared waiters, bundles, then permit waiters, each in arrival order. */
-  *turns(): Iterable<Place | PermitWaiter> {
+  /** Its positions: exclusive waiters, shared waiters, multi-locks, then permit waiters, each in arrival order. */
+  *positions(): Iterable<QueuePosition | PermitWaiter> {
     for (const wait of this.waits()) {
-      if (wait.kind === "bundle") yield* wait.places;
+      if (wait.kind === "multiLock") yield* wait.positions;
       else yield wait;
     }
   }
@@ -355,30 +355,30 @@ export function principalId(principal: Principal): string {
 
 const NONE: readonly PermitWaiter[] = [];
 
-/** A claimant's bundles and permits. They are kept apart because few claimants have any. */
+/** A claimant's multi-locks and permits. They are kept apart because few claimants have any. */
 class OtherClaims {
-  private readonly bundles = new Map<string, Bundle>();
+  private readonly multiLocks = new Map<string, MultiLockWait>();
   private readonly permits = new HashTable<PermitHold>();
-  /** A claimant has one place per semaphore and number of permits. */
+  /** A claimant has one position per semaphore and number of permits. */
   private readonly permitWaits = new Map<Semaphore, PermitWaiter[]>();
-  private bundlePlaces = 0;
-  private permitPlaces = 0;
+  private multiLockPositions = 0;
+  private permitPositions = 0;
 
   get holdCount(): number {
     return this.permits.size;
   }
 
-  /** The number of places in queues. */
+  /** The number of positions in queues. */
   get waiterCount(): number {
-    return this.bundlePlaces + this.permitPlaces;
+    return this.multiLockPositions + this.permitPositions;
   }
 
-  get hasBundles(): boolean {
-    return this.bundlePlaces > 0;
+  get hasMultiLocks(): boolean {
+    return this.multiLockPositions > 0;
   }
 
-  bundle(key: string): Bundle | undefined {
-    return this.bundles.get(key);
+  multiLock(key: string): MultiLockWait | undefined {
+    return this.multiLocks.get(key);
   }
 
   permitHold(semaphore: string): PermitHold | undefined {
@@ -394,20 +394,20 @@ class OtherClaims {
     return this.permitWaits.get(semaphore) ?? NONE;
   }
 
-  /** Bundles, then permit waiters, each in arrival order. */
-  *waits(): Iterable<Bundle | PermitWaiter> {
-    yield* this.bundles.values();
+  /** Multi-locks, then permit waiters, each in arrival order. */
+  *waits(): Iterable<MultiLockWait | PermitWaiter> {
+    yield* this.multiLocks.values();
     for (const waiters of this.permitWaits.values()) yield* waiters;
   }
 
-  addBundle(bundle: Bundle): void {
-    this.bundles.set(bundle.key, bundle);
-    this.bundlePlaces += bundle.places.length;
+  addMultiLock(multiLock: MultiLockWait): void {
+    this.multiLocks.set(multiLock.key, multiLock);
+    this.multiLockPositions += multiLock.positions.length;
   }
 
-  removeBundle(bundle: Bundle): void {
-    this.bundles.delete(bundle.key);
-    this.bundlePlaces -= bundle.places.length;
+  removeMultiLock(multiLock: MultiLockWait): void {
+    this.multiLocks.delete(multiLock.key);
+    this.multiLockPositions -= multiLock.positions.length;
   }
 
   addPermitHold(hold: PermitHold): void {
@@ -422,13 +422,13 @@ class OtherClaims {
     const known = this.permitWaits.get(waiter.semaphore);
     if (known === undefined) this.permitWaits.set(waiter.semaphore, [waiter]);
     else known.push(waiter);
-    this.permitPlaces += 1;
+    this.permitPositions += 1;
   }
 
   removePermitWaiter(waiter: PermitWaiter): void {
     const left = this.permitWaiters(waiter.semaphore).filter((other) => other !== waiter);
     if (left.length > 0) this.permitWaits.set(waiter.semaphore, left);
     else this.permitWaits.delete(waiter.semaphore);
-    this.permitPlaces -= 1;
+    this.permitPositions -= 1;
   }
 }

@@ -14,7 +14,7 @@ export function release(state: LockState, { lock: name, holder, fencingToken }: 
   const lock = state.locks.find(name);
   if (lock === undefined || lock.mode === undefined) return { type: "error", code: "not_held" };
   const isStale = fencingToken !== undefined && fencingToken !== lock.token && !isSamePhase(state, lock, fencingToken);
-  const isByToken = state.isCorrected && holder.kind === "anonymous" && fencingToken !== undefined;
+  const isByToken = state.releasesByToken && holder.kind === "anonymous" && fencingToken !== undefined;
   const known = findHold(state, lock, session === undefined ? holder : { kind: "session", id: session.id });
   const hold = known ?? (isByToken ? onlyHold(lock) : undefined);
   if (hold === undefined && !(isByToken && isStale)) {
@@ -25,7 +25,7 @@ export function release(state: LockState, { lock: name, holder, fencingToken }: 
   removeHold(state, hold);
   const grantedTo = grantTo(state, lock);
   const result = { type: "released", lock: name, releasedBy: hold.holder.publicName, grantedTo } as const;
-  return state.isCorrected ? { ...result, fencingToken: token } : result;
+  return state.releasesByToken ? { ...result, fencingToken: token } : result;
 }
 
 /** All readers share one token, so the token identifies a hold only if there is a single holder. */

@@ -32,7 +32,7 @@ export function claimKey(state: LockState, key: string, fingerprint: number, com
 export function retry(state: LockState, keyless: LockOperation, known: LockKey, command: LockCommand): void {
   const operation = { ...keyless, key: known };
   const { result, wait, principal } = known;
-  if (result !== undefined && state.isCorrected) {
+  if (result !== undefined && state.tracksRetries) {
     state.finish(operation, answerRetry(state, known, result, operation, command));
   } else if (result !== undefined) {
     // Either reply may have arrived, so a late cancel of one attempt must not take the lock from the other.
@@ -271,8 +271,8 @@ export function isRenewal(state: LockState, command: LockCommand): boolean {
   if (command.type === "acquirePermits") {
     return claimant.permitHold(command.semaphore)?.slots.length === command.permits;
   }
-  const wishes = command.type === "acquire" ? [command] : command.locks;
-  return wishes.every(({ lock, mode }) => holdsInMode(claimant, lock, mode));
+  const requests = command.type === "acquire" ? [command] : command.locks;
+  return requests.every(({ lock, mode }) => holdsInMode(claimant, lock, mode));
 }
 
 /** Whether the request with this key was granted and the grant is still held. */

@@ -42,8 +42,8 @@ export function closeSession(state: LockState, id: string): LockResult {
 /**
  * Also accepts the public name, which is all that an operator knows of a hung session. Use only to release or close.
  */
-export function findSession({ sessions, isCorrected }: LockState, idOrName: string): Session | undefined {
-  return sessions.find(idOrName) ?? (isCorrected ? sessions.findNamed(idOrName) : undefined);
+export function findSession(state: LockState, idOrName: string): Session | undefined {
+  return state.sessions.find(idOrName) ?? (state.acceptsSessionNames ? state.sessions.findNamed(idOrName) : undefined);
 }
 
 /**

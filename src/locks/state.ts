@@ -1,5 +1,5 @@
 import { GENERATION_STEP } from "../kernel/clock-numbers.ts";
-import { FIRST_FEATURE_LEVEL } from "../kernel/feature-level.ts";
+import { CORRECTIONS_LEVEL, FIRST_FEATURE_LEVEL } from "../kernel/feature-level.ts";
 import { hashText } from "../kernel/hash-table.ts";
 import { emptyRoster } from "../kernel/roster.ts";
 import { Deadlines } from "../machine/deadlines.ts";
@@ -70,7 +70,7 @@ export class LockState extends MachineState<LockTypes> {
   readonly fences = new Fences(this.transitions);
   readonly keys = new LockKeys(this.transitions, changes);
 
-  /** Resources that lost a hold or place and whose waiters have not been served yet. Empty between entries. */
+  /** Resources that lost a hold or position and whose waiters have not been served yet. Empty between entries. */
   readonly freed = new Set<Lock | Semaphore>();
 
   constructor(
@@ -79,6 +79,31 @@ export class LockState extends MachineState<LockTypes> {
     readonly observers = new Observers(),
   ) {
     super();
+  }
+
+  /** Whether a key tracks the attempts that got its grant, and retries get current results. See retries.ts. */
+  get tracksRetries(): boolean {
+    return this.featureLevel >= CORRECTIONS_LEVEL;
+  }
+
+  /** Whether a fencing token alone can identify the hold to release, and a release reports the token. */
+  get releasesByToken(): boolean {
+    return this.featureLevel >= CORRECTIONS_LEVEL;
+  }
+
+  /** Whether a release or a close may give a session's public name instead of its id. */
+  get acceptsSessionNames(): boolean {
+    return this.featureLevel >= CORRECTIONS_LEVEL;
+  }
+
+  /** Whether a request for locks that are already held ignores `maxHolds` and may use the reserve (rule R9). */
+  get renewsBeyondLimits(): boolean {
+    return this.featureLevel >= CORRECTIONS_LEVEL;
+  }
+
+  /** Whether {@link firstToken} is stored. Otherwise it is the start of the generation. */
+  get storesFirstToken(): boolean {
+    return this.featureLevel >= CORRECTIONS_LEVEL;
   }
 
   /** The number of locks and semaphores. */
@@ -100,7 +125,9 @@ export class LockState extends MachineState<LockTypes> {
     return this.lastToken;
   }
 
-  /** Whether the token predates the last restore or recovery. If so, larger ones may exist that this state never saw. */
+  /**
+   * Whether the token predates the last restore or recovery. If so, larger ones may exist that this state never saw.
+   */
   predatesRestore(token: number): boolean {
     return token < this.firstToken;
   }

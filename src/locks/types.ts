@@ -45,7 +45,7 @@ export type OwnLockCommand =
   | {
       readonly type: "acquireAll";
       /** 1 to `maxLocksPerRequest` distinct names. */
-      readonly locks: readonly LockWish[];
+      readonly locks: readonly LockRequest[];
       readonly principal: Principal;
       /** As in `acquire`. */
       readonly ttlMs: number;
@@ -71,7 +71,7 @@ export type OwnLockCommand =
   /** Changes the bearer tokens. From CLIENT_LEVEL on. */
   | { readonly type: "access"; readonly change: AccessChange };
 
-export interface LockWish {
+export interface LockRequest {
   readonly lock: string;
   readonly mode: LockMode;
 }

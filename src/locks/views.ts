@@ -1,6 +1,6 @@
 import { limits } from "../kernel/limits.ts";
 import { edge } from "./deadlock.ts";
-import { type Claimant, conflicts, type Hold, type Lock, type Place } from "./records.ts";
+import { type Claimant, conflicts, type Hold, type Lock, type QueuePosition } from "./records.ts";
 import type { PermitHold, PermitWaiter, Semaphore } from "./semaphores.ts";
 import type { Session } from "./sessions.ts";
 import type { LockState } from "./state.ts";
@@ -140,32 +140,33 @@ function oldestHolders(state: LockState, lock: Lock, except?: Claimant): HolderT
 }
 
 /**
- * Lists up to `limit` wait-for edges, locks before semaphores. Each place has edges to its incompatible holders, then
- * to earlier places. A cycle through a semaphore need not be a deadlock, because not every holder has to release.
+ * Lists up to `limit` wait-for edges, locks before semaphores. Each position has edges to its incompatible holders,
+ * then to earlier positions. A cycle through a semaphore need not be a deadlock, because not every holder has to
+ * release.
  */
 export function waitForEdges(state: LockState, limit: number): WaitEdge[] {
   const edges: WaitEdge[] = [];
-  for (const place of allPlaces(state)) {
-    for (const blocker of blockers(place)) {
+  for (const position of allPositions(state)) {
+    for (const blocker of blockers(position)) {
       if (edges.length >= limit) return edges;
-      edges.push(edge(place, blocker));
+      edges.push(edge(position, blocker));
     }
   }
   return edges;
 }
 
-function* allPlaces({ locks, semaphores }: LockState): Generator<Place | PermitWaiter> {
+function* allPositions({ locks, semaphores }: LockState): Generator<QueuePosition | PermitWaiter> {
   for (let lock = locks.contested.first; lock !== undefined; lock = lock.next) {
-    for (let place = lock.queue.first; place !== undefined; place = place.next) yield place;
+    for (let position = lock.queue.first; position !== undefined; position = position.next) yield position;
   }
   for (let semaphore = semaphores.contested.first; semaphore !== undefined; semaphore = semaphore.next) {
     for (let waiter = semaphore.queue.first; waiter !== undefined; waiter = waiter.next) yield waiter;
   }
 }
 
-function* blockers(place: Place | PermitWaiter): Generator<Claimant> {
-  const { mode, claimant } = place;
-  const { mode: held, holders, queue } = place.kind === "permitWaiter" ? place.semaphore : place.lock;
+function* blockers(position: QueuePosition | PermitWaiter): Generator<Claimant> {
+  const { mode, claimant } = position;
+  const { mode: held, holders, queue } = position.kind === "permitWaiter" ? position.semaphore : position.lock;
   if (held !== undefined && conflicts(mode, held)) {
     for (
       let hold: { holder: Claimant; next: typeof holders.first } | undefined = holders.first;
@@ -175,8 +176,8 @@ function* blockers(place: Place | PermitWaiter): Generator<Claimant> {
       if (hold.holder !== claimant) yield hold.holder;
     }
   }
-  let ahead: Place | PermitWaiter | undefined = queue.first;
-  for (; ahead !== undefined && ahead !== place; ahead = ahead.next) {
+  let ahead: QueuePosition | PermitWaiter | undefined = queue.first;
+  for (; ahead !== undefined && ahead !== position; ahead = ahead.next) {
     if (conflicts(mode, ahead.mode) && ahead.claimant !== claimant) yield ahead.claimant;
   }
 }

@@ -33,24 +33,24 @@ export function meddling(
 /** A waiting multi-lock takes each lock as it becomes available. */
 export function grantsNameByName(state: LockState): void {
   for (const lock of contested(state)) {
-    for (let place = lock.queue.first; place !== undefined; place = place.next) {
-      if (place.kind === "waiter" || !lock.admits(place.mode) || !lock.canGrant(place)) continue;
-      addHold(state, lock, place.claimant, place.mode, place.bundle.ttlMs, undefined);
+    for (let position = lock.queue.first; position !== undefined; position = position.next) {
+      if (position.kind === "waiter" || !lock.admits(position.mode) || !lock.canGrant(position)) continue;
+      addHold(state, lock, position.claimant, position.mode, position.multiLock.ttlMs, undefined);
       break;
     }
   }
 }
 
 /** A waiter for a free lock overtakes a multi-lock. */
-export function overtakesBundles(state: LockState): void {
+export function overtakesMultiLocks(state: LockState): void {
   for (const lock of contested(state)) {
     if (lock.mode !== undefined) continue;
-    let place = lock.queue.first;
-    while (place !== undefined && place.kind === "place") place = place.next;
-    if (place === undefined) continue;
-    leaveQueues(state, place);
-    const hold = addHold(state, lock, place.claimant, place.mode, place.ttlMs, place.value);
-    detachAll(state, place, grantOf(state, hold));
+    let position = lock.queue.first;
+    while (position !== undefined && position.kind === "position") position = position.next;
+    if (position === undefined) continue;
+    leaveQueues(state, position);
+    const hold = addHold(state, lock, position.claimant, position.mode, position.ttlMs, position.value);
+    detachAll(state, position, grantOf(state, hold));
   }
 }
 

@@ -5,7 +5,7 @@ import type { ControlMachine } from "../../src/control/control-machine.ts";
 import type { LockDeadlines } from "../../src/locks/state.ts";
 import { changes } from "../../src/locks/transitions.ts";
 import type { ControlResult } from "../../src/control/types.ts";
-import type { LockWish } from "../../src/locks/types.ts";
+import type { LockRequest } from "../../src/locks/types.ts";
 
 /** Offset added to a duplicate's sequence number. */
 const COPY = 20_000;
@@ -153,7 +153,7 @@ export function firstLockAlone(machine: ControlMachine): Machine {
 /** Reduces a multi-lock to its first lock. Undefined for other commands. */
 function firstLockOnly(
   payload: Uint8Array,
-): { readonly payload: Uint8Array; readonly locks: readonly LockWish[] } | undefined {
+): { readonly payload: Uint8Array; readonly locks: readonly LockRequest[] } | undefined {
   const envelope = decodeCommand(payload);
   const { command } = envelope;
   if (command.type !== "acquireAll") return undefined;

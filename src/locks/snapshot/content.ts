@@ -19,10 +19,10 @@ import { readResult, writeResult } from "./results.ts";
 import { readSemaphores, writeSemaphores } from "./semaphores.ts";
 import { readSessions, writeSessions } from "./sessions.ts";
 import {
-  readBundles,
+  readMultiLocks,
   readLockQueues,
   readPermitQueues,
-  writeBundles,
+  writeMultiLocks,
   writeLockQueues,
   writePermitQueues,
 } from "./waits.ts";
@@ -54,13 +54,14 @@ function* writeTables(out: BlockWriter, state: LockState, ingresses: readonly Lo
   yield* writeLocks(out, state, known);
   yield* writeSemaphores(out, state, known);
   yield* writeForgotten(out, known);
-  yield* writeBundles(out, state, known);
+  yield* writeMultiLocks(out, state, known);
   yield* writeLockQueues(out, state, known);
   yield* writePermitQueues(out, state, known);
   yield* writeOrders(out, state, known);
   if (state.featureLevel >= RESTORE_LEVEL) out.bytes.u8(Number(state.access.revision > 0));
   if (state.access.revision > 0) yield* writeAccessTable(out, state.access);
-  // An optional trailer, short enough for the last block. Without it, releases that have no cache can read the snapshot.
+  // An optional trailer, short enough for the last block. Without it, releases that have no cache can read the
+  // snapshot.
   if (state.roster.epoch > 0) writeRoster(out.bytes, state.roster);
 }
 
@@ -73,8 +74,8 @@ function* readTables(input: BlockReader, state: LockState, ingresses: readonly L
   yield* readLocks(input, draft);
   yield* readSemaphores(input, draft);
   yield* readForgotten(input, known);
-  const bundles = yield* readBundles(input, draft);
-  yield* readLockQueues(input, draft, bundles);
+  const multiLocks = yield* readMultiLocks(input, draft);
+  yield* readLockQueues(input, draft, multiLocks);
   yield* readPermitQueues(input, draft);
   yield* readOrders(input, draft);
   if (input.format >= 3 ? readFlag(input.bytes) : input.format === 2) state.access = yield* readAccessTable(input);

@@ -10,7 +10,7 @@ export function writeCounters({ bytes }: BlockWriter, state: LockState): void {
   bytes.varint(state.generation);
   bytes.varint(state.tokenCounter);
   bytes.varint(state.serialCounter);
-  if (state.isCorrected) bytes.varint(state.firstToken);
+  if (state.storesFirstToken) bytes.varint(state.firstToken);
   if (state.featureLevel < RESTORE_LEVEL) return;
   bytes.varint(state.firstRevision);
   bytes.varint(state.restoredAtMs);
@@ -24,7 +24,7 @@ export function readCounters({ bytes, format }: BlockReader, state: LockState): 
   // The counter has no limit of its own: a long-lived cluster runs into the range of later generations.
   demand(Number.isSafeInteger(state.lastToken), "the last token is not a safe integer");
   state.serialCounter = readCounter(bytes);
-  state.firstToken = state.isCorrected ? readToken(bytes, state) : state.generation * GENERATION_STEP;
+  state.firstToken = state.storesFirstToken ? readToken(bytes, state) : state.generation * GENERATION_STEP;
   if (format < 3) return;
   state.firstRevision = readToken(bytes, state);
   state.restoredAtMs = bytes.varint();

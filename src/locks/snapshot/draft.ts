@@ -7,8 +7,8 @@ import type { NumberedSessions } from "./sessions.ts";
 export class Draft {
   /** Locks and semaphores without a holder. Each must get a waiter. */
   openNames = 0;
-  /** Bundle places that are not in their queues yet. */
-  openPlaces = 0;
+  /** Multi-lock positions that are not in their queues yet. */
+  openPositions = 0;
 
   constructor(
     readonly state: LockState,
@@ -21,7 +21,7 @@ export class Draft {
   close(): void {
     demand(this.openKeys === 0, "an idempotency key has neither a result nor a waiter");
     demand(this.openNames === 0, "a lock or semaphore has neither a holder nor a waiter");
-    demand(this.openPlaces === 0, "a multi-lock is missing from one of its queues");
+    demand(this.openPositions === 0, "a multi-lock is missing from one of its queues");
   }
 }
 
@@ -29,32 +29,32 @@ export class Draft {
 export class KnownIngresses {
   /** Per ingress, the number of `granted` entries that their holds link back to. */
   private readonly confirmed: number[] = [];
-  private readonly places = new Map<number, number[]>();
+  private readonly indexes = new Map<number, number[]>();
 
   constructor(readonly all: readonly LockIngress[]) {
-    for (const [place, { id }] of all.entries()) {
-      this.places.set(id, [...this.placesOf(id), place]);
+    for (const [index, { id }] of all.entries()) {
+      this.indexes.set(id, [...this.indexesOf(id), index]);
       this.confirmed.push(0);
     }
   }
 
-  confirm(place: number): void {
-    this.confirmed[place] = (this.confirmed[place] ?? 0) + 1;
+  confirm(index: number): void {
+    this.confirmed[index] = (this.confirmed[index] ?? 0) + 1;
   }
 
   /** Whether every `granted` entry of the ingress is confirmed. */
-  isConfirmed(place: number): boolean {
-    return this.confirmed[place] === this.all[place]?.granted.size;
+  isConfirmed(index: number): boolean {
+    return this.confirmed[index] === this.all[index]?.granted.size;
   }
 
-  at(place: number): LockIngress {
-    const ingress = this.all[place];
+  at(index: number): LockIngress {
+    const ingress = this.all[index];
     demand(ingress !== undefined, "an operation refers to an unknown ingress");
     return ingress;
   }
 
   /** Usually one index, but an id that was retired at one node may have registered at another. */
-  placesOf(id: number): readonly number[] {
-    return this.places.get(id) ?? [];
+  indexesOf(id: number): readonly number[] {
+    return this.indexes.get(id) ?? [];
   }
 }

@@ -59,7 +59,7 @@ export function readLink(bytes: ByteReader, { state, known }: Draft, hold: Hold 
 export function* writeOperations(out: BlockWriter, state: LockState, known: KnownIngresses, wait: Wait): Pieces {
   yield* writeList(out, wait.operations, (bytes, { ingress: id, sequence, key }) => {
     const active = state.ingresses.find(id);
-    bytes.varint(known.placesOf(id).find((place) => known.at(place) === active) ?? known.all.length);
+    bytes.varint(known.indexesOf(id).find((index) => known.at(index) === active) ?? known.all.length);
     bytes.varint(sequence);
     writeKey(bytes, state, key);
   });
@@ -100,16 +100,16 @@ function addTogether({ granted }: LockIngress, sequence: number, hold: Hold | Pe
 
 /** Also confirms each grant at its first hold, so that {@link writeForgotten} can detect stale ones. */
 function codeOf(known: KnownIngresses, { ingress, sequence }: LockOperation, hold: Hold | PermitHold): number {
-  for (const place of known.placesOf(ingress)) {
-    const holds = known.at(place).granted.get(sequence);
+  for (const index of known.indexesOf(ingress)) {
+    const holds = known.at(index).granted.get(sequence);
     if (holds === hold) {
-      known.confirm(place);
-      return FOUND + 2 * place;
+      known.confirm(index);
+      return FOUND + 2 * index;
     }
     if (!(holds instanceof Set) || hold.kind !== "hold" || !holds.has(hold)) continue;
     const [first] = holds;
-    if (hold === first && [...holds].every((other) => isLinkedTo(other, ingress, sequence))) known.confirm(place);
-    return FOUND + 2 * place + 1;
+    if (hold === first && [...holds].every((other) => isLinkedTo(other, ingress, sequence))) known.confirm(index);
+    return FOUND + 2 * index + 1;
   }
   return NOT_FOUND;
 }
@@ -150,8 +150,8 @@ function bySerial(a: Timed, b: Timed): number {
  * so only ingresses with unconfirmed grants are scanned.
  */
 export function* writeForgotten(out: BlockWriter, known: KnownIngresses): Pieces {
-  for (const [place, ingress] of known.all.entries()) {
-    const forgotten = known.isConfirmed(place) ? [] : forgottenOf(ingress);
+  for (const [index, ingress] of known.all.entries()) {
+    const forgotten = known.isConfirmed(index) ? [] : forgottenOf(ingress);
     if (out.isFull) yield out.take();
     out.bytes.varint(forgotten.length);
     for (const { sequence, together } of forgotten) {

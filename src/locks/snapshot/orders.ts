@@ -57,12 +57,12 @@ export function* readOrders(input: BlockReader, { state, known, sessions }: Draf
   }
 }
 
-/** Yields each claimant with several waits once, at its first place. */
+/** Yields each claimant with several waits once, at its first position. */
 function* claimantsWithSeveral({ locks, semaphores }: LockState): Generator<Claimant> {
   const seen = new Set<Claimant>();
   for (let lock = locks.contested.first; lock !== undefined; lock = lock.next) {
-    for (let place = lock.queue.first; place !== undefined; place = place.next) {
-      if (isNewWithSeveral(place.claimant, seen)) yield place.claimant;
+    for (let position = lock.queue.first; position !== undefined; position = position.next) {
+      if (isNewWithSeveral(position.claimant, seen)) yield position.claimant;
     }
   }
   for (let semaphore = semaphores.contested.first; semaphore !== undefined; semaphore = semaphore.next) {
@@ -75,7 +75,7 @@ function* claimantsWithSeveral({ locks, semaphores }: LockState): Generator<Clai
 function isNewWithSeveral(claimant: Claimant, seen: Set<Claimant>): boolean {
   if (claimant.waiterCount < 2 || seen.has(claimant)) return false;
   seen.add(claimant);
-  // The places of a bundle are one wait.
+  // The positions of a multi-lock are one wait.
   let count = 0;
   for (const _ of claimant.waits()) if (++count > 1) return true;
   return false;
@@ -92,8 +92,8 @@ function remove(claimant: Claimant, wait: Wait): void {
   switch (wait.kind) {
     case "waiter":
       return claimant.removeWaiter(wait);
-    case "bundle":
-      return claimant.others.removeBundle(wait);
+    case "multiLock":
+      return claimant.others.removeMultiLock(wait);
     case "permitWaiter":
       return claimant.others.removePermitWaiter(wait);
     default:
@@ -105,8 +105,8 @@ function add(claimant: Claimant, wait: Wait): void {
   switch (wait.kind) {
     case "waiter":
       return claimant.addWaiter(wait);
-    case "bundle":
-      return claimant.others.addBundle(wait);
+    case "multiLock":
+      return claimant.others.addMultiLock(wait);
     case "permitWaiter":
       return claimant.others.addPermitWaiter(wait);
     default:

@@ -10,7 +10,15 @@ import {
 } from "../../kernel/snapshot-blocks.ts";
 import { readFlag, readName, readText } from "../../machine/codec.ts";
 import { enterQueue, enterSemaphore } from "../operations.ts";
-import { Bundle, type Lock, type Place, type Wait, Waiter, type Wish, wishKey } from "../records.ts";
+import {
+  MultiLockWait,
+  type Lock,
+  type QueuePosition,
+  type Wait,
+  Waiter,
+  type ResolvedRequest,
+  requestKey,
+} from "../records.ts";
 import { PermitWaiter, type Semaphore } from "../semaphores.ts";
 import type { LockState } from "../state.ts";
 import { readPast, readSerial, readTtl } from "./counters.ts";
@@ -18,49 +26,49 @@ import type { Draft, KnownIngresses } from "./draft.ts";
 import { readOperations, writeOperations } from "./operations.ts";
 import { readClaimant, writeClaimant } from "./sessions.ts";
 
-/** Bundles by serial, which is how stored places refer to them. */
-type Bundles = ReadonlyMap<number, Bundle>;
+/** Multi-locks by serial, which is how stored positions refer to them. */
+type MultiLocks = ReadonlyMap<number, MultiLockWait>;
 
-/** Codes for the kinds of place. */
+/** Codes for the kinds of position. */
 const SHARED = 0;
 const EXCLUSIVE = 1;
-const OF_BUNDLE = 2;
+const OF_MULTI_LOCK = 2;
 
-/** Writes each bundle when its first place is reached, then a terminating 0. */
-export function* writeBundles(out: BlockWriter, state: LockState, known: KnownIngresses): Pieces {
+/** Writes each multi-lock when its first position is reached, then a terminating 0. */
+export function* writeMultiLocks(out: BlockWriter, state: LockState, known: KnownIngresses): Pieces {
   for (const lock of contested(state.locks.contested)) {
-    for (const place of queue(lock)) {
-      if (place.kind === "waiter" || place.bundle.places[0] !== place) continue;
+    for (const position of queue(lock)) {
+      if (position.kind === "waiter" || position.multiLock.positions[0] !== position) continue;
       if (out.isFull) yield out.take();
       out.bytes.u8(1);
-      writeWait(out.bytes, state, place.bundle);
-      yield* writeList(out, place.bundle.places, writeWish);
-      yield* writeOperations(out, state, known, place.bundle);
+      writeWait(out.bytes, state, position.multiLock);
+      yield* writeList(out, position.multiLock.positions, writeRequest);
+      yield* writeOperations(out, state, known, position.multiLock);
     }
   }
   if (out.isFull) yield out.take();
   out.bytes.u8(0);
 }
 
-export function* readBundles(input: BlockReader, draft: Draft): Steps<Bundles> {
+export function* readMultiLocks(input: BlockReader, draft: Draft): Steps<MultiLocks> {
   const { state, sessions } = draft;
-  const bundles = new Map<number, Bundle>();
+  const multiLocks = new Map<number, MultiLockWait>();
   for (;;) {
     if (input.isEmpty) yield;
-    if (!readFlag(input.bytes)) return bundles;
+    if (!readFlag(input.bytes)) return multiLocks;
     const claimant = readClaimant(input.bytes, state, sessions);
     const times = readTimes(input.bytes, state);
-    const wishes = yield* readList(input, (bytes) => readWish(bytes, state));
-    demand(wishes.length >= 1 && wishes.length <= limits.maxLocksPerRequest, "a multi-lock's size is out of range");
-    demand(new Set(wishes.map(({ lock }) => lock)).size === wishes.length, "a multi-lock names a lock twice");
-    const key = wishKey(wishes.map(({ lock, mode }) => ({ lock: lock.name, mode })));
-    const bundle = new Bundle(claimant, key, times.serial, times.enqueuedAtMs, wishes);
-    demand(claimant.bundle(key) === undefined && !bundles.has(bundle.serial), "a request waits twice");
-    claimant.others.addBundle(bundle);
-    bundles.set(bundle.serial, bundle);
-    draft.openPlaces += wishes.length;
-    schedule(state, bundle, times);
-    yield* readOperations(input, draft, bundle);
+    const requests = yield* readList(input, (bytes) => readRequest(bytes, state));
+    demand(requests.length >= 1 && requests.length <= limits.maxLocksPerRequest, "a multi-lock's size is out of range");
+    demand(new Set(requests.map(({ lock }) => lock)).size === requests.length, "a multi-lock names a lock twice");
+    const key = requestKey(requests.map(({ lock, mode }) => ({ lock: lock.name, mode })));
+    const multiLock = new MultiLockWait(claimant, key, times.serial, times.enqueuedAtMs, requests);
+    demand(claimant.multiLock(key) === undefined && !multiLocks.has(multiLock.serial), "a request waits twice");
+    claimant.others.addMultiLock(multiLock);
+    multiLocks.set(multiLock.serial, multiLock);
+    draft.openPositions += requests.length;
+    schedule(state, multiLock, times);
+    yield* readOperations(input, draft, multiLock);
   }
 }
 
@@ -71,34 +79,34 @@ export function* writeLockQueues(out: BlockWriter, state: LockState, known: Know
     if (out.isFull) yield out.take();
     out.bytes.string(lock.name);
     out.bytes.varint(lock.queue.size);
-    for (const place of queue(lock)) {
+    for (const position of queue(lock)) {
       if (out.isFull) yield out.take();
-      if (place.kind === "place") {
-        out.bytes.u8(OF_BUNDLE);
-        out.bytes.varint(place.serial);
+      if (position.kind === "position") {
+        out.bytes.u8(OF_MULTI_LOCK);
+        out.bytes.varint(position.serial);
         continue;
       }
-      out.bytes.u8(place.mode === "exclusive" ? EXCLUSIVE : SHARED);
-      writeWait(out.bytes, state, place);
-      out.bytes.u8(place.value === undefined ? 0 : 1);
-      if (place.value !== undefined) out.bytes.string(place.value);
-      yield* writeOperations(out, state, known, place);
+      out.bytes.u8(position.mode === "exclusive" ? EXCLUSIVE : SHARED);
+      writeWait(out.bytes, state, position);
+      out.bytes.u8(position.value === undefined ? 0 : 1);
+      if (position.value !== undefined) out.bytes.string(position.value);
+      yield* writeOperations(out, state, known, position);
     }
   }
 }
 
-export function* readLockQueues(input: BlockReader, draft: Draft, bundles: Bundles): Steps {
+export function* readLockQueues(input: BlockReader, draft: Draft, multiLocks: MultiLocks): Steps {
   const { state } = draft;
   const count = input.bytes.varint();
   for (let i = 0; i < count; i++) {
     if (input.isEmpty) yield;
     const lock = readLockName(input.bytes, state);
-    const places = input.bytes.varint();
-    demand(lock.queue.size === 0 && places > 0, "duplicate or empty lock queue");
+    const positions = input.bytes.varint();
+    demand(lock.queue.size === 0 && positions > 0, "duplicate or empty lock queue");
     if (lock.mode === undefined) draft.openNames -= 1;
-    for (let k = 0; k < places; k++) {
+    for (let k = 0; k < positions; k++) {
       if (input.isEmpty) yield;
-      yield* readPlace(input, draft, lock, bundles);
+      yield* readPosition(input, draft, lock, multiLocks);
     }
   }
 }
@@ -138,18 +146,18 @@ export function* readPermitQueues(input: BlockReader, draft: Draft): Steps {
   }
 }
 
-function* readPlace(input: BlockReader, draft: Draft, lock: Lock, bundles: Bundles): Steps {
+function* readPosition(input: BlockReader, draft: Draft, lock: Lock, multiLocks: MultiLocks): Steps {
   const { state, sessions } = draft;
   const { bytes } = input;
   const code = bytes.u8();
-  if (code === OF_BUNDLE) {
-    const place = bundles.get(bytes.varint())?.places.find((other) => other.lock === lock);
-    demand(place !== undefined, "a place refers to an unknown multi-lock");
-    draft.openPlaces -= 1;
-    enter(state, place);
+  if (code === OF_MULTI_LOCK) {
+    const position = multiLocks.get(bytes.varint())?.positions.find((other) => other.lock === lock);
+    demand(position !== undefined, "a position refers to an unknown multi-lock");
+    draft.openPositions -= 1;
+    enter(state, position);
     return;
   }
-  if (code > OF_BUNDLE) throw new DecodeError("unknown place kind");
+  if (code > OF_MULTI_LOCK) throw new DecodeError("unknown position kind");
   const mode = code === EXCLUSIVE ? "exclusive" : "shared";
   const claimant = readClaimant(bytes, state, sessions);
   demand(claimant.waiter(lock.name, mode) === undefined, "a claimant waits twice");
@@ -183,10 +191,10 @@ function* readPermitWaiter(input: BlockReader, draft: Draft, semaphore: Semaphor
   yield* readOperations(input, draft, waiter);
 }
 
-/** Serials must increase, which also rules out duplicate places. */
-function enter(state: LockState, place: Place): void {
-  demand((place.lock.queue.last?.serial ?? 0) < place.serial, "serials in a queue are out of order");
-  enterQueue(state, place);
+/** Serials must increase, which also rules out duplicate positions. */
+function enter(state: LockState, position: QueuePosition): void {
+  demand((position.lock.queue.last?.serial ?? 0) < position.serial, "serials in a queue are out of order");
+  enterQueue(state, position);
   demand(state.waiters <= state.limits.maxWaiters, "too many waiters");
 }
 
@@ -215,12 +223,12 @@ function schedule(state: LockState, wait: Wait, { ttlMs, deadlineMs }: Times): v
   state.deadlines.schedule(wait, deadlineMs);
 }
 
-function writeWish(bytes: ByteWriter, { lock, mode }: Wish): void {
+function writeRequest(bytes: ByteWriter, { lock, mode }: ResolvedRequest): void {
   bytes.string(lock.name);
   bytes.u8(mode === "exclusive" ? 1 : 0);
 }
 
-function readWish(bytes: ByteReader, state: LockState): Wish {
+function readRequest(bytes: ByteReader, state: LockState): ResolvedRequest {
   const lock = readLockName(bytes, state);
   return { lock, mode: readFlag(bytes) ? "exclusive" : "shared" };
 }
@@ -235,6 +243,6 @@ function* contested<Name extends { next: Name | undefined }>(list: { first: Name
   for (let name = list.first; name !== undefined; name = name.next) yield name;
 }
 
-function* queue({ queue: places }: Lock): Generator<Place> {
-  for (let place = places.first; place !== undefined; place = place.next) yield place;
+function* queue({ queue: positions }: Lock): Generator<QueuePosition> {
+  for (let position = positions.first; position !== undefined; position = position.next) yield position;
 }

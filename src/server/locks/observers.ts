@@ -36,7 +36,7 @@ export class LockObservers {
   private readonly changedLocks = new Set<string>();
   /** The pass over `changedLocks` that is in progress. */
   private pass: Iterator<unknown> | undefined;
-  private places = 0;
+  private observerCount = 0;
   private closed = false;
   private broken = false;
 
@@ -44,7 +44,7 @@ export class LockObservers {
 
   /** The number of observers. Invariant: ≤ limits.maxObservers. */
   get count(): number {
-    return this.places;
+    return this.observerCount;
   }
 
   /**
@@ -58,7 +58,7 @@ export class LockObservers {
     if (signal?.aborted === true) reject(new GroupError("aborted"));
     else if (this.broken) reject(new GroupError("no_leader"));
     else if (this.closed || waitMs <= 0 || this.locks.revision(lock) !== after) resolve();
-    else if (this.places >= limits.maxObservers) reject(tooMany());
+    else if (this.observerCount >= limits.maxObservers) reject(tooMany());
     else {
       const aborted = (): void => {
         leave();
@@ -135,13 +135,13 @@ export class LockObservers {
       this.watches.set(lock, (watch = { observers: new Set(), stopListening }));
     }
     watch.observers.add(observer);
-    this.places++;
+    this.observerCount++;
   }
 
   private remove(lock: string, observer: Observer): void {
     const watch = this.watches.get(lock);
     if (watch?.observers.delete(observer) !== true) return;
-    this.places--;
+    this.observerCount--;
     if (watch.observers.size > 0) return;
     watch.stopListening();
     this.watches.delete(lock);

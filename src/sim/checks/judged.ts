@@ -36,7 +36,7 @@ interface Orphan {
   readonly name: string;
   readonly mode: LockMode;
   /** Part of a multi-lock: granted only when all its locks are available, regardless of the session's other grants. */
-  readonly bundled: boolean;
+  readonly isMultiLock: boolean;
 }
 
 /**
@@ -47,7 +47,7 @@ interface Orphan {
 export function takeOrphans(session: JudgedSession, name: string, mode: LockMode): boolean {
   const isTaken = (orphan: Orphan): boolean => orphan.name === name && (mode !== "shared" || orphan.mode === mode);
   const taken = session.orphans.some(isTaken);
-  session.orphans = session.orphans.filter((orphan) => orphan.bundled || !isTaken(orphan));
+  session.orphans = session.orphans.filter((orphan) => orphan.isMultiLock || !isTaken(orphan));
   return taken;
 }
 

@@ -26,7 +26,7 @@ interface JudgedHold extends JudgedLease {
 
 /** An idempotency key, with its result and the number of operations waiting for it. */
 interface JudgedKey {
-  readonly place: WaiterPosition | undefined;
+  readonly position: WaiterPosition | undefined;
   result: ControlResult | undefined;
   waiting: number;
   /** The operation that got a grant. */
@@ -148,10 +148,10 @@ export class LockJudge {
     }
     const waits = own.result === undefined;
     if (isAcquire(command)) this.checkAnswer(command, own.result);
-    const place = waits ? this.queues.waits(key, command) : undefined;
+    const position = waits ? this.queues.waits(key, command) : undefined;
     if (idempotencyKey !== undefined)
       this.keys.set(idempotencyKey, {
-        place,
+        position,
         result: undefined,
         waiting: waits ? 1 : 0,
         first: undefined,
@@ -246,7 +246,7 @@ export class LockJudge {
   ): void {
     if (result === undefined) {
       first.waiting++;
-      if (first.place !== undefined) this.queues.joins(operation, first.place);
+      if (first.position !== undefined) this.queues.joins(operation, first.position);
       return;
     }
     this.finished.add(operation);
@@ -346,8 +346,8 @@ export class LockJudge {
     const orphan = ended && command.principal.kind === "session" ? command.principal.id : undefined;
     if (orphan !== undefined) {
       const wanted = wantedOf(command);
-      const bundled = wanted.length > 1;
-      this.session(orphan, ({ orphans }) => orphans.push(...wanted.map((each) => ({ ...each, bundled }))));
+      const isMultiLock = wanted.length > 1;
+      this.session(orphan, ({ orphans }) => orphans.push(...wanted.map((each) => ({ ...each, isMultiLock }))));
     }
     this.queues.ends(key, orphan !== undefined);
   }

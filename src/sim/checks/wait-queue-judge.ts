@@ -15,9 +15,9 @@ export interface WaiterPosition {
   readonly wanted: readonly Wanted[];
   /** 0 for locks. */
   readonly permits: number;
-  /** Equal for requests that share a place. */
+  /** Equal for requests that share a position. */
   readonly key: string;
-  /** The operations that share this place. */
+  /** The operations that share this position. */
   readonly operations: Set<number>;
   /** The waiter was orphaned, so it may have ended without an outcome. */
   uncertain: boolean;
@@ -28,23 +28,23 @@ type ResourceOf = (name: string, mode: ShownMode) => JudgedResource;
 /** Checks the wait queues of locks and semaphores: no grant overtakes a conflicting waiter (rules L5, L6). */
 export class WaitQueueJudge {
   /** In the order of arrival. */
-  private places: WaiterPosition[] = [];
-  private readonly placeOf = new Map<number, WaiterPosition>();
-  /** There are places that {@link checkWaits} has not seen. */
+  private positions: WaiterPosition[] = [];
+  private readonly positionOf = new Map<number, WaiterPosition>();
+  /** There are positions that {@link checkWaits} has not seen. */
   private grew = false;
 
-  /** Queues the operation and returns its place. */
+  /** Queues the operation and returns its position. */
   waits(operation: number, command: ControlCommand): WaiterPosition | undefined {
     if (!isAcquire(command)) return undefined;
-    const asked = placeOf(command);
-    let place = this.places.find((other) => other.claimant === asked.claimant && other.key === asked.key);
-    if (place === undefined) {
-      place = asked;
-      this.places.push(place);
+    const asked = positionOf(command);
+    let position = this.positions.find((other) => other.claimant === asked.claimant && other.key === asked.key);
+    if (position === undefined) {
+      position = asked;
+      this.positions.push(position);
       this.grew = true;
     }
-    this.joins(operation, place);
-    return place;
+    this.joins(operation, position);
+    return position;
   }
 
   /** Checks that no waiter is deadlocked (rule L4). @param upgraded an upgrade may have added wait edges */
@@ -52,7 +52,7 @@ export class WaitQueueJudge {
     if (!this.grew && !upgraded) return;
     this.grew = false;
     const stuck = stuckWaiters(
-      this.places.filter(({ uncertain }) => !uncertain),
+      this.positions.filter(({ uncertain }) => !uncertain),
       resource,
     );
     check(stuck.size === 0, "L4 a wait cycle is refused", () => {
@@ -68,55 +68,55 @@ export class WaitQueueJudge {
    */
   checkDeadlock(command: AnyAcquire, resource: ResourceOf, granted: ResourceOf): void {
     // An orphaned waiter's position is unknown.
-    if (this.places.some(({ uncertain }) => uncertain)) return;
-    const asked = placeOf(command);
+    if (this.positions.some(({ uncertain }) => uncertain)) return;
+    const asked = positionOf(command);
     const isOne =
-      stuckWaiters([...this.places, asked], resource).has(asked.claimant) ||
-      stuckWaiters(this.places, granted).has(asked.claimant);
+      stuckWaiters([...this.positions, asked], resource).has(asked.claimant) ||
+      stuckWaiters(this.positions, granted).has(asked.claimant);
     check(isOne, "L4 a reported deadlock is real", () => `${asked.claimant} is refused ${asked.key}`);
   }
 
   /** A retry by idempotency key waits where the first request does. */
-  joins(operation: number, place: WaiterPosition): void {
-    place.operations.add(operation);
-    this.placeOf.set(operation, place);
+  joins(operation: number, position: WaiterPosition): void {
+    position.operations.add(operation);
+    this.positionOf.set(operation, position);
   }
 
   /** @param orphaned the ingress process has ended, but the session's waiter stays queued */
   ends(operation: number, orphaned: boolean): void {
-    const place = this.placeOf.get(operation);
-    if (place === undefined) return;
-    this.placeOf.delete(operation);
-    place.operations.delete(operation);
-    if (place.operations.size > 0) return;
-    if (orphaned) place.uncertain = true;
-    else this.places = this.places.filter((other) => other !== place);
+    const position = this.positionOf.get(operation);
+    if (position === undefined) return;
+    this.positionOf.delete(operation);
+    position.operations.delete(operation);
+    if (position.operations.size > 0) return;
+    if (orphaned) position.uncertain = true;
+    else this.positions = this.positions.filter((other) => other !== position);
   }
 
   /** Checks a grant that is not a re-entry. */
   granted(operation: number, principal: Principal, wanted: Wanted): void {
-    const own = this.placeOf.get(operation);
+    const own = this.positionOf.get(operation);
     if (own?.uncertain === true) return;
     const claimant = own?.claimant ?? claimantOf(principal);
-    for (const place of this.places) {
-      if (place === own) return;
-      if (place.claimant === claimant || place.uncertain) continue;
-      const conflict = place.wanted.find(({ name, mode }) => name === wanted.name && conflicts(mode, wanted.mode));
+    for (const position of this.positions) {
+      if (position === own) return;
+      if (position.claimant === claimant || position.uncertain) continue;
+      const conflict = position.wanted.find(({ name, mode }) => name === wanted.name && conflicts(mode, wanted.mode));
       check(conflict === undefined, "L6 no waiter is overtaken", () => {
-        return `${claimant} gets ${wanted.name} ${wanted.mode} before ${place.claimant}, which queued earlier for ${place.key}`;
+        return `${claimant} gets ${wanted.name} ${wanted.mode} before ${position.claimant}, which queued earlier for ${position.key}`;
       });
     }
   }
 
   private describe(stuck: ReadonlySet<string>): string {
-    return this.places
+    return this.positions
       .filter(({ claimant }) => stuck.has(claimant))
       .map(({ claimant, key }) => `${claimant} for ${key}`)
       .join("; ");
   }
 }
 
-function placeOf(command: AnyAcquire): WaiterPosition {
+function positionOf(command: AnyAcquire): WaiterPosition {
   const wanted = wantedBy(command);
   const permits = command.type === "acquirePermits" ? command.permits : 0;
   const names = JSON.stringify([...wanted.map(({ name, mode }) => `${name} ${mode}`)].sort());
@@ -156,24 +156,24 @@ export interface JudgedResource {
  * The deadlocked principals (rule L4), by fixed point: assume that every waiter is stuck, then repeatedly clear those
  * that no stuck principal blocks.
  *
- * @param places in order of arrival
+ * @param positions in order of arrival
  */
 function stuckWaiters(
-  places: readonly WaiterPosition[],
+  positions: readonly WaiterPosition[],
   resource: (name: string, mode: ShownMode) => JudgedResource,
 ): ReadonlySet<string> {
-  const stuck = new Set(places.map(({ claimant }) => claimant));
+  const stuck = new Set(positions.map(({ claimant }) => claimant));
   const isFree = (claimant: string, self: string): boolean => claimant === self || !stuck.has(claimant);
 
-  const comes = (place: WaiterPosition, at: number): boolean => {
-    for (const { name, mode } of place.wanted) {
+  const comes = (position: WaiterPosition, at: number): boolean => {
+    for (const { name, mode } of position.wanted) {
       const { holds, limit } = resource(name, mode);
-      const ahead = places.slice(0, at).filter((other) => wants(other, name, mode));
-      if (!ahead.every(({ claimant }) => isFree(claimant, place.claimant))) return false;
-      const inTheWay = holds.filter((hold) => !isFree(hold.holder, place.claimant));
+      const ahead = positions.slice(0, at).filter((other) => wants(other, name, mode));
+      if (!ahead.every(({ claimant }) => isFree(claimant, position.claimant))) return false;
+      const inTheWay = holds.filter((hold) => !isFree(hold.holder, position.claimant));
       if (mode !== "semaphore" && inTheWay.some((hold) => conflicts(hold.mode, mode))) return false;
       const kept = inTheWay.reduce((sum, { permits }) => sum + permits, 0);
-      if (mode === "semaphore" && limit - kept < place.permits) return false;
+      if (mode === "semaphore" && limit - kept < position.permits) return false;
     }
     return true;
   };
@@ -181,14 +181,15 @@ function stuckWaiters(
   for (let before = -1; before !== stuck.size;) {
     before = stuck.size;
     for (const claimant of [...stuck]) {
-      if (places.every((place, at) => place.claimant !== claimant || comes(place, at))) stuck.delete(claimant);
+      if (positions.every((position, at) => position.claimant !== claimant || comes(position, at)))
+        stuck.delete(claimant);
     }
   }
   return stuck;
 }
 
-function wants(place: WaiterPosition, name: string, mode: ShownMode): boolean {
-  return place.wanted.some((other) => other.name === name && conflicts(other.mode, mode));
+function wants(position: WaiterPosition, name: string, mode: ShownMode): boolean {
+  return position.wanted.some((other) => other.name === name && conflicts(other.mode, mode));
 }
 
 /** Assumes that locks and semaphores have distinct names, as they do in a simulation. */

@@ -1,6 +1,6 @@
 import type { Prng } from "../../kernel/prng.ts";
 import type { ControlCommand, ControlResult } from "../../control/types.ts";
-import type { LockGrant, LockMode, LockWish, PermitGrant, Principal } from "../../locks/types.ts";
+import type { LockGrant, LockMode, LockRequest, PermitGrant, Principal } from "../../locks/types.ts";
 
 interface KnownHold {
   readonly kind: "lock" | "semaphore";
@@ -93,7 +93,7 @@ export class Client {
     const ttlMs = principal.kind === "session" ? 0 : 100 + random.int(random.chance(0.5) ? 400 : 3000);
     const claim = { principal, ttlMs, waitMs };
     const dice = random.next();
-    if (dice < 0.25) return { type: "acquireAll", locks: this.wishes(), ...claim };
+    if (dice < 0.25) return { type: "acquireAll", locks: this.lockRequests(), ...claim };
     if (dice < 0.45) return { type: "acquirePermits", ...this.share(), ...claim };
     const mode = this.mode();
     const value = mode === "exclusive" && random.chance(0.3) ? `${this.id}/${this.requests}` : undefined;
@@ -101,14 +101,14 @@ export class Client {
   }
 
   /** A random subset of the locks, in random order. */
-  private wishes(): LockWish[] {
+  private lockRequests(): LockRequest[] {
     const left = Array.from({ length: this.locks }, (_, i) => `lock-${i}`);
-    const wishes: LockWish[] = [];
+    const requests: LockRequest[] = [];
     for (let count = 1 + this.random.int(3); count > 0 && left.length > 0; count--) {
       const [lock] = left.splice(this.random.int(left.length), 1);
-      if (lock !== undefined) wishes.push({ lock, mode: this.mode() });
+      if (lock !== undefined) requests.push({ lock, mode: this.mode() });
     }
-    return wishes;
+    return requests;
   }
 
   private share(): { semaphore: string; permits: number; limit: number } {

@@ -10,7 +10,7 @@ import {
   forgetsPlaces,
   grantsNameByName,
   meddling,
-  overtakesBundles,
+  overtakesMultiLocks,
   reentersBehindWaiters,
   reusesPermitTokens,
   upgradesOneOfSeveral,
@@ -87,9 +87,13 @@ export const lockPlants: Plants = {
     check: "L4 a wait cycle is refused",
     patches: [
       patch(CycleSearch.prototype, CycleSearch.prototype["visitBlockers"], () => {
-        return function visitBlockers(turn) {
-          const resource = turn.mode === "semaphore" ? turn.semaphore : turn.lock;
-          this["visitHolders"](turn, { all: resource.queue.first, exclusive: resource.queue.first, holders: false });
+        return function visitBlockers(position) {
+          const resource = position.mode === "semaphore" ? position.semaphore : position.lock;
+          this["visitHolders"](position, {
+            all: resource.queue.first,
+            exclusive: resource.queue.first,
+            holders: false,
+          });
         };
       }),
     ],
@@ -100,9 +104,9 @@ export const lockPlants: Plants = {
     check: "L4 a reported deadlock is real",
     patches: [
       patch(CycleSearch.prototype, CycleSearch.prototype["visit"], (original) => {
-        return function visit(blocker, turn) {
-          if (blocker === this["start"]) this["closing"] ??= turn;
-          else original.call(this, blocker, turn);
+        return function visit(blocker, position) {
+          if (blocker === this["start"]) this["closing"] ??= position;
+          else original.call(this, blocker, position);
         };
       }),
     ],
@@ -153,7 +157,7 @@ export const lockPlants: Plants = {
     rules: ["L6"],
     breaks: "a waiter for a free lock overtakes a multi-lock",
     check: "L6 no waiter is overtaken",
-    machine: (machine) => meddling(machine, overtakesBundles),
+    machine: (machine) => meddling(machine, overtakesMultiLocks),
   },
   "wait-ends-at-the-ingress": {
     rules: ["L7"],

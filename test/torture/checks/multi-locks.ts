@@ -8,7 +8,7 @@ import { type Check, type Violation, violation } from "./violation.ts";
 export const checkMultiLocks: Check = ({ holds }) => {
   const requests = holds.requests.filter(({ operation }) => operation === "locks.acquireAll");
   const wrong = requests.filter(({ outcome }) => outcome === "ok").flatMap(incomplete);
-  const sole = soleBundles(holds, requests);
+  const sole = soleMultiLocks(holds, requests);
   const lists = holds.requests.filter(
     ({ operation, outcome, input, output }) =>
       operation === "locks.list" && outcome === "ok" && Object.keys(input).length === 0 && output["next"] === undefined,
@@ -33,7 +33,7 @@ function incomplete(request: TortureRequest): Violation[] {
 }
 
 /** By owner: multi-lock requests that are the owner's only acquire of those locks. */
-function soleBundles(holds: Holds, requests: readonly TortureRequest[]): Map<string, TortureRequest> {
+function soleMultiLocks(holds: Holds, requests: readonly TortureRequest[]): Map<string, TortureRequest> {
   const sole = new Map<string, TortureRequest>();
   for (const request of requests) {
     const { owner } = request.input;
@@ -50,29 +50,29 @@ function halves(read: TortureRequest, sole: ReadonlyMap<string, TortureRequest>,
   const held = new Map<string, string[]>();
   for (const [name, state] of Object.entries(locks)) {
     for (const owner of state["owners"] as readonly string[]) {
-      const bundle = sole.get(owner);
-      if (bundle === undefined || !wantedBy(bundle).some((wanted) => wanted.name === name)) continue;
+      const multiLock = sole.get(owner);
+      if (multiLock === undefined || !wantedBy(multiLock).some((wanted) => wanted.name === name)) continue;
       held.set(owner, [...(held.get(owner) ?? []), name]);
     }
   }
   return [...held].flatMap(([owner, names]) => {
-    const bundle = sole.get(owner);
-    if (bundle === undefined || names.length === wantedBy(bundle).length) return [];
-    if (mayHaveEnded(bundle, read, holds)) return [];
-    const what = `${owner} is shown with only ${names.join(", ")} of ${wantedBy(bundle)
+    const multiLock = sole.get(owner);
+    if (multiLock === undefined || names.length === wantedBy(multiLock).length) return [];
+    if (mayHaveEnded(multiLock, read, holds)) return [];
+    const what = `${owner} is shown with only ${names.join(", ")} of ${wantedBy(multiLock)
       .map(({ name }) => name)
       .join(", ")}`;
-    return [violation(RULE, what, bundle, read)];
+    return [violation(RULE, what, multiLock, read)];
   });
 }
 
 /** True when one of the locks may have been released, or its lease may have ended, before the read was answered. */
-function mayHaveEnded(bundle: TortureRequest, read: TortureRequest, holds: Holds): boolean {
-  const leaseUs = (numberOf(bundle.input, "ttl") ?? 30) * 1e6;
-  if (bundle.invokedUs + leaseUs <= read.returnedUs) return true;
-  return wantedBy(bundle).some(({ name }) =>
+function mayHaveEnded(multiLock: TortureRequest, read: TortureRequest, holds: Holds): boolean {
+  const leaseUs = (numberOf(multiLock.input, "ttl") ?? 30) * 1e6;
+  if (multiLock.invokedUs + leaseUs <= read.returnedUs) return true;
+  return wantedBy(multiLock).some(({ name }) =>
     holds
-      .of(name, principalOf(bundle.input) ?? "")
+      .of(name, principalOf(multiLock.input) ?? "")
       .releases.some(({ outcome, invokedUs }) => outcome !== "error" && invokedUs < read.returnedUs),
   );
 }

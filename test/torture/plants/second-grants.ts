@@ -3,4 +3,4 @@
  */
 import { LockState } from "../../../src/locks/state.ts";
 
-Object.defineProperty(LockState.prototype, "isCorrected", { get: () => false });
+Object.defineProperty(LockState.prototype, "tracksRetries", { get: () => false });

@@ -59,7 +59,7 @@ describe("the age of a hold", () => {
   });
 });
 
-describe("the age of a place in a queue", () => {
+describe("the age of a position in a queue", () => {
   test("counts from the first request, even after another joins", () => {
     const h = new Harness();
     h.acquire("x", owner("a"));

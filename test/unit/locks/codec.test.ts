@@ -4,7 +4,7 @@ import { DecodeError } from "../../../src/kernel/bytes.ts";
 import { limits } from "../../../src/kernel/limits.ts";
 import { decodeCommand, encodeCommand } from "../../../src/control/commands.ts";
 import type { CommandEnvelope, ControlCommand } from "../../../src/control/types.ts";
-import type { LockWish, Principal } from "../../../src/locks/types.ts";
+import type { LockRequest, Principal } from "../../../src/locks/types.ts";
 
 const id = fc.string({ maxLength: 40, unit: "grapheme" });
 const name = fc.string({ minLength: 1, maxLength: 40, unit: "grapheme" });
@@ -74,7 +74,7 @@ const plain: CommandEnvelope = {
   command: { type: "closeSession", session: "s" },
 };
 
-function numbered(count: number): LockWish[] {
+function numbered(count: number): LockRequest[] {
   return Array.from({ length: count }, (_, i) => ({ lock: `${i}`, mode: "exclusive" }));
 }
 

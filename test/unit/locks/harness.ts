@@ -4,7 +4,7 @@ import { encodeCommand } from "../../../src/control/commands.ts";
 import { ControlMachine } from "../../../src/control/control-machine.ts";
 import type { LockLimits, LockOutcome } from "../../../src/locks/state.ts";
 import type { CommandEnvelope, ControlCommand, ControlResult } from "../../../src/control/types.ts";
-import type { LockMode, LockWish, PermitGrant, Principal } from "../../../src/locks/types.ts";
+import type { LockMode, LockRequest, PermitGrant, Principal } from "../../../src/locks/types.ts";
 import type { MachineEntry } from "../../../src/machine/types.ts";
 
 export const NODE1 = 1001;
@@ -176,7 +176,7 @@ export function acquireAll(
 ): ControlCommand {
   const { ttlMs = 30_000, waitMs = 0 } = options;
   const leaseMs = principal.kind === "session" ? 0 : ttlMs;
-  return { type: "acquireAll", locks: locks.map(wish), principal, ttlMs: leaseMs, waitMs };
+  return { type: "acquireAll", locks: locks.map(request), principal, ttlMs: leaseMs, waitMs };
 }
 
 export function acquirePermits(
@@ -190,7 +190,7 @@ export function acquirePermits(
   return { type: "acquirePermits", semaphore, permits, limit, principal, ttlMs: leaseMs, waitMs };
 }
 
-function wish(text: string): LockWish {
+function request(text: string): LockRequest {
   const [lock = "", mode = "exclusive"] = text.split("/");
   return { lock, mode: mode as LockMode };
 }

@@ -3,7 +3,7 @@ import type { LockMode } from "../../../src/locks/types.ts";
 /** `owner:a`, `session:s`, `once:7` */
 export type ClaimantId = string;
 
-export interface ModelWish {
+export interface ModelRequest {
   readonly lock: string;
   readonly mode: LockMode;
 }
@@ -29,10 +29,10 @@ export interface ModelPermits {
   operation: number | undefined;
 }
 
-/** A wait for one lock, a multi-lock, or permits (in which case `wishes` is empty). */
+/** A wait for one lock, a multi-lock, or permits (in which case `requests` is empty). */
 export interface ModelWait {
   readonly claimant: ClaimantId;
-  readonly wishes: readonly ModelWish[];
+  readonly requests: readonly ModelRequest[];
   readonly all: boolean;
   readonly semaphore: string | undefined;
   readonly permits: number;
@@ -78,16 +78,18 @@ export function conflict(a: LockMode, b: LockMode): boolean {
   return a === "exclusive" || b === "exclusive";
 }
 
-/** Whether the wait has an incompatible place for that lock. */
-export function wants(wait: ModelWait, { lock, mode }: ModelWish): boolean {
-  return wait.wishes.some((wish) => wish.lock === lock && conflict(wish.mode, mode));
+/** Whether the wait has an incompatible position for that lock. */
+export function wants(wait: ModelWait, { lock, mode }: ModelRequest): boolean {
+  return wait.requests.some((request) => request.lock === lock && conflict(request.mode, mode));
 }
 
-export function same(a: ModelWait, b: Pick<ModelWait, "wishes" | "all" | "semaphore" | "permits">): boolean {
-  const text = (wishes: readonly ModelWish[]): string =>
-    wishes
+export function same(a: ModelWait, b: Pick<ModelWait, "requests" | "all" | "semaphore" | "permits">): boolean {
+  const text = (requests: readonly ModelRequest[]): string =>
+    requests
       .map(({ lock, mode }) => `${lock}/${mode}`)
       .sort()
       .join();
-  return a.all === b.all && a.semaphore === b.semaphore && a.permits === b.permits && text(a.wishes) === text(b.wishes);
+  return (
+    a.all === b.all && a.semaphore === b.semaphore && a.permits === b.permits && text(a.requests) === text(b.requests)
+  );
 }

@@ -7,7 +7,7 @@ import type { LockOutcome } from "../../../src/locks/state.ts";
 import type { ControlCommand, ControlResult } from "../../../src/control/types.ts";
 import type { LockMode, Principal } from "../../../src/locks/types.ts";
 import { LockModel } from "./model.ts";
-import type { Ask, ModelWish, ClaimantId } from "./model-records.ts";
+import type { Ask, ModelRequest, ClaimantId } from "./model-records.ts";
 
 export const LOCKS = ["x", "y", "z"];
 export const SEMAPHORES = ["p", "q"];
@@ -19,8 +19,8 @@ interface Asking {
   readonly keyed: boolean;
 }
 type Acquiring =
-  | (Asking & ModelWish & { readonly do: "acquire"; readonly value: string | undefined })
-  | (Asking & { readonly do: "acquireAll"; readonly locks: readonly ModelWish[] })
+  | (Asking & ModelRequest & { readonly do: "acquire"; readonly value: string | undefined })
+  | (Asking & { readonly do: "acquireAll"; readonly locks: readonly ModelRequest[] })
   | (Asking & { readonly do: "permits"; readonly semaphore: string; readonly permits: number; readonly limit: number });
 
 export type Step =
@@ -49,7 +49,7 @@ const asking = {
   waitMs: fc.constantFrom(0, 400, 1_500, 50_000, 50_000),
   keyed: fc.boolean(),
 };
-const wish = fc.record({ lock: fc.constantFrom(...LOCKS), mode });
+const request = fc.record({ lock: fc.constantFrom(...LOCKS), mode });
 
 export const acquireStep: fc.Arbitrary<Acquiring> = fc.oneof(
   {
@@ -68,7 +68,7 @@ export const acquireStep: fc.Arbitrary<Acquiring> = fc.oneof(
     weight: 4,
     arbitrary: fc.record({
       do: fc.constant("acquireAll" as const),
-      locks: fc.uniqueArray(wish, { minLength: 1, maxLength: 3, selector: ({ lock }) => lock }),
+      locks: fc.uniqueArray(request, { minLength: 1, maxLength: 3, selector: ({ lock }) => lock }),
       ...asking,
     }),
   },

@@ -31,15 +31,15 @@ function seenOf(machine: ControlMachine): string[] {
     return `${name} of ${limit} free ${available} held by ${held.join()}, wanted by ${wanted.join()}`;
   });
   const { holds, waiters } = machine.locks.counts;
-  return [...locks, ...semaphores, `${holds} holds, ${waiters} places, until ${machine.nextDeadlineMs()}`];
+  return [...locks, ...semaphores, `${holds} holds, ${waiters} positions, until ${machine.nextDeadlineMs()}`];
 }
 
 function seenOfModel(model: LockModel): string[] {
   const locks = LOCKS.map((name) => {
     const holds = model.holdersOf(name);
     const held = holds.map(({ claimant, mode }) => `${model.shown(claimant)}/${mode}`).join();
-    const wanted = model.waits.flatMap(({ claimant, wishes }) =>
-      wishes.filter(({ lock }) => lock === name).map(({ mode }) => `${model.shown(claimant)}/${mode}`),
+    const wanted = model.waits.flatMap(({ claimant, requests }) =>
+      requests.filter(({ lock }) => lock === name).map(({ mode }) => `${model.shown(claimant)}/${mode}`),
     );
     const revision = holds.length === 0 ? 0 : model.revisions.get(name);
     const shown = `token ${holds[0]?.token} value ${model.values.get(name)} at ${revision}`;
@@ -55,12 +55,12 @@ function seenOfModel(model: LockModel): string[] {
     return `${name} of ${limit} free ${available} held by ${held.join()}, wanted by ${wanted.join()}`;
   });
   const { holds, permits, waits, sessions, keys } = model;
-  const places = waits.reduce((sum, { wishes }) => sum + Math.max(1, wishes.length), 0);
+  const positions = waits.reduce((sum, { requests }) => sum + Math.max(1, requests.length), 0);
   const ends = [...holds, ...permits, ...waits, ...sessions.values(), ...keys.values()].flatMap(
     (item) => item.endsMs ?? [],
   );
   const first = ends.length === 0 ? undefined : Math.min(...ends);
-  return [...locks, ...semaphores, `${holds.length + permits.length} holds, ${places} places, until ${first}`];
+  return [...locks, ...semaphores, `${holds.length + permits.length} holds, ${positions} positions, until ${first}`];
 }
 
 /** Converts a result to the model's form. */

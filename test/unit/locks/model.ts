@@ -7,7 +7,7 @@ import {
   type ModelKey,
   type ModelPermits,
   type ModelWait,
-  type ModelWish,
+  type ModelRequest,
   same,
   wants,
   type ClaimantId,
@@ -39,7 +39,7 @@ export class LockModel {
   private tokens = 0;
   private created = 0;
   private opened = 0;
-  /** Resources that lost a hold or place, in the order in which their waiters are served. */
+  /** Resources that lost a hold or position, in the order in which their waiters are served. */
   private readonly freed = new Set<string>();
 
   /** @param corrected whether to model CORRECTIONS_LEVEL, where a key gets at most one grant */
@@ -62,36 +62,36 @@ export class LockModel {
     this.end(operation, { code: known ? "sessionClosed" : "session_expired" });
   }
 
-  acquire(ask: Ask, wish: ModelWish, value: string | undefined): void {
+  acquire(ask: Ask, request: ModelRequest, value: string | undefined): void {
     if (!this.begins(ask)) return;
     const { claimant, operation, ttlMs } = ask;
-    const hold = this.holdOf(claimant, wish.lock);
-    if (hold !== undefined) return this.reenter(hold, wish.mode, ttlMs, value, [operation]);
-    if (!this.isInTheWay(wish, claimant, this.waits)) {
-      this.addHold(wish, claimant, ttlMs, value, operation);
-      return this.end(operation, { code: "granted", tokens: [this.tokenOf(wish.lock)] });
+    const hold = this.holdOf(claimant, request.lock);
+    if (hold !== undefined) return this.reenter(hold, request.mode, ttlMs, value, [operation]);
+    if (!this.isInTheWay(request, claimant, this.waits)) {
+      this.addHold(request, claimant, ttlMs, value, operation);
+      return this.end(operation, { code: "granted", tokens: [this.tokenOf(request.lock)] });
     }
-    this.enqueue(ask, { wishes: [wish], all: false, value });
+    this.enqueue(ask, { requests: [request], all: false, value });
   }
 
-  acquireAll(ask: Ask, wishes: readonly ModelWish[]): void {
+  acquireAll(ask: Ask, requests: readonly ModelRequest[]): void {
     if (!this.begins(ask)) return;
     const { claimant, operation, ttlMs } = ask;
-    const conflict = wishes.find(({ lock, mode }) => {
+    const conflict = requests.find(({ lock, mode }) => {
       const hold = this.holdOf(claimant, lock);
       return hold?.mode === "shared" && mode === "exclusive" && this.holdersOf(lock).length > 1;
     });
     if (conflict !== undefined) return this.end(operation, { code: "upgrade_conflict", lock: conflict.lock });
-    const free = wishes.every(
-      (wish) => this.holdOf(claimant, wish.lock) || !this.isInTheWay(wish, claimant, this.waits),
+    const free = requests.every(
+      (request) => this.holdOf(claimant, request.lock) || !this.isInTheWay(request, claimant, this.waits),
     );
-    if (!free) return this.enqueue(ask, { wishes, all: true });
-    const upgraded = wishes.flatMap((wish) =>
-      wish.mode === "exclusive" ? (this.holdOf(claimant, wish.lock) ?? []) : [],
+    if (!free) return this.enqueue(ask, { requests, all: true });
+    const upgraded = requests.flatMap((request) =>
+      request.mode === "exclusive" ? (this.holdOf(claimant, request.lock) ?? []) : [],
     );
     const stuck = this.stuckAfterUpgrade(upgraded);
     if (stuck.length > 0) return this.end(operation, { code: "deadlock", stuck });
-    this.holdAll(claimant, wishes, () => ttlMs, ttlMs, [operation]);
+    this.holdAll(claimant, requests, () => ttlMs, ttlMs, [operation]);
   }
 
   acquirePermits(ask: Ask, semaphore: string, permits: number, limit: number): void {
@@ -110,7 +110,7 @@ export class LockModel {
     if (!queued && permits <= this.freeSlots(semaphore, limit).length) {
       return this.addPermits(claimant, semaphore, permits, limit, ttlMs, [operation]);
     }
-    this.enqueue(ask, { wishes: [], all: false, semaphore, permits, limit });
+    this.enqueue(ask, { requests: [], all: false, semaphore, permits, limit });
   }
 
   release(
@@ -236,9 +236,9 @@ export class LockModel {
       const left = wait.limit - lost.reduce((sum, hold) => sum + hold.slots.length, 0);
       return left >= wait.permits && ahead.every((other) => other.semaphore !== wait.semaphore || isFree(other));
     }
-    return wait.wishes.every((wish) => {
-      const holders = this.holdersOf(wish.lock).filter((hold) => conflict(hold.mode, wish.mode));
-      return holders.every(isFree) && ahead.filter((other) => wants(other, wish)).every(isFree);
+    return wait.requests.every((request) => {
+      const holders = this.holdersOf(request.lock).filter((hold) => conflict(hold.mode, request.mode));
+      return holders.every(isFree) && ahead.filter((other) => wants(other, request)).every(isFree);
     });
   }
 
@@ -307,20 +307,20 @@ export class LockModel {
 
   private enqueue(
     ask: Ask,
-    wanted: Pick<ModelWait, "wishes" | "all"> & Partial<Pick<ModelWait, "semaphore" | "permits" | "limit" | "value">>,
+    wanted: Pick<ModelWait, "requests" | "all"> & Partial<Pick<ModelWait, "semaphore" | "permits" | "limit" | "value">>,
   ): void {
     const { operation, claimant, ttlMs, waitMs } = ask;
     const draft = { semaphore: undefined, permits: 0, limit: 0, value: undefined, ...wanted };
     if (waitMs === 0) {
-      const lock = draft.wishes.find(
-        (wish) => !this.holdOf(claimant, wish.lock) && this.isInTheWay(wish, claimant, this.waits),
+      const lock = draft.requests.find(
+        (request) => !this.holdOf(claimant, request.lock) && this.isInTheWay(request, claimant, this.waits),
       );
       return this.end(operation, { code: "lock_held", lock: lock?.lock ?? draft.semaphore ?? "" });
     }
-    const place = this.waits.find((other) => other.claimant === claimant && same(other, draft));
-    if (place !== undefined) {
-      place.value = draft.value ?? place.value;
-      return this.join(place, ask);
+    const position = this.waits.find((other) => other.claimant === claimant && same(other, draft));
+    if (position !== undefined) {
+      position.value = draft.value ?? position.value;
+      return this.join(position, ask);
     }
     const times = { endsMs: this.nowMs + waitMs, ttlMs, created: this.created };
     this.waits.push({ ...draft, claimant, ...times, operations: [operation] });
@@ -330,10 +330,10 @@ export class LockModel {
     this.end(operation, { code: "deadlock", stuck: stuck.map((other) => this.shown(other)) });
   }
 
-  private join(place: ModelWait, { operation, ttlMs, waitMs }: Pick<Ask, "operation" | "ttlMs" | "waitMs">): void {
-    place.operations.push(operation);
-    place.endsMs = Math.max(place.endsMs, this.nowMs + waitMs);
-    place.ttlMs = Math.max(place.ttlMs, ttlMs);
+  private join(position: ModelWait, { operation, ttlMs, waitMs }: Pick<Ask, "operation" | "ttlMs" | "waitMs">): void {
+    position.operations.push(operation);
+    position.endsMs = Math.max(position.endsMs, this.nowMs + waitMs);
+    position.ttlMs = Math.max(position.ttlMs, ttlMs);
   }
 
   private grantFreed(): void {
@@ -346,27 +346,29 @@ export class LockModel {
 
   private grantOn(lock: string): void {
     for (;;) {
-      const queue = this.waits.filter((wait) => wait.wishes.some((wish) => wish.lock === lock));
-      const modes = queue.map((wait) => wait.wishes.find((wish) => wish.lock === lock)?.mode);
-      // One step: an exclusive place, or the shared ones in front.
+      const queue = this.waits.filter((wait) => wait.requests.some((request) => request.lock === lock));
+      const modes = queue.map((wait) => wait.requests.find((request) => request.lock === lock)?.mode);
+      // One step: an exclusive position, or the shared ones in front.
       const readers = modes.indexOf("exclusive");
       const front = queue.slice(0, readers < 0 ? queue.length : Math.max(1, readers));
       const isNew = (wait: ModelWait): boolean => wait.all || this.holdOf(wait.claimant, lock) === undefined;
       const step = front.filter((wait) => this.isGrantable(wait) && isNew(wait) && this.grantWait(wait, lock));
-      for (const { claimant, wishes } of step) for (const wish of wishes) this.answerOtherWaits(wish.lock, claimant);
+      for (const { claimant, requests } of step)
+        for (const request of requests) this.answerOtherWaits(request.lock, claimant);
       if (step.length === 0) return;
     }
   }
 
   private grantWait(wait: ModelWait, current: string): true {
-    const { claimant, wishes, ttlMs, operations } = wait;
+    const { claimant, requests, ttlMs, operations } = wait;
     this.waits = this.waits.filter((other) => other !== wait);
-    for (const { lock } of wishes) if (lock !== current) this.freed.add(`lock:${lock}`);
+    for (const { lock } of requests) if (lock !== current) this.freed.add(`lock:${lock}`);
     const leaseMs = (hold: ModelHold): number => Math.max(ttlMs, (hold.endsMs ?? 0) - this.nowMs);
-    if (wait.all) this.holdAll(claimant, wishes, leaseMs, ttlMs, operations);
-    for (const wish of wait.all ? [] : wishes) {
-      this.addHold(wish, claimant, ttlMs, wait.value, this.onlyOf(operations));
-      for (const operation of operations) this.end(operation, { code: "granted", tokens: [this.tokenOf(wish.lock)] });
+    if (wait.all) this.holdAll(claimant, requests, leaseMs, ttlMs, operations);
+    for (const request of wait.all ? [] : requests) {
+      this.addHold(request, claimant, ttlMs, wait.value, this.onlyOf(operations));
+      for (const operation of operations)
+        this.end(operation, { code: "granted", tokens: [this.tokenOf(request.lock)] });
     }
     return true;
   }
@@ -392,7 +394,7 @@ export class LockModel {
         (other) =>
           !other.all &&
           other.claimant === claimant &&
-          other.wishes.some((wish) => wish.lock === lock && wish.mode === mode),
+          other.requests.some((request) => request.lock === lock && request.mode === mode),
       );
       if (hold === undefined || wait === undefined) continue;
       this.waits = this.waits.filter((other) => other !== wait);
@@ -403,22 +405,22 @@ export class LockModel {
 
   private holdAll(
     claimant: ClaimantId,
-    wishes: readonly ModelWish[],
+    requests: readonly ModelRequest[],
     ownMs: (hold: ModelHold) => number,
     ttlMs: number,
     operations: readonly number[],
   ): void {
-    for (const wish of wishes) {
-      const own = this.holdOf(claimant, wish.lock);
-      if (own !== undefined) this.renew(own, wish.mode, ownMs(own), undefined);
-      else this.addHold(wish, claimant, ttlMs, undefined, this.onlyOf(operations));
+    for (const request of requests) {
+      const own = this.holdOf(claimant, request.lock);
+      if (own !== undefined) this.renew(own, request.mode, ownMs(own), undefined);
+      else this.addHold(request, claimant, ttlMs, undefined, this.onlyOf(operations));
     }
-    const tokens = wishes.map((wish) => this.tokenOf(wish.lock));
+    const tokens = requests.map((request) => this.tokenOf(request.lock));
     for (const operation of operations) this.end(operation, { code: "grantedAll", tokens });
   }
 
   private addHold(
-    { lock, mode }: ModelWish,
+    { lock, mode }: ModelRequest,
     claimant: ClaimantId,
     ttlMs: number,
     value: string | undefined,
@@ -494,17 +496,19 @@ export class LockModel {
       const first = ahead.every((other) => other.semaphore !== wait.semaphore);
       return first && wait.permits <= this.freeSlots(wait.semaphore, wait.limit).length;
     }
-    return wait.wishes.every((wish) => !this.isInTheWay(wish, wait.claimant, ahead));
+    return wait.requests.every((request) => !this.isInTheWay(request, wait.claimant, ahead));
   }
 
-  private isInTheWay(wish: ModelWish, claimant: ClaimantId, ahead: readonly ModelWait[]): boolean {
-    const held = this.holdersOf(wish.lock).some((hold) => hold.claimant !== claimant && conflict(hold.mode, wish.mode));
-    return held || ahead.some((other) => wants(other, wish));
+  private isInTheWay(request: ModelRequest, claimant: ClaimantId, ahead: readonly ModelWait[]): boolean {
+    const held = this.holdersOf(request.lock).some(
+      (hold) => hold.claimant !== claimant && conflict(hold.mode, request.mode),
+    );
+    return held || ahead.some((other) => wants(other, request));
   }
 
   private heldEnd(wait: ModelWait): ModelEnd {
     const ahead = this.waits.slice(0, this.waits.indexOf(wait));
-    const way = wait.wishes.find((wish) => this.isInTheWay(wish, wait.claimant, ahead)) ?? wait.wishes[0];
+    const way = wait.requests.find((request) => this.isInTheWay(request, wait.claimant, ahead)) ?? wait.requests[0];
     return { code: "lock_held", lock: way?.lock ?? wait.semaphore ?? "" };
   }
 
@@ -542,7 +546,7 @@ export class LockModel {
   private endWait(wait: ModelWait, end: ModelEnd): void {
     if (!this.waits.includes(wait)) return;
     this.waits = this.waits.filter((other) => other !== wait);
-    for (const { lock } of wait.wishes) this.freed.add(`lock:${lock}`);
+    for (const { lock } of wait.requests) this.freed.add(`lock:${lock}`);
     if (wait.semaphore !== undefined) this.freed.add(`semaphore:${wait.semaphore}`);
     for (const operation of wait.operations) this.end(operation, end);
   }

@@ -251,7 +251,7 @@ describe("a lock that the claimant already holds (L5, L6)", () => {
     });
   });
 
-  test("stays held during the wait, and can be released without losing the place", () => {
+  test("stays held during the wait, and can be released without losing the position", () => {
     const h = new Harness();
     h.acquire("a", owner("c"));
     h.acquire("b", owner("x"));
@@ -275,7 +275,7 @@ describe("a lock that the claimant already holds (L5, L6)", () => {
 });
 
 describe("a claimant that waits for a lock twice (L5, L6)", () => {
-  test("gets its second bundle when the first ends, ahead of a reader that its own hold blocks", () => {
+  test("gets its second multi-lock when the first ends, ahead of a reader that its own hold blocks", () => {
     const h = new Harness();
     h.acquire("l", owner("c"));
     h.acquire("m", owner("z"));
@@ -289,7 +289,7 @@ describe("a claimant that waits for a lock twice (L5, L6)", () => {
     expect(errorOf(h.resultOf(second))).toBe("grantedAll");
   });
 
-  test("gets one hold for a shared bundle and a shared single request", () => {
+  test("gets one hold for a shared multi-lock and a shared single request", () => {
     const h = new Harness();
     h.acquire("a", owner("x"));
     const m = h.waitAll(["a/shared"], owner("c"));
@@ -368,7 +368,7 @@ describe("a deadlock with multi-locks (L4, L6)", () => {
     expect(errorOf(h.resultOf(two))).toBe("grantedAll");
   });
 
-  test("is found through any of the places, and reported with its cycle", () => {
+  test("is found through any of the positions, and reported with its cycle", () => {
     const h = new Harness();
     h.acquire("b", owner("x"));
     h.acquire("z", owner("m"));
@@ -384,7 +384,7 @@ describe("a deadlock with multi-locks (L4, L6)", () => {
     expect(h.machine.locks.counts).toMatchObject({ locks: 2, waiters: 1 });
   });
 
-  test("is found through a bundle that waits ahead and holds nothing there", () => {
+  test("is found through a multi-lock that waits ahead and holds nothing there", () => {
     const h = new Harness();
     h.acquire("b", owner("x"));
     h.waitAll(["a", "b"], owner("m"));
@@ -406,7 +406,7 @@ describe("a deadlock with multi-locks (L4, L6)", () => {
     });
   });
 
-  test("is not reported for the claimant's own holds and places", () => {
+  test("is not reported for the claimant's own holds and positions", () => {
     const h = new Harness();
     h.acquire("a", owner("c"));
     h.acquire("b", owner("x"));
@@ -417,7 +417,7 @@ describe("a deadlock with multi-locks (L4, L6)", () => {
   });
 
   // Rule L4.
-  test("is found when a reader upgrades ahead of a bundle's shared place", () => {
+  test("is found when a reader upgrades ahead of a multi-lock's shared position", () => {
     const h = new Harness();
     h.acquire("k", owner("c"));
     h.acquire("m", owner("e"));
@@ -437,7 +437,7 @@ describe("a deadlock with multi-locks (L4, L6)", () => {
     expect(h.machine.locks.view("f").mode).toBeUndefined();
   });
 
-  test("shows in the wait-for graph with an edge for each place", () => {
+  test("shows in the wait-for graph with an edge for each position", () => {
     const h = new Harness();
     h.acquire("a", owner("x"));
     h.acquire("b", owner("y"));
@@ -458,7 +458,7 @@ describe("limits of multi-locks", () => {
     ["maxWaiters", { maxWaiters: 1 }],
     ["maxLocks", { maxLocks: 1 }],
     ["maxWaitersPerLock", { maxWaitersPerLock: 0 }],
-  ] as const)("%s counts every place of a waiting multi-lock", (limit, bounds) => {
+  ] as const)("%s counts every position of a waiting multi-lock", (limit, bounds) => {
     const h = new Harness(bounds);
     h.acquire("b", owner("x"));
     expect(asking(waiting, h)).toEqual({ type: "error", code: "limit", limit });
@@ -474,7 +474,7 @@ describe("limits of multi-locks", () => {
     expect(h.machine.locks.counts).toMatchObject({ locks: 0, holds: 0 });
   });
 
-  test("the digest covers a bundle's locks, their order and its deadline", () => {
+  test("the digest covers a multi-lock's locks, their order and its deadline", () => {
     const run = (locks: readonly string[], waitMs: number) => {
       const h = new Harness();
       h.acquire("a", owner("x"));
@@ -487,7 +487,7 @@ describe("limits of multi-locks", () => {
     expect(new Set(digests).size).toBe(4);
   });
 
-  test("a session's view counts every place", () => {
+  test("a session's view counts every position", () => {
     const h = new Harness();
     h.open("s1");
     h.acquire("b", owner("x"));

@@ -205,7 +205,7 @@ describe("an observer of a lock", () => {
 
 describe("a snapshot piece", () => {
   // Rule D10.
-  test("never exceeds a chunk, even with long lists of operations, places or names", () => {
+  test("never exceeds a chunk, even with long lists of operations, positions or names", () => {
     const h = new Harness();
     h.open("s");
     for (let i = 0; i < 3_000; i++) h.acquire(`${"long-name-".repeat(20)}${i}`, session("s"));

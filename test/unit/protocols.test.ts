@@ -34,8 +34,8 @@ describe("every rule in docs/internals/rules.md", () => {
     expect(ids).toEqual([...new Set(ids)]);
   });
 
-  test("shows a schedule that breaks a system without it", () => {
-    expect(rules.filter(({ text }) => !text.includes("↯")).map(({ id }) => id)).toEqual([]);
+  test("says what would go wrong without it", () => {
+    expect(rules.filter(({ text }) => !text.includes("\n\nOtherwise")).map(({ id }) => id)).toEqual([]);
   });
 
   test("is cited in src/ or routes/", () => {

@@ -1,49 +1,49 @@
 /**
- * Runs test suites side by side and prints their sum: `bun test/run.ts unit conformance simulation integration`.
+ * Runs a tier of tests as jobs side by side, and prints their sum: `bun test/run.ts quick|long [PART …] [-- FLAGS]`.
  *
- * `--quick` selects the short form of the suites that have one (MUFAKAT_TEST_QUICK=1). Arguments after `--` go to
- * `bun test`, as in `-- -t "a name"`. MUFAKAT_TEST_JOBS sets how many jobs run at once.
+ * With parts, such as `unit/raft`, only the tier's files whose paths contain one of them run. Flags go to `bun test`, as
+ * in `-- -t "a name"`. MUFAKAT_TEST_JOBS sets how many jobs run at once.
  */
 import { existsSync, mkdtempSync, rmSync, statfsSync } from "node:fs";
 import { availableParallelism } from "node:os";
 import { type Job, killJobs, type Outcome, runJob } from "./runner/job.ts";
-import { jobsOf, suiteNames } from "./runner/plan.ts";
-import { baseImage, hasDocker, redisImage } from "./support/containers/docker.ts";
-import { executableOf, hasHistory, releases } from "./support/releases/releases.ts";
+import { jobsOf } from "./runner/plan.ts";
+import { explainSkips } from "./runner/report.ts";
+import { staleNames, testFiles, tierOf, tiers } from "./runner/tiers.ts";
 import { projectRoot } from "./support/source-files.ts";
 
-/** Integration tests mostly wait for elections and timeouts, so more jobs than cores can run. */
+/** Integration tests often wait for elections and timeouts, so more jobs than cores can run. */
 const DEFAULT_JOBS = Math.min(availableParallelism() + 1, 8);
+/** After this long without a line, the runner says which jobs still run. */
+const SILENCE_MS = 15_000;
 /** How much of a failed job's output is printed again at the end. */
 const REPEATED_CHARACTERS = 8_000;
 const MEMORY_FOLDER = "/dev/shm";
 const MIN_MEMORY_BYTES = 4 * 2 ** 30;
 
-const inputs = process.argv.slice(2);
+const [given, ...inputs] = process.argv.slice(2);
+const tier = tiers.find((name) => name === given) ?? refuse(`name a tier: ${tiers.join(" or ")}`);
 const separator = inputs.includes("--") ? inputs.indexOf("--") : inputs.length;
-const passedOn = inputs.slice(separator + 1);
-const names = inputs.slice(0, separator).filter((input) => input !== "--quick");
-const suites = suiteNames.filter((suite) => names.includes(suite));
+const [parts, flags] = [inputs.slice(0, separator), inputs.slice(separator + 1)];
 const lanes = Number(process.env["MUFAKAT_TEST_JOBS"] ?? DEFAULT_JOBS);
-if (suites.length === 0 || suites.length < names.length) refuse(`name one or more of ${suiteNames.join(", ")}`);
 if (!Number.isInteger(lanes) || lanes < 1) refuse("MUFAKAT_TEST_JOBS must be a positive integer");
-const isQuick = inputs.includes("--quick");
-if (isQuick) process.env["MUFAKAT_TEST_QUICK"] = "1";
+const files = testFiles().filter(
+  (file) => tierOf(file) === tier && (parts.length === 0 || parts.some((part) => file.includes(part))),
+);
+if (files.length === 0) refuse(`no path in the ${tier} tier contains ${parts.join(" or ")}; see test/runner/tiers.ts`);
+for (const line of staleNames(testFiles())) console.warn(line);
 
 process.on("exit", killJobs);
 for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"]) process.on(signal, () => process.exit(130));
 
 keepClusterDataInMemory();
+const jobs = jobsOf(files, tier === "long");
+const running = new Set<string>();
 const outcomes: Outcome[] = [];
-const jobs = suites.flatMap((suite) => jobsOf(suite, isQuick));
-console.log(`Running ${suites.join(", ")}. Each job prints a line when it ends.`);
-const background = jobs.filter((job) => job.isBackground === true).map(run);
-if (suites.includes("integration")) buildOnce();
-const waiting = jobs.filter((job) => job.isBackground !== true);
-const workers = Array.from({ length: lanes }, async () => {
-  for (let job = waiting.shift(); job !== undefined; job = waiting.shift()) await run(job);
-});
-await Promise.all([...background, ...workers]);
+console.log(`Running the ${tier} tier: ${files.length} files in ${jobs.length} jobs, ${lanes} at a time.`);
+const silence = setInterval(() => console.log(`still running: ${[...running].join(", ")}`), SILENCE_MS);
+await runAll();
+clearInterval(silence);
 process.exitCode = printSum() ? 0 : 1;
 
 function refuse(reason: string): never {
@@ -61,29 +61,54 @@ function keepClusterDataInMemory(): void {
   process.on("exit", () => rmSync(folder, { recursive: true, force: true, maxRetries: 3 }));
 }
 
-/** Builds what several jobs share, before they could race for it. */
-function buildOnce(): void {
-  const built = Bun.spawnSync([process.execPath, "deploy/build/build.ts", "--if-older"], { cwd: projectRoot });
-  if (!built.success) throw new Error(`cannot build the executable: ${built.stderr.toString()}`);
-  if (hasHistory()) for (const release of releases) executableOf(release);
-  if (!hasDocker()) return;
-  baseImage();
-  redisImage();
+/**
+ * One lane prefers the jobs that compute, and the others prefer those that start nodes and often wait for them.
+ * The quick tier's computing lane starts during the build. The long tier's needs the releases' sources.
+ */
+async function runAll(): Promise<void> {
+  const [withNodes, others] = [true, false].map((wanted) =>
+    jobs.filter((job) => !job.isBackground && job.name.startsWith("integration/") === wanted),
+  ) as [Job[], Job[]];
+  const built = tier === "long" || withNodes.length > 0 ? build() : Promise.resolve();
+  const drain = async (queue: Job[], ready?: Promise<void>): Promise<void> => {
+    await ready;
+    for (let job = queue.shift(); job !== undefined; job = queue.shift()) await run(job);
+  };
+  const lane = async (_: unknown, number: number): Promise<void> => {
+    if (number === 0) await drain(others, tier === "long" ? built : undefined);
+    await drain(withNodes, built);
+    await drain(others);
+  };
+  await Promise.all([...jobs.filter((job) => job.isBackground).map(run), ...Array.from({ length: lanes }, lane)]);
+}
+
+async function build(): Promise<void> {
+  running.add("the build");
+  const child = Bun.spawn([process.execPath, "test/runner/prepare.ts", tier], { cwd: projectRoot, stderr: "pipe" });
+  const [code, errors] = await Promise.all([child.exited, new Response(child.stderr).text()]);
+  if (code !== 0) throw new Error(`cannot build what the tests need:\n${errors}`);
+  running.delete("the build");
 }
 
 async function run(job: Job): Promise<void> {
+  running.add(job.name);
   // A name filter leaves most jobs without a test.
-  const extra = passedOn.length === 0 ? [] : ["--pass-with-no-tests", ...passedOn];
+  const extra = flags.length === 0 ? [] : ["--pass-with-no-tests", ...flags];
   const outcome = await runJob({ ...job, inputs: [...job.inputs, ...extra] });
+  running.delete(job.name);
   outcomes.push(outcome);
-  const { name, passed, failed, output, seconds, processorSeconds } = outcome;
-  if (failed.length > 0) console.log(output);
+  if (outcome.failed.length > 0) console.log(outcome.output);
+  console.log(`${String(outcomes.length).padStart(3)}/${jobs.length} ${lineOf(outcome)}`);
+  silence.refresh();
+}
+
+function lineOf({ name, passed, failed, skipped, seconds, processorSeconds }: Outcome): string {
+  const verdict = failed.length > 0 ? "FAIL" : passed > 0 ? "ok" : "skip";
   const [tests, wall, processor] = [passed + failed.length, seconds, processorSeconds].map((figure) =>
     figure.toFixed(0).padStart(4),
   );
-  console.log(
-    `${failed.length === 0 ? "ok  " : "FAIL"} ${name.padEnd(30)} ${tests} tests ${wall} s ${processor} s CPU`,
-  );
+  const note = skipped.length > 0 && flags.length === 0 ? `, ${skipped.length} skipped (reasons at the end)` : "";
+  return `${verdict.padEnd(4)} ${name.padEnd(32)} ${tests} tests ${wall} s ${processor} s CPU${note}`;
 }
 
 /** Repeats the failures, because a CI service may keep only the end of a log. Returns whether the run passed. */
@@ -91,14 +116,16 @@ function printSum(): boolean {
   for (const { name, failed, output } of outcomes) {
     if (failed.length > 0 && jobs.length > 1) console.log(`\n== ${name}\n${output.slice(-REPEATED_CHARACTERS)}`);
   }
-  const passed = outcomes.reduce((sum, outcome) => sum + outcome.passed, 0);
+  const sum = (figure: "passed" | "processorSeconds") => outcomes.reduce((total, each) => total + each[figure], 0);
   const failures = outcomes.flatMap((outcome) => outcome.failed);
-  const skipped = outcomes.flatMap((outcome) => outcome.skipped);
+  // Bun reports the tests that a name filter leaves out as skipped.
+  const skipped = flags.length === 0 ? outcomes.flatMap((outcome) => outcome.skipped) : [];
   console.log();
-  if (passedOn.length === 0 && !isQuick) for (const name of skipped) console.log(`SKIPPED ${name}`);
+  for (const line of explainSkips(skipped, outcomes.map(({ output }) => output).join("\n"))) console.log(line);
   for (const name of failures) console.log(`FAILED ${name}`);
+  console.log(`The jobs took ${process.uptime().toFixed(0)} s, and ${sum("processorSeconds").toFixed(0)} s of CPU.`);
   console.log(
-    `${passed} passed, ${failures.length} failed${skipped.length === 0 ? "" : `, ${skipped.length} skipped`}`,
+    `${sum("passed")} passed, ${failures.length} failed${skipped.length === 0 ? "" : `, ${skipped.length} skipped`}`,
   );
-  return failures.length === 0 && passed > 0;
+  return failures.length === 0 && sum("passed") > 0;
 }

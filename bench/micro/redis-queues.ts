@@ -2,7 +2,8 @@ import { Redis } from "ioredis";
 import type { Delivery, MessageState, NewMessage } from "../../src/queue/types.ts";
 import type { RedisQueues } from "../../src/server/queues/redis/redis-queues.ts";
 import { openRedisQueues } from "../../test/support/redis/redis-queues.ts";
-import { hasRedisServer, RedisServer } from "../../test/support/redis/redis-server.ts";
+import { has } from "../../test/support/needs.ts";
+import { RedisServer } from "../../test/support/redis/redis-server.ts";
 
 /**
  * Measures each queue operation's execution time in Redis, from SLOWLOG, with 1,000 and 100,000 messages waiting in one
@@ -156,7 +157,7 @@ async function measure(redis: Redis, subjects: readonly Subject[], operation: Me
   return costs.map((own) => own.sort((a, b) => a - b)[Math.floor(own.length / 4)] ?? 0);
 }
 
-if (hasRedisServer("the benchmark of queues in Redis")) {
+if (has("redis-server")) {
   const flag = process.argv.indexOf("--sizes");
   const sizes = (flag < 0 ? "1000,100000" : (process.argv[flag + 1] ?? "")).split(",").map(Number);
   await using server = await RedisServer.start();

@@ -2,10 +2,10 @@
 import { expect, test } from "bun:test";
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { hasProgram } from "../support/has-program.ts";
 import { runCommand } from "../support/cli/run-command.ts";
 import { projectRoot } from "../support/source-files.ts";
 import { temporaryDirectory } from "../support/temporary-directory.ts";
+import { has } from "../support/needs.ts";
 
 const RULES = join(projectRoot, "deploy/monitoring/alerts.yaml");
 const { groups } = Bun.YAML.parse(readFileSync(RULES, "utf8")) as {
@@ -103,7 +103,7 @@ test("every rule fires in a scenario, and an outage is critical", () => {
   );
 });
 
-test.if(hasProgram("promtool", "the alert rules"))("each scenario fires exactly its alerts", async () => {
+test.if(has("promtool"))("each scenario fires exactly its alerts", async () => {
   using directory = temporaryDirectory();
   const tests = scenarios.map(([what, series, ...alerts]) => ({
     interval: "1m",

@@ -2,7 +2,8 @@ import { describeCache } from "../conformance/cache-backend/describe-cache.ts";
 import type { CacheSubject } from "../conformance/cache-backend/subject.ts";
 import { HttpCache } from "../support/cache/http-cache.ts";
 import { type ClusterOptions, ProcessCluster } from "../support/cluster/process-cluster.ts";
-import { hasRedisServer, RedisServer } from "../support/redis/redis-server.ts";
+import { RedisServer } from "../support/redis/redis-server.ts";
+import { has } from "../support/needs.ts";
 
 /** Runs the cache conformance suite against three real nodes over HTTP. */
 function threeNodes(
@@ -28,7 +29,7 @@ function threeNodes(
 
 describeCache(threeNodes("three nodes", async () => ({ [Symbol.asyncDispose]: async () => undefined })));
 
-if (hasRedisServer("the conformance of a cache backed by Redis")) {
+if (has("redis-server")) {
   describeCache(
     threeNodes("three nodes backed by Redis", async () => {
       const redis = await RedisServer.start();

@@ -5,7 +5,8 @@ import { shardOf } from "../../src/ring/shard-of.ts";
 import { describeArea } from "../conformance/client/queues.ts";
 import { eventually } from "../support/eventually.ts";
 import { ProcessCluster } from "../support/cluster/process-cluster.ts";
-import { hasRedisServer, RedisServer } from "../support/redis/redis-server.ts";
+import { RedisServer } from "../support/redis/redis-server.ts";
+import { has } from "../support/needs.ts";
 
 let nodes: ProcessCluster;
 const urls = () => nodes.ids.map((id) => nodes.url(id));
@@ -110,7 +111,7 @@ describe("on the embedded store", () => {
   });
 });
 
-describe.skipIf(!hasRedisServer("the client's queues in Redis"))("on the Redis store", () => {
+describe.if(has("redis-server"))("on the Redis store", () => {
   let redis: RedisServer;
   beforeAll(async () => {
     redis = await RedisServer.start();

@@ -1,15 +1,13 @@
 /** Starts the Compose files in deploy/ with an image of the built executable, and tests them over HTTPS. */
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import { buildImage } from "../../deploy/build/build-image.ts";
-import { ComposeProject, hasCompose } from "../support/containers/compose.ts";
-import { baseImage, hasDocker, removeImage } from "../support/containers/docker.ts";
+import { ComposeProject } from "../support/containers/compose.ts";
+import { baseImage, removeImage } from "../support/containers/docker.ts";
 import { eventually } from "../support/eventually.ts";
 import { type NodeClient, success } from "../support/cluster/node-client.ts";
+import { has } from "../support/needs.ts";
 
-const available = hasDocker() && hasCompose();
-if (!available) {
-  console.warn("SKIPPED test/integration/compose.test.ts: it needs root, a Docker daemon and docker-compose.");
-}
+const available = has("docker", "compose");
 
 const IMAGE = `mufakat-test/compose:${process.pid}`;
 

@@ -3,14 +3,12 @@ import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import { buildImage } from "../../deploy/build/build-image.ts";
 import packageJson from "../../package.json" with { type: "json" };
 import { ContainerCluster } from "../support/containers/container-cluster.ts";
-import { baseImage, hasDocker, removeImage } from "../support/containers/docker.ts";
+import { baseImage, removeImage } from "../support/containers/docker.ts";
 import { eventually } from "../support/eventually.ts";
 import { success } from "../support/cluster/node-client.ts";
+import { has } from "../support/needs.ts";
 
-const available = hasDocker();
-if (!available) {
-  console.warn("SKIPPED test/integration/containers.test.ts: it needs a Docker daemon, and none answers.");
-}
+const available = has("docker");
 
 const IMAGE = `mufakat-test/node:${process.pid}`;
 const MEGABYTE = 1_000_000;

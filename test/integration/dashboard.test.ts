@@ -6,10 +6,11 @@ import type { Cluster } from "../../src/client/cluster.ts";
 import { connect } from "../../src/client/connect.ts";
 import { writeGenesis } from "../../src/server/ledger/genesis.ts";
 import { visible } from "../../src/ui/format.ts";
-import { card, DESKTOP, hasBrowser, launchBrowser, PHONE, visit } from "../support/telemetry/browser.ts";
+import { card, DESKTOP, launchBrowser, PHONE, visit } from "../support/telemetry/browser.ts";
 import { eventually } from "../support/eventually.ts";
 import { ProcessCluster } from "../support/cluster/process-cluster.ts";
 import { addSampleData, deadLetter } from "../support/telemetry/sample-data.ts";
+import { has } from "../support/needs.ts";
 
 const ODD = `<img src=x onerror=alert(1)>"'&amp;%2F#?🎉\u202e`;
 const LONG = ODD.padEnd(500, "w");
@@ -80,7 +81,7 @@ async function useEverything(): Promise<void> {
 }
 
 // The tests share one page, which is never reloaded, and run in order.
-describe.skipIf(!hasBrowser)("the dashboard in Chromium", () => {
+describe.if(has("chromium"))("the dashboard in Chromium", () => {
   beforeAll(async () => {
     cluster = await ProcessCluster.start({ size: 3, ledger: true, tokens: "require" });
     await cluster.featureLevelRaised();

@@ -5,8 +5,9 @@ import { join } from "node:path";
 import { success } from "../support/cluster/node-client.ts";
 import { ProcessCluster } from "../support/cluster/process-cluster.ts";
 import { missing, paste, readCommands } from "../support/docs/replay-commands.ts";
-import { hasRedisServer, RedisServer } from "../support/redis/redis-server.ts";
+import { RedisServer } from "../support/redis/redis-server.ts";
 import { projectRoot } from "../support/source-files.ts";
+import { has } from "../support/needs.ts";
 
 /** Checks each example's output and returns the number of examples. @param edit transforms the document first */
 async function replay(
@@ -43,7 +44,7 @@ test("the examples in docs/cache.md print the documented output", async () => {
   expect(await replay(cluster, "docs/cache.md")).toBeGreaterThanOrEqual(2);
 }, 120_000);
 
-test.skipIf(!hasRedisServer("the examples in docs/queue.md on Redis"))(
+test.if(has("redis-server"))(
   "the examples in docs/queue.md print the same on Redis, except for the durability",
   async () => {
     await using redis = await RedisServer.start("--appendonly", "yes");

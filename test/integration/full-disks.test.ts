@@ -5,12 +5,7 @@ import { FenceWriters } from "../support/locks/fence-writers.ts";
 import { call, success } from "../support/cluster/node-client.ts";
 import { ProcessCluster, sourceProgram } from "../support/cluster/process-cluster.ts";
 import { SmallDisk } from "../support/cluster/small-disk.ts";
-
-if (!SmallDisk.available) {
-  console.warn(
-    'SKIPPED test/integration/full-disks.test.ts: "a full disk" needs root and permission to mount a tmpfs.',
-  );
-}
+import { has } from "../support/needs.ts";
 
 /** Fits the three 16 MiB segments that a node allocates at startup, and a few more. */
 const SIZE_MIB = 120;
@@ -45,7 +40,7 @@ async function diskOf(cluster: ProcessCluster, id: string): Promise<string | nul
   return body.members.find((member) => member.node_id === id)?.disk;
 }
 
-describe.skipIf(!SmallDisk.available)("a full disk", () => {
+describe.if(has("tmpfs"))("a full disk", () => {
   // Rule D9.
   test("on every node fails writes with 507 but allows reads and releases, and writes resume once space is freed", async () => {
     await using cluster = await ProcessCluster.start({ size: 3, startOnly: [] });

@@ -9,8 +9,9 @@ import { writeGenesis } from "../../src/server/ledger/genesis.ts";
 import { eventually } from "../support/eventually.ts";
 import { success } from "../support/cluster/node-client.ts";
 import { ProcessCluster } from "../support/cluster/process-cluster.ts";
-import { executableOf, hasHistory, releases } from "../support/releases/releases.ts";
+import { executableOf, releases } from "../support/releases/releases.ts";
 import { runCommand } from "../support/cli/run-command.ts";
+import { has } from "../support/needs.ts";
 
 const submit = (cluster: ProcessCluster, id: string, body: object = { pay: "again" }, query = "") =>
   cluster.client(id).call<{ sequence: number }>("POST", `/pbft/request${query}`, { body, timeoutMs: 30_000 });
@@ -127,7 +128,7 @@ test("after a restore the old keys sign nothing, new keys start a new ledger, an
   expect(given).toEqual([...new Set(given)]);
 }, 240_000);
 
-test.skipIf(!hasHistory())("a restored cluster admits no node of a release that would sign", async () => {
+test.if(has("history"))("a restored cluster admits no node of a release that would sign", async () => {
   await using cluster = await ProcessCluster.start({ size: 2, founders: 1, ledger: true });
   await cluster.ready("node1");
   const backup = join(cluster.directory, "backup");

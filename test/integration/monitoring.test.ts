@@ -9,7 +9,8 @@ import { freePorts } from "../support/free-ports.ts";
 import { type Sample, samplesOf, valuesOf } from "../support/telemetry/metrics-text.ts";
 import { MockCollector } from "../support/telemetry/mock-collector.ts";
 import { ProcessCluster } from "../support/cluster/process-cluster.ts";
-import { hasRedisServer, RedisServer } from "../support/redis/redis-server.ts";
+import { RedisServer } from "../support/redis/redis-server.ts";
+import { has } from "../support/needs.ts";
 
 const read = (path: string): string => readFileSync(join(import.meta.dir, "../..", path), "utf8");
 const { groups } = Bun.YAML.parse(read("deploy/monitoring/alerts.yaml")) as {
@@ -148,21 +149,18 @@ test.each([
   }
 });
 
-test.if(hasRedisServer("queue metrics on Redis"))(
-  "Redis queues are reported up to the limit, and vanish with Redis",
-  async () => {
-    await using redis = await RedisServer.start();
-    await using alone = await ProcessCluster.start({
-      size: 1,
-      flags: ["--queue-store", "redis", "--redis", redis.url, "--metrics-queues", "2"],
-    });
-    await using cluster = connect(alone.url("node1"));
-    for (const queue of [HOSTILE, "small", "large", "large"]) await cluster.queue(queue).publish(1);
-    const samples = await scrapeWith(2, alone);
-    expect(valuesOf(samples, READY, { queue: "large" })).toEqual([2]);
-    expect(valuesOf(samples, AGE, { queue: HOSTILE })[0]).toBeWithin(0.001, 600);
-    expect(valuesOf(samples, "mufakat_queues_omitted")).toEqual([1]);
-    await redis.kill();
-    expect(valuesOf(await scrapeWith(0, alone), "mufakat_queue_survey_success")).toEqual([0]);
-  },
-);
+test.if(has("redis-server"))("Redis queues are reported up to the limit, and vanish with Redis", async () => {
+  await using redis = await RedisServer.start();
+  await using alone = await ProcessCluster.start({
+    size: 1,
+    flags: ["--queue-store", "redis", "--redis", redis.url, "--metrics-queues", "2"],
+  });
+  await using cluster = connect(alone.url("node1"));
+  for (const queue of [HOSTILE, "small", "large", "large"]) await cluster.queue(queue).publish(1);
+  const samples = await scrapeWith(2, alone);
+  expect(valuesOf(samples, READY, { queue: "large" })).toEqual([2]);
+  expect(valuesOf(samples, AGE, { queue: HOSTILE })[0]).toBeWithin(0.001, 600);
+  expect(valuesOf(samples, "mufakat_queues_omitted")).toEqual([1]);
+  await redis.kill();
+  expect(valuesOf(await scrapeWith(0, alone), "mufakat_queue_survey_success")).toEqual([0]);
+});

@@ -3,8 +3,9 @@ import type { Durability } from "../../src/server/queues/backend.ts";
 import { describeQueues } from "../conformance/queue-backend/describe-queues.ts";
 import type { QueueSubject } from "../conformance/queue-backend/subject.ts";
 import { HttpQueues } from "../support/queues/http-queues.ts";
-import { hasRedisServer, RedisServer } from "../support/redis/redis-server.ts";
+import { RedisServer } from "../support/redis/redis-server.ts";
 import { type ClusterOptions, ProcessCluster } from "../support/cluster/process-cluster.ts";
+import { has } from "../support/needs.ts";
 
 /** Runs the queue conformance suite through routes, forwarding and the real store, rotating over the nodes. */
 function threeNodes(durability: Durability, options: Omit<ClusterOptions, "size"> = {}): QueueSubject {
@@ -24,7 +25,7 @@ function threeNodes(durability: Durability, options: Omit<ClusterOptions, "size"
 
 describeQueues(threeNodes("majority_disk"));
 
-if (hasRedisServer("the conformance of queues on three nodes backed by Redis")) {
+if (has("redis-server")) {
   let server: RedisServer | undefined;
   beforeAll(async () => {
     server = await RedisServer.start("--appendonly", "yes");

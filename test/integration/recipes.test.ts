@@ -6,12 +6,12 @@ import { connect } from "../../src/client/connect.ts";
 import { writeCertificates } from "../../src/server/tls/key-directory.ts";
 import { eventually } from "../support/eventually.ts";
 import { freePorts } from "../support/free-ports.ts";
-import { hasProgram } from "../support/has-program.ts";
 import { kubernetesInitFlags } from "../support/containers/kubernetes-keys.ts";
 import { success } from "../support/cluster/node-client.ts";
 import { ProcessCluster } from "../support/cluster/process-cluster.ts";
 import { runCommand } from "../support/cli/run-command.ts";
 import { projectRoot } from "../support/source-files.ts";
+import { has } from "../support/needs.ts";
 
 const SITE = "locks.example.com";
 const SLOW = { deadlineMs: 60_000, intervalMs: 100 };
@@ -47,7 +47,7 @@ function folderWithCa(name: string): string {
   return folder;
 }
 
-test.if(hasProgram("prometheus", "the scrape jobs")).each(["static_configs", "dns_sd_configs"])(
+test.if(has("prometheus")).each(["static_configs", "dns_sd_configs"])(
   "Prometheus scrapes a node with the job that has %s",
   async (discovery) => {
     const folder = folderWithCa(discovery);
@@ -74,7 +74,7 @@ test.if(hasProgram("prometheus", "the scrape jobs")).each(["static_configs", "dn
   },
 );
 
-test.if(hasProgram("nginx", "the proxy"))("nginx passes HTTP and the connection to a verified node", async () => {
+test.if(has("nginx"))("nginx passes HTTP and the connection to a verified node", async () => {
   const folder = folderWithCa("nginx");
   cpSync(join(nodes.keys, "node1.tls.pem"), join(folder, "site.pem"));
   cpSync(join(nodes.keys, "node1.tls.pem"), join(folder, "site.key"));

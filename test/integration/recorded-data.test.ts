@@ -7,9 +7,10 @@ import { commandsOf, currentCommands } from "../support/releases/command-tour.ts
 import { NodeClient, success } from "../support/cluster/node-client.ts";
 import { defaultProgram } from "../support/cluster/process-cluster.ts";
 import { type RecordedNode, unpack, withNode } from "../support/releases/recorded-data.ts";
-import { hasHistory, isAfterFirst, releases } from "../support/releases/releases.ts";
+import { isAfterFirst, releases } from "../support/releases/releases.ts";
 import { runCommand } from "../support/cli/run-command.ts";
 import { temporaryDirectory } from "../support/temporary-directory.ts";
+import { has } from "../support/needs.ts";
 
 const program = defaultProgram();
 
@@ -130,7 +131,7 @@ describe.each(releases)("the recording of $version", (release) => {
         await expectWork(node.client, data.path, "early", 2);
         await expectTokens(node, data.path, "early");
       }
-      for (const line of hasHistory() ? ["status", "ledger status", "queue peek orders"] : []) {
+      for (const line of has("history") ? ["status", "ledger status", "queue peek orders"] : []) {
         const { code, stderr } = await commandsOf(release)(line.split(" "), node.variables);
         expect(code, `${line}: ${stderr}`).toBe(0);
       }

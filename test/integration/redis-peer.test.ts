@@ -5,15 +5,10 @@ import { describe, expect, test } from "bun:test";
 import { RedisLock, startRedis } from "../../bench/load/peers/redis-lock.ts";
 import { freePorts } from "../support/free-ports.ts";
 import { ProcessCluster } from "../support/cluster/process-cluster.ts";
-
-const absent = Bun.which("redis-server") === null;
-if (absent)
-  console.warn(
-    'SKIPPED, there is no redis-server on the PATH: "Redis loses a lock when its server is killed, but mufakat does not"',
-  );
+import { has } from "../support/needs.ts";
 
 describe("compared with a lock on a single Redis", () => {
-  test.skipIf(absent)(
+  test.if(has("redis-server"))(
     "Redis loses a lock when its server is killed, but mufakat does not",
     async () => {
       const directory = mkdtempSync(join(tmpdir(), "mufakat-redis-"));

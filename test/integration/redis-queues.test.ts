@@ -1,20 +1,16 @@
 import { describe, expect, test } from "bun:test";
-import { hasDocker } from "../support/containers/docker.ts";
 import { eventually } from "../support/eventually.ts";
 import { success } from "../support/cluster/node-client.ts";
 import { ProcessCluster } from "../support/cluster/process-cluster.ts";
 import { QueueLoad } from "../support/queues/queue-load.ts";
 import { startFaultyRedis } from "../support/redis/redis-container.ts";
-import { hasRedisServer } from "../support/redis/redis-server.ts";
-
-/** Redis runs in a container if Docker is available, and as a process otherwise. */
-const present = hasDocker() || hasRedisServer("queues in a Redis that is killed, paused and full");
+import { has } from "../support/needs.ts";
 
 function inRedis(url: string): readonly string[] {
   return ["--queue-store", "redis", "--redis", url];
 }
 
-describe.skipIf(!present)("queues in Redis", () => {
+describe.if(has("docker or redis-server"))("queues in Redis", () => {
   test("lose no confirmed message when Redis is killed or paused, or a node is killed with messages in flight", async () => {
     await using redis = await startFaultyRedis("--appendonly", "yes", "--appendfsync", "always");
     await using cluster = await ProcessCluster.start({ size: 3, flags: inRedis(redis.url) });

@@ -5,11 +5,12 @@ import { commandsOf, commandTour, currentCommands } from "../support/releases/co
 import { eventually } from "../support/eventually.ts";
 import { success } from "../support/cluster/node-client.ts";
 import { defaultProgram, ProcessCluster } from "../support/cluster/process-cluster.ts";
-import { executableOf, hasHistory, isAfterFirst, releases } from "../support/releases/releases.ts";
+import { executableOf, isAfterFirst, releases } from "../support/releases/releases.ts";
+import { has } from "../support/needs.ts";
 
 const current = defaultProgram();
 
-describe.skipIf(!hasHistory()).each(releases)("release $version", (release) => {
+describe.if(has("history")).each(releases)("release $version", (release) => {
   test("has commands that work with the nodes of this version, whose commands print the same fields", async () => {
     const earlier = await commandTour(release, commandsOf(release), current);
     // The last release has passed this comparison with the one before it.

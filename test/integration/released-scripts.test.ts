@@ -6,15 +6,9 @@ import { join } from "node:path";
 import type { ApiDocument, tourOf } from "../support/http/api-tour.ts";
 import { brokenFields } from "../support/releases/broken-fields.ts";
 import { defaultProgram, executableProgram, ProcessCluster, type Program } from "../support/cluster/process-cluster.ts";
-import {
-  executableOf,
-  hasHistory,
-  isAfterFirst,
-  type Release,
-  releases,
-  sourceOf,
-} from "../support/releases/releases.ts";
+import { executableOf, isAfterFirst, type Release, releases, sourceOf } from "../support/releases/releases.ts";
 import { runCommand } from "../support/cli/run-command.ts";
+import { has } from "../support/needs.ts";
 
 /** Runs the release's tour of all operations on a new cluster of `program`. */
 async function tour(release: Release, program: Program) {
@@ -51,7 +45,7 @@ test("the comparison of replies finds missing and changed fields, and allows new
   expect(brokenFields(earlier, { kept: 2, added: 3, list: [{ id: 1 }] }, "r")).toEqual(["r.gone", "r.list[0].id"]);
 });
 
-describe.skipIf(!hasHistory())("this version", () => {
+describe.if(has("history"))("this version", () => {
   test.each(releases)("gives the API tour of $version every field, status and metric", async (release) => {
     const earlier = await tour(release, [executableOf(release)]);
     const now = await tour(release, defaultProgram());

@@ -2,9 +2,10 @@
 import { expect, test } from "bun:test";
 import { eventually } from "../support/eventually.ts";
 import { defaultProgram, ProcessCluster, type Program } from "../support/cluster/process-cluster.ts";
-import { hasRedisServer, RedisServer } from "../support/redis/redis-server.ts";
-import { executableOf, hasHistory, releases } from "../support/releases/releases.ts";
+import { RedisServer } from "../support/redis/redis-server.ts";
+import { executableOf, releases } from "../support/releases/releases.ts";
 import { caller } from "../support/releases/upgrade/handles.ts";
+import { has } from "../support/needs.ts";
 
 const first = releases[0]!;
 const HOLD = { "--hold-level": String(first.level) };
@@ -31,7 +32,7 @@ test("a held level refuses newer features until the hold is lifted, and a late h
   await call("POST", "/queue/q?request_id=1:2:1", "still accepted");
 });
 
-test.skipIf(!hasHistory() || !hasRedisServer("a rollback with Redis"))(
+test.if(has("history", "redis-server"))(
   "request ids and subscriptions in Redis, which wait for no level, leave queues that the first release serves",
   async () => {
     await using redis = await RedisServer.start();

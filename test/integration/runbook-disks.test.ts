@@ -8,12 +8,13 @@ import { HealthCheck, served, soon } from "../support/docs/runbook/health-check.
 import type { NodeMachine } from "../support/docs/runbook/machine.ts";
 import { follow } from "../support/docs/runbook/page.ts";
 import { SmallDisk } from "../support/cluster/small-disk.ts";
+import { has } from "../support/needs.ts";
 
 type Status = { readonly groups: { readonly stopped?: { readonly reason: string } }[] };
 
 const DISK_MIB = 120;
 
-test.skipIf(!SmallDisk.available)(
+test.if(has("tmpfs"))(
   "an operator frees space on full disks",
   async () => {
     await using deployment = new Deployment();

@@ -2,10 +2,11 @@
 import { expect, test } from "bun:test";
 import { FEATURE_LEVEL } from "../../src/kernel/feature-level.ts";
 import { defaultProgram, type Program } from "../support/cluster/process-cluster.ts";
-import { executableOf, hasHistory, releases } from "../support/releases/releases.ts";
+import { executableOf, releases } from "../support/releases/releases.ts";
 import { Deployment } from "../support/docs/runbook/deployment.ts";
 import { HealthCheck, soon } from "../support/docs/runbook/health-check.ts";
 import { follow } from "../support/docs/runbook/page.ts";
+import { has } from "../support/needs.ts";
 
 async function restartEach(deployment: Deployment, program: Program, flags = ""): Promise<void> {
   for (const node of deployment.nodes) {
@@ -15,7 +16,7 @@ async function restartEach(deployment: Deployment, program: Program, flags = "")
   }
 }
 
-test.skipIf(!hasHistory())(
+test.if(has("history"))(
   "an operator upgrades with a hold, rolls back, and upgrades for good",
   async () => {
     const release = releases.at(-1)!;

@@ -3,14 +3,12 @@ import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import { cpSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { eventually } from "../support/eventually.ts";
-import { NamespaceNetwork, namespacesMissing } from "../support/cluster/namespace-network.ts";
+import { NamespaceNetwork } from "../support/cluster/namespace-network.ts";
 import { cleanEnvironment, defaultProgram } from "../support/cluster/process-cluster.ts";
 import { runCommand } from "../support/cli/run-command.ts";
 import { projectRoot } from "../support/source-files.ts";
 import { temporaryDirectory } from "../support/temporary-directory.ts";
-
-const missing = namespacesMissing();
-if (missing !== undefined) console.warn(`SKIPPED test/integration/secure-cluster.test.ts: ${missing}.`);
+import { has } from "../support/needs.ts";
 
 const MEMBERS = ["node1", "node2", "node3"];
 const WITH_STRANGER = [...MEMBERS, "node4"];
@@ -20,7 +18,7 @@ const CLIENT = `
   console.log(await cluster.withLock("orders", () => "held").catch((error) => error.outcome + ": " + error.message));
   await cluster.close();`;
 
-describe.skipIf(missing !== undefined)("three nodes in network namespaces", () => {
+describe.if(has("namespaces"))("three nodes in network namespaces", () => {
   let directory: ReturnType<typeof temporaryDirectory>;
   let network: NamespaceNetwork;
   const processes: Bun.Subprocess[] = [];

@@ -1,18 +1,13 @@
 import { expect, test } from "bun:test";
-import { namespacesMissing } from "../support/cluster/namespace-network.ts";
 import { defaultProgram } from "../support/cluster/process-cluster.ts";
 import { faultKinds, type FaultKind } from "../torture/faults.ts";
 import type { HistoryRecord, OperationName } from "../torture/history.ts";
 import { sweepLeftovers } from "../torture/run-folders.ts";
 import { summaryOf } from "../torture/summary.ts";
 import { torture, type TortureOptions } from "../torture/torture.ts";
+import { has } from "../support/needs.ts";
 
 const LIMIT_MS = 420_000;
-const missing = namespacesMissing();
-if (missing !== undefined) {
-  const name = "clients of nodes in network namespaces see a valid history under network faults";
-  console.warn(`SKIPPED test/integration/torture.test.ts: "${name}": ${missing}.`);
-}
 
 type Chosen = Pick<TortureOptions, "minutes" | "network" | "faults" | "seed">;
 
@@ -75,7 +70,7 @@ test(
 
 const namespaced: readonly FaultKind[] = ["kill", "partition", "one-way"];
 
-test.skipIf(missing !== undefined)(
+test.if(has("namespaces"))(
   "clients of nodes in network namespaces see a valid history under network faults",
   () => surviveWithLocks({ minutes: 0.15, network: "namespaces", faults: namespaced, seed: 2 }),
   LIMIT_MS,

@@ -5,13 +5,7 @@ import { eventually } from "../support/eventually.ts";
 import { defaultProgram, ProcessCluster } from "../support/cluster/process-cluster.ts";
 import { temporaryDirectory } from "../support/temporary-directory.ts";
 import { readTrace, type TracedCall, tracing } from "../support/cluster/traced-calls.ts";
-
-const absent = Bun.which("strace") === null;
-if (absent) {
-  const name =
-    "a node syncs its log before it confirms a publish, and syncs a shard's checkpoint before it compacts the log";
-  console.warn(`SKIPPED, there is no strace on the PATH: "${name}"`);
-}
+import { has } from "../support/needs.ts";
 
 const WRITES = ["pwrite64", "pwritev", "write", "writev"];
 const SYNCS = ["fdatasync", "fsync"];
@@ -32,7 +26,7 @@ function within(calls: readonly TracedCall[], after: number, before: number): Tr
 }
 
 // Rule D8.
-test.skipIf(absent)(
+test.if(has("strace"))(
   "a node syncs its log before it confirms a publish, and syncs a shard's checkpoint before it compacts the log",
   async () => {
     using temporary = temporaryDirectory();

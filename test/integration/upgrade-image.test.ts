@@ -4,18 +4,14 @@
  */
 import { afterAll, beforeAll, expect, test } from "bun:test";
 import { buildImage } from "../../deploy/build/build-image.ts";
-import { ComposeProject, hasCompose } from "../support/containers/compose.ts";
-import { baseImage, hasDocker, removeImage } from "../support/containers/docker.ts";
-import { executableOf, hasHistory, releases } from "../support/releases/releases.ts";
+import { ComposeProject } from "../support/containers/compose.ts";
+import { baseImage, removeImage } from "../support/containers/docker.ts";
+import { executableOf, releases } from "../support/releases/releases.ts";
 import { eventually } from "../support/eventually.ts";
 import { success } from "../support/cluster/node-client.ts";
+import { has } from "../support/needs.ts";
 
-const available = hasDocker() && hasCompose() && hasHistory();
-if (!available) {
-  console.warn(
-    "SKIPPED test/integration/upgrade-image.test.ts: it needs root, Docker, docker-compose and the history of this checkout.",
-  );
-}
+const available = has("docker", "compose", "history");
 
 const EARLIER = `mufakat-test/earlier:${process.pid}`;
 const NEW = `mufakat-test/new:${process.pid}`;

@@ -1,9 +1,10 @@
 import { test } from "bun:test";
-import { hasRedisServer, RedisServer } from "../support/redis/redis-server.ts";
-import { hasHistory, releases } from "../support/releases/releases.ts";
+import { RedisServer } from "../support/redis/redis-server.ts";
+import { releases } from "../support/releases/releases.ts";
 import { roundTrip } from "../support/releases/upgrade/round-trip.ts";
+import { has } from "../support/needs.ts";
 
-test.skipIf(!hasHistory() || !hasRedisServer("upgrades with queues in Redis")).each(releases)(
+test.if(has("history", "redis-server")).each(releases)(
   "a cluster of $version with queues in Redis loses nothing in an upgrade and a rollback under load",
   async (release) => {
     await using redis = await RedisServer.start();

@@ -12,7 +12,7 @@ export interface Job {
   /** When the job counts as hung. */
   readonly deadlineMs: number;
   /** Runs at low priority, on the processor time that other jobs leave. */
-  readonly isBackground?: boolean;
+  readonly isBackground: boolean;
 }
 
 export interface Outcome extends Report {
@@ -32,7 +32,7 @@ const groups = new Set<number>();
  * Each job gets its own session. Its leftover nodes can then be killed as a group, and Linux shares the processor between
  * sessions, so one job's load cannot starve the low-priority snapshot threads of another.
  */
-export async function runJob({ name, inputs, deadlineMs, isBackground = false }: Job): Promise<Outcome> {
+export async function runJob({ name, inputs, deadlineMs, isBackground }: Job): Promise<Outcome> {
   using folder = temporaryDirectory();
   const [log, xml] = [join(folder.path, "log"), join(folder.path, "report.xml")];
   const command = [process.execPath, "test", "--only-failures", "--reporter=junit", `--reporter-outfile=${xml}`];

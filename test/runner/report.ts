@@ -1,4 +1,4 @@
-/** Reads the JUnit report of one `bun test` run. */
+/** Reads the JUnit report and the output of `bun test`. */
 
 export interface Report {
   readonly passed: number;
@@ -12,6 +12,24 @@ export function readReport(xml: string): Report {
   const skipped = testsWith(xml, "skipped");
   const all = xml.match(/<testcase /g)?.length ?? 0;
   return { passed: all - failed.length - skipped.length, failed, skipped };
+}
+
+/**
+ * Lists the skipped tests under the reason that `has` printed for their file, with a count for each file.
+ * A test without such a reason is listed by name.
+ */
+export function explainSkips(skipped: readonly string[], output: string): string[] {
+  const notes = [...new Set(output.match(/^SKIPPED in .*$/gm))].map((line) => {
+    const [, file = "", reason = ""] = /^SKIPPED in (\S+): (.*)$/.exec(line) ?? [];
+    return { file, reason };
+  });
+  const testsOf = (file: string): string[] => skipped.filter((name) => name.startsWith(`${file}: `));
+  const explained = notes.flatMap(({ file }) => testsOf(file));
+  const groups = [...Map.groupBy(notes, ({ reason }) => reason)].flatMap(([reason, own]) => [
+    `SKIPPED ${reason}`,
+    ...own.map(({ file }) => `  ${file}: ${testsOf(file).length || "some"} of its tests`),
+  ]);
+  return [...groups, ...skipped.filter((name) => !explained.includes(name)).map((name) => `SKIPPED ${name}`)];
 }
 
 function testsWith(xml: string, outcome: string): string[] {

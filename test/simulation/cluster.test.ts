@@ -1,7 +1,7 @@
 import { afterAll, describe, expect, setDefaultTimeout, test } from "bun:test";
 import type { SimResult } from "../../src/sim/run-seed.ts";
 import { Totals } from "../../src/sim/report/totals.ts";
-import { batches, isQuick, PATIENCE_MS, run, seeds } from "./runs.ts";
+import { batches, PATIENCE_MS, run, seeds } from "./runs.ts";
 import { recordedSeeds } from "./seeds.ts";
 
 setDefaultTimeout(PATIENCE_MS);
@@ -21,7 +21,7 @@ function figuresOf(seed: number): SimResult["figures"] {
 }
 
 describe("a simulated cluster", () => {
-  test.skipIf(isQuick)("passes every seed that ever failed", () => {
+  test("passes every seed that ever failed", () => {
     for (const seed of recordedSeeds) run(seed);
   });
 
@@ -31,77 +31,68 @@ describe("a simulated cluster", () => {
     });
   }
 
-  test.skipIf(isQuick)("keeps every invariant with one and with seven nodes", () => {
+  test("keeps every invariant with one and with seven nodes", () => {
     for (let seed = 1; seed <= 15; seed++) {
       run({ seed, nodes: 1, events: 1500 });
       run({ seed, nodes: 7 });
     }
   });
 
-  test("repeats a run for the same seed and varies it for another", () => {
-    const fingerprints = [11, 12, 13, 11, 12, 13].map((seed) => run({ seed }).fingerprint);
-    expect(fingerprints.slice(3)).toEqual(fingerprints.slice(0, 3));
-    expect(new Set(fingerprints).size).toBe(3);
-  });
-
   // Rule R5.
-  test.skipIf(isQuick)(
-    "covers elections, crashes, transfers, snapshots, membership changes, contention and deadlocks",
-    () => {
-      const ends = new Set<string>();
-      let elections = 0;
-      let crashes = 0;
-      let handovers = 0;
-      let stateChecks = 0;
-      let snapshots = 0;
-      let captured = 0;
-      let installs = 0;
-      const changes = { joins: 0, leaves: 0, replacements: 0 };
-      let undecided = 0;
-      for (let seed = 1; seed <= 100; seed++) {
-        const met = figuresOf(seed);
-        elections += met.elections;
-        crashes += met.crashes.process + met.crashes.power;
-        handovers += met.handovers;
-        stateChecks += met.stateChecks;
-        snapshots += met.snapshots.taken;
-        captured += met.snapshots.captured;
-        installs += met.snapshots.installed;
-        changes.joins += met.changes.joins;
-        changes.leaves += met.changes.leaves;
-        changes.replacements += met.changes.replacements;
-        undecided += met.undecided;
-        for (const end of met.ends.keys()) ends.add(end);
-      }
-      expect(elections).toBeGreaterThan(150);
-      expect(crashes).toBeGreaterThan(150);
-      expect(handovers).toBeGreaterThan(40);
-      expect(stateChecks).toBeGreaterThan(500);
-      expect(snapshots).toBeGreaterThan(500);
-      expect(Math.min(captured, snapshots - captured)).toBeGreaterThan(50);
-      expect(installs).toBeGreaterThan(30);
-      expect(Math.min(changes.joins, changes.leaves)).toBeGreaterThan(15);
-      expect(changes.replacements).toBeGreaterThan(0);
-      // Only about 2 % of runs lose a vote, so this check needs many runs.
-      const amnesiacs = [...figures.values()].reduce((sum, each) => sum + each.amnesiacs, 0);
-      if (figures.size >= 200) expect(amnesiacs).toBeGreaterThan(0);
-      // An undecided history would be an unchecked one.
-      expect(undecided).toBe(0);
-      for (const end of [
-        "granted",
-        "grantedAll",
-        "permitsGranted",
-        "semaphore_limit",
-        "permits_conflict",
-        "deadlock",
-        "upgrade_conflict",
-        "lock_held",
-        "stale_token",
-        "session_expired",
-        "disk_full",
-      ]) {
-        expect(ends).toContain(end);
-      }
-    },
-  );
+  test("covers elections, crashes, transfers, snapshots, membership changes, contention and deadlocks", () => {
+    const ends = new Set<string>();
+    let elections = 0;
+    let crashes = 0;
+    let handovers = 0;
+    let stateChecks = 0;
+    let snapshots = 0;
+    let captured = 0;
+    let installs = 0;
+    const changes = { joins: 0, leaves: 0, replacements: 0 };
+    let undecided = 0;
+    for (let seed = 1; seed <= 100; seed++) {
+      const met = figuresOf(seed);
+      elections += met.elections;
+      crashes += met.crashes.process + met.crashes.power;
+      handovers += met.handovers;
+      stateChecks += met.stateChecks;
+      snapshots += met.snapshots.taken;
+      captured += met.snapshots.captured;
+      installs += met.snapshots.installed;
+      changes.joins += met.changes.joins;
+      changes.leaves += met.changes.leaves;
+      changes.replacements += met.changes.replacements;
+      undecided += met.undecided;
+      for (const end of met.ends.keys()) ends.add(end);
+    }
+    expect(elections).toBeGreaterThan(150);
+    expect(crashes).toBeGreaterThan(150);
+    expect(handovers).toBeGreaterThan(40);
+    expect(stateChecks).toBeGreaterThan(500);
+    expect(snapshots).toBeGreaterThan(500);
+    expect(Math.min(captured, snapshots - captured)).toBeGreaterThan(50);
+    expect(installs).toBeGreaterThan(30);
+    expect(Math.min(changes.joins, changes.leaves)).toBeGreaterThan(15);
+    expect(changes.replacements).toBeGreaterThan(0);
+    // Only about 2 % of runs lose a vote, so this check needs many runs.
+    const amnesiacs = [...figures.values()].reduce((sum, each) => sum + each.amnesiacs, 0);
+    if (figures.size >= 200) expect(amnesiacs).toBeGreaterThan(0);
+    // An undecided history would be an unchecked one.
+    expect(undecided).toBe(0);
+    for (const end of [
+      "granted",
+      "grantedAll",
+      "permitsGranted",
+      "semaphore_limit",
+      "permits_conflict",
+      "deadlock",
+      "upgrade_conflict",
+      "lock_held",
+      "stale_token",
+      "session_expired",
+      "disk_full",
+    ]) {
+      expect(ends).toContain(end);
+    }
+  });
 });

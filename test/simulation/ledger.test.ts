@@ -1,44 +1,29 @@
 import { describe, expect, setDefaultTimeout, test } from "bun:test";
 import { adversaryNames } from "../../src/sim/ledger/adversary/library.ts";
 import { LedgerSimulation } from "../../src/sim/ledger/ledger-simulation.ts";
-import { type LedgerRunOptions, type LedgerRunResult, runLedgerSeed } from "../../src/sim/ledger/run-ledger-seed.ts";
 import { recordedLedgerSeeds } from "./ledger-seeds.ts";
-import { PATIENCE_MS, seeds as clusterSeeds } from "./runs.ts";
+import { PATIENCE_MS, runLedger, seeds as clusterSeeds } from "./runs.ts";
 
 setDefaultTimeout(PATIENCE_MS);
 
 const seeds = Math.ceil(clusterSeeds / 4);
 const BATCH = 25;
 
-/** Runs a seed. A failure throws with the events, the stack and the replay command. */
-function run(options: LedgerRunOptions): LedgerRunResult {
-  const result = runLedgerSeed(options);
-  const { failure } = result;
-  if (failure === undefined) return result;
-  throw new Error(`${failure.events.join("\n")}\n${failure.stack}\n\nreplay: npm run sim -- ${failure.replay}`);
-}
-
 describe("a simulated ledger", () => {
   // Rule P5.
   test("passes every seed that ever failed", () => {
-    for (const seed of recordedLedgerSeeds) run(seed);
+    for (const seed of recordedLedgerSeeds) runLedger(seed);
   });
 
   for (let first = 1; first <= seeds; first += BATCH) {
     const last = Math.min(first + BATCH - 1, seeds);
     test(`keeps every invariant while f replicas lie, and recovers, seeds ${first} to ${last}`, () => {
-      for (let seed = first; seed <= last; seed++) run({ seed });
+      for (let seed = first; seed <= last; seed++) runLedger({ seed });
     });
   }
 
-  test("repeats a run for the same seed and varies it for another", () => {
-    const [first, again, other] = [5, 5, 6].map((seed) => run({ seed, events: 1_000 }).fingerprint);
-    expect(again).toBe(first!);
-    expect(other).not.toBe(first!);
-  });
-
   test.each([...adversaryNames])("keeps every invariant against the adversary %s", (adversary) => {
-    for (let seed = 1; seed <= Math.ceil(seeds / 25); seed++) run({ seed, adversary });
+    for (let seed = 1; seed <= Math.ceil(seeds / 25); seed++) runLedger({ seed, adversary });
   });
 });
 

@@ -1,7 +1,7 @@
 import { afterAll, describe, expect, setDefaultTimeout, test } from "bun:test";
 import { Simulation } from "../../src/sim/simulation.ts";
 import { Totals } from "../../src/sim/report/totals.ts";
-import { batches, isQuick, PATIENCE_MS, run, seeds } from "./runs.ts";
+import { batches, PATIENCE_MS, run, seeds } from "./runs.ts";
 
 setDefaultTimeout(PATIENCE_MS);
 
@@ -18,25 +18,19 @@ describe("a simulated cluster with queues", () => {
     });
   }
 
-  test.skipIf(isQuick)(
-    "executes each request id once, and resumes return exactly the lost deliveries (rules Q1, U4)",
-    () => {
-      const covered = new Set<string>();
-      for (let seed = 1; seed <= Math.max(WORKER_SEEDS, seeds / 20); seed++) {
-        const simulation = new Simulation(seed, undefined, {}, { workers: true });
-        const replay = `npm run sim -- --seed ${seed} --events ${WORKER_EVENTS} --workers`;
-        expect(() => simulation.run(WORKER_EVENTS), replay).not.toThrow();
-        const { requestIds, subscriptions } = simulation.shardJudge;
-        const counts = [
-          ...Object.entries({ ...requestIds.counts, ...subscriptions.counts }),
-          ...simulation.queues!.ends,
-        ];
-        for (const [name, count] of counts) if (count > 0) covered.add(name);
-      }
-      const wanted = ["repeats", "belowFloor", "kept", "returned", "late", "partlyAcked", "relayed to a worker"];
-      expect(wanted.filter((name) => !covered.has(name))).toEqual([]);
-    },
-  );
+  test("executes each request id once, and resumes return exactly the lost deliveries (rules Q1, U4)", () => {
+    const covered = new Set<string>();
+    for (let seed = 1; seed <= Math.max(WORKER_SEEDS, seeds / 20); seed++) {
+      const simulation = new Simulation(seed, undefined, {}, { workers: true });
+      const replay = `npm run sim -- --seed ${seed} --events ${WORKER_EVENTS} --workers`;
+      expect(() => simulation.run(WORKER_EVENTS), replay).not.toThrow();
+      const { requestIds, subscriptions } = simulation.shardJudge;
+      const counts = [...Object.entries({ ...requestIds.counts, ...subscriptions.counts }), ...simulation.queues!.ends];
+      for (const [name, count] of counts) if (count > 0) covered.add(name);
+    }
+    const wanted = ["repeats", "belowFloor", "kept", "returned", "late", "partlyAcked", "relayed to a worker"];
+    expect(wanted.filter((name) => !covered.has(name))).toEqual([]);
+  });
 
   // Rule R6.
   test("survives the permanent loss of a shard's majority, and the shard resumes once an operator accepts the loss", () => {

@@ -1,7 +1,7 @@
+import { type LedgerRunOptions, type LedgerRunResult, runLedgerSeed } from "../../src/sim/ledger/run-ledger-seed.ts";
 import { runSeed, type SimOptions, type SimResult } from "../../src/sim/run-seed.ts";
 
-export const isQuick = process.env["MUFAKAT_TEST_QUICK"] === "1";
-export const seeds = Number(process.env["MUFAKAT_SIM_SEEDS"] ?? (isQuick ? 10 : 200));
+export const seeds = Number(process.env["MUFAKAT_SIM_SEEDS"] ?? 200);
 /** The timeout allows for a busy machine. Each run has its own bounds on events and virtual time. */
 export const PATIENCE_MS = 1_800_000;
 
@@ -26,4 +26,12 @@ export function passed(result: SimResult): SimResult {
   throw new Error(
     `${failure.events.join("\n")}\n${failure.stack}\n\nreplay: npm run sim -- ${failure.replay}\nhash ${result.fingerprint}`,
   );
+}
+
+/** Like {@link run}, for the ledger. */
+export function runLedger(options: LedgerRunOptions): LedgerRunResult {
+  const result = runLedgerSeed(options);
+  const { failure } = result;
+  if (failure === undefined) return result;
+  throw new Error(`${failure.events.join("\n")}\n${failure.stack}\n\nreplay: npm run sim -- ${failure.replay}`);
 }

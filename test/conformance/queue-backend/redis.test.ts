@@ -1,9 +1,10 @@
 import { afterAll } from "bun:test";
 import { openRedisQueues } from "../../support/redis/redis-queues.ts";
-import { hasRedisServer, RedisServer } from "../../support/redis/redis-server.ts";
+import { RedisServer } from "../../support/redis/redis-server.ts";
 import { describeQueues } from "./describe-queues.ts";
+import { has } from "../../support/needs.ts";
 
-if (hasRedisServer("the conformance of queues in Redis")) {
+if (has("redis-server")) {
   let server: RedisServer | undefined;
   describeQueues({
     name: "queues in Redis",

@@ -41,7 +41,10 @@ export class SmallDisk implements Disposable {
     this.ballast = join(path, ".ballast");
   }
 
-  static readonly available: boolean = canMount();
+  /** This is a getter because the check mounts a file system. */
+  static get available(): boolean {
+    return canMount();
+  }
 
   /** Fills the disk until `leftMib` remain free, rounded to whole blocks. */
   fill(leftMib = 0): void {

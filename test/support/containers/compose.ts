@@ -1,26 +1,13 @@
 import { chownSync, readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { cli } from "../cli/cli-context.ts";
-import { redisImage } from "./docker.ts";
+import { compose, redisImage } from "./docker.ts";
 import { eventually } from "../eventually.ts";
 import { freePorts } from "../free-ports.ts";
 import { NodeClient } from "../cluster/node-client.ts";
 import { cleanEnvironment } from "../cluster/process-cluster.ts";
 import { projectRoot } from "../source-files.ts";
 import { temporaryDirectory } from "../temporary-directory.ts";
-
-/** Compose v1 or v2, whichever is installed. */
-const compose = Bun.which("docker-compose") === null ? ["docker", "compose"] : ["docker-compose"];
-
-/** Also requires root, which alone can hand the keys to the image's user. */
-export function hasCompose(): boolean {
-  if (process.getuid?.() !== 0) return false;
-  try {
-    return Bun.spawnSync([...compose, "version"], { stdout: "ignore", stderr: "ignore" }).exitCode === 0;
-  } catch {
-    return false;
-  }
-}
 
 interface ServiceState {
   readonly name: string;

@@ -20,6 +20,19 @@ export function hasDocker(): boolean {
   return docker(["info", "--format", "{{.ServerVersion}}"]).ok;
 }
 
+/** Compose v1 or v2, whichever is installed. */
+export const compose = Bun.which("docker-compose") === null ? ["docker", "compose"] : ["docker-compose"];
+
+/** Also requires root, which alone can hand the keys to the image's user. */
+export function hasCompose(): boolean {
+  if (process.getuid?.() !== 0) return false;
+  try {
+    return Bun.spawnSync([...compose, "version"], { stdout: "ignore", stderr: "ignore" }).exitCode === 0;
+  } catch {
+    return false;
+  }
+}
+
 /**
  * Disables Ryuk, the cleanup container of testcontainers, unless its image is present: not every machine can pull it.
  * Call this before starting the first container.

@@ -1,13 +1,6 @@
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 
-/** Whether `openssl` is on the PATH. If not, warns that `what` is skipped. */
-export function hasOpenssl(what: string): boolean {
-  if (Bun.which("openssl") !== null) return true;
-  console.warn(`SKIPPED, there is no openssl on the PATH: ${what}`);
-  return false;
-}
-
 /** A key and its self-signed certificate. */
 export interface Certificate {
   readonly keyFile: string;

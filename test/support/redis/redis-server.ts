@@ -5,13 +5,6 @@ import { Redis } from "ioredis";
 import { eventually } from "../eventually.ts";
 import { freePorts } from "../free-ports.ts";
 
-/** Whether `redis-server` is on the PATH. If not, warns that `what` is skipped. */
-export function hasRedisServer(what: string): boolean {
-  if (Bun.which("redis-server") !== null) return true;
-  console.warn(`SKIPPED, there is no redis-server on the PATH: ${what}`);
-  return false;
-}
-
 /** A Redis process for one test, with its own port and directory. */
 export class RedisServer implements AsyncDisposable {
   readonly port = freePorts(1)[0] ?? 0;

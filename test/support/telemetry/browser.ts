@@ -2,12 +2,11 @@ import { type Browser, chromium, type Locator, type Page } from "playwright-core
 
 const executablePath = Bun.which("chromium") ?? "";
 
-export const hasBrowser = executablePath !== "";
 export const DESKTOP = { width: 1280, height: 920 };
 export const PHONE = { width: 390, height: 844 };
 
 export function launchBrowser(): Promise<Browser> {
-  if (!hasBrowser) throw new Error("This needs `chromium` on the PATH.");
+  if (executablePath === "") throw new Error("This needs `chromium` on the PATH.");
   // Playwright already turns background traffic off. The rule keeps any that remains on this machine.
   const offline = "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE localhost, EXCLUDE 127.0.0.1";
   return chromium.launch({ executablePath, args: ["--disable-gpu", "--disable-quic", "--no-proxy-server", offline] });

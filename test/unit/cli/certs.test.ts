@@ -11,10 +11,10 @@ import { DAY_MS } from "../../../src/server/tls/expiry.ts";
 import { readNodeCertificate } from "../../../src/server/tls/node-certificate.ts";
 import { keyPem } from "../../../src/server/tls/pem-file.ts";
 import { certifyNode, createAuthority } from "../../../src/server/tls/signing.ts";
-import { hasOpenssl } from "../../support/peers/certificate.ts";
 import { cli } from "../../support/cli/cli-context.ts";
 import { certify, days, fileOf } from "../../support/cluster/node-certificates.ts";
 import { temporaryDirectory } from "../../support/temporary-directory.ts";
+import { has } from "../../support/needs.ts";
 
 let keys: ReturnType<typeof temporaryDirectory>;
 const at = (name: string): string => join(keys.path, name);
@@ -65,30 +65,17 @@ describe("mufakat init", () => {
     for (const offset of [-2, 2]) expect(() => read("node1", Date.now() + offset * DAY_MS)).not.toThrow();
   });
 
-  test.skipIf(!hasOpenssl("strict verification"))(
-    "satisfies a strict verifier, with the old CA certificate too",
-    async () => {
-      copyFileSync(at("ca.pem"), at("old.pem"));
-      await certs("renew", "--ca", "node2");
-      for (const [trusted, purpose] of [
-        ["old.pem", "sslserver"],
-        ["ca.pem", "sslclient"],
-      ] as const) {
-        const flags = [
-          "-x509_strict",
-          "-purpose",
-          purpose,
-          "-verify_hostname",
-          "locks.example",
-          "-CAfile",
-          at(trusted),
-        ];
-        expect(Bun.spawnSync(["openssl", "verify", ...flags, at("node1.tls.pem"), at("node2.tls.pem")]).exitCode).toBe(
-          0,
-        );
-      }
-    },
-  );
+  test.if(has("openssl"))("satisfies a strict verifier, with the old CA certificate too", async () => {
+    copyFileSync(at("ca.pem"), at("old.pem"));
+    await certs("renew", "--ca", "node2");
+    for (const [trusted, purpose] of [
+      ["old.pem", "sslserver"],
+      ["ca.pem", "sslclient"],
+    ] as const) {
+      const flags = ["-x509_strict", "-purpose", purpose, "-verify_hostname", "locks.example", "-CAfile", at(trusted)];
+      expect(Bun.spawnSync(["openssl", "verify", ...flags, at("node1.tls.pem"), at("node2.tls.pem")]).exitCode).toBe(0);
+    }
+  });
 
   test("completes the directory of an earlier release, and never creates a second CA", async () => {
     const names = Object.keys(contents()).toSorted();

@@ -2,6 +2,7 @@ import { describe, expect, test } from "bun:test";
 import { EventEmitter } from "node:events";
 import { isOfNpm, parentOfShell, ProcessSignals, type SignalSource } from "../../../src/cli/support/process-signals.ts";
 import { eventually } from "../../support/eventually.ts";
+import { has } from "../../support/needs.ts";
 
 class FakeProcess extends EventEmitter implements SignalSource {
   ppid = 100;
@@ -70,7 +71,7 @@ describe("signals of the process", () => {
     expect(heard).toEqual(["SIGTERM"]);
   });
 
-  test.skipIf(process.platform !== "linux")("look up the parent only for a shell", async () => {
+  test.if(has("linux"))("look up the parent only for a shell", async () => {
     const shell = Bun.spawn(["sh", "-c", "read line; true"], { stdin: "pipe" });
     try {
       await eventually(() => parentOfShell(shell.pid) !== undefined, { what: "the shell" });

@@ -3,9 +3,9 @@ import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { rootCertificates } from "node:tls";
-import { hasOpenssl } from "../../support/peers/certificate.ts";
 import { cli, type CliRun } from "../../support/cli/cli-context.ts";
 import { temporaryDirectory } from "../../support/temporary-directory.ts";
+import { has } from "../../support/needs.ts";
 
 const directory = temporaryDirectory();
 const at = (name: string): string => join(directory.path, name);
@@ -86,7 +86,7 @@ test("a CA bundle of any usual size and with comments in any encoding works", as
   expect(await check(...own, "--client-tls", "require", "--ca", bundle)).toMatchObject({ code: 0, stderr: "" });
 });
 
-describe.skipIf(!hasOpenssl("certificates from other tools"))("a file from openssl", () => {
+describe.if(has("openssl"))("a file from openssl", () => {
   const key = at("company.key");
   const SERVER = ["subjectAltName=IP:127.0.0.1", "extendedKeyUsage=serverAuth", "basicConstraints=CA:FALSE"];
   let root: string;

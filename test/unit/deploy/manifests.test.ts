@@ -10,6 +10,7 @@ import { cli } from "../../support/cli/cli-context.ts";
 import { kubernetesInitFlags } from "../../support/containers/kubernetes-keys.ts";
 import { projectRoot } from "../../support/source-files.ts";
 import { temporaryDirectory } from "../../support/temporary-directory.ts";
+import { has } from "../../support/needs.ts";
 
 const deploy = (name: string) => readFileSync(join(projectRoot, "deploy", name), "utf8");
 
@@ -169,15 +170,13 @@ describe("the variables under deploy/", () => {
 });
 
 describe("deploy/mufakat.service", () => {
-  const analyze = Bun.which("systemd-analyze");
-
   test("prevents restarts after permanent errors", () => {
     expect(deploy("mufakat.service")).toContain("\nRestartPreventExitStatus=64 78\n");
     expect(deploy("mufakat.service")).toContain("\nStartLimitIntervalSec=0\n");
   });
 
-  test.skipIf(analyze === null)("passes systemd-analyze verify", () => {
-    const { stderr } = Bun.spawnSync([analyze ?? "", "verify", join(projectRoot, "deploy/mufakat.service")]);
+  test.if(has("systemd-analyze"))("passes systemd-analyze verify", () => {
+    const { stderr } = Bun.spawnSync(["systemd-analyze", "verify", join(projectRoot, "deploy/mufakat.service")]);
     const lines = stderr
       .toString()
       .trim()

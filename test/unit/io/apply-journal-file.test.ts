@@ -6,6 +6,7 @@ import { openDataDirectory } from "../../../src/io/disk/data-directory.ts";
 import { SmallDisk } from "../../support/cluster/small-disk.ts";
 import { projectRoot } from "../../support/source-files.ts";
 import { temporaryDirectory } from "../../support/temporary-directory.ts";
+import { has } from "../../support/needs.ts";
 
 function open(path: string, program = "1.0.0"): ApplyJournalFile {
   return new ApplyJournalFile(path, {
@@ -142,7 +143,7 @@ describe("the apply journal", () => {
     openDataDirectory(temporary.path, identity).close();
   });
 
-  test.if(SmallDisk.available)("reports a full disk once, keeps running and blames no earlier entry", () => {
+  test.if(has("tmpfs"))("reports a full disk once, keeps running and blames no earlier entry", () => {
     using temporary = temporaryDirectory();
     using disk = new SmallDisk(join(temporary.path, "disk"), 1);
     const errors: unknown[] = [];

@@ -6,6 +6,7 @@ import type { Configuration } from "../../../src/raft/types.ts";
 import { PassingStartError, StartError } from "../../../src/kernel/start-error.ts";
 import { SmallDisk } from "../../support/cluster/small-disk.ts";
 import { temporaryDirectory } from "../../support/temporary-directory.ts";
+import { has } from "../../support/needs.ts";
 
 const MADE = { clusterId: "c1", clusterName: "shop", nodeId: "node1" };
 const NODES = new Map(
@@ -157,7 +158,7 @@ describe("openDataDirectory", () => {
     }
   });
 
-  test.if(SmallDisk.available)("reopens a directory on a full disk", () => {
+  test.if(has("tmpfs"))("reopens a directory on a full disk", () => {
     using temporary = temporaryDirectory();
     using disk = new SmallDisk(join(temporary.path, "disk"), 1, 16);
     openDataDirectory(disk.path, IDENTITY).close();
@@ -290,7 +291,7 @@ describe("openDataDirectory refuses in one sentence", () => {
   });
 
   // Root may write anywhere.
-  test.skipIf(process.getuid?.() === 0)("a directory without permission", () => {
+  test.if(has("no root"))("a directory without permission", () => {
     using temporary = temporaryDirectory();
     chmodSync(temporary.path, 0o500);
     expect(refusal(join(temporary.path, "data"))).toContain("is not writable by this user");

@@ -12,6 +12,7 @@ import { eventually } from "../../support/eventually.ts";
 import { CopyingDisk } from "../../support/cluster/small-disk.ts";
 import { temporaryDirectory } from "../../support/temporary-directory.ts";
 import { countingIdentity, entries, entry, filler, hardState, logStart, readAll } from "../../support/storage/wal.ts";
+import { has } from "../../support/needs.ts";
 
 function created(volume: FileVolume, name: string, size: number): Promise<Error | undefined> {
   return new Promise((resolve) => volume.create(name, size, resolve));
@@ -139,24 +140,21 @@ describe("FileVolume", () => {
     await volume.close();
   });
 
-  test.if(CopyingDisk.available)(
-    "overwrites its files on a full copy-on-write disk and reports low space early",
-    async () => {
-      using temporary = temporaryDirectory();
-      using disk = new CopyingDisk(join(temporary.path, "disk"));
-      const volume = new FileVolume(disk.path);
-      expect(await created(volume, "a", 1024 * 1024)).toBeUndefined();
-      expect(volume.shortage).toBeUndefined();
-      disk.fill();
-      volume.write("a", 65_536, filler(65_536));
-      volume.sync("a", (error) => expect(error).toBeUndefined());
-      await eventually(() => volume.shortage !== undefined, { what: "a shortage" });
-      expect(volume.shortage).toMatchObject({ code: "ENOSPC" });
-      disk.clear();
-      await eventually(() => volume.shortage === undefined, { what: "room" });
-      await volume.close();
-    },
-  );
+  test.if(has("btrfs"))("overwrites its files on a full copy-on-write disk and reports low space early", async () => {
+    using temporary = temporaryDirectory();
+    using disk = new CopyingDisk(join(temporary.path, "disk"));
+    const volume = new FileVolume(disk.path);
+    expect(await created(volume, "a", 1024 * 1024)).toBeUndefined();
+    expect(volume.shortage).toBeUndefined();
+    disk.fill();
+    volume.write("a", 65_536, filler(65_536));
+    volume.sync("a", (error) => expect(error).toBeUndefined());
+    await eventually(() => volume.shortage !== undefined, { what: "a shortage" });
+    expect(volume.shortage).toMatchObject({ code: "ENOSPC" });
+    disk.clear();
+    await eventually(() => volume.shortage === undefined, { what: "room" });
+    await volume.close();
+  });
 
   // Rule D9.
   test("checks for free space before creating a file", async () => {

@@ -4,7 +4,8 @@ import { RedisCacheStore } from "../../../src/server/cache/redis-store.ts";
 import { RedisConnection, type RedisTimings } from "../../../src/io/redis/connection.ts";
 import { parseRedisUrl } from "../../../src/server/queues/redis/redis-url.ts";
 import { eventually } from "../../support/eventually.ts";
-import { hasRedisServer, RedisServer } from "../../support/redis/redis-server.ts";
+import { RedisServer } from "../../support/redis/redis-server.ts";
+import { has } from "../../support/needs.ts";
 
 const log = { debug() {}, info() {}, warn() {}, error() {} };
 const text = (value: string, contentType = "text/plain") => ({ body: new TextEncoder().encode(value), contentType });
@@ -35,7 +36,7 @@ async function codeOf(asked: Promise<unknown>): Promise<string | undefined> {
   return error?.code;
 }
 
-if (hasRedisServer("the store of the cache in Redis")) {
+if (has("redis-server")) {
   describe("a cache's store in Redis", () => {
     let server: RedisServer;
     let opened: Awaited<ReturnType<typeof openStore>>;

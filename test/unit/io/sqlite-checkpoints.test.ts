@@ -16,6 +16,7 @@ import { folderDigest } from "../../support/storage/folder-digest.ts";
 import { SmallDisk } from "../../support/cluster/small-disk.ts";
 import { temporaryDirectory } from "../../support/temporary-directory.ts";
 import { filler } from "../../support/storage/wal.ts";
+import { has } from "../../support/needs.ts";
 
 const NAME = "1-1.checkpoints";
 
@@ -216,7 +217,7 @@ describe("SqliteCheckpoints", () => {
     expect(lost).toBeGreaterThan(20);
   });
 
-  test.if(SmallDisk.available)("report a full disk like other files and recover when space is freed", () => {
+  test.if(has("tmpfs"))("report a full disk like other files and recover when space is freed", () => {
     using temporary = temporaryDirectory();
     using disk = new SmallDisk(join(temporary.path, "disk"), 8);
     const databases = new SqliteCheckpoints(disk.path);
@@ -236,13 +237,13 @@ describe("SqliteCheckpoints", () => {
   });
 
   // ↯ SQLite's WAL index needs a 32 KiB file, which a full disk cannot create.
-  test.if(SmallDisk.available).each([0, 4, 8, 16, 32])("are opened, read and kept with %i KiB free", (leftKib) => {
+  test.if(has("tmpfs")).each([0, 4, 8, 16, 32])("are opened, read and kept with %i KiB free", (leftKib) => {
     using temporary = temporaryDirectory();
     using disk = new SmallDisk(join(temporary.path, "disk"), 8);
     expectWorkOnFullDisk(disk, () => disk.fill(leftKib / 1024));
   });
 
-  test.if(SmallDisk.available)("are opened, read and kept without a free inode, even without a WAL file", () => {
+  test.if(has("tmpfs"))("are opened, read and kept without a free inode, even without a WAL file", () => {
     using temporary = temporaryDirectory();
     using disk = new SmallDisk(join(temporary.path, "disk"), 8, 12);
     expectWorkOnFullDisk(disk, () => {

@@ -6,6 +6,7 @@ import { sha256 } from "../../../src/server/ledger/open-ledger.ts";
 import { isNoRoom } from "../../../src/wal/errors.ts";
 import { SmallDisk } from "../../support/cluster/small-disk.ts";
 import { temporaryDirectory } from "../../support/temporary-directory.ts";
+import { has } from "../../support/needs.ts";
 
 function refusal(work: () => void): unknown {
   try {
@@ -16,7 +17,7 @@ function refusal(work: () => void): unknown {
   }
 }
 
-describe.if(SmallDisk.available)("a ledger on a full disk", () => {
+describe.if(has("tmpfs"))("a ledger on a full disk", () => {
   test("starts empty without a file and creates one when space is freed", () => {
     using temporary = temporaryDirectory();
     using disk = new SmallDisk(join(temporary.path, "disk"), 1);

@@ -16,6 +16,7 @@ import { readPemFile } from "../../../src/server/tls/pem-file.ts";
 import { cli } from "../../support/cli/cli-context.ts";
 import { SmallDisk } from "../../support/cluster/small-disk.ts";
 import { temporaryDirectory } from "../../support/temporary-directory.ts";
+import { has } from "../../support/needs.ts";
 
 const root = temporaryDirectory();
 afterAll(() => root[Symbol.dispose]());
@@ -147,7 +148,7 @@ describe("the audit log", () => {
     expect([node.findings(), node.log.isFailing]).toEqual([["unwritten"], false]);
   });
 
-  test.skipIf(!SmallDisk.available)("loses nothing to a full disk, unless the node stops meanwhile", async () => {
+  test.if(has("tmpfs"))("loses nothing to a full disk, unless the node stops meanwhile", async () => {
     using disk = new SmallDisk(join(root.path, "small"), 2);
     const node = new Audited({}, disk.path);
     disk.fill();

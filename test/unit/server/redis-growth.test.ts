@@ -3,10 +3,10 @@ import type { Delivery, NewMessage } from "../../../src/queue/types.ts";
 import type { RedisQueues } from "../../../src/server/queues/redis/redis-queues.ts";
 import { eventually } from "../../support/eventually.ts";
 import { openRedisQueues } from "../../support/redis/redis-queues.ts";
-import { hasRedisServer, RedisServer } from "../../support/redis/redis-server.ts";
+import { RedisServer } from "../../support/redis/redis-server.ts";
 import { message } from "../queue/harness.ts";
+import { has } from "../../support/needs.ts";
 
-const present = hasRedisServer("the cost of operations on a long Redis queue");
 const HOUR_MS = 3_600_000;
 const [SHORT, LONG] = [300, 3_000];
 const EXPIRING = 100;
@@ -51,7 +51,7 @@ async function costs(server: RedisServer, queues: RedisQueues, backlog: number):
   return found;
 }
 
-describe.skipIf(!present)("queues in Redis", () => {
+describe.if(has("redis-server"))("queues in Redis", () => {
   test("take no more commands for a long backlog in one group than for a short one", async () => {
     await using server = await RedisServer.start();
     // Suppress heartbeats and configuration checks.

@@ -5,17 +5,17 @@ import { StartError } from "../../../src/kernel/start-error.ts";
 import { probeRedis } from "../../../src/server/queues/redis/probe.ts";
 import { parseRedisUrl } from "../../../src/server/queues/redis/redis-url.ts";
 import { openRedisQueues } from "../../support/redis/redis-queues.ts";
-import { hasRedisServer, RedisServer } from "../../support/redis/redis-server.ts";
+import { RedisServer } from "../../support/redis/redis-server.ts";
 import { eventually } from "../../support/eventually.ts";
 import { projectRoot } from "../../support/source-files.ts";
 import { bodyOf, message } from "../queue/harness.ts";
+import { has } from "../../support/needs.ts";
 
 const NOW = { max: 10, waitMs: 0, visibilityMs: undefined };
 const SOON = { ...NOW, waitMs: 10_000 };
 const ALL = ["~test:*", "resetchannels", "&test:*", "+@all"];
-const present = hasRedisServer("queues in a Redis with access control lists");
 
-describe.skipIf(!present)("a Redis with access control lists", () => {
+describe.if(has("redis-server"))("a Redis with access control lists", () => {
   let server: RedisServer;
   let users = 0;
   beforeAll(async () => {

@@ -3,18 +3,18 @@ import type { QueueError } from "../../../src/server/queues/backend.ts";
 import type { Delivery } from "../../../src/queue/types.ts";
 import { eventually } from "../../support/eventually.ts";
 import { type OpenOptions, openRedisQueues } from "../../support/redis/redis-queues.ts";
-import { hasRedisServer, RedisServer } from "../../support/redis/redis-server.ts";
+import { RedisServer } from "../../support/redis/redis-server.ts";
 import { TcpProxy } from "../../support/cluster/tcp-proxy.ts";
 import { bodyOf, message } from "../queue/harness.ts";
+import { has } from "../../support/needs.ts";
 
 const NOW = { max: 10, waitMs: 0, visibilityMs: undefined };
 const SOON = { ...NOW, waitMs: 10_000 };
 const WORKER = { ...NOW, subscription: 1, epoch: 1, acks: [], held: undefined };
-const present = hasRedisServer("Redis queues with lost replies, full memory and several nodes");
 
 type Opened = Awaited<ReturnType<typeof openRedisQueues>>;
 
-describe.skipIf(!present)("queues in Redis", () => {
+describe.if(has("redis-server"))("queues in Redis", () => {
   let server: RedisServer;
   const opened: Opened[] = [];
   let names = 0;
@@ -270,7 +270,7 @@ describe.skipIf(!present)("queues in Redis", () => {
   });
 });
 
-describe.skipIf(!present)("a dedicated Redis", () => {
+describe.if(has("redis-server"))("a dedicated Redis", () => {
   test("is empty after idle queues are swept", async () => {
     await using server = await RedisServer.start();
     const { queues, parts } = await openRedisQueues(server.url);

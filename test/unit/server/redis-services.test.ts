@@ -2,23 +2,23 @@ import { describe, expect, test } from "bun:test";
 import type { Durability } from "../../../src/server/queues/backend.ts";
 import { probeRedis } from "../../../src/server/queues/redis/probe.ts";
 import { parseRedisUrl } from "../../../src/server/queues/redis/redis-url.ts";
-import { hasOpenssl, makeCertificate } from "../../support/peers/certificate.ts";
+import { makeCertificate } from "../../support/peers/certificate.ts";
 import { eventually } from "../../support/eventually.ts";
 import { freePorts } from "../../support/free-ports.ts";
 import { openRedisQueues } from "../../support/redis/redis-queues.ts";
-import { hasRedisServer, RedisServer } from "../../support/redis/redis-server.ts";
+import { RedisServer } from "../../support/redis/redis-server.ts";
 import { temporaryDirectory } from "../../support/temporary-directory.ts";
 import { bodyOf, message } from "../queue/harness.ts";
+import { has } from "../../support/needs.ts";
 
 const NOW = { max: 10, waitMs: 0, visibilityMs: undefined };
-const present = hasRedisServer("queues in a managed or unusually configured Redis");
 const ALWAYS = ["--appendonly", "yes", "--appendfsync", "always"];
 const NO_INFO = ["--rename-command", "INFO", ""];
 const NO_CONFIG = ["--rename-command", "CONFIG", ""];
 
 const check = (url: string) => probeRedis(parseRedisUrl(url)!, "test", "queues");
 
-describe.skipIf(!present)("a Redis", () => {
+describe.if(has("redis-server"))("a Redis", () => {
   test.each<[string, string[], Durability]>([
     ["neither INFO nor CONFIG", [...NO_INFO, ...NO_CONFIG], "redis_memory"],
     ["no INFO", NO_INFO, "redis_always"],
@@ -88,7 +88,7 @@ describe.skipIf(!present)("a Redis", () => {
     await queues.close();
   });
 
-  test.skipIf(!hasOpenssl("a Redis with TLS"))("with TLS is reachable by IP address, without SNI", async () => {
+  test.if(has("openssl"))("with TLS is reachable by IP address, without SNI", async () => {
     using folder = temporaryDirectory();
     const { keyFile, certificateFile, certificate } = makeCertificate(folder.path, "IP:127.0.0.1", "DNS:localhost");
     const [port = 0] = freePorts(1);

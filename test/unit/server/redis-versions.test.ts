@@ -3,13 +3,13 @@ import { join } from "node:path";
 import type { QueueBackend } from "../../../src/server/queues/backend.ts";
 import { Prng } from "../../../src/kernel/prng.ts";
 import type { Delivery, NewMessage } from "../../../src/queue/types.ts";
-import { sourceOf, hasHistory, releases } from "../../support/releases/releases.ts";
+import { sourceOf, releases } from "../../support/releases/releases.ts";
 import { eventually } from "../../support/eventually.ts";
 import { openRedisQueues } from "../../support/redis/redis-queues.ts";
-import { hasRedisServer, RedisServer } from "../../support/redis/redis-server.ts";
+import { RedisServer } from "../../support/redis/redis-server.ts";
 import { bodyOf, message } from "../queue/harness.ts";
+import { has } from "../../support/needs.ts";
 
-const present = hasRedisServer("queues in a Redis that two releases share") && hasHistory();
 const STEPS = 400;
 
 /** The nodes of a rolling upgrade, in one process. */
@@ -89,82 +89,85 @@ class MixedLoad {
   }
 }
 
-describe.skipIf(!present).each(releases)("release $version and this version on one Redis", (release) => {
-  let server: RedisServer;
-  let nodes: Nodes;
-  beforeAll(async () => {
-    server = await RedisServer.start();
-    const earlier = (await import(join(sourceOf(release), "test/support/redis-queues.ts"))) as {
-      openRedisQueues: typeof openRedisQueues;
-    };
-    nodes = {
-      earlier: (await earlier.openRedisQueues(server.url, { nodeId: "earlier" })).queues,
-      later: (await openRedisQueues(server.url, { nodeId: "later" })).queues,
-    };
-  }, 20_000);
-  afterAll(async () => {
-    await nodes?.earlier.close();
-    await nodes?.later.close();
-    await server?.[Symbol.asyncDispose]();
-  });
+describe.if(has("redis-server", "history")).each(releases)(
+  "release $version and this version on one Redis",
+  (release) => {
+    let server: RedisServer;
+    let nodes: Nodes;
+    beforeAll(async () => {
+      server = await RedisServer.start();
+      const earlier = (await import(join(sourceOf(release), "test/support/redis-queues.ts"))) as {
+        openRedisQueues: typeof openRedisQueues;
+      };
+      nodes = {
+        earlier: (await earlier.openRedisQueues(server.url, { nodeId: "earlier" })).queues,
+        later: (await openRedisQueues(server.url, { nodeId: "later" })).queues,
+      };
+    }, 20_000);
+    afterAll(async () => {
+      await nodes?.earlier.close();
+      await nodes?.later.close();
+      await server?.[Symbol.asyncDispose]();
+    });
 
-  test.each([1, 2])("deliver every message once under mixed operations (seed %d)", async (seed) => {
-    const load = new MixedLoad(`random-${seed}`, nodes, new Prng(seed));
-    for (let i = 0; i < STEPS; i++) await load.step();
-    await load.drain();
-    const byNumber = (a: string, b: string): number => Number(a) - Number(b);
-    expect(load.acked.toSorted(byNumber)).toEqual([...load.published.keys()]);
-    for (const group of ["a", "b"]) {
-      const own = load.acked.filter((name) => load.published.get(name) === group);
-      expect(own).toEqual(own.toSorted(byNumber));
-    }
-    expect(await nodes.later.statistics(`random-${seed}`)).toMatchObject({ dead: 0, bytes: 0 });
-  });
-
-  test("find and expire each other's grouped and delayed messages", async () => {
-    const queue = "groups";
-    const grouped = (text: string, options: Partial<NewMessage> = {}) => message(text, { groupKey: "g", ...options });
-    await nodes.earlier.publish(queue, [
-      grouped("head"),
-      grouped("a"),
-      grouped("late", { delayMs: 5, expiresMs: 300 }),
-    ]);
-    await nodes.later.publish(queue, [grouped("b"), grouped("short", { expiresMs: 300 })]);
-    const browse = async (state: "ready" | "delayed" | "dead") =>
-      (await nodes.later.browse(queue, { state, after: undefined, limit: 10 })).map(bodyOf);
-    const [dropped] = await nodes.earlier.publish(queue, [grouped("dropped", { delayMs: 5 })]);
-    await eventually(async () => (await nodes.earlier.statistics(queue)).delayed === 0, { what: "none is delayed" });
-    expect(await nodes.later.dropMessage(queue, dropped!.id)).toBe("done");
-    expect(await browse("ready")).toEqual(["head", "a", "late", "b", "short"]);
-    await eventually(async () => (await browse("dead")).length === 2, { what: "two have expired" });
-    expect(await browse("ready")).toEqual(["head", "a", "b"]);
-    const [, second] = await nodes.later.browse(queue, { state: "ready", after: undefined, limit: 10 });
-    expect(await nodes.later.dropMessage(queue, second!.id)).toBe("done");
-    for (const text of ["head", "b"]) {
-      const [taken] = await nodes.earlier.receive(queue, { max: 10, waitMs: 0, visibilityMs: undefined });
-      expect(bodyOf(taken!)).toBe(text);
-      await nodes.later.settle(queue, [taken!.receipt], { type: "ack" });
-    }
-  });
-
-  // The cursor between the pages of a rebuild holds the group's name and a binary position.
-  test.each(["g", "grüppe"])(
-    "index a backlog of several pages in group %s",
-    async (groupKey) => {
-      const queue = `backlog-${groupKey.length}`;
-      const texts = Array.from({ length: 800 }, (_, i) => String(i));
-      await nodes.earlier.publish(
-        queue,
-        texts.map((text) => message(text, { groupKey })),
-      );
-      await nodes.later.statistics(queue);
-      const browse = (after?: string) => nodes.later.browse(queue, { state: "ready", after, limit: 100 });
-      const found: string[] = [];
-      for (let page = await browse(); page.length > 0; page = await browse(page.at(-1)!.id)) {
-        found.push(...page.map(bodyOf));
+    test.each([1, 2])("deliver every message once under mixed operations (seed %d)", async (seed) => {
+      const load = new MixedLoad(`random-${seed}`, nodes, new Prng(seed));
+      for (let i = 0; i < STEPS; i++) await load.step();
+      await load.drain();
+      const byNumber = (a: string, b: string): number => Number(a) - Number(b);
+      expect(load.acked.toSorted(byNumber)).toEqual([...load.published.keys()]);
+      for (const group of ["a", "b"]) {
+        const own = load.acked.filter((name) => load.published.get(name) === group);
+        expect(own).toEqual(own.toSorted(byNumber));
       }
-      expect(found.join()).toBe(texts.join());
-    },
-    20_000,
-  );
-});
+      expect(await nodes.later.statistics(`random-${seed}`)).toMatchObject({ dead: 0, bytes: 0 });
+    });
+
+    test("find and expire each other's grouped and delayed messages", async () => {
+      const queue = "groups";
+      const grouped = (text: string, options: Partial<NewMessage> = {}) => message(text, { groupKey: "g", ...options });
+      await nodes.earlier.publish(queue, [
+        grouped("head"),
+        grouped("a"),
+        grouped("late", { delayMs: 5, expiresMs: 300 }),
+      ]);
+      await nodes.later.publish(queue, [grouped("b"), grouped("short", { expiresMs: 300 })]);
+      const browse = async (state: "ready" | "delayed" | "dead") =>
+        (await nodes.later.browse(queue, { state, after: undefined, limit: 10 })).map(bodyOf);
+      const [dropped] = await nodes.earlier.publish(queue, [grouped("dropped", { delayMs: 5 })]);
+      await eventually(async () => (await nodes.earlier.statistics(queue)).delayed === 0, { what: "none is delayed" });
+      expect(await nodes.later.dropMessage(queue, dropped!.id)).toBe("done");
+      expect(await browse("ready")).toEqual(["head", "a", "late", "b", "short"]);
+      await eventually(async () => (await browse("dead")).length === 2, { what: "two have expired" });
+      expect(await browse("ready")).toEqual(["head", "a", "b"]);
+      const [, second] = await nodes.later.browse(queue, { state: "ready", after: undefined, limit: 10 });
+      expect(await nodes.later.dropMessage(queue, second!.id)).toBe("done");
+      for (const text of ["head", "b"]) {
+        const [taken] = await nodes.earlier.receive(queue, { max: 10, waitMs: 0, visibilityMs: undefined });
+        expect(bodyOf(taken!)).toBe(text);
+        await nodes.later.settle(queue, [taken!.receipt], { type: "ack" });
+      }
+    });
+
+    // The cursor between the pages of a rebuild holds the group's name and a binary position.
+    test.each(["g", "grüppe"])(
+      "index a backlog of several pages in group %s",
+      async (groupKey) => {
+        const queue = `backlog-${groupKey.length}`;
+        const texts = Array.from({ length: 800 }, (_, i) => String(i));
+        await nodes.earlier.publish(
+          queue,
+          texts.map((text) => message(text, { groupKey })),
+        );
+        await nodes.later.statistics(queue);
+        const browse = (after?: string) => nodes.later.browse(queue, { state: "ready", after, limit: 100 });
+        const found: string[] = [];
+        for (let page = await browse(); page.length > 0; page = await browse(page.at(-1)!.id)) {
+          found.push(...page.map(bodyOf));
+        }
+        expect(found.join()).toBe(texts.join());
+      },
+      20_000,
+    );
+  },
+);

@@ -1,0 +1,60 @@
+/**
+ * Puts each test file into one tier: `npm test` runs the quick one, and `npm run test:long` the other.
+ *
+ * Files in test/integration and test/simulation are long, and all others are quick. The two lists name the exceptions.
+ */
+import { projectRoot } from "../support/source-files.ts";
+
+export const tiers = ["quick", "long"] as const;
+export type Tier = (typeof tiers)[number];
+
+const LONG_FOLDERS = ["test/integration/", "test/simulation/"];
+
+/** Together these reach every subsystem. They must pass on a busy machine. */
+const QUICK_FILES = [
+  "test/integration/client-cache-ledger.test.ts",
+  "test/integration/client-conformance.test.ts",
+  "test/integration/client-locks.test.ts",
+  "test/integration/ledger.test.ts",
+  "test/integration/limits.test.ts",
+  "test/integration/multi-locks.test.ts",
+  "test/integration/queue-clients.test.ts",
+  "test/integration/redis-queues.test.ts",
+  "test/integration/semaphores.test.ts",
+  "test/integration/surface.test.ts",
+  "test/simulation/short.test.ts",
+];
+
+/** Each of these takes more than about two seconds of processor time. */
+const LONG_FILES = [
+  "test/unit/cache/model.test.ts",
+  "test/unit/cache/random.test.ts",
+  "test/unit/engine/shard-moves.test.ts",
+  "test/unit/locks/model.test.ts",
+  "test/unit/locks/transitions.test.ts",
+  "test/unit/queue/model.test.ts",
+  "test/unit/raft/snapshot-random.test.ts",
+  "test/unit/server/worker-snapshot-maker.test.ts",
+  "test/unit/sim/linearizability/machine-histories.test.ts",
+  "test/unit/sim/linearizability/permit-histories.test.ts",
+  "test/unit/wal/checkpoint-crashes.test.ts",
+  "test/unit/wal/crashes.test.ts",
+  "test/unit/wal/snapshot-crashes.test.ts",
+  "test/unit/wal/snapshot-store.test.ts",
+];
+
+export function testFiles(): string[] {
+  return [...new Bun.Glob("test/**/*.test.{ts,tsx}").scanSync(projectRoot)].toSorted();
+}
+
+export function tierOf(file: string): Tier {
+  if (QUICK_FILES.includes(file)) return "quick";
+  return LONG_FILES.includes(file) || LONG_FOLDERS.some((folder) => file.startsWith(folder)) ? "long" : "quick";
+}
+
+/** Says which listed names are not among `files`. */
+export function staleNames(files: readonly string[]): string[] {
+  return [...QUICK_FILES, ...LONG_FILES]
+    .filter((name) => !files.includes(name))
+    .map((name) => `test/runner/tiers.ts lists ${name}, which does not exist. Correct the name or remove it.`);
+}

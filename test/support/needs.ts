@@ -1,0 +1,48 @@
+/** What some tests need from the machine. A test that lacks it is skipped, and test/run.ts prints the reason and the remedy. */
+import { relative } from "node:path";
+import { namespacesMissing } from "./cluster/namespace-network.ts";
+import { CopyingDisk, SmallDisk } from "./cluster/small-disk.ts";
+import { hasCompose, hasDocker } from "./containers/docker.ts";
+import { hasHistory } from "./releases/releases.ts";
+import { projectRoot } from "./source-files.ts";
+
+/** Returns the reason and the remedy, or false if the machine meets the need. */
+type Check = () => string | false;
+
+function program(name: string, debianPackage: string = name): Check {
+  return () => Bun.which(name) === null && `${name} is not on the PATH. Install it (on Debian: ${debianPackage}).`;
+}
+
+const redisServer = program("redis-server");
+
+const checks = {
+  btrfs: () => !CopyingDisk.available && "No btrfs can be mounted. Run as root on Linux, with btrfs-progs.",
+  cc: program("cc", "gcc"),
+  chromium: program("chromium"),
+  compose: () => !hasCompose() && "Compose cannot be used. Install docker-compose, and run as root.",
+  docker: () => !hasDocker() && "No Docker daemon answers. Install Docker and start it.",
+  "docker or redis-server": () =>
+    redisServer() !== false && !hasDocker() && "No Redis can be started. Start Docker, or install redis-server.",
+  history: () => !hasHistory() && "The releases' commits are missing. Use a git clone, and `git fetch --unshallow`.",
+  linux: () => process.platform !== "linux" && "This system is not Linux. Run the tests in a Linux container.",
+  namespaces: () => {
+    const reason = namespacesMissing();
+    return reason !== undefined && `There are no network namespaces: ${reason}. Run as root, with ip and iptables.`;
+  },
+  nginx: program("nginx", "nginx-light"),
+  "no root": () => process.getuid?.() === 0 && "File permissions do not apply to root. Run as another user.",
+  openssl: program("openssl"),
+  prometheus: program("prometheus"),
+  promtool: program("promtool", "prometheus"),
+  "redis-server": redisServer,
+  strace: program("strace"),
+  "systemd-analyze": program("systemd-analyze", "systemd"),
+  tmpfs: () => !SmallDisk.available && "No small disk can be mounted. Run as root on Linux.",
+} satisfies Record<string, Check>;
+
+/** Whether the machine meets all needs, as in `test.if(has("docker"))`. Prints a line for test/runner/report.ts if not. */
+export function has(...needs: readonly (keyof typeof checks)[]): boolean {
+  const reasons = needs.map((need) => checks[need]()).filter((reason) => reason !== false);
+  for (const reason of reasons) console.warn(`SKIPPED in ${relative(projectRoot, Bun.main)}: ${reason}`);
+  return reasons.length === 0;
+}

@@ -22,7 +22,7 @@ import { cacheRoutes } from "./commands/cache.ts";
 import { certsRoutes } from "./commands/certs.ts";
 import { asCliError, CliError, errorText } from "./support/cli-error.ts";
 import { clusterRoutes } from "./commands/cluster.ts";
-import { kebabCase } from "../settings/definitions.ts";
+import { kebabCase } from "../settings/setting.ts";
 import type { CliContext, CliProcess } from "./context.ts";
 import { withDashChecks } from "./support/dash-checks.ts";
 import { demoCommand } from "./commands/demo.ts";
@@ -43,7 +43,7 @@ import { tokenRoutes } from "./commands/token.ts";
 import { upCommand } from "./commands/up.ts";
 import { licensesCommand, versionCommand } from "./commands/version.ts";
 
-/** The command tree. Both `--help` and docs/cli.md are generated from it. */
+/** The command tree. Both `--help` and docs/reference/commands.md are generated from it. */
 export const commands = buildRouteMap({
   routes: {
     up: upCommand,

@@ -60,7 +60,7 @@ export function tlsFileName(nodeId: string): string {
   return `${nodeId}.tls.pem`;
 }
 
-/** A node's validated settings. `cli/` builds them from flags, environment and defaults. */
+/** A node's validated settings. `settings/` builds them from flags, variables, a file and defaults. */
 export interface NodeConfiguration {
   readonly nodeId: string;
   /** If undefined, the name in the data directory or the default name applies. */

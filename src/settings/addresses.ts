@@ -2,6 +2,7 @@
 import { formatHostPort, type HostPort, isWildcard, readHostPort } from "../kernel/addresses.ts";
 import { StartError } from "../kernel/start-error.ts";
 import type { Setting } from "./settings.ts";
+import { nodeSettings } from "./definitions.ts";
 
 /**
  * Parses `HOST:PORT`. An IPv6 host needs brackets.
@@ -28,8 +29,7 @@ function parsePort(text: string, source: string): number {
 }
 
 /** Returns the address for clients. The legacy PORT variable holds only a port. @throws {StartError} */
-export function listenAddress(setting: Setting | undefined): HostPort {
-  if (setting === undefined) return { host: "127.0.0.1", port: 8001 };
+export function listenAddress(setting: Setting = { text: nodeSettings.listen.default, source: "--listen" }): HostPort {
   if (setting.source === "PORT") return { host: "127.0.0.1", port: parsePort(setting.text, setting.source) };
   return parseHostPort(setting.text, setting.source);
 }

@@ -2,7 +2,7 @@ import { limits } from "../kernel/limits.ts";
 import { StartError } from "../kernel/start-error.ts";
 import { decodeText, TextError } from "../text/decode.ts";
 import { readFileWithin } from "../text/read-file.ts";
-import { kebabCase, type SettingDefinition, type SettingDefinitions } from "./definitions.ts";
+import { kebabCase, type SettingDefinition, type SettingDefinitions } from "./setting.ts";
 import { didYouMean } from "./nearest.ts";
 import { type ConfigurationFile, type Setting, settingOf } from "./settings.ts";
 

@@ -3,10 +3,9 @@ import { StartError } from "../kernel/start-error.ts";
 import type { NodeConfiguration } from "../server/configuration.ts";
 import { readLedgerIdentity } from "../server/ledger/genesis.ts";
 import { parseHostPort } from "./addresses.ts";
-import type { nodeSettings } from "./definitions.ts";
-import type { Setting, Settings } from "./settings.ts";
+import type { NodeSettings, Setting } from "./settings.ts";
 
-/** Of the replicas that are lied to: what slow primaries stay below. */
+/** The honest replicas' request timeout. A slow primary stays just below it. */
 const REQUEST_TIMEOUT_MS = 1_000;
 
 /**
@@ -16,20 +15,17 @@ const REQUEST_TIMEOUT_MS = 1_000;
  * @throws {StartError}
  */
 export function readLedger(
-  settings: Settings<typeof nodeSettings>,
+  settings: NodeSettings,
   nodeId: string,
   listens: readonly HostPort[],
 ): Pick<NodeConfiguration, "ledger" | "chaos"> {
-  const [genesis, secrets] = (["genesis", "secrets"] as const).map((name) => {
-    const setting = settings.find(name);
-    return setting?.text === "" ? undefined : setting;
-  });
+  const [genesis, secrets] = [settings.value("genesis") || undefined, settings.value("secrets") || undefined];
   if ((genesis === undefined) !== (secrets === undefined)) {
     const [given, missing] = genesis === undefined ? ["secrets", "genesis"] : ["genesis", "secrets"];
     throw new StartError(`--${given} requires --${missing}: give both files that "mufakat init" wrote, or neither.`);
   }
-  const ledger = genesis && secrets && readLedgerIdentity(genesis.text, secrets.text, nodeId);
-  if (!settings.switch("chaos")) return { ledger };
+  const ledger = genesis && secrets ? readLedgerIdentity(genesis, secrets, nodeId) : undefined;
+  if (!settings.value("chaos")) return { ledger };
   if (listens.some(({ host }) => !isLoopback(host))) {
     throw new StartError(`${settings.source("chaos")} requires loopback addresses: remove it, or listen on 127.0.0.1.`);
   }

@@ -1,7 +1,7 @@
 import { formatHostPort, type HostPort, isLoopback, isWildcard } from "../kernel/addresses.ts";
 import { limits } from "../kernel/limits.ts";
 import { StartError } from "../kernel/start-error.ts";
-import { DEFAULT_IDLE_SECONDS, DEFAULT_METRICS_QUEUES, type NodeConfiguration } from "../server/configuration.ts";
+import { type NodeConfiguration, type SecurityConfiguration } from "../server/configuration.ts";
 import {
   checkName,
   listenAddress,
@@ -12,20 +12,20 @@ import {
   peerPortOf,
   splitList,
 } from "./addresses.ts";
-import { type LogFormat, type LogLevel, nodeSettings, variableName } from "./definitions.ts";
-import { readHoldLevel } from "./hold-level.ts";
+import { variableName } from "./setting.ts";
+import { type LogFormat, type LogLevel, nodeSettings } from "./definitions.ts";
 import { genesisMembers, readLedger } from "./ledger.ts";
 import { loadSettings } from "./load-settings.ts";
 import { didYouMean } from "./nearest.ts";
 import { readSecurity } from "./security.ts";
-import { type Environment, findVariable, type Setting, type SettingFlags, type Settings } from "./settings.ts";
+import { type Environment, findVariable, type NodeSettings, type SettingFlags } from "./settings.ts";
 import { readCache, readRedis, redisSetting } from "./stores.ts";
 import { readTraceExport } from "./trace-export.ts";
 import { checkWorkingDirectory } from "./working-directory.ts";
+import { CLIENT_LEVEL } from "../kernel/feature-level.ts";
 
 /** The flags of `serve` that configure the node. */
 export type NodeFlags = SettingFlags<typeof nodeSettings> & { readonly config?: string };
-type NodeSettings = Settings<typeof nodeSettings>;
 
 export interface CheckedConfiguration {
   readonly configuration: NodeConfiguration;
@@ -49,18 +49,17 @@ const MINIMUM_HEARTBEATS_PER_ELECTION = 3;
  */
 export function nodeConfiguration(flags: NodeFlags, environment: Environment): CheckedConfiguration {
   const { settings, configurationFile } = loadSettings("serve", flags, environment);
-  const nodeId = readName(settings.find("id"), "node1");
+  const nodeId = readNodeId(settings);
   const cluster = settings.find("cluster");
   const clusterName = cluster === undefined ? undefined : checkName(cluster.text, cluster.source);
-  const replicas = settings.choice("queueReplicas");
-  const idleSeconds = settings.integer("idleTimeout");
-  const insecure = settings.switch("insecure");
+  const replicas = settings.value("queueReplicas");
+  const fields = settings.fields();
   const listen = listenAddress(settings.find("listen"));
   const peerListen = readPeerListen(settings, listen);
   const ledger = readLedger(settings, nodeId, [listen, peerListen]);
   const members = readMembers(settings, nodeId) ?? genesisMembers(ledger, settings.find("join"));
   if (members !== undefined) checkMembers(members, nodeId, peerListen, settings);
-  const data = settings.find("data")?.text ?? `.mufakat/${nodeId}`;
+  const data = dataDirectoryOf(settings);
   if (data === "" || data.includes("\0")) {
     throw new StartError(`${settings.source("data")} must be the path of a directory.`);
   }
@@ -68,12 +67,12 @@ export function nodeConfiguration(flags: NodeFlags, environment: Environment): C
   const advertise = readAdvertise(settings, listen, members?.get(nodeId));
   const peerHost = isWildcard(peerListen.host) ? advertise.host : peerListen.host;
   const peerAddress = members?.get(nodeId) ?? { host: peerHost, port: peerListen.port };
-  const cause = insecure ? undefined : beyondLoopback(listen, peerListen, members, settings);
+  const cause = fields.insecure ? undefined : beyondLoopback(listen, peerListen, members, settings);
   const exposure = cause === undefined ? undefined : { cause, nodes: members ?? new Map([[nodeId, peerAddress]]) };
   const security = readSecurity(settings, nodeId, exposure, environment);
-  const metricsQueues = settings.integer("metricsQueues");
   const traces = readTraceExport(settings.find("otlpEndpoint"), environment);
   const configuration: NodeConfiguration = {
+    ...fields,
     nodeId,
     clusterName,
     ...(replicas !== undefined && { queueReplicas: Number(replicas) }),
@@ -82,7 +81,6 @@ export function nodeConfiguration(flags: NodeFlags, environment: Environment): C
     advertise,
     hostNames: readHosts(settings),
     published: readPublished(settings),
-    ...(idleSeconds !== DEFAULT_IDLE_SECONDS && { idleSeconds }),
     peerAddress,
     members,
     join: readJoin(settings, security.clientTls === "require"),
@@ -92,17 +90,15 @@ export function nodeConfiguration(flags: NodeFlags, environment: Environment): C
     ...ledger,
     security,
     ...readHoldLevel(settings, security),
-    insecure,
-    ...readTimes(settings),
-    ...(metricsQueues !== DEFAULT_METRICS_QUEUES && { metricsQueues }),
     ...(traces.url !== undefined && { tracesUrl: traces.url }),
   };
+  checkTimes(configuration, settings);
   return {
     configuration,
     settings,
     configurationFile,
-    logFormat: settings.choice("logFormat"),
-    logLevel: settings.choice("logLevel") ?? "info",
+    logFormat: settings.value("logFormat"),
+    logLevel: settings.value("logLevel"),
     notices: [...notices(configuration, environment), ...traces.notices],
   };
 }
@@ -111,8 +107,13 @@ export function quorum(nodes: number): number {
   return Math.floor(nodes / 2) + 1;
 }
 
-function readName(setting: Setting | undefined, fallback: string): string {
-  return setting === undefined ? fallback : checkName(setting.text, setting.source);
+/** @throws {StartError} */
+export function readNodeId(settings: NodeSettings): string {
+  return checkName(settings.value("id"), settings.source("id"));
+}
+
+export function dataDirectoryOf(settings: NodeSettings): string {
+  return settings.value("data") ?? `.mufakat/${settings.value("id")}`;
 }
 
 function readPeerListen(settings: NodeSettings, listen: HostPort): HostPort {
@@ -212,11 +213,19 @@ function beyondLoopback(
   return undefined;
 }
 
-function readTimes(settings: NodeSettings): { heartbeatIntervalMs: number; electionTimeoutMs: number } {
-  const heartbeatIntervalMs = settings.integer("heartbeatMs");
-  const electionTimeoutMs = settings.integer("electionTimeoutMs");
+function readHoldLevel(settings: NodeSettings, { tokens }: SecurityConfiguration): { readonly holdLevel?: number } {
+  if (settings.find("holdLevel") === undefined) return {};
+  const holdLevel = settings.value("holdLevel");
+  if (holdLevel >= CLIENT_LEVEL || tokens !== "require") return { holdLevel };
+  throw new StartError(
+    `${settings.source("holdLevel")} is ${holdLevel}, but this node requires tokens, which need feature level ${CLIENT_LEVEL}: ` +
+      "remove the hold, or keep the former version's settings while it holds.",
+  );
+}
+
+function checkTimes({ heartbeatIntervalMs, electionTimeoutMs }: NodeConfiguration, settings: NodeSettings): void {
   const minimum = heartbeatIntervalMs * MINIMUM_HEARTBEATS_PER_ELECTION;
-  if (electionTimeoutMs >= minimum) return { heartbeatIntervalMs, electionTimeoutMs };
+  if (electionTimeoutMs >= minimum) return;
   throw new StartError(
     `${settings.source("electionTimeoutMs")} is ${electionTimeoutMs} and must be at least three heartbeats: ` +
       `set it to ${minimum} or more, or lower ${settings.source("heartbeatMs")}, which is ${heartbeatIntervalMs}.`,

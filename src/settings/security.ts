@@ -8,9 +8,7 @@ import { checkToken, readTokenFile } from "../server/outgoing/credentials.ts";
 import { shellWord } from "../text/shell-word.ts";
 import { listenAddress } from "./addresses.ts";
 import type { nodeSettings } from "./definitions.ts";
-import { type Environment, findVariable, type Settings } from "./settings.ts";
-
-type NodeSettings = Settings<typeof nodeSettings>;
+import { type Environment, findVariable, type NodeSettings } from "./settings.ts";
 
 /** How a node reaches beyond loopback. */
 export interface Exposure {
@@ -35,13 +33,13 @@ export function readSecurity(
   const isExposed = exposure !== undefined;
   const fallback = isExposed ? "require" : "off";
   const security: SecurityConfiguration = {
-    peerTls: settings.choice("peerTls") ?? fallback,
-    clientTls: settings.choice("clientTls") ?? fallback,
-    tokens: settings.choice("tokens") ?? fallback,
+    peerTls: settings.value("peerTls") ?? fallback,
+    clientTls: settings.value("clientTls") ?? fallback,
+    tokens: settings.value("tokens") ?? fallback,
     tlsFile: tlsFileOf(settings, nodeId),
     accessFile:
       pathOf(settings, "access") ?? beside(pathOf(settings, "secrets") ?? pathOf(settings, "tls"), ACCESS_FILE),
-    tlsPort: settings.integer("tlsPort") || undefined,
+    tlsPort: settings.value("tlsPort") || undefined,
     outsideFiles: readOutsideFiles(settings),
     caFile: pathOf(settings, "ca"),
     joinToken: joinTokenOf(settings, environment),
@@ -123,9 +121,9 @@ function joinTokenOf(settings: NodeSettings, environment: Environment): Security
 
 /** Returns the local node's certificate file if its settings put TLS on its client port. The file includes the CA. */
 export function localTlsFile(settings: NodeSettings): string | undefined {
-  const isExposed = !settings.switch("insecure") && !isLoopback(listenAddress(settings.find("listen")).host);
-  const step = settings.choice("clientTls") ?? (isExposed ? "require" : "off");
-  const path = step === "require" ? tlsFileOf(settings, settings.find("id")?.text ?? "node1") : undefined;
+  const isExposed = !settings.value("insecure") && !isLoopback(listenAddress(settings.find("listen")).host);
+  const step = settings.value("clientTls") ?? (isExposed ? "require" : "off");
+  const path = step === "require" ? tlsFileOf(settings, settings.value("id")) : undefined;
   // The node may have got --insecure as a flag, which this process cannot see.
   return path !== undefined && existsSync(path) ? path : undefined;
 }
@@ -135,8 +133,7 @@ function tlsFileOf(settings: NodeSettings, nodeId: string): string | undefined {
 }
 
 function pathOf(settings: NodeSettings, name: keyof typeof nodeSettings): string | undefined {
-  const path = settings.find(name)?.text;
-  return path === "" ? undefined : path;
+  return settings.find(name)?.text || undefined;
 }
 
 function beside(path: string | undefined, name: string): string | undefined {

@@ -1,5 +1,6 @@
 import { StartError } from "../kernel/start-error.ts";
-import { kebabCase, type SettingDefinitions, variableName } from "./definitions.ts";
+import { kebabCase, type SettingDefinition, type SettingDefinitions, variableName } from "./setting.ts";
+import type { clusterSettings, nodeSettings } from "./definitions.ts";
 
 export type Environment = Readonly<Record<string, string | undefined>>;
 
@@ -15,14 +16,25 @@ export type SettingFlags<Definitions extends SettingDefinitions> = {
   readonly [Name in keyof Definitions]?: Definitions[Name]["type"] extends "switch" ? boolean : string;
 };
 
-type NameOf<Definitions extends SettingDefinitions, Type extends string> = {
-  [Name in keyof Definitions]: Definitions[Name]["type"] extends Type ? Name : never;
-}[keyof Definitions] &
-  string;
+/** The parsed value of a setting. It is undefined only if the setting is unset and has no default. */
+type ValueOf<Definition> =
+  | (Definition extends { readonly choices: readonly (infer Choice)[] }
+      ? Choice
+      : Definition extends { readonly type: "integer" }
+        ? number
+        : Definition extends { readonly type: "switch" }
+          ? boolean
+          : string)
+  | (Definition extends { readonly default: unknown } | { readonly type: "switch" } ? never : undefined);
 
-type ChoiceOf<Definition> = Definition extends { readonly choices: readonly (infer Choice extends string)[] }
-  ? Choice
-  : never;
+/** The values of the settings that name a `field`, under that name. */
+type FieldsOf<Definitions> = {
+  [
+    Name in keyof Definitions as Definitions[Name] extends { readonly field: infer Field extends string }
+      ? Field
+      : never
+  ]: ValueOf<Definitions[Name]>;
+};
 
 /** The settings in a configuration file, by definition name. */
 export type ConfigurationFile = ReadonlyMap<string, Setting>;
@@ -47,8 +59,7 @@ export class Settings<Definitions extends SettingDefinitions> {
     const { flags, environment, file } = this.sources;
     const given = flags[name];
     if (given !== undefined) return settingOf(String(given), flagOf(name));
-    const definition = this.definitions[name];
-    const alias = definition !== undefined && "alias" in definition ? definition.alias : undefined;
+    const alias = this.definitions[name]?.alias;
     return (
       findVariable(environment, variableName(name)) ??
       file.get(name) ??
@@ -61,37 +72,44 @@ export class Settings<Definitions extends SettingDefinitions> {
     return this.find(name)?.source ?? flagOf(name);
   }
 
-  /** @throws {StartError} */
-  integer(name: NameOf<Definitions, "integer">): number {
-    const definition = this.definitions[name];
-    if (definition?.type !== "integer") throw new TypeError(`${name} is not an integer setting`);
-    const setting = this.find(name);
-    if (setting === undefined) return definition.default;
-    const value = /^\d+$/.test(setting.text) ? Number(setting.text) : Number.NaN;
-    if (value >= definition.minimum && value <= definition.maximum) return value;
-    const range = `a whole number from ${definition.minimum} to ${definition.maximum}`;
-    throw new StartError(`${setting.source} must be ${range}, not "${setting.text}".`);
+  /** Parses a setting, or returns its default. @throws {StartError} */
+  value<Name extends keyof Definitions & string>(name: Name): ValueOf<Definitions[Name]> {
+    return parse(this.definitions[name] as SettingDefinition, this.find(name)) as ValueOf<Definitions[Name]>;
   }
 
   /** @throws {StartError} */
-  choice<Name extends NameOf<Definitions, "choice">>(name: Name): ChoiceOf<Definitions[Name]> | undefined {
-    const definition = this.definitions[name];
-    if (definition?.type !== "choice") throw new TypeError(`${name} is not a choice setting`);
-    const setting = this.find(name);
-    if (setting === undefined) return undefined;
-    const chosen = definition.choices.find((choice) => choice === setting.text.toLowerCase());
-    if (chosen !== undefined) return chosen as ChoiceOf<Definitions[Name]>;
-    throw new StartError(`${setting.source} must be one of ${definition.choices.join(", ")}, not "${setting.text}".`);
+  fields(): FieldsOf<Definitions> {
+    const entries = Object.entries(this.definitions).flatMap(([name, { field }]) =>
+      field === undefined ? [] : [[field, this.value(name)]],
+    );
+    return Object.fromEntries(entries) as FieldsOf<Definitions>;
   }
+}
 
-  /** @throws {StartError} */
-  switch(name: NameOf<Definitions, "switch">): boolean {
-    const setting = this.find(name);
-    if (setting === undefined) return false;
-    const text = setting.text.toLowerCase();
-    if (["true", "1", "yes", "on"].includes(text)) return true;
-    if (["false", "0", "no", "off"].includes(text)) return false;
-    throw new StartError(`${setting.source} must be true or false, not "${setting.text}".`);
+export type NodeSettings = Settings<typeof nodeSettings>;
+export type ClusterSettings = Settings<typeof clusterSettings>;
+
+function parse(definition: SettingDefinition, setting: Setting | undefined): string | number | boolean | undefined {
+  if (setting === undefined) return definition.type === "switch" ? false : definition.default;
+  const text = setting.text.toLowerCase();
+  const invalid = (wanted: string) => new StartError(`${setting.source} must be ${wanted}, not "${setting.text}".`);
+  switch (definition.type) {
+    case "text":
+    case "members":
+      return setting.text;
+    case "integer": {
+      const [minimum, maximum] = definition.range;
+      const value = /^\d+$/.test(text) ? Number(text) : Number.NaN;
+      if (value >= minimum && value <= maximum) return value;
+      throw invalid(`a whole number from ${minimum} to ${maximum}`);
+    }
+    case "choice":
+      if (definition.choices.includes(text)) return text;
+      throw invalid(`one of ${definition.choices.join(", ")}`);
+    case "switch":
+      if (["true", "1", "yes", "on"].includes(text)) return true;
+      if (["false", "0", "no", "off"].includes(text)) return false;
+      throw invalid("true or false");
   }
 }
 

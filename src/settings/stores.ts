@@ -2,26 +2,22 @@
 import { StartError } from "../kernel/start-error.ts";
 import type { CacheConfiguration, NodeConfiguration } from "../server/configuration.ts";
 import { parseRedisUrl } from "../server/queues/redis/redis-url.ts";
-import type { clusterSettings, nodeSettings } from "./definitions.ts";
+import type { forwardedSettings } from "./definitions.ts";
 import { type Environment, findVariable, type Setting, type Settings } from "./settings.ts";
 
-export type StoreSettings = Pick<
-  Settings<typeof nodeSettings> | Settings<typeof clusterSettings>,
-  "find" | "integer" | "source"
-> & {
-  choice(name: "queueStore" | "cacheStore"): "embedded" | "memory" | "redis" | undefined;
-};
-
-const DEFAULT_URL = "redis://127.0.0.1:6379";
+/** The settings of `serve` or of `up`. */
+export type StoreSettings = Pick<Settings<typeof forwardedSettings>, "find" | "source" | "value">;
 
 /** Returns the Redis URL, including any password, or undefined if queues are not stored in Redis. */
 export function redisSetting(settings: StoreSettings, environment: Environment): Setting | undefined {
-  return settings.choice("queueStore") === "redis" ? redisUrl(settings, environment) : undefined;
+  return settings.value("queueStore") === "redis" ? redisUrl(settings, environment) : undefined;
 }
 
 /** Returns the Redis URL that queues and the cache share. */
 export function redisUrl(settings: StoreSettings, environment: Environment): Setting {
-  return settings.find("redis") ?? fromLegacyVariables(environment) ?? { text: DEFAULT_URL, source: "--redis" };
+  return (
+    settings.find("redis") ?? fromLegacyVariables(environment) ?? { text: settings.value("redis"), source: "--redis" }
+  );
 }
 
 /** @throws {StartError} */
@@ -57,15 +53,15 @@ function bracketed(host: string): string {
 /** @throws {StartError} */
 export function readCache(settings: StoreSettings, environment: Environment): CacheConfiguration {
   return {
-    maxEntries: settings.integer("cacheEntries"),
-    maxBytes: settings.integer("cacheMib") * 2 ** 20,
+    maxEntries: settings.value("cacheEntries"),
+    maxBytes: settings.value("cacheMib") * 2 ** 20,
     behind: readBackend(settings, environment),
   };
 }
 
 function readBackend(settings: StoreSettings, environment: Environment): CacheConfiguration["behind"] {
   const origin = settings.find("cacheOrigin");
-  if (settings.choice("cacheStore") === "redis") {
+  if (settings.value("cacheStore") === "redis") {
     if (origin !== undefined) {
       throw new StartError(
         `${origin.source} and ${settings.source("cacheStore")} conflict: the cache can have only one backend.`,
@@ -78,10 +74,7 @@ function readBackend(settings: StoreSettings, environment: Environment): CacheCo
   if (/^file:/i.test(origin.text)) return { type: "file", path: origin.text.slice("file:".length) };
   const url = URL.parse(origin.text);
   if (url?.protocol === "http:" || url?.protocol === "https:") {
-    const [staleMs, absentMs] = [
-      settings.integer("cacheStaleIfError") * 1000,
-      settings.integer("cacheAbsentTtl") * 1000,
-    ];
+    const [staleMs, absentMs] = [settings.value("cacheStaleIfError") * 1000, settings.value("cacheAbsentTtl") * 1000];
     return { type: "url", url: origin.text, ...(staleMs > 0 && { staleMs }), ...(absentMs > 0 && { absentMs }) };
   }
   // Do not echo the URL: it may contain an API key.

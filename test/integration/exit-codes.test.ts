@@ -1,4 +1,4 @@
-/** Checks the exit codes in docs/cli.md against real processes. */
+/** Checks the exit codes in docs/reference/commands.md against real processes. */
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import { chmodSync, existsSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";

@@ -1,24 +1,19 @@
-/** Checks docs/limits.md against the source and against a real node. */
+/** Checks docs/reference/limits.md against the source and against a real node. */
 import { afterAll, beforeAll, expect, test } from "bun:test";
 import { once } from "node:events";
 import { readFileSync } from "node:fs";
 import { createConnection } from "node:net";
-import { peerTimings } from "../../src/io/peer/options.ts";
 import { limits } from "../../src/kernel/limits.ts";
 import { bearerHeaders } from "../../src/server/access/secret.ts";
 import { eventually } from "../support/eventually.ts";
 import { call } from "../support/cluster/node-client.ts";
 import { ProcessCluster } from "../support/cluster/process-cluster.ts";
 import { WireClient } from "../support/http/wire-client.ts";
+import { peerTimings } from "../../src/io/peer/options.ts";
+import { limitAdvice } from "../../src/api/errors.ts";
+import { sourceFiles } from "../support/source-files.ts";
 
-const UNITS: Record<string, number> = { "": 1, s: 1000, KiB: 1024, MiB: 1024 * 1024 };
-const rows = readFileSync(`${import.meta.dir}/../../docs/limits.md`, "utf8")
-  .match(/^\| .*/gm)!
-  .slice(1)
-  .map((line) => {
-    const [, , , values, names, , metric] = line.split("|").map((cell) => cell.replaceAll("`", "").trim());
-    return { values: values!.split("; "), names: names!.split("; ").filter(Boolean), metric: metric! };
-  });
+const page = readFileSync(`${import.meta.dir}/../../docs/reference/limits.md`, "utf8");
 
 let nodes: ProcessCluster;
 let url: string;
@@ -41,22 +36,27 @@ async function sendRaw(stack: DisposableStack, text: string) {
   return { socket, reply: String(await once(socket, "data")) };
 }
 
-test("the table has the numbers of the source", () => {
-  const documented = rows.flatMap(({ names, values }) =>
-    names.map((name, at) => {
-      const [digits = "", unit = ""] = values[at]!.split(" ");
-      return [name, Number(digits.replaceAll(",", "")) * UNITS[unit]!] as const;
-    }),
-  );
-  expect(documented.length).toBeGreaterThan(20);
+test("the page has every limit that the API checks or an error names", () => {
+  const used = sourceFiles("src/api", "routes").flatMap(({ text }) => text.match(/(?<=\blimits\.)(max|min)\w+/g) ?? []);
+  const named = Object.keys(limits).filter((limit) => limitAdvice({ limit }) !== undefined);
+  expect([used, named].flat()).toContainValues(["maxPermits", "maxOperationWindow"]);
+  expect([...used, ...named].filter((name) => !page.includes(`| \`${name}\``))).toEqual([]);
+});
+
+test("the page has the numbers of the source", () => {
+  const times = { ms: 1, s: 1000, min: 60_000, h: 3_600_000, days: 86_400_000 };
+  const units: Record<string, number> = { "": 1, bytes: 1, KiB: 2 ** 10, MiB: 2 ** 20, GiB: 2 ** 30, ...times };
+  const rows = [...page.matchAll(/\| ([\d,]+) ?(\w*) \|.*\| `(\w+)`/g)];
+  const documented = rows.map(([, digits, unit, name]) => [name, Number(digits!.replaceAll(",", "")) * units[unit!]!]);
+  expect(documented.length).toBeGreaterThan(100);
   expect({ ...limits, ...peerTimings }).toMatchObject(Object.fromEntries(documented));
 });
 
-test("a node has every metric of the table, and the table has every limit that a node counts", async () => {
+test("a node has every metric of the page, and the page has every limit that a node counts", async () => {
   const series = (await scrape()).split("\n").map((line) => line.split(" ")[0]!);
-  const documented = rows.map(({ names, metric }) => (metric === "hits" ? hits(names[0]!) : metric));
-  expect(documented.filter((name) => !series.includes(name))).toEqual([]);
-  expect(series.filter((name) => name.startsWith("mufakat_limit_hits") && !documented.includes(name))).toEqual([]);
+  const counted = [...page.matchAll(/`(\w+)` †/g)].map(([, name]) => hits(name!));
+  expect(series.filter((name) => name.startsWith("mufakat_limit_hits")).toSorted()).toEqual(counted.toSorted());
+  expect(series).toContainValues(page.match(/(?<=\(`)mufakat_[^`]+/g)!);
 });
 
 test("a token with its share of requests under way can only renew and release, and others are unaffected", async () => {

@@ -10,7 +10,7 @@ import { recoverSurvivor, type Survey, surveySurvivor } from "../../server/backu
 import { restoreBackup } from "../../server/backup/restore-backup.ts";
 import { STANDARD_STREAM } from "../../text/read-file.ts";
 import { CliError } from "../support/cli-error.ts";
-import { checkName, listenAddress } from "../../settings/addresses.ts";
+import { listenAddress } from "../../settings/addresses.ts";
 import { loadSettings } from "../../settings/load-settings.ts";
 import { checkWorkingDirectory } from "../../settings/working-directory.ts";
 import type { Environment } from "../../settings/settings.ts";
@@ -20,6 +20,7 @@ import { jsonFlag, nameFlag, switchFlag, textFlag } from "../support/flags.ts";
 import { help } from "../support/help.ts";
 import { shellWord } from "../../text/shell-word.ts";
 import { jsonText, plain, printable, programName, progressBar } from "../support/output.ts";
+import { dataDirectoryOf, readNodeId } from "../../settings/node-configuration.ts";
 
 /** Flags of the commands that create a data directory. They mean the same as for `serve`. */
 interface DataFlags {
@@ -59,9 +60,8 @@ interface NewNode {
 /** Resolves the node id, absolute data directory and client address as `serve` would. @throws {StartError} */
 function nodeAndData(flags: DataFlags, environment: Environment): NewNode {
   const { settings } = loadSettings("serve", flags, environment);
-  const id = settings.find("id");
-  const nodeId = id === undefined ? "node1" : checkName(id.text, id.source);
-  const data = settings.find("data")?.text ?? `.mufakat/${nodeId}`;
+  const nodeId = readNodeId(settings);
+  const data = dataDirectoryOf(settings);
   checkWorkingDirectory(data);
   return { nodeId, dataDirectory: resolve(data), listen: listenAddress(settings.find("listen")) };
 }

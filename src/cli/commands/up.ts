@@ -1,24 +1,22 @@
 import { buildCommand } from "@stricli/core";
-import { DEFAULT_CLUSTER_NAME } from "../../server/configuration.ts";
 import { surveyData } from "../../server/startup/data-survey.ts";
 import { supervised } from "../support/cli-error.ts";
-import { clusterSettings, variableName } from "../../settings/definitions.ts";
+import { clusterSettings } from "../../settings/definitions.ts";
 import { configFlag, flagsOf, SETTINGS_HELP } from "../support/setting-flags.ts";
 import { loadSettings } from "../../settings/load-settings.ts";
-import { nodeVariables } from "../../settings/node-configuration.ts";
 import type { Environment, SettingFlags } from "../../settings/settings.ts";
-import { readCache, readRedis, redisSetting, redisUrl, type StoreSettings } from "../../settings/stores.ts";
+import { readCache, readRedis, redisSetting } from "../../settings/stores.ts";
 import type { CliContext } from "../context.ts";
 import { exitCode } from "../support/exit-code.ts";
 import { jsonFlag } from "../support/flags.ts";
 import { help } from "../support/help.ts";
-import { jitSettings } from "./up/jit-settings.ts";
 import { programName } from "../support/output.ts";
 import { UpConsole } from "./up/console.ts";
 import { checkPortsAreFree, type ClusterPlan, planCluster, withLedger } from "./up/plan.ts";
 import { findLeader, greeting, readyLine } from "./up/readiness.ts";
 import { type CacheSeed, readSeed, seedCache } from "./up/seed-cache.ts";
 import { Cluster } from "./up/supervisor.ts";
+import { nodeEnvironment } from "./up/forward.ts";
 
 type UpFlags = SettingFlags<typeof clusterSettings> & { readonly config?: string; readonly json: boolean };
 
@@ -65,11 +63,15 @@ export const upCommand = buildCommand<UpFlags, [], CliContext>({
       this.process.stderr.write(`mufakat: ${file.source} is not written into the cache: ${reason}.\n`);
     }
     const plan = planCluster(settings, surveyData);
-    const cluster = settings.find("cluster")?.text ?? DEFAULT_CLUSTER_NAME;
-    const children = { secrets: secretsOf(settings, this.environment), seed };
+    const children = { environment: nodeEnvironment(settings, this.environment), seed };
     await supervised(async () => {
       await checkPortsAreFree(plan.nodes.flatMap((node) => [node.port, node.peerPort]));
-      await runCluster(this, withLedger(plan, cluster), children, new UpConsole(this, plan.logFormat, json));
+      await runCluster(
+        this,
+        withLedger(plan, settings.value("cluster")),
+        children,
+        new UpConsole(this, plan.logFormat, json),
+      );
     });
     this.process.exitCode = exitCode.ok;
   },
@@ -79,10 +81,10 @@ export const upCommand = buildCommand<UpFlags, [], CliContext>({
 async function runCluster(
   context: CliContext,
   plan: ClusterPlan,
-  { secrets, seed }: { readonly secrets: Record<string, string>; readonly seed: CacheSeed },
+  { environment, seed }: { readonly environment: Environment; readonly seed: CacheSeed },
   output: UpConsole,
 ): Promise<void> {
-  const cluster = new Cluster(plan, context.selfCommand, childEnvironment(context.environment, secrets), output);
+  const cluster = new Cluster(plan, context.selfCommand, environment, output);
   let askedMs: number | undefined;
   const asked = Promise.withResolvers<void>();
   const stop = (cause: string): void => {
@@ -150,26 +152,4 @@ async function announceWhenReady(
     }
     await Bun.sleep(LEADER_POLL_MS);
   }
-}
-
-const CLUSTER_VARIABLES = [...Object.keys(clusterSettings), "config"].map(variableName);
-
-/** Children are configured by flags, so this removes variables that could contradict them. */
-function childEnvironment(
-  environment: Environment,
-  secrets: Record<string, string>,
-): Record<string, string | undefined> {
-  const kept = ([name]: [string, unknown]): boolean =>
-    !nodeVariables.includes(name) && !CLUSTER_VARIABLES.includes(name);
-  return { ...Object.fromEntries(Object.entries(environment).filter(kept)), ...jitSettings(environment), ...secrets };
-}
-
-/** URLs may contain passwords. Passing them as variables keeps them out of the process list. */
-function secretsOf(settings: StoreSettings, environment: Environment): Record<string, string> {
-  const usesRedis = settings.choice("queueStore") === "redis" || settings.choice("cacheStore") === "redis";
-  const origin = settings.find("cacheOrigin");
-  return {
-    ...(usesRedis && { [variableName("redis")]: redisUrl(settings, environment).text }),
-    ...(origin !== undefined && { [variableName("cacheOrigin")]: origin.text }),
-  };
 }

@@ -2,7 +2,7 @@
 import type { Command, RouteMap } from "@stricli/core";
 import { STANDARD_STREAM } from "../../text/read-file.ts";
 import { CliError } from "./cli-error.ts";
-import { kebabCase, variableName } from "../../settings/definitions.ts";
+import { kebabCase, variableName } from "../../settings/setting.ts";
 import { findVariable } from "../../settings/settings.ts";
 import type { CliContext } from "../context.ts";
 

@@ -18,7 +18,7 @@ export const exitCode = {
   signalled: 128,
 } as const;
 
-/** The table of exit codes in docs/cli.md. */
+/** The table of exit codes in docs/reference/commands.md. */
 export const exitCodeMeanings: Readonly<Record<keyof typeof exitCode, string>> = {
   ok: "Success",
   failure: "The request was refused, a check or a node failed, or the output could not be written",

@@ -3,7 +3,7 @@ import type { z } from "zod";
 import { shownName } from "../../api/names.ts";
 import { StartError } from "../../kernel/start-error.ts";
 import { checkName } from "../../settings/addresses.ts";
-import { kebabCase } from "../../settings/definitions.ts";
+import { kebabCase } from "../../settings/setting.ts";
 
 /** The flags that say how to reach a cluster. */
 export interface TargetFlags {

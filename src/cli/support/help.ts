@@ -1,4 +1,4 @@
-/** The help text of a command. `npm run docs:cli` generates docs/cli.md from the same text. */
+/** The help text of a command. `npm run docs` generates docs/reference/commands.md from the same text. */
 interface CommandHelp {
   /** One imperative line without a full stop, also shown in the list of commands. */
   readonly brief: string;

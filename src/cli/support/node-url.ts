@@ -19,7 +19,7 @@ export function nodeUrls(flag: string | undefined, environment: Environment, sch
   if (variable !== undefined) return parseUrls(variable.text, variable.source, scheme);
   const settings = loadLocalSettings(environment);
   const listen = settings.find("listen");
-  if (listen === undefined) return [`${scheme}://127.0.0.1:${settings.integer("port")}`];
+  if (listen === undefined) return [`${scheme}://127.0.0.1:${settings.value("port")}`];
   const { host, port } = listenAddress(listen);
   return [`${scheme}://${formatHostPort({ host: isWildcard(host) ? "127.0.0.1" : host, port })}`];
 }

@@ -1,4 +1,4 @@
-import type { SettingDefinitions } from "../../settings/definitions.ts";
+import { helpOf, type SettingDefinitions } from "../../settings/setting.ts";
 import { textFlag } from "./flags.ts";
 
 type SwitchFlag = ReturnType<typeof optionalSwitch>;
@@ -16,8 +16,8 @@ export function flagsOf<Definitions extends SettingDefinitions>(definitions: Def
   const flags = Object.entries(definitions).map(([name, definition]) => {
     const flag =
       definition.type === "switch"
-        ? optionalSwitch(definition.brief)
-        : textFlag(definition.brief, definition.placeholder);
+        ? optionalSwitch(helpOf(definition))
+        : textFlag(helpOf(definition), definition.placeholder);
     return [name, flag];
   });
   return Object.fromEntries(flags) as FlagParameters<Definitions>;
@@ -29,4 +29,4 @@ function optionalSwitch(brief: string) {
 
 export const SETTINGS_HELP =
   "A flag such as --log-level overrides the variable MUFAKAT_LOG_LEVEL, which overrides the key log-level " +
-  "in the --config file. See docs/configuration.md.";
+  "in the --config file. See docs/reference/settings.md.";

@@ -2,8 +2,8 @@ import type { ApiError } from "../../api/errors.ts";
 import type { limits } from "../../kernel/limits.ts";
 import type { Histogram } from "../cluster/control-group.ts";
 
-/** The limits of docs/limits.md that `mufakat_limit_hits_total` counts. */
-const CLIENT_LIMITS = [
+/** The limits of docs/reference/limits.md that `mufakat_limit_hits_total` counts. */
+export const CLIENT_LIMITS = [
   "helloTimeoutMs",
   "maxHelloBytes",
   "maxRequestFrameBytes",

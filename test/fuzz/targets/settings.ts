@@ -2,7 +2,7 @@
 import { join } from "node:path";
 import { CliError } from "../../../src/cli/support/cli-error.ts";
 import { parseHostPort } from "../../../src/settings/addresses.ts";
-import { kebabCase, variableName } from "../../../src/settings/definitions.ts";
+import { kebabCase, variableName } from "../../../src/settings/setting.ts";
 import { nodeConfiguration, type NodeFlags } from "../../../src/settings/node-configuration.ts";
 import { formatHostPort, type HostPort, readHostPort } from "../../../src/kernel/addresses.ts";
 import { StartError } from "../../../src/kernel/start-error.ts";

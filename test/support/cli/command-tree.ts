@@ -1,5 +1,5 @@
 import type { commands } from "../../../src/cli/application.ts";
-import { kebabCase } from "../../../src/settings/definitions.ts";
+import { kebabCase } from "../../../src/settings/setting.ts";
 
 interface CommandInTree {
   /** `lock ls` */

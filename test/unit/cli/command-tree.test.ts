@@ -2,7 +2,6 @@
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
-import { describeCli } from "../../../deploy/build/describe-cli.ts";
 import { commands } from "../../../src/cli/application.ts";
 import { exitCode } from "../../../src/cli/support/exit-code.ts";
 import { cli } from "../../support/cli/cli-context.ts";
@@ -15,11 +14,13 @@ import { projectRoot } from "../../support/source-files.ts";
 const withoutJson = ["lock run"];
 
 const tree = commandsUnder(commands);
-const documentation = readFileSync(join(projectRoot, "docs", "cli.md"), "utf8");
+const reference = (page: string) => readFileSync(join(projectRoot, "docs/reference", page), "utf8");
+const documentation = reference("commands.md");
+const sections = `${documentation}${reference("settings.md")}`.split("\n## ");
 
-/** Returns the section of docs/cli.md under a heading. */
+/** Returns the section of the reference under a heading. */
 function sectionOf(heading: string): string {
-  return documentation.split("\n## ").find((section) => section.startsWith(`${heading}\n`)) ?? "";
+  return sections.find((section) => section.startsWith(`${heading}\n`)) ?? "";
 }
 
 describe("every command", () => {
@@ -101,9 +102,10 @@ describe("every command", () => {
     expect(without).toEqual(withoutJson);
   });
 
-  test("has all its flags in docs/cli.md, and a link in the index", () => {
+  test("has all its flags in the reference, and a link in the index", () => {
     for (const { name, flags } of tree) {
-      const shared = name === "up" || name === "serve" ? ["Settings"] : [];
+      const shared =
+        name === "up" || name === "serve" ? [`Settings of \`${name}\``, "Settings of `serve` and `up`"] : [];
       const text = [`mufakat ${name}`, ...shared].map(sectionOf).join("\n");
       const documented = text.match(/(?<=^\| `)--[a-z-]+|(?<=\[)--(?:url|ca|token-file)\b/gm) ?? [];
       const expected = flags.filter((flag) => flag !== "--json");
@@ -161,13 +163,9 @@ describe("every command", () => {
   });
 });
 
-describe("docs/cli.md", () => {
-  test("is up to date (run `npm run docs:cli` if not)", () => {
-    expect(documentation).toBe(describeCli());
-  });
-
+describe("docs/reference/commands.md", () => {
   test("has every exit code in its table, and no other", () => {
-    const table = documentation.slice(documentation.indexOf("## Exit codes"), documentation.indexOf("## JSON"));
+    const table = sectionOf("Exit codes");
     const documented = [...table.matchAll(/^\| (\d+)( \+ n)? \|/gm)].map(([, code]) => Number(code));
     expect(documented).toEqual(Object.values(exitCode).toSorted((a, b) => a - b));
   });

@@ -1,7 +1,8 @@
 import { afterAll, describe, expect, test } from "bun:test";
 import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { kebabCase, nodeSettings } from "../../../src/settings/definitions.ts";
+import { kebabCase } from "../../../src/settings/setting.ts";
+import { nodeSettings } from "../../../src/settings/definitions.ts";
 import { nearest } from "../../../src/settings/nearest.ts";
 import { nodeConfiguration, type NodeFlags } from "../../../src/settings/node-configuration.ts";
 import { nodeUrls } from "../../../src/cli/support/node-url.ts";
@@ -68,6 +69,8 @@ describe("a configuration file", () => {
       ]),
       dataDirectory: "elsewhere",
       security: { peerTls: "off", clientTls: "off", tokens: "off" },
+      idleSeconds: 240,
+      metricsQueues: 100,
       insecure: true,
       heartbeatIntervalMs: 20,
       electionTimeoutMs: 100,
@@ -286,7 +289,7 @@ describe("deploy/mufakat.example.toml", () => {
     const behind = { type: "url" as const, url: "https://api.example/items/{key}" };
     const shown = {
       clusterName: "mufakat",
-      holdLevel: 6,
+      holdLevel: 7,
       queueReplicas: 3,
       join: "http://127.0.0.1:8001",
       cache: { ...DEFAULT_CACHE, behind },

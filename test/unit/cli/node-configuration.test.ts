@@ -32,6 +32,8 @@ describe("a node's configuration", () => {
       dataDirectory: ".mufakat/node1",
       cache: { maxEntries: 1_000_000, maxBytes: 128 * 1024 * 1024 },
       security: { peerTls: "off", clientTls: "off", tokens: "off" },
+      idleSeconds: 240,
+      metricsQueues: 100,
       insecure: false,
       heartbeatIntervalMs: 50,
       electionTimeoutMs: 300,

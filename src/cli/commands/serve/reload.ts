@@ -5,11 +5,11 @@ import type { Reloaded, RunningNode } from "../../../server/running-node.ts";
 import { stampOf } from "../../../server/tls/followed-files.ts";
 import { TextError } from "../../../text/decode.ts";
 import { readFileWithin } from "../../../text/read-file.ts";
-import { kebabCase, nodeSettings } from "../../../settings/definitions.ts";
+import { kebabCase } from "../../../settings/setting.ts";
+import { nodeSettings } from "../../../settings/definitions.ts";
 import type { CheckedConfiguration } from "../../../settings/node-configuration.ts";
 import type { AdjustableLogger } from "../../support/log.ts";
-
-type NodeSettings = CheckedConfiguration["settings"];
+import type { NodeSettings } from "../../../settings/settings.ts";
 
 const SETTING_NAMES = Object.keys(nodeSettings) as (keyof typeof nodeSettings)[];
 /** The settings that a running node can change. */
@@ -60,7 +60,7 @@ export class Reloader {
         SETTING_NAMES.filter((name) => settings.find(name)?.text !== former.find(name)?.text);
       const reloaded = changedSince(this.applied).filter((name) => LIVE_SETTINGS.has(name));
       const waiting = changedSince(first).filter((name) => !LIVE_SETTINGS.has(name));
-      this.log.adjust(settings.choice("logLevel") ?? "info", settings.choice("logFormat"));
+      this.log.adjust(settings.value("logLevel"), settings.value("logFormat"));
       this.applied = settings;
       return { reloaded: reloaded.map(kebabCase), needsRestart: waiting.map(kebabCase), failed: [] };
     } catch (error) {

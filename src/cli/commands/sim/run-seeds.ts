@@ -4,7 +4,7 @@ import { StartError } from "../../../kernel/start-error.ts";
 import type { LedgerRunOptions, LedgerRunResult } from "../../../sim/ledger/run-ledger-seed.ts";
 import type { SimFailure, SimOptions, SimResult } from "../../../sim/run-seed.ts";
 import { Totals } from "../../../sim/report/totals.ts";
-import { kebabCase } from "../../../settings/definitions.ts";
+import { kebabCase } from "../../../settings/setting.ts";
 import { requireOdd, type SimFlags } from "./flags.ts";
 import { historyLines } from "./history-lines.ts";
 

@@ -6,11 +6,10 @@ import { PassingStartError, StartError } from "../../../kernel/start-error.ts";
 import type { SurveyedData } from "../../../server/startup/data-survey.ts";
 import { GENESIS_FILE, readGenesis, secretsFile, writeGenesis } from "../../../server/ledger/genesis.ts";
 import { PEER_PORT_OFFSET } from "../../../settings/addresses.ts";
-import { type clusterSettings, kebabCase, type LogFormat } from "../../../settings/definitions.ts";
-import type { Settings } from "../../../settings/settings.ts";
+import type { ClusterSettings } from "../../../settings/settings.ts";
 import { checkWorkingDirectory } from "../../../settings/working-directory.ts";
-
-type ClusterSettings = Settings<typeof clusterSettings>;
+import { forwardedFlags } from "./forward.ts";
+import type { LogFormat } from "../../../settings/definitions.ts";
 
 /** What `up` starts. */
 export interface ClusterPlan {
@@ -37,18 +36,18 @@ export function planCluster(
   settings: ClusterSettings,
   survey: (dataDirectory: string) => SurveyedData | undefined,
 ): ClusterPlan {
-  const count = settings.integer("nodes");
-  const firstPort = settings.integer("port");
+  const count = settings.value("nodes");
+  const firstPort = settings.value("port");
   const lastPort = 65_535 - PEER_PORT_OFFSET - count + 1;
   if (firstPort > lastPort) {
     throw new StartError(
       `${settings.source("port")} ${firstPort} leaves no room for ${count} nodes and their peer ports: choose ${lastPort} or less.`,
     );
   }
-  const dataDirectory = settings.find("data")?.text ?? ".mufakat";
+  const dataDirectory = settings.value("data");
   checkWorkingDirectory(dataDirectory);
-  const logFormat = settings.choice("logFormat") ?? "text";
-  const shared = [...sharedInputs(settings), "--log-format", logFormat];
+  const logFormat = settings.value("logFormat");
+  const shared = [...forwardedFlags(settings), "--log-format", logFormat];
   const ids = Array.from({ length: count }, (_, index) => `node${index + 1}`);
   const portOf = (id: string): number => firstPort + ids.indexOf(id);
   const data = new Map(ids.map((id) => [id, survey(`${dataDirectory}/${id}`)]));
@@ -67,32 +66,6 @@ function placeInputs(start: NodeStart, portOf: (id: string) => number): string[]
   if (start.type === "join") return ["--join", `http://127.0.0.1:${portOf(start.through)}`];
   const named = start.type === "found" ? start.founders : start.nodes;
   return ["--peers", named.map((id) => `${id}=127.0.0.1:${portOf(id) + PEER_PORT_OFFSET}`).join(",")];
-}
-
-/** Passes the shared settings through as flags. Each node validates them. */
-function sharedInputs(settings: ClusterSettings): string[] {
-  const level = settings.choice("logLevel");
-  const inputs = level === undefined ? [] : ["--log-level", level];
-  const store = settings.choice("queueStore");
-  if (store !== undefined) inputs.push("--queue-store", store);
-  if (settings.switch("chaos")) inputs.push("--chaos");
-  for (const flag of [
-    "cluster",
-    "queueReplicas",
-    "heartbeatMs",
-    "electionTimeoutMs",
-    "cacheMib",
-    "cacheEntries",
-    "cacheStore",
-    "cacheStaleIfError",
-    "cacheAbsentTtl",
-    "metricsQueues",
-    "otlpEndpoint",
-  ] as const) {
-    const setting = settings.find(flag);
-    if (setting !== undefined) inputs.push(`--${kebabCase(flag)}`, setting.text);
-  }
-  return inputs;
 }
 
 /** How a node of `up` starts. */

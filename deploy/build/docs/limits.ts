@@ -1,0 +1,255 @@
+import { peerTimings } from "../../../src/io/peer/options.ts";
+import { limits } from "../../../src/kernel/limits.ts";
+import { CLIENT_LIMITS } from "../../../src/server/telemetry/http-statistics.ts";
+import { code, generatedFrom, table } from "./markdown.ts";
+
+const values = { ...limits, handshakeTimeoutMs: peerTimings.handshakeTimeoutMs };
+type Name = keyof typeof values;
+/** What a limit applies to, what happens beyond it, and the series that counts that, unless it is the usual one. */
+type Row = readonly [what: string, beyond: string, metric?: string];
+type Rows = Partial<Readonly<Record<Name, Row>>>;
+
+const INVALID = "400 `bad_request`";
+const TOO_LARGE = "413 `too_large`";
+const REFUSED = "429 `limit`";
+const CUT = "the rest is left out";
+const OVERLOADED = 'mufakat_peer_refusals_total{reason="overloaded"}';
+
+/** The limits that a user can meet. The others in `limits` only shape the work inside a node. */
+export const documentedLimits: Readonly<Record<string, Rows>> = {
+  Requests: {
+    maxBodyBytes: ["a body, and so a message or a cached value", `${TOO_LARGE}; above 16 MiB without a JSON body`],
+    maxNameBytes: ["the name of a lock, queue or resource, or a cache key", INVALID],
+    maxJsonDepth: ["levels of nesting in JSON", INVALID],
+    maxJsonFields: ["fields of one JSON object", INVALID],
+    maxRequestFields: ["top-level fields of a request", INVALID],
+    maxWaitMs: ["one wait for a lock, permits or a message", `${INVALID}; the client waits in steps`],
+    maxIdempotencyKeyBytes: ["an `Idempotency-Key`", INVALID],
+    maxIdempotencyKeys: ["remembered idempotency keys", `${REFUSED} for new keys`],
+    idempotencyKeyKeepMs: ["how long a key is remembered", "a retry executes again"],
+    unheardGrantKeepMs: ["how long a grant waits for the retry of a client that disconnected", "the grant is released"],
+    maxRetryMs: ["the timeout of one call", "`bad_request`"],
+  },
+  Locks: {
+    maxOwnerBytes: ["an `owner`", INVALID],
+    maxValueBytes: ["a holder's value", INVALID],
+    minTtlMs: ["the shortest lease", INVALID],
+    maxTtlMs: ["the longest lease", INVALID],
+    maxLocksPerRequest: ["locks in one request", INVALID],
+    maxPermits: ["permits of a semaphore", INVALID],
+    maxLocks: ["locks and semaphores in use", REFUSED],
+    maxHolds: ["holds of locks and permits", REFUSED],
+    maxWaitersPerLock: ["waiters for one name", REFUSED],
+    maxWaiters: ["waiters for all names", REFUSED],
+    waiterGraceMs: ["how long a waiter keeps its place after its connection breaks", "it leaves the queue"],
+    maxSessions: ["open sessions", REFUSED],
+    maxFences: ["resources with a fence, which never expires", REFUSED],
+    maxObservers: ["requests on one node that wait for a lock to change", REFUSED],
+    maxShownHolders: ["entries of `holders` and `queue` in a reply", "the oldest are shown"],
+    maxListedNames: ["entries of `owners` and `waiters` in a reply", CUT],
+    maxShownWaits: ["waits in a deadlock's `cycle`", "the middle is left out"],
+  },
+  Queues: {
+    maxPublishMessages: ["messages in one publish", INVALID],
+    maxReceiveMessages: ["messages in one receive, and `ack_tokens` in one request", INVALID],
+    maxReceiveBytes: ["bodies in one receive", "the reply takes no further message"],
+    maxDelayMs: ["`delay`", INVALID],
+    maxExpiresMs: ["`expires`", INVALID],
+    minVisibilityMs: ["the shortest `visibility`", INVALID],
+    maxVisibilityMs: ["the longest `visibility`", INVALID],
+    maxPriority: ["`priority`", INVALID],
+    maxGroupKeyBytes: ["`group`", INVALID],
+    maxDedupeIdBytes: ["`dedupe_id`", INVALID],
+    maxReasonBytes: ["the `reason` of a nack", "the text is truncated"],
+    maxDeliveries: ["`max_deliveries`", INVALID],
+    maxBackoffMs: ["`backoff` and `max_backoff`", INVALID],
+    maxDedupeWindowMs: ["`dedupe_window`", INVALID],
+    maxRate: ["`rate_limit`", INVALID],
+    maxRateIntervalMs: ["`rate_interval`", INVALID],
+    maxInFlight: ["messages in flight per queue, and `max_in_flight`", "the queue behaves as if empty"],
+    maxSchedulesPerQueue: ["schedules per queue", REFUSED],
+    maxCronBytes: ["a cron expression", INVALID],
+    maxZoneBytes: ["the name of a time zone", INVALID],
+    maxQueues: ["queues per shard", REFUSED],
+    maxMessages: ["messages per shard", REFUSED],
+    maxQueuedBytes: ["bodies per shard", REFUSED],
+    maxReceivers: ["waiting receives per shard", REFUSED],
+    maxDedupeIds: ["remembered dedupe ids per shard", REFUSED],
+    maxRequestClients: ["clients with request ids per shard, and likewise subscriptions", REFUSED],
+    requestClientKeepMs: ["how long a shard remembers a silent client", "a retry executes again"],
+    maxRequestWindow: ["the distance of a request id from its floor", REFUSED],
+    maxRequestResults: ["remembered results per shard", REFUSED],
+    idleQueueKeepMs: ["how long Redis keeps an empty queue without settings", "its counters restart"],
+    maxWorkerMessages: ["a worker's `concurrency` plus `prefetch`", "the client throws `bad_request`"],
+    maxUnconfirmedMessages: ["messages that one client is still publishing", "the client throws `limit`"],
+    maxUnconfirmedBytes: ["their size", "the client throws `limit`"],
+  },
+  Cache: {
+    minCacheTtlMs: ["the shortest `ttl`", INVALID],
+    maxCacheTtlMs: ["the longest `ttl`", INVALID],
+    maxContentTypeBytes: ["a content type", INVALID],
+    maxCacheOperations: ["operations in a batch", INVALID],
+    maxCacheReplyBytes: ["values in the reply to a batch", "further reads fail with `limit`"],
+    maxFillMs: ["the lease of a fill", INVALID],
+    maxAbsentTtlMs: ["`--cache-absent-ttl`", "exit code 78"],
+    maxOriginFileBytes: ["an origin file", "the file is refused"],
+    maxSeedFileBytes: ["a seed file", "the file is refused"],
+    maxFileKeys: ["keys in either file", "the file is refused"],
+    maxShownLines: ["cached keys in the JSON metrics", "the most recently used are shown"],
+  },
+  Ledger: {
+    maxLedgerOperationBytes: ["an entry", TOO_LARGE],
+    maxLedgerClientBytes: ["a client's name", INVALID],
+    maxLedgerRequests: ["requests under way on one node", REFUSED],
+    maxClientTimestamps: ["remembered timestamps of one client", "409 `stale_timestamp` for older ones"],
+    maxNodeTimestamps: ["remembered timestamps of one node's clients", "409 `stale_timestamp` for older ones"],
+    maxNodeClients: ["clients whose first request came through one node", REFUSED],
+    maxListedEntries: ["entries in one page", INVALID],
+    maxListedBatches: ["batches in one page", INVALID],
+    maxValidators: ["validators", "the genesis file is refused"],
+    maxProofBytes: ["a file with a proof", "the file is refused"],
+  },
+  Connections: {
+    helloTimeoutMs: ["time until the hello is accepted", "close 4408"],
+    maxHelloBytes: ["data until then", "close 1009"],
+    maxRequestFrameBytes: ["one frame", "close 1009"],
+    maxConnectionRequests: [
+      "requests under way, a tenth of them reserved",
+      `${REFUSED}; close 1009 if one frame has more`,
+    ],
+    maxStallMs: ["time that a reply stays unread", "close 4429"],
+    maxHeldBackBytes: ["requests held back meanwhile", "close 4429"],
+    connectionIdleMs: ["time without a frame or a pong", "dropped"],
+  },
+  "Access tokens": {
+    maxAccessTokens: ["valid tokens", REFUSED],
+    maxTokenGrants: ["grants of a token", INVALID],
+    maxGrantBytes: ["one grant", INVALID],
+    maxTokenLabelBytes: ["a label", INVALID],
+    maxTokenLifeMs: ["`--expires`", INVALID],
+    maxTokenRate: [
+      "`--rate`, in requests per second",
+      `${INVALID}; requests over a token's own rate get ${REFUSED}`,
+      'mufakat_access_denials_total{reason="rate"}',
+    ],
+    maxTokenRequests: ["a token's requests under way on one node", REFUSED],
+    reservedTokenRequests: ["its further reserved requests", REFUSED],
+    maxTokenConnections: ["its connections to one node", `${REFUSED}, then close 4429`],
+    maxTokenHeldBackBytes: ["requests held back by all these connections", "close 4429"],
+    maxTokenLookups: [
+      "unknown tokens that a node is checking with the leader",
+      "503 `no_leader`",
+      'mufakat_access_denials_total{reason="unverified"}',
+    ],
+    maxTokenStalenessMs: [
+      "how long a node trusts its tokens without a leader",
+      "503 `no_leader`, except for status and metrics",
+    ],
+  },
+  Addresses: {
+    maxAddressLookups: ["unknown tokens per second from one address", `${REFUSED} instead of 401`],
+    maxAddressPageRequests: ["its requests per second for `/ui`, `/docs` and `/openapi.json` without a token", REFUSED],
+    maxAddressSockets: [
+      "its HTTP sockets kept open after a request without a valid token",
+      "the usual reply, with `Connection: close`",
+    ],
+    maxTokenlessSockets: ["such sockets from all addresses", "the same"],
+  },
+  Nodes: {
+    maxConnections: ["connections", `${REFUSED} at the upgrade`],
+    maxGreetingConnections: [
+      "connections whose required token is not accepted yet",
+      `${REFUSED}, then close 4429, for the oldest one of the busiest address`,
+    ],
+    maxPendingRequests: ["requests under way, a tenth of them reserved", REFUSED],
+    maxOutstandingOperations: ["changes that a node has proposed to one group and not yet applied", REFUSED],
+    maxOperationWindow: ["changes since the oldest of those", REFUSED],
+    maxSettingsFileBytes: ["a settings, genesis or ledger key file", "the file is refused"],
+    maxCaFileBytes: ["a file of CA certificates", "the file is refused"],
+    auditFileBytes: ["a file of the audit log", "a new file starts"],
+    maxAuditFiles: ["files of the audit log", "the oldest is deleted"],
+    maxPendingAuditEvents: [
+      "audit events that wait while the log cannot be written",
+      "events are dropped",
+      "mufakat_audit_lost_total",
+    ],
+  },
+  Cluster: {
+    maxNodes: ["nodes", `exit code 78 for \`--peers\`; ${REFUSED} for a join`],
+    maxNodeIdBytes: ["a node's id", `exit code 78, or ${INVALID}`],
+    maxHostBytes: ["the host in a member's address", INVALID],
+    maxShards: ["the number of a shard", INVALID],
+    maxIngressNodes: ["node ids that have ever served requests", REFUSED],
+    handshakeTimeoutMs: ["time for a peer's handshake", "dropped", 'mufakat_peer_refusals_total{reason="timeout"}'],
+    maxTlsHandshakeBytes: ["data in its TLS handshake", "dropped", 'mufakat_peer_refusals_total{reason="tls_failed"}'],
+    maxTlsHandshakesPerStranger: ["TLS handshakes per second from one unfamiliar address", "dropped", OVERLOADED],
+    maxStrangerTlsHandshakes: ["such handshakes from all unfamiliar addresses", "dropped", OVERLOADED],
+    maxPendingHandshakes: [
+      "handshakes under way on the peer port",
+      "one of the busiest unfamiliar address is dropped",
+      OVERLOADED,
+    ],
+  },
+};
+
+/** Gives a value in the largest unit that divides it. The end of a limit's name tells its kind. */
+export function shownValue(name: string, value: number): string {
+  const bytes = { GiB: 2 ** 30, MiB: 2 ** 20, KiB: 2 ** 10, bytes: 1 };
+  const times = { days: 86_400_000, h: 3_600_000, min: 60_000, s: 1_000, ms: 1 };
+  const units: Record<string, number> = name.endsWith("Bytes") ? bytes : name.endsWith("Ms") ? times : {};
+  // "24 h" reads better than "1 days".
+  const fits = (size: number): boolean => value % size === 0 && (value > size || size === 1 || units === bytes);
+  const [unit, size] = Object.entries(units).find(([, each]) => fits(each)) ?? ["", 1];
+  return `${(value / size).toLocaleString("en")} ${unit}`.trimEnd();
+}
+
+function section([title, rows]: readonly [string, Rows]): string {
+  const cells = Object.entries(rows).map(([name, [what, beyond, metric]]) => {
+    const mark = CLIENT_LIMITS.some((counted) => counted === name) ? " †" : "";
+    const counter = metric === undefined ? "" : ` (${code(metric)})`;
+    return [what, shownValue(name, values[name as Name]), `${beyond}${counter}`, `${code(name)}${mark}`];
+  });
+  return `## ${title}\n\n${table(["what", "limit", "beyond it", "name"], cells)}`;
+}
+
+export function limitsPage(): string {
+  return `# Limits
+
+${generatedFrom("src/kernel/limits.ts and deploy/build/docs/limits.ts")}
+
+These numbers are fixed. Only the cache's size is a [setting](settings.md): a full cache evicts, and a value that is larger
+than the whole cache gets ${REFUSED}. Text is measured in bytes of UTF-8.
+
+A refused request has no effect, and a 429 names the limit in \`details.limit\`. The client retries if the cause is temporary. The
+numbers after "close" are the close codes of a [connection](connection.md). \`mufakat_limit_hits_total{limit="NAME"}\` counts the
+limits marked †.
+
+${Object.entries(documentedLimits).map(section).join("\n\n")}
+
+## How they apply
+
+- **A waiting request is under way.** A fleet with more waiting workers than one token allows needs several tokens.
+- **Reserved requests** are renewals, releases, acks and revocations. A client at its limit can still keep and free what it holds.
+- **A valid token counts as itself, not as its address**, so a faulty client cannot lock out others behind the same proxy or NAT. Only a token
+  that has not reached the node yet, or a connection that was displaced before its hello, needs a retry.
+- **An address is the socket's IP address.** The node ignores \`X-Forwarded-For\`. If very many addresses arrive in one second, the later ones
+  share one rate.
+- **Without \`--tokens require\`**, the limits of tokens and addresses do not apply to clients without a token.
+- **Lists come in pages.** \`/locks\` and \`/sessions\` return up to 1,000 entries, and \`wait_for_graph\` has up to 1,000 edges.
+
+## What a node does not limit
+
+Bun shows the node an HTTP socket only once the headers of a request are complete. Until then, Bun's own rules apply, and no metric counts them:
+
+- It closes a new socket that has not completed its headers within 12 s, and a used one after \`--idle-timeout\`.
+- It answers headers over 16 KiB with 431, and anything that is not HTTP with 400.
+
+Nothing limits the number of new sockets or the rate of TLS handshakes on the client port, so a flood can use up the node's CPU or file
+descriptors. Bun also buffers a whole frame before the node can refuse it as too large for a hello. On an untrusted network, limit the
+connections per address in a firewall or [load balancer](../operating/proxies.md#load-balancers). Avoid \`--idle-timeout 0\` there, since it
+keeps idle sockets indefinitely.
+
+A token has no limit on its idle HTTP sockets, on the total size of its requests under way, or on the locks, messages and cached values that it
+stores. Only \`--rate\` limits its CPU time.
+`;
+}

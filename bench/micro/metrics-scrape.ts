@@ -11,6 +11,7 @@ import {
   groupStatus,
   ScriptedControlGroup,
 } from "../../test/support/engine/scripted-control-group.ts";
+import { queueMetrics } from "../../src/server/queues/metrics/queue-metrics.ts";
 
 /**
  * Measures a scrape, and the survey that it may start, on a node that leads 10,000 queues with backlogs and has served
@@ -59,7 +60,9 @@ group.shards = shards.map((_, shard) => groupStatus(shard + 1));
 const { http } = appOver(group);
 for (const { operation } of http.routes) http.route("WS", operation);
 for (const route of http.routes) route.observe(200, 1);
-const metrics = new Metrics({ group, statistics: () => emptyStatistics, http, queueSurvey });
+const metrics = new Metrics({ status: () => group.status(), statistics: () => emptyStatistics, http }, [
+  queueMetrics(() => ({ queues: 0, messages: 0, bytes: 0, inFlight: 0, receivers: 0 }), queueSurvey),
+]);
 
 await measure(`a survey of ${QUEUES} queues`, () => queueSurvey.refresh());
 await measure(`a scrape of ${(await metrics.text()).split("\n").length} lines`, async () =>

@@ -2,7 +2,7 @@ import { ApiError, type ErrorBody, errorCodes } from "../../src/api/errors.ts";
 import { jsonText } from "../../src/api/json-text.ts";
 import type { OperationName } from "../../src/client/operations.ts";
 import { limits } from "../../src/kernel/limits.ts";
-import type { Run } from "../../src/server/dispatch/run.ts";
+import type { Run } from "../../src/server/dispatch/handler.ts";
 import { forward, type Upstream } from "./forward.ts";
 
 /** The gateway forwards only these operations, so it refuses administration even if its token would allow it. */

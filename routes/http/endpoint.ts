@@ -14,7 +14,7 @@ import type { TokenShare } from "../../src/server/access/token-share.ts";
 import type { ApplicationOptions, RequestControls } from "../../src/server/application.ts";
 import type { HttpStatistics, RouteStatistics } from "../../src/server/telemetry/http-statistics.ts";
 import type { RunContext } from "../../src/server/dispatch/handler.ts";
-import type { Run } from "../../src/server/dispatch/run.ts";
+import type { Run } from "../../src/server/dispatch/handler.ts";
 import { hasSpans } from "../../src/server/telemetry/tracing/trace.ts";
 import { bearerToken, challengeOf, countIfInsecure, type Guard } from "./guard.ts";
 import {

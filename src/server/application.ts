@@ -4,7 +4,7 @@ import type { NodeStatus } from "./cluster/control-group.ts";
 import type { DashboardPage } from "./pages/dashboard.ts";
 import type { ClientLimit, HttpStatistics } from "./telemetry/http-statistics.ts";
 import type { Metrics } from "./telemetry/metrics.ts";
-import type { Run } from "./dispatch/run.ts";
+import type { Run } from "./dispatch/handler.ts";
 import type { Tracer } from "./telemetry/tracing/trace.ts";
 
 /** The dependencies of the HTTP application. */

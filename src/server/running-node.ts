@@ -23,6 +23,9 @@ export interface RunningNode {
   readonly failed: Promise<Error>;
 }
 
+/** Registers a cleanup function. A stopping node calls them in reverse order. */
+export type OnClose = (close: () => void | Promise<void>) => void;
+
 /** The subset of pino's logger that a node uses. */
 export interface Logger {
   debug(fields: object, message: string): void;

@@ -40,7 +40,7 @@ export interface MemoryCluster extends Cluster {
  */
 export function memoryCluster(options?: MemoryOptions): MemoryCluster {
   const node = startMemoryNode();
-  const network = { transport: "connection", WebSocket: socketsTo(node.tools), token: "", discover: false } as const;
+  const network = { transport: "connection", WebSocket: socketsTo(node), token: "", discover: false } as const;
   const clients: Cluster[] = [];
   let closing: Promise<void> | undefined;
   const close = (): Promise<void> =>

@@ -1,4 +1,3 @@
-import { controlProtocol } from "../engine/consensus/control-protocol.ts";
 import { Engine } from "../engine/engine.ts";
 import { SyncTimes } from "../engine/sync-times.ts";
 import { systemClock } from "../io/clocks.ts";
@@ -7,21 +6,18 @@ import { EventLoopTurns } from "../io/turns.ts";
 import { assert } from "../kernel/assert.ts";
 import { FEATURE_LEVEL } from "../kernel/feature-level.ts";
 import { runAtOnce } from "../kernel/steps.ts";
-import { ControlMachine } from "../control/control-machine.ts";
 import type { NodeFacts } from "../raft/types.ts";
-import { NodeCache } from "../server/cache/node-cache.ts";
-import { DEFAULT_CACHE } from "../server/configuration.ts";
 import type { NodeStatus } from "../server/cluster/control-group.ts";
 import { EngineControlGroup } from "../server/cluster/engine-control-group.ts";
-import { CONTROL_GROUP } from "../server/cluster/group-kinds.ts";
-import { HostedGroups, shardDefinitions } from "../server/cluster/hosted-groups.ts";
-import { clusterId, firstConfiguration, membersOf } from "../server/cluster/membership.ts";
+import { controlDefinition, HostedGroups } from "../server/cluster/hosted-groups.ts";
+import { clusterId, firstConfiguration } from "../server/cluster/membership.ts";
 import { nodeStatus } from "../server/cluster/node-report.ts";
-import type { HandlerTools } from "../server/dispatch/handler.ts";
-import { QueueShards } from "../server/queues/embedded/shard-machines.ts";
-import { randomId } from "../server/random-id.ts";
 import { openMemoryLedger } from "./memory-ledger.ts";
 import { emptySnapshots, journal, MemoryLog, snapshotLimits } from "./memory-storage.ts";
+import type { CacheApi } from "../server/cache/cache-api.ts";
+import type { Run } from "../server/dispatch/handler.ts";
+import { createRun } from "../server/dispatch/run.ts";
+import { Subsystems } from "../server/subsystems.ts";
 
 /** Appears in status reports and errors. Nothing listens there. */
 export const ADDRESS = { host: "memory.invalid", port: 8001 };
@@ -34,45 +30,64 @@ const TIMING = { heartbeatIntervalMs: 50, electionTimeoutMs: 0 };
 const TICK_MS = 10;
 const MAX_BOOT_TURNS = 100;
 
-const configuration = firstConfiguration(new Map([[NODE.nodeId, ADDRESS]]));
+const founders = firstConfiguration(new Map([[NODE.nodeId, ADDRESS]]));
+const identity = {
+  ...NODE,
+  replica: REPLICA,
+  clusterName: CLUSTER,
+  clusterId: clusterId(CLUSTER, founders, SHARDS),
+  membership: founders,
+  shards: SHARDS,
+  shardReplicas: 1,
+};
 const ignore = (): void => {};
 
 export interface MemoryNode {
-  readonly tools: HandlerTools;
+  readonly run: Run;
+  readonly cache: CacheApi;
+  readonly status: () => NodeStatus;
   readonly genesis: string;
   stop(): Promise<void>;
 }
 
-/** Assembles a one-node cluster as `server/node.ts` does, but on ports that need no socket or file. */
+/** Runs the subsystems of a real node as a one-node cluster, on ports that need no socket or file. */
 export function startMemoryNode(): MemoryNode {
   const turns = new EventLoopTurns();
   const engine = createEngine(turns);
-  const machine = new ControlMachine();
-  const shards = new QueueShards(NODE.nodeId, undefined);
-  const groups = hostGroups(engine, machine, shards);
-  const { control } = groups;
-  const queues = shards.queues(engine, groups);
-  const firer = shards.firer(engine, { debug: ignore, info: ignore, warn: ignore, error: ignore });
-  const cache = new NodeCache(engine, control, machine, DEFAULT_CACHE, undefined, ignore);
-  const nodes = () => control.followMembers().replicas;
-  const { ledger, genesis } = openMemoryLedger(engine, CLUSTER, NODE, nodes);
-  const nodeIdOf = (replica: number): string | undefined => nodes().get(replica)?.nodeId;
-  const group = new EngineControlGroup(NODE.nodeId, engine, control, machine, statusOf(engine, groups), nodeIdOf);
+  const control = controlDefinition(NODE.nodeId, founders);
+  const hosting = { ...TIMING, engine, random: systemRandom, journal, snapshotLimits, suspectsFile: "" };
+  const groups = new HostedGroups(control, hosting);
+  const group = new EngineControlGroup(NODE.nodeId, engine, groups.control, control.machine, statusOf(engine, groups));
+  const { ledger, genesis } = openMemoryLedger(engine, CLUSTER, NODE, () => groups.control.followMembers().replicas);
+  const subsystems = new Subsystems();
+  const opening = subsystems.open({
+    // This node has no port to protect.
+    configuration: { nodeId: NODE.nodeId, insecure: true },
+    identity,
+    founders,
+    engine,
+    groups,
+    group,
+    log: { debug: ignore, info: ignore, warn: ignore, error: ignore },
+    openValidator: () => ({ service: ledger }),
+  });
+  const { cache } = runAtOnce(opening);
   const tick = (): void => {
     engine.tick();
-    firer.tick(systemClock.wallMs());
+    subsystems.tick();
   };
   boot(engine, groups);
   turns.start(TICK_MS, () => engine.turn(), tick);
   return {
-    tools: { group, queues, cache: cache.api, ledger, randomId },
+    run: createRun(subsystems.all),
+    cache: cache.api,
+    status: group.status,
     genesis,
     async stop() {
-      group.close();
-      await queues?.close();
+      await subsystems.refuse();
       turns.stop();
       engine.stop();
-      shards.close();
+      subsystems.close();
     },
   };
 }
@@ -108,33 +123,7 @@ function createEngine(scheduler: EventLoopTurns): Engine {
   });
 }
 
-function hostGroups(engine: Engine, machine: ControlMachine, { define }: QueueShards): HostedGroups {
-  const control = {
-    group: CONTROL_GROUP,
-    machine,
-    protocol: controlProtocol(NODE.nodeId),
-    configuration,
-    snapshotLimits,
-  };
-  const shards = shardDefinitions(SHARDS, configuration, (group, first) => ({
-    ...define(group, first),
-    snapshotLimits,
-  }));
-  return runAtOnce(
-    HostedGroups.open(control, shards, { ...TIMING, engine, random: systemRandom, journal, suspectsFile: "" }),
-  );
-}
-
 function statusOf(engine: Engine, groups: HostedGroups): () => NodeStatus {
-  const identity = {
-    ...NODE,
-    replica: REPLICA,
-    clusterName: CLUSTER,
-    clusterId: clusterId(CLUSTER, configuration, SHARDS),
-    membership: configuration,
-    shards: SHARDS,
-    shardReplicas: 1,
-  };
   const fixed = {
     identity,
     peerAddress: ADDRESS,
@@ -146,5 +135,5 @@ function statusOf(engine: Engine, groups: HostedGroups): () => NodeStatus {
     queueStore: "embedded",
     queueStoreOf: () => undefined,
   };
-  return () => nodeStatus({ ...fixed, members: membersOf(groups.control.followMembers()), groups: groups.sources() });
+  return () => nodeStatus({ ...fixed, members: groups.members(), groups: groups.sources() });
 }

@@ -4,17 +4,16 @@ import { Connections } from "../../routes/connection/connections.ts";
 import type { Socket, SocketClass } from "../client/socket-transport.ts";
 import type { ClientSocket, SocketHandler } from "../server/application.ts";
 import { HttpStatistics } from "../server/telemetry/http-statistics.ts";
-import type { HandlerTools } from "../server/dispatch/handler.ts";
-import { createRun } from "../server/dispatch/run.ts";
+import type { MemoryNode } from "./memory-node.ts";
 
 /** Returns a WebSocket class whose instances all reach this node, through the code that serves `GET /connect`. */
-export function socketsTo(tools: HandlerTools): SocketClass {
-  const routing = { run: createRun(tools), statistics: new HttpStatistics(), served: [] };
+export function socketsTo(node: MemoryNode): SocketClass {
+  const routing = { run: node.run, statistics: new HttpStatistics(), served: [] };
   // Registering the routes lists the operations. The router itself gets no request.
-  operationRoutes(new Hono(), { ...routing, guard() {}, withoutHead: new Set() }, tools.cache);
+  operationRoutes(new Hono(), { ...routing, guard() {}, withoutHead: new Set() }, node.cache);
   // oxlint-disable-next-line no-console -- the test's output is this node's only log
   const report = (error: unknown, operation: string): void => console.error(`mufakat: ${operation} failed:`, error);
-  const connections = new Connections(routing, () => tools.group.status(), report);
+  const connections = new Connections(routing, node.status, report);
   return class extends MemorySocket {
     constructor() {
       super();

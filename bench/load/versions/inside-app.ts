@@ -1,6 +1,6 @@
 import { acquireLock, releaseLock } from "../../../src/api/locks.ts";
 import type { CreateApplication } from "../../../src/server/application.ts";
-import type { Run } from "../../../src/server/dispatch/run.ts";
+import type { Run } from "../../../src/server/dispatch/handler.ts";
 import { repeat } from "../drive.ts";
 
 const OUTSTANDING = 64;

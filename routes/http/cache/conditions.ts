@@ -1,7 +1,7 @@
 import { ApiError } from "../../../src/api/errors.ts";
 import { cacheDirectives, deltaSeconds } from "../../../src/text/cache-control.ts";
 import { limits } from "../../../src/kernel/limits.ts";
-import type { Run } from "../../../src/server/dispatch/run.ts";
+import type { Run } from "../../../src/server/dispatch/handler.ts";
 import { add, type RawInput } from "../input.ts";
 
 /** Header descriptions for the OpenAPI document. */

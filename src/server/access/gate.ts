@@ -1,7 +1,7 @@
 import type { ApiError } from "../../api/errors.ts";
 import { assert } from "../../kernel/assert.ts";
 import { limits } from "../../kernel/limits.ts";
-import type { Run } from "../dispatch/run.ts";
+import type { Run } from "../dispatch/handler.ts";
 import { reportIfAdministrative } from "./acts.ts";
 import { AddressRate, TokenlessSockets } from "./addresses.ts";
 import { guardedRun } from "./guarded-run.ts";

@@ -6,7 +6,7 @@ import { listQueues } from "../../api/queues/views.ts";
 import { renewSession } from "../../api/sessions.ts";
 import { assert } from "../../kernel/assert.ts";
 import type { RunContext } from "../dispatch/handler.ts";
-import type { Run } from "../dispatch/run.ts";
+import type { Run } from "../dispatch/handler.ts";
 import { reportIfAdministrative } from "./acts.ts";
 import type { AccessGate, Requester, Watch } from "./gate.ts";
 import { grantedCycle, grantedLocks, grantedQueues } from "./listings.ts";

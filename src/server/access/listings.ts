@@ -3,7 +3,7 @@ import { listLocks } from "../../api/locks.ts";
 import type { OperationInput, OperationOutput } from "../../api/operation.ts";
 import { listQueues } from "../../api/queues/views.ts";
 import type { RunContext } from "../dispatch/handler.ts";
-import type { Run } from "../dispatch/run.ts";
+import type { Run } from "../dispatch/handler.ts";
 import { covers, type NameRange, type Rights } from "./rights.ts";
 
 // These functions keep names outside a token's grants out of its replies.

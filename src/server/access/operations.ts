@@ -2,9 +2,10 @@ import { ApiError, badField } from "../../api/errors.ts";
 import { createToken, listTokens, revokeToken } from "../../api/tokens.ts";
 import type { AccessToken } from "../../control/access/table.ts";
 import type { TokenStore } from "./token-store.ts";
-import type { HandlerTools, Register } from "../dispatch/handler.ts";
+import type { Register } from "../dispatch/handler.ts";
 
-export function tokenOperations(register: Register, { tokens }: HandlerTools): void {
+/** @param tokens undefined if the node does not check tokens */
+export function tokenOperations(register: Register, tokens: TokenStore | undefined): void {
   // ↯ A client of an open node creates an admin token, and still has it after the cluster has been secured.
   const store = (): TokenStore => {
     if (tokens !== undefined) return tokens;

@@ -7,7 +7,7 @@ import { LEDGER_FILE } from "../../io/disk/data-directory.ts";
 import type { LedgerRecord } from "../../pbft/records.ts";
 import type { SegmentedLog } from "../../wal/log.ts";
 import type { LogRecord } from "../../wal/records.ts";
-import { sha256 } from "../ledger/open-ledger.ts";
+import { sha256 } from "../ledger/open-validator.ts";
 
 export interface LedgerExtent {
   /** The last batch that the node executed. */

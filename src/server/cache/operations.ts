@@ -12,15 +12,15 @@ import type { DurationHistogram } from "../../engine/duration-histogram.ts";
 import type { CancelSignal } from "../../kernel/interrupt.ts";
 import { limits } from "../../kernel/limits.ts";
 import type { CacheApi } from "./cache-api.ts";
-import type { HandlerTools, Register } from "../dispatch/handler.ts";
+import type { Register } from "../dispatch/handler.ts";
+import { randomId } from "../random-id.ts";
 
 /** Registers the cache handlers. HTTP reads bypass theirs: `routes/cache.ts` serves them from `CacheApi`. */
-export function cacheOperations(register: Register, { cache, group, randomId }: HandlerTools): void {
-  if (cache === undefined) return;
+export function cacheOperations(register: Register, cache: CacheApi, nodeId: string): void {
   cacheEntryOperations(register, cache);
-  cacheFillOperations(register, cache, randomId);
+  cacheFillOperations(register, cache);
   cacheBatchOperations(register, cache);
-  cacheStatisticsOperations(register, cache, group.nodeId);
+  cacheStatisticsOperations(register, cache, nodeId);
 }
 
 function cacheEntryOperations(register: Register, cache: CacheApi): void {
@@ -54,13 +54,15 @@ function cacheEntryOperations(register: Register, cache: CacheApi): void {
   });
 }
 
-function cacheFillOperations(register: Register, cache: CacheApi, newToken: () => string): void {
+function cacheFillOperations(register: Register, cache: CacheApi): void {
   const { fills } = cache;
 
   register(beginFill, async ({ key, lease: leaseMs, wait: waitMs }, context) => {
     const hit = cache.peek(key);
     if (hit !== undefined) return { status: "found" as const, ...entryOutput(key, hit) };
-    const start = await cache.explained(fills.begin(key, { newToken, leaseMs, waitMs, signal: context.signal }));
+    const start = await cache.explained(
+      fills.begin(key, { newToken: randomId, leaseMs, waitMs, signal: context.signal }),
+    );
     if (start.type === "found") return { status: start.type, ...entryOutput(key, start.hit) };
     return start.type === "granted"
       ? { status: start.type, key, fill_token: start.token }

@@ -252,8 +252,6 @@ export interface NodeStatistics {
   /** Refused peer connections by reason. */
   readonly peerRefusals?: Readonly<Partial<Record<string, number>>>;
   readonly outstandingOperations: number;
-  /** Requests that wait for a lock to change. */
-  readonly observers: number;
   /** Durations of fdatasync in ms, as a cumulative histogram. */
   readonly fsyncMs: Histogram;
   /** Times from submitting a command until it is applied. */

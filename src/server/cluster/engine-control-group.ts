@@ -37,7 +37,6 @@ export class EngineControlGroup implements ControlGroup {
     private readonly host: GroupHost<ControlCommand, ControlResult>,
     readonly state: ControlMachine,
     readonly status: () => NodeStatus,
-    private readonly nodeIdOf: (replica: ReplicaId) => string | undefined,
   ) {
     this.observers = new LockObservers(state.locks);
     this.client = new GroupClient(engine, host.group, {
@@ -67,6 +66,10 @@ export class EngineControlGroup implements ControlGroup {
   /** The number of requests waiting for a lock to change. */
   get observerCount(): number {
     return this.observers.count;
+  }
+
+  nodeIdOf(replica: ReplicaId): string | undefined {
+    return this.host.followMembers().replicas.get(replica)?.nodeId;
   }
 
   /** Call when the group stops applying entries. Wakes the observers, since no lock will change again. */

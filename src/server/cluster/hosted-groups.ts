@@ -1,5 +1,5 @@
 import type { ApplyJournal } from "../../engine/consensus/apply-journal.ts";
-import { createGroup, type GroupBounds } from "../../engine/consensus/create-group.ts";
+import { createGroup, type GroupBounds, type GroupOptions } from "../../engine/consensus/create-group.ts";
 import type { GroupHost } from "../../engine/consensus/group-host.ts";
 import type { GroupStop } from "../../engine/consensus/group-stop.ts";
 import type { OperationProtocol } from "../../engine/consensus/ingress.ts";
@@ -9,16 +9,18 @@ import type { Engine } from "../../engine/engine.ts";
 import type { Random } from "../../engine/ports.ts";
 import { firstShardConfiguration } from "../../engine/shards/desired-placement.ts";
 import { formatHostPort } from "../../kernel/addresses.ts";
-import type { Steps } from "../../kernel/steps.ts";
 import type { ControlCommand, ControlResult } from "../../control/types.ts";
 import { roleIn } from "../../raft/configuration.ts";
 import type { Configuration, GroupId, ReplicaId } from "../../raft/types.ts";
 import type { BackupSource } from "../backup/backups.ts";
 import { type ControlGroup, GroupError } from "./control-group.ts";
 import { lostShard } from "./group-client.ts";
-import { groupsOf, kindOf } from "./group-kinds.ts";
+import { CONTROL_GROUP, groupsOf, kindOf } from "./group-kinds.ts";
 import type { GroupSources } from "./node-report.ts";
 import { type StoppedGroup, stoppedGroup } from "./stopped-group.ts";
+import { ControlMachine } from "../../control/control-machine.ts";
+import { controlProtocol } from "../../engine/consensus/control-protocol.ts";
+import { type Member, membersOf } from "./membership.ts";
 
 /** The parts that a node needs to host a group. */
 export interface GroupDefinition<Command, Result> {
@@ -37,6 +39,19 @@ type AnyDefinition = GroupDefinition<any, any>;
 // oxlint-disable-next-line typescript/no-explicit-any -- the same
 type AnyHost = GroupHost<any, any>;
 
+/** @param founders the members that the cluster was created with */
+export function controlDefinition(
+  nodeId: string,
+  founders: Configuration,
+): GroupDefinition<ControlCommand, ControlResult> & { readonly machine: ControlMachine } {
+  return {
+    group: CONTROL_GROUP,
+    machine: new ControlMachine(),
+    protocol: controlProtocol(nodeId),
+    configuration: founders,
+  };
+}
+
 export type DefineShard = (group: GroupId, first: Configuration) => AnyDefinition;
 
 /** Defines the shards of a cluster with the given initial members. */
@@ -51,6 +66,7 @@ export interface HostingOptions {
   readonly journal: ApplyJournal;
   readonly electionTimeoutMs: number;
   readonly heartbeatIntervalMs: number;
+  readonly snapshotLimits?: NonNullable<GroupOptions<unknown, unknown>["snapshotLimits"]>;
   /** The file that an operator deletes to let the same version retry a poison entry. */
   readonly suspectsFile: string;
 }
@@ -62,34 +78,29 @@ const CANCEL_POLL_MS = 5;
 /** All Raft groups of a node, starting with the control group. Each group fails and stops independently. */
 export class HostedGroups {
   readonly control: GroupHost<ControlCommand, ControlResult>;
-  private readonly groups: GroupId[];
+  private readonly groups: GroupId[] = [];
   /** Keyed by host, so that a replacement host does not inherit the stop. */
   private readonly stops = new Map<AnyHost | undefined, StoppedGroup>();
 
-  private constructor(
+  /** Loads the control group's newest state. @throws {SnapshotFormatError} if this version cannot read it */
+  constructor(
     control: GroupDefinition<ControlCommand, ControlResult>,
     private readonly options: HostingOptions,
   ) {
-    this.control = this.host(control);
-    this.groups = [this.control.group];
+    this.control = this.add(control);
   }
 
-  /**
-   * Loads one group's newest state per step.
-   *
-   * @throws {SnapshotFormatError} if this version cannot read a group's snapshot
-   */
-  static *open(
-    control: GroupDefinition<ControlCommand, ControlResult>,
-    shards: readonly AnyDefinition[],
-    options: HostingOptions,
-  ): Steps<HostedGroups> {
-    const hosted = new HostedGroups(control, options);
-    for (const shard of shards) {
-      yield;
-      hosted.groups.push(hosted.host(shard).group);
-    }
-    return hosted;
+  /** Loads a group's newest state. @throws {SnapshotFormatError} if this version cannot read it */
+  add<Command, Result>(definition: GroupDefinition<Command, Result>): GroupHost<Command, Result> {
+    const { engine, random, suspectsFile: _, ...shared } = this.options;
+    const host = createGroup({ ...definition, ...shared }, engine, engine.log, random);
+    engine.addGroup(host);
+    this.groups.push(host.group);
+    return host;
+  }
+
+  members(): Member[] {
+    return membersOf(this.control.followMembers());
   }
 
   /** The current hosts. A host is replaced when this node leaves its group. */
@@ -171,14 +182,6 @@ export class HostedGroups {
     engine.wake();
     return promise;
   }
-
-  private host<Command, Result>(definition: GroupDefinition<Command, Result>): GroupHost<Command, Result> {
-    const { engine, random, journal, electionTimeoutMs, heartbeatIntervalMs } = this.options;
-    const options = { ...definition, journal, electionTimeoutMs, heartbeatIntervalMs };
-    const host = createGroup(options, engine, engine.log, random);
-    engine.addGroup(host);
-    return host;
-  }
 }
 
 /** The longest that a shutdown waits for a leadership transfer. A healthy cluster needs a few ms. */
@@ -203,8 +206,8 @@ export async function handOver<Command, Result>(
     const timer = setTimeout(() => resolve("deadline"), deadlineMs - engine.nowMs());
     host.transferLeadership(0, engine.nowMs(), resolve);
     engine.wake();
-    const end = await promise;
+    const result = await promise;
     clearTimeout(timer);
-    if (end !== "transferred") await Bun.sleep(RETRY_MS);
+    if (result !== "transferred") await Bun.sleep(RETRY_MS);
   }
 }

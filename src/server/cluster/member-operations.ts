@@ -6,11 +6,12 @@ import { formatHostPort, type HostPort, isLoopback, readHostPort } from "../../k
 import { assert, unreachable } from "../../kernel/assert.ts";
 import { limits } from "../../kernel/limits.ts";
 import type { ControlGroup, GroupStatus, MemberStatus } from "./control-group.ts";
-import type { HandlerTools, Register } from "../dispatch/handler.ts";
+import type { Register } from "../dispatch/handler.ts";
 
 type NewNode = Omit<OperationInput<typeof addNode>, "replace" | "cluster_id">;
 
-export function memberOperations(register: Register, { group, loopbackOnly }: HandlerTools): void {
+/** @param loopbackOnly rejects members on other machines, because this node does not require TLS and tokens */
+export function memberOperations(register: Register, group: ControlGroup, loopbackOnly: boolean): void {
   register(addNode, async ({ replace, cluster_id: clusterId, ...node }, { request }) => {
     await group.readBarrier();
     if (node.incarnation !== undefined && group.state.restoredAtMs > 0) refuseEarlierRelease(request);

@@ -172,8 +172,6 @@ export interface StatisticsSources {
   readonly peers: PeerStatistics;
   readonly log: { readonly flushedBytes: number; readonly repair: object | undefined };
   readonly loop: Pick<EventLoopTurns, "waitMs" | "longestWaitMs">;
-  /** Requests that wait for a lock to change. */
-  readonly observers: number;
 }
 
 export function nodeStatistics({
@@ -182,7 +180,6 @@ export function nodeStatistics({
   peers,
   log,
   loop,
-  observers,
 }: StatisticsSources): NodeStatistics {
   const engine = statistics;
   return {
@@ -206,7 +203,6 @@ export function nodeStatistics({
     framesDropped: peers.framesDropped,
     peerRefusals: peers.refusalsByReason,
     outstandingOperations: groups.outstandingCount,
-    observers,
     fsyncMs: engine.flushMs,
     replicationMs: engine.replicationMs,
     turnMs: turns.durationMs,

@@ -7,9 +7,9 @@ import type { ControlGroup, GroupStatus, NodeStatus, RemnantStatus } from "./con
 import { stoppedError } from "./stopped-group.ts";
 import type { OutsideStatus } from "../tls/client-port.ts";
 import type { TlsStatus } from "../tls/node-tls.ts";
-import type { HandlerTools, Register } from "../dispatch/handler.ts";
+import type { Register } from "../dispatch/handler.ts";
 
-export function clusterOperations(register: Register, { group }: HandlerTools): void {
+export function clusterOperations(register: Register, group: ControlGroup): void {
   register(nodeStatus, async () => {
     const { nodeId, role, leader, term, version, address, members, stopped } = group.status();
     const peers = members.map((member) => member.nodeId).filter((id) => id !== nodeId);

@@ -22,7 +22,7 @@ import type { LedgerService } from "./ledger-service.ts";
 import { statusOf } from "./status.ts";
 import { clientText } from "./texts.ts";
 import { askMember } from "../cluster/member-requests.ts";
-import type { HandlerTools, Register } from "../dispatch/handler.ts";
+import type { Register } from "../dispatch/handler.ts";
 import { asStep } from "../telemetry/tracing/trace.ts";
 
 /** Legacy names of Byzantine behaviours. */
@@ -33,8 +33,17 @@ type Misbehaved = OperationOutput<typeof simulateByzantine>;
 /** A reply gets no more batches once its requests reach this size. */
 const MAX_LISTED_BYTES = 4 * 1024 * 1024;
 
-export function ledgerOperations(register: Register, tools: HandlerTools): void {
-  const { group, ledger, dial = dialPlainly } = tools;
+export interface LedgerParts {
+  readonly group: ControlGroup;
+  /** Undefined if the ledger is disabled. */
+  readonly ledger: LedgerService | undefined;
+  /** Whether each peer signs, by replica id, if it is a validator. */
+  readonly validators?: ReadonlyMap<number, boolean>;
+  readonly dial?: DialMember | undefined;
+}
+
+export function ledgerOperations(register: Register, parts: LedgerParts): void {
+  const { group, ledger, dial = dialPlainly } = parts;
   const forwarder = new SubmitForwarder(dial);
   const served = (): LedgerService => {
     if (ledger === undefined) throw new ApiError("no_ledger");
@@ -44,7 +53,7 @@ export function ledgerOperations(register: Register, tools: HandlerTools): void 
   register(submitEntry, async (input, { requester }) => {
     const { operation, client, timestamp, public_key: key, signature } = input;
     await ledger?.started();
-    const other = otherValidator(tools);
+    const other = otherValidator(parts);
     if (other !== undefined) return forwarder.submit(other, input, requester?.token);
     const service = served();
     const bytes = operation.bytes.slice();
@@ -110,7 +119,7 @@ export function ledgerOperations(register: Register, tools: HandlerTools): void 
  * Picks a validator to take a submit in place of this node. A node without keys also picks one that does not sign, which
  * then says why. Only validators that have announced themselves are picked, so a request cannot circle.
  */
-function otherValidator({ group, ledger, validators }: HandlerTools): MemberStatus | undefined {
+function otherValidator({ group, ledger, validators }: LedgerParts): MemberStatus | undefined {
   if (ledger !== undefined && (ledger.host.signs || ledger.isClosed)) return undefined;
   const usable = group.status().members.filter(({ replica, connected, address }) => {
     const isConvicted = ledger?.host.replica.evidence.has(ledger.host.peers.validatorOf(replica) ?? -1) === true;

@@ -13,7 +13,7 @@ import { isSameJson, parseExactly } from "../../text/exact-json.ts";
 import { jsonDocuments } from "../../text/json-stream.ts";
 import { readJson } from "../../text/json.ts";
 import type { LedgerGenesis } from "./genesis.ts";
-import { sha256 } from "./open-ledger.ts";
+import { sha256 } from "./open-validator.ts";
 import { LedgerTexts } from "./texts.ts";
 
 /** The input was tampered with or is not a proof. */

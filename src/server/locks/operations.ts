@@ -8,7 +8,7 @@ import type { ControlCommand } from "../../control/types.ts";
 import type { LockView, Principal, WaitEdge } from "../../locks/types.ts";
 import type { ControlGroup, LockStateReader } from "../cluster/control-group.ts";
 import { stoppedError } from "../cluster/stopped-group.ts";
-import type { HandlerTools, Register } from "../dispatch/handler.ts";
+import type { Register } from "../dispatch/handler.ts";
 import {
   expectGrant,
   expectRelease,
@@ -24,27 +24,26 @@ import {
   sessionClosedOutput,
   since,
 } from "./replies.ts";
+import { randomId } from "../random-id.ts";
 
 /**
  * Registers the handlers for locks, semaphores, sessions and fences. A handler decides nothing: it submits one command
  * to the control group, `ControlMachine` in `src/locks/` decides it when the entry is applied, and `lock-replies.ts` turns
  * the result into the reply.
  */
-export function lockOperations(register: Register, tools: HandlerTools): void {
-  singleLockOperations(register, tools);
-  multiLockOperations(register, tools);
-  semaphoreOperations(register, tools);
-  sessionOperations(register, tools);
-  fenceOperations(register, tools);
-  lockReadOperations(register, tools);
+export function lockOperations(register: Register, group: ControlGroup): void {
+  singleLockOperations(register, group);
+  multiLockOperations(register, group);
+  semaphoreOperations(register, group);
+  sessionOperations(register, group);
+  fenceOperations(register, group);
+  lockReadOperations(register, group);
 }
 
-function singleLockOperations(register: Register, tools: HandlerTools): void {
-  const { group } = tools;
-
+function singleLockOperations(register: Register, group: ControlGroup): void {
   register(acquireLock, async (input, context) => {
     const { lock_name: lock, lock_type: mode, timeout: waitMs, value } = input;
-    const { principal, ttlMs } = claimOf(input, tools);
+    const { principal, ttlMs } = claimOf(input, group);
     const command = { type: "acquire", lock, mode, principal, ttlMs, waitMs } as const;
     const result = await group.submit(value === undefined ? command : { ...command, value }, context);
     return grantOutput(expectGrant(result, "granted", context.idempotencyKey), group.leadership());
@@ -66,26 +65,22 @@ function singleLockOperations(register: Register, tools: HandlerTools): void {
 }
 
 /** A multi-lock is acquired by one command (rule L6). Its locks are released individually. */
-function multiLockOperations(register: Register, tools: HandlerTools): void {
-  const { group } = tools;
-
+function multiLockOperations(register: Register, group: ControlGroup): void {
   register(acquireLocks, async (input, context) => {
     const locks = input.locks.map(({ name, lock_type: mode }) => ({ lock: name, mode }));
     const result = await group.submit(
-      { type: "acquireAll", locks, ...claimOf(input, tools), waitMs: input.timeout },
+      { type: "acquireAll", locks, ...claimOf(input, group), waitMs: input.timeout },
       context,
     );
     return grantsOutput(expectGrant(result, "grantedAll", context.idempotencyKey), group.leadership());
   });
 }
 
-function semaphoreOperations(register: Register, tools: HandlerTools): void {
-  const { group } = tools;
-
+function semaphoreOperations(register: Register, group: ControlGroup): void {
   register(acquirePermits, async (input, context) => {
     const { semaphore, permits, limit, timeout: waitMs } = input;
     const result = await group.submit(
-      { type: "acquirePermits", semaphore, permits, limit, ...claimOf(input, tools), waitMs },
+      { type: "acquirePermits", semaphore, permits, limit, ...claimOf(input, group), waitMs },
       context,
     );
     return permitsOutput(expectGrant(result, "permitsGranted", context.idempotencyKey), group.leadership());
@@ -113,7 +108,7 @@ function semaphoreOperations(register: Register, tools: HandlerTools): void {
 
 const SESSION = "ses_";
 
-function sessionOperations(register: Register, { group, randomId }: HandlerTools): void {
+function sessionOperations(register: Register, group: ControlGroup): void {
   register(openSession, async ({ ttl }, context) => {
     const result = await group.submit({ type: "openSession", session: SESSION + randomId(), ttlMs: ttl }, context);
     const { session, expiresInMs } = expectResult(result, "sessionOpened");
@@ -152,7 +147,7 @@ function sessionOperations(register: Register, { group, randomId }: HandlerTools
   });
 }
 
-function fenceOperations(register: Register, { group }: HandlerTools): void {
+function fenceOperations(register: Register, group: ControlGroup): void {
   register(checkFence, async ({ resource, token }, { idempotencyKey }) => {
     const result = await group.submit({ type: "fence", resource, token }, { idempotencyKey });
     return { accepted: true as const, highest: expectResult(result, "fenceAccepted").highest };
@@ -162,7 +157,7 @@ function fenceOperations(register: Register, { group }: HandlerTools): void {
 const MAX_WAIT_EDGES = 1000;
 
 /** Reads await a barrier unless they are local, then read this node's state in the same turn (rules R4, Q3). */
-function lockReadOperations(register: Register, { group }: HandlerTools): void {
+function lockReadOperations(register: Register, group: ControlGroup): void {
   register(inspectLock, async ({ lock_name: lock, consistency, wait: waitMs, after }, context) => {
     let index = await readIndex(group, consistency);
     if (waitMs !== undefined && after !== undefined && group.state.locks.revision(lock) === after) {
@@ -247,7 +242,7 @@ interface Identity {
 /** The principal of an acquire (rule L1) and the TTL of its hold. */
 function claimOf(
   { owner, session, ttl }: Identity & { readonly ttl?: number | undefined },
-  { group, randomId }: HandlerTools,
+  group: ControlGroup,
 ): { readonly principal: Principal; readonly ttlMs: number } {
   if (session !== undefined) return { principal: { kind: "session", id: session }, ttlMs: 0 };
   const ttlMs = ttl ?? defaultTtlMs;

@@ -1,4 +1,4 @@
-import type { HandlerTools, Register } from "../dispatch/handler.ts";
+import type { Register } from "../dispatch/handler.ts";
 import { queueControlOperations } from "./operations/control.ts";
 import { messageOperations } from "./operations/messages.ts";
 import { scheduleOperations } from "./operations/schedules.ts";
@@ -6,14 +6,16 @@ import { settlementOperations } from "./operations/settlements.ts";
 import { singleMessageOperations } from "./operations/single-messages.ts";
 import { subscribeOperation } from "./operations/subscribe.ts";
 import { queueViewOperations } from "./operations/views.ts";
+import { type QueueParts, queueStore } from "./operations/store.ts";
 
 /** Registers the queue handlers, which work with any backend. */
-export function queueOperations(register: Register, tools: HandlerTools): void {
-  messageOperations(register, tools);
-  subscribeOperation(register, tools);
-  settlementOperations(register, tools);
-  queueViewOperations(register, tools);
-  singleMessageOperations(register, tools);
-  queueControlOperations(register, tools);
-  scheduleOperations(register, tools);
+export function queueOperations(register: Register, parts: QueueParts): void {
+  const store = queueStore(parts);
+  messageOperations(register, store);
+  subscribeOperation(register, store);
+  settlementOperations(register, store);
+  queueViewOperations(register, store);
+  singleMessageOperations(register, store);
+  queueControlOperations(register, store);
+  scheduleOperations(register, store);
 }

@@ -15,7 +15,7 @@ import type { Configuration, NodeFacts, ReplicaId } from "../../raft/types.ts";
 import { DEFAULT_CLUSTER_NAME, type NodeConfiguration } from "../configuration.ts";
 import { joinCredentials } from "../outgoing/credentials.ts";
 import { type ClusterStatus, ExistingCluster } from "../cluster/join-cluster.ts";
-import { checkLedger, missingKeys } from "../ledger/open-ledger.ts";
+import { checkLedger, missingKeys } from "../ledger/open-validator.ts";
 import { clusterId, firstConfiguration } from "../cluster/membership.ts";
 import { readMembership } from "../backup/survivor.ts";
 import type { Logger } from "../running-node.ts";

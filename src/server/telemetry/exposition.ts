@@ -10,6 +10,9 @@ export type TextFormat = keyof typeof contentTypes;
 export type Labels = string & { readonly isEscaped: true };
 export type Series<Value> = readonly [labels: Labels, value: Value];
 
+/** A metric without labels, and its value. Its name ends in its unit, by Prometheus convention. */
+export type Figure = readonly [name: string, type: "counter" | "gauge", help: string, value: number];
+
 export const NO_LABELS: Labels = labels({});
 
 export function labels(pairs: Readonly<Record<string, string | number>>): Labels {
@@ -31,6 +34,10 @@ export class Exposition {
   private text = "";
 
   constructor(private readonly format: TextFormat) {}
+
+  addAll(figures: readonly Figure[]): void {
+    for (const figure of figures) this.add(...figure);
+  }
 
   /** @param help without quotes, backslashes or line breaks, which the formats escape differently */
   add(name: string, type: "counter" | "gauge", help: string, series: number | readonly Series<number>[]): void {

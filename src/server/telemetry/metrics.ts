@@ -1,35 +1,54 @@
 import { REFUSAL_REASONS } from "../../io/peer/options.ts";
-import { addAccess } from "../access/token-metrics.ts";
-import type { CacheApi } from "../cache/cache-api.ts";
-import { cacheFigures, cacheJson, cacheLatencies } from "../cache/cache-figures.ts";
 import type { GroupStatus, NodeStatistics, NodeStatus } from "../cluster/control-group.ts";
-import { ledgerFigures, suspicionsOf } from "../ledger/ledger-figures.ts";
-import type { LedgerService } from "../ledger/ledger-service.ts";
-import { type Figure, figures, groupFigures, type MetricsSources } from "./metric-figures.ts";
-import { Exposition, labels, NO_LABELS, seriesBy, type TextFormat } from "./exposition.ts";
-import { addQueues } from "../queues/metrics/queue-metrics.ts";
-import { addInsecure, addRequests } from "./request-metrics.ts";
 import { certificateFigures } from "../tls/tls-metrics.ts";
+import { Exposition, type Figure, labels, NO_LABELS, seriesBy, type TextFormat } from "./exposition.ts";
+import type { HttpStatistics } from "./http-statistics.ts";
+import { groupFigures, nodeFigures } from "./metric-figures.ts";
+import { addInsecure, addRequests } from "./request-metrics.ts";
+import type { SpanCounts } from "./tracing/otlp-tracer.ts";
+
+/** Whether the scraper may see the name of a queue, or a cache key. */
+type MayShow = (name: string) => boolean;
+
+/** A subsystem's part of a scrape. */
+export interface SubsystemMetrics {
+  /** These appear in the text and in JSON. */
+  figures?(): readonly Figure[];
+  /** Adds the series that only the text has. */
+  text?(page: Exposition, mayShow: MayShow): void | Promise<void>;
+  /** The members that only JSON has. */
+  json?(mayShow: MayShow): Record<string, unknown>;
+}
+
+/** The objects that the node's own metrics are read from. */
+export interface MetricsSources {
+  readonly status: () => NodeStatus;
+  readonly statistics: () => NodeStatistics;
+  readonly http: HttpStatistics;
+  /** Absent if tracing is off. */
+  readonly spans?: SpanCounts | undefined;
+  /** Counts the requests for a hold without the label of their token. */
+  readonly unlabelledRequests?: () => number;
+}
 
 /** The node's metrics. The subsystems count in plain fields, which only a scrape reads. */
 export class Metrics {
-  constructor(private readonly sources: MetricsSources) {}
+  constructor(
+    private readonly sources: MetricsSources,
+    private readonly subsystems: readonly SubsystemMetrics[],
+  ) {}
 
-  /** @param mayShow whether the scraper may see a queue's name */
-  async text(format: TextFormat = "prometheus", mayShow: (queue: string) => boolean = () => true): Promise<string> {
-    const { cache, ledger, access, spans, queueSurvey } = this.sources;
-    const report = await queueSurvey?.report();
-    const sources = this.snapshot();
+  async text(format: TextFormat = "prometheus", mayShow: MayShow = () => true): Promise<string> {
+    const { http, spans, unlabelledRequests } = this.sources;
+    const status = this.sources.status();
+    const statistics = this.sources.statistics();
     const page = new Exposition(format);
-    addStatus(page, sources.group.status());
-    for (const [name, type, help, read] of plainFigures(sources)) page.add(name, type, help, read(sources));
-    addEngine(page, sources.statistics());
-    addRequests(page, sources.http);
-    addInsecure(page, sources.http, access?.unlabelledRequests ?? 0);
-    if (queueSurvey !== undefined) addQueues(page, report, mayShow);
-    if (cache !== undefined) addCache(page, cache);
-    if (ledger !== undefined) addLedger(page, ledger);
-    if (access !== undefined) addAccess(page, access);
+    addStatus(page, status);
+    page.addAll(this.figures(status, statistics));
+    addEngine(page, statistics);
+    addRequests(page, http);
+    addInsecure(page, http, unlabelledRequests?.() ?? 0);
+    for (const subsystem of this.subsystems) await subsystem.text?.(page, mayShow);
     if (spans !== undefined) {
       page.add("mufakat_trace_spans_total", "counter", "Sampled spans that have ended.", spans.ended);
       page.add("mufakat_trace_spans_exported_total", "counter", "Spans that the collector accepted.", spans.exported);
@@ -37,16 +56,12 @@ export class Metrics {
     return page.finish();
   }
 
-  /**
-   * The metrics as JSON, without histograms. Top-level group metrics describe the control group; `groups` has them all.
-   *
-   * @param mayShow whether the scraper may see a cache key
-   */
-  json(mayShow: (key: string) => boolean = () => true): Record<string, unknown> {
-    const sources = this.snapshot();
-    const { nodeId, role, leader, version, groups } = sources.group.status();
-    const { cache } = sources;
-    const values = plainFigures(sources).map(([name, , , read]) => [jsonName(name), read(sources)]);
+  /** The metrics as JSON, without histograms. Top-level group metrics describe the control group; `groups` has them all. */
+  json(mayShow: MayShow = () => true): Record<string, unknown> {
+    const status = this.sources.status();
+    const { nodeId, role, leader, version, groups } = status;
+    const values = this.figures(status, this.sources.statistics()).map(([name, , , value]) => [jsonName(name), value]);
+    const own = this.subsystems.flatMap((subsystem) => Object.entries(subsystem.json?.(mayShow) ?? {}));
     const [control] = groups.map(jsonFigures);
     return {
       node_id: nodeId,
@@ -54,23 +69,18 @@ export class Metrics {
       leader: leader ?? null,
       version,
       ...control,
-      ...Object.fromEntries(values),
-      ...(cache !== undefined && cacheJson(cache, mayShow)),
+      ...Object.fromEntries([...values, ...own]),
       ...(groups.length > 1 && { groups: groups.map((group) => ({ group: group.group, ...jsonFigures(group) })) }),
     };
   }
 
-  /** Builds the status and the statistics once, instead of once per metric. */
-  private snapshot(): MetricsSources {
-    const { group } = this.sources;
-    const status = group.status();
-    const statistics = this.sources.statistics();
-    return { ...this.sources, group: { state: group.state, status: () => status }, statistics: () => statistics };
+  private figures(status: NodeStatus, statistics: NodeStatistics): Figure[] {
+    return [
+      ...nodeFigures(status, statistics, this.sources.http),
+      ...certificateFigures(status),
+      ...this.subsystems.flatMap((subsystem) => subsystem.figures?.() ?? []),
+    ];
   }
-}
-
-function plainFigures(sources: MetricsSources): readonly Figure[] {
-  return [...figures, ...certificateFigures(sources), ...(sources.audit ?? [])];
 }
 
 function addStatus(page: Exposition, { nodeId, version, groups }: NodeStatus): void {
@@ -112,32 +122,6 @@ function addEngine(page: Exposition, statistics: NodeStatistics): void {
     "counter",
     "Peer connections that this node refused, dialed or accepted.",
     REFUSAL_REASONS.map((reason) => [labels({ reason }), peerRefusals?.[reason] ?? 0]),
-  );
-}
-
-function addCache(page: Exposition, cache: CacheApi): void {
-  const statistics = cache.backend.statistics();
-  for (const [name, type, help, read] of cacheFigures) page.add(name, type, help, read(statistics));
-  page.add(
-    "mufakat_cache_lines",
-    "gauge",
-    "Cache lines by state: M modified, E exclusive, S shared, I being fetched.",
-    seriesBy("state", Object.entries(statistics.states)),
-  );
-  page.histogram(
-    "mufakat_cache_seconds",
-    "Latency of local cache hits and of cache requests to other nodes, in seconds.",
-    seriesBy("step", cacheLatencies(cache)),
-  );
-}
-
-function addLedger(page: Exposition, service: LedgerService): void {
-  for (const [name, type, help, read] of ledgerFigures) page.add(name, type, help, read(service));
-  page.add(
-    "mufakat_ledger_suspicions_total",
-    "counter",
-    "Suspicious but unprovable behaviour, by validator and reason.",
-    Array.from(suspicionsOf(service), ([pairs, times]) => [labels(pairs), times]),
   );
 }
 

@@ -1,9 +1,9 @@
-import type { Figure, MetricsSources } from "../telemetry/metric-figures.ts";
 import type { Expiry } from "./expiry.ts";
+import type { NodeStatus } from "../cluster/control-group.ts";
+import type { Figure } from "../telemetry/exposition.ts";
 
 /** A node omits the metrics of a certificate that it does not have, because an expiry of 0 would raise alerts. */
-export function certificateFigures({ group }: MetricsSources): readonly Figure[] {
-  const { tls, clientPort } = group.status();
+export function certificateFigures({ tls, clientPort }: NodeStatus): readonly Figure[] {
   const outside = clientPort?.outside;
   const files = [tls, outside].filter((file) => file !== undefined);
   if (files.length === 0) return [];
@@ -15,13 +15,13 @@ export function certificateFigures({ group }: MetricsSources): readonly Figure[]
       "mufakat_certificate_restart_needed",
       "gauge",
       "1 if the client port presents a replaced certificate until the node restarts, else 0.",
-      () => Number(files.some(({ needsRestart }) => needsRestart)),
+      Number(files.some(({ needsRestart }) => needsRestart)),
     ],
     [
       "mufakat_certificate_file_unusable",
       "gauge",
       "1 if the node could not load its changed certificate file or --client-cert, else 0.",
-      () => Number(files.some(({ problem }) => problem !== undefined)),
+      Number(files.some(({ problem }) => problem !== undefined)),
     ],
   ];
 }
@@ -33,13 +33,13 @@ function expiryFigures(name: string, what: string, expiry: Expiry | undefined): 
       `mufakat_${name}_expiry_timestamp_seconds`,
       "gauge",
       `When ${what} expires, in seconds since the Unix epoch.`,
-      () => expiry.expiresAtMs / 1000,
+      expiry.expiresAtMs / 1000,
     ],
     [
       `mufakat_${name}_renewal_timestamp_seconds`,
       "gauge",
       `When ${what} becomes due for renewal, in seconds since the Unix epoch.`,
-      () => expiry.renewAtMs / 1000,
+      expiry.renewAtMs / 1000,
     ],
   ];
 }

@@ -16,7 +16,6 @@ import { type Socket, socketTransport } from "../../../src/client/socket-transpo
 import type { Link } from "../../../src/client/transport.ts";
 import { crc32c } from "../../../src/kernel/crc32c.ts";
 import { HttpStatistics } from "../../../src/server/telemetry/http-statistics.ts";
-import { createRun } from "../../../src/server/dispatch/run.ts";
 import { startMemoryNode } from "../../../src/testing/memory-node.ts";
 import { bytesOf, jsonOf, textOf } from "../inputs.ts";
 import { assertSame, roundTrip, type Subject, type Target, unlessRefused } from "../target.ts";
@@ -40,8 +39,8 @@ function hellos(): Subject {
 async function requests(): Promise<Subject> {
   const node = startMemoryNode();
   const served: ServedOperation[] = [];
-  const tools = { run: createRun(node.tools), statistics: new HttpStatistics(), served };
-  operationRoutes(new Hono(), { ...tools, guard() {}, withoutHead: new Set() }, node.tools.cache);
+  const tools = { run: node.run, statistics: new HttpStatistics(), served };
+  operationRoutes(new Hono(), { ...tools, guard() {}, withoutHead: new Set() }, node.cache);
   await node.stop();
   const offered = new Map(served.map((each) => [each.operation.name, each]));
   const read = (frame: RequestFrame): boolean =>

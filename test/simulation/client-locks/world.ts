@@ -33,7 +33,7 @@ export class World {
     const group = { submit: (command: ControlCommand) => this.submit(command), leadership: () => ({ term: 1 }) };
     lockOperations(
       ({ name, input }, handler) => void this.handlers.set(name, (given) => handler(input.parse(given), {})),
-      { group: group as unknown as ControlGroup, randomId: () => "" },
+      group as unknown as ControlGroup,
     );
     this.handlers.set("node.health", async () => ({}));
     void this.submit({ type: "registerIngress", node: "node1" });

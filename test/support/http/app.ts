@@ -8,10 +8,7 @@ import { CacheApi } from "../../../src/server/cache/cache-api.ts";
 import type { ControlGroup } from "../../../src/server/cluster/control-group.ts";
 import { HttpStatistics } from "../../../src/server/telemetry/http-statistics.ts";
 import type { LedgerService } from "../../../src/server/ledger/ledger-service.ts";
-import { Metrics } from "../../../src/server/telemetry/metrics.ts";
-import { randomId } from "../../../src/server/random-id.ts";
-import { createRun } from "../../../src/server/dispatch/run.ts";
-import { emptyStatistics } from "../engine/scripted-control-group.ts";
+import { metricsOver, runOver } from "./run-over.ts";
 
 const NO_BACKUPS = { open: () => Promise.reject(new ApiError("backup_failed")) };
 
@@ -27,8 +24,8 @@ export function appOver(
   const http = new HttpStatistics();
   const internalErrors: unknown[] = [];
   const app = createApp({
-    run: createRun({ group, queues, cache, ledger, randomId }),
-    metrics: new Metrics({ group, statistics: () => emptyStatistics, http, cache, ledger }),
+    run: runOver({ group, queues, cache, ledger }),
+    metrics: metricsOver({ group, cache, ledger }, http),
     statistics: http,
     cache,
     backups,

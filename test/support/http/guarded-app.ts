@@ -7,14 +7,11 @@ import { adminToken, bearerHeaders, generateToken } from "../../../src/server/ac
 import { TokenStore, type TokenStoreOptions } from "../../../src/server/access/token-store.ts";
 import { CacheApi } from "../../../src/server/cache/cache-api.ts";
 import { HttpStatistics } from "../../../src/server/telemetry/http-statistics.ts";
-import { Metrics } from "../../../src/server/telemetry/metrics.ts";
-import { randomId } from "../../../src/server/random-id.ts";
-import { createRun } from "../../../src/server/dispatch/run.ts";
 import { LocalControlGroup } from "../engine/local-control-group.ts";
 import { localQueues } from "../queues/local-queues.ts";
 import { MemoryCache } from "../cache/memory-cache.ts";
-import { emptyStatistics } from "../engine/scripted-control-group.ts";
 import { temporaryDirectory } from "../temporary-directory.ts";
+import { metricsOver, runOver } from "./run-over.ts";
 
 type Terms = Partial<Parameters<TokenStore["create"]>[0]>;
 
@@ -42,11 +39,11 @@ export class GuardedApp implements AsyncDisposable {
     const cache = new CacheApi(new MemoryCache());
     const http = new HttpStatistics();
     this.app = createApp({
-      run: createRun({ group, queues, cache, tokens: access.store, randomId }),
+      run: runOver({ group, queues, cache, tokens: access.store }),
       access,
       cache,
       status: () => group.status(),
-      metrics: new Metrics({ group, statistics: () => emptyStatistics, http, cache, access }),
+      metrics: metricsOver({ group, cache }, http, access),
       statistics: http,
       // The backup is endless.
       backups: { open: async () => new ReadableStream({ pull: (stream) => stream.enqueue(new Uint8Array(1)) }) },

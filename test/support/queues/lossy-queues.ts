@@ -6,10 +6,10 @@ import { keepJson } from "../../../src/client/json.ts";
 import type { Attempt } from "../../../src/client/transport.ts";
 import { Prng } from "../../../src/kernel/prng.ts";
 import { EmbeddedQueues } from "../../../src/server/queues/embedded/embedded-queues.ts";
-import type { HandlerTools, RunContext } from "../../../src/server/dispatch/handler.ts";
 import { queueOperations } from "../../../src/server/queues/operations.ts";
 import { Scheduler } from "../../../src/sim/scheduler.ts";
 import { LocalShard } from "./local-shard.ts";
+import type { RunContext } from "../../../src/server/dispatch/handler.ts";
 
 /** A `late` request fails at the client and reaches the node afterwards. A `silent` one vanishes without an error. */
 export type Fate = "served" | "refused" | "lostRequest" | "lostReply" | "late" | "silent" | "slowReply";
@@ -57,7 +57,7 @@ export class LossyQueues {
     this.handlers.set("node.health", async () => ({}));
     queueOperations(
       ({ name, input }, run) => this.handlers.set(name, (given, context) => run(input.parse(given), context)),
-      { queues, group: { nodeId: "n" } } as unknown as HandlerTools,
+      { queues, nodeId: "n" },
     );
   }
 

@@ -1,14 +1,13 @@
 import { expect, test } from "bun:test";
 import { createApp } from "../../../routes/app.ts";
 import { dashboardPage } from "../../../src/server/pages/dashboard.ts";
-import { randomId } from "../../../src/server/random-id.ts";
-import { createRun } from "../../../src/server/dispatch/run.ts";
 import { ScriptedControlGroup } from "../../support/engine/scripted-control-group.ts";
+import { runOver } from "../../support/http/run-over.ts";
 
 const group = new ScriptedControlGroup();
 const addresses = ["127.0.0.1:8002", "localhost:8003", "node4.example:443", "x; script-src *:1"];
 const app = createApp({
-  run: createRun({ group, randomId }),
+  run: runOver({ group }),
   status: () => group.status(),
   allowedHosts: ["node1.example"],
   dashboard: { page: dashboardPage, addresses: () => addresses },

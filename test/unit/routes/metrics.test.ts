@@ -5,6 +5,8 @@ import { Metrics } from "../../../src/server/telemetry/metrics.ts";
 import { appOver } from "../../support/http/app.ts";
 import { CacheSurface } from "../../support/cache/cache-surface.ts";
 import { emptyStatistics, groupStatus, ScriptedControlGroup } from "../../support/engine/scripted-control-group.ts";
+import { QueueShards } from "../../../src/server/queues/embedded/shard-machines.ts";
+import { queueMetrics } from "../../../src/server/queues/metrics/queue-metrics.ts";
 
 /** Parses the text format into samples by name and labels. Throws on a malformed line. */
 function parse(text: string): Map<string, number> {
@@ -61,9 +63,9 @@ test("the text is in Prometheus format, with help, type and current values", asy
 
 test("queue metrics sum over all shards, and are zero without shards", async () => {
   const group = new ScriptedControlGroup();
-  const sources = { group, statistics: () => emptyStatistics, http: new HttpStatistics() };
+  const sources = { status: () => group.status(), statistics: () => emptyStatistics, http: new HttpStatistics() };
   const counts = { queues: 3, messages: 40, bytes: 500, inFlight: 6, receivers: 7 };
-  const shown = parse(await new Metrics({ ...sources, queues: () => counts }).text());
+  const shown = parse(await new Metrics(sources, [queueMetrics(() => counts, undefined)]).text());
   const names = [
     "mufakat_queues",
     "mufakat_queue_messages",
@@ -72,7 +74,9 @@ test("queue metrics sum over all shards, and are zero without shards", async () 
     "mufakat_queue_receivers",
   ];
   expect(names.map((name) => shown.get(name))).toEqual([3, 40, 500, 6, 7]);
-  const none = parse(await new Metrics(sources).text());
+  const none = parse(
+    await new Metrics(sources, [queueMetrics(() => new QueueShards("node1", undefined).count(), undefined)]).text(),
+  );
   expect(names.map((name) => none.get(name))).toEqual([0, 0, 0, 0, 0]);
 });
 

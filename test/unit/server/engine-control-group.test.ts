@@ -43,7 +43,7 @@ class FullNode {
     Object.defineProperty(engine, "disk", { get: () => ({ state: this.disk }) });
     const { nodeStatus } = new ScriptedControlGroup();
     const status = () => ({ ...nodeStatus, groups: [groupStatus(0)] });
-    this.group = new EngineControlGroup("node1", engine, host, this.log.machine, status, () => undefined);
+    this.group = new EngineControlGroup("node1", engine, host, this.log.machine, status);
   }
 }
 

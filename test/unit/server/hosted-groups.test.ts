@@ -1,6 +1,5 @@
 import { describe, expect, test } from "bun:test";
 import { controlProtocol } from "../../../src/engine/consensus/control-protocol.ts";
-import { runAtOnce } from "../../../src/kernel/steps.ts";
 import { ControlMachine } from "../../../src/control/control-machine.ts";
 import type { Configuration } from "../../../src/raft/types.ts";
 import { HostedGroups, shardDefinitions } from "../../../src/server/cluster/hosted-groups.ts";
@@ -19,7 +18,7 @@ function hosted(node: FakeNode): HostedGroups {
     machine: new ControlMachine(),
     protocol: controlProtocol(`node${node.self}`),
   });
-  const opening = HostedGroups.open(definition(0), [definition(1)], {
+  const groups = new HostedGroups(definition(0), {
     engine: node.engine,
     journal: node.journal,
     suspectsFile: "suspects.json",
@@ -27,7 +26,8 @@ function hosted(node: FakeNode): HostedGroups {
     heartbeatIntervalMs: 50,
     random: { next: () => node.self / 10, identity: () => 100 * node.self },
   });
-  return runAtOnce(opening);
+  groups.add(definition(1));
+  return groups;
 }
 
 function cluster() {

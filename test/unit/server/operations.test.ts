@@ -5,9 +5,8 @@ import { acquireLock, acquireLocks, checkFence, inspectLock, listLocks, releaseL
 import { operation } from "../../../src/api/operation.ts";
 import { acquirePermits, inspectSemaphore, releasePermits } from "../../../src/api/semaphores.ts";
 import { closeSession, listSessions, openSession, renewSession } from "../../../src/api/sessions.ts";
-import { randomId } from "../../../src/server/random-id.ts";
-import { createRun } from "../../../src/server/dispatch/run.ts";
 import { ScriptedControlGroup } from "../../support/engine/scripted-control-group.ts";
+import { runOver } from "../../support/http/run-over.ts";
 
 const operations = [
   acquireLock,
@@ -46,7 +45,7 @@ describe("every operation", () => {
 });
 
 test("an operation without a handler fails an assertion", () => {
-  const run = createRun({ group: new ScriptedControlGroup(), randomId });
+  const run = runOver({ group: new ScriptedControlGroup() });
   const unknown = operation({
     name: "no.such",
     summary: "",

@@ -15,7 +15,7 @@ import { GroupClient } from "../../cluster/group-client.ts";
 import { CONTROL_GROUP, newQueueMachine } from "../../cluster/group-kinds.ts";
 import type { HostedGroups } from "../../cluster/hosted-groups.ts";
 import { LevelGate } from "../../cluster/level-gate.ts";
-import type { QueueCounts } from "../../telemetry/metric-figures.ts";
+import type { QueueCounts } from "../metrics/queue-metrics.ts";
 import { embeddedSource, type ReportedShard } from "../metrics/queue-sources.ts";
 import type { QueueSource } from "../metrics/queue-survey.ts";
 import type { QueueShard } from "./shard-client.ts";
@@ -74,11 +74,6 @@ export class QueueShards {
     return embeddedSource(this.withLeadership(engine), () => systemClock.wallMs());
   }
 
-  /** Undefined if there are no shards. */
-  get counts(): (() => QueueCounts) | undefined {
-    return this.machines.size === 0 ? undefined : () => this.count();
-  }
-
   close(): void {
     for (const machine of this.machines.values()) machine.close();
   }
@@ -90,7 +85,7 @@ export class QueueShards {
     }));
   }
 
-  private count(): QueueCounts {
+  count(): QueueCounts {
     const sum = { queues: 0, messages: 0, bytes: 0, inFlight: 0, receivers: 0 };
     for (const shard of this.shards) {
       if (shard.isElsewhere()) continue;

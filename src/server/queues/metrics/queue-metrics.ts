@@ -1,6 +1,7 @@
 import type { QueueStatistics } from "../../../queue/types.ts";
 import { type Exposition, seriesBy } from "../../telemetry/exposition.ts";
-import type { QueueReport } from "./queue-survey.ts";
+import type { QueueReport, QueueSurvey } from "./queue-survey.ts";
+import type { SubsystemMetrics } from "../../telemetry/metrics.ts";
 
 type QueueFigure = readonly [
   name: string,
@@ -25,12 +26,40 @@ const queueFigures: readonly QueueFigure[] = [
   ["mufakat_queue_acked_total", "counter", "Messages acknowledged through all nodes.", (q) => q.acked],
 ];
 
-/** @param mayShow whether the scraper may see a queue's name */
-export function addQueues(
-  page: Exposition,
-  report: QueueReport | undefined,
-  mayShow: (queue: string) => boolean,
-): void {
+/** Totals over the shards that this node replicates. */
+export interface QueueCounts {
+  readonly queues: number;
+  readonly messages: number;
+  readonly bytes: number;
+  readonly inFlight: number;
+  readonly receivers: number;
+}
+
+/** @param survey undefined if no queue gets series of its own */
+export function queueMetrics(counts: () => QueueCounts, survey: QueueSurvey | undefined): SubsystemMetrics {
+  return {
+    figures() {
+      const { queues, messages, bytes, inFlight, receivers } = counts();
+      return [
+        ["mufakat_queues", "gauge", "Known queues.", queues],
+        [
+          "mufakat_queue_messages",
+          "gauge",
+          "Messages in all queues, including messages in flight and dead letters.",
+          messages,
+        ],
+        ["mufakat_queue_bytes", "gauge", "Total size of all message bodies in bytes.", bytes],
+        ["mufakat_queue_in_flight", "gauge", "Messages that were delivered and not settled yet.", inFlight],
+        ["mufakat_queue_receivers", "gauge", "Requests that wait for a message.", receivers],
+      ];
+    },
+    async text(page, mayShow) {
+      if (survey !== undefined) addQueues(page, await survey.report(), mayShow);
+    },
+  };
+}
+
+export function addQueues(page: Exposition, report: QueueReport | undefined, mayShow: (queue: string) => boolean): void {
   page.add(
     "mufakat_queue_survey_success",
     "gauge",

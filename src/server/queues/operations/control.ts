@@ -8,13 +8,11 @@ import {
   resumeQueue,
 } from "../../../api/queues/control.ts";
 import type { QueueSettings } from "../../../queue/types.ts";
-import type { HandlerTools, Register } from "../../dispatch/handler.ts";
-import { changeOptions, queueStore } from "./store.ts";
+import type { Register } from "../../dispatch/handler.ts";
+import { changeOptions, type QueueStore } from "./store.ts";
 
 /** Handlers for administering a queue. */
-export function queueControlOperations(register: Register, tools: HandlerTools): void {
-  const store = queueStore(tools);
-
+export function queueControlOperations(register: Register, store: QueueStore): void {
   register(readSettings, async ({ queue }, { signal }) => {
     const settings = await store.backend.settings(queue, { signal });
     return { queue, ...store.confirmed(), ...settingsOutput(settings) };

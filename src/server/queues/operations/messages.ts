@@ -4,8 +4,8 @@ import { publishBatch, publishMessage, receiveBatch, receiveMessage } from "../.
 import { type ChangeOptions, type QueueBackend, QueueError, type ReceiveRequest } from "../backend.ts";
 import { assert } from "../../../kernel/assert.ts";
 import type { Delivery, NewMessage } from "../../../queue/types.ts";
-import type { HandlerTools, Register, RunContext } from "../../dispatch/handler.ts";
-import { changeOptions, publishError, queueStore } from "./store.ts";
+import type { Register, RunContext } from "../../dispatch/handler.ts";
+import { changeOptions, publishError, type QueueStore } from "./store.ts";
 
 interface MessageInput {
   readonly data: JsonText;
@@ -17,9 +17,7 @@ interface MessageInput {
 }
 
 /** Handlers for publishing and receiving. */
-export function messageOperations(register: Register, tools: HandlerTools): void {
-  const store = queueStore(tools);
-
+export function messageOperations(register: Register, store: QueueStore): void {
   register(publishMessage, async (input, context) => {
     const { queue } = input;
     const [published] = await publish(

@@ -4,14 +4,12 @@ import { shownName } from "../../../api/names.ts";
 import { listSchedules, removeSchedule, setSchedule } from "../../../api/queues/schedules.ts";
 import type { ScheduleView } from "../../../queue/types.ts";
 import { nextInstantOf } from "../schedules/next-instant.ts";
-import type { HandlerTools, Register } from "../../dispatch/handler.ts";
+import type { Register } from "../../dispatch/handler.ts";
 import { newMessage } from "./messages.ts";
-import { changeOptions, queueStore } from "./store.ts";
+import { changeOptions, type QueueStore } from "./store.ts";
 
 /** Handlers for cron schedules (rule T3). A schedule is validated before it reaches the backend. */
-export function scheduleOperations(register: Register, tools: HandlerTools): void {
-  const store = queueStore(tools);
-
+export function scheduleOperations(register: Register, store: QueueStore): void {
   register(setSchedule, async ({ queue, schedule, cron, zone, missed, request_id, ...input }, context) => {
     const nextAtMs = firstInstant(cron, zone);
     const { dedupeId: _none, ...message } = newMessage(input);

@@ -4,8 +4,8 @@ import { ackMessages, extendMessages, nackMessages } from "../../../api/queues/s
 import { type ChangeOptions, type QueueBackend, QueueError, type QueueFailure } from "../backend.ts";
 import { assert } from "../../../kernel/assert.ts";
 import type { RequestId, Settlement, SettlementResult } from "../../../queue/types.ts";
-import type { HandlerTools, Register, RunContext } from "../../dispatch/handler.ts";
-import { changeOptions, queueStore, type QueueStore } from "./store.ts";
+import type { Register, RunContext } from "../../dispatch/handler.ts";
+import { changeOptions, type QueueStore } from "./store.ts";
 
 interface Tokens {
   readonly request_id?: RequestId | undefined;
@@ -23,9 +23,7 @@ interface Words<Done extends string> {
 type TokenResult = SettlementResult | Exclude<QueueFailure, "aborted" | "limit">;
 
 /** Handlers for ack, nack and extend. */
-export function settlementOperations(register: Register, tools: HandlerTools): void {
-  const store = queueStore(tools);
-
+export function settlementOperations(register: Register, store: QueueStore): void {
   register(ackMessages, (input, context) =>
     settle(store, input, { type: "ack" }, { done: "acknowledged", dead: "acknowledged" } as const, context),
   );

@@ -1,14 +1,12 @@
 import { ApiError } from "../../../api/errors.ts";
 import { shownName } from "../../../api/names.ts";
 import { dropMessage, redriveMessage, showMessage } from "../../../api/queues/single-messages.ts";
-import type { HandlerTools, Register } from "../../dispatch/handler.ts";
-import { changeOptions, queueStore } from "./store.ts";
+import type { Register } from "../../dispatch/handler.ts";
+import { changeOptions, type QueueStore } from "./store.ts";
 import { messageOutput } from "./views.ts";
 
 /** Handlers that address one message by id. */
-export function singleMessageOperations(register: Register, tools: HandlerTools): void {
-  const store = queueStore(tools);
-
+export function singleMessageOperations(register: Register, store: QueueStore): void {
   register(showMessage, async ({ queue, id }, { signal }) => {
     const view = await store.backend.message(queue, id, { signal });
     if (view === undefined) throw notFound(queue, id);

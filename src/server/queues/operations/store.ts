@@ -2,7 +2,7 @@ import { ApiError, badField } from "../../../api/errors.ts";
 import { type ChangeOptions, type Durability, type QueueBackend, QueueError } from "../backend.ts";
 import { limits } from "../../../kernel/limits.ts";
 import type { NewMessage, RequestId } from "../../../queue/types.ts";
-import type { HandlerTools, RunContext } from "../../dispatch/handler.ts";
+import type { RunContext } from "../../dispatch/handler.ts";
 
 /** Gives handlers the queue backend, or an API error if queues are unavailable. */
 export interface QueueStore {
@@ -12,7 +12,15 @@ export interface QueueStore {
   confirmed(): { readonly node: string; readonly durability: Durability };
 }
 
-export function queueStore({ queues, queueConflict, group }: HandlerTools): QueueStore {
+export interface QueueParts {
+  readonly nodeId: string;
+  /** Undefined if the node has no queues. */
+  readonly queues: QueueBackend | undefined;
+  /** Returns the reason if queues cannot be served at present. */
+  readonly conflict?: (() => string | undefined) | undefined;
+}
+
+export function queueStore({ nodeId, queues, conflict }: QueueParts): QueueStore {
   const kept = (): QueueBackend => {
     if (queues !== undefined) return queues;
     throw new ApiError("store_unavailable", {
@@ -20,15 +28,15 @@ export function queueStore({ queues, queueConflict, group }: HandlerTools): Queu
     });
   };
   const served = (): QueueBackend => {
-    const conflict = queueConflict?.();
-    if (conflict !== undefined) throw new ApiError("store_unavailable", { message: conflict });
+    const message = conflict?.();
+    if (message !== undefined) throw new ApiError("store_unavailable", { message });
     return kept();
   };
   return {
     get backend() {
       return served();
     },
-    confirmed: () => ({ node: group.nodeId, durability: kept().durability }),
+    confirmed: () => ({ node: nodeId, durability: kept().durability }),
   };
 }
 

@@ -2,14 +2,12 @@ import { ApiError } from "../../../api/errors.ts";
 import { subscribe } from "../../../api/queues/messages.ts";
 import { QueueError, type Subscribed, type SubscribeRequest } from "../backend.ts";
 import { endsDeliveries } from "../../../queue/commands.ts";
-import type { HandlerTools, Register } from "../../dispatch/handler.ts";
+import type { Register } from "../../dispatch/handler.ts";
 import { abandon, deliveryOutput } from "./messages.ts";
-import { queueStore } from "./store.ts";
+import type { QueueStore } from "./store.ts";
 
 /** The handler for workers (rule U4). */
-export function subscribeOperation(register: Register, tools: HandlerTools): void {
-  const store = queueStore(tools);
-
+export function subscribeOperation(register: Register, store: QueueStore): void {
   register(subscribe, async (input, { signal, onWaiting, isBusy }) => {
     const { queue, subscription, epoch, credit: max, visibility: visibilityMs, ack_tokens: acks = [], held } = input;
     const { backend } = store;

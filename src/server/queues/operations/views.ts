@@ -3,13 +3,11 @@ import { browseMessages, deadMessages, listQueues, queueStatistics } from "../..
 import type { BrowseRequest } from "../backend.ts";
 import { limits } from "../../../kernel/limits.ts";
 import type { MessageView, QueueStatistics } from "../../../queue/types.ts";
-import type { HandlerTools, Register, RunContext } from "../../dispatch/handler.ts";
-import { queueStore, type QueueStore } from "./store.ts";
+import type { Register, RunContext } from "../../dispatch/handler.ts";
+import type { QueueStore } from "./store.ts";
 
 /** Read-only queue handlers. */
-export function queueViewOperations(register: Register, tools: HandlerTools): void {
-  const store = queueStore(tools);
-
+export function queueViewOperations(register: Register, store: QueueStore): void {
   register(queueStatistics, async ({ queue }, { signal }) => ({
     ...figures(await store.backend.statistics(queue, { signal })),
     ...store.confirmed(),

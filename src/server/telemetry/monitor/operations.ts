@@ -3,38 +3,35 @@ import { clusterStatus } from "../../../api/cluster.ts";
 import { ApiError } from "../../../api/errors.ts";
 import { listLocks } from "../../../api/locks.ts";
 import { cacheLine, lockOverview, nodeFigures, nodeTimeline, ownRights, queueOverview } from "../../../api/monitor.ts";
-import type { Operation, OperationInput, OperationOutput } from "../../../api/operation.ts";
 import { listQueues } from "../../../api/queues/views.ts";
 import { limits } from "../../../kernel/limits.ts";
 import type { Monitor } from "./monitor.ts";
 import { SharedSample } from "./shared-sample.ts";
-import type { HandlerTools, Register } from "../../dispatch/handler.ts";
-
-/** Runs another operation on the node's own behalf, because a shared sample belongs to no client. */
-type Read = <O extends Operation>(operation: O, input: OperationInput<O>) => Promise<OperationOutput<O>>;
+import type { Register, Run } from "../../dispatch/handler.ts";
 
 const FIRST_PAGE = { prefix: "", after: "", limit: limits.overviewRows };
 
-export function monitorOperations(register: Register, tools: HandlerTools, read: Read): void {
+/** @param live undefined unless the node is a process of its own */
+export function monitorOperations(register: Register, run: Run, nodeId: string, live: Monitor | undefined): void {
   const monitor = (): Monitor => {
-    if (tools.monitor === undefined)
-      throw new ApiError("not_found", { message: "Only a real node has these figures." });
-    return tools.monitor;
+    if (live === undefined) throw new ApiError("not_found", { message: "Only a real node has these figures." });
+    return live;
   };
+  // The samples run without a requester, because all clients share them.
   const figures = new SharedSample(async () => {
     const own = monitor().figures();
-    const { latency: _, ...cache } = await read(cacheStatistics, {});
-    return { ...own, cache, cluster: await read(clusterStatus, { consistency: "local" }) };
+    const { latency: _, ...cache } = await run(cacheStatistics, {}, {});
+    return { ...own, cache, cluster: await run(clusterStatus, { consistency: "local" }, {}) };
   });
-  if (tools.monitor !== undefined) tools.monitor.onEvent = () => figures.discard();
-  const lockPage = new SharedSample(() => read(listLocks, { ...FIRST_PAGE, consistency: "linearizable" }));
+  if (live !== undefined) live.onEvent = () => figures.discard();
+  const lockPage = new SharedSample(() => run(listLocks, { ...FIRST_PAGE, consistency: "linearizable" }, {}));
   const queuePage = new SharedSample(async () => ({
-    page: await read(listQueues, FIRST_PAGE),
+    page: await run(listQueues, FIRST_PAGE, {}),
     atMs: performance.now(),
   }));
 
   register(nodeFigures, () => figures.read());
-  register(nodeTimeline, async () => ({ node_id: tools.group.nodeId, events: monitor().timeline.events }));
+  register(nodeTimeline, async () => ({ node_id: nodeId, events: monitor().timeline.events }));
   register(cacheLine, async ({ key }) => monitor().line(key));
 
   register(lockOverview, async () => {

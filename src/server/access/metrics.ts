@@ -1,11 +1,16 @@
 import type { AccessToken } from "../../control/access/table.ts";
 import { type Exposition, seriesBy } from "../telemetry/exposition.ts";
 import type { AccessGate } from "./gate.ts";
+import type { SubsystemMetrics } from "../telemetry/metrics.ts";
 
 const NOTICE_MS = 14 * 86_400_000;
 
 /** Every token may read the metrics, so they name no token. */
-export function addAccess(page: Exposition, { denials, store }: AccessGate): void {
+export function accessMetrics(gate: AccessGate): SubsystemMetrics {
+  return { text: (page) => addAccess(page, gate) };
+}
+
+function addAccess(page: Exposition, { denials, store }: AccessGate): void {
   const denied = "Requests and connections refused because of their token, by reason.";
   page.add("mufakat_access_denials_total", "counter", denied, seriesBy("reason", denials));
   const ending = store.valid.filter(({ expiresAtMs }) => expiresAtMs !== 0);

@@ -3,28 +3,24 @@ import { systemClock } from "../../io/clocks.ts";
 import type { AccessGate } from "../access/gate.ts";
 import type { NodeConfiguration } from "../configuration.ts";
 import type { LedgerService } from "../ledger/ledger-service.ts";
-import type { Figure } from "../telemetry/metric-figures.ts";
 import type { Logger } from "../running-node.ts";
 import { Anchors } from "./anchors.ts";
 import { AuditLog } from "./audit-log.ts";
 import { AUDIT_FOLDER } from "./files.ts";
 import { signerOf } from "./keys.ts";
+import type { Subsystem } from "../subsystem.ts";
+import type { Figure } from "../telemetry/exposition.ts";
 
 /** The interval between retries of a failed write, and between anchors. */
 const TICK_MS = 2_000;
 
-export interface AuditParts {
-  /** Undefined with `--tokens off`. Such a node keeps no audit log. */
-  readonly access: AccessGate | undefined;
-  readonly ledger: LedgerService | undefined;
-  readonly log: Logger;
-  /** Registers a cleanup function. */
-  readonly opened: (close: () => void) => void;
-}
-
-/** Starts a node's audit log. @returns its metrics */
-export function openAudit(configuration: NodeConfiguration, { access, ledger, log, opened }: AuditParts): Figure[] {
-  if (access === undefined) return [];
+/** Starts the audit log. Only a node that checks tokens keeps one. */
+export function openAudit(
+  configuration: NodeConfiguration,
+  access: AccessGate,
+  ledger: LedgerService | undefined,
+  log: Logger,
+): Subsystem {
   const { nodeId, dataDirectory, ledger: identity } = configuration;
   const options = { folder: join(dataDirectory, AUDIT_FOLDER), nodeId, signer: signerOf(configuration, log) };
   const audit = new AuditLog(options, log, () => systemClock.wallMs());
@@ -36,36 +32,34 @@ export function openAudit(configuration: NodeConfiguration, { access, ledger, lo
     audit.tick();
     if (isAnchoring()) void anchors?.follow(audit.head);
   }, TICK_MS);
-  opened(() => {
-    clearInterval(timer);
-    audit.close();
-  });
   const unanchored = (): number => (anchors === undefined || !isAnchoring() ? 0 : audit.head.seq - anchors.seq);
-  return [
-    ["mufakat_audit_sequence", "gauge", "Number of the last durable line of the audit log.", () => audit.head.seq],
-    [
-      "mufakat_audit_failing",
-      "gauge",
-      "1 while the audit log cannot be written, else 0.",
-      () => Number(audit.isFailing),
-    ],
+  const figures = (): Figure[] => [
+    ["mufakat_audit_sequence", "gauge", "Number of the last durable line of the audit log.", audit.head.seq],
+    ["mufakat_audit_failing", "gauge", "1 while the audit log cannot be written, else 0.", Number(audit.isFailing)],
     [
       "mufakat_audit_damaged",
       "gauge",
       "1 if this process found its audit log edited or damaged, else 0.",
-      () => Number(audit.isDamaged),
+      Number(audit.isDamaged),
     ],
     [
       "mufakat_audit_lost_total",
       "counter",
       "Audit events dropped while the log could not be written.",
-      () => audit.lostTotal,
+      audit.lostTotal,
     ],
     [
       "mufakat_audit_unanchored",
       "gauge",
       "Audit lines that wait for the ledger. 0 on a node that does not sign.",
-      unanchored,
+      unanchored(),
     ],
   ];
+  return {
+    metrics: { figures },
+    close() {
+      clearInterval(timer);
+      audit.close();
+    },
+  };
 }

@@ -1,8 +1,7 @@
 import { hash } from "node:crypto";
 import { existsSync } from "node:fs";
 import { join } from "node:path";
-import type { Engine } from "../../engine/engine.ts";
-import { LedgerHost, type LedgerPorts } from "../../engine/ledger/ledger-host.ts";
+import { LedgerHost } from "../../engine/ledger/ledger-host.ts";
 import { ledgerTiming } from "../../engine/ledger/ledger-settings.ts";
 import { LEDGER_FILE } from "../../io/disk/data-directory.ts";
 import type { DirectoryIdentity } from "../../io/disk/directory-identity.ts";
@@ -20,6 +19,8 @@ import type { LedgerIdentity } from "./genesis.ts";
 import { markUsed, USED } from "./key-use.ts";
 import { type Adversaries, LedgerService } from "./ledger-service.ts";
 import { Silence } from "./silence.ts";
+import { systemClock } from "../../io/clocks.ts";
+import type { NodeContext, Validator } from "../subsystem.ts";
 
 export const sha256: Sha256 = (bytes) => hash("sha256", bytes, "buffer");
 
@@ -28,20 +29,19 @@ export const sha256: Sha256 = (bytes) => hash("sha256", bytes, "buffer");
  *
  * @throws {StartError} if the stored ledger belongs to another genesis file
  */
-export function openLedger(
+export function openValidator(
   { path: directory, identity: owner }: { readonly path: string; readonly identity: DirectoryIdentity },
-  { identity, chaos }: { readonly identity: LedgerIdentity; readonly chaos: Adversaries | undefined },
-  parts: Pick<LedgerPorts, "nodes" | "clock"> & {
-    readonly engine: Engine;
-    readonly control: ControlMachine;
-    readonly log: Logger;
-    readonly opened: (close: () => void) => void;
-  },
-): LedgerService {
+  identity: LedgerIdentity,
+  chaos: Adversaries | undefined,
+  {
+    engine,
+    groups,
+    control,
+    log,
+  }: Pick<NodeContext, "engine" | "groups" | "log"> & { readonly control: ControlMachine },
+): Validator {
   const { genesis, keys } = identity;
-  const { engine, log, opened } = parts;
   const store = openStore(join(directory, LEDGER_FILE), genesis.clusterId);
-  opened(() => store.close());
   const checks = new Ed25519Checks(genesis.keys);
   const settings = {
     realm: genesis,
@@ -59,7 +59,7 @@ export function openLedger(
   };
   // The directory of a node that joined lists no voters, and its log is empty until the node has run.
   const isNewcomer = owner.membership?.voters.length === 0 && !engine.log.recovered.has(CONTROL_GROUP);
-  const silence = new Silence(identity, parts.control, isNewcomer && isFoundedBy(genesis.nodes, owner));
+  const silence = new Silence(identity, control, isNewcomer && isFoundedBy(genesis.nodes, owner));
   const signing = marker(identity, log);
   const silenced = (): void => {
     log.error({ ledger: genesis.clusterId }, silence.reason);
@@ -67,10 +67,21 @@ export function openLedger(
     signing();
   };
   const { maySign } = silence;
-  const host = new LedgerHost(settings, { ...parts, store, checks, roomChanged, maySign, signing, silenced });
+  const nodes = () => groups.control.followMembers().replicas;
+  const host = new LedgerHost(settings, {
+    engine,
+    nodes,
+    clock: systemClock,
+    store,
+    checks,
+    roomChanged,
+    maySign,
+    signing,
+    silenced,
+  });
   if (host.signs) signing();
   engine.ledger = host;
-  return new LedgerService(host, checks, chaos, silence);
+  return { service: new LedgerService(host, checks, chaos, silence), close: () => store.close() };
 }
 
 /** A cluster's id is a hash of its founders' names. */

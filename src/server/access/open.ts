@@ -1,0 +1,16 @@
+import type { NodeContext, Subsystem } from "../subsystem.ts";
+import { accessMetrics } from "./metrics.ts";
+import { tokenOperations } from "./operations.ts";
+
+/** Bounds how long a wait or a connection outlives its token. */
+const TICK_MS = 100;
+
+/** Bearer tokens. */
+export function openAccess({ gate }: NodeContext): Subsystem {
+  const timer = gate && setInterval(() => gate.tick(), TICK_MS);
+  return {
+    handlers: (register) => tokenOperations(register, gate?.store),
+    metrics: gate && accessMetrics(gate),
+    close: () => clearInterval(timer),
+  };
+}

@@ -1,0 +1,67 @@
+import { CacheHost } from "../../engine/cache/cache-host.ts";
+import { EngineCache } from "../../engine/cache/engine-cache.ts";
+import { OriginCache } from "../../engine/cache/origin-cache.ts";
+import { systemClock } from "../../io/clocks.ts";
+import { systemRandom } from "../../io/crypto/random.ts";
+import { CLIENT_LEVEL, CORRECTIONS_LEVEL } from "../../kernel/feature-level.ts";
+import { cacheBacking } from "./backing.ts";
+import { CacheApi } from "./cache-api.ts";
+import { DEFAULT_CACHE } from "../configuration.ts";
+import type { NodeContext, Subsystem } from "../subsystem.ts";
+import { cacheMetrics } from "./metrics.ts";
+import { cacheOperations } from "./operations.ts";
+
+/** How long a stopping node waits for its write-backs. */
+const LEAVE_MS = 1_000;
+const POLL_MS = 5;
+
+const EXCLUDED =
+  "this node was unresponsive for too long and was excluded from the cache: values held only here are lost";
+
+export interface CacheSubsystem extends Subsystem {
+  readonly api: CacheApi;
+  readonly host: CacheHost;
+}
+
+/** Connects a node's cache to its engine, its store or origin, and the API. */
+export function openCache({ configuration, engine, groups, group, cacheStore, log }: NodeContext): CacheSubsystem {
+  const { maxEntries, maxBytes } = configuration.cache ?? DEFAULT_CACHE;
+  const bounds = { maxEntries, maxBytes };
+  const machine = group.state;
+  const host = new CacheHost(
+    {
+      bounds,
+      clock: systemClock,
+      random: systemRandom,
+      group: groups.control,
+      roster: () => machine.roster.current,
+      backing: cacheStore && cacheBacking(cacheStore.store, () => machine.featureLevel >= CORRECTIONS_LEVEL),
+      onExcluded: (values) => log.warn({ values }, EXCLUDED),
+    },
+    engine,
+  );
+  machine.roster.onChange = (roster) => host.rosterChanged(roster);
+  engine.addCache(host);
+  const backend =
+    cacheStore?.store.servedBy === "origin"
+      ? new OriginCache(host, { ...bounds, origin: cacheStore.store, nowMs: () => systemClock.monotonicMs() })
+      : new EngineCache(host, bounds);
+  const api = new CacheApi(backend, cacheStore?.durability, {
+    isReadOnly: backend instanceof OriginCache,
+    mayFill: () => machine.featureLevel >= CLIENT_LEVEL,
+  });
+  return {
+    api,
+    host,
+    handlers: (register) => cacheOperations(register, api, configuration.nodeId),
+    metrics: cacheMetrics(api),
+    leave: () => leave(host),
+  };
+}
+
+/** Writes lines back and leaves the roster, so that other nodes need not wait for this node's lease to expire. */
+async function leave(host: CacheHost): Promise<void> {
+  host.leave();
+  const deadlineMs = performance.now() + LEAVE_MS;
+  while (!host.hasLeft && performance.now() < deadlineMs) await Bun.sleep(POLL_MS);
+}

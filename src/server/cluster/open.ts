@@ -1,0 +1,18 @@
+import { isProtected } from "../configuration.ts";
+import type { NodeContext, Subsystem } from "../subsystem.ts";
+import { apiErrorOf } from "./control-group.ts";
+import { memberOperations } from "./member-operations.ts";
+import { clusterOperations } from "./operations.ts";
+
+/** Status, leadership and membership. The control group serves them. */
+export function openCluster({ configuration, group }: NodeContext): Subsystem {
+  const loopbackOnly = !configuration.insecure && !isProtected(configuration.security);
+  return {
+    handlers(register) {
+      clusterOperations(register, group);
+      memberOperations(register, group, loopbackOnly);
+    },
+    apiError: (error) => apiErrorOf(error, group),
+    refuse: () => group.close(),
+  };
+}

@@ -1,0 +1,19 @@
+import type { ControlGroup } from "../cluster/control-group.ts";
+import type { SubsystemMetrics } from "../telemetry/metrics.ts";
+
+export function lockMetrics(group: Pick<ControlGroup, "state">, observers: () => number): SubsystemMetrics {
+  return {
+    figures() {
+      const { locks, semaphores, holds, waiters, sessions, fences } = group.state.locks.counts;
+      return [
+        ["mufakat_locks", "gauge", "Locks held or waited for.", locks],
+        ["mufakat_semaphores", "gauge", "Semaphores held or waited for.", semaphores],
+        ["mufakat_locks_held", "gauge", "Lock and semaphore holds, counting each reader of a shared lock.", holds],
+        ["mufakat_lock_waiters", "gauge", "Waiters queued for locks and semaphores.", waiters],
+        ["mufakat_lock_observers", "gauge", "Requests to this node that wait for a lock to change.", observers()],
+        ["mufakat_sessions", "gauge", "Open sessions.", sessions],
+        ["mufakat_fences", "gauge", "Resources with a fence.", fences],
+      ];
+    },
+  };
+}

@@ -1,0 +1,52 @@
+import { systemClock } from "../../io/clocks.ts";
+import type { Steps } from "../../kernel/steps.ts";
+import { shardDefinitions } from "../cluster/hosted-groups.ts";
+import { DEFAULT_METRICS_QUEUES } from "../configuration.ts";
+import type { NodeContext, Subsystem } from "../subsystem.ts";
+import { QueueShards } from "./embedded/shard-machines.ts";
+import { queueMetrics } from "./metrics/queue-metrics.ts";
+import { redisSource } from "./metrics/queue-sources.ts";
+import { QueueSurvey } from "./metrics/queue-survey.ts";
+import { queueOperations } from "./operations.ts";
+import { queueApiError } from "./operations/store.ts";
+
+/**
+ * Queues and schedules. A node hosts its shards even if its queues are in Redis.
+ *
+ * @throws {SnapshotFormatError} if this version cannot read a shard's snapshot
+ */
+export function* openQueues(context: NodeContext): Steps<Subsystem> {
+  const { engine, groups, queueStore: redis } = context;
+  const { nodeId, metricsQueues = DEFAULT_METRICS_QUEUES } = context.configuration;
+  const shards = yield* loadShards(context);
+  const queues = redis ?? shards.queues(engine, groups);
+  const firer = shards.firer(engine, context.log);
+  const source = redis === undefined ? shards.metricsSource(engine) : redisSource(redis);
+  return {
+    handlers: (register) => queueOperations(register, { nodeId, queues, conflict: context.queueConflict }),
+    apiError: queueApiError,
+    metrics: queueMetrics(
+      () => shards.count(),
+      metricsQueues === 0 ? undefined : new QueueSurvey(source, metricsQueues),
+    ),
+    tick: () => firer.tick(systemClock.wallMs()),
+    refuse: () => queues?.close(),
+    close: () => shards.close(),
+  };
+}
+
+/** Loads one shard's newest state per step. */
+function* loadShards({ configuration, directory, identity, founders, groups }: NodeContext): Steps<QueueShards> {
+  const shards = new QueueShards(configuration.nodeId, directory);
+  let isLoaded = false;
+  try {
+    for (const shard of shardDefinitions(identity.shards, founders, shards.define)) {
+      yield;
+      groups.add(shard);
+    }
+    isLoaded = true;
+    return shards;
+  } finally {
+    if (!isLoaded) shards.close();
+  }
+}

@@ -1,0 +1,119 @@
+import { systemRandom } from "../../io/crypto/random.ts";
+import type { DataDirectory } from "../../io/disk/data-directory.ts";
+import { EMBEDDED } from "../../io/peer/handshake.ts";
+import { nodeFactsOf, TcpPeerNetwork } from "../../io/peer/network.ts";
+import type { PeerIdentity } from "../../io/peer/options.ts";
+import type { HostPort } from "../../kernel/addresses.ts";
+import { CORRECTIONS_LEVEL } from "../../kernel/feature-level.ts";
+import { StartError } from "../../kernel/start-error.ts";
+import type { NodeFacts, ReplicaId } from "../../raft/types.ts";
+import type { HostedGroups } from "../cluster/hosted-groups.ts";
+import type { NodeConfiguration } from "../configuration.ts";
+import { StoreAgreement } from "../queues/store-agreement.ts";
+import type { Logger } from "../running-node.ts";
+import { whileRunning } from "../telemetry/logging.ts";
+import type { NodeFiles } from "./node-files.ts";
+
+/** Handshake rejections that stop this node. */
+const STOPPING: ReadonlySet<string> = new Set(["wiped_node", "removed_node", "duplicate_node"]);
+
+/** What the peer port needs of its node. */
+export interface PeerOwner {
+  readonly log: Logger;
+  readonly files: NodeFiles;
+  /** Undefined until the node runs. */
+  control(): HostedGroups["control"] | undefined;
+  /** The announced client address. Its port is 0 until the node listens on a port that the system chose. */
+  advertised(): HostPort;
+  isStopping(): boolean;
+  fail(error: Error): void;
+}
+
+/** A node's peer port: what the node tells its peers about itself, and what it remembers about them. */
+export class NodePeers {
+  readonly network: TcpPeerNetwork;
+  readonly stores: StoreAgreement;
+  private listensAt: HostPort | undefined;
+
+  constructor(
+    private readonly configuration: NodeConfiguration,
+    private readonly directory: DataDirectory,
+    private readonly owner: PeerOwner,
+  ) {
+    const { peerListen, members, redis } = configuration;
+    this.stores = new StoreAgreement(redis?.shown ?? EMBEDDED, owner.log, () => this.network.connectedPeers());
+    this.network = new TcpPeerNetwork({
+      self: () => this.identity(),
+      ...(members !== undefined && { addresses: members }),
+      listen: peerListen,
+      tls: owner.files.tls?.forPeers(),
+      host: {
+        knownIncarnation: (peer) => directory.knownIncarnation(peer)?.toString(),
+        rememberIncarnation: (peer, incarnation) => directory.rememberIncarnation(peer, Number(incarnation)),
+        rememberAlone: (alone) => directory.rememberAlone(alone),
+        knownAddress: (peer) => directory.knownAddress(peer),
+        rememberAddress: (peer, address) => this.rememberAddress(peer, address),
+        onQueueStore: (peer, store) => this.stores.heard(peer, store),
+        onRefused: (peer, code, sentence) => this.refused(peer, code, sentence),
+      },
+      random: systemRandom,
+      logger: whileRunning(owner.log, () => owner.isStopping()),
+    });
+  }
+
+  /** With the actual port if 0 was requested. */
+  get address(): HostPort {
+    return this.listensAt ?? this.configuration.peerListen;
+  }
+
+  listen(): void {
+    this.listensAt = this.network.listen();
+  }
+
+  facts(): NodeFacts {
+    return nodeFactsOf(this.identity());
+  }
+
+  private identity(): PeerIdentity {
+    const { clusterId, nodeId, incarnation, replica = 0 } = this.directory.identity;
+    const { peerAddress } = this.configuration;
+    const advertised = this.owner.advertised();
+    return {
+      clusterId,
+      nodeId,
+      replica,
+      incarnation: String(incarnation),
+      peerAddress: peerAddress.port === 0 ? { host: peerAddress.host, port: this.address.port } : peerAddress,
+      clientAddress: advertised.port === 0 ? undefined : advertised,
+      queueStore: this.stores.own,
+    };
+  }
+
+  private rememberAddress(peer: ReplicaId, address: HostPort | undefined): void {
+    if ((this.owner.control()?.machine.featureLevel ?? 0) < CORRECTIONS_LEVEL) return;
+    try {
+      this.directory.rememberAddress(peer, address);
+    } catch (error) {
+      // The address only speeds up the next start, so a failure such as a full disk is not fatal.
+      this.owner.log.debug({ peer, error: String(error) }, "cannot remember a peer's address");
+    }
+  }
+
+  /**
+   * Stops the node if peers know it under another identity, because it has lost state that it acknowledged (rule M1).
+   * `wrong_cluster` is fatal only before the node has met its cluster. Otherwise one stray process at a peer's address
+   * would stop every node that dials it.
+   */
+  private refused(peer: string, code: string, sentence: string): void {
+    this.owner.log.error({ peer, code }, sentence);
+    if (STOPPING.has(code) || (code === "wrong_cluster" && !this.hasJoined())) {
+      const remedy = code === "wrong_cluster" ? ` If ${peer} was restored, start with an empty --data and --join.` : "";
+      this.owner.fail(new StartError(`${peer} refused this node: ${sentence}.${remedy}`));
+    }
+  }
+
+  private hasJoined(): boolean {
+    const replicas = [...(this.owner.control()?.followMembers().replicas.keys() ?? [])];
+    return replicas.some((replica) => this.directory.knownIncarnation(replica) !== undefined);
+  }
+}

@@ -1,0 +1,80 @@
+/** Adds what only a real node has to its subsystems, and hands all of it to the HTTP application. */
+import { systemClock } from "../../io/clocks.ts";
+import { AccessGate } from "../access/gate.ts";
+import { TokenStore } from "../access/token-store.ts";
+import type { ApplicationOptions } from "../application.ts";
+import { openAudit } from "../audit/open.ts";
+import { Backups } from "../backup/backups.ts";
+import type { EngineControlGroup } from "../cluster/engine-control-group.ts";
+import type { NodeConfiguration } from "../configuration.ts";
+import { createRun } from "../dispatch/run.ts";
+import { dashboardPage } from "../pages/dashboard.ts";
+import { pageAsset } from "../pages/page-assets.ts";
+import type { Logger } from "../running-node.ts";
+import type { NodeContext } from "../subsystem.ts";
+import type { OpenSubsystems, Subsystems } from "../subsystems.ts";
+import { Metrics } from "../telemetry/metrics.ts";
+import type { OtlpTracer } from "../telemetry/tracing/otlp-tracer.ts";
+import type { NodeFiles } from "./node-files.ts";
+import type { Opening } from "./open-storage.ts";
+
+type ProcessContext = NodeContext &
+  Required<Pick<NodeContext, "counters" | "dial">> & { configuration: NodeConfiguration };
+
+/** @returns undefined with `--tokens off` */
+export function openGate(opening: Opening, group: EngineControlGroup, files: NodeFiles): AccessGate | undefined {
+  const step = opening.configuration.security?.tokens ?? "off";
+  if (step === "off") return undefined;
+  const store = new TokenStore({
+    group,
+    machine: group.state,
+    clock: systemClock,
+    first: files.firstToken,
+    directory: opening.directory.path,
+    log: opening.log,
+  });
+  return new AccessGate(store, step === "require", systemClock);
+}
+
+export function logInternalError(log: Logger): (error: unknown, route?: string, traceId?: string) => void {
+  return (error, route = "", traceId) =>
+    log.error({ error: String(error), route, trace_id: traceId }, "internal error");
+}
+
+export function applicationOptions(
+  context: ProcessContext,
+  subsystems: Subsystems,
+  { cache, ledger, dashboard }: OpenSubsystems,
+  { files, tracer }: { readonly files: NodeFiles; readonly tracer: OtlpTracer | undefined },
+): ApplicationOptions {
+  const { configuration, group, groups, gate, counters, log } = context;
+  const { advertise, listen, hostNames = [] } = configuration;
+  if (gate !== undefined) subsystems.add(openAudit(configuration, gate, ledger.service, log));
+  const unlabelledRequests = (): number => gate?.unlabelledRequests ?? 0;
+  return {
+    run: createRun(subsystems.all),
+    metrics: new Metrics(
+      { ...counters, status: group.status, spans: tracer?.counts, unlabelledRequests },
+      subsystems.all.flatMap(({ metrics }) => metrics ?? []),
+    ),
+    statistics: counters.http,
+    cache: cache.api,
+    backups: new Backups({
+      group,
+      sources: groups.backupSources(group),
+      store: context.engine.snapshots.store,
+      wallMs: () => systemClock.wallMs(),
+      cluster: () => context.identity,
+      dial: context.dial,
+      log,
+    }),
+    assets: pageAsset,
+    access: gate,
+    status: group.status,
+    dashboard: { page: dashboardPage, addresses: () => Object.values(dashboard.monitor?.addresses() ?? {}) },
+    allowedHosts: [advertise.host, listen.host, ...hostNames, ...files.clientPort.hosts],
+    onInternalError: logInternalError(log),
+    onTracedError: (code, route, traceId) => log.debug({ code, route, trace_id: traceId }, "request failed"),
+    tracer,
+  };
+}

@@ -1,0 +1,38 @@
+/** Opens the outside services that a node's settings name. */
+import { systemClock } from "../../io/clocks.ts";
+import { openCacheStore } from "../cache/open-store.ts";
+import type { NodeConfiguration } from "../configuration.ts";
+import { openRedisQueues } from "../queues/redis/redis-queues.ts";
+import { randomNonce } from "../random-id.ts";
+import type { Logger, OnClose } from "../running-node.ts";
+import type { NodeContext } from "../subsystem.ts";
+import type { OtlpTracer } from "../telemetry/tracing/otlp-tracer.ts";
+
+/** Loads OpenTelemetry only if tracing is on. */
+export async function openTracer(
+  { tracesUrl, nodeId }: NodeConfiguration,
+  log: Logger,
+  onClose: OnClose,
+): Promise<OtlpTracer | undefined> {
+  if (tracesUrl === undefined) return undefined;
+  const otlp = await import("../telemetry/tracing/otlp-tracer.ts");
+  const tracer = new otlp.OtlpTracer(tracesUrl, nodeId, log);
+  onClose(() => tracer.close());
+  return tracer;
+}
+
+/** @throws {StartError} if a store is misconfigured */
+export async function openStores(
+  { nodeId, redis: address, cache }: NodeConfiguration,
+  clusterName: string,
+  log: Logger,
+  onClose: OnClose,
+): Promise<Pick<NodeContext, "queueStore" | "cacheStore">> {
+  const user = { clusterName, nodeId, log };
+  const wallMs = (): number => systemClock.wallMs();
+  const queueStore = address && (await openRedisQueues({ ...user, address, nonce: randomNonce, wallMs }));
+  onClose(() => queueStore?.close());
+  const cacheStore = cache?.behind && (await openCacheStore(cache.behind, user));
+  onClose(() => cacheStore?.close());
+  return { queueStore, cacheStore };
+}

@@ -1,0 +1,103 @@
+/** Loads a data directory: its snapshots, its log and the control group. */
+import { join } from "node:path";
+import type { ControlMachine } from "../../control/control-machine.ts";
+import type { Engine } from "../../engine/engine.ts";
+import type { SnapshotPorts } from "../../engine/snapshots/group-snapshots.ts";
+import { SyncTimes } from "../../engine/sync-times.ts";
+import { systemClock } from "../../io/clocks.ts";
+import { systemRandom } from "../../io/crypto/random.ts";
+import { ApplyJournalFile, SUSPECTS_FILE } from "../../io/disk/apply-journal-file.ts";
+import { type DataDirectory, refuseDirectory } from "../../io/disk/data-directory.ts";
+import { StartError } from "../../kernel/start-error.ts";
+import type { Configuration } from "../../raft/types.ts";
+import { SnapshotFormatError } from "../../wal/errors.ts";
+import type { SegmentedLog } from "../../wal/log.ts";
+import { groupsOf } from "../cluster/group-kinds.ts";
+import { controlDefinition, HostedGroups } from "../cluster/hosted-groups.ts";
+import { logLevelHold } from "../cluster/level-log.ts";
+import type { NodeConfiguration } from "../configuration.ts";
+import type { Logger, OnClose } from "../running-node.ts";
+import { commit, version } from "../version.ts";
+import { openNodeLog } from "./open-node-log.ts";
+import { openSnapshots } from "./open-snapshots.ts";
+
+/** What each step of a start needs. */
+export interface Opening {
+  readonly configuration: NodeConfiguration;
+  readonly directory: DataDirectory;
+  /** The members that the cluster was created with. */
+  readonly founders: Configuration;
+  readonly log: Logger;
+  /** Aborts loading. */
+  readonly signal: AbortSignal | undefined;
+  readonly onClose: OnClose;
+}
+
+export interface Storage {
+  readonly snapshots: SnapshotPorts;
+  readonly log: SegmentedLog;
+  readonly syncTimes: SyncTimes;
+}
+
+/** Runs `work`, and converts disk and file errors to a {@link StartError}. */
+export async function explaining<T>({ path }: DataDirectory, work: () => T | Promise<T>): Promise<T> {
+  try {
+    return await work();
+  } catch (error) {
+    throw error instanceof SnapshotFormatError ? new StartError(error.message) : refuseDirectory(path, error);
+  }
+}
+
+/** Whether other nodes exist from which a damaged log could be repaired. */
+export function canRepair(directory: DataDirectory, { voters }: Configuration): boolean {
+  return !directory.isAlone && (directory.hasMet || voters.length > 1);
+}
+
+export async function openStorage(opening: Opening): Promise<Storage> {
+  const { configuration, directory, founders, signal, onClose } = opening;
+  const syncTimes = new SyncTimes();
+  const snapshots = await openSnapshots(directory, onClose, opening.log, signal);
+  const log = await openNodeLog(directory, {
+    nodeId: configuration.nodeId,
+    groups: groupsOf(directory.identity.shards),
+    snapshots: snapshots.store,
+    canRepair: canRepair(directory, founders),
+    log: opening.log,
+    opened: onClose,
+    onSynced: (durationMs) => syncTimes.observe(durationMs),
+    signal,
+  });
+  return { snapshots, log, syncTimes };
+}
+
+/** The subsystems add their own groups later. */
+export function hostControlGroup(opening: Opening, engine: Engine): { groups: HostedGroups; machine: ControlMachine } {
+  const { nodeId, electionTimeoutMs, heartbeatIntervalMs, holdLevel } = opening.configuration;
+  const control = controlDefinition(nodeId, opening.founders);
+  const { machine } = control;
+  engine.features.policy = {
+    hold: holdLevel,
+    controlLevel: () => machine.featureLevel,
+    wallMs: () => systemClock.wallMs(),
+  };
+  opening.onClose(logLevelHold(engine.features, opening.log));
+  const groups = new HostedGroups(control, {
+    engine,
+    random: systemRandom,
+    electionTimeoutMs,
+    heartbeatIntervalMs,
+    journal: openJournal(opening),
+    suspectsFile: join(opening.directory.path, SUSPECTS_FILE),
+  });
+  return { groups, machine };
+}
+
+/** Crashes are counted per build, because another build of the same version may be able to apply the entry. */
+function openJournal({ directory, log, onClose }: Opening): ApplyJournalFile {
+  const program = commit === undefined ? version : `${version}+${commit}`;
+  const onError = (error: unknown): void =>
+    log.warn({ error: String(error) }, "cannot write the apply journal: crashes at an entry are not counted");
+  const journal = new ApplyJournalFile(directory.path, { program, onError });
+  onClose(() => journal.close());
+  return journal;
+}

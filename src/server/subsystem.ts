@@ -1,0 +1,62 @@
+import type { Engine } from "../engine/engine.ts";
+import type { DirectoryIdentity } from "../io/disk/directory-identity.ts";
+import type { Configuration } from "../raft/types.ts";
+import type { AccessGate } from "./access/gate.ts";
+import type { OpenStore } from "./cache/open-store.ts";
+import type { NodeStatistics } from "./cluster/control-group.ts";
+import type { EngineControlGroup } from "./cluster/engine-control-group.ts";
+import type { HostedGroups } from "./cluster/hosted-groups.ts";
+import type { NodeConfiguration } from "./configuration.ts";
+import type { Handlers } from "./dispatch/handler.ts";
+import type { LedgerService } from "./ledger/ledger-service.ts";
+import type { DialMember } from "./outgoing/http-request.ts";
+import type { QueueBackend } from "./queues/backend.ts";
+import type { Logger } from "./running-node.ts";
+import type { HttpStatistics } from "./telemetry/http-statistics.ts";
+import type { SubsystemMetrics } from "./telemetry/metrics.ts";
+
+/** What a subsystem's `open(context)` returns. A stopping node calls `refuse`, `leave` and `close` in this order. */
+export interface Subsystem extends Partial<Handlers> {
+  readonly metrics?: SubsystemMetrics | undefined;
+  /** Does periodic work outside the engine's loop, at least four times a second. */
+  tick?(): void;
+  /** Ends the requests that wait, so that the connections can drain. */
+  refuse?(): void | Promise<void>;
+  /** Hands over to the other nodes. The engine still runs, and no request does. A broken node skips this. */
+  leave?(): Promise<void>;
+  close?(): void;
+}
+
+/** What a node gives to its subsystems. The in-memory node omits every part that needs a file or a socket. */
+export interface NodeContext {
+  readonly configuration: Pick<
+    NodeConfiguration,
+    "nodeId" | "cache" | "insecure" | "security" | "metricsQueues" | "published"
+  >;
+  readonly identity: DirectoryIdentity;
+  /** The members that the cluster was created with. */
+  readonly founders: Configuration;
+  readonly engine: Engine;
+  readonly groups: HostedGroups;
+  readonly group: EngineControlGroup;
+  readonly log: Logger;
+  /** Attaches this node's validator to the engine. Absent if the node has no ledger keys. */
+  readonly openValidator?: (() => Validator) | undefined;
+  /** The data directory. */
+  readonly directory?: string;
+  /** Replaces the shards as the store of the queues. */
+  readonly queueStore?: QueueBackend | undefined;
+  /** Returns the reason if the nodes disagree about their queue store. */
+  readonly queueConflict?: () => string | undefined;
+  readonly cacheStore?: OpenStore | undefined;
+  /** Absent if the node does not check tokens. */
+  readonly gate?: AccessGate | undefined;
+  readonly dial?: DialMember;
+  /** The counters that the dashboard shows. */
+  readonly counters?: { readonly http: HttpStatistics; readonly statistics: () => NodeStatistics };
+}
+
+export interface Validator {
+  readonly service: LedgerService;
+  close?(): void;
+}

@@ -1,0 +1,55 @@
+import type { Steps } from "../kernel/steps.ts";
+import { openAccess } from "./access/open.ts";
+import { type CacheSubsystem, openCache } from "./cache/open.ts";
+import { openCluster } from "./cluster/open.ts";
+import { type LedgerSubsystem, openLedger } from "./ledger/open.ts";
+import { openLocks } from "./locks/open.ts";
+import { openQueues } from "./queues/open.ts";
+import type { NodeContext, Subsystem } from "./subsystem.ts";
+import { type MonitorSubsystem, openMonitor } from "./telemetry/monitor/open.ts";
+
+/** The subsystems that other parts of a node use directly. */
+export interface OpenSubsystems {
+  readonly cache: CacheSubsystem;
+  readonly ledger: LedgerSubsystem;
+  readonly dashboard: MonitorSubsystem;
+}
+
+/** The subsystems of a node, real or in memory. */
+export class Subsystems {
+  /** In the order in which they were opened. After a failed start it holds those that need closing. */
+  readonly all: Subsystem[] = [];
+
+  /** Pauses while it loads the queues' shards. */
+  *open(context: NodeContext): Steps<OpenSubsystems> {
+    this.add(openCluster(context));
+    this.add(openLocks(context));
+    this.add(yield* openQueues(context));
+    const cache = this.add(openCache(context));
+    const ledger = this.add(openLedger(context));
+    this.add(openAccess(context));
+    const dashboard = this.add(openMonitor(context, cache.host, ledger.service));
+    return { cache, ledger, dashboard };
+  }
+
+  add<Opened extends Subsystem>(subsystem: Opened): Opened {
+    this.all.push(subsystem);
+    return subsystem;
+  }
+
+  tick(): void {
+    for (const subsystem of this.all) subsystem.tick?.();
+  }
+
+  async refuse(): Promise<void> {
+    for (const subsystem of this.all) await subsystem.refuse?.();
+  }
+
+  async leave(): Promise<void> {
+    for (const subsystem of this.all) await subsystem.leave?.();
+  }
+
+  close(): void {
+    for (const subsystem of this.all.toReversed()) subsystem.close?.();
+  }
+}

@@ -1,0 +1,68 @@
+import { tokenOperations } from "../../../src/server/access/operations.ts";
+import type { TokenStore } from "../../../src/server/access/token-store.ts";
+import type { CacheApi } from "../../../src/server/cache/cache-api.ts";
+import { cacheOperations } from "../../../src/server/cache/operations.ts";
+import { apiErrorOf, type ControlGroup } from "../../../src/server/cluster/control-group.ts";
+import { memberOperations } from "../../../src/server/cluster/member-operations.ts";
+import { clusterOperations } from "../../../src/server/cluster/operations.ts";
+import type { Handlers } from "../../../src/server/dispatch/handler.ts";
+import { createRun } from "../../../src/server/dispatch/run.ts";
+import type { LedgerService } from "../../../src/server/ledger/ledger-service.ts";
+import { ledgerOperations } from "../../../src/server/ledger/operations.ts";
+import { lockOperations } from "../../../src/server/locks/operations.ts";
+import type { QueueBackend } from "../../../src/server/queues/backend.ts";
+import { queueOperations } from "../../../src/server/queues/operations.ts";
+import { queueApiError } from "../../../src/server/queues/operations/store.ts";
+import { monitorOperations } from "../../../src/server/telemetry/monitor/operations.ts";
+import { lockMetrics } from "../../../src/server/locks/metrics.ts";
+import { queueMetrics } from "../../../src/server/queues/metrics/queue-metrics.ts";
+import { cacheMetrics } from "../../../src/server/cache/metrics.ts";
+import { ledgerMetrics } from "../../../src/server/ledger/metrics.ts";
+import { accessMetrics } from "../../../src/server/access/metrics.ts";
+import { Metrics } from "../../../src/server/telemetry/metrics.ts";
+import type { AccessGate } from "../../../src/server/access/gate.ts";
+import type { HttpStatistics } from "../../../src/server/telemetry/http-statistics.ts";
+import { emptyStatistics } from "../engine/scripted-control-group.ts";
+
+interface Backends {
+  readonly group: ControlGroup;
+  readonly queues?: QueueBackend | undefined;
+  readonly cache?: CacheApi | undefined;
+  readonly ledger?: LedgerService | undefined;
+  readonly tokens?: TokenStore | undefined;
+}
+
+/** The metrics of every subsystem over such backends. The lock observers are always 9. */
+export function metricsOver({ group, cache, ledger }: Backends, http: HttpStatistics, gate?: AccessGate): Metrics {
+  const unlabelledRequests = () => gate?.unlabelledRequests ?? 0;
+  const subsystems = [
+    lockMetrics(group, () => 9),
+    queueMetrics(() => ({ queues: 0, messages: 0, bytes: 0, inFlight: 0, receivers: 0 }), undefined),
+    cache && cacheMetrics(cache),
+    ledger && ledgerMetrics(ledger),
+    gate && accessMetrics(gate),
+  ];
+  return new Metrics(
+    { status: () => group.status(), statistics: () => emptyStatistics, http, unlabelledRequests },
+    subsystems.filter((metrics) => metrics !== undefined),
+  );
+}
+
+/** Runs the handlers of every subsystem over backends that a test supplies in place of an engine. */
+export function runOver({ group, queues, cache, ledger, tokens }: Backends) {
+  const { nodeId } = group;
+  const all: Handlers = {
+    handlers(register, run) {
+      lockOperations(register, group);
+      clusterOperations(register, group);
+      memberOperations(register, group, false);
+      queueOperations(register, { nodeId, queues });
+      if (cache !== undefined) cacheOperations(register, cache, nodeId);
+      ledgerOperations(register, { group, ledger });
+      tokenOperations(register, tokens);
+      monitorOperations(register, run, nodeId, undefined);
+    },
+    apiError: (error) => queueApiError(apiErrorOf(error, group)),
+  };
+  return createRun([all]);
+}

@@ -13,6 +13,8 @@ export interface Job {
   readonly deadlineMs: number;
   /** Runs at low priority, on the processor time that other jobs leave. */
   readonly isBackground: boolean;
+  /** Variables for the job and all processes that it starts. */
+  readonly environment: Readonly<Record<string, string>>;
 }
 
 export interface Outcome extends Report {
@@ -32,7 +34,7 @@ const groups = new Set<number>();
  * Each job gets its own session. Its leftover nodes can then be killed as a group, and Linux shares the processor between
  * sessions, so one job's load cannot starve the low-priority snapshot threads of another.
  */
-export async function runJob({ name, inputs, deadlineMs, isBackground }: Job): Promise<Outcome> {
+export async function runJob({ name, inputs, deadlineMs, isBackground, environment }: Job): Promise<Outcome> {
   using folder = temporaryDirectory();
   const [log, xml] = [join(folder.path, "log"), join(folder.path, "report.xml")];
   const command = [process.execPath, "test", "--only-failures", "--reporter=junit", `--reporter-outfile=${xml}`];
@@ -41,7 +43,7 @@ export async function runJob({ name, inputs, deadlineMs, isBackground }: Job): P
   const file = openSync(log, "a");
   const child = Bun.spawn([...command, ...inputs], {
     cwd: projectRoot,
-    env: process.env,
+    env: { ...environment, ...process.env },
     stdio: ["ignore", file, file],
     detached: true,
     timeout: deadlineMs,

@@ -7,6 +7,29 @@ const MINUTE_MS = 60_000;
 /** These jobs take longest. They start first, so that a run does not end with one of them alone. */
 const LONGEST = /^integration\/(torture|compose|containers|snapshots|upgrade|runbook|released|backup|bench)/;
 
+/**
+ * JavaScriptCore's options for processes that live for seconds. By default, they would spend a quarter of their processor
+ * time on optimizing code that never repays it, and on helper threads that find no idle core.
+ */
+const SHORT_LIVED = {
+  BUN_JSC_useFTLJIT: "0",
+  BUN_JSC_useConcurrentJIT: "0",
+  BUN_JSC_useConcurrentGC: "0",
+  BUN_JSC_numberOfGCMarkers: "1",
+};
+
+/** Nodes and commands compute even less than a test in memory does. The releases restart themselves without the last. */
+const MOSTLY_IDLE = {
+  ...SHORT_LIVED,
+  BUN_JSC_thresholdForOptimizeAfterWarmUp: "20000",
+  BUN_JSC_thresholdForOptimizeAfterLongWarmUp: "20000",
+  BUN_JSC_thresholdForOptimizeSoon: "20000",
+  BUN_JSC_thresholdForFTLOptimizeAfterWarmUp: "500000",
+};
+
+/** These jobs run nodes with the options that they have in production. */
+const AS_IN_PRODUCTION = /^integration\/(torture|executable|up|demo)$/;
+
 export function jobsOf(files: readonly string[], isLong: boolean): Job[] {
   const jobs = [...Map.groupBy(files, (file) => jobName(file, isLong))].map(([name, own]): Job => {
     // Simulated time does not depend on the machine's load.
@@ -16,9 +39,15 @@ export function jobsOf(files: readonly string[], isLong: boolean): Job[] {
       inputs: [...own.map((file) => `./${file}`), `--timeout=${2 * MINUTE_MS}`],
       deadlineMs: (isBackground ? 60 : 20) * MINUTE_MS,
       isBackground,
+      environment: environmentOf(name),
     };
   });
   return jobs.toSorted((a, b) => Number(LONGEST.test(b.name)) - Number(LONGEST.test(a.name)));
+}
+
+function environmentOf(name: string): Job["environment"] {
+  if (AS_IN_PRODUCTION.test(name)) return {};
+  return name.startsWith("integration/") ? MOSTLY_IDLE : SHORT_LIVED;
 }
 
 /** The files of a job share a process, which loads and compiles the sources only once. */

@@ -20,7 +20,7 @@ export interface Load {
 
 export const DEADLINE_MS = 90_000;
 /** The pause between a client's requests, which leaves processor time for the nodes that start. */
-const PAUSE_MS = 50;
+const PAUSE_MS = 250;
 
 export async function startLoads(cluster: ProcessCluster, release: Release): Promise<Load[]> {
   const urls = cluster.ids.map((id) => cluster.url(id));

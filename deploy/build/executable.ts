@@ -30,7 +30,7 @@ export function buildExecutable({ entry, outfile, target }: ExecutableOptions): 
   const defines = {
     "process.env.NODE_ENV": JSON.stringify("production"),
     MUFAKAT_EXECUTABLE: "true",
-    MUFAKAT_WORKER: JSON.stringify("./src/server/snapshot-worker.ts"),
+    MUFAKAT_WORKER: JSON.stringify("./src/server/snapshots/snapshot-worker.ts"),
     MUFAKAT_COMMIT: JSON.stringify(currentCommit()),
   };
   const define = Object.entries(defines).flatMap(([name, value]) => ["--define", `${name}=${value}`]);

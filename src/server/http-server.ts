@@ -102,14 +102,14 @@ function openPort(
     socketOf: (request) => server.requestIP(request) ?? undefined,
     upgrade: (request, protocol, accept) =>
       server.upgrade(request, { headers: { "Sec-WebSocket-Protocol": protocol }, data: { accept } }),
-    // ↯ The timeout stays in force until the next request, so lowering it could close the connection as that one
-    // arrives.
+    // Only raises the timeout. It stays in force after the reply, so a lower one could close the connection just as
+    // the next request arrives.
     timeout(request: Request, seconds: number): void {
       if (idleSeconds > 0 && seconds > idleSeconds) server.timeout(request, seconds);
     },
   };
   /**
-   * ↯ Bun counts a connection as idle while its handler runs and closes it, leaving the client with an unknown outcome.
+   * Bun counts a connection as idle while its handler runs. If Bun closed it, the client would not learn the outcome.
    */
   const answerInTime = async (request: Request): Promise<Response> => {
     let asksForMore = false;

@@ -146,6 +146,14 @@ describe("the direction of imports", () => {
   });
 });
 
+test.each(["src/server", "src/io", "src/cli", "src/sim", "test/support"])(
+  "%s has at most a dozen loose files",
+  (folder) => {
+    const loose = everything.filter(({ path }) => dirname(path) === folder).map(({ path }) => path);
+    expect(loose.slice(12)).toEqual([]);
+  },
+);
+
 describe("a file", () => {
   test("has a name in kebab-case", () => {
     const odd = everything.filter((file) => !/^[a-z0-9-]+(\.test|\.d)?\.tsx?$/.test(file.path.split("/").at(-1) ?? ""));

@@ -107,7 +107,7 @@ export function raiseTokens({ machine, shards }: States, wallMs: number, earlier
 }
 
 /**
- * Voids all bearer tokens. ↯ The state predates a revocation, and the new cluster accepts the revoked token again.
+ * Voids all bearer tokens. Otherwise the new cluster would accept a token that was revoked after the backup.
  *
  * @returns a new admin token, or undefined if the old cluster never had tokens
  */

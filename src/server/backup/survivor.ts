@@ -87,7 +87,7 @@ export function readSurvivor(path: string, progress: Progress, machineFor: Machi
     const pathOf = (name: string): string => join(directory, name);
     const { found, databases } = runAtOnce(scanStore(snapshots, pathOf, checkpoints));
     const log = openUnchanged(segments, votes, path);
-    // ↯ With log and votes lost, an old snapshot or an empty state would silently pass for the node's latest data.
+    // Otherwise, if the log and the votes are lost, an old snapshot or an empty state would pass for the latest data.
     if (!log.recovered.has(CONTROL_GROUP)) throw new LogDamageError(`There is nothing in ${join(path, LOG)}`);
     const files: Files = { directory, snapshots, found, checkpoints, databases, log, progress };
     const machine = new ControlMachine();

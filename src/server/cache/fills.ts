@@ -14,7 +14,7 @@ const MIN_POLL_MS = 2;
 const MAX_POLL_MS = 50;
 
 export interface FillRequest {
-  /** Must never repeat. ↯ A delete voids a token, and a duplicate of the first request makes it valid again. */
+  /** Must never repeat. Otherwise a duplicated request would revive a fill token that a delete has voided. */
   readonly newToken: () => string;
   readonly leaseMs: number;
   readonly waitMs: number;

@@ -115,11 +115,13 @@ export class EngineControlGroup implements ControlGroup {
   }
 
   transferLeadership(to: MemberStatus | undefined): Promise<TransferResult> {
-    return this.client.ask((resolve) => this.host.transferLeadership(to?.replica ?? 0, this.engine.nowMs(), resolve));
+    return this.client.request((resolve) =>
+      this.host.transferLeadership(to?.replica ?? 0, this.engine.nowMs(), resolve),
+    );
   }
 
   changeMembers(change: MembershipChange): Promise<MembershipResult> {
-    return this.client.ask((resolve) => this.host.changeMembers(change, this.engine.nowMs(), resolve));
+    return this.client.request((resolve) => this.host.changeMembers(change, this.engine.nowMs(), resolve));
   }
 
   /**

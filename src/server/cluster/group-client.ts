@@ -72,14 +72,15 @@ export class GroupClient<Command, Result> {
       timer.failed("aborted");
       reject(new GroupError("aborted"));
     };
-    const settle: Settle<Result> = (end) => {
+    const settle: Settle<Result> = (outcome) => {
       this.pending--;
       signal?.removeEventListener("abort", aborted);
-      if ("result" in end) timer.succeeded(this.engine.nowMs());
-      else timer.failed(end.failure);
-      if ("result" in end && ingressOptions.cancellable === true) onGranted?.(() => this.revoke(ingress, sequence));
-      if ("result" in end) resolve(end.result);
-      else reject((end.failure === "no_leader" ? this.stoppedError() : undefined) ?? new GroupError(end.failure));
+      if ("result" in outcome) timer.succeeded(this.engine.nowMs());
+      else timer.failed(outcome.failure);
+      if ("result" in outcome && ingressOptions.cancellable === true) onGranted?.(() => this.revoke(ingress, sequence));
+      if ("result" in outcome) resolve(outcome.result);
+      else
+        reject((outcome.failure === "no_leader" ? this.stoppedError() : undefined) ?? new GroupError(outcome.failure));
     };
     const queued = (): void => {
       timer.waiting(this.engine.nowMs());
@@ -97,7 +98,7 @@ export class GroupClient<Command, Result> {
    * @throws {GroupError} `no_leader`
    */
   readBarrier(): Promise<number> {
-    const passed = this.ask<number>((resolve, reject) => {
+    const passed = this.request<number>((resolve, reject) => {
       this.host.readBarrier(this.engine.nowMs(), (index) => {
         if (index === undefined) reject(this.stoppedError() ?? this.noRoom(false) ?? new GroupError("no_leader"));
         else resolve(index);
@@ -112,7 +113,7 @@ export class GroupClient<Command, Result> {
    * @throws {GroupError} `no_leader`
    */
   question(question: Uint8Array): Promise<Uint8Array> {
-    const answered = this.ask<Uint8Array>((resolve, reject) => {
+    const answered = this.request<Uint8Array>((resolve, reject) => {
       this.host.ask(question, this.engine.nowMs(), (answer) => {
         if (answer === undefined) reject(new GroupError("no_leader"));
         else resolve(answer);
@@ -126,7 +127,7 @@ export class GroupClient<Command, Result> {
    *
    * @throws {GroupError} immediately if the group accepts no requests
    */
-  ask<Value>(start: (resolve: (value: Value) => void, reject: (error: unknown) => void) => void): Promise<Value> {
+  request<Value>(start: (resolve: (value: Value) => void, reject: (error: unknown) => void) => void): Promise<Value> {
     const { promise, resolve, reject } = Promise.withResolvers<Value>();
     const refusal = this.refusal(undefined, true);
     if (refusal !== undefined) {
@@ -161,8 +162,8 @@ export class GroupClient<Command, Result> {
     if (this.closed) return new GroupError("no_leader");
     if (this.host.stopped !== undefined) return this.stoppedError();
     if (signal?.aborted === true) return new GroupError("aborted");
-    // ↯ Otherwise every request waits for a leader that cannot be elected, and one lost shard stalls the list of all
-    // queues.
+    // Otherwise every request would wait for a leader that cannot be elected, and one lost shard would stall the list
+    // of all queues.
     if (this.engine.shards.remnantsOf(this.group) !== undefined) return lostShard(this.group);
     if (this.pending >= limits.maxPendingRequests * (reserved ? 1 : UNRESERVED_SHARE)) return new GroupError("limit");
     return undefined;

@@ -41,11 +41,11 @@ export class ExistingCluster {
 
   /** Retries until the node answers. @throws {StartError} if the reply is not from a compatible node */
   status(): Promise<ClusterStatus> {
-    return this.ask("cluster.status", { consistency: "local" }, clusterStatus.output);
+    return this.call("cluster.status", { consistency: "local" }, clusterStatus.output);
   }
 
   /** Tries once. @returns undefined if no node answers */
-  async look(): Promise<ClusterStatus | undefined> {
+  async statusIfReachable(): Promise<ClusterStatus | undefined> {
     const options = { timeoutMs: LOOK_MS, signal: this.signal };
     for (const url of this.urls) {
       const call = async () =>
@@ -87,7 +87,7 @@ export class ExistingCluster {
       cluster_id: clusterId,
       address: node.clientAddress && formatHostPort(node.clientAddress),
     };
-    const added = await this.ask("cluster.add", input, addNode.output);
+    const added = await this.call("cluster.add", input, addNode.output);
     const nodes = new Map<ReplicaId, NodeFacts>();
     for (const { node_id: nodeId, replica, peer_address: address } of added.members) {
       nodes.set(replica, { nodeId, incarnation: 0, peerAddress: this.address(address), clientAddress: undefined });
@@ -97,7 +97,7 @@ export class ExistingCluster {
   }
 
   /** Tries the addresses in turn without a deadline, and logs each new reason, because the remedy may need an operator. */
-  private async ask<Name extends OperationName, Reply>(
+  private async call<Name extends OperationName, Reply>(
     name: Name,
     input: Input<Name>,
     reply: z.ZodType<Reply>,

@@ -77,7 +77,7 @@ export class LedgerService {
       this.refuseWithoutRoom();
       this.refuseWithoutQuorum();
       const { client = { type: "vouched", name: "" }, timestamp = this.host.nextTimestamp(), operation } = wanted;
-      return this.proofOf(await this.ask({ client, timestamp, operation }), operation);
+      return this.proofOf(await this.order({ client, timestamp, operation }), operation);
     } finally {
       this.pending--;
     }
@@ -119,7 +119,7 @@ export class LedgerService {
     throw new ApiError("no_quorum", { message, details: { needed, reachable } });
   }
 
-  private async ask(request: PbftRequest): Promise<Answer> {
+  private async order(request: PbftRequest): Promise<Answer> {
     const { promise, resolve, reject } = Promise.withResolvers<Answer>();
     const timer = setTimeout(() => {
       const { reachable } = this.host;

@@ -108,7 +108,7 @@ export class TextVerifier {
     const proof = this.texts.readCertificate(certificate);
     const flaw = this.verifier.flawOf(proof);
     if (flaw !== undefined) throw new NotProvenError(`the entry ${flawOfEntry(flaw)}.`);
-    // Require the canonical form. ↯ Added or re-encoded fields would pass as verified.
+    // Require the canonical form. Otherwise added or re-encoded fields would pass as verified.
     if (!Bun.deepEquals(this.texts.certificate(proof), certificate, true)) {
       throw new NotProvenError("the text was changed: the certificate contains data that the validators did not sign.");
     }

@@ -226,7 +226,7 @@ export class ClusterBootstrap {
     const own = `The data directory ${path} belongs to cluster "${identity.clusterName}"`;
     if (known.isAlone && !url.split(",").some((each) => this.isOwn(each)))
       throw new StartError(`${own} with ${known.names} as its only node, not to the cluster of ${url}: ${remedy}`);
-    const found = await this.existing(url).look();
+    const found = await this.existing(url).statusIfReachable();
     if (found === undefined) {
       this.log.info({ url }, `the --join node does not answer: continuing in the cluster of the data directory`);
       return;
@@ -271,8 +271,8 @@ class KnownNodes {
     this.members = new Set([nodeId, ...namesOf(facts?.nodes.values())]);
     this.all = new Set([...this.members, ...namesOf(membership?.facts?.nodes.values())]);
     const replicas = (facts?.nextReplica ?? 1) - 1;
-    // ↯ The node started alone, others joined, and it lost its log. Until the repair it knows only its initial
-    // membership.
+    // A node that started alone and later lost its log knows only itself until the repair, although others have
+    // joined.
     const hasForgotten = hasMet && this.all.size === 1;
     this.unnamed = hasForgotten ? Number.POSITIVE_INFINITY : Math.max(0, replicas - this.all.size);
   }
@@ -287,7 +287,7 @@ class KnownNodes {
   }
 }
 
-/** ↯ Two clusters created with the same names have the same id, so compare incarnations too. */
+/** Two clusters created with the same names have the same id, so compare incarnations too. */
 function isSameCluster({ identity, knownIncarnation }: InspectedDirectory, found: ClusterStatus): boolean {
   if (found.cluster_id !== identity.clusterId) return false;
   const replica = found.members.find((member) => member.node_id === found.node_id)?.replica;

@@ -25,7 +25,7 @@ export async function runWithPauses<Result>(steps: Steps<Result>, signal: AbortS
 
 /** The request handler during startup. Health checks succeed; other requests get the definite error `not_ready`. */
 export function answerStarting({ url, method }: Request): Response {
-  // ↯ HTTP/1.0 health checks omit `Host`, and the URL is then only a path.
+  // HTTP/1.0 health checks omit `Host`, and the URL is then only a path.
   const path = new URL(url, "http://localhost").pathname.replace(/^\/v1(?=\/)/, "");
   const isCheck = path === "/healthz" || path === "/health" || (path === "/" && method === "OPTIONS");
   if (isCheck && ["GET", "HEAD", "OPTIONS"].includes(method)) {

@@ -59,7 +59,11 @@ export function queueMetrics(counts: () => QueueCounts, survey: QueueSurvey | un
   };
 }
 
-export function addQueues(page: Exposition, report: QueueReport | undefined, mayShow: (queue: string) => boolean): void {
+export function addQueues(
+  page: Exposition,
+  report: QueueReport | undefined,
+  mayShow: (queue: string) => boolean,
+): void {
   page.add(
     "mufakat_queue_survey_success",
     "gauge",

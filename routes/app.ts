@@ -1,102 +1,85 @@
-import { type Context, Hono } from "hono";
+import { Hono } from "hono";
 import { ApiError } from "../src/api/errors.ts";
 import type { ApplicationOptions } from "../src/server/application.ts";
-import { HttpStatistics } from "../src/server/telemetry/http-statistics.ts";
+import { Dispatcher } from "../src/server/dispatch/dispatcher.ts";
 import { parseTraceparent } from "../src/server/telemetry/tracing/trace.ts";
-import { cacheRoutes } from "./cache.ts";
+import { cacheRouter, cacheRoutes, readRoute, writeRoute } from "./cache.ts";
+import { clusterRouter } from "./cluster.ts";
+import { connectionRouter, Connections } from "./connection/connections.ts";
+import { dashboardRouter, monitorRouter } from "./dashboard.ts";
+import { docsRouter } from "./docs.ts";
 import { CacheFastPath } from "./http/cache/fast-path.ts";
-import { backupRoutes, clusterRoutes, metricsRoutes, nodeRoutes } from "./cluster.ts";
-import { connectionRoutes, Connections } from "./connection/connections.ts";
-import { dashboardRoutes, monitorRoutes } from "./dashboard.ts";
-import { docsRoutes } from "./docs.ts";
-import { closeIfSurplus, type EndpointTools, errorResponse, type HttpEnv, withContentLength } from "./http/endpoint.ts";
+import { type Front, HttpEndpoint } from "./http/exchange.ts";
 import { createGuard, isFromMember, isNavigation } from "./http/guard.ts";
 import { routedPath, shownPattern } from "./http/input.ts";
-import { lockRoutes } from "./locks.ts";
-import { pbftRoutes } from "./pbft.ts";
-import { queueRoutes } from "./queues.ts";
-import { tokenRoutes } from "./tokens.ts";
+import { closeIfSurplus, errorResponse, withContentLength } from "./http/replies.ts";
+import type { Controls } from "./http/route.ts";
+import type { HttpEnv, Router } from "./http/router.ts";
+import { lockRouter } from "./locks.ts";
+import { ledgerRouter } from "./pbft.ts";
+import { queueRouter } from "./queues.ts";
+import { registry } from "./registry.ts";
+import { tokenRouter } from "./tokens.ts";
 
 /**
  * Builds the HTTP application; `app.fetch(request, server)` serves one request.
  *
- * Each route maps a method and path to an operation of `src/api/`. `endpoint.ts` validates the input and calls
- * `options.run`, which on a node dispatches to a handler in `src/server/operations/`. The application uses only
- * Web-standard interfaces, so the edge gateway runs it too.
+ * Each route maps a method and path to an operation of `src/api/`, and hands its requests to the dispatcher. The
+ * application uses only Web-standard interfaces, so the edge gateway runs it too.
  */
-export function createApp(options: ApplicationOptions): Hono<HttpEnv> {
-  const { access, status, metrics, backups, assets, statistics = new HttpStatistics() } = options;
-  const run = access?.guard(options.run) ?? options.run;
-  const guard = createGuard(options.allowedHosts);
-  const { tracer, onTracedError } = options;
-  const tools: EndpointTools = {
-    run,
-    tracer,
-    onTracedError,
-    guard,
-    access,
-    statistics,
-    withoutHead: new Set(),
-    served: [],
-  };
-  const api = new Hono<HttpEnv>({ getPath: routedPath });
-  operationRoutes(api, tools, options.cache);
-  if (backups !== undefined) backupRoutes(api, tools, backups);
-  if (metrics !== undefined) metricsRoutes(api, tools, metrics);
-  const { dashboard, allowedHosts } = options;
-  const forMembers = createGuard(allowedHosts, (request) => isFromMember(request, dashboard?.addresses() ?? []));
-  if (status !== undefined)
-    connectionRoutes(api, { ...tools, guard: forMembers }, new Connections(tools, status, options.onInternalError));
-  if (dashboard !== undefined)
-    dashboardRoutes(api, { ...tools, guard: createGuard(allowedHosts, isNavigation) }, dashboard);
-  docsRoutes(api, tools, assets);
-
+export function createApp(options: ApplicationOptions): Router {
+  const dispatcher = new Dispatcher(options);
+  const front: Front = { dispatcher, guard: createGuard(options.allowedHosts), withoutHead: new Set() };
   const app = new Hono<HttpEnv>({ getPath: versionedPath });
-  app.route("/", api);
-  app.route("/v1", api);
-  const unmatched = statistics.route("*", "(none)");
+  const routers = routersOf(front, options);
+  for (const base of ["/", "/v1"]) for (const router of routers) app.route(base, router);
+
+  const unmatched = dispatcher.statistics.route("*", "(none)");
   app.notFound((c) => {
-    const refused = otherMethods(app, tools, c.req.path);
+    const refused = otherMethods(app, front, c.req.path);
     (refused?.route ?? unmatched).observe(refused === undefined ? 404 : 405, 0);
-    guard(c.req.raw);
+    front.guard(c.req.raw);
     if (refused !== undefined) throw new ApiError("method_not_allowed", { details: { allow: refused.allow } });
     throw new ApiError("not_found", {
       message: "Unknown path. A name must be a single path segment, with / written as %2F.",
     });
   });
-  const refuse = (error: unknown, endpoint: () => string, traceId?: string): Response => {
-    if (!(error instanceof ApiError)) options.onInternalError?.(error, endpoint(), traceId);
-    else if (traceId !== undefined) onTracedError?.(error.code, endpoint(), traceId);
-    if (error instanceof ApiError) statistics.countRefusal(error);
-    return errorResponse(error instanceof ApiError ? error : new ApiError("internal"), traceId);
-  };
-  app.onError((error, c) => {
-    const refused = refuse(error, () => `${c.req.method} ${c.req.routePath}`, traceIdOf(c));
-    closeIfSurplus(tools, c, refused);
-    return c.req.method === "HEAD" ? withContentLength(refused) : refused;
+  // The dispatcher answers every request that has a route, so only the others end here.
+  app.onError((thrown, c) => {
+    const traceId = parseTraceparent(c.req.header("traceparent"))?.traceId;
+    const error = dispatcher.report(thrown, `${c.req.method} (none)`, traceId);
+    const response = closeIfSurplus(dispatcher, c.req.raw, c.env, errorResponse(error, traceId));
+    return c.req.method === "HEAD" ? withContentLength(response) : response;
   });
+
   if (options.cache !== undefined) {
     const { fetch } = app;
-    const fastPath = new CacheFastPath(tools, options.cache, { fetch, refuse });
-    app.fetch = (request, ...rest) =>
-      fastPath.answer(request, rest[0] as HttpEnv["Bindings"] | undefined) ?? fetch(request, ...rest);
+    const fastPath = new CacheFastPath(
+      options.cache,
+      new HttpEndpoint(front, readRoute),
+      new HttpEndpoint(front, writeRoute),
+    );
+    app.fetch = (request, ...rest) => fastPath.answer(request, rest[0] as Controls) ?? fetch(request, ...rest);
   }
   return app;
 }
 
-export function operationRoutes(api: Hono<HttpEnv>, tools: EndpointTools, cache: ApplicationOptions["cache"]): void {
-  nodeRoutes(api, tools);
-  lockRoutes(api, tools);
-  queueRoutes(api, tools);
-  if (cache !== undefined) cacheRoutes(api, tools, cache);
-  pbftRoutes(api, tools);
-  clusterRoutes(api, tools);
-  tokenRoutes(api, tools);
-  monitorRoutes(api, tools);
-}
-
-function traceIdOf(c: Context<HttpEnv>): string | undefined {
-  return c.get("traceId") ?? parseTraceparent(c.req.header("traceparent"))?.traceId;
+function routersOf(front: Front, options: ApplicationOptions): Router[] {
+  const { cache, status, dashboard, allowedHosts } = options;
+  const offered = registry.filter((route) => cache !== undefined || !cacheRoutes.includes(route));
+  const forMembers = createGuard(allowedHosts, (request) => isFromMember(request, dashboard?.addresses() ?? []));
+  return [
+    lockRouter(front),
+    queueRouter(front),
+    cache && cacheRouter(front, cache),
+    ledgerRouter(front),
+    clusterRouter(front, options),
+    tokenRouter(front),
+    monitorRouter(front),
+    status && connectionRouter({ ...front, guard: forMembers }, new Connections(front.dispatcher, offered, status)),
+    dashboard && dashboardRouter({ ...front, guard: createGuard(allowedHosts, isNavigation) }, dashboard),
+    docsRouter(front, offered, options.assets),
+  ].filter((router) => router !== undefined);
 }
 
 /** Treats `/v1/` as `/v1`, where Hono mounts the root route. */
@@ -108,7 +91,7 @@ function versionedPath(request: Request): string {
 const METHODS = ["DELETE", "GET", "POST", "PUT"];
 
 /** The methods that a path allows, or undefined if the path is unknown. Hono serves HEAD through GET. */
-function otherMethods(app: Hono<HttpEnv>, { statistics, withoutHead }: EndpointTools, path: string) {
+function otherMethods(app: Router, { dispatcher, withoutHead }: Front, path: string) {
   const allowed: string[] = [];
   let pattern: string | undefined;
   for (const method of METHODS) {
@@ -120,5 +103,5 @@ function otherMethods(app: Hono<HttpEnv>, { statistics, withoutHead }: EndpointT
   }
   return pattern === undefined
     ? undefined
-    : { allow: allowed.join(", "), route: statistics.route("*", shownPattern(pattern)) };
+    : { allow: allowed.join(", "), route: dispatcher.statistics.route("*", shownPattern(pattern)) };
 }

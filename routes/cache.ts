@@ -1,61 +1,55 @@
-import type { Context, Hono } from "hono";
-import type { z } from "zod";
 import { runCacheBatch } from "../src/api/cache/batch.ts";
 import {
   deleteEntry,
-  EntryQuery,
   invalidateEntry,
   readEntry,
+  readEntryOverHttp,
   writeContent,
   writeEntry,
 } from "../src/api/cache/entries.ts";
 import { beginFill, cancelFill, completeFill, extendFill } from "../src/api/cache/fills.ts";
 import { cacheStatistics } from "../src/api/cache/statistics.ts";
+import type { OperationInput } from "../src/api/operation.ts";
 import type { CacheApi } from "../src/server/cache/cache-api.ts";
-import {
-  conditionHeaders,
-  isNotModified,
-  readHeaders,
-  runUnderConditions,
-  writeHeaders,
-} from "./http/cache/conditions.ts";
+import { conditionHeaders, isNotModified, readHeaders, writeHeaders } from "./http/cache/conditions.ts";
 import { entryReply, notModified } from "./http/cache/entry-reply.ts";
-import { endpoint, type EndpointTools, type HttpEnv, serve } from "./http/endpoint.ts";
+import type { Front } from "./http/exchange.ts";
+import { type Route, route } from "./http/route.ts";
+import { type Router, routerOf } from "./http/router.ts";
 
-export function cacheRoutes(api: Hono<HttpEnv>, tools: EndpointTools, cache: CacheApi): void {
-  const segment = "key";
-  const pattern = "/cache/:key";
-  const read = endpoint(tools, EntryQuery, "GET", pattern, { segment }, reader(cache));
-  const otherReply =
-    "The value and its metadata. With `raw`, or if the value is not JSON, only the value with its own content type.";
-  const options = { segment, headers: readHeaders, otherReply };
-  const errors = [...readEntry.errors, "version_mismatch"] as const;
-  tools.served.push({ method: "GET", pattern, operation: { ...readEntry, input: EntryQuery, errors }, options });
-  api.get(pattern, read);
-  api.get("/cache/", read);
-  const headers = writeHeaders;
-  const body = { member: "data" };
-  const conditional = { ...tools, run: runUnderConditions(tools.run) };
-  serve(api, conditional, "POST", pattern, writeEntry, { segment, headers, body, keepsJson: true });
-  serve(api, conditional, "PUT", pattern, writeContent, { segment, headers, content: "content" });
-  serve(api, conditional, "DELETE", pattern, deleteEntry, { segment, headers: conditionHeaders });
+export const readRoute: Route = route("GET", "/cache/:key", readEntry, ["key"], {
+  variant: readEntryOverHttp,
+  headers: readHeaders,
+  otherReply:
+    "The value and its metadata. With `raw`, or if the value is not JSON, only the value with its own content type.",
+});
+export const writeRoute: Route = route("POST", "/cache/:key", writeEntry, ["key"], { headers: writeHeaders });
+
+export const cacheRoutes: readonly Route[] = [
+  readRoute,
+  writeRoute,
+  route("PUT", "/cache/:key", writeContent, ["key"], { headers: writeHeaders }),
+  route("DELETE", "/cache/:key", deleteEntry, ["key"], { headers: conditionHeaders }),
   // `/cache/invalidate/:key`: see `routedPath`.
-  serve(api, tools, "POST", "/cache invalidate/:key", invalidateEntry, { segment });
-  const kept = { list: "operations", member: "data" };
-  serve(api, tools, "POST", "/cache", runCacheBatch, { body: kept, keepsJson: true });
-  serve(api, tools, "GET", "/cache", cacheStatistics);
-  // Not under `/cache/:key`, where `/cache/invalidate/fill` already has a meaning.
-  const fill = "/cache-fill/:key";
-  serve(api, tools, "POST", fill, beginFill, { segment, keepsJson: true, waitMs: ({ wait }) => wait });
-  serve(api, tools, "PUT", fill, completeFill, { segment, body });
-  serve(api, tools, "POST", `${fill}/extend`, extendFill, { segment });
-  serve(api, tools, "DELETE", fill, cancelFill, { segment });
-}
+  route("POST", "/cache invalidate/:key", invalidateEntry, ["key"]),
+  route("POST", "/cache", runCacheBatch),
+  route("GET", "/cache", cacheStatistics),
 
-/** Serves the reads that the fast path passes on to the router. */
-function reader(cache: CacheApi) {
-  return async (c: Context<HttpEnv>, { key, raw }: z.output<typeof EntryQuery>): Promise<Response> => {
-    const hit = cache.peek(key) ?? (await cache.read(key, c.req.raw.signal));
-    return isNotModified(c.req.raw.headers, hit.version) ? notModified(hit) : entryReply(key, hit, raw);
+  // Not under `/cache/:key`, where `/cache/invalidate/fill` already has a meaning.
+  route("POST", "/cache-fill/:key", beginFill, ["key"]),
+  route("PUT", "/cache-fill/:key", completeFill, ["key"]),
+  route("POST", "/cache-fill/:key/extend", extendFill, ["key"]),
+  route("DELETE", "/cache-fill/:key", cancelFill, ["key"]),
+];
+
+export function cacheRouter(front: Front, cache: CacheApi): Router {
+  const reading: Route = {
+    ...readRoute,
+    // Serves the reads that the fast path leaves to the router.
+    async respond({ key, raw }: OperationInput<typeof readEntryOverHttp>, { request }) {
+      const hit = cache.peek(key) ?? (await cache.read(key, request.signal));
+      return isNotModified(request.headers, hit.version) ? notModified(hit) : entryReply(key, hit, raw);
+    },
   };
+  return routerOf(front, cacheRoutes.with(cacheRoutes.indexOf(readRoute), reading));
 }

@@ -1,32 +1,32 @@
-import type { Hono } from "hono";
-import { z } from "zod";
+import { readDashboard } from "../src/api/documents.ts";
 import { cacheLine, lockOverview, nodeFigures, nodeTimeline, ownRights, queueOverview } from "../src/api/monitor.ts";
 import type { ApplicationOptions } from "../src/server/application.ts";
-import { endpoint, type EndpointTools, type HttpEnv, serve } from "./http/endpoint.ts";
+import type { Front } from "./http/exchange.ts";
+import { documentRoute, type Route, route } from "./http/route.ts";
+import { type Router, routerOf } from "./http/router.ts";
 
 /** The addresses that a Content-Security-Policy can name. Other text could add a directive. */
 const POLICY_HOST = /^[a-z0-9.-]+(:\d+)?$/i;
 
-export function monitorRoutes(api: Hono<HttpEnv>, tools: EndpointTools): void {
-  serve(api, tools, "GET", "/monitor/figures", nodeFigures);
-  serve(api, tools, "GET", "/monitor/timeline", nodeTimeline);
-  serve(api, tools, "GET", "/monitor/rights", ownRights);
-  serve(api, tools, "GET", "/monitor/locks", lockOverview);
-  serve(api, tools, "GET", "/monitor/queues", queueOverview);
-  serve(api, tools, "GET", "/monitor/cache/:key", cacheLine, { segment: "key" });
+export const monitorRoutes: readonly Route[] = [
+  route("GET", "/monitor/figures", nodeFigures),
+  route("GET", "/monitor/timeline", nodeTimeline),
+  route("GET", "/monitor/rights", ownRights),
+  route("GET", "/monitor/locks", lockOverview),
+  route("GET", "/monitor/queues", queueOverview),
+  route("GET", "/monitor/cache/:key", cacheLine, ["key"]),
+];
+
+export function monitorRouter(front: Front): Router {
+  return routerOf(front, monitorRoutes);
 }
 
-/** Serves the page, which needs no token. It ignores the query that some sites add to links. */
-export function dashboardRoutes(
-  api: Hono<HttpEnv>,
-  tools: EndpointTools,
-  dashboard: NonNullable<ApplicationOptions["dashboard"]>,
-): void {
-  const handler = endpoint(tools, z.object({}), "GET", "/ui", {}, async (c) => {
+export function dashboardRouter(front: Front, dashboard: NonNullable<ApplicationOptions["dashboard"]>): Router {
+  const page = documentRoute("/ui", readDashboard, async (_, { request }) => {
     const { html, gzipped, policy } = await dashboard.page();
     const members = dashboard.addresses().filter((address) => POLICY_HOST.test(address));
     const sockets = members.flatMap((address) => [`ws://${address}/connect`, `wss://${address}/connect`]);
-    const isGzip = /\bgzip\b(?!\s*;\s*q=0(\.0*)?\s*(,|$))/.test(c.req.header("accept-encoding") ?? "");
+    const isGzip = /\bgzip\b(?!\s*;\s*q=0(\.0*)?\s*(,|$))/.test(request.headers.get("accept-encoding") ?? "");
     const headers = {
       "Content-Type": "text/html; charset=utf-8",
       "Content-Security-Policy": `${policy}; connect-src 'self' ${sockets.join(" ")}`,
@@ -37,6 +37,5 @@ export function dashboardRoutes(
     };
     return new Response(isGzip ? gzipped : html, { headers });
   });
-  api.get("/ui", handler);
-  api.get("/ui/", handler);
+  return routerOf(front, [{ ...page, alias: "/ui/" }]);
 }

@@ -1,4 +1,3 @@
-import type { Hono } from "hono";
 import {
   ledgerStatus,
   listBatches,
@@ -9,23 +8,24 @@ import {
   simulateByzantine,
   submitEntry,
 } from "../src/api/ledger/operations.ts";
-import { type EndpointTools, type HttpEnv, serve } from "./http/endpoint.ts";
+import type { Front } from "./http/exchange.ts";
+import { type Route, route } from "./http/route.ts";
+import { type Router, routerOf } from "./http/router.ts";
 
 /** Covers waiting for a quorum and then for the result, even across a view change. */
 const SUBMIT_MS = 20_000;
 
-export function pbftRoutes(api: Hono<HttpEnv>, tools: EndpointTools): void {
-  const keepsJson = true;
-  serve(api, tools, "POST", "/pbft/request", submitEntry, {
-    body: { whole: "operation" },
-    keepsJson,
-    waitMs: () => SUBMIT_MS,
-  });
-  serve(api, tools, "GET", "/pbft/log", listEntries, { keepsJson });
-  serve(api, tools, "GET", "/pbft/log/:sequence", readEntry, { segment: "sequence", keepsJson });
-  serve(api, tools, "GET", "/pbft/batches", listBatches);
-  serve(api, tools, "GET", "/pbft/proof/:sequence", proveEntry, { segment: "sequence" });
-  serve(api, tools, "GET", "/pbft/status", ledgerStatus);
-  serve(api, tools, "GET", "/pbft/evidence", listEvidence);
-  serve(api, tools, "POST", "/pbft/simulate-byzantine", simulateByzantine);
+export const ledgerRoutes: readonly Route[] = [
+  route("POST", "/pbft/request", submitEntry, [], { takesMs: SUBMIT_MS }),
+  route("GET", "/pbft/log", listEntries),
+  route("GET", "/pbft/log/:sequence", readEntry, ["sequence"]),
+  route("GET", "/pbft/batches", listBatches),
+  route("GET", "/pbft/proof/:sequence", proveEntry, ["sequence"]),
+  route("GET", "/pbft/status", ledgerStatus),
+  route("GET", "/pbft/evidence", listEvidence),
+  route("POST", "/pbft/simulate-byzantine", simulateByzantine),
+];
+
+export function ledgerRouter(front: Front): Router {
+  return routerOf(front, ledgerRoutes);
 }

@@ -1,4 +1,3 @@
-import type { Hono } from "hono";
 import {
   changeSettings,
   pauseQueue,
@@ -12,65 +11,45 @@ import { dropMessage, redriveMessage, showMessage } from "../src/api/queues/sing
 import { listSchedules, removeSchedule, setSchedule } from "../src/api/queues/schedules.ts";
 import { ackMessages, extendMessages, nackMessages } from "../src/api/queues/settlements.ts";
 import { browseMessages, deadMessages, listQueues, queueStatistics } from "../src/api/queues/views.ts";
-import { type EndpointTools, type HttpEnv, serve } from "./http/endpoint.ts";
+import type { Front } from "./http/exchange.ts";
+import { type Route, route } from "./http/route.ts";
+import { type Router, routerOf } from "./http/router.ts";
 
-export function queueRoutes(api: Hono<HttpEnv>, tools: EndpointTools): void {
+const withToken = { tail: "ack_token", insteadOfTail: "ack_tokens" };
+
+export const queueRoutes: readonly Route[] = [
   // `/queue/ack`, optionally followed by a token: see `routedPath`.
-  const tail = "ack_token";
-  const settlement = { tail, textBody: tail, insteadOfTail: "ack_tokens", reserved: true };
-  serve(api, tools, "POST", "/queue ack", ackMessages, { ...settlement, ignoresBodyWithTail: true });
-  serve(api, tools, "POST", "/queue nack", nackMessages, settlement);
-  serve(api, tools, "POST", "/queue extend", extendMessages, settlement);
-  messageRoutes(api, tools);
-  viewRoutes(api, tools);
-  controlRoutes(api, tools);
-  singleMessageRoutes(api, tools);
-}
+  route("POST", "/queue ack", ackMessages, [], { ...withToken, ignoresBodyWithTail: true }),
+  route("POST", "/queue nack", nackMessages, [], withToken),
+  route("POST", "/queue extend", extendMessages, [], withToken),
 
-function messageRoutes(api: Hono<HttpEnv>, tools: EndpointTools): void {
-  const name = "/queue/:name";
-  const waitMs = (input: { readonly wait: number }): number => input.wait;
-  serve(api, tools, "POST", name, publishMessage, { segment: "queue", body: { whole: "data" }, keepsJson: true });
-  serve(api, tools, "GET", name, receiveMessage, { segment: "queue", waitMs, keepsJson: true, withoutHead: true });
-  const data = { list: "messages", member: "data" };
-  serve(api, tools, "POST", `${name}/batch`, publishBatch, { segment: "queue", body: data });
-  serve(api, tools, "POST", `${name}/receive`, receiveBatch, { segment: "queue", waitMs, keepsJson: true });
-  serve(api, tools, "POST", `${name}/subscribe`, subscribe, {
-    segment: "queue",
-    waitMs,
-    keepsJson: true,
-    reserved: "renewals",
-  });
-}
+  route("POST", "/queue/:name", publishMessage, ["queue"]),
+  route("GET", "/queue/:name", receiveMessage, ["queue"]),
+  route("POST", "/queue/:name/batch", publishBatch, ["queue"]),
+  route("POST", "/queue/:name/receive", receiveBatch, ["queue"]),
+  route("POST", "/queue/:name/subscribe", subscribe, ["queue"]),
 
-function viewRoutes(api: Hono<HttpEnv>, tools: EndpointTools): void {
-  const name = "/queue/:name";
-  serve(api, tools, "GET", `${name}/stats`, queueStatistics, { segment: "queue" });
-  serve(api, tools, "GET", `${name}/dead`, deadMessages, { segment: "queue", keepsJson: true });
-  serve(api, tools, "GET", `${name}/browse`, browseMessages, { segment: "queue", keepsJson: true });
-  serve(api, tools, "GET", "/queues", listQueues);
-}
+  route("GET", "/queue/:name/stats", queueStatistics, ["queue"]),
+  route("GET", "/queue/:name/dead", deadMessages, ["queue"]),
+  route("GET", "/queue/:name/browse", browseMessages, ["queue"]),
+  route("GET", "/queues", listQueues),
 
-function controlRoutes(api: Hono<HttpEnv>, tools: EndpointTools): void {
-  const name = "/queue/:name";
-  const segment = "queue";
-  serve(api, tools, "GET", `${name}/settings`, readSettings, { segment });
-  serve(api, tools, "PUT", `${name}/settings`, changeSettings, { segment });
-  serve(api, tools, "POST", `${name}/purge`, purgeQueue, { segment });
-  serve(api, tools, "POST", `${name}/redrive`, redriveQueue, { segment });
-  serve(api, tools, "POST", `${name}/pause`, pauseQueue, { segment });
-  serve(api, tools, "POST", `${name}/resume`, resumeQueue, { segment });
-  serve(api, tools, "GET", `${name}/schedules`, listSchedules, { segment, keepsJson: true });
-  const schedule = { segment: ["queue", "schedule"] } as const;
-  const body = { member: "data" };
-  serve(api, tools, "PUT", `${name}/schedules/:id`, setSchedule, { ...schedule, body });
-  serve(api, tools, "DELETE", `${name}/schedules/:id`, removeSchedule, schedule);
-}
+  route("GET", "/queue/:name/settings", readSettings, ["queue"]),
+  route("PUT", "/queue/:name/settings", changeSettings, ["queue"]),
+  route("POST", "/queue/:name/purge", purgeQueue, ["queue"]),
+  route("POST", "/queue/:name/redrive", redriveQueue, ["queue"]),
+  route("POST", "/queue/:name/pause", pauseQueue, ["queue"]),
+  route("POST", "/queue/:name/resume", resumeQueue, ["queue"]),
 
-function singleMessageRoutes(api: Hono<HttpEnv>, tools: EndpointTools): void {
-  const message = "/queue/:name/messages/:id";
-  const segment = ["queue", "id"] as const;
-  serve(api, tools, "GET", message, showMessage, { segment, keepsJson: true });
-  serve(api, tools, "DELETE", message, dropMessage, { segment });
-  serve(api, tools, "POST", `${message}/redrive`, redriveMessage, { segment });
+  route("GET", "/queue/:name/schedules", listSchedules, ["queue"]),
+  route("PUT", "/queue/:name/schedules/:id", setSchedule, ["queue", "schedule"]),
+  route("DELETE", "/queue/:name/schedules/:id", removeSchedule, ["queue", "schedule"]),
+
+  route("GET", "/queue/:name/messages/:id", showMessage, ["queue", "id"]),
+  route("DELETE", "/queue/:name/messages/:id", dropMessage, ["queue", "id"]),
+  route("POST", "/queue/:name/messages/:id/redrive", redriveMessage, ["queue", "id"]),
+];
+
+export function queueRouter(front: Front): Router {
+  return routerOf(front, queueRoutes);
 }

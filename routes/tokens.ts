@@ -1,10 +1,14 @@
-import type { Hono } from "hono";
 import { createToken, listTokens, revokeToken } from "../src/api/tokens.ts";
-import { type EndpointTools, type HttpEnv, serve } from "./http/endpoint.ts";
+import type { Front } from "./http/exchange.ts";
+import { type Route, route } from "./http/route.ts";
+import { type Router, routerOf } from "./http/router.ts";
 
-export function tokenRoutes(api: Hono<HttpEnv>, tools: EndpointTools): void {
-  serve(api, tools, "POST", "/tokens", createToken);
-  // An admin must be able to find and revoke the token that overloads the node.
-  serve(api, tools, "GET", "/tokens", listTokens, { reserved: true });
-  serve(api, tools, "DELETE", "/tokens/:id", revokeToken, { segment: "id", reserved: true });
+export const tokenRoutes: readonly Route[] = [
+  route("POST", "/tokens", createToken),
+  route("GET", "/tokens", listTokens),
+  route("DELETE", "/tokens/:id", revokeToken, ["id"]),
+];
+
+export function tokenRouter(front: Front): Router {
+  return routerOf(front, tokenRoutes);
 }

@@ -1,11 +1,14 @@
 import { bench, do_not_optimize, group, run } from "mitata";
 import { bearerToken } from "../../routes/http/guard.ts";
+import { readEntry } from "../../src/api/cache/entries.ts";
+import { acquireLock } from "../../src/api/locks.ts";
 import { systemClock } from "../../src/io/clocks.ts";
 import { limits } from "../../src/kernel/limits.ts";
-import { AccessGate, type Requester } from "../../src/server/access/gate.ts";
+import { AccessGate } from "../../src/server/access/gate.ts";
 import { ownInput } from "../../src/server/access/namespaces.ts";
 import { bearerHeaders } from "../../src/server/access/secret.ts";
 import { TokenStore } from "../../src/server/access/token-store.ts";
+import type { Requester } from "../../src/server/dispatch/handler.ts";
 import { GuardedApp } from "../../test/support/http/guarded-app.ts";
 
 /** Measures the check of an expiring token with four grants, in a full table. */
@@ -20,18 +23,18 @@ const request = new Request("http://127.0.0.1/", { headers: bearerHeaders(token)
 const input = { lock_name: "billing.4711", owner: "worker-1" };
 
 function authenticate(): Requester {
-  return gate.authenticate("locks.acquire", bearerToken(request), () => undefined) as Requester;
+  return gate.authenticate(acquireLock, bearerToken(request), () => undefined) as Requester;
 }
 
 function authorize(requester: Requester): unknown {
-  return gate.authorize("locks.acquire", requester, input) && requester.rights && ownInput(requester.rights, input);
+  return gate.authorize(acquireLock, requester, input) && requester.rights && ownInput(requester.rights, input);
 }
 
 await gate.store.verify();
 const connected = authenticate();
 const checks: Record<string, () => unknown> = {
   "of an HTTP request": () => authorize(authenticate()),
-  "of a cache hit": () => gate.admits("cache.read", bearerToken(request), { key: "billing.4711" }),
+  "of a cache hit": () => gate.admits(readEntry, bearerToken(request), { key: "billing.4711" }),
   "of a request on a connection": () => authorize(connected),
 };
 

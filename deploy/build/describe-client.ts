@@ -4,16 +4,13 @@
  */
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { Hono } from "hono";
-import { operationRoutes } from "../../routes/app.ts";
-import type { ServedOperation } from "../../routes/http/endpoint.ts";
-import { pathOf, type Schema, schemaOf } from "../../routes/http/openapi.ts";
-import { readEntry } from "../../src/api/cache/entries.ts";
+import { bodyFieldOf, pathOf, schemaOf } from "../../routes/http/openapi.ts";
+import type { Route as HttpRoute } from "../../routes/http/route.ts";
+import type { Schema } from "../../routes/http/shared-schemas.ts";
+import { registry } from "../../routes/registry.ts";
 import type { JsonPlaces } from "../../src/client/json.ts";
 import type { Route } from "../../src/client/transport.ts";
 import { limits } from "../../src/kernel/limits.ts";
-import type { CacheApi } from "../../src/server/cache/cache-api.ts";
-import { HttpStatistics } from "../../src/server/telemetry/http-statistics.ts";
 import { root } from "./command.ts";
 
 /** The operations of each generated file, by the prefix of their names. */
@@ -40,11 +37,10 @@ function limitsFile(): string {
 }
 
 function operationFiles(): Map<string, string> {
-  const routes = servedOperations();
   return new Map(
     Object.entries(FILES).map(([area, names]) => {
       const path = join(root, "src/client/api", `${area}.ts`);
-      const own = routes.filter(({ operation }) => names.test(operation.name));
+      const own = registry.filter(({ operation }) => names.test(operation.name));
       const formatter = [join(root, "node_modules/.bin/oxfmt"), "--stdin-filepath", path];
       const formatted = Bun.spawnSync(formatter, { stdin: Buffer.from(fileText(area, own)), cwd: root });
       if (!formatted.success) throw new Error(formatted.stderr.toString());
@@ -53,17 +49,7 @@ function operationFiles(): Map<string, string> {
   );
 }
 
-/** The first route of each operation. The routes are only listed, so they need no working handlers. */
-function servedOperations(): ServedOperation[] {
-  const served: ServedOperation[] = [];
-  const unused = { run: () => Promise.reject(), guard() {}, statistics: new HttpStatistics() };
-  operationRoutes(new Hono(), { ...unused, withoutHead: new Set(), served }, {} as CacheApi);
-  return served
-    .filter((route, at) => served.findIndex(({ operation }) => operation.name === route.operation.name) === at)
-    .map((route) => (route.operation.name === readEntry.name ? { ...route, operation: readEntry } : route));
-}
-
-function fileText(area: string, routes: readonly ServedOperation[]): string {
+function fileText(area: string, routes: readonly HttpRoute[]): string {
   const types = routes.map(({ operation: { name, summary, input, output } }) => {
     const members = `input: ${typeOf(schemaOf(input), "input")}; output: ${typeOf(schemaOf(output), "output")}`;
     return `/** ${summary} */\n"${name}": {\n${members} };`;
@@ -80,18 +66,20 @@ function fileText(area: string, routes: readonly ServedOperation[]): string {
   ].join("\n");
 }
 
-function routeOf(route: ServedOperation): { [Field in keyof Route]: Route[Field] | undefined } {
-  const { method, operation, options } = route;
+function routeOf(route: HttpRoute): { [Field in keyof Route]: Route[Field] | undefined } {
+  const { method, operation, tail } = route;
+  const { retry } = operation;
   const input = schemaOf(operation.input);
   const fields = input.properties ?? {};
   const wait = (["timeout", "wait"] as const).find((name) => name in fields);
   return {
     method,
-    path: pathOf(route).replace(`/{${options.tail}}`, ""),
-    body: options.content ?? (options.body !== undefined && "whole" in options.body ? options.body.whole : undefined),
+    path: pathOf(route).replace(`/{${tail}}`, ""),
+    body: bodyFieldOf(operation),
     wait: wait && [wait, Number(fields[wait]?.["default"] ?? 0)],
-    isRead: (method === "GET" && options.withoutHead !== true) || undefined,
-    takesId: "request_id" in fields || undefined,
+    isRead: retry === "read" || undefined,
+    takesId: retry === "request_id" || undefined,
+    takesKey: retry === "key" || undefined,
     sends: placesOf(input),
     returns: placesOf(schemaOf(operation.output)),
   };

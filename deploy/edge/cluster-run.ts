@@ -1,12 +1,12 @@
 import { ApiError, type ErrorBody, errorCodes } from "../../src/api/errors.ts";
 import { jsonText } from "../../src/api/json-text.ts";
+import { simulateByzantine } from "../../src/api/ledger/operations.ts";
+import { type Operation, waitMsOf } from "../../src/api/operation.ts";
 import type { OperationName } from "../../src/client/operations.ts";
 import { limits } from "../../src/kernel/limits.ts";
 import type { Run } from "../../src/server/dispatch/handler.ts";
 import { forward, type Upstream } from "./forward.ts";
 
-/** The gateway forwards only these operations, so it refuses administration even if its token would allow it. */
-const PUBLIC = /^(locks|semaphores|sessions|fences|queues|schedules|cache|ledger|node)\.|^cluster\.status$/;
 const TRACE_HEADERS = ["traceparent", "tracestate"];
 
 /**
@@ -17,28 +17,30 @@ const TRACE_HEADERS = ["traceparent", "tracestate"];
 export function clusterRun(upstream: Upstream, copies: WeakMap<Request, Request>): Run {
   return async (operation, input, { request, idempotencyKey }) => {
     const copy = request === undefined ? undefined : copies.get(request);
-    if (copy === undefined || !PUBLIC.test(operation.name)) {
+    if (copy === undefined || !isForwarded(operation)) {
       const message = `The gateway does not forward ${operation.name}: send it to a node.`;
       throw new ApiError("forbidden", { message, details: { reason: "role" } });
     }
     const name = operation.name as OperationName;
-    const {
-      timeout = 0,
-      wait = 0,
-      request_id: id,
-    } = input as { timeout?: number; wait?: number; request_id?: unknown };
-    // ↯ A repeated subscribe hides a lost reply from the worker, which then does not resume to return its deliveries.
-    const repeatable = operation.insteadOfKey === undefined && name !== "queues.subscribe";
+    const { request_id: id } = input as { request_id?: unknown };
+    // Such an operation refuses a key. A repeated subscribe would also hide a lost reply from the worker, which then
+    // would not resume to return its deliveries.
+    const repeatable = typeof operation.retry !== "object";
     // All attempts share one key or one request id, so the operation runs at most once. A node refuses both together.
     const key = idempotencyKey ?? (repeatable && id === undefined ? crypto.randomUUID() : undefined);
     const headers = [...copy.headers].filter(([header]) => TRACE_HEADERS.includes(header));
     if (key !== undefined) headers.push(["Idempotency-Key", key]);
-    const reply = await forward(upstream, copy, { name, headers, waitMs: Math.max(timeout, wait), repeatable });
+    const reply = await forward(upstream, copy, { name, headers, waitMs: waitMsOf(input), repeatable });
     const bytes = new Uint8Array(await reply.arrayBuffer());
     if (!reply.ok) throw refusalOf(bytes);
     // Return the raw reply, because parsing could alter a message's JSON.
     return (jsonText(bytes) ?? refuse()) as never;
   };
+}
+
+/** The gateway refuses to administer the cluster even if its token would allow it. `--chaos` guards the one exception. */
+function isForwarded(operation: Operation): boolean {
+  return operation.access.scope !== "all" || operation === simulateByzantine;
 }
 
 /** The headers that are forwarded with cache requests. */

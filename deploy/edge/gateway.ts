@@ -1,7 +1,7 @@
 import { Hono } from "hono";
 import { createApp } from "../../routes/app.ts";
-import { errorResponse } from "../../routes/http/endpoint.ts";
 import { bearerToken, challenge } from "../../routes/http/guard.ts";
+import { errorResponse } from "../../routes/http/replies.ts";
 import { ApiError } from "../../src/api/errors.ts";
 import { clusterRun, forwardCacheRequest } from "./cluster-run.ts";
 import type { Upstream } from "./forward.ts";

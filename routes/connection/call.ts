@@ -1,45 +1,83 @@
-import type { Operation } from "../../src/api/operation.ts";
+import { RequestOptions } from "../../src/api/connection.ts";
+import { type ApiError, badField, errorCodes, suggestsRetry } from "../../src/api/errors.ts";
 import { type CancelSignal, Interrupt } from "../../src/kernel/interrupt.ts";
-import type { HttpStatistics, RouteStatistics } from "../../src/server/telemetry/http-statistics.ts";
-import type { RunContext } from "../../src/server/dispatch/handler.ts";
-import { type RouteOptions, UNRESERVED_REQUESTS } from "../http/endpoint.ts";
+import type { Requester, Run } from "../../src/server/dispatch/handler.ts";
+import type { Dispatcher } from "../../src/server/dispatch/dispatcher.ts";
+import type { Endpoint, Exchange } from "../../src/server/dispatch/exchange.ts";
+import { isObject, type RawInput, validated } from "../../src/server/dispatch/validate.ts";
+import type { RequestFrame } from "./frames.ts";
 
-/** An operation as connections serve it. */
-export interface OfferedOperation {
-  readonly operation: Operation;
-  readonly options: RouteOptions;
-  readonly statistics: RouteStatistics;
+/** An operation as connections offer it. */
+export interface CallEndpoint extends Endpoint {
+  /** The fields that HTTP takes from the path. */
+  readonly segments: readonly string[];
   readonly print: (output: unknown) => string;
 }
 
-/** One request of a connection, from its arrival until its reply is written. */
-export class Call implements RunContext {
+/** What a call needs of its connection. */
+export interface CallHost {
+  readonly dispatcher: Dispatcher;
+  readonly token: string | undefined;
+  readonly requester: Requester | undefined;
+  readonly hasTls: boolean;
+  /** @throws {ApiError} if the connection refuses the call */
+  check(call: Call, name: string): void;
+  /** Sends the final reply, or the interim one if the call has no status yet. */
+  reply(call: Call): void;
+}
+
+/** Translates one request of a connection, from its arrival until its reply is written. */
+export class Call implements Exchange<Call> {
   idempotencyKey: string | undefined;
-  requester: RunContext["requester"];
-  timer: ReturnType<typeof setTimeout> | undefined;
+  requester: Requester | undefined;
   /** The reply. The status is 0 until there is one. */
   status = 0;
   body: unknown;
-  isCancelled = false;
+  isAbandoned = false;
+  private options: unknown;
+  private timer: ReturnType<typeof setTimeout> | undefined;
   private revoke: (() => void) | undefined;
   private interrupt: Interrupt | undefined;
 
-  /** @param isCrowded only the connection's reserved capacity is left */
+  /**
+   * @param at the request's position in the frame
+   * @param isCrowded only the connection's reserved capacity is left
+   */
   constructor(
+    private readonly host: CallHost,
+    readonly endpoint: CallEndpoint,
     readonly id: number,
-    readonly offered: OfferedOperation | undefined,
-    private readonly isCrowded: boolean,
-    private readonly node: HttpStatistics,
-    private readonly reportWaiting: (call: Call) => void,
-  ) {}
-
-  get isBusy(): boolean {
-    return this.isCrowded || this.node.inFlight > UNRESERVED_REQUESTS;
+    private frame: RequestFrame | undefined,
+    private readonly at: number,
+    readonly startMs: number,
+    readonly isCrowded: boolean,
+  ) {
+    this.options = frame?.requests[at]?.[3] ?? undefined;
+    this.requester = host.requester;
   }
 
-  /** Whether the call asks for locks or permits, and so may have a place in a wait queue. */
-  get isAcquire(): boolean {
-    return this.offered?.operation.name.includes(".acquire") === true;
+  get label(): string {
+    return this.endpoint.operation.name;
+  }
+
+  get traceparent(): unknown {
+    return isObject(this.options) ? this.options["traceparent"] : undefined;
+  }
+
+  get tracestate(): unknown {
+    return isObject(this.options) ? this.options["tracestate"] : undefined;
+  }
+
+  get token(): string | undefined {
+    return this.host.token;
+  }
+
+  get hasTls(): boolean {
+    return this.host.hasTls;
+  }
+
+  get isBusy(): boolean {
+    return this.isCrowded || this.host.dispatcher.isBusy;
   }
 
   /** Created lazily, since many operations never read it. */
@@ -48,16 +86,40 @@ export class Call implements RunContext {
   }
 
   get onWaiting(): () => void {
-    return () => this.reportWaiting(this);
+    return () => {
+      if (this.status === 0) this.host.reply(this);
+    };
   }
 
   get onGranted(): (revoke: () => void) => void {
     return (revoke) => (this.revoke = revoke);
   }
 
+  check(): void {
+    this.host.check(this, this.frame?.requests[this.at]?.[1] ?? "");
+  }
+
+  read(): RawInput {
+    const { operation, segments } = this.endpoint;
+    return this.frame?.input(this.at, operation.payload, segments) ?? {};
+  }
+
+  execute(input: unknown, run: Run): unknown {
+    if (this.options !== undefined) this.applyOptions();
+    return run(this.endpoint.operation, input, this);
+  }
+
+  succeed(output: unknown): this {
+    return this.finish(200, output);
+  }
+
+  fail(error: ApiError, traceId: string | undefined): this {
+    return this.finish(error.status, errorReply(error, traceId));
+  }
+
   /** Ends a wait. Other operations finish and reply as usual. */
   cancel(): void {
-    this.isCancelled = true;
+    this.isAbandoned = true;
     (this.interrupt ??= new Interrupt()).abort();
   }
 
@@ -67,4 +129,28 @@ export class Call implements RunContext {
     this.revoke?.();
     this.revoke = undefined;
   }
+
+  private applyOptions(): void {
+    const { timeoutMs, idempotencyKey } = validated(RequestOptions, this.options);
+    const { retry } = this.endpoint.operation;
+    if (idempotencyKey !== undefined && typeof retry === "object") {
+      throw badField("idempotencyKey", `is not supported here; ${retry.insteadOfKey} make this request safe to retry`);
+    }
+    this.idempotencyKey = idempotencyKey;
+    if (timeoutMs !== undefined) this.timer = setTimeout(() => this.cancel(), timeoutMs);
+  }
+
+  private finish(status: number, body: unknown): this {
+    clearTimeout(this.timer);
+    // Otherwise the unread replies of a slow client would keep their whole requests in memory.
+    this.frame = this.options = undefined;
+    this.status = status;
+    this.body = body;
+    this.host.reply(this);
+    return this;
+  }
+}
+
+export function errorReply(error: ApiError, traceId?: string): object {
+  return { ...error.body(traceId).error, outcome: errorCodes[error.code].outcome, retry: suggestsRetry(error) };
 }

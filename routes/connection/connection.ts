@@ -1,27 +1,27 @@
-import { closeCodes, RequestOptions, stoppingError } from "../../src/api/connection.ts";
-import { ApiError, errorCodes } from "../../src/api/errors.ts";
+import { closeCodes, greet, stoppingError } from "../../src/api/connection.ts";
+import { ApiError } from "../../src/api/errors.ts";
 import { shownName } from "../../src/api/names.ts";
 import { ChurnMap } from "../../src/kernel/churn.ts";
 import { limits } from "../../src/kernel/limits.ts";
 import { utf8Length } from "../../src/kernel/utf8.ts";
 import type { FairPool } from "../../src/server/access/addresses.ts";
-import type { Requester, Watch } from "../../src/server/access/gate.ts";
 import { overLimit } from "../../src/server/access/refusals.ts";
 import type { TokenShare } from "../../src/server/access/token-share.ts";
-import type { ClientSocket, SocketHandler } from "../../src/server/application.ts";
+import type { Watch } from "../../src/server/access/watches.ts";
+import type { ClientSocket, SocketHandler } from "../../src/server/request-controls.ts";
+import type { Requester } from "../../src/server/dispatch/handler.ts";
+import type { Dispatcher } from "../../src/server/dispatch/dispatcher.ts";
 import type { ClientLimit } from "../../src/server/telemetry/http-statistics.ts";
-import { hasSpans, parseTraceparent } from "../../src/server/telemetry/tracing/trace.ts";
-import { CLIENT_CLOSED_REQUEST, type EndpointTools, suggestsRetry } from "../http/endpoint.ts";
-import { badField, isObject, validated } from "../http/input.ts";
-import { Call, type OfferedOperation } from "./call.ts";
+import { Call, type CallEndpoint, type CallHost, errorReply } from "./call.ts";
 import { ProtocolError, readHello, RequestFrame } from "./frames.ts";
 import { Outbox } from "./outbox.ts";
 
 /** What the connections of a node share. */
 export interface ConnectionHost {
-  readonly tools: Pick<EndpointTools, "run" | "access" | "statistics" | "tracer" | "onTracedError">;
-  readonly operations: ReadonlyMap<string, OfferedOperation>;
-  readonly onInternalError: ((error: unknown, operation: string, traceId?: string) => void) | undefined;
+  readonly dispatcher: Dispatcher;
+  readonly endpoints: ReadonlyMap<string, CallEndpoint>;
+  /** Stands for every other name, which is the client's input and so stays out of metrics, spans and logs. */
+  readonly unknown: CallEndpoint;
   /** The connections whose required token has not been accepted yet. */
   readonly greeting: FairPool<Connection>;
   /** Sends the welcome, and later announcements. */
@@ -35,27 +35,23 @@ const CLEAN: ReadonlySet<number> = new Set([1000, 1001, 1005]);
 /** A stopping node takes a request that is unanswered for this long for a waiting one. */
 const FINISH_MS = 500;
 const POLL_MS = 5;
-/** The name of the hello in the access policy. */
-const CONNECT = "node.connect";
-const NO_OPTIONS: Readonly<Record<string, unknown>> = {};
-const SPAN_ATTRIBUTES = { "mufakat.transport": "connection" };
 
 /**
  * One client's WebSocket (docs/connection.md). It is *greeting* until the client's first frame, *verifying* while
  * the node looks up a token that is new to it, then *open*, possibly *stopping* with its node, and finally *closed*.
  *
- * Each request is validated and run exactly as its HTTP route would do it. The engine's next turn comes after all
+ * The dispatcher serves each request as it would over HTTP. The engine's next turn comes after all
  * frames that have arrived, so their requests share one write to the log. While the client does not read, its further
  * frames are held back.
  */
-export class Connection implements SocketHandler {
+export class Connection implements SocketHandler, CallHost {
+  readonly dispatcher: Dispatcher;
+  token: string | undefined;
+  requester: Requester | undefined;
   private state: "greeting" | "verifying" | "open" | "stopping" | "closed" = "greeting";
   /** The calls whose final reply has not been written. */
   private readonly calls = new ChurnMap<number, Call>();
   private readonly outbox: Outbox;
-  private requester: Requester | undefined;
-  /** Undefined until the connection is open. */
-  private hasToken: boolean | undefined;
   /** Set once the connection counts towards its token. */
   private share: TokenShare | undefined;
   private watch: Watch | undefined;
@@ -67,8 +63,9 @@ export class Connection implements SocketHandler {
   constructor(
     private readonly socket: ClientSocket,
     private readonly host: ConnectionHost,
-    private readonly hasTls: boolean,
+    readonly hasTls: boolean,
   ) {
+    this.dispatcher = host.dispatcher;
     const slowReader = (): void => this.reject(closeCodes.limit, "the client does not read its replies", "maxStallMs");
     this.outbox = new Outbox(socket, {
       written: (call) => void this.calls.delete(call.id),
@@ -88,7 +85,7 @@ export class Connection implements SocketHandler {
     if (this.state === "closed") return;
     try {
       if (typeof frame !== "string") throw new ProtocolError(closeCodes.binary, "frames must be text");
-      if (this.state === "greeting") this.greet(frame);
+      if (this.state === "greeting") this.readHello(frame);
       else if (this.state === "verifying") this.holdUnverified(frame);
       else if (this.outbox.isPaused || this.heldBack.length > 0) this.holdBack(frame);
       else this.startAll(new RequestFrame(frame));
@@ -108,18 +105,19 @@ export class Connection implements SocketHandler {
   /** Standing receives end at once. After an unclean close, waiters for locks stay until their client can retry. */
   closed(code: number, limit?: ClientLimit): void {
     if (this.state === "closed") return;
-    if (limit !== undefined) this.host.tools.statistics.countHit(limit);
+    if (limit !== undefined) this.dispatcher.statistics.countHit(limit);
+    const wasOpen = this.state === "open" || this.state === "stopping";
     const mayRetry = !CLEAN.has(code) || this.state === "stopping";
     this.state = "closed";
     clearTimeout(this.timer);
     this.takeHeldBack();
     this.host.greeting.delete(this);
     if (this.share !== undefined) this.share.connections--;
-    if (this.hasToken !== undefined) this.host.tools.statistics.insecureConnections.add(this.hasToken, this.hasTls, -1);
-    if (this.watch !== undefined) this.host.tools.access?.watches.delete(this.watch);
+    if (wasOpen) this.dispatcher.statistics.insecureConnections.add(this.token !== undefined, this.hasTls, -1);
+    if (this.watch !== undefined) this.dispatcher.access?.watches.delete(this.watch);
     this.outbox.close();
     this.host.leave(this.outbox);
-    this.abandon((call) => !mayRetry || !call.isAcquire);
+    this.abandon((call) => !mayRetry || call.endpoint.operation.keepsPlace !== true);
     if (this.calls.size > 0) this.setTimer(limits.waiterGraceMs, () => this.abandon(() => true));
   }
 
@@ -134,7 +132,7 @@ export class Connection implements SocketHandler {
     this.abandon(() => true);
   }
 
-  private greet(frame: string): void {
+  private readHello(frame: string): void {
     const { token } = readHello(frame);
     this.state = "verifying";
     this.heldBackLength = utf8Length(frame);
@@ -143,13 +141,13 @@ export class Connection implements SocketHandler {
 
   /** Opens the connection. Only a token that is new to this node makes that asynchronous. */
   private async authenticate(token: string | undefined): Promise<void> {
-    const { access } = this.host.tools;
+    const { access } = this.dispatcher;
     try {
       const address = access && this.socket.remoteAddress;
-      const found = access?.authenticate(CONNECT, token, () => address);
+      const found = access?.authenticate(greet, token, () => address);
       this.requester = found instanceof Promise ? await found : found;
     } catch (thrown) {
-      return this.refuse(this.apiErrorOf(thrown, CONNECT));
+      return this.refuse(thrown);
     }
     if (this.state !== "verifying") return;
     const rights = this.requester?.rights;
@@ -160,12 +158,12 @@ export class Connection implements SocketHandler {
     this.share = rights?.share;
     if (this.share !== undefined) this.share.connections++;
     this.host.greeting.delete(this);
-    this.watch = rights && { operation: CONNECT, rights, end: (refusal) => void this.expel(refusal) };
+    this.watch = rights && { operation: greet, rights, end: (refusal) => void this.expel(refusal) };
     if (this.watch !== undefined) access?.watches.add(this.watch);
     clearTimeout(this.timer);
     this.state = "open";
-    this.hasToken = token !== undefined;
-    this.host.tools.statistics.insecureConnections.add(this.hasToken, this.hasTls);
+    this.token = token;
+    this.dispatcher.statistics.insecureConnections.add(token !== undefined, this.hasTls);
     this.host.join(this.outbox);
     for (const frame of early) this.received(frame);
   }
@@ -177,19 +175,13 @@ export class Connection implements SocketHandler {
   }
 
   /** The reason of a close frame is too short for an error, so a frame of its own precedes it. */
-  refuse(error: ApiError): void {
-    if (this.state === "closed") return;
-    this.host.tools.statistics.countRefusal(error);
+  refuse(cause: unknown): void {
+    if (this.state === "closed" && cause instanceof ApiError) return;
+    const error = this.dispatcher.report(cause, greet.name);
     this.outbox.announce(JSON.stringify({ type: "refused", status: error.status, error: errorReply(error) }));
     if (error.code === "unauthorized") this.reject(closeCodes.unauthorized, "the token is missing or not valid");
     else if (error.code === "limit") this.reject(closeCodes.limit, "a limit is reached");
     else this.reject(closeCodes.unverified, "the node cannot verify the token");
-  }
-
-  private apiErrorOf(thrown: unknown, operation: string, traceId?: string): ApiError {
-    if (thrown instanceof ApiError) return thrown;
-    this.host.onInternalError?.(thrown, operation, traceId);
-    return new ApiError("internal");
   }
 
   private holdUnverified(frame: string): void {
@@ -237,64 +229,28 @@ export class Connection implements SocketHandler {
       if (name === "cancel") return calls.get(id)?.cancel();
       if (calls.has(id)) throw new ProtocolError(closeCodes.malformed, `request ${id} is already under way`);
       const isCrowded = calls.size >= UNRESERVED_CALLS;
-      const call = new Call(id, host.operations.get(name), isCrowded, host.tools.statistics, this.reportWaiting);
-      call.requester = this.requester;
+      const call = new Call(this, host.endpoints.get(name) ?? host.unknown, id, frame, at, startMs, isCrowded);
       calls.set(id, call);
-      void this.serve(call, frame, at, startMs);
+      void this.dispatcher.dispatch(call);
     });
   }
 
-  private async serve(call: Call, frame: RequestFrame, at: number, startMs: number): Promise<void> {
-    const { run, statistics, tracer, onTracedError } = this.host.tools;
-    const [, name = "", , options] = frame.requests[at] ?? [];
-    const { traceparent, tracestate } = isObject(options) ? options : NO_OPTIONS;
-    // An unknown name is the client's input, which stays out of spans and logs.
-    const known = call.offered === undefined ? "(none)" : name;
-    const trace = tracer && hasSpans(known) ? tracer.start(known, traceparent, tracestate, SPAN_ATTRIBUTES) : undefined;
-    let error: ApiError | undefined;
-    statistics.insecureRequests.add(this.hasToken === true, this.hasTls);
-    statistics.inFlight++;
-    try {
-      this.share?.begin(name);
-      const offered = this.admit(call, name);
-      const input = validated(offered.operation.input, frame.input(at, offered.options));
-      if (options !== undefined && options !== null) applyOptions(call, offered, options);
-      call.body = await (trace?.run(() => run(offered.operation, input, call)) ?? run(offered.operation, input, call));
-      call.status = 200;
-    } catch (thrown) {
-      const traceId = trace?.traceId ?? parseTraceparent(traceparent)?.traceId;
-      error = this.apiErrorOf(thrown, known, traceId);
-      if (traceId !== undefined && error === thrown) onTracedError?.(error.code, known, traceId);
-      statistics.countRefusal(error);
-      call.body = errorReply(error, traceId);
-      call.status = error.status;
-    }
-    statistics.inFlight--;
-    this.share?.end();
-    clearTimeout(call.timer);
-    const counted = call.isCancelled && call.status === 504 ? CLIENT_CLOSED_REQUEST : call.status;
-    (call.offered?.statistics ?? statistics.route("WS", "(none)")).observe(counted, performance.now() - startMs);
-    trace?.end(counted, error?.code);
-    if (this.state !== "closed") this.outbox.add(call);
-  }
-
-  /** @throws {ApiError} */
-  private admit({ offered, isBusy }: Call, name: string): OfferedOperation {
+  check({ endpoint, isCrowded }: Call, name: string): void {
     if (this.state === "stopping") throw stoppingError();
-    if (offered === undefined) throw new ApiError("not_found", { message: `Unknown operation ${shownName(name)}.` });
-    if (!isBusy) return offered;
-    const { size } = this.calls;
+    if (endpoint === this.host.unknown) {
+      throw new ApiError("not_found", { message: `Unknown operation ${shownName(name)}.` });
+    }
+    if (!isCrowded) return;
     const hasReserve =
-      size <= limits.maxConnectionRequests && this.host.tools.statistics.inFlight <= limits.maxPendingRequests;
-    if (hasReserve && (offered.options.reserved ?? false) !== false) return offered;
-    if (size <= UNRESERVED_CALLS) throw new ApiError("limit", { details: { limit: "maxPendingRequests" } });
+      this.calls.size <= limits.maxConnectionRequests && this.dispatcher.hasRoomFor(endpoint.operation);
+    if (hasReserve && endpoint.operation.reserved !== undefined) return;
     const message = `This connection already has ${UNRESERVED_CALLS} requests under way: wait for replies.`;
     throw new ApiError("limit", { message, details: { limit: "maxConnectionRequests" } });
   }
 
-  private readonly reportWaiting = (call: Call): void => {
-    if (this.state !== "closed" && call.status === 0) this.outbox.add(call.id);
-  };
+  reply(call: Call): void {
+    if (this.state !== "closed") this.outbox.add(call.status === 0 ? call.id : call);
+  }
 
   private abandon(isChosen: (call: Call) => boolean): void {
     for (const call of this.calls.values()) {
@@ -306,7 +262,7 @@ export class Connection implements SocketHandler {
 
   private reject(code: number, reason: string, limit?: ClientLimit): void {
     if (this.state === "closed") return;
-    this.host.tools.statistics.rejectedConnections++;
+    this.dispatcher.statistics.rejectedConnections++;
     this.closed(code, limit);
     this.socket.close(code, reason);
   }
@@ -320,20 +276,4 @@ export class Connection implements SocketHandler {
     const untilMs = performance.now() + maxMs;
     while (this.calls.size > 0 && performance.now() < untilMs) await new Promise((done) => setTimeout(done, POLL_MS));
   }
-}
-
-function errorReply(error: ApiError, traceId?: string): object {
-  return { ...error.body(traceId).error, outcome: errorCodes[error.code].outcome, retry: suggestsRetry(error) };
-}
-
-function applyOptions(call: Call, { operation }: OfferedOperation, options: unknown): void {
-  const { timeoutMs, idempotencyKey } = validated(RequestOptions, options);
-  if (idempotencyKey !== undefined && operation.insteadOfKey !== undefined) {
-    throw badField(
-      "idempotencyKey",
-      `is not supported here; ${operation.insteadOfKey} make this request safe to retry`,
-    );
-  }
-  call.idempotencyKey = idempotencyKey;
-  if (timeoutMs !== undefined) call.timer = setTimeout(() => call.cancel(), timeoutMs);
 }

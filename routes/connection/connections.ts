@@ -1,17 +1,19 @@
-import type { Hono } from "hono";
-import { z } from "zod";
-import { readEntry } from "../../src/api/cache/entries.ts";
-import { RequestOptions, SUBPROTOCOL } from "../../src/api/connection.ts";
+import { greet, RequestOptions, SUBPROTOCOL } from "../../src/api/connection.ts";
+import { upgradeConnection } from "../../src/api/documents.ts";
 import { ApiError } from "../../src/api/errors.ts";
 import { printJsonText } from "../../src/api/json-text.ts";
+import type { Operation } from "../../src/api/operation.ts";
 import { limits } from "../../src/kernel/limits.ts";
 import { FairPool } from "../../src/server/access/addresses.ts";
 import { overLimit } from "../../src/server/access/refusals.ts";
-import type { ClientSocket, SocketHandler } from "../../src/server/application.ts";
+import type { ClientSocket, SocketHandler } from "../../src/server/request-controls.ts";
 import type { NodeStatus } from "../../src/server/cluster/control-group.ts";
-import { endpoint, type EndpointTools, type HttpEnv } from "../http/endpoint.ts";
+import type { Dispatcher } from "../../src/server/dispatch/dispatcher.ts";
+import type { Front } from "../http/exchange.ts";
 import { hasTls } from "../http/guard.ts";
-import type { OfferedOperation } from "./call.ts";
+import { documentRoute, type Route } from "../http/route.ts";
+import { type Router, routerOf } from "../http/router.ts";
+import type { CallEndpoint } from "./call.ts";
 import { Connection, type ConnectionHost } from "./connection.ts";
 import type { Outbox } from "./outbox.ts";
 
@@ -19,55 +21,56 @@ import type { Outbox } from "./outbox.ts";
 const ANNOUNCE_MS = 250;
 
 /** Serves the upgrade. Like every route, it checks `Host` and `Origin` first (rule Q4). */
-export function connectionRoutes(api: Hono<HttpEnv>, tools: EndpointTools, connections: Connections): void {
-  const pattern = "/connect";
-  const handler = endpoint(tools, z.strictObject({}), "GET", pattern, { withoutHead: true }, async (c) => {
-    if (tools.statistics.connections >= limits.maxConnections) {
+export function connectionRouter(front: Front, connections: Connections): Router {
+  const upgrade = documentRoute("/connect", upgradeConnection, async (_, { request, controls }) => {
+    if (front.dispatcher.statistics.connections >= limits.maxConnections) {
       const message = `This node already has ${limits.maxConnections} connections: use one client per process.`;
       throw new ApiError("limit", { message, details: { limit: "maxConnections" } });
     }
-    const offered = (c.req.header("sec-websocket-protocol") ?? "").split(",").map((name) => name.trim());
-    const isEncrypted = hasTls(c.req.raw);
+    const offered = (request.headers.get("sec-websocket-protocol") ?? "").split(",").map((name) => name.trim());
+    const isEncrypted = hasTls(request);
     const accept = (socket: ClientSocket): SocketHandler => connections.accept(socket, isEncrypted);
-    if (offered.includes(SUBPROTOCOL) && c.env?.upgrade?.(c.req.raw, SUBPROTOCOL, accept) === true) {
+    if (offered.includes(SUBPROTOCOL) && controls?.upgrade?.(request, SUBPROTOCOL, accept) === true) {
       return new Response(null);
     }
     throw new ApiError("bad_request", { message: `This path needs a WebSocket with the subprotocol ${SUBPROTOCOL}.` });
   });
-  api.get(pattern, handler);
+  return routerOf(front, [upgrade]);
 }
 
 /** The WebSocket connections of a node: the operations that they offer, and the announcements that they all get. */
 export class Connections implements ConnectionHost {
-  readonly operations = new Map<string, OfferedOperation>();
+  readonly endpoints: ReadonlyMap<string, CallEndpoint>;
+  readonly unknown: CallEndpoint;
   readonly greeting: FairPool<Connection> = new FairPool(limits.maxGreetingConnections);
   private readonly listeners = new Set<Outbox>();
   private announced = "";
   private timer: ReturnType<typeof setInterval> | undefined;
 
-  /** @param tools with all routes registered */
+  /** @param offered operations of the registry */
   constructor(
-    readonly tools: Pick<EndpointTools, "run" | "access" | "statistics" | "served">,
+    readonly dispatcher: Dispatcher,
+    offered: readonly Route[],
     private readonly status: () => NodeStatus,
-    readonly onInternalError: ConnectionHost["onInternalError"],
   ) {
-    for (const { operation, options } of tools.served) {
-      // The route of a cache read has its own reply, and an input that only makes sense over HTTP.
-      const isCacheRead = operation.name === readEntry.name;
-      this.operations.set(operation.name, {
-        operation: isCacheRead ? readEntry : operation,
-        options,
-        statistics: tools.statistics.route("WS", operation.name),
-        print: isCacheRead || options.keepsJson === true ? printJsonText : JSON.stringify,
-      });
-    }
+    const endpointOf = (operation: Operation, segments: readonly string[]): CallEndpoint => ({
+      operation,
+      segments,
+      statistics: dispatcher.statistics.route("WS", operation.name),
+      attributes: { "mufakat.transport": "connection" },
+      print: operation.returnsPayload === true ? printJsonText : JSON.stringify,
+    });
+    this.endpoints = new Map(
+      offered.map(({ operation, segments }) => [operation.name, endpointOf(operation, segments)]),
+    );
+    this.unknown = endpointOf({ ...greet, name: "(none)" }, []);
   }
 
   accept(socket: ClientSocket, isEncrypted: boolean): SocketHandler {
-    this.tools.statistics.connections++;
+    this.dispatcher.statistics.connections++;
     const connection = new Connection(socket, this, isEncrypted);
     // Refusing the newcomer instead would let silent sockets lock out valid tokens.
-    if (this.tools.access?.isRequired === true) {
+    if (this.dispatcher.access?.isRequired === true) {
       this.greeting.add(connection, socket.remoteAddress ?? "")?.refuse(overLimit("maxGreetingConnections"));
     }
     return connection;
@@ -78,7 +81,7 @@ export class Connections implements ConnectionHost {
     this.announce(status);
     this.listeners.add(outbox);
     this.timer ??= setInterval(() => this.announce(this.status()), ANNOUNCE_MS);
-    const abilities = [...this.operations.keys()];
+    const abilities = [...this.endpoints.keys()];
     const options = Object.keys(RequestOptions.shape);
     outbox.announce(
       JSON.stringify({ type: "welcome", version: status.version, ...viewOf(status), abilities, options }),
@@ -86,7 +89,7 @@ export class Connections implements ConnectionHost {
   }
 
   leave(outbox: Outbox): void {
-    this.tools.statistics.connections--;
+    this.dispatcher.statistics.connections--;
     this.listeners.delete(outbox);
     if (this.listeners.size > 0) return;
     clearInterval(this.timer);

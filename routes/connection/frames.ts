@@ -1,14 +1,15 @@
 import type { z } from "zod";
 import { closeCodes, Hello } from "../../src/api/connection.ts";
-import { ApiError } from "../../src/api/errors.ts";
-import { elementSlices, memberSlice } from "../../src/text/json-slices.ts";
+import { ApiError, badField } from "../../src/api/errors.ts";
+import { elementsOf, type JsonBytes, memberOf, ParsedString } from "../../src/api/json-text.ts";
+import type { Payload } from "../../src/api/operation.ts";
 import { limits } from "../../src/kernel/limits.ts";
 import { utf8Length } from "../../src/kernel/utf8.ts";
+import { isObject, type RawInput } from "../../src/server/dispatch/validate.ts";
 import type { ClientLimit } from "../../src/server/telemetry/http-statistics.ts";
 import { TextError } from "../../src/text/decode.ts";
 import { checkBounds } from "../../src/text/json.ts";
-import type { RouteOptions } from "../http/endpoint.ts";
-import { badField, checkedContent, isObject, keep, type KeptJson, type RawInput, tooLarge } from "../http/input.ts";
+import { checkedContent, keep, tooLarge } from "../http/input.ts";
 
 /** The client broke the protocol in a way that no reply can report. The connection closes. */
 export class ProtocolError extends Error {
@@ -25,8 +26,6 @@ export class ProtocolError extends Error {
 
 export type WireRequest = readonly [id: number, name: string, input?: unknown, options?: unknown];
 
-const encoder = new TextEncoder();
-
 /** @throws {ProtocolError} */
 export function readHello(text: string): z.output<typeof Hello> {
   if (text.length > limits.maxHelloBytes || utf8Length(text) > limits.maxHelloBytes) {
@@ -36,7 +35,7 @@ export function readHello(text: string): z.output<typeof Hello> {
       "maxHelloBytes",
     );
   }
-  const hello = Hello.safeParse(parseFrame(text));
+  const hello = Hello.safeParse(parseFrame(text).value);
   if (hello.success) return hello.data;
   throw new ProtocolError(closeCodes.malformed, 'the first frame must be {"version": 1}, with an optional "token"');
 }
@@ -45,11 +44,13 @@ export function readHello(text: string): z.output<typeof Hello> {
 export class RequestFrame {
   readonly requests: readonly WireRequest[];
   /** The source of each request. Only operations that carry the user's JSON need it. */
-  private sources: Uint8Array[] | undefined;
+  private sources: JsonBytes[] | undefined;
+  private readonly json: ParsedString;
 
   /** @throws {ProtocolError} */
-  constructor(private readonly text: string) {
-    const requests = parseFrame(text);
+  constructor(text: string) {
+    this.json = parseFrame(text);
+    const requests = this.json.value;
     if (!Array.isArray(requests) || !requests.every(isRequest)) {
       throw new ProtocolError(closeCodes.malformed, "a frame must be a list of [id, operation, input, options]");
     }
@@ -64,25 +65,26 @@ export class RequestFrame {
   }
 
   /** The unvalidated input of one request, in the form that the HTTP route would have read. @throws {ApiError} */
-  input(at: number, { body, content, segment = [] }: RouteOptions): RawInput {
+  input(at: number, payload: Payload | undefined, segments: readonly string[]): RawInput {
     const input = this.requests[at]?.[2] ?? {};
     if (!isObject(input)) throw new ApiError("bad_request", { message: "The input must be a JSON object." });
-    for (const field of typeof segment === "string" ? [segment] : segment) {
+    for (const field of segments) {
       // No URL can name these, so HTTP clients and the command line could never reach them.
       if (input[field] === "." || input[field] === "..") throw badField(field, 'must not be "." or ".."');
     }
-    if (content !== undefined) input[content] = decodeContent(content, input[content]);
-    if (body === undefined) return input;
-    const request = (this.sources ??= elementSlices(encoder.encode(this.text)))[at];
-    const source = request && elementSlices(request)[2];
-    if (source !== undefined) keepUserJson(input, source, body);
+    if (payload === undefined) return input;
+    if ("content" in payload)
+      return { ...input, [payload.content]: decodeContent(payload.content, input[payload.content]) };
+    const request = (this.sources ??= elementsOf(this.json.bytes))[at];
+    const source = request && elementsOf(request)[2];
+    if (source !== undefined) keepUserJson(input, source, payload);
     return input;
   }
 }
 
-function parseFrame(text: string): unknown {
+function parseFrame(text: string): ParsedString {
   try {
-    return JSON.parse(text);
+    return new ParsedString(text);
   } catch {
     throw new ProtocolError(closeCodes.malformed, "the frame is not JSON");
   }
@@ -93,8 +95,8 @@ function isRequest(value: unknown): value is WireRequest {
 }
 
 /** Applies the limits of an HTTP body to the part that would be the body there. */
-function keepUserJson(input: RawInput, source: Uint8Array, kept: KeptJson): void {
-  const body = "whole" in kept ? memberSlice(source, kept.whole) : source;
+function keepUserJson(input: RawInput, source: JsonBytes, kept: Exclude<Payload, { readonly content: string }>): void {
+  const body = "whole" in kept ? memberOf(source, kept.whole) : source;
   if (body === undefined) return;
   if (body.length > limits.maxBodyBytes) throw tooLarge();
   try {

@@ -1,5 +1,5 @@
 import { WAITING } from "../../src/api/connection.ts";
-import type { ClientSocket } from "../../src/server/application.ts";
+import type { ClientSocket } from "../../src/server/request-controls.ts";
 import type { Call } from "./call.ts";
 
 /** A frame ends with the reply that reaches this many characters. */
@@ -82,6 +82,6 @@ export class Outbox {
 
 function printReply(reply: Call | number): string {
   if (typeof reply === "number") return `[${reply},${WAITING}]`;
-  const { id, status, body, offered } = reply;
-  return `[${id},${status},${status === 200 && offered !== undefined ? offered.print(body) : JSON.stringify(body)}]`;
+  const { id, status, body, endpoint } = reply;
+  return `[${id},${status},${status === 200 ? endpoint.print(body) : JSON.stringify(body)}]`;
 }

@@ -1,5 +1,4 @@
 import { ApiError } from "../../src/api/errors.ts";
-import type { HttpStatistics } from "../../src/server/telemetry/http-statistics.ts";
 
 /** Checks a request before any other processing. */
 export interface Guard {
@@ -53,7 +52,7 @@ export function isFromMember({ headers, url }: Request, addresses: readonly stri
   const origin = withoutLocalhost(headers.get("origin") ?? "");
   // A page that arrived without TLS may have been altered, so it cannot use a node with TLS.
   const schemes = url.startsWith("https:") ? ["https"] : ["http", "https"];
-  // ↯ A remote member advertises 127.0.0.1:8001, which on the user's machine is any program.
+  // Otherwise a remote member that advertises 127.0.0.1:8001 would admit any program on that port of the user's machine.
   if (loopbackUrl.test(origin) && !loopbackUrl.test(withoutLocalhost(url))) return false;
   return schemes.some((scheme) =>
     addresses.some((address) => URL.parse(withoutLocalhost(`${scheme}://${address}`))?.origin === origin),
@@ -90,10 +89,6 @@ export function bearerToken({ headers }: Request): string | undefined {
 
 export function hasTls({ url }: Request): boolean {
   return url.startsWith("https:");
-}
-
-export function countIfInsecure({ insecureRequests }: HttpStatistics, request: Request): void {
-  insecureRequests.add(bearerToken(request) !== undefined, hasTls(request));
 }
 
 /** The `WWW-Authenticate` header of a refusal, if the token is its cause (RFC 6750 §3). */

@@ -1,14 +1,10 @@
-import { z } from "zod";
 import { Content, isJsonType } from "../../src/api/cache/content.ts";
-import { ApiError } from "../../src/api/errors.ts";
-import { JsonText } from "../../src/api/json-text.ts";
-import { elementSlices, memberSlice } from "../../src/text/json-slices.ts";
+import { ApiError, badField } from "../../src/api/errors.ts";
+import { elementsOf, type JsonBytes, JsonText, memberOf, type ParsedJson, parseJson } from "../../src/api/json-text.ts";
+import type { Payload } from "../../src/api/operation.ts";
+import { isObject, type RawInput } from "../../src/server/dispatch/validate.ts";
 import { limits } from "../../src/kernel/limits.ts";
 import { TextError, withoutMark } from "../../src/text/decode.ts";
-import { type JsonDocument, readJson } from "../../src/text/json.ts";
-
-/** Unvalidated fields: strings from the path and query, values from a JSON body. */
-export type RawInput = Record<string, unknown>;
 
 /**
  * The undecoded path. Hono decodes the path, decodes its parameters again and keeps invalid escapes, which would make
@@ -79,40 +75,35 @@ export function readQuery(input: RawInput, url: string): void {
   }
 }
 
-/** Where a body holds the client's own JSON, which is kept verbatim. */
-export type KeptJson =
-  /** The whole body becomes this field. */
-  | { readonly whole: string }
-  /** One member of the body. */
-  | { readonly member: string }
-  /** One member of each element of the array `list`. */
-  | { readonly list: string; readonly member: string };
+/** A payload that is a part of a JSON object. */
+type Member = Extract<Payload, { readonly member: string }>;
 
 /** Arbitrary JSON is ambiguous in a query: `?data=1` could be a number or a string. */
-export function refuseInQuery(input: RawInput, kept: KeptJson): void {
-  const field = "whole" in kept ? kept.whole : kept.member;
+export function refuseInQuery(input: RawInput, payload: Payload): void {
+  if ("content" in payload) return;
+  const field = "whole" in payload ? payload.whole : payload.member;
   if (Object.hasOwn(input, field)) throw badField(field, "must be sent in the body, as JSON");
 }
 
 /**
- * Adds the fields of a JSON body, if any. Ignores the content type, because `curl -d` sends a wrong one.
+ * Adds the fields of the body, if any. A JSON body may have any content type, because `curl -d` sends a wrong one.
  *
- * @param kept the part that becomes {@link JsonText}
- * @param textField the field that receives a body consisting of one word
+ * @param wordField the field that receives a body consisting of one word
  */
-export async function readBody(input: RawInput, request: Request, kept?: KeptJson, textField?: string): Promise<void> {
+export async function readBody(
+  input: RawInput,
+  request: Request,
+  payload?: Payload,
+  wordField?: string,
+): Promise<RawInput> {
+  if (payload !== undefined && "content" in payload) return add(input, payload.content, await readContent(request));
   const bytes = withoutMark(await bodyBytes(request));
-  if (bytes.length === 0) return;
-  const word = textField === undefined ? undefined : wordOf(bytes);
-  if (textField !== undefined && word !== undefined) {
-    add(input, textField, word);
-    return;
-  }
-  if (kept !== undefined && "whole" in kept) {
-    add(input, kept.whole, new JsonText(parseBody(bytes).bytes));
-    return;
-  }
-  for (const [name, value] of Object.entries(bodyFields(bytes, kept))) add(input, name, value);
+  if (bytes.length === 0) return input;
+  const word = wordField === undefined ? undefined : wordOf(bytes);
+  if (wordField !== undefined && word !== undefined) return add(input, wordField, word);
+  if (payload !== undefined && "whole" in payload)
+    return add(input, payload.whole, new JsonText(parseBody(bytes).bytes));
+  return addAll(input, bodyFields(bytes, payload));
 }
 
 /** The word, if the body is a single word, bare or quoted. */
@@ -122,7 +113,7 @@ function wordOf(bytes: Uint8Array): string | undefined {
 }
 
 /** @throws {ApiError} if the body is not a JSON object */
-export function bodyFields(bytes: Uint8Array, kept?: Exclude<KeptJson, { readonly whole: string }>): RawInput {
+export function bodyFields(bytes: Uint8Array, kept?: Member): RawInput {
   const { value: body, bytes: json } = parseBody(bytes);
   if (!isObject(body)) throw new ApiError("bad_request", { message: "The body must be a JSON object." });
   if (Object.keys(body).length > limits.maxRequestFields) {
@@ -133,20 +124,14 @@ export function bodyFields(bytes: Uint8Array, kept?: Exclude<KeptJson, { readonl
 }
 
 /** Reads a body of any content type. A body labelled as JSON must be valid JSON. */
-export async function readContent(request: Request): Promise<Content> {
+async function readContent(request: Request): Promise<Content> {
   const type = request.headers.get("content-type") ?? "application/octet-stream";
   if (type.length > limits.maxContentTypeBytes) {
-    throw new ApiError("bad_request", {
-      message: `Content-Type: must be at most ${limits.maxContentTypeBytes} bytes`,
-      details: { header: "Content-Type" },
-    });
+    throw badHeader("Content-Type", `must be at most ${limits.maxContentTypeBytes} bytes`);
   }
-  // ↯ The encoding is not stored, so compressed bytes would later be served as if they were uncompressed.
+  // The encoding is not stored, so compressed bytes would later be served as if they were uncompressed.
   if (!/^(identity)?$/i.test(request.headers.get("content-encoding") ?? "")) {
-    throw new ApiError("bad_request", {
-      message: "Content-Encoding: is not supported: omit it, and describe the bytes with Content-Type",
-      details: { header: "Content-Encoding" },
-    });
+    throw badHeader("Content-Encoding", "is not supported: omit it, and describe the bytes with Content-Type");
   }
   return checkedContent(await bodyBytes(request), type);
 }
@@ -156,9 +141,9 @@ export function checkedContent(bytes: Uint8Array, type: string): Content {
   return new Content(isJsonType(type) ? parseBody(bytes, "The body has a JSON Content-Type but").bytes : bytes, type);
 }
 
-function parseBody(bytes: Uint8Array, subject = "The body"): JsonDocument {
+function parseBody(bytes: Uint8Array, subject = "The body"): ParsedJson {
   try {
-    return readJson(bytes);
+    return parseJson(bytes);
   } catch (error) {
     if (!(error instanceof TextError)) throw error;
     throw new ApiError("bad_request", { message: `${subject} ${error.message}.` });
@@ -166,28 +151,20 @@ function parseBody(bytes: Uint8Array, subject = "The body"): JsonDocument {
 }
 
 /** Replaces parsed values with their source bytes. These are views of the body: copy them before storing them. */
-export function keep(
-  body: Record<string, unknown>,
-  bytes: Uint8Array,
-  kept: Exclude<KeptJson, { readonly whole: string }>,
-) {
+export function keep(body: Record<string, unknown>, bytes: JsonBytes, kept: Member) {
   if (!("list" in kept)) return keepMember(body, bytes, kept.member);
   const elements = body[kept.list];
-  const slice = memberSlice(bytes, kept.list);
+  const slice = memberOf(bytes, kept.list);
   if (!Array.isArray(elements) || slice === undefined) return;
-  for (const [index, own] of elementSlices(slice).entries()) {
+  for (const [index, own] of elementsOf(slice).entries()) {
     const element: unknown = elements[index];
     if (isObject(element)) keepMember(element, own, kept.member);
   }
 }
 
-function keepMember(value: Record<string, unknown>, bytes: Uint8Array, member: string): void {
-  const slice = memberSlice(bytes, member);
+function keepMember(value: Record<string, unknown>, bytes: JsonBytes, member: string): void {
+  const slice = memberOf(bytes, member);
   if (slice !== undefined) value[member] = new JsonText(slice);
-}
-
-export function isObject(value: unknown): value is Record<string, unknown> {
-  return typeof value === "object" && value !== null && !Array.isArray(value);
 }
 
 /** Lets callers skip awaiting {@link readBody}, since most requests have no body. */
@@ -228,69 +205,22 @@ export function tooLarge(): ApiError {
 }
 
 /** @throws {ApiError} if the field is already set */
-export function add(input: RawInput, name: string, value: unknown): void {
+export function add(input: RawInput, name: string, value: unknown): RawInput {
   // Assigning it would change the object's prototype and bypass the schema.
   if (name === "__proto__") throw badField(name, "unknown field");
   if (Object.hasOwn(input, name)) throw badField(name, "is given more than once");
   input[name] = value;
+  return input;
 }
 
-/** @throws {ApiError} naming the invalid fields */
-export function validated<Schema extends z.ZodType>(schema: Schema, input: unknown): z.output<Schema> {
-  const result = parseInput(schema, input);
-  if (result.success) return result.data;
-  throw invalidInput(result.error.issues);
+/** @throws {ApiError} if one of the fields is already set */
+export function addAll(input: RawInput, fields: RawInput): RawInput {
+  for (const [name, value] of Object.entries(fields)) add(input, name, value);
+  return input;
 }
 
-/** Turns validation issues into one error that names the first ten invalid fields. */
-export function invalidInput(issues: readonly z.core.$ZodIssue[]): ApiError {
-  const fields = issues.flatMap((issue) =>
-    issue.code === "unrecognized_keys"
-      ? issue.keys.map((key) => ({ field: [...issue.path, key.slice(0, 64)].join("."), message: "unknown field" }))
-      : [{ field: issue.path.join("."), message: issue.message }],
-  );
-  const shown = fields.slice(0, 10);
-  return new ApiError("bad_request", {
-    message: shown.map(({ field, message }) => `${field}: ${message}`).join("; "),
-    details: { fields: shown },
-  });
-}
-
-/** A compiled schema builds only the output of a valid input. An invalid one goes through Zod's usual parser. */
-const compiledSchemas = new WeakMap<z.ZodType, z.ZodType>();
-
-function compiled<Schema extends z.ZodType>(schema: Schema): Schema {
-  let found = compiledSchemas.get(schema);
-  if (found === undefined) compiledSchemas.set(schema, (found = z.compile(schema)));
-  return found as Schema;
-}
-
-/** Validates the input. An optional field may be `null`, because many languages serialize absent fields that way. */
-export function parseInput<Schema extends z.ZodType>(
-  schema: Schema,
-  input: unknown,
-): z.ZodSafeParseResult<z.output<Schema>> {
-  const result = compiled(schema).safeParse(input);
-  if (result.success) return result;
-  const nulls = result.error.issues.filter(({ path }) => removeNull(input, path));
-  return nulls.length === 0 ? result : schema.safeParse(input);
-}
-
-/** Deletes the field at `path` if it is `null`. @returns whether it was deleted */
-function removeNull(input: unknown, path: readonly PropertyKey[]): boolean {
-  const field = path.at(-1);
-  const parent = path.slice(0, -1).reduce((value, key) => (value as RawInput | undefined)?.[String(key)], input);
-  if (field === undefined || !isObject(parent) || parent[String(field)] !== null) return false;
-  return delete parent[String(field)];
-}
-
-/** The error for one invalid field, in the same format as a schema violation. */
-export function badField(field: string, message: string): ApiError {
-  const name = field.slice(0, 64);
-  return new ApiError("bad_request", {
-    message: `${name}: ${message}`,
-    details: { fields: [{ field: name, message }] },
-  });
+export function badHeader(header: string, message: string): ApiError {
+  return new ApiError("bad_request", { message: `${header}: ${message}`, details: { header } });
 }
 
 function percentDecode(text: string): string | undefined {

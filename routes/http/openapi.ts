@@ -1,17 +1,18 @@
 import { z } from "zod";
-import { BackupQuery, MetricsQuery } from "../../src/api/cluster.ts";
+import { downloadBackup, readMetrics } from "../../src/api/documents.ts";
 import { type ErrorCode, errorCodes } from "../../src/api/errors.ts";
 import { examples } from "../../src/api/examples.ts";
-import { assert } from "../../src/kernel/assert.ts";
-import { policy } from "../../src/server/access/policy.ts";
+import type { Operation } from "../../src/api/operation.ts";
 import { version } from "../../src/server/version.ts";
-import type { ServedOperation } from "./endpoint.ts";
 import { shownPattern } from "./input.ts";
+import type { Route } from "./route.ts";
+import { type Schema, SharedSchemas } from "./shared-schemas.ts";
 
-export type Schema = Readonly<Record<string, unknown>> & {
-  readonly properties?: Readonly<Record<string, Schema>>;
-  readonly required?: readonly string[];
-};
+/** What the descriptions of the operations refer to. */
+interface Components {
+  readonly schemas: SharedSchemas;
+  readonly responses: Record<string, object>;
+}
 
 /** Errors that any request can return. */
 const COMMON: readonly ErrorCode[] = ["bad_request", "forbidden", "too_large", "limit", "internal"];
@@ -45,46 +46,18 @@ const errorBody = {
   },
 };
 
-interface Stream {
-  readonly operationId: string;
-  readonly summary: string;
-  readonly query: z.ZodType;
-  readonly mediaTypes: readonly string[];
-  readonly errors: readonly ErrorCode[];
-}
-
-/** Routes that are not operations, because their reply is not a single JSON value. */
-const streams: readonly (Stream & { readonly path: string })[] = [
-  {
-    path: "/metrics",
-    operationId: "node.metrics",
-    summary: "Get this node's metrics, in Prometheus format or as JSON.",
-    query: MetricsQuery,
-    mediaTypes: ["text/plain", "application/openmetrics-text", "application/json"],
-    errors: [],
-  },
-  {
-    path: "/cluster/backup",
-    operationId: "cluster.backup",
-    summary: "Download a backup of the cluster for `mufakat restore`. It contains secrets.",
-    query: BackupQuery,
-    mediaTypes: ["application/octet-stream"],
-    errors: ["backup_under_way", "backup_failed"],
-  },
-];
-
-/** Builds the OpenAPI 3.1 document from the operations' definitions. */
-export function openApi(served: readonly ServedOperation[]) {
+/** Builds the OpenAPI 3.1 document from the operations' definitions. @param routes one for each operation */
+export function openApi(routes: readonly Route[]) {
   const paths: Record<string, Record<string, unknown>> = {};
-  const known = new Set<string>();
-  for (const route of served) {
-    // Further paths for the same operation are aliases for legacy clients: see docs/compatibility.md.
-    if (known.has(route.operation.name)) continue;
-    known.add(route.operation.name);
-    for (const [path, description] of describedPaths(route))
+  const schemas = new SharedSchemas(routes.map(({ operation }) => schemaOf(operation.output)));
+  const components: Components = { schemas, responses: {} };
+  for (const route of routes) {
+    for (const [path, description] of describedPaths(route, components))
       (paths[path] ??= {})[route.method.toLowerCase()] = description;
   }
-  for (const { path, ...rest } of streams) paths[path] = { get: describedStream(rest) };
+  const metricsTypes = ["text/plain", "application/openmetrics-text", "application/json"];
+  paths["/metrics"] = { get: describedDocument(readMetrics, components, metricsTypes) };
+  paths["/cluster/backup"] = { get: describedDocument(downloadBackup, components, ["application/octet-stream"]) };
   return {
     openapi: "3.1.0",
     info: {
@@ -100,48 +73,54 @@ export function openApi(served: readonly ServedOperation[]) {
     paths,
     components: {
       securitySchemes: { token: TOKEN_SCHEME },
-      schemas: { Error: errorBody },
+      schemas: { Error: errorBody, ...schemas.components },
+      responses: components.responses,
       examples: refusalExamples(),
     },
   };
 }
 
 /** A route with an optional tail is described as two paths. */
-function describedPaths(route: ServedOperation): [path: string, description: object][] {
-  const { tail, insteadOfTail } = route.options;
+function describedPaths(route: Route, components: Components): [path: string, description: object][] {
+  const { tail, insteadOfTail } = route;
   const path = pathOf(route);
-  if (tail === undefined) return [[path, described(route, path)]];
-  const whole = described(route, path, insteadOfTail);
+  if (tail === undefined) return [[path, described(route, components, path)]];
+  const whole = described(route, components, path, insteadOfTail);
   const bare = path.slice(0, path.lastIndexOf("/"));
   return [
-    [bare, described(route, bare)],
+    [bare, described(route, components, bare)],
     [path, { ...whole, operationId: `${route.operation.name}.one` }],
   ];
 }
 
 /** Converts a pattern to an OpenAPI path: `/queue ack` with a tail → `/queue/ack/{ack_token}`. */
-export function pathOf({ pattern, options }: ServedOperation): string {
-  const fields = [options.segment ?? []].flat();
+export function pathOf({ pattern, segments, tail }: Route): string {
   let index = 0;
-  const path = shownPattern(pattern).replaceAll(/:\w+/g, () => `{${fields[index++] ?? ""}}`);
-  return options.tail === undefined ? path : `${path}/{${options.tail}}`;
+  const path = shownPattern(pattern).replaceAll(/:\w+/g, () => `{${segments[index++] ?? ""}}`);
+  return tail === undefined ? path : `${path}/{${tail}}`;
+}
+
+/** The field that is the whole body, if one is. */
+export function bodyFieldOf({ payload }: Operation): string | undefined {
+  if (payload === undefined || "member" in payload) return undefined;
+  return "whole" in payload ? payload.whole : payload.content;
 }
 
 /** @param without a field that this path does not accept */
-function described({ method, operation, options }: ServedOperation, path: string, without?: string): object {
+function described(route: Route, components: Components, path: string, without?: string): object {
+  const { method, otherReply } = route;
+  const operation = route.variant ?? route.operation;
   const input = schemaOf(operation.input);
-  const output = schemaOf(operation.output);
+  const output = components.schemas.share(schemaOf(operation.output), operation.name);
   const example = examples[operation.name];
   const given = Object.entries(input.properties ?? {}).filter(([name]) => name !== without);
   const inPath = (name: string): boolean => path.includes(`{${name}}`);
-  const { body } = options;
-  const whole = options.content ?? (body !== undefined && "whole" in body ? body.whole : undefined);
-  const mediaType = options.content === undefined ? "application/json" : "*/*";
+  const { payload } = operation;
+  const whole = bodyFieldOf(operation);
+  const mediaType = payload !== undefined && "content" in payload ? "*/*" : "application/json";
   const others = given.filter(([name]) => !inPath(name) && name !== whole);
   // If any field cannot be sent in a query, describe all fields as a body.
-  const asBody =
-    method !== "GET" &&
-    (body !== undefined || whole !== undefined || others.some(([, schema]) => isStructured(schema)));
+  const asBody = method !== "GET" && (payload !== undefined || others.some(([, schema]) => isStructured(schema)));
   const asParameters = asBody && whole === undefined ? given.filter(([name]) => inPath(name)) : given;
   const parameters = asParameters
     .filter(([name]) => name !== whole)
@@ -152,45 +131,48 @@ function described({ method, operation, options }: ServedOperation, path: string
       schema,
       ...(example?.input[name] === undefined ? {} : { example: example.input[name] }),
     }));
-  const headers = Object.entries(options.headers?.known ?? {}).map(([name, description]) => {
+  const headers = Object.entries(route.headers?.known ?? {}).map(([name, description]) => {
     return { name, in: "header", description, schema: { type: "string" } };
   });
   const unchanged =
     method === "GET" && headers.length > 0 ? { 304: { description: "The client's copy is current." } } : {};
   return {
-    operationId: operation.name,
-    summary: operation.summary,
-    ...describedAccess(operation.name),
-    tags: [operation.name.split(".")[0]],
+    ...heading(operation),
     ...(parameters.length + headers.length === 0 ? {} : { parameters: [...parameters, ...headers] }),
     ...(asBody ? { requestBody: requestBody(input, others, { whole, mediaType }, example?.input) } : {}),
     responses: {
       200: {
-        description: options.otherReply ?? "Done.",
-        content: { ...json(output, example?.output), ...(options.otherReply !== undefined && { "*/*": {} }) },
+        description: otherReply ?? "Done.",
+        content: { ...json(output, example?.output), ...(otherReply !== undefined && { "*/*": {} }) },
       },
       ...unchanged,
-      ...refusals(operation.name, operation.errors),
+      ...refusals(operation, components),
     },
   };
 }
 
-function describedStream({ operationId, summary, query, mediaTypes, errors }: Stream): object {
-  const parameters = Object.entries(schemaOf(query).properties ?? {}).map(([name, schema]) => ({
-    name,
-    in: "query",
-    schema,
-  }));
+/** Describes an operation whose reply is not one JSON value. */
+function describedDocument(operation: Operation, components: Components, mediaTypes: readonly string[]): object {
+  const fields = Object.entries(schemaOf(operation.input).properties ?? {});
   const content = Object.fromEntries(mediaTypes.map((type) => [type, {}]));
-  const tags = [operationId.split(".")[0]];
-  const responses = { 200: { description: "Done.", content }, ...refusals(operationId, errors) };
-  return { operationId, summary, ...describedAccess(operationId), tags, parameters, responses };
+  return {
+    ...heading(operation),
+    parameters: fields.map(([name, schema]) => ({ name, in: "query", schema })),
+    responses: { 200: { description: "Done.", content }, ...refusals(operation, components) },
+  };
 }
 
-function describedAccess(name: string): object {
-  const rule = policy.get(name);
-  assert(rule !== undefined, `the access policy has no rule for ${name}`);
-  const { role, scope, raised } = rule;
+function heading({ name, summary, access, since }: Operation): object {
+  return {
+    operationId: name,
+    summary,
+    ...describedAccess(access),
+    ...(since !== undefined && { "x-feature-level": since }),
+    tags: [name.split(".")[0]],
+  };
+}
+
+function describedAccess({ role, scope, raised }: Operation["access"]): object {
   if (role === "none") return { description: "Needs no token.", security: [] };
   const grant =
     scope === "status" ? "" : scope === "all" ? " and an unrestricted token" : ` and access to \`${scope}\``;
@@ -212,17 +194,23 @@ function requestBody(
   return { required: required.length > 0, content: json(schema, shown) };
 }
 
-/** One response per status, listing every error code with that status. */
-function refusals(name: string, own: readonly ErrorCode[]): Record<string, object> {
-  const codes = [...new Set([...own, ...COMMON, ...(policy.get(name)?.role === "none" ? [] : OF_TOKENS)])];
+/** One response per status, listing every error code with that status. Operations with the same codes share it. */
+function refusals({ errors, access }: Operation, { responses }: Components): Record<string, object> {
+  const codes = [...new Set([...errors, ...COMMON, ...(access.role === "none" ? [] : OF_TOKENS)])];
   const byStatus = Map.groupBy(codes, (code) => errorCodes[code].status);
-  const responses = [...byStatus].map(([status, sharing]) => {
-    const shown = sharing.map((code) => [code, { $ref: `#/components/examples/${code}` }]);
-    const description = sharing.map((code) => `\`${code}\`: ${errorCodes[code].message}`).join("\n\n");
-    const schema = { $ref: "#/components/schemas/Error" };
-    return [status, { description, content: { "application/json": { schema, examples: Object.fromEntries(shown) } } }];
+  const references = [...byStatus].map(([status, sharing]) => {
+    const name = sharing.join("-");
+    responses[name] ??= refusal(sharing);
+    return [status, { $ref: `#/components/responses/${name}` }];
   });
-  return Object.fromEntries(responses) as Record<string, object>;
+  return Object.fromEntries(references) as Record<string, object>;
+}
+
+function refusal(codes: readonly ErrorCode[]): object {
+  const shown = codes.map((code) => [code, { $ref: `#/components/examples/${code}` }]);
+  const description = codes.map((code) => `\`${code}\`: ${errorCodes[code].message}`).join("\n\n");
+  const schema = { $ref: "#/components/schemas/Error" };
+  return { description, content: { "application/json": { schema, examples: Object.fromEntries(shown) } } };
 }
 
 function refusalExamples(): Record<string, object> {

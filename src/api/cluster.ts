@@ -1,6 +1,5 @@
 import { z } from "zod";
-import { limits } from "../kernel/limits.ts";
-import { Consistency, integer, Name } from "./names.ts";
+import { Consistency, Name } from "./names.ts";
 import { operation } from "./operation.ts";
 
 const Nothing = z.strictObject({});
@@ -28,6 +27,9 @@ export const nodeStatus = operation({
     peers_count: z.int(),
   }),
   errors: [],
+  access: { role: "reader", scope: "status" },
+  retry: "read",
+  audit: false,
 });
 
 export const clusterStatus = operation({
@@ -193,6 +195,10 @@ export const clusterStatus = operation({
     as_of_index: z.int(),
   }),
   errors: ["no_leader", "group_stopped", "disk_full"],
+  // A client reads this before it sends a renewal to another node, so the rate limit spares it.
+  access: { role: "reader", scope: "status", spared: true },
+  retry: "read",
+  audit: false,
 });
 
 export const transferLeadership = operation({
@@ -206,6 +212,9 @@ export const transferLeadership = operation({
     term: z.int(),
   }),
   errors: ["transfer_refused", "no_leader", "group_stopped", "outcome_unknown"],
+  access: { role: "operator", scope: "all" },
+  retry: "unsafe",
+  audit: ["to", "status", "leader"],
 });
 
 export const health = operation({
@@ -214,6 +223,9 @@ export const health = operation({
   input: Nothing,
   output: z.strictObject({ status: z.literal("ok") }),
   errors: [],
+  access: { role: "none", scope: "status" },
+  retry: "read",
+  audit: false,
 });
 
 export const readiness = operation({
@@ -222,17 +234,7 @@ export const readiness = operation({
   input: Nothing,
   output: z.strictObject({ status: z.literal("ready") }),
   errors: ["not_ready", "group_stopped"],
-});
-
-/** The input of `GET /metrics`, which is not an operation because it replies in Prometheus format. */
-export const MetricsQuery = z.strictObject({
-  format: z
-    .enum(["prometheus", "openmetrics", "json"], { error: 'must be "prometheus", "openmetrics" or "json"' })
-    .optional(),
-});
-
-/** The input of `GET /cluster/backup`, which is not an operation because it streams a file. */
-export const BackupQuery = z.strictObject({
-  /** Back up only this group. A node uses this to fetch the groups that it does not replicate. */
-  group: integer(0, limits.maxShards).optional(),
+  access: { role: "none", scope: "status" },
+  retry: "read",
+  audit: false,
 });

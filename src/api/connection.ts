@@ -2,6 +2,7 @@ import { z } from "zod";
 import { limits } from "../kernel/limits.ts";
 import { ApiError } from "./errors.ts";
 import { integer, text } from "./names.ts";
+import { operation } from "./operation.ts";
 
 // The definitions of the WebSocket protocol at `GET /connect`, which docs/connection.md describes.
 
@@ -11,6 +12,18 @@ export const SUBPROTOCOL = "mufakat.v1";
 export const Hello = z.strictObject({
   version: z.literal(1, { error: "must be 1" }),
   token: z.string({ error: "must be text" }).nullish(),
+});
+
+/** The gate checks the token of a hello by this, at first and for as long as the connection is open. */
+export const greet = operation({
+  name: "node.connect",
+  summary: "Begin to use a connection.",
+  input: Hello,
+  output: z.unknown(),
+  errors: [],
+  access: { role: "reader", scope: "status" },
+  retry: "read",
+  audit: false,
 });
 
 /** The optional fourth element of a request. */

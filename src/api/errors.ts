@@ -256,7 +256,9 @@ export class ApiError extends Error {
 }
 
 /** The error for one invalid field, in the same format as a schema violation. */
-export function badField(field: string, message: string): ApiError {
+export function badField(name: string, message: string): ApiError {
+  // The name may be the client's own.
+  const field = name.slice(0, 64);
   return new ApiError("bad_request", { message: `${field}: ${message}`, details: { fields: [{ field, message }] } });
 }
 
@@ -348,4 +350,21 @@ const adviceByLimit: Readonly<Record<string, LimitAdvice>> = {
 export function limitAdvice(details: Readonly<Record<string, unknown>> | undefined): LimitAdvice | undefined {
   const name = details?.["limit"];
   return typeof name === "string" && Object.hasOwn(adviceByLimit, name) ? adviceByLimit[name] : undefined;
+}
+
+/** Whether the same request may succeed after a short pause. */
+export function suggestsRetry({ code, details }: ApiError): boolean {
+  switch (code) {
+    case "no_leader":
+    case "group_stopped":
+    case "not_ready":
+    case "disk_full":
+    case "store_unavailable":
+    case "store_full":
+      return true;
+    case "limit":
+      return limitAdvice(details)?.retryable !== false;
+    default:
+      return false;
+  }
 }

@@ -1,15 +1,23 @@
 import { z } from "zod";
 import { parseExactly } from "../text/exact-json.ts";
+import { elementSlices, memberSlice } from "../text/json-slices.ts";
 import { readJson } from "../text/json.ts";
 import { Content } from "./cache/content.ts";
+
+declare const isJson: unique symbol;
+
+/**
+ * Bytes that hold one JSON value, in UTF-8 without a byte order mark. Replies embed them unchecked, so only the
+ * functions of this file, which parse or print JSON, make this type. The queue handlers can store nothing else.
+ */
+export type JsonBytes = Uint8Array & { readonly [isJson]: true };
 
 /**
  * A client's JSON, validated and kept as received. Parsing and reprinting it would round large numbers and dominate the
  * cost of handling a message.
  */
 export class JsonText {
-  /** UTF-8 without a byte order mark. */
-  constructor(readonly bytes: Uint8Array) {}
+  constructor(readonly bytes: JsonBytes) {}
 
   /** For `JSON.stringify`; {@link printJson} copies the bytes instead. */
   toJSON(): unknown {
@@ -19,26 +27,56 @@ export class JsonText {
 
 // Keep a byte order mark so that parsing fails: it would be invalid inside an enclosing document.
 const utf8 = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
+const encoder = new TextEncoder();
+
+/** A parsed value with its source. */
+export interface ParsedJson {
+  readonly value: unknown;
+  readonly bytes: JsonBytes;
+}
 
 /** Validates external JSON. @throws {TextError} with a predicate such as `is not JSON: line 1, column 2: …` */
-export function readJsonText(bytes: Uint8Array, firstLine = 1): JsonText {
-  return new JsonText(readJson(bytes, { firstLine }).bytes);
+export function parseJson(bytes: Uint8Array, firstLine = 1): ParsedJson {
+  return readJson(bytes, { firstLine }) as unknown as ParsedJson;
 }
+
+/** JSON that arrived as a string. It is encoded only if its bytes are needed. */
+export class ParsedString implements ParsedJson {
+  readonly value: unknown;
+
+  /** @throws {SyntaxError} */
+  constructor(private readonly text: string) {
+    this.value = JSON.parse(text);
+  }
+
+  get bytes(): JsonBytes {
+    return encoder.encode(this.text) as Uint8Array as JsonBytes;
+  }
+}
+
+/** The source of an object's member, and of an array's elements. They are views, and JSON because the whole is. */
+export const memberOf = memberSlice as (object: JsonBytes, name: string) => JsonBytes | undefined;
+export const elementsOf = elementSlices as unknown as (array: JsonBytes) => JsonBytes[];
 
 /** Wraps stored bytes, ignoring the limits on new input. @returns undefined unless they are JSON in UTF-8 */
 export function jsonText(bytes: Uint8Array): JsonText | undefined {
   try {
     JSON.parse(utf8.decode(bytes));
-    return new JsonText(bytes);
+    return new JsonText(bytes as JsonBytes);
   } catch {
     return undefined;
   }
 }
 
+/** Prints a value that came from JSON. */
+export function toJsonText(value: NonNullable<unknown> | null): JsonText {
+  return new JsonText(encoder.encode(JSON.stringify(value)) as Uint8Array as JsonBytes);
+}
+
 /** A field that holds any JSON, either as raw request bytes or as a parsed value. */
 export const AnyJson = z.unknown().transform((value, context) => {
   if (value instanceof JsonText) return value;
-  if (value !== undefined) return new JsonText(new TextEncoder().encode(JSON.stringify(value)));
+  if (value !== undefined) return toJsonText(value);
   context.issues.push({ code: "custom", message: "is required and may be any JSON", input: value });
   return z.NEVER;
 });

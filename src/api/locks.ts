@@ -18,6 +18,7 @@ import {
   Wait,
 } from "./names.ts";
 import { operation } from "./operation.ts";
+import { forcedRelease } from "./sessions.ts";
 
 const Owners = z.array(z.string()).readonly();
 const Waiters = z.array(z.tuple([z.string(), LockType])).readonly();
@@ -65,6 +66,11 @@ export const acquireLock = operation({
     "disk_full",
     "outcome_unknown",
   ],
+  access: { role: "writer", scope: "locks", names: ({ lock_name }) => [lock_name], spared: "renewals" },
+  retry: "key",
+  audit: ["lock_name", "owner", "session", "status", "fencing_token", "leader"],
+  reserved: "renewals",
+  keepsPlace: true,
 });
 
 export const releaseLock = operation({
@@ -96,6 +102,16 @@ export const releaseLock = operation({
     "disk_full",
     "outcome_unknown",
   ],
+  access: {
+    role: "writer",
+    scope: "locks",
+    names: ({ lock_name }) => [lock_name],
+    raised: forcedRelease,
+    spared: true,
+  },
+  retry: "key",
+  audit: ["lock_name", "owner", "session", "fencing_token", "status", "released_by"],
+  reserved: true,
 });
 
 /** The oldest 100 holders and waiters. Ages are in lease time, which pauses while there is no leader. */
@@ -152,6 +168,9 @@ export const inspectLock = operation({
     as_of_index: z.int(),
   }),
   errors: ["no_leader", "group_stopped", "disk_full"],
+  access: { role: "reader", scope: "locks", names: ({ lock_name }) => [lock_name] },
+  retry: "read",
+  audit: false,
 });
 
 export const listLocks = operation({
@@ -179,6 +198,10 @@ export const listLocks = operation({
     as_of_index: z.int(),
   }),
   errors: ["no_leader", "group_stopped", "disk_full"],
+  // The reply is limited to the granted names instead.
+  access: { role: "reader", scope: "locks", names: () => [] },
+  retry: "read",
+  audit: false,
 });
 
 const countError = `must be a list of 1 to ${limits.maxLocksPerRequest} locks, such as {"name": "a", "lock_type": "shared"}`;
@@ -242,6 +265,11 @@ export const acquireLocks = operation({
     "disk_full",
     "outcome_unknown",
   ],
+  access: { role: "writer", scope: "locks", names: ({ locks }) => locks.map(({ name }) => name), spared: "renewals" },
+  retry: "key",
+  audit: ["locks", "owner", "session", "status", "leader"],
+  reserved: "renewals",
+  keepsPlace: true,
 });
 
 export const checkFence = operation({
@@ -250,4 +278,7 @@ export const checkFence = operation({
   input: z.strictObject({ resource: Name, token: FencingToken }),
   output: z.strictObject({ accepted: z.literal(true), highest: z.int() }),
   errors: ["stale_token", "no_leader", "group_stopped", "disk_full", "outcome_unknown"],
+  access: { role: "writer", scope: "locks", names: ({ resource }) => [resource] },
+  retry: "key",
+  audit: false,
 });

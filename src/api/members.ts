@@ -1,4 +1,5 @@
 import { z } from "zod";
+import { CORRECTIONS_LEVEL, MEMBERSHIP_LEVEL } from "../kernel/feature-level.ts";
 import { isWildcard, readHostPort } from "../kernel/addresses.ts";
 import { limits } from "../kernel/limits.ts";
 import { integer, Switch } from "./names.ts";
@@ -60,6 +61,10 @@ export const addNode = operation({
     ] as const),
     ...(["change_under_way", "no_leader", "group_stopped", "outcome_unknown", "disk_full"] as const),
   ],
+  access: { role: "admin", scope: "all" },
+  retry: "unsafe",
+  audit: ["node_id", "peer_address", "replace", "status"],
+  since: MEMBERSHIP_LEVEL,
 });
 
 export const recoverShard = operation({
@@ -81,6 +86,10 @@ export const recoverShard = operation({
     ...(["loss_not_accepted", "feature_level", "change_under_way", "no_leader"] as const),
     ...(["group_stopped", "outcome_unknown", "disk_full"] as const),
   ],
+  access: { role: "admin", scope: "all" },
+  retry: "unsafe",
+  audit: ["shard", "accept_loss", "status", "node_id"],
+  since: CORRECTIONS_LEVEL,
 });
 
 export const removeNode = operation({
@@ -92,4 +101,8 @@ export const removeNode = operation({
     ...(["unknown_node", "last_voter", "quorum_at_risk", "feature_level", "change_under_way"] as const),
     ...(["no_leader", "group_stopped", "outcome_unknown", "disk_full"] as const),
   ],
+  access: { role: "admin", scope: "all" },
+  retry: "unsafe",
+  audit: ["node_id", "status"],
+  since: MEMBERSHIP_LEVEL,
 });

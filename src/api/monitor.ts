@@ -4,7 +4,7 @@ import { cacheStatistics } from "./cache/statistics.ts";
 import { clusterStatus } from "./cluster.ts";
 import { ledgerStatus } from "./ledger/operations.ts";
 import { listLocks } from "./locks.ts";
-import { operation } from "./operation.ts";
+import { EVERY_NAME, operation } from "./operation.ts";
 import { listQueues } from "./queues/views.ts";
 
 const Nothing = z.strictObject({});
@@ -44,6 +44,9 @@ export const nodeFigures = operation({
     ledger: ledgerStatus.output.extend({ proposed: z.int(), prepared: z.int(), committed: z.int() }).nullable(),
   }),
   errors: ["not_found"],
+  access: { role: "reader", scope: "status" },
+  retry: "read",
+  audit: false,
 });
 
 export const nodeTimeline = operation({
@@ -79,6 +82,9 @@ export const nodeTimeline = operation({
     ),
   }),
   errors: ["not_found"],
+  access: { role: "reader", scope: "status" },
+  retry: "read",
+  audit: false,
 });
 
 export const ownRights = operation({
@@ -95,6 +101,9 @@ export const ownRights = operation({
       .nullable(),
   }),
   errors: [],
+  access: { role: "reader", scope: "status" },
+  retry: "read",
+  audit: false,
 });
 
 export const lockOverview = operation({
@@ -103,6 +112,10 @@ export const lockOverview = operation({
   input: Nothing,
   output: listLocks.output.pick({ locks: true, wait_for_graph: true, next: true }),
   errors: listLocks.errors,
+  // All readers share the sample, so it cannot be filtered by grants.
+  access: { role: "reader", scope: "locks", names: () => [EVERY_NAME] },
+  retry: "read",
+  audit: false,
 });
 
 export const queueOverview = operation({
@@ -111,6 +124,10 @@ export const queueOverview = operation({
   input: Nothing,
   output: listQueues.output.extend({ age_ms: z.number() }),
   errors: listQueues.errors,
+  // All readers share the sample, so it cannot be filtered by grants.
+  access: { role: "reader", scope: "queues", names: () => [EVERY_NAME] },
+  retry: "read",
+  audit: false,
 });
 
 export const cacheLine = operation({
@@ -124,4 +141,7 @@ export const cacheLine = operation({
     copy: z.strictObject({ version: z.string(), bytes: z.int(), expires_in_ms: z.number().nullable() }).nullable(),
   }),
   errors: ["not_found"],
+  access: { role: "reader", scope: "cache", names: ({ key }) => [key] },
+  retry: "read",
+  audit: false,
 });

@@ -1,32 +1,119 @@
 import type { z } from "zod";
+import type { AccessRole } from "../kernel/roles.ts";
 import type { ErrorCode } from "./errors.ts";
 
 /**
- * The single definition of an API operation. Its HTTP route, its handler's types, the CLI and the OpenAPI document all
- * derive from it. `input` accepts wire names with string or JSON values, and converts durations to integer ms.
+ * Everything about an API operation that does not depend on a transport. The dispatcher admits and validates requests
+ * by it, and it types the handler. The OpenAPI document and the client's tables are generated from it. The handler, the
+ * HTTP route and the command are written by hand: see docs/internals/adding-an-operation.md.
+ *
+ * `Fields` and `Reply` serve {@link operation}, which checks a definition against its own schemas.
  */
-export interface Operation<Input extends z.ZodType = z.ZodType, Output extends z.ZodType = z.ZodType> {
+export interface Operation<
+  Input extends z.ZodType = z.ZodType,
+  Output extends z.ZodType = z.ZodType,
+  Fields = never,
+  Reply = never,
+> {
   /** `subsystem.verb` */
   readonly name: string;
   readonly summary: string;
+  /** Accepts wire names with string or JSON values, and converts durations to integer ms. */
   readonly input: Input;
   readonly output: Output;
   /** Errors in addition to `bad_request`, `too_large`, `limit` and `internal`, which any operation can return. */
   readonly errors: readonly ErrorCode[];
+  readonly access: Access<Fields>;
+  readonly retry: Retry<Fields>;
   /**
-   * Names the fields that make retries safe in place of `Idempotency-Key`. The header is then rejected, not ignored.
+   * The fields of the input and the reply that the audit log records when a request does more than a writer may. No
+   * other field is recorded, so a new one cannot leak a secret or a message. `false` if no request is ever recorded.
    */
-  readonly insteadOfKey?: string;
+  readonly audit: false | readonly (FieldOf<Fields> | FieldOf<Reply>)[];
+  /**
+   * The feature level that the operation needs (rule R7). Each consensus group has its own level, so the group that
+   * executes a request refuses it, and not the dispatcher.
+   */
+  readonly since?: number;
+  /**
+   * The operation may use the capacity that a node reserves under load (rule R9): `true` for keepalives and releases,
+   * `renewals` if the handler checks `isBusy` and admits only renewals.
+   */
+  readonly reserved?: true | "renewals";
+  /** A request that waits keeps its place in the line for a moment after its connection breaks. */
+  readonly keepsPlace?: true;
+  /** Where the input holds the client's own data, which every transport passes on byte for byte. */
+  readonly payload?: Payload<FieldOf<Fields>>;
+  /** The reply holds such data as `JsonText`, which every transport sends byte for byte. */
+  readonly returnsPayload?: true;
 }
+
+export type Subsystem = "locks" | "queues" | "cache" | "ledger";
+
+/** What a token needs for an operation. */
+export type Access<Fields = never> = Scope<Fields> & {
+  /** `none`: the operation needs no token. */
+  readonly role: AccessRole | "none";
+  /** A higher role that some inputs need. `what` starts the sentence of the refusal. */
+  readonly raised?: { readonly role: AccessRole; readonly what: string; readonly when: (input: Fields) => boolean };
+  /** A token's rate limit does not refuse the operation, or those of its requests that renew or acknowledge. */
+  readonly spared?: true | "renewals";
+  /** Even a node with `--tokens accept` refuses a request without a token. */
+  readonly alwaysNeedsToken?: true;
+  /** The reply is large, so an address without a valid token may ask for it only `maxAddressPageRequests` a second. */
+  readonly isPage?: true;
+};
+
+type Scope<Fields> =
+  /** The token needs a grant in this subsystem, and its grants must cover all of `names`. */
+  | { readonly scope: Exclude<Subsystem, "ledger">; readonly names: (input: Fields) => readonly string[] }
+  /** `status` is open to every token, and `all` only to unrestricted ones. The ledger has no names. */
+  | { readonly scope: "ledger" | "status" | "all"; readonly names?: undefined };
+
+/** Among `names`, this requires a grant for the whole subsystem: no narrower grant can contain a `*`. */
+export const EVERY_NAME = "*";
+
+/** What makes it safe to repeat a request whose outcome is unknown (rule Q1). */
+type Retry<Fields> =
+  /** It changes nothing. */
+  | "read"
+  /** It takes effect once for each `Idempotency-Key`. */
+  | "key"
+  /** It takes effect once for each `request_id` of its input, or for each key. */
+  | ("request_id" extends FieldOf<Fields> ? "request_id" : never)
+  /** These fields do. An `Idempotency-Key` is then refused, not ignored. */
+  | { readonly insteadOfKey: string }
+  /** Nothing does, so a client repeats it only if its caller allows that. */
+  | "unsafe";
+
+export type Payload<Field extends string = string> =
+  /** This field is any JSON. Over HTTP it is the whole body. */
+  | { readonly whole: Field }
+  /** This field is any JSON. */
+  | { readonly member: Field }
+  /** This member of each element of the array `list` is any JSON. */
+  | { readonly list: Field; readonly member: string }
+  /** This field is bytes of any content type. Over HTTP it is the whole body. */
+  | { readonly content: Field };
+
+/** The field names of any variant of `Value`, or any string if the type is not known. */
+type FieldOf<Value> = [Value] extends [never] ? string : Value extends unknown ? keyof Value & string : never;
 
 /** The validated input that a handler receives. */
 export type OperationInput<O extends Operation> = z.output<O["input"]>;
 /** The handler's result, which is the body of the reply. */
 export type OperationOutput<O extends Operation> = z.input<O["output"]>;
 
-/** Defines an operation. This identity function exists for type inference. */
+/** Defines an operation. The compiler checks its declarations against its schemas. */
 export function operation<Input extends z.ZodType, Output extends z.ZodType>(
-  definition: Operation<Input, Output>,
+  definition: Operation<Input, Output, z.output<Input>, z.input<Output>>,
 ): Operation<Input, Output> {
-  return definition;
+  // The dispatcher treats all operations alike, so the checked field names are forgotten.
+  return definition as unknown as Operation<Input, Output>;
+}
+
+/** How long a validated input asks the node to wait, in ms. Every operation that waits uses one of these two names. */
+export function waitMsOf(input: unknown): number {
+  const { timeout, wait } = input as { readonly timeout?: number; readonly wait?: number };
+  return timeout ?? wait ?? 0;
 }

@@ -13,6 +13,7 @@ import {
   Wait,
 } from "./names.ts";
 import { operation } from "./operation.ts";
+import { forcedRelease } from "./sessions.ts";
 
 /** Permit slots, numbered from 0. A slot has one holder at a time, and its fencing tokens increase (rule L2). */
 const Slots = z.array(z.int()).readonly();
@@ -64,6 +65,11 @@ export const acquirePermits = operation({
     "disk_full",
     "outcome_unknown",
   ],
+  access: { role: "writer", scope: "locks", names: ({ semaphore }) => [semaphore], spared: "renewals" },
+  retry: "key",
+  audit: ["semaphore", "owner", "session", "status", "fencing_token", "leader"],
+  reserved: "renewals",
+  keepsPlace: true,
 });
 
 export const releasePermits = operation({
@@ -91,6 +97,16 @@ export const releasePermits = operation({
     "disk_full",
     "outcome_unknown",
   ],
+  access: {
+    role: "writer",
+    scope: "locks",
+    names: ({ semaphore }) => [semaphore],
+    raised: forcedRelease,
+    spared: true,
+  },
+  retry: "key",
+  audit: ["semaphore", "owner", "session", "fencing_token", "status", "released_by"],
+  reserved: true,
 });
 
 export const inspectSemaphore = operation({
@@ -121,4 +137,7 @@ export const inspectSemaphore = operation({
     as_of_index: z.int(),
   }),
   errors: ["no_leader", "group_stopped", "disk_full"],
+  access: { role: "reader", scope: "locks", names: ({ semaphore }) => [semaphore] },
+  retry: "read",
+  audit: false,
 });

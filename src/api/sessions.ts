@@ -1,8 +1,25 @@
 import { z } from "zod";
 import { Consistency, defaultTtlMs, PageLimit, SessionId, SessionName, Ttl } from "./names.ts";
-import { operation } from "./operation.ts";
+import { EVERY_NAME, operation } from "./operation.ts";
 
 const SessionLease = z.strictObject({ session: z.string(), expires_in_ms: z.int() });
+
+interface Holder {
+  readonly owner?: string | undefined;
+  readonly session?: string | undefined;
+}
+
+/** Whether the input names a session as listings show it, instead of proving its secret id. */
+export function namesSession({ session }: Holder): boolean {
+  return session?.startsWith("session-") === true;
+}
+
+/** Only an operator may release a hold without showing that it is its own. */
+export const forcedRelease = {
+  role: "operator",
+  what: "A release without your `owner` or the `session` of your grant",
+  when: (input: Holder): boolean => namesSession(input) || (input.owner === undefined && input.session === undefined),
+} as const;
 
 export const openSession = operation({
   name: "sessions.open",
@@ -11,6 +28,9 @@ export const openSession = operation({
   output: SessionLease,
   /** `session_expired` occurs only for a retry with an `Idempotency-Key` whose session has ended. */
   errors: ["session_expired", "no_leader", "group_stopped", "disk_full", "outcome_unknown"],
+  access: { role: "writer", scope: "locks", names: () => [] },
+  retry: "key",
+  audit: false,
 });
 
 export const renewSession = operation({
@@ -19,6 +39,10 @@ export const renewSession = operation({
   input: z.strictObject({ session: SessionId }),
   output: SessionLease,
   errors: ["session_expired", "no_leader", "group_stopped", "disk_full", "outcome_unknown"],
+  access: { role: "writer", scope: "locks", names: () => [], spared: true },
+  retry: "key",
+  audit: ["session"],
+  reserved: true,
 });
 
 export const closeSession = operation({
@@ -34,6 +58,17 @@ export const closeSession = operation({
     released_semaphores: z.array(z.string()).readonly(),
   }),
   errors: ["session_expired", "no_leader", "group_stopped", "disk_full", "outcome_unknown"],
+  // Another client's session may hold any lock.
+  access: {
+    role: "writer",
+    scope: "locks",
+    names: (input) => (namesSession(input) ? [EVERY_NAME] : []),
+    raised: { role: "operator", what: "Closing a session by its public name", when: namesSession },
+    spared: true,
+  },
+  retry: "key",
+  audit: ["session", "status"],
+  reserved: true,
 });
 
 export const listSessions = operation({
@@ -65,4 +100,7 @@ export const listSessions = operation({
     as_of_index: z.int(),
   }),
   errors: ["no_leader", "group_stopped", "disk_full"],
+  access: { role: "reader", scope: "locks", names: () => [] },
+  retry: "read",
+  audit: false,
 });

@@ -54,6 +54,9 @@ export const createToken = operation({
     }),
   output: TokenFacts.extend({ token: z.string() }),
   errors: ["no_leader", "group_stopped", "disk_full", "outcome_unknown"],
+  access: { role: "admin", scope: "all", alwaysNeedsToken: true },
+  retry: "unsafe",
+  audit: ["role", "label", "allow", "rate", "id", "expires_at_ms"],
 });
 
 export const listTokens = operation({
@@ -62,6 +65,11 @@ export const listTokens = operation({
   input: z.strictObject({}),
   output: z.strictObject({ tokens: z.array(TokenFacts.extend({ expired: z.boolean() })).readonly() }),
   errors: ["no_leader", "group_stopped", "disk_full"],
+  access: { role: "admin", scope: "all", alwaysNeedsToken: true },
+  retry: "read",
+  audit: false,
+  // An admin must be able to find and revoke the token that overloads the node.
+  reserved: true,
 });
 
 export const revokeToken = operation({
@@ -75,4 +83,8 @@ export const revokeToken = operation({
     unconfirmed: z.array(z.string()).readonly(),
   }),
   errors: ["not_found", "no_leader", "group_stopped", "disk_full", "outcome_unknown"],
+  access: { role: "admin", scope: "all", spared: true, alwaysNeedsToken: true },
+  retry: "unsafe",
+  audit: ["id", "status", "unconfirmed"],
+  reserved: true,
 });

@@ -48,8 +48,6 @@ type Fields = Readonly<Record<string, unknown>>;
 
 /** Covers a silent node, a node that waits five seconds for a leader, and a third attempt. */
 const DEFAULT_TIMEOUT_MS = 15_000;
-/** Besides these, only the operations that take a request id honour an idempotency key. */
-const HONOURS_KEY = /^(locks|semaphores|sessions|fences)\./;
 
 /**
  * Runs operations on a cluster for the locks, queues, cache and ledger of the client. {@link Nodes} chooses the node for
@@ -130,7 +128,7 @@ export class Caller {
             cause instanceof MufakatError ? cause : new MufakatError("bad_request", messageOf(cause), { cause });
           if (node !== undefined && error.retryable && error.code !== "limit") nodes.failed(node);
           const failedAtMs = clock.monotonicMs() - startMs;
-          retries ??= new Retries(error, repetitionOf(name, route, options), budgetMs, retryMs);
+          retries ??= new Retries(error, repetitionOf(route, options), budgetMs, retryMs);
           retries.record(error, node, failedAtMs - elapsedMs);
           const pauseMs = retries.pauseMs(failedAtMs, clock.random());
           if (pauseMs === undefined) break;
@@ -205,8 +203,8 @@ function waitOf({ wait }: Route, input: Fields): number {
   return waitMs > 0 && waitMs <= limits.maxWaitMs ? waitMs : 0;
 }
 
-function repetitionOf(name: OperationName, route: Route, { idempotencyKey, repeatable }: CallOptions): Repetition {
+function repetitionOf(route: Route, { idempotencyKey, repeatable }: CallOptions): Repetition {
   if (route.isRead === true) return "read";
-  if (route.takesId === true || (idempotencyKey !== undefined && HONOURS_KEY.test(name))) return "deduplicated";
+  if (route.takesId === true || (idempotencyKey !== undefined && route.takesKey === true)) return "deduplicated";
   return repeatable === true ? "harmless" : "unsafe";
 }

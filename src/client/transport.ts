@@ -14,6 +14,8 @@ export interface Route {
   readonly isRead?: boolean;
   /** It accepts a `request_id` (rule Q1). */
   readonly takesId?: boolean;
+  /** It takes effect once for each idempotency key. So does every operation that accepts a `request_id`. */
+  readonly takesKey?: boolean;
   readonly sends?: JsonPlaces;
   readonly returns?: JsonPlaces;
 }

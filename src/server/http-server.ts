@@ -5,7 +5,7 @@ import { listenOnAnyFamily } from "../io/any-family.ts";
 import type { HostPort } from "../kernel/addresses.ts";
 import { limits } from "../kernel/limits.ts";
 import { PassingStartError, StartError } from "../kernel/start-error.ts";
-import type { AcceptSocket, RequestControls, SocketHandler } from "./application.ts";
+import type { AcceptSocket, RequestControls, SocketHandler } from "./request-controls.ts";
 import { DEFAULT_IDLE_SECONDS } from "./configuration.ts";
 import type { ClientLimit } from "./telemetry/http-statistics.ts";
 

@@ -1,19 +1,19 @@
-import { Hono } from "hono";
-import { operationRoutes } from "../../routes/app.ts";
 import { Connections } from "../../routes/connection/connections.ts";
+import { registry } from "../../routes/registry.ts";
 import type { Socket, SocketClass } from "../client/socket-transport.ts";
-import type { ClientSocket, SocketHandler } from "../server/application.ts";
-import { HttpStatistics } from "../server/telemetry/http-statistics.ts";
+import type { ClientSocket, SocketHandler } from "../server/request-controls.ts";
+import { Dispatcher } from "../server/dispatch/dispatcher.ts";
 import type { MemoryNode } from "./memory-node.ts";
 
 /** Returns a WebSocket class whose instances all reach this node, through the code that serves `GET /connect`. */
 export function socketsTo(node: MemoryNode): SocketClass {
-  const routing = { run: node.run, statistics: new HttpStatistics(), served: [] };
-  // Registering the routes lists the operations. The router itself gets no request.
-  operationRoutes(new Hono(), { ...routing, guard() {}, withoutHead: new Set() }, node.cache);
   // oxlint-disable-next-line no-console -- the test's output is this node's only log
   const report = (error: unknown, operation: string): void => console.error(`mufakat: ${operation} failed:`, error);
-  const connections = new Connections(routing, node.status, report);
+  const connections = new Connections(
+    new Dispatcher({ run: node.run, onInternalError: report }),
+    registry,
+    node.status,
+  );
   return class extends MemorySocket {
     constructor() {
       super();

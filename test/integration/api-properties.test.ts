@@ -1,3 +1,4 @@
+import { Validator } from "@seriousme/openapi-schema-validator";
 import { expect, test } from "bun:test";
 import fc from "fast-check";
 import { z } from "zod";
@@ -21,7 +22,13 @@ const PREPARATIONS = [
 
 interface ApiDocument {
   readonly paths: Record<string, Record<string, Omit<DescribedOperation, "method" | "path">>>;
-  readonly components: { readonly schemas: { readonly Error: object } };
+}
+
+/** The document with each reference replaced by its target. */
+async function resolved(document: ApiDocument): Promise<ApiDocument> {
+  const validator = new Validator();
+  expect(await validator.validate({ ...document })).toEqual({ valid: true });
+  return validator.resolveRefs() as unknown as ApiDocument;
 }
 
 /** Sends requests to one node, and checks each reply against the document that the node serves. */
@@ -33,7 +40,7 @@ class CheckedApi {
 
   constructor(
     private readonly url: string,
-    private readonly document: ApiDocument,
+    document: ApiDocument,
   ) {
     this.operations = Object.entries(document.paths).flatMap(([path, methods]) =>
       Object.entries(methods).map(([method, described]) => ({ ...described, path, method: method.toUpperCase() })),
@@ -83,8 +90,7 @@ class CheckedApi {
     }
   }
 
-  private validatorOf(given: object): z.ZodType {
-    const schema = "$ref" in given ? this.document.components.schemas.Error : given;
+  private validatorOf(schema: object): z.ZodType {
     if (!this.validators.has(schema))
       this.validators.set(schema, z.fromJSONSchema(schema as z.core.JSONSchema.JSONSchema));
     return this.validators.get(schema)!;
@@ -116,7 +122,7 @@ test.each(["off", "require"] as const)(
     using member = Bun.listen({ hostname: "127.0.0.1", port: 0, socket: { data: (socket) => void socket.end() } });
     const api = new CheckedApi(
       cluster.url("node1"),
-      success(await cluster.client("node1").call<ApiDocument>("GET", "/openapi.json")),
+      await resolved(success(await cluster.client("node1").call<ApiDocument>("GET", "/openapi.json"))),
     );
     const context = { seen: api.seen, ownAddress: `127.0.0.1:${member.port}` };
     const others = tokens === "require" ? await otherTokens(cluster) : undefined;

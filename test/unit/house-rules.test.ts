@@ -109,6 +109,19 @@ function wrongDirections(files: readonly SourceFile[]): string[] {
   });
 }
 
+/** The files from which a chain of imports leads back to themselves. Unlike the linter, this follows `import type`. */
+function filesInLoops(files: readonly SourceFile[], isChecked: (path: string) => boolean): string[] {
+  const targetsOf = (file: SourceFile): string[] =>
+    importsOf(file).map((target) => normalize(join(dirname(file.path), target)));
+  const targets = new Map(files.map((file) => [file.path, targetsOf(file)]));
+  return [...targets.keys()].filter(isChecked).filter((path) => {
+    const reached = new Set(targets.get(path));
+    // The loop also visits what it adds.
+    for (const next of reached) for (const target of targets.get(next) ?? []) reached.add(target);
+    return reached.has(path);
+  });
+}
+
 const sources = sourceFiles("src", "routes");
 const everything = sourceFiles("src", "routes", "test", "bench", "deploy");
 
@@ -126,6 +139,18 @@ describe("the direction of imports", () => {
     const wrong = { path: "src/raft/log.ts", text: 'import type { A } from "../engine/ports.ts";\n' };
     const right = { path: "src/engine/engine.ts", text: 'import {\n  a,\n} from "../raft/log.ts";\n' };
     expect(wrongDirections([wrong, right])).toEqual(["src/raft/log.ts → src/engine/ports.ts"]);
+  });
+
+  test("leads through no loop in access control, the dispatcher or the operations", () => {
+    const checked = /^src\/server\/(access\/|dispatch\/|.*operations(\.ts$|\/))/;
+    expect(sources.filter(({ path }) => checked.test(path)).length).toBeGreaterThan(30);
+    expect(filesInLoops(sources, (path) => checked.test(path))).toEqual([]);
+  });
+
+  test("check detects a loop of types", () => {
+    const importing = (path: string, target: string) => ({ path, text: `import type { A } from "./${target}";\n` });
+    const files = [importing("a.ts", "b.ts"), importing("b.ts", "c.ts"), importing("c.ts", "b.ts")];
+    expect(filesInLoops(files, () => true)).toEqual(["b.ts", "c.ts"]);
   });
 
   test("allows no package in pure folders or the client", () => {

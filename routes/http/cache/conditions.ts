@@ -1,8 +1,10 @@
 import { ApiError } from "../../../src/api/errors.ts";
+import type { Operation } from "../../../src/api/operation.ts";
 import { cacheDirectives, deltaSeconds } from "../../../src/text/cache-control.ts";
 import { limits } from "../../../src/kernel/limits.ts";
-import type { Run } from "../../../src/server/dispatch/handler.ts";
-import { add, type RawInput } from "../input.ts";
+import type { Run, RunContext } from "../../../src/server/dispatch/handler.ts";
+import type { RawInput } from "../../../src/server/dispatch/validate.ts";
+import { add, badHeader } from "../input.ts";
 
 /** Header descriptions for the OpenAPI document. */
 const IF_MATCH = "ETags, or `*` for any: the value must match one of them, as with `if_version`";
@@ -13,10 +15,12 @@ export const readHeaders = { known: { "If-None-Match": KNOWN_TAGS, "If-Match": `
 export const conditionHeaders = {
   known: { "If-Match": IF_MATCH, "If-None-Match": IF_NONE_MATCH },
   read: readConditions,
+  run: runUnderConditions,
 };
 export const writeHeaders = {
   known: { ...conditionHeaders.known, "Cache-Control": "`max-age=SECONDS`, as `ttl`" },
   read: readWriteHeaders,
+  run: runUnderConditions,
 };
 
 /** A version that no value has. */
@@ -79,26 +83,28 @@ class Conditions {
 }
 
 /**
- * Wraps `run` so that writes honour their conditional headers. The cache compares one version at a time, so a write is
- * retried with the current version if the headers allow that version.
+ * Makes a write honour its conditional headers. The cache compares one version at a time, so a write is retried with
+ * the current version if the headers allow that version.
  */
-export function runUnderConditions(run: Run): Run {
-  return async (operation, input, context) => {
-    const conditions = context.request && Conditions.of(context.request.headers, true);
-    let asked = input;
-    for (let tries = 1; ; tries++) {
-      try {
-        return await run(operation, asked, context);
-      } catch (error) {
-        if (!(error instanceof ApiError) || error.code !== "version_mismatch" || tries === MAX_TRIES) throw error;
-        const version = (error.details?.["version"] ?? undefined) as string | undefined;
-        if (conditions?.admits(version) !== true) {
-          throw conditions?.isWeakened(version) === true ? weakTag(version) : error;
-        }
-        asked = { ...(input as object), if_version: version ?? "none" } as typeof input;
-      }
+async function runUnderConditions(
+  run: Run,
+  operation: Operation,
+  input: unknown,
+  context: RunContext,
+): Promise<unknown> {
+  const conditions = context.request && Conditions.of(context.request.headers, true);
+  let attempt = input;
+  for (let tries = 1; ; tries++) {
+    try {
+      return await run(operation, attempt, context);
+    } catch (error) {
+      if (!(error instanceof ApiError) || error.code !== "version_mismatch" || tries === MAX_TRIES) throw error;
+      const version = (error.details?.["version"] ?? undefined) as string | undefined;
+      if (conditions?.admits(version) !== true)
+        throw conditions?.isWeakened(version) === true ? weakTag(version) : error;
+      attempt = { ...(input as object), if_version: version ?? "none" };
     }
-  };
+  }
 }
 
 /** Evaluates the conditional headers of a read. @returns whether the client's copy is current */
@@ -143,8 +149,4 @@ function weakTag(version: string | undefined): ApiError {
   const message =
     "If-Match: the ETag is current but weak, and a weak ETag never matches. A proxy that compresses replies adds W/. Send the ETag without W/.";
   return new ApiError("version_mismatch", { message, details: { version } });
-}
-
-function badHeader(header: string, message: string): ApiError {
-  return new ApiError("bad_request", { message: `${header}: ${message}`, details: { header } });
 }

@@ -2,8 +2,8 @@ import { isJsonType } from "../../../src/api/cache/content.ts";
 import { cacheStateOf, sourceOf } from "../../../src/api/cache/words.ts";
 import type { CacheApi } from "../../../src/server/cache/cache-api.ts";
 
-type CacheHit = Awaited<ReturnType<CacheApi["read"]>>;
-type Written = Awaited<ReturnType<CacheApi["backend"]["write"]>>;
+export type CacheHit = Awaited<ReturnType<CacheApi["read"]>>;
+export type Written = Awaited<ReturnType<CacheApi["backend"]["write"]>>;
 
 const utf8 = new TextDecoder("utf-8", { ignoreBOM: true });
 const encoder = new TextEncoder();

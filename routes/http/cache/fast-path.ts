@@ -1,24 +1,18 @@
 import { JsonText } from "../../../src/api/json-text.ts";
 import { limits } from "../../../src/kernel/limits.ts";
-import type { TokenShare } from "../../../src/server/access/token-share.ts";
 import type { CacheApi } from "../../../src/server/cache/cache-api.ts";
-import type { RouteStatistics } from "../../../src/server/telemetry/http-statistics.ts";
 import { keptValue } from "../../../src/server/cache/operations.ts";
-import { parseTraceparent } from "../../../src/server/telemetry/tracing/trace.ts";
-import { countedStatus, type EndpointTools, type HttpEnv, UNRESERVED_REQUESTS } from "../endpoint.ts";
-import { bearerToken, countIfInsecure } from "../guard.ts";
-import { bodyFields } from "../input.ts";
-import { entryHeaders, entryReply, entryText, writtenReply } from "./entry-reply.ts";
-
-type Controls = HttpEnv["Bindings"] | undefined;
-
-/** The router and its error handler, which the fast path falls back on. */
-export interface Application {
-  fetch(request: Request, controls: Controls): Response | Promise<Response>;
-  refuse(error: unknown, endpoint: () => string, traceId?: string): Response;
-}
+import type { Run } from "../../../src/server/dispatch/handler.ts";
+import type { Dispatcher } from "../../../src/server/dispatch/dispatcher.ts";
+import type { RawInput } from "../../../src/server/dispatch/validate.ts";
+import { type HttpEndpoint, HttpExchange } from "../exchange.ts";
+import { bearerToken, hasTls } from "../guard.ts";
+import { addAll, bodyFields } from "../input.ts";
+import type { Controls } from "../route.ts";
+import { type CacheHit, entryHeaders, entryReply, entryText, type Written, writtenReply } from "./entry-reply.ts";
 
 const PREFIX = "/cache/";
+const DATA = { member: "data" };
 const [SLASH, QUESTION_MARK, PERCENT] = [0x2f, 0x3f, 0x25];
 /** A UTF-16 unit is at most three bytes of UTF-8, so a key of this length always fits the name limit. */
 const PLAIN_KEY_CHARACTERS = 170;
@@ -27,19 +21,17 @@ const WRITE_HEADERS = ["if-match", "if-none-match", "cache-control", "idempotenc
 
 /**
  * Serves unconditional reads and writes of one key ahead of the router. Routing and schema validation cost several
- * times as much as the cache access itself.
+ * times as much as the cache access itself. The fast path refuses nothing: the router gets every doubtful request.
  */
 export class CacheFastPath {
-  private readonly reads: RouteStatistics;
-  private readonly writes: RouteStatistics;
+  private readonly dispatcher: Dispatcher;
 
   constructor(
-    private readonly tools: EndpointTools,
     private readonly cache: CacheApi,
-    private readonly application: Application,
+    private readonly reads: HttpEndpoint,
+    private readonly writes: HttpEndpoint,
   ) {
-    this.reads = tools.statistics.route("GET", "/cache/:key");
-    this.writes = tools.statistics.route("POST", "/cache/:key");
+    this.dispatcher = reads.front.dispatcher;
   }
 
   /** @returns undefined if the request must go through the router */
@@ -48,22 +40,22 @@ export class CacheFastPath {
     if (method !== "GET" && method !== "POST") return undefined;
     const key = plainKey(request.url);
     if (key === undefined) return undefined;
-    if (this.tools.tracer !== undefined && request.headers.has("traceparent")) return undefined;
-    const startMs = performance.now();
-    return method === "GET" ? this.read(request, key, startMs) : this.write(request, key, startMs, controls);
+    if (this.dispatcher.isTracing && request.headers.has("traceparent")) return undefined;
+    return method === "GET" ? this.read(request, controls, key) : this.write(request, controls, key);
   }
 
-  private read(request: Request, key: string, startMs: number): Response | Promise<Response> | undefined {
+  private read(request: Request, controls: Controls, key: string): Response | Promise<Response> | undefined {
+    const { cache, dispatcher, reads } = this;
     const { headers } = request;
+    const startMs = performance.now();
     if (headers.has("if-none-match") || headers.has("if-match") || !this.isAllowed(request)) return undefined;
-    if (this.tools.access?.admits("cache.read", bearerToken(request), { key }) === false) return undefined;
-    const { cache, reads } = this;
+    const token = bearerToken(request);
+    if (dispatcher.access?.admits(reads.operation, token, { key }) === false) return undefined;
     const reply = readyReply(cache, key) ?? this.printed(key);
-    if (reply === undefined) return this.isFree ? this.readElsewhere(request, key, startMs) : undefined;
+    if (reply === undefined) return dispatcher.dispatch(new Miss(reads, request, controls, cache, key));
     const durationMs = performance.now() - startMs;
     cache.localHits.observe(durationMs);
-    reads.observe(200, durationMs);
-    countIfInsecure(this.tools.statistics, request);
+    dispatcher.countShortcut(reads, token !== undefined, hasTls(request), durationMs);
     return reply;
   }
 
@@ -74,77 +66,19 @@ export class CacheFastPath {
     return isPlain ? printedReply(this.cache, key, hit) : entryReply(key, hit, false);
   }
 
-  private async readElsewhere(request: Request, key: string, startMs: number): Promise<Response> {
-    const { cache, reads, tools, application } = this;
-    const share = tools.access?.shareOf(bearerToken(request));
-    let response: Response;
-    countIfInsecure(tools.statistics, request);
-    tools.statistics.inFlight++;
-    try {
-      share?.begin("cache.read");
-      response = entryReply(key, await cache.read(key, request.signal), false);
-    } catch (error) {
-      response = application.refuse(error, () => "GET /cache/:key", traceIdOf(request));
-    } finally {
-      tools.statistics.inFlight--;
-      share?.end();
-    }
-    reads.observe(countedStatus(response.status, request), performance.now() - startMs);
-    return response;
-  }
-
-  private write(request: Request, key: string, startMs: number, controls: Controls): Promise<Response> | undefined {
+  private write(request: Request, controls: Controls, key: string): Promise<Response> | undefined {
+    const { cache, dispatcher, writes } = this;
     const { headers } = request;
     const length = Number(headers.get("content-length") ?? 0);
     const isPlain = length > 0 && length <= limits.maxBodyBytes && !WRITE_HEADERS.some((name) => headers.has(name));
-    if (!isPlain || !this.isFree || !this.isAllowed(request)) return undefined;
-    const { access } = this.tools;
-    const share = access?.shareOf(bearerToken(request));
-    if (share === undefined && access?.knows(bearerToken(request)) === false) return undefined;
-    return this.writeBody(request, key, startMs, controls, share);
-  }
-
-  private async writeBody(
-    request: Request,
-    key: string,
-    startMs: number,
-    controls: Controls,
-    share: TokenShare | undefined,
-  ): Promise<Response> {
-    const { cache, writes, tools, application } = this;
-    let response: Response;
-    tools.statistics.inFlight++;
-    try {
-      share?.begin("cache.write");
-      const body = await request.arrayBuffer();
-      const data = plainData(new Uint8Array(body));
-      // The token is checked after the body, which a client could delay until after a revocation.
-      if (data === undefined || tools.access?.admits("cache.write", bearerToken(request), { key }) === false) {
-        // The body is consumed, so the router gets a copy of the request. The route records it in the metrics.
-        const copy = new Request(request.url, { method: "POST", headers: request.headers, body });
-        return await application.fetch(copy, { addressOf: () => controls?.addressOf?.(request) });
-      }
-      countIfInsecure(tools.statistics, request);
-      const asked = cache.backend.write(key, keptValue(data, "application/json"));
-      const written = asked instanceof Promise ? await cache.explained(asked) : asked;
-      response = writtenReply(key, written, cache.confirmed(), data);
-    } catch (error) {
-      response = application.refuse(error, () => "POST /cache/:key", traceIdOf(request));
-    } finally {
-      tools.statistics.inFlight--;
-      share?.end();
-    }
-    writes.observe(response.status, performance.now() - startMs);
-    return response;
-  }
-
-  private get isFree(): boolean {
-    return this.tools.statistics.inFlight < UNRESERVED_REQUESTS;
+    if (!isPlain || !this.isAllowed(request)) return undefined;
+    if (dispatcher.access?.admits(writes.operation, bearerToken(request)) === false) return undefined;
+    return dispatcher.dispatch(new PlainWrite(writes, request, controls, cache, key));
   }
 
   private isAllowed(request: Request): boolean {
     try {
-      this.tools.guard(request);
+      this.reads.front.guard(request);
       return true;
     } catch {
       return false;
@@ -152,8 +86,71 @@ export class CacheFastPath {
   }
 }
 
-function traceIdOf({ headers }: Request): string | undefined {
-  return parseTraceparent(headers.get("traceparent"))?.traceId;
+/** A request of the fast path that must wait, and so counts towards the dispatcher's limits. */
+class Shortcut extends HttpExchange {
+  isShortcut = true;
+
+  constructor(
+    endpoint: HttpEndpoint,
+    request: Request,
+    controls: Controls,
+    protected readonly cache: CacheApi,
+    protected readonly key: string,
+  ) {
+    super(endpoint, request, PREFIX, controls);
+  }
+
+  /** The fast path has checked the origin. */
+  override screen(): void {}
+}
+
+/** A read that the gate has admitted, of a key that this node has no copy of. */
+class Miss extends Shortcut {
+  override read(): RawInput {
+    return (this.validInput = { key: this.key });
+  }
+
+  override execute(): Promise<CacheHit> {
+    return this.cache.read(this.key, this.signal);
+  }
+
+  override succeed(hit: unknown): Response {
+    return entryReply(this.key, hit as CacheHit, false);
+  }
+}
+
+/** A write that skips the schema if its body is only `{"data":…}` and the gate admits it. Any other takes the usual way. */
+class PlainWrite extends Shortcut {
+  private data: Uint8Array | undefined;
+
+  override read(): Promise<RawInput> {
+    return this.request.arrayBuffer().then((body) => this.parse(new Uint8Array(body)));
+  }
+
+  override execute(input: unknown, run: Run): unknown {
+    const { cache, key, data } = this;
+    if (data === undefined) return super.execute(input, run);
+    const written = cache.backend.write(key, keptValue(data, "application/json"));
+    return written instanceof Promise ? cache.explained(written) : written;
+  }
+
+  override succeed(output: unknown): Response {
+    const { cache, key, data } = this;
+    return data === undefined ? super.succeed(output) : writtenReply(key, output as Written, cache.confirmed(), data);
+  }
+
+  private parse(body: Uint8Array): RawInput {
+    const { operation, front } = this.endpoint;
+    const fields = bodyFields(body, DATA);
+    const { data } = fields;
+    const input = { key: this.key };
+    // The token is checked again after the body, which a client could delay until after a revocation.
+    const isPlain = data instanceof JsonText && Object.keys(fields).length === 1;
+    this.isShortcut = isPlain && front.dispatcher.access?.allows(operation, this.requester?.rights, input) !== false;
+    if (!isPlain || !this.isShortcut) return addAll(input, fields);
+    this.data = data.bytes;
+    return (this.validInput = input);
+  }
 }
 
 /** The key of a `/cache/KEY` URL that has no query and no escapes. */
@@ -170,14 +167,6 @@ function plainKey(url: string): string | undefined {
   }
   return url.slice(start);
 }
-
-/** The raw bytes of `data` in a `{"data":…}` body, or undefined if the body has any other shape. */
-function plainData(bytes: Uint8Array): Uint8Array | undefined {
-  const { data, ...others } = bodyFields(bytes, { member: "data" });
-  return data instanceof JsonText && Object.keys(others).length === 0 ? data.bytes : undefined;
-}
-
-type CacheHit = NonNullable<ReturnType<CacheApi["peek"]>>;
 
 interface ReadyReply {
   readonly text: string | Uint8Array<ArrayBuffer>;

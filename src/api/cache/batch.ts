@@ -49,4 +49,18 @@ export const runCacheBatch = operation({
       .readonly(),
   }),
   errors: [],
+  access: {
+    role: "reader",
+    scope: "cache",
+    names: ({ operations }) => operations.map(({ key }) => key),
+    raised: {
+      role: "writer",
+      what: "A batch with `set` or `delete`",
+      when: ({ operations }) => operations.some(({ op }) => op !== "get"),
+    },
+  },
+  retry: "unsafe",
+  audit: false,
+  payload: { list: "operations", member: "data" },
+  returnsPayload: true,
 });

@@ -20,13 +20,21 @@ export const readEntry = operation({
   input: z.strictObject({ key: CacheKey }),
   output: z.strictObject(entryFields),
   errors: [...absences, "store_unavailable"],
+  access: { role: "reader", scope: "cache", names: ({ key }) => [key] },
+  retry: "read",
+  audit: false,
+  returnsPayload: true,
 });
 
-/** The input of a read over HTTP, which can also return the bare value. */
-export const EntryQuery = readEntry.input.extend({
-  /** Return only the value, with its content type. */
-  raw: Switch.default(false),
-});
+/** A read over HTTP can also return the bare value, and honours `If-Match`. */
+export const readEntryOverHttp = {
+  ...readEntry,
+  input: readEntry.input.extend({
+    /** Return only the value, with its content type. */
+    raw: Switch.default(false),
+  }),
+  errors: [...readEntry.errors, "version_mismatch"],
+} as const;
 
 export const writeEntry = operation({
   name: "cache.write",
@@ -34,6 +42,11 @@ export const writeEntry = operation({
   input: z.strictObject({ key: CacheKey, data: CacheData, ttl: CacheTtl.optional(), if_version: IfVersion.optional() }),
   output: z.strictObject({ status: z.literal("data updated"), ...writtenFields, new_data: z.unknown() }),
   errors: changeErrors,
+  access: { role: "writer", scope: "cache", names: ({ key }) => [key] },
+  retry: "unsafe",
+  audit: false,
+  payload: { member: "data" },
+  returnsPayload: true,
 });
 
 export const writeContent = operation({
@@ -47,6 +60,10 @@ export const writeContent = operation({
   }),
   output: z.strictObject({ status: z.literal("data updated"), ...writtenFields, content_type: z.string() }),
   errors: changeErrors,
+  access: { role: "writer", scope: "cache", names: ({ key }) => [key] },
+  retry: "unsafe",
+  audit: false,
+  payload: { content: "content" },
 });
 
 export const deleteEntry = operation({
@@ -56,6 +73,9 @@ export const deleteEntry = operation({
   /** `absent`: the key had no value. */
   output: z.strictObject({ status: z.enum(["deleted", "absent"]), key: z.string(), ...confirmedFields }),
   errors: changeErrors,
+  access: { role: "writer", scope: "cache", names: ({ key }) => [key] },
+  retry: "unsafe",
+  audit: false,
 });
 
 export const invalidateEntry = operation({
@@ -65,4 +85,7 @@ export const invalidateEntry = operation({
   /** `absent`: this node had no copy. */
   output: z.strictObject({ status: z.enum(["invalidated", "absent"]), key: z.string() }),
   errors: ["home_unreachable", "store_unavailable", "outcome_unknown"],
+  access: { role: "writer", scope: "cache", names: ({ key }) => [key] },
+  retry: "unsafe",
+  audit: false,
 });

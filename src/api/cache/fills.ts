@@ -1,4 +1,5 @@
 import { z } from "zod";
+import { CLIENT_LEVEL } from "../../kernel/feature-level.ts";
 import { limits } from "../../kernel/limits.ts";
 import { duration, Wait } from "../names.ts";
 import { operation } from "../operation.ts";
@@ -22,6 +23,11 @@ export const beginFill = operation({
     z.strictObject({ status: z.literal("loading"), key: z.string() }),
   ]),
   errors: ["read_only_origin", "feature_level", ...fillErrors],
+  access: { role: "writer", scope: "cache", names: ({ key }) => [key] },
+  retry: "unsafe",
+  audit: false,
+  since: CLIENT_LEVEL,
+  returnsPayload: true,
 });
 
 export const completeFill = operation({
@@ -30,6 +36,10 @@ export const completeFill = operation({
   input: z.strictObject({ key: CacheKey, fill_token: FillToken, data: CacheData, ttl: CacheTtl.optional() }),
   output: z.strictObject({ status: z.literal("data updated"), ...writtenFields }),
   errors: ["stale_token", ...fillErrors],
+  access: { role: "writer", scope: "cache", names: ({ key }) => [key], spared: true },
+  retry: "unsafe",
+  audit: false,
+  payload: { member: "data" },
 });
 
 export const extendFill = operation({
@@ -38,6 +48,9 @@ export const extendFill = operation({
   input: z.strictObject({ key: CacheKey, fill_token: FillToken, lease: Lease }),
   output: z.strictObject({ status: z.literal("extended"), key: z.string() }),
   errors: ["stale_token", ...fillErrors],
+  access: { role: "writer", scope: "cache", names: ({ key }) => [key], spared: true },
+  retry: "unsafe",
+  audit: false,
 });
 
 export const cancelFill = operation({
@@ -47,4 +60,7 @@ export const cancelFill = operation({
   /** `absent`: the token was already void. */
   output: z.strictObject({ status: z.enum(["cancelled", "absent"]), key: z.string() }),
   errors: fillErrors,
+  access: { role: "writer", scope: "cache", names: ({ key }) => [key], spared: true },
+  retry: "unsafe",
+  audit: false,
 });

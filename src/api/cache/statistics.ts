@@ -40,4 +40,7 @@ export const cacheStatistics = operation({
     }),
   }),
   errors: [],
+  access: { role: "reader", scope: "status" },
+  retry: "read",
+  audit: false,
 });

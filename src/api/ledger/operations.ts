@@ -52,7 +52,11 @@ export const submitEntry = operation({
     }),
   output: z.strictObject({ status: z.literal("executed"), ...certified }),
   errors: changeErrors,
-  insteadOfKey: "`client` and `timestamp`",
+  access: { role: "writer", scope: "ledger" },
+  retry: { insteadOfKey: "`client` and `timestamp`" },
+  audit: false,
+  payload: { whole: "operation" },
+  returnsPayload: true,
 });
 
 export const readEntry = operation({
@@ -61,6 +65,10 @@ export const readEntry = operation({
   input: z.strictObject({ sequence: Sequence }),
   output: z.strictObject({ ...certified, operation: AnyJson }),
   errors: readErrors,
+  access: { role: "reader", scope: "ledger" },
+  retry: "read",
+  audit: false,
+  returnsPayload: true,
 });
 
 export const listEntries = operation({
@@ -87,6 +95,10 @@ export const listEntries = operation({
     next: z.int().optional(),
   }),
   errors: readErrors,
+  access: { role: "reader", scope: "ledger" },
+  retry: "read",
+  audit: false,
+  returnsPayload: true,
 });
 
 export const listBatches = operation({
@@ -95,6 +107,9 @@ export const listBatches = operation({
   input: z.strictObject({ from: Sequence.default(1), limit: integer(1, limits.maxListedBatches).default(16) }),
   output: z.strictObject({ batches: z.array(BatchText).readonly(), last: Count, next: z.int().optional() }),
   errors: readErrors,
+  access: { role: "reader", scope: "ledger" },
+  retry: "read",
+  audit: false,
 });
 
 export const proveEntry = operation({
@@ -108,6 +123,9 @@ export const proveEntry = operation({
     certificate: Certificate,
   }),
   errors: readErrors,
+  access: { role: "reader", scope: "ledger" },
+  retry: "read",
+  audit: false,
 });
 
 export const ledgerStatus = operation({
@@ -147,6 +165,9 @@ export const ledgerStatus = operation({
     notices: z.array(z.string()).readonly(),
   }),
   errors: ["no_ledger"],
+  access: { role: "reader", scope: "status" },
+  retry: "read",
+  audit: false,
 });
 
 export const listEvidence = operation({
@@ -155,6 +176,9 @@ export const listEvidence = operation({
   input: z.strictObject({}),
   output: z.strictObject({ cluster_id: z.string(), evidence: z.array(EvidenceText).readonly() }),
   errors: ["no_ledger"],
+  access: { role: "reader", scope: "ledger" },
+  retry: "read",
+  audit: false,
 });
 
 export const simulateByzantine = operation({
@@ -167,4 +191,7 @@ export const simulateByzantine = operation({
   }),
   output: z.strictObject({ status: z.enum(["simulated", "honest"]), node_id: z.string(), behavior_type: z.string() }),
   errors: ["no_ledger", "chaos_disabled", "unknown_node", "outcome_unknown"],
+  access: { role: "admin", scope: "all" },
+  retry: "unsafe",
+  audit: ["behavior_type", "node_id", "status"],
 });

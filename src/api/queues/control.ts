@@ -23,6 +23,9 @@ export const readSettings = operation({
   input: z.strictObject({ queue: QueueName }),
   output: Settings,
   errors: readErrors,
+  access: { role: "reader", scope: "queues", names: ({ queue }) => [queue] },
+  retry: "read",
+  audit: false,
 });
 
 export const changeSettings = operation({
@@ -50,6 +53,9 @@ export const changeSettings = operation({
   }),
   output: Settings,
   errors: numberedErrors,
+  access: { role: "writer", scope: "queues", names: ({ queue }) => [queue] },
+  retry: "request_id",
+  audit: false,
 });
 
 export const purgeQueue = operation({
@@ -62,6 +68,9 @@ export const purgeQueue = operation({
   }),
   output: z.strictObject({ status: z.literal("purged"), ...confirmed, purged: z.int() }),
   errors: numberedErrors,
+  access: { role: "operator", scope: "queues", names: ({ queue }) => [queue] },
+  retry: "request_id",
+  audit: ["queue", "part", "status", "purged"],
 });
 
 const DEFAULT_REDRIVE = 1000;
@@ -72,6 +81,9 @@ export const redriveQueue = operation({
   input: z.strictObject({ queue: QueueName, max: integer(1, DEFAULT_REDRIVE).default(DEFAULT_REDRIVE), ...numbered }),
   output: z.strictObject({ status: z.literal("redriven"), ...confirmed, redriven: z.int() }),
   errors: numberedErrors,
+  access: { role: "writer", scope: "queues", names: ({ queue }) => [queue] },
+  retry: "request_id",
+  audit: false,
 });
 
 export const pauseQueue = operation({
@@ -80,6 +92,9 @@ export const pauseQueue = operation({
   input: z.strictObject({ queue: QueueName, ...numbered }),
   output: z.strictObject({ status: z.literal("paused"), ...confirmed }),
   errors: numberedErrors,
+  access: { role: "writer", scope: "queues", names: ({ queue }) => [queue] },
+  retry: "request_id",
+  audit: false,
 });
 
 export const resumeQueue = operation({
@@ -88,4 +103,7 @@ export const resumeQueue = operation({
   input: z.strictObject({ queue: QueueName, ...numbered }),
   output: z.strictObject({ status: z.literal("resumed"), ...confirmed }),
   errors: numberedErrors,
+  access: { role: "writer", scope: "queues", names: ({ queue }) => [queue] },
+  retry: "request_id",
+  audit: false,
 });

@@ -1,4 +1,5 @@
 import { z } from "zod";
+import { CLIENT_LEVEL } from "../../kernel/feature-level.ts";
 import { limits } from "../../kernel/limits.ts";
 import { AckToken } from "../ack-token.ts";
 import { integer, Switch } from "../names.ts";
@@ -41,6 +42,11 @@ export const publishMessage = operation({
     duplicate: z.boolean(),
   }),
   errors: numberedErrors,
+  access: { role: "writer", scope: "queues", names: ({ queue }) => [queue] },
+  retry: "request_id",
+  audit: false,
+  payload: { whole: "data" },
+  returnsPayload: true,
 });
 
 export const publishBatch = operation({
@@ -68,6 +74,10 @@ export const publishBatch = operation({
     duplicates: z.array(z.int()).readonly(),
   }),
   errors: numberedErrors,
+  access: { role: "writer", scope: "queues", names: ({ queue }) => [queue] },
+  retry: "request_id",
+  audit: false,
+  payload: { list: "messages", member: "data" },
 });
 
 const delivery = {
@@ -104,6 +114,10 @@ export const receiveMessage = operation({
     z.strictObject({ status: z.literal("empty"), ...confirmed }),
   ]),
   errors: changeErrors,
+  access: { role: "writer", scope: "queues", names: ({ queue }) => [queue] },
+  retry: "unsafe",
+  audit: false,
+  returnsPayload: true,
 });
 
 export const receiveBatch = operation({
@@ -121,6 +135,10 @@ export const receiveBatch = operation({
     messages: z.array(z.strictObject(delivery)).readonly(),
   }),
   errors: changeErrors,
+  access: { role: "writer", scope: "queues", names: ({ queue }) => [queue] },
+  retry: "unsafe",
+  audit: false,
+  returnsPayload: true,
 });
 
 const tokensError = `must be a list of at most ${limits.maxReceiveMessages} ack_tokens`;
@@ -150,5 +168,15 @@ export const subscribe = operation({
     messages: z.array(z.strictObject(delivery)).readonly(),
   }),
   errors: [...changeErrors, "feature_level"],
-  insteadOfKey: "`epoch` and `held`",
+  access: {
+    role: "writer",
+    scope: "queues",
+    names: ({ queue, ack_tokens = [], held = [] }) => [queue, ...[...ack_tokens, ...held].map((each) => each.queue)],
+    spared: "renewals",
+  },
+  retry: { insteadOfKey: "`epoch` and `held`" },
+  audit: false,
+  since: CLIENT_LEVEL,
+  reserved: "renewals",
+  returnsPayload: true,
 });

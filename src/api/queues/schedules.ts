@@ -41,6 +41,10 @@ export const setSchedule = operation({
     next_at_ms: z.int(),
   }),
   errors: ["limit", ...numberedErrors],
+  access: { role: "writer", scope: "queues", names: ({ queue }) => [queue] },
+  retry: "request_id",
+  audit: false,
+  payload: { member: "data" },
 });
 
 export const removeSchedule = operation({
@@ -49,6 +53,9 @@ export const removeSchedule = operation({
   input: z.strictObject({ ...ScheduleName, ...numbered }),
   output: z.strictObject({ status: z.literal("removed"), ...confirmed, schedule: z.string() }),
   errors: ["not_found", ...numberedErrors],
+  access: { role: "writer", scope: "queues", names: ({ queue }) => [queue] },
+  retry: "request_id",
+  audit: false,
 });
 
 export const listSchedules = operation({
@@ -78,4 +85,8 @@ export const listSchedules = operation({
       .readonly(),
   }),
   errors: readErrors,
+  access: { role: "reader", scope: "queues", names: ({ queue }) => [queue] },
+  retry: "read",
+  audit: false,
+  returnsPayload: true,
 });

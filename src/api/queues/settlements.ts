@@ -22,6 +22,10 @@ const oneOrMore = {
   params: { error: "exactly one of `ack_token` and `ack_tokens` is required", path: ["ack_token"] },
 };
 
+function queuesOf({ ack_token: one, ack_tokens: several = [] }: z.output<z.ZodObject<typeof tokens>>): string[] {
+  return one === undefined ? several.map(({ queue }) => queue) : [one.queue];
+}
+
 const errors = ["unknown_receipt", "stale_attempt", ...numberedErrors] as const;
 /** A failed token in a list reports the error code that it would have returned on its own. */
 const failures = ["unknown_receipt", "stale_attempt", ...changeErrors] as const;
@@ -47,6 +51,10 @@ export const ackMessages = operation({
   input: z.strictObject(tokens).refine(oneOrMore.check, oneOrMore.params),
   output: replies(["acknowledged"]),
   errors,
+  access: { role: "writer", scope: "queues", names: queuesOf, spared: true },
+  retry: "request_id",
+  audit: false,
+  reserved: true,
 });
 
 export const nackMessages = operation({
@@ -73,6 +81,10 @@ export const nackMessages = operation({
   /** `dead_lettered`: the message reached `max_deliveries`. */
   output: replies(["returned", "dead_lettered"]),
   errors,
+  access: { role: "writer", scope: "queues", names: queuesOf, spared: true },
+  retry: "request_id",
+  audit: false,
+  reserved: true,
 });
 
 const DEFAULT_EXTENSION_MS = 30_000;
@@ -85,4 +97,8 @@ export const extendMessages = operation({
     .refine(oneOrMore.check, oneOrMore.params),
   output: replies(["extended"]),
   errors,
+  access: { role: "writer", scope: "queues", names: queuesOf, spared: true },
+  retry: "request_id",
+  audit: false,
+  reserved: true,
 });

@@ -1,4 +1,5 @@
 import { z } from "zod";
+import { CORRECTIONS_LEVEL } from "../../kernel/feature-level.ts";
 import { operation } from "../operation.ts";
 import {
   confirmed,
@@ -22,6 +23,11 @@ export const showMessage = operation({
   input,
   output: z.strictObject({ ...confirmed, state: MessageState, ...shownMessage }),
   errors: [...errors, ...readErrors],
+  access: { role: "reader", scope: "queues", names: ({ queue }) => [queue] },
+  retry: "read",
+  audit: false,
+  since: CORRECTIONS_LEVEL,
+  returnsPayload: true,
 });
 
 export const dropMessage = operation({
@@ -30,6 +36,10 @@ export const dropMessage = operation({
   input: input.extend(numbered),
   output: z.strictObject({ status: z.literal("dropped"), ...confirmed, id: z.string() }),
   errors: ["not_found", "message_in_flight", ...numberedErrors],
+  access: { role: "operator", scope: "queues", names: ({ queue }) => [queue] },
+  retry: "request_id",
+  audit: ["queue", "id", "status"],
+  since: CORRECTIONS_LEVEL,
 });
 
 export const redriveMessage = operation({
@@ -38,4 +48,8 @@ export const redriveMessage = operation({
   input: input.extend(numbered),
   output: z.strictObject({ status: z.literal("redriven"), ...confirmed, id: z.string() }),
   errors: ["not_found", "not_dead_letter", ...numberedErrors],
+  access: { role: "writer", scope: "queues", names: ({ queue }) => [queue] },
+  retry: "request_id",
+  audit: false,
+  since: CORRECTIONS_LEVEL,
 });

@@ -37,6 +37,9 @@ export const queueStatistics = operation({
   input: z.strictObject({ queue: QueueName }),
   output: z.strictObject({ ...figures, node: z.string(), durability: Durability }),
   errors: readErrors,
+  access: { role: "reader", scope: "queues", names: ({ queue }) => [queue] },
+  retry: "read",
+  audit: false,
 });
 
 export const listQueues = operation({
@@ -56,6 +59,10 @@ export const listQueues = operation({
     durability: Durability,
   }),
   errors: readErrors,
+  // The reply is limited to the granted names instead.
+  access: { role: "reader", scope: "queues", names: () => [] },
+  retry: "read",
+  audit: false,
 });
 
 const page = {
@@ -78,6 +85,10 @@ export const browseMessages = operation({
   input: z.strictObject({ ...page, state: MessageState.default("ready") }),
   output: Messages,
   errors: readErrors,
+  access: { role: "reader", scope: "queues", names: ({ queue }) => [queue] },
+  retry: "read",
+  audit: false,
+  returnsPayload: true,
 });
 
 export const deadMessages = operation({
@@ -86,4 +97,8 @@ export const deadMessages = operation({
   input: z.strictObject(page),
   output: Messages,
   errors: readErrors,
+  access: { role: "reader", scope: "queues", names: ({ queue }) => [queue] },
+  retry: "read",
+  audit: false,
+  returnsPayload: true,
 });

@@ -1,5 +1,5 @@
 import { createReadStream } from "node:fs";
-import { readJsonText } from "../../api/json-text.ts";
+import { parseJson } from "../../api/json-text.ts";
 import { RawJson } from "../../client/json.ts";
 import { limits } from "../../kernel/limits.ts";
 import { TextError } from "../../text/decode.ts";
@@ -23,7 +23,7 @@ export function openInput(context: CliContext, file: string, flag?: string): Asy
  */
 export function jsonOf(bytes: Uint8Array, what: string, { from = 1, remedy = "" } = {}): RawJson {
   try {
-    return new RawJson(new TextDecoder().decode(readJsonText(bytes, from).bytes));
+    return new RawJson(new TextDecoder().decode(parseJson(bytes, from).bytes));
   } catch (error) {
     if (!(error instanceof TextError)) throw error;
     throw new CliError("not_json", `${what} ${error.message}.${remedy === "" ? "" : ` ${remedy}`}`);

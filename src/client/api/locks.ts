@@ -283,18 +283,18 @@ export interface LockOperations {
 }
 
 export const lockRoutes: Record<keyof LockOperations, Route> = {
-  "locks.acquire": { method: "POST", path: "/lock/{lock_name}", wait: ["timeout", 10] },
+  "locks.acquire": { method: "POST", path: "/lock/{lock_name}", wait: ["timeout", 10], takesKey: true },
   "locks.inspect": { method: "GET", path: "/lock/{lock_name}", wait: ["wait", 0], isRead: true },
-  "locks.release": { method: "DELETE", path: "/lock/{lock_name}" },
+  "locks.release": { method: "DELETE", path: "/lock/{lock_name}", takesKey: true },
   "locks.list": { method: "GET", path: "/locks", isRead: true },
-  "locks.acquireAll": { method: "POST", path: "/locks", wait: ["timeout", 10] },
-  "semaphores.acquire": { method: "POST", path: "/semaphore/{semaphore}", wait: ["timeout", 10] },
+  "locks.acquireAll": { method: "POST", path: "/locks", wait: ["timeout", 10], takesKey: true },
+  "semaphores.acquire": { method: "POST", path: "/semaphore/{semaphore}", wait: ["timeout", 10], takesKey: true },
   "semaphores.inspect": { method: "GET", path: "/semaphore/{semaphore}", isRead: true },
-  "semaphores.release": { method: "DELETE", path: "/semaphore/{semaphore}" },
-  "sessions.open": { method: "POST", path: "/session" },
-  "sessions.renew": { method: "PUT", path: "/session/{session}" },
-  "sessions.close": { method: "DELETE", path: "/session/{session}" },
+  "semaphores.release": { method: "DELETE", path: "/semaphore/{semaphore}", takesKey: true },
+  "sessions.open": { method: "POST", path: "/session", takesKey: true },
+  "sessions.renew": { method: "PUT", path: "/session/{session}", takesKey: true },
+  "sessions.close": { method: "DELETE", path: "/session/{session}", takesKey: true },
   "sessions.list": { method: "GET", path: "/sessions", isRead: true },
-  "fences.check": { method: "POST", path: "/fence/{resource}" },
+  "fences.check": { method: "POST", path: "/fence/{resource}", takesKey: true },
   "locks.overview": { method: "GET", path: "/monitor/locks", isRead: true },
 };

@@ -1,14 +1,15 @@
 import { ApiError } from "../../api/errors.ts";
-import type { Requester } from "./gate.ts";
-import { ownerOf } from "./namespaces.ts";
+import type { Operation } from "../../api/operation.ts";
+import { namesSession } from "../../api/sessions.ts";
+import type { Requester } from "../dispatch/handler.ts";
+import { type Fields, ownerOf } from "./namespaces.ts";
 import type { AccessObserver, AdministrativeAct } from "./observer.ts";
-import { type Fields, namesSession, policy } from "./policy.ts";
 import type { Rights } from "./rights.ts";
 
 /** Executes an authorized request, and tells the observer how it ended if it is an administrative act. */
 export function reportIfAdministrative<Output>(
   observer: AccessObserver | undefined,
-  operation: string,
+  operation: Operation,
   requester: Requester,
   input: Fields,
   execute: () => Promise<Output>,
@@ -18,27 +19,28 @@ export function reportIfAdministrative<Output>(
 }
 
 /** Whether an authorized request does something that a writer cannot. */
-function isAdministrative(operation: string, rights: Rights | undefined, input: Fields): boolean {
-  const { role, raised } = policy.get(operation) ?? {};
-  if (role === "operator" || role === "admin") return operation !== "tokens.list";
+function isAdministrative({ access, audit }: Operation, rights: Rights | undefined, input: Fields): boolean {
+  if (audit === false) return false;
+  const { role, raised } = access;
+  if (role === "operator" || role === "admin") return true;
   // Clients without a token release anonymously as a matter of course.
   if (rights?.hasRole("operator") !== true) return false;
-  return (raised?.role === "operator" && raised.when(input)) || ownerOf(input)?.includes("/") === true;
+  return (raised?.role === "operator" && raised.when(input as never)) || ownerOf(input)?.includes("/") === true;
 }
 
 async function reported<Output>(
   observer: AccessObserver,
-  operation: string,
+  operation: Operation,
   { rights, address }: Requester,
   input: Fields,
   execute: () => Promise<Output>,
 ): Promise<Output> {
   // The address is gone once the client has disconnected.
   const sender = { tokenId: rights?.token.id, label: rights?.token.label, address: address() };
-  const act = { ...sender, operation, input: withoutSecrets(input) };
-  // ↯ The node crashes after a new token is committed, and no log shows its creator. An operator's acts do not wait,
-  // because later requests of the same connection would overtake a purge or a release.
-  if (policy.get(operation)?.role === "admin") await observer.acted({ ...act, result: "started" });
+  const act = { ...sender, operation: operation.name, input: audited(operation, input) };
+  // Otherwise a crash just after a new token is committed would leave no record of its creator. An operator's acts do
+  // not wait, because later requests of the same connection would overtake a purge or a release.
+  if (operation.access.role === "admin") await observer.acted({ ...act, result: "started" });
   const failed = async (error: unknown): Promise<never> => {
     await observer.acted({ ...act, result: resultOf(error) });
     throw error;
@@ -49,7 +51,7 @@ async function reported<Output>(
     const body = observedBody(output.body, (result) => observer.acted({ ...act, result }));
     return new Response(body, output) as Output;
   }
-  await observer.acted({ ...act, result: "ok", output: withoutSecrets(output as Fields) });
+  await observer.acted({ ...act, result: "ok", output: audited(operation, output as Fields) });
   return output;
 }
 
@@ -92,8 +94,10 @@ function observedBody(
   );
 }
 
-function withoutSecrets(fields: Fields & { readonly token?: string }): object {
-  const { token: _, session, ...others } = fields;
-  const isPublic = session !== undefined && (namesSession(fields) || ownerOf({ session }) !== undefined);
-  return isPublic ? { ...others, session } : others;
+/** The fields that the operation audits. A session's id is a secret, so only its public name or its owner is kept. */
+function audited({ audit }: Operation, fields: Fields): object {
+  const { session = "" } = fields;
+  const isPublic = namesSession({ session }) || ownerOf({ session }) !== undefined;
+  const isKept = (name: string): boolean => audit !== false && audit.includes(name) && (name !== "session" || isPublic);
+  return Object.fromEntries(Object.entries(fields).filter(([name]) => isKept(name)));
 }

@@ -1,18 +1,15 @@
 import type { ApiError } from "../../api/errors.ts";
-import { assert } from "../../kernel/assert.ts";
+import type { Operation } from "../../api/operation.ts";
 import { limits } from "../../kernel/limits.ts";
-import type { Run } from "../dispatch/handler.ts";
-import { reportIfAdministrative } from "./acts.ts";
+import type { Requester, Run } from "../dispatch/handler.ts";
 import { AddressRate, TokenlessSockets } from "./addresses.ts";
-import { guardedRun } from "./guarded-run.ts";
+import { guardedRun, type RunGate } from "./guarded-run.ts";
 import { type AccessObserver, DENIAL_REASONS, type DenialReason } from "./observer.ts";
-import { type Fields, policy, type Rule } from "./policy.ts";
 import {
   badToken,
   expired,
   lacksGrant,
   lacksRole,
-  lacksRule,
   overLimit,
   overRate,
   restricted,
@@ -25,30 +22,12 @@ import type { TokenShare } from "./token-share.ts";
 import type { TokenStore, TokenStoreOptions } from "./token-store.ts";
 import { Watches } from "./watches.ts";
 
-/** These need no token, and have large replies. */
-const PAGES: ReadonlySet<string> = new Set(["node.docs", "node.dashboard"]);
-
-/** The sender of an HTTP request, or the client of a connection. */
-export interface Requester {
-  readonly token: string | undefined;
-  /** Undefined without a token. */
-  readonly rights: Rights | undefined;
-  readonly address: () => string | undefined;
-}
-
-/** A wait or a connection that must not outlive its token. */
-export interface Watch {
-  readonly operation: string;
-  readonly rights: Rights;
-  end(refusal: ApiError): void;
-}
-
 /**
- * Decides requests by the policy table. A transport calls {@link authenticate} before it reads any input, and runs the
- * operation through {@link guard}, which checks the token again together with the names in the input. A node with
- * `--tokens off` has no gate.
+ * Decides requests by the `access` of their operations. The dispatcher calls {@link authenticate} before any input is
+ * read, and runs the operation through {@link guard}, which checks the token again together with the names in the input.
+ * A node with `--tokens off` has no gate.
  */
-export class AccessGate {
+export class AccessGate implements RunGate {
   observer: AccessObserver | undefined;
   readonly denials = new Map<DenialReason, number>(DENIAL_REASONS.map((reason) => [reason, 0]));
   readonly watches: Watches = new Watches();
@@ -73,12 +52,12 @@ export class AccessGate {
 
   /** Checks the token and its role. @returns a promise only for a token that this node does not know @throws {ApiError} */
   authenticate(
-    operation: string,
+    operation: Operation,
     token: string | undefined,
     address: Requester["address"],
   ): Requester | Promise<Requester> {
-    if (token === undefined || policy.get(operation)?.role === "none") {
-      if (PAGES.has(operation) && !this.knows(token) && !this.isWithin(this.pageRate, address)) {
+    if (token === undefined || operation.access.role === "none") {
+      if (operation.access.isPage === true && !this.knows(token) && !this.isWithin(this.pageRate, address)) {
         throw overLimit("maxAddressPageRequests");
       }
       return this.recheck(operation, { token: undefined, rights: undefined, address });
@@ -94,31 +73,36 @@ export class AccessGate {
   }
 
   /** Repeats the checks of {@link authenticate}. @throws {ApiError} */
-  recheck(operation: string, requester: Requester): Requester {
+  recheck(operation: Operation, requester: Requester): Requester {
     const refusal = this.refusalOf(operation, requester.rights, this.clock.monotonicMs());
     if (refusal !== undefined) throw this.denied(operation, requester, refusal);
     return requester;
   }
 
   /** Checks everything, and counts the request. @returns false if it may only renew or acknowledge @throws {ApiError} */
-  authorize(operation: string, requester: Requester, input: Fields): boolean {
+  authorize(operation: Operation, requester: Requester, input: unknown): boolean {
     const { rights } = requester;
     const nowMs = this.clock.monotonicMs();
     const refusal = this.refusalOf(operation, rights, nowMs, input);
     if (refusal !== undefined) throw this.denied(operation, requester, refusal);
     if (rights === undefined || rights.token.rate === 0) return true;
-    const { spared, role } = policy.get(operation) ?? {};
+    const { spared, role } = operation.access;
     if (spared === true || role === "none" || rights.spend(nowMs)) return true;
     if (spared === "renewals") return false;
     throw this.denied(operation, requester, overRate(rights.token));
   }
 
-  /** The whole check for a fast path. After `false`, the router must decide the request and report any denial. */
-  admits(operation: string, token: string | undefined, input: Fields): boolean {
+  /** The check for a fast path. After `false`, the dispatcher must decide the request and report any denial. */
+  admits(operation: Operation, token: string | undefined, input?: unknown): boolean {
     const rights = token === undefined ? undefined : this.store.find(hashToken(token));
-    if (token !== undefined && rights === undefined) return false;
+    return (token === undefined || rights !== undefined) && this.allows(operation, rights, input);
+  }
+
+  /** {@link admits} for a known token. With the input, this is the whole check, and counts the request. */
+  allows(operation: Operation, rights: Rights | undefined, input?: unknown): boolean {
     const nowMs = this.clock.monotonicMs();
-    return this.refusalOf(operation, rights, nowMs, input) === undefined && rights?.spend(nowMs) !== false;
+    if (this.refusalOf(operation, rights, nowMs, input) !== undefined) return false;
+    return input === undefined || rights?.spend(nowMs) !== false;
   }
 
   /** Whether the token exists and has not expired, or none is sent and none is needed. */
@@ -142,27 +126,15 @@ export class AccessGate {
     return guardedRun(this, run);
   }
 
-  /** Authorizes and reports a request whose route builds its own response. */
-  async serve(
-    operation: string,
-    requester: Requester | undefined,
-    input: Fields,
-    respond: () => Promise<Response>,
-  ): Promise<Response> {
-    assert(requester !== undefined, "a transport authenticates each request");
-    this.authorize(operation, requester, input);
-    return await reportIfAdministrative(this.observer, operation, requester, input, respond);
-  }
-
   /** Counts and reports a refusal from refusals.ts. */
-  denied(operation: string, { rights, address }: Requester, refusal: ApiError): ApiError {
+  denied(operation: Operation, { rights, address }: Requester, refusal: ApiError): ApiError {
     const reason = refusal.details?.["reason"] as DenialReason;
     this.denials.set(reason, (this.denials.get(reason) ?? 0) + 1);
     this.observer?.denied({
       tokenId: rights?.token.id,
       label: rights?.token.label,
       address: address(),
-      operation,
+      operation: operation.name,
       reason,
     });
     return refusal;
@@ -181,7 +153,7 @@ export class AccessGate {
   }
 
   /** Another node may have created the token a moment ago, so only a read barrier proves that it is unknown. */
-  private async lookUp(operation: string, requester: Requester, hash: string): Promise<Requester> {
+  private async lookUp(operation: Operation, requester: Requester, hash: string): Promise<Requester> {
     const { store } = this;
     if (this.lookups >= limits.maxTokenLookups) {
       throw this.denied(operation, requester, unverified("too many unknown tokens are being checked: retry shortly"));
@@ -197,34 +169,33 @@ export class AccessGate {
   }
 
   private refusalOf(
-    operation: string,
+    operation: Operation,
     rights: Rights | undefined,
     nowMs: number,
-    input?: Fields,
+    input?: unknown,
   ): ApiError | undefined {
     const { store } = this;
-    const rule = policy.get(operation);
-    if (rule === undefined) return lacksRule(operation);
-    if (rule.role === "none") return undefined;
-    if (rights === undefined)
-      return this.isRequired || operation.startsWith("tokens.") ? badToken("missing") : undefined;
+    const { role, scope, alwaysNeedsToken = false } = operation.access;
+    if (role === "none") return undefined;
+    if (rights === undefined) return this.isRequired || alwaysNeedsToken ? badToken("missing") : undefined;
     store.follow();
     if (rights.isRevoked) return unknownToken(store.hasAdmin);
     if (store.isExpired(rights.token)) return expired(rights.token, this.clock.wallMs(), store.hasAdmin);
-    if (!rights.hasRole(rule.role)) return lacksRole(operation, rule.role, store.hasAdmin);
-    if (rule.scope !== "status" && !store.isCurrent(nowMs)) return unverified(store.fault);
-    if (rule.scope !== "status" && store.isProvisional) return unverified(store.obstacle);
-    return input && inputRefusal(operation, rule, rights, input);
+    if (!rights.hasRole(role)) return lacksRole(operation.name, role, store.hasAdmin);
+    if (scope !== "status" && !store.isCurrent(nowMs)) return unverified(store.fault);
+    if (scope !== "status" && store.isProvisional) return unverified(store.obstacle);
+    return input === undefined ? undefined : inputRefusal(operation, rights, input);
   }
 }
 
-function inputRefusal(operation: string, rule: Rule, rights: Rights, input: Fields): ApiError | undefined {
-  const { raised, scope, names } = rule;
-  if (raised?.when(input) === true && !rights.hasRole(raised.role)) return lacksRole(raised.what, raised.role);
+/** The casts are safe: `operation()` has checked these functions against the schema that the input has passed. */
+function inputRefusal({ name: operation, access }: Operation, rights: Rights, input: unknown): ApiError | undefined {
+  const { raised, scope, names } = access;
+  if (raised?.when(input as never) === true && !rights.hasRole(raised.role)) return lacksRole(raised.what, raised.role);
   if (!rights.isRestricted || scope === "status") return undefined;
   if (scope === "all") return restricted(operation);
-  for (const name of names?.(input) ?? []) {
-    if (!rights.allows(scope, name)) return lacksGrant(operation, scope, name ?? "*");
+  for (const name of names?.(input as never) ?? []) {
+    if (!rights.allows(scope, name)) return lacksGrant(operation, scope, name);
   }
   return rights.rangesOf(scope).length === 0 ? lacksGrant(operation, scope) : undefined;
 }

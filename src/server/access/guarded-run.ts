@@ -1,41 +1,57 @@
 import { readiness } from "../../api/cluster.ts";
 import { ApiError } from "../../api/errors.ts";
 import { listLocks } from "../../api/locks.ts";
-import type { Operation } from "../../api/operation.ts";
+import { type Operation, waitMsOf } from "../../api/operation.ts";
 import { listQueues } from "../../api/queues/views.ts";
 import { renewSession } from "../../api/sessions.ts";
 import { assert } from "../../kernel/assert.ts";
-import type { RunContext } from "../dispatch/handler.ts";
-import type { Run } from "../dispatch/handler.ts";
+import type { Requester, Run, RunContext } from "../dispatch/handler.ts";
 import { reportIfAdministrative } from "./acts.ts";
-import type { AccessGate, Requester, Watch } from "./gate.ts";
 import { grantedCycle, grantedLocks, grantedQueues } from "./listings.ts";
-import { ownInput, ownKey, predatesToken } from "./namespaces.ts";
-import { type Fields, policy } from "./policy.ts";
+import { type Fields, ownInput, ownKey, predatesToken } from "./namespaces.ts";
+import type { AccessObserver } from "./observer.ts";
 import { overLimit, overRate } from "./refusals.ts";
 import type { Rights } from "./rights.ts";
+import type { TokenStore } from "./token-store.ts";
+import type { Watch, Watches } from "./watches.ts";
+
+/** What a guarded run needs of the gate. */
+export interface RunGate {
+  readonly store: TokenStore;
+  readonly isRequired: boolean;
+  readonly observer: AccessObserver | undefined;
+  readonly watches: Watches;
+  unlabelledRequests: number;
+  authorize(operation: Operation, requester: Requester, input: unknown): boolean;
+  denied(operation: Operation, requester: Requester, refusal: ApiError): ApiError;
+}
 
 /** See `AccessGate.guard`. */
-export function guardedRun(gate: AccessGate, run: Run): Run {
+export function guardedRun(gate: RunGate, run: Run): Run {
   const guarded = async (operation: Operation, input: Fields, context: RunContext): Promise<unknown> => {
-    const { name } = operation;
     const { requester } = context;
-    assert(requester !== undefined, "a transport authenticates each request");
-    const isWithinRate = gate.authorize(name, requester, input);
-    if (name === readiness.name) return checkReadiness(gate, run, context);
+    assert(requester !== undefined, "the dispatcher authenticates each request");
+    const isWithinRate = gate.authorize(operation, requester, input);
+    if (operation === readiness) return checkReadiness(gate, run, context);
     const { rights } = requester;
     const execute = (): Promise<unknown> =>
       rights === undefined
         ? run(operation, input, context)
-        : runConfined(gate, run, operation, input, new TokenContext(name, requester, rights, isWithinRate, context));
-    return await reportIfAdministrative(gate.observer, name, requester, input, execute);
+        : runConfined(
+            gate,
+            run,
+            operation,
+            input,
+            new TokenContext(operation, requester, rights, isWithinRate, context),
+          );
+    return await reportIfAdministrative(gate.observer, operation, requester, input, execute);
   };
   // The cast is safe: every path returns the output of the operation that it was given.
   return guarded as Run;
 }
 
 /** A node that only accepts tokens is ready without them, so that a rolling upgrade can reach their feature level. */
-async function checkReadiness({ isRequired, store }: AccessGate, run: Run, context: RunContext): Promise<unknown> {
+async function checkReadiness({ isRequired, store }: RunGate, run: Run, context: RunContext): Promise<unknown> {
   const output = await run(readiness, {}, context);
   const obstacle = isRequired ? store.obstacle : undefined;
   if (obstacle !== undefined) throw new ApiError("not_ready", { details: { reasons: [obstacle] } });
@@ -43,21 +59,19 @@ async function checkReadiness({ isRequired, store }: AccessGate, run: Run, conte
 }
 
 async function runConfined(
-  gate: AccessGate,
+  gate: RunGate,
   run: Run,
   operation: Operation,
   input: Fields,
   context: TokenContext,
 ): Promise<unknown> {
   const { rights } = context;
-  if (rights.isRestricted && operation.name === listLocks.name)
-    return grantedLocks(run, rights, input as never, context);
-  if (rights.isRestricted && operation.name === listQueues.name)
-    return grantedQueues(run, rights, input as never, context);
-  const mayWait = (input.timeout ?? input.wait ?? 0) > 0;
+  if (rights.isRestricted && operation === listLocks) return grantedLocks(run, rights, input as never, context);
+  if (rights.isRestricted && operation === listQueues) return grantedQueues(run, rights, input as never, context);
+  const mayWait = waitMsOf(input) > 0;
   if (mayWait) gate.watches.add(context);
   try {
-    if (!gate.isRequired && changesLocks(operation.name)) await context.findNamespace(gate, input);
+    if (!gate.isRequired && changesLocks(operation)) await context.findNamespace(gate, input);
     return await run(operation, context.predatesToken ? input : ownInput(rights, input), context);
   } catch (error) {
     throw error instanceof ApiError ? explained(gate, context, error) : error;
@@ -66,19 +80,19 @@ async function runConfined(
   }
 }
 
-function changesLocks(operation: string): boolean {
-  const rule = policy.get(operation);
-  return rule?.scope === "locks" && rule.role === "writer" && operation !== renewSession.name;
+function changesLocks(operation: Operation): boolean {
+  const { scope, role } = operation.access;
+  return scope === "locks" && role === "writer" && operation !== renewSession;
 }
 
-function explained(gate: AccessGate, context: TokenContext, error: ApiError): ApiError {
+function explained(gate: RunGate, context: TokenContext, error: ApiError): ApiError {
   const { operation, requester, rights, refusal, isWithinRate } = context;
   if (error.code === "deadlock") return grantedCycle(rights, error);
   if (error.code === "limit" && !isWithinRate) return gate.denied(operation, requester, overRate(rights.token));
   if (error.code === "limit" && context.isInReserve) return overLimit("maxTokenRequests");
   if (error.code !== "outcome_unknown" || refusal === undefined) return error;
   gate.denied(operation, requester, refusal);
-  if (policy.get(operation)?.role === "reader") return refusal;
+  if (operation.access.role === "reader") return refusal;
   // A 401 would claim that the request had no effect, but it may have renewed a hold or acked messages (rule Q2).
   const why = refusal.code === "unauthorized" ? refusal.message : "This node has lost its leader: try another node.";
   return new ApiError("outcome_unknown", { message: `The wait was cancelled. ${why}`, details: refusal.details ?? {} });
@@ -94,7 +108,7 @@ class TokenContext implements RunContext, Watch {
   predatesToken = false;
 
   constructor(
-    readonly operation: string,
+    readonly operation: Operation,
     readonly requester: Requester,
     readonly rights: Rights,
     readonly isWithinRate: boolean,
@@ -108,7 +122,7 @@ class TokenContext implements RunContext, Watch {
     return key === undefined || this.predatesToken ? key : ownKey(this.rights, key);
   }
 
-  async findNamespace(gate: AccessGate, input: Fields): Promise<void> {
+  async findNamespace(gate: RunGate, input: Fields): Promise<void> {
     this.predatesToken = await predatesToken(gate.store, this.rights, input, this.transport.idempotencyKey);
     if (this.predatesToken) gate.unlabelledRequests++;
   }

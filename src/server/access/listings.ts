@@ -2,8 +2,7 @@ import { ApiError } from "../../api/errors.ts";
 import { listLocks } from "../../api/locks.ts";
 import type { OperationInput, OperationOutput } from "../../api/operation.ts";
 import { listQueues } from "../../api/queues/views.ts";
-import type { RunContext } from "../dispatch/handler.ts";
-import type { Run } from "../dispatch/handler.ts";
+import type { Run, RunContext } from "../dispatch/handler.ts";
 import { covers, type NameRange, type Rights } from "./rights.ts";
 
 // These functions keep names outside a token's grants out of its replies.
@@ -41,7 +40,7 @@ export async function grantedQueues(
   return { ...reply, queues: items.map(([, queue]) => queue) };
 }
 
-/** Reads each granted range in turn. ↯ Filtering a page of all names reveals a foreign one as `next`. */
+/** Reads each granted range in turn. Filtering a page of all names instead would reveal a foreign one as `next`. */
 async function readRanges<Reply extends { readonly next?: string | undefined }, Item>(
   granted: readonly NameRange[],
   { prefix, after, limit }: Page,

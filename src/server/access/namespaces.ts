@@ -2,7 +2,6 @@ import { hash } from "node:crypto";
 import { badField } from "../../api/errors.ts";
 import { limits } from "../../kernel/limits.ts";
 import { utf8Length } from "../../kernel/utf8.ts";
-import type { Fields } from "./policy.ts";
 import { unverified } from "./refusals.ts";
 import type { Rights } from "./rights.ts";
 import type { TokenStore } from "./token-store.ts";
@@ -14,6 +13,17 @@ import type { TokenStore } from "./token-store.ts";
  */
 
 const OWNER = "owner:";
+
+/** The fields of validated inputs that have a namespace, or name what an owner holds. An operation has a few of them. */
+export interface Fields {
+  readonly owner?: string;
+  readonly session?: string;
+  readonly request_id?: { readonly client: number };
+  readonly subscription?: number;
+  readonly lock_name?: string;
+  readonly locks?: readonly { readonly name: string }[];
+  readonly semaphore?: string;
+}
 
 export function ownInput(rights: Rights, input: Fields): Fields {
   const { request_id: id, subscription } = input;

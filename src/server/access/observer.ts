@@ -18,11 +18,11 @@ interface AccessEvent {
   readonly label: string | undefined;
   /** The client's IP address. */
   readonly address: string | undefined;
-  /** A name from the policy table, or `tokens.adopt`. */
+  /** The name of an operation, or `tokens.adopt`. */
   readonly operation: string;
 }
 
-/** A request that only an operator or admin may make. It contains no token and no secret session id. */
+/** A request that only an operator or admin may make. It has only the fields that its operation audits. */
 export interface AdministrativeAct extends AccessEvent {
   readonly input: unknown;
   /** An act that needs an admin, or streams its reply, is reported twice: first as `started`, then with its outcome. */

@@ -6,7 +6,7 @@ import type { Register } from "../dispatch/handler.ts";
 
 /** @param tokens undefined if the node does not check tokens */
 export function tokenOperations(register: Register, tokens: TokenStore | undefined): void {
-  // ↯ A client of an open node creates an admin token, and still has it after the cluster has been secured.
+  // Otherwise a client of an open node could create an admin token, and still have it after the cluster has been secured.
   const store = (): TokenStore => {
     if (tokens !== undefined) return tokens;
     const message = "Tokens are off on this node: start it with --tokens accept or --tokens require.";

@@ -1,9 +1,9 @@
 import { ApiError } from "../../api/errors.ts";
 import { shownName } from "../../api/names.ts";
+import type { Subsystem } from "../../api/operation.ts";
 import type { AccessRole } from "../../kernel/roles.ts";
 import type { AccessToken } from "../../control/access/table.ts";
 import type { ClientLimit } from "../telemetry/http-statistics.ts";
-import type { Subsystem } from "./policy.ts";
 
 // Each denial has a `DenialReason` in `details.reason`. None repeats a token or tells whether a name exists.
 
@@ -35,10 +35,6 @@ export function expired({ expiresAtMs }: AccessToken, wallMs: number, hasAdmin: 
 export function lacksRole(what: string, role: AccessRole, hasAdmin: boolean = true): ApiError {
   const message = `${what} needs a token with the role ${role}${hasAdmin ? "" : `: get one with ${BOOTSTRAP}`}.`;
   return new ApiError("forbidden", { message, details: { reason: "role", role } });
-}
-
-export function lacksRule(operation: string): ApiError {
-  return new ApiError("forbidden", { message: `No role allows ${operation}.`, details: { reason: "role" } });
 }
 
 export function lacksGrant(operation: string, subsystem: Subsystem, name?: string): ApiError {

@@ -1,6 +1,6 @@
+import type { Subsystem } from "../../api/operation.ts";
 import { type AccessRole, ROLES } from "../../kernel/roles.ts";
 import type { AccessToken } from "../../control/access/table.ts";
-import type { Subsystem } from "./policy.ts";
 import { TokenShare } from "./token-share.ts";
 
 /** One name, or all names that start with it. */

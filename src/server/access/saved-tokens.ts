@@ -7,7 +7,7 @@ import type { AccessTable, AccessToken } from "../../control/access/table.ts";
 
 /*
  * A node keeps a copy of the tokens that it last applied. A restarted node applies its log only once it has a leader.
- * ↯ Without the copy it refuses to show its status during an outage, or shows it to a token from an old snapshot.
+ * Without the copy it would refuse to show its status during an outage, or show it to a token from an old snapshot.
  *
  * The file is base64 of: format, revision, tokens, CRC-32C.
  */

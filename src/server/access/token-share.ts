@@ -1,8 +1,7 @@
+import type { Operation } from "../../api/operation.ts";
 import { limits } from "../../kernel/limits.ts";
-import { policy } from "./policy.ts";
-import { overLimit } from "./refusals.ts";
 
-/** What one token currently uses of a node. The transports keep the counts. */
+/** What one token currently uses of a node. The dispatcher and the connections keep the counts. */
 export class TokenShare {
   /** Requests under way, including those that wait and those whose body is still arriving. */
   requests = 0;
@@ -15,13 +14,12 @@ export class TokenShare {
     return this.requests > limits.maxTokenRequests;
   }
 
-  /** Counts a request. The caller must call {@link end} even if this throws. @throws {ApiError} */
-  begin(operation: string): void {
+  /** Counts a request until {@link end}, even if it is refused. @returns false if it exceeds the share */
+  begin({ access }: Operation): boolean {
     this.requests++;
-    if (!this.isBusy) return;
-    const { spared, role } = policy.get(operation) ?? {};
+    if (!this.isBusy) return true;
     const hasReserve = this.requests <= limits.maxTokenRequests + limits.reservedTokenRequests;
-    if (!hasReserve || (spared === undefined && role !== "none")) throw overLimit("maxTokenRequests");
+    return hasReserve && (access.spared !== undefined || access.role === "none");
   }
 
   end(): void {

@@ -1,15 +1,22 @@
 import type { ApiError } from "../../api/errors.ts";
-import type { Watch } from "./gate.ts";
+import type { Operation } from "../../api/operation.ts";
 import type { Rights } from "./rights.ts";
+
+/** A wait or a connection that must not outlive its token. */
+export interface Watch {
+  readonly operation: Operation;
+  readonly rights: Rights;
+  end(refusal: ApiError): void;
+}
 
 /** Groups watches by token and operation, so that a check of 10,000 idle connections costs as much as a check of one. */
 export class Watches {
   size = 0;
-  private readonly groups = new Map<Rights, Map<string, Set<Watch>>>();
+  private readonly groups = new Map<Rights, Map<Operation, Set<Watch>>>();
 
   add(watch: Watch): void {
     const { rights, operation } = watch;
-    const own = this.groups.get(rights) ?? new Map<string, Set<Watch>>();
+    const own = this.groups.get(rights) ?? new Map<Operation, Set<Watch>>();
     this.groups.set(rights, own.set(operation, (own.get(operation) ?? new Set<Watch>()).add(watch)));
     this.size++;
   }
@@ -19,7 +26,7 @@ export class Watches {
   }
 
   /** Ends and removes the watches that are refused, and drops empty groups. */
-  check(refusalOf: (operation: string, rights: Rights) => ApiError | undefined): void {
+  check(refusalOf: (operation: Operation, rights: Rights) => ApiError | undefined): void {
     for (const [rights, own] of this.groups) {
       for (const [operation, watches] of own) {
         const refusal = refusalOf(operation, rights);

@@ -3,31 +3,11 @@ import { limits } from "../../kernel/limits.ts";
 import type { AdministrativeAct, Denial } from "../access/observer.ts";
 import { type AuditEvent, type DenialSum, Detail } from "./line.ts";
 
-/** Only these fields of an input or output are recorded, so a new field cannot leak a secret or a message body. */
-const RECORDED: ReadonlySet<string> = new Set([
-  ...[
-    "lock_name",
-    "locks",
-    "released_by",
-    "semaphore",
-    "owner",
-    "session",
-    "fencing_token",
-    "queue",
-    "id",
-    "part",
-    "purged",
-    "status",
-  ],
-  ...["node_id", "replace", "to", "leader", "peer_address", "group", "shard", "accept_loss", "behavior_type"],
-  ...["role", "label", "allow", "rate", "expires_at_ms", "unconfirmed"],
-]);
-
 export function actEvent(act: AdministrativeAct, time: string): AuditEvent {
   const { tokenId, label, address, operation, input, output, result } = act;
   const fields = [input, output].flatMap((part): [string, unknown][] => Object.entries(part ?? {}));
   const recorded = fields.flatMap(([name, value]) => {
-    const detail = RECORDED.has(name) ? Detail.safeParse(name === "locks" ? lockNames(value) : value).data : undefined;
+    const detail = Detail.safeParse(name === "locks" ? lockNames(value) : value).data;
     return detail === undefined ? [] : [[name, detail] as const];
   });
   return {

@@ -70,7 +70,7 @@ export class AuditWriter {
     return found === undefined ? this.bytes === 0 : found.isFile() && found.size === this.bytes;
   }
 
-  /** Opens the file for each write. ↯ An editor replaces the file, and later lines go to the unlinked one. */
+  /** Opens the file for each write. Otherwise later lines would go to an unlinked file once an editor replaces it. */
   private write(events: readonly AuditEvent[]): void {
     let { head } = this;
     let text = "";

@@ -5,7 +5,7 @@ import { beginFill, cancelFill, completeFill, extendFill } from "../../api/cache
 import { cacheStatistics } from "../../api/cache/statistics.ts";
 import { cacheStateOf, sourceOf } from "../../api/cache/words.ts";
 import { ApiError } from "../../api/errors.ts";
-import { JsonText } from "../../api/json-text.ts";
+import { type JsonBytes, JsonText } from "../../api/json-text.ts";
 import type { OperationOutput } from "../../api/operation.ts";
 import type { CachedValue, CacheHit, Precondition, WriteOptions, Written } from "../../engine/cache/cache-backend.ts";
 import type { DurationHistogram } from "../../engine/duration-histogram.ts";
@@ -203,8 +203,9 @@ function latencyOutput({ bounds, buckets, count, sum }: DurationHistogram) {
 }
 
 function entryOutput(key: string, { value, servedBy, lineState, version, expiresInMs }: CacheHit) {
+  // The cast is safe: the API and the origins give a value a JSON content type only after parsing it.
   const shown = isJsonType(value.contentType)
-    ? { data: new JsonText(value.body) }
+    ? { data: new JsonText(value.body as JsonBytes) }
     : { content: new Content(value.body, value.contentType) };
   return {
     key,

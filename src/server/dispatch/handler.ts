@@ -1,7 +1,17 @@
 import type { z } from "zod";
 import type { CancelSignal } from "../../kernel/interrupt.ts";
 import type { Operation, OperationInput, OperationOutput } from "../../api/operation.ts";
-import type { Requester } from "../access/gate.ts";
+import type { Rights } from "../access/rights.ts";
+
+// The transports, the gate and every handler import these types, so this file imports none of them.
+
+/** The sender of an HTTP request, or the client of a connection. */
+export interface Requester {
+  readonly token: string | undefined;
+  /** Undefined without a token. */
+  readonly rights: Rights | undefined;
+  readonly address: () => string | undefined;
+}
 
 /** What the transport knows about a request besides its input. `signal` may be created lazily. */
 export interface RunContext {

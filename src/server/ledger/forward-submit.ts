@@ -6,7 +6,7 @@ import { Agent } from "node:http";
 import { Agent as SecureAgent } from "node:https";
 import type { z } from "zod";
 import { ApiError, type ErrorBody } from "../../api/errors.ts";
-import { JsonText } from "../../api/json-text.ts";
+import { toJsonText } from "../../api/json-text.ts";
 import type { submitEntry } from "../../api/ledger/operations.ts";
 import { errorCode } from "../../io/disk/durable-file.ts";
 import { limits } from "../../kernel/limits.ts";
@@ -65,7 +65,7 @@ function failure({ message: what, cause }: MemberError): ApiError {
 function replyOf(nodeId: string, { status, body }: HttpAnswer): Submitted {
   const { error, result, ...rest } = (body ?? {}) as Partial<ErrorBody> & Submitted;
   if (status === 200 && result !== undefined) {
-    return { ...rest, result: new JsonText(new TextEncoder().encode(JSON.stringify(result))) };
+    return { ...rest, result: toJsonText(result) };
   }
   if (error === undefined)
     throw new ApiError("outcome_unknown", { message: `${nodeId} answered ${status} to the request.` });

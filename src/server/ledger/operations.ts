@@ -1,5 +1,5 @@
 import { ApiError, type ErrorBody } from "../../api/errors.ts";
-import { JsonText, jsonText } from "../../api/json-text.ts";
+import { type JsonText, jsonText, toJsonText } from "../../api/json-text.ts";
 import {
   ledgerStatus,
   listBatches,
@@ -221,5 +221,5 @@ function batchesFrom({ host, texts }: LedgerService, from: number, limit: number
 
 /** Validators may have committed arbitrary bytes. Bytes that are not JSON are shown as a hex string. */
 function shown(bytes: Uint8Array): JsonText {
-  return jsonText(bytes) ?? new JsonText(new TextEncoder().encode(JSON.stringify(bytes.toHex())));
+  return jsonText(bytes) ?? toJsonText(bytes.toHex());
 }

@@ -1,9 +1,6 @@
 /* The frames that a node reads from a client, and the replies that the client reads. No case opens a socket. */
-import { Hono } from "hono";
-import { operationRoutes } from "../../../routes/app.ts";
 import { ProtocolError, readHello, RequestFrame } from "../../../routes/connection/frames.ts";
-import { validated } from "../../../routes/http/input.ts";
-import type { ServedOperation } from "../../../routes/http/endpoint.ts";
+import { registry } from "../../../routes/registry.ts";
 import { RequestOptions } from "../../../src/api/connection.ts";
 import { ApiError } from "../../../src/api/errors.ts";
 import { examples } from "../../../src/api/examples.ts";
@@ -15,8 +12,7 @@ import { type OperationName, routes } from "../../../src/client/operations.ts";
 import { type Socket, socketTransport } from "../../../src/client/socket-transport.ts";
 import type { Link } from "../../../src/client/transport.ts";
 import { crc32c } from "../../../src/kernel/crc32c.ts";
-import { HttpStatistics } from "../../../src/server/telemetry/http-statistics.ts";
-import { startMemoryNode } from "../../../src/testing/memory-node.ts";
+import { validated } from "../../../src/server/dispatch/validate.ts";
 import { bytesOf, jsonOf, textOf } from "../inputs.ts";
 import { assertSame, roundTrip, type Subject, type Target, unlessRefused } from "../target.ts";
 
@@ -36,18 +32,13 @@ function hellos(): Subject {
   return { ...codec, format: "json" };
 }
 
-async function requests(): Promise<Subject> {
-  const node = startMemoryNode();
-  const served: ServedOperation[] = [];
-  const tools = { run: node.run, statistics: new HttpStatistics(), served };
-  operationRoutes(new Hono(), { ...tools, guard() {}, withoutHead: new Set() }, node.cache);
-  await node.stop();
-  const offered = new Map(served.map((each) => [each.operation.name, each]));
+function requests(): Subject {
+  const offered = new Map(registry.map((route) => [route.operation.name, route]));
   const read = (frame: RequestFrame): boolean =>
     frame.requests.every(([, name, , options], at) => {
       const route = offered.get(name);
       if (route === undefined) return false;
-      validated(route.operation.input, frame.input(at, route.options));
+      validated(route.operation.input, frame.input(at, route.operation.payload, route.segments));
       validated(RequestOptions, options ?? {});
       return true;
     });

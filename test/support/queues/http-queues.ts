@@ -1,6 +1,6 @@
 import { decodeAckToken, encodeAckToken } from "../../../src/api/ack-token.ts";
 import { ApiError, type ErrorBody } from "../../../src/api/errors.ts";
-import { JsonText, printJson } from "../../../src/api/json-text.ts";
+import { type JsonBytes, JsonText, printJson } from "../../../src/api/json-text.ts";
 import type { Operation, OperationOutput } from "../../../src/api/operation.ts";
 import {
   changeSettings,
@@ -77,12 +77,15 @@ export class HttpQueues implements QueueBackend {
   async publish(queue: string, messages: readonly NewMessage[], options?: ChangeOptions): Promise<Published[]> {
     const [only] = messages;
     if (only !== undefined && messages.length === 1) {
-      const request = { ...options, fields: messageFields(only), body: new JsonText(only.body) };
+      const request = { ...options, fields: messageFields(only), body: new JsonText(only.body as JsonBytes) };
       const { output } = await this.ask(publishMessage, "POST", path(queue), request);
       return [{ id: output.id, duplicate: output.duplicate }];
     }
     const body = {
-      messages: messages.map((message) => ({ data: new JsonText(message.body), ...messageFields(message) })),
+      messages: messages.map((message) => ({
+        data: new JsonText(message.body as JsonBytes),
+        ...messageFields(message),
+      })),
     };
     const { output } = await this.ask(publishBatch, "POST", path(queue, "batch"), { ...options, body });
     return output.ids.map((id, place) => ({ id, duplicate: output.duplicates.includes(place) }));
@@ -225,7 +228,7 @@ export class HttpQueues implements QueueBackend {
 
   async setSchedule(queue: string, { id, message, ...schedule }: Schedule, options?: ChangeOptions): Promise<void> {
     const { dedupe_id: _none, ...fields } = messageFields({ ...message, dedupeId: undefined });
-    const body = { ...schedule, data: new JsonText(message.body), ...fields };
+    const body = { ...schedule, data: new JsonText(message.body as JsonBytes), ...fields };
     await this.ask(setSchedule, "PUT", path(queue, "schedules", id), { ...options, body });
   }
 

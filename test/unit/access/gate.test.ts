@@ -129,6 +129,17 @@ test("a rate limit refuses new work until the budget refills, but no keepalive, 
   expect([await node.status(token, "GET /locks"), await node.status(token, "GET /locks")]).toEqual([200, 429]);
 });
 
+test("the observer gets only the fields that an operation audits", async () => {
+  const admin = node.first.text;
+  await node.ask(admin, "POST /lock/x?owner=s/w&value=secret");
+  await node.ask(admin, "POST /queue/q/purge?request_id=1:1:1");
+  const [, acquired, purged, ...others] = node.acts;
+  expect(acquired?.input).toEqual({ lock_name: "x", owner: "s/w" });
+  expect(purged?.input).toEqual({ queue: "q", part: "live" });
+  expect(purged?.output).toEqual({ status: "purged", queue: "q", purged: 0 });
+  expect(others).toEqual([]);
+});
+
 test("the observer learns of administrative acts only, without secrets", async () => {
   const admin = node.first.text;
   const token = String((await node.ask(admin, "POST /tokens?role=writer&label=s")).body["token"]);

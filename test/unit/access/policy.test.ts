@@ -1,6 +1,5 @@
 import { afterEach, beforeEach, expect, test } from "bun:test";
-import { routes } from "../../../src/client/operations.ts";
-import { policy } from "../../../src/server/access/policy.ts";
+import { registry } from "../../../routes/registry.ts";
 import { eventually } from "../../support/eventually.ts";
 import { GuardedApp } from "../../support/http/guarded-app.ts";
 
@@ -17,16 +16,18 @@ function everyRoute(): string[] {
   ];
 }
 
-test("every operation has a rule, and a name without one is refused even to an admin", () => {
-  expect(Object.keys(routes).filter((name) => !policy.has(name))).toEqual([]);
-  expect(() => node.gate.authenticate("locks.new", node.first.text, () => undefined)).toThrow("No role allows");
+test("every change that needs an operator or an admin is audited", () => {
+  const changes = registry
+    .map(({ operation }) => operation)
+    .filter(({ access, retry }) => retry !== "read" && /operator|admin/.test(`${access.role} ${access.raised?.role}`));
+  expect(changes.length).toBeGreaterThan(10);
+  expect(changes.filter(({ audit }) => audit === false).map(({ name }) => name)).toEqual([]);
 });
 
 test("every route but the health checks, the docs and the upgrade needs a token", async () => {
   const open = /^OPTIONS |^GET (\/v1)?\/(health|healthz|readyz|connect|openapi\.json|docs|docs\/1)$/;
   expect(everyRoute().length).toBeGreaterThan(150);
   for (const line of everyRoute()) {
-    // A route without a rule would answer 403.
     const expected = !open.test(line) ? 401 : line.endsWith("/connect") ? 400 : 200;
     expect([line, await node.status(undefined, line)]).toEqual([line, expected]);
   }
@@ -57,13 +58,15 @@ test.each([
   expect(await node.status(await node.token(role), line)).not.toBe(403);
 });
 
-test("the rule of an operation checks the name in its path", () => {
-  const named = Object.entries(routes).flatMap(([name, { path }]) => {
-    const field = /\{(lock_name|semaphore|resource|queue|key)\}/.exec(path)?.[1];
-    return field === undefined ? [] : [[name, field] as const];
-  });
+test("the access of an operation names the field in its path", () => {
+  const named = registry.filter(({ segments }) => /^(lock_name|semaphore|resource|queue|key)$/.test(segments[0] ?? ""));
   expect(named.length).toBeGreaterThan(30);
-  for (const [name, field] of named) expect([name, policy.get(name)?.names?.({ [field]: "x" })]).toEqual([name, ["x"]]);
+  for (const { operation, segments } of named) {
+    expect([operation.name, operation.access.names?.({ [segments[0]!]: "x" } as never)]).toEqual([
+      operation.name,
+      ["x"],
+    ]);
+  }
 });
 
 test("grants cover the names in batches, multi-locks and ack tokens, and the cache's fast path", async () => {

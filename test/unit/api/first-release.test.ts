@@ -2,7 +2,7 @@ import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import { type IncomingMessage, request, type RequestOptions } from "node:http";
 import { json } from "node:stream/consumers";
 import { asInFirstRelease } from "../../../src/api/first-release.ts";
-import { JsonText } from "../../../src/api/json-text.ts";
+import { toJsonText } from "../../../src/api/json-text.ts";
 import { appOver } from "../../support/http/app.ts";
 import { LocalControlGroup } from "../../support/engine/local-control-group.ts";
 import { localQueues } from "../../support/queues/local-queues.ts";
@@ -70,7 +70,7 @@ test.each(["/queue/q/dead", "/cluster", `/v1${STATUS}`, `/v1${BROWSE}`])(
 );
 
 test("user data and maps by node reach the commands of 0.1.0 unchanged", () => {
-  const data = new JsonText(new TextEncoder().encode('{"new":1}'));
+  const data = toJsonText({ new: 1 });
   const batch = { results: [{ key: "k", data, since: 1 }] };
   expect<unknown>(asInFirstRelease("cache.batch", batch)).toEqual({ results: [{ key: "k", data }] });
   const nodes = { suspicions: { node1: { mute: 3 } } };

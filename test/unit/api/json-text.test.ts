@@ -1,13 +1,13 @@
 import { describe, expect, test } from "bun:test";
 import fc from "fast-check";
-import { AnyJson, jsonText, JsonText, printJson } from "../../../src/api/json-text.ts";
+import { AnyJson, jsonText, printJson } from "../../../src/api/json-text.ts";
 
 const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
 const printed = (value: unknown): string => new TextDecoder().decode(printJson(value));
 
 describe("jsonText", () => {
   test.each(['{"a": 1}', "[]", '"x"', "7", "null", " true\n", '"\\ud800"', "1E400"])("keeps %s verbatim", (text) => {
-    expect(jsonText(bytes(text))?.bytes).toEqual(bytes(text));
+    expect<unknown>(jsonText(bytes(text))?.bytes).toEqual(bytes(text));
   });
 
   test.each([
@@ -24,7 +24,7 @@ describe("jsonText", () => {
 
 describe("printJson", () => {
   test("copies JsonText verbatim and serializes the rest", () => {
-    const data = new JsonText(bytes('{ "n": 12345678901234567890 }'));
+    const data = jsonText(bytes('{ "n": 12345678901234567890 }'));
     const value = { a: "ü", data, list: [data, 1, null, { data }], gone: undefined, empty: {}, none: [] };
     expect(printed(value)).toBe(
       '{"a":"ü","data":{ "n": 12345678901234567890 },"list":[{ "n": 12345678901234567890 },1,null,' +

@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import { errorResponse } from "../../../routes/http/endpoint.ts";
+import { errorResponse } from "../../../routes/http/replies.ts";
 import { ApiError, limitAdvice } from "../../../src/api/errors.ts";
 import { sourceFiles } from "../../support/source-files.ts";
 

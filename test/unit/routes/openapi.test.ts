@@ -17,6 +17,7 @@ interface DescribedOperation {
 
 interface Document {
   readonly openapi: string;
+  readonly components: { readonly schemas: object };
   readonly paths: Readonly<Record<string, Readonly<Record<string, DescribedOperation>>>>;
 }
 
@@ -37,6 +38,13 @@ describe("/openapi.json", () => {
   test("validates against the OpenAPI 3.1 schema", async () => {
     expect(await new Validator().validate({ ...served })).toEqual({ valid: true });
     expect(served.openapi).toBe("3.1.0");
+  });
+
+  test("states each refusal and each repeated reply once", () => {
+    const { paths, components } = served;
+    expect(JSON.stringify(paths)).not.toContain("#/components/schemas/Error");
+    expect(JSON.stringify(paths)).not.toContain('"redis_everysec"');
+    expect(Object.keys(components.schemas)).toEqual(expect.arrayContaining(["Certificate", "Durability"]));
   });
 
   test("lists every route", () => {

@@ -1,6 +1,6 @@
 /** `request_id` and `queues.subscribe` over HTTP. */
 import { expect, spyOn, test } from "bun:test";
-import { UNRESERVED_REQUESTS } from "../../../routes/http/endpoint.ts";
+import { UNRESERVED_REQUESTS } from "../../../src/server/dispatch/dispatcher.ts";
 import { queueOperationOptions } from "../../../src/engine/shards/queue-protocol.ts";
 import { limits } from "../../../src/kernel/limits.ts";
 import { GroupError } from "../../../src/server/cluster/control-group.ts";

@@ -83,10 +83,10 @@ class Audited {
 }
 
 describe("the audit log", () => {
-  test("records sender, names and result, but no other field", async () => {
+  test("records the sender, the result and plain values, and of each lock only its name", async () => {
     const node = new Audited();
-    const input = { queue: "q", value: "secret", locks: [{ lock_name: "a", value: "secret" }] };
-    await node.log.acted({ ...sender, input, output: { purged: 2, data: "secret", token: "secret" }, result: "ok" });
+    const input = { queue: "q", locks: [{ lock_name: "a", value: "secret" }] };
+    await node.log.acted({ ...sender, input, output: { purged: 2, status: { nested: "secret" } }, result: "ok" });
     expect(node.lines()[1]).toMatchObject({ token_id: sender.tokenId, address: "127.0.0.1", result: "ok" });
     expect(node.lines()[1]!["details"]).toEqual({ queue: "q", locks: ["a"], purged: 2 });
   });

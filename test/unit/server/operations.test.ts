@@ -52,6 +52,9 @@ test("an operation without a handler fails an assertion", () => {
     input: z.strictObject({}),
     output: z.strictObject({}),
     errors: [],
+    access: { role: "none", scope: "status" },
+    retry: "read",
+    audit: false,
   });
   expect(run(unknown, {}, {})).rejects.toThrow("no handler for no.such");
 });

@@ -1,5 +1,5 @@
 import { encodeAckToken } from "../../../api/ack-token.ts";
-import { JsonText } from "../../../api/json-text.ts";
+import { type JsonBytes, JsonText } from "../../../api/json-text.ts";
 import { publishBatch, publishMessage, receiveBatch, receiveMessage } from "../../../api/queues/messages.ts";
 import { type ChangeOptions, type QueueBackend, QueueError, type ReceiveRequest } from "../backend.ts";
 import { assert } from "../../../kernel/assert.ts";
@@ -86,7 +86,7 @@ async function receive(
 }
 
 /**
- * Returns the messages of a client that has disconnected. ↯ Otherwise messages that never reached a client would wait
+ * Returns the messages of a client that has disconnected. Otherwise messages that never reached a client would wait
  * out their visibility timeout and count as failed (rule U1).
  */
 export async function abandon(backend: QueueBackend, deliveries: readonly Delivery[]): Promise<never> {
@@ -108,7 +108,7 @@ export function deliveryOutput({
     id,
     attempt,
     ack_token: encodeAckToken(receipt),
-    data: new JsonText(body),
+    data: new JsonText(body as JsonBytes),
     priority,
     ...(groupKey === undefined ? {} : { group: groupKey }),
     published_at_ms: publishedAtMs,

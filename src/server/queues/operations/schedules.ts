@@ -1,5 +1,5 @@
 import { ApiError, badField } from "../../../api/errors.ts";
-import { JsonText } from "../../../api/json-text.ts";
+import { type JsonBytes, JsonText } from "../../../api/json-text.ts";
 import { shownName } from "../../../api/names.ts";
 import { listSchedules, removeSchedule, setSchedule } from "../../../api/queues/schedules.ts";
 import type { ScheduleView } from "../../../queue/types.ts";
@@ -69,7 +69,7 @@ function scheduleOutput({ id, cron, zone, missed, message, firedAtMs }: Schedule
     cron,
     zone,
     missed,
-    data: new JsonText(message.body),
+    data: new JsonText(message.body as JsonBytes),
     delay_ms: message.delayMs,
     priority: message.priority,
     ...(message.groupKey === undefined ? {} : { group: message.groupKey }),

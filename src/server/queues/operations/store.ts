@@ -44,7 +44,7 @@ export function queueStore({ nodeId, queues, conflict }: QueueParts): QueueStore
  * The key or request id of a change. There is no abort signal: a change proceeds even if the client disconnects.
  *
  * @param isSettlement beyond the window, drop the id instead of refusing: a receipt settles only once anyway (rule R9).
- *   ↯ A publish to a leaderless shard holds the floor down, and the client's extensions on all other shards are refused.
+ *   Otherwise one publish that is stuck on a leaderless shard would block the client's extensions on every shard.
  * @throws {ApiError}
  */
 export function changeOptions(

@@ -1,4 +1,4 @@
-import { JsonText } from "../../../api/json-text.ts";
+import { type JsonBytes, JsonText } from "../../../api/json-text.ts";
 import { browseMessages, deadMessages, listQueues, queueStatistics } from "../../../api/queues/views.ts";
 import type { BrowseRequest } from "../backend.ts";
 import { limits } from "../../../kernel/limits.ts";
@@ -64,7 +64,7 @@ export function messageOutput(view: MessageView) {
   const { id, body, attempt, failures, priority, groupKey, publishedAtMs, dueInMs, deadReason, reason } = view;
   return {
     id,
-    data: new JsonText(body),
+    data: new JsonText(body as JsonBytes),
     attempt,
     failures,
     priority,

@@ -1,0 +1,224 @@
+import { upgradeConnection } from "../../src/api/documents.ts";
+import { ApiError } from "../../src/api/errors.ts";
+import { asInFirstRelease, isOfFirstRelease } from "../../src/api/first-release.ts";
+import { printJson } from "../../src/api/json-text.ts";
+import { type Operation, waitMsOf } from "../../src/api/operation.ts";
+import { assert } from "../../src/kernel/assert.ts";
+import { limits } from "../../src/kernel/limits.ts";
+import { utf8Length } from "../../src/kernel/utf8.ts";
+import type { Requester, Run } from "../../src/server/dispatch/handler.ts";
+import type { Dispatcher } from "../../src/server/dispatch/dispatcher.ts";
+import type { Endpoint, Exchange } from "../../src/server/dispatch/exchange.ts";
+import type { RawInput } from "../../src/server/dispatch/validate.ts";
+import { bearerToken, type Guard, hasTls } from "./guard.ts";
+import {
+  badHeader,
+  hasBody,
+  readBody,
+  readQuery,
+  readSegment,
+  readTail,
+  refuseInQuery,
+  shownPattern,
+} from "./input.ts";
+import { closeIfSurplus, errorResponse, NO_STORE } from "./replies.ts";
+import type { Controls, Route } from "./route.ts";
+
+/** What the routers of an application share. */
+export interface Front {
+  readonly dispatcher: Dispatcher;
+  readonly guard: Guard;
+  /** The patterns that refuse HEAD, for the `Allow` header. */
+  readonly withoutHead: Set<string>;
+}
+
+/** Time allowed on top of the requested wait, for forwarding, an election and reading the reply. */
+const SLACK_SECONDS = 15;
+
+/** What is worked out once for a route. */
+export class HttpEndpoint implements Endpoint {
+  readonly operation: Operation;
+  readonly statistics: Endpoint["statistics"];
+  readonly attributes: Endpoint["attributes"];
+  /** The position of each path field, counted from the end because the path may start with `/v1`. */
+  readonly segments: readonly { readonly field: string; readonly fromEnd: number }[];
+  /** Hono serves HEAD through GET and drops the body, which would lose the result of a GET that has an effect. */
+  readonly refusesHead: boolean;
+  /** The node requires tokens, and this route needs none. */
+  readonly isPublic: boolean;
+  /** `c.json` would build these headers again for every reply. */
+  readonly init: ResponseInit;
+  readonly print: (output: unknown) => BodyInit;
+
+  constructor(
+    readonly front: Front,
+    readonly route: Route,
+  ) {
+    const { method, pattern, operation, variant } = route;
+    const { access, statistics } = front.dispatcher;
+    this.operation = variant ?? operation;
+    this.statistics = statistics.route(method, shownPattern(pattern), operation.name);
+    this.attributes = {
+      "mufakat.transport": "http",
+      "http.request.method": method,
+      "http.route": shownPattern(pattern),
+    };
+    const parts = pattern.split("/");
+    const positions = parts.flatMap((part, at) => (part.startsWith(":") ? [parts.length - 1 - at] : []));
+    this.segments = route.segments.map((field, index) => {
+      const fromEnd = positions[index];
+      assert(fromEnd !== undefined, `${pattern} has no place for ${field}`);
+      return { field, fromEnd };
+    });
+    this.refusesHead = method === "GET" && operation.retry !== "read";
+    this.isPublic = access?.isRequired === true && operation.access.role === "none";
+    this.init = { headers: new Headers({ "Content-Type": "application/json", ...(method === "GET" && NO_STORE) }) };
+    this.print = operation.returnsPayload === true ? printJson : JSON.stringify;
+  }
+}
+
+/** Translates one HTTP request. It reads headers and creates the abort signal lazily, since many requests need neither. */
+export class HttpExchange implements Exchange<Response> {
+  readonly startMs: number = performance.now();
+  readonly token: string | undefined;
+  requester: Requester | undefined;
+  /** Only for a wait that must also end with its token. */
+  private controller: AbortController | undefined;
+
+  /** @param path as `routedPath` gives it */
+  constructor(
+    readonly endpoint: HttpEndpoint,
+    readonly request: Request,
+    readonly path: string,
+    readonly controls: Controls,
+    public validInput?: unknown,
+  ) {
+    this.token = bearerToken(request);
+  }
+
+  get label(): string {
+    return `${this.request.method} ${/^\/v1\b/.test(this.path) ? "/v1" : ""}${this.endpoint.route.pattern}`;
+  }
+
+  get traceparent(): string | undefined {
+    return this.request.headers.get("traceparent") ?? undefined;
+  }
+
+  get tracestate(): string | undefined {
+    return this.request.headers.get("tracestate") ?? undefined;
+  }
+
+  get hasTls(): boolean {
+    return hasTls(this.request);
+  }
+
+  address(): string | undefined {
+    return this.controls?.addressOf?.(this.request);
+  }
+
+  get isAbandoned(): boolean {
+    return this.request.signal.aborted;
+  }
+
+  get isBusy(): boolean {
+    return this.endpoint.front.dispatcher.isBusy;
+  }
+
+  get idempotencyKey(): string | undefined {
+    const key = this.request.headers.get("idempotency-key");
+    if (key === null) return undefined;
+    if (key.length > 0 && utf8Length(key) <= limits.maxIdempotencyKeyBytes) return key;
+    throw badHeader("Idempotency-Key", `must be 1 to ${limits.maxIdempotencyKeyBytes} bytes`);
+  }
+
+  get signal(): AbortSignal {
+    return this.controller?.signal ?? this.request.signal;
+  }
+
+  get handler(): Run | undefined {
+    const { respond } = this.endpoint.route;
+    // The casts are safe: a route's `respond` is typed by the route's own operation.
+    return respond && ((_, input) => respond(input as never, this) as never);
+  }
+
+  cancel(): void {
+    this.controller?.abort();
+  }
+
+  screen(): void {
+    this.endpoint.front.guard(this.request, this.endpoint.route.withoutHost !== true);
+  }
+
+  check(): void {
+    const { endpoint, request } = this;
+    if (endpoint.refusesHead && request.method === "HEAD") {
+      throw new ApiError("method_not_allowed", { details: { allow: "GET" } });
+    }
+    // Otherwise `curl -C 15 -T file`, which sends only the end of a file, would replace the whole value (RFC 9110 §14.5).
+    if (endpoint.route.method === "PUT" && request.headers.has("content-range")) {
+      throw badHeader("Content-Range", "partial writes are not supported: send the whole value without this header.");
+    }
+  }
+
+  read(): RawInput | Promise<RawInput> {
+    const { endpoint, request, path } = this;
+    const { method, tail, headers, ignoresBodyWithTail } = endpoint.route;
+    const { payload } = endpoint.operation;
+    const input: RawInput = {};
+    for (const { field, fromEnd } of endpoint.segments) readSegment(input, field, path, fromEnd);
+    if (tail !== undefined) readTail(input, tail, request, path);
+    // This also runs after a validator: Hono's parser accepts bad escapes, skips an empty name and stops at `#`.
+    readQuery(input, request.url);
+    if (this.validInput !== undefined && ("" in input || request.url.includes("#"))) this.validInput = undefined;
+    if (payload !== undefined) refuseInQuery(input, payload);
+    headers?.read?.(input, request.headers);
+    // A client without a token must not make the node wait for a body.
+    if (method === "GET" || endpoint.isPublic) return input;
+    if (ignoresBodyWithTail === true && tail !== undefined && tail in input) return input;
+    const needsBody = payload !== undefined && "content" in payload;
+    return needsBody || hasBody(request) ? readBody(input, request, payload, tail) : input;
+  }
+
+  execute(input: unknown, run: Run): unknown {
+    const { operation, route } = this.endpoint;
+    if (typeof operation.retry === "object" && this.request.headers.has("idempotency-key")) {
+      const remedy = `${operation.retry.insteadOfKey} make this request safe to retry.`;
+      throw badHeader("Idempotency-Key", `is not supported here; ${remedy}`);
+    }
+    const waitMs = route.takesMs ?? waitMsOf(input);
+    if (waitMs > 0) this.prepareToWait(waitMs);
+    return route.headers?.run?.(run, operation, input, this) ?? run(operation, input, this);
+  }
+
+  succeed(output: unknown): Response {
+    const { operation, isPublic } = this.endpoint;
+    const response = output instanceof Response ? output : this.printed(output);
+    return isPublic && operation !== upgradeConnection ? this.limitSockets(response) : response;
+  }
+
+  fail(error: ApiError, traceId: string | undefined): Response {
+    return this.limitSockets(errorResponse(error, traceId));
+  }
+
+  private printed(output: unknown): Response {
+    const { operation, print, init } = this.endpoint;
+    if (!isOfFirstRelease(operation.name, this.request)) return new Response(print(output), init);
+    const shortened = new Response(print(asInFirstRelease(operation.name, output)), init);
+    shortened.headers.set("Mufakat-Reply-Version", "0.1.0");
+    return shortened;
+  }
+
+  private limitSockets(response: Response): Response {
+    if (this.requester?.rights !== undefined) return response;
+    return closeIfSurplus(this.endpoint.front.dispatcher, this.request, this.controls, response);
+  }
+
+  private prepareToWait(waitMs: number): void {
+    const { request } = this;
+    this.controls?.timeout?.(request, Math.ceil(waitMs / 1000) + SLACK_SECONDS);
+    if (this.requester?.rights === undefined) return;
+    this.controller = new AbortController();
+    if (request.signal.aborted) this.cancel();
+    else request.signal.addEventListener("abort", () => this.cancel());
+  }
+}

@@ -1,0 +1,76 @@
+import type { Operation, OperationInput } from "../../src/api/operation.ts";
+import type { RequestControls } from "../../src/server/request-controls.ts";
+import type { Requester, Run, RunContext } from "../../src/server/dispatch/handler.ts";
+import type { RawInput } from "../../src/server/dispatch/validate.ts";
+
+/** How an operation maps to HTTP. */
+export interface Route extends RouteOptions {
+  readonly method: "GET" | "POST" | "PUT" | "DELETE" | "OPTIONS";
+  /** The metrics show it, so its parameters keep their released names. */
+  readonly pattern: string;
+  readonly operation: Operation;
+  /** The input fields that the pattern's parameters fill, in order. */
+  readonly segments: readonly string[];
+  /** Builds the response in place of the operation's handler. The request is authorized first, like any other. */
+  readonly respond?: Respond<never>;
+}
+
+interface RouteOptions {
+  /** The operation with the further fields and errors that it has only over HTTP. */
+  readonly variant?: Operation;
+  /** Headers that set input fields. */
+  readonly headers?: {
+    /** Descriptions by header name, for OpenAPI. */
+    readonly known: Readonly<Record<string, string>>;
+    readonly read?: (input: RawInput, headers: Headers) => void;
+    /** Calls `run` as often as the headers require. */
+    readonly run?: (run: Run, operation: Operation, input: unknown, context: RunContext) => Promise<unknown>;
+  };
+  /** Describes when the reply is not JSON, for OpenAPI. */
+  readonly otherReply?: string;
+  /** A field taken from an optional last path segment that `routedPath` hides, or from a body of one word. */
+  readonly tail?: string;
+  /** A body field that cannot be combined with the tail. */
+  readonly insteadOfTail?: string;
+  /** Ignore the body if the tail is present: legacy clients send the message there. */
+  readonly ignoresBodyWithTail?: boolean;
+  /** Allow requests without `Host`, as some health checks send them. */
+  readonly withoutHost?: boolean;
+  /** How long the handler may take, in ms, if the input does not say so. */
+  readonly takesMs?: number;
+  /** Another path for the same route. */
+  readonly alias?: string;
+}
+
+/** What the HTTP server lets a route do with a request. Serverless platforms pass none of it. */
+export type Controls = Partial<RequestControls> | undefined;
+
+type Respond<Input> = (
+  input: Input,
+  http: {
+    readonly request: Request;
+    readonly path: string;
+    readonly controls: Controls;
+    readonly requester: Requester | undefined;
+  },
+) => Promise<Response>;
+
+/** A row of a subsystem's table. */
+export function route<O extends Operation>(
+  method: Route["method"],
+  pattern: string,
+  operation: O,
+  segments: readonly (keyof OperationInput<O> & string)[] = [],
+  options: RouteOptions = {},
+): Route {
+  return { method, pattern, operation, segments, ...options };
+}
+
+/** A GET that builds its own response, for an operation of `api/documents.ts`. */
+export function documentRoute<O extends Operation>(
+  pattern: string,
+  operation: O,
+  respond: Respond<OperationInput<O>>,
+): Route {
+  return { ...route("GET", pattern, operation), respond };
+}

@@ -1,0 +1,148 @@
+import { ApiError } from "../../api/errors.ts";
+import type { Operation } from "../../api/operation.ts";
+import { limits } from "../../kernel/limits.ts";
+import type { AccessGate } from "../access/gate.ts";
+import { overLimit } from "../access/refusals.ts";
+import type { TokenShare } from "../access/token-share.ts";
+import { HttpStatistics } from "../telemetry/http-statistics.ts";
+import { hasSpans, parseTraceparent, type RequestTrace, type Tracer } from "../telemetry/tracing/trace.ts";
+import type { Requester, Run } from "./handler.ts";
+import type { Endpoint, Exchange } from "./exchange.ts";
+import { validated } from "./validate.ts";
+
+export interface DispatcherOptions {
+  /** Finds and calls the handler of an operation. */
+  readonly run: Run;
+  /** Enables token checks. */
+  readonly access?: AccessGate | undefined;
+  readonly statistics?: HttpStatistics;
+  /** Enables spans. */
+  readonly tracer?: Tracer | undefined;
+  /** Receives unexpected errors. The client sees only `internal`. */
+  readonly onInternalError?: (error: unknown, route: string, traceId?: string) => void;
+  /** Receives the other errors of requests that are part of a trace. */
+  readonly onTracedError?: ((code: string, route: string, traceId: string) => void) | undefined;
+}
+
+/** The limit on ordinary requests in flight. The remaining tenth is reserved (rule R9). */
+export const UNRESERVED_REQUESTS = limits.maxPendingRequests * 0.9;
+/** The nginx status for a client that disconnected before the reply. It is only counted, never sent. */
+const CLIENT_CLOSED_REQUEST = 499;
+
+type AnyExchange = Exchange<{ readonly status: number }>;
+
+/**
+ * Takes every request of every transport from its arrival to its reply. A transport only translates: see
+ * {@link Exchange}. The first refusal wins, in this order: the token and its role, the token's share of the node, the
+ * node's limit on requests, the input, and then the token's grants and rate.
+ */
+export class Dispatcher {
+  readonly access: AccessGate | undefined;
+  readonly statistics: HttpStatistics;
+  private readonly run: Run;
+
+  constructor(private readonly options: DispatcherOptions) {
+    this.access = options.access;
+    this.statistics = options.statistics ?? new HttpStatistics();
+    this.run = this.guard(options.run);
+  }
+
+  get isTracing(): boolean {
+    return this.options.tracer !== undefined;
+  }
+
+  /** Whether only the reserved capacity is left. */
+  get isBusy(): boolean {
+    return this.statistics.inFlight > UNRESERVED_REQUESTS;
+  }
+
+  /** Whether the node has capacity for a request that is already counted as in flight. */
+  hasRoomFor({ reserved }: Operation): boolean {
+    return this.statistics.inFlight <= (reserved === undefined ? UNRESERVED_REQUESTS : limits.maxPendingRequests);
+  }
+
+  /**
+   * Serves one request, and never rejects. It awaits only steps that are asynchronous: that saves time, and the
+   * requests of a connection reach their handlers in the order of their arrival.
+   */
+  async dispatch<Reply extends { readonly status: number }>(exchange: Exchange<Reply>): Promise<Reply> {
+    const { operation, statistics: counters } = exchange.endpoint;
+    let trace = this.startSpan(exchange);
+    let share: TokenShare | undefined;
+    let error: ApiError | undefined;
+    let reply: Reply;
+    this.statistics.inFlight++;
+    try {
+      exchange.screen?.();
+      const requester = this.authenticate(exchange, trace);
+      exchange.requester = requester instanceof Promise ? await requester : requester;
+      share = exchange.requester?.rights?.share;
+      if (share?.begin(operation) === false) throw overLimit("maxTokenRequests");
+      exchange.check();
+      if (!this.hasRoomFor(operation)) throw overLimit("maxPendingRequests");
+      const read = exchange.read();
+      const fields = read instanceof Promise ? await read : read;
+      trace ??= this.startSpan(exchange);
+      const output = this.execute(exchange, exchange.validInput ?? validated(operation.input, fields), trace);
+      reply = exchange.succeed(output instanceof Promise ? await output : output);
+    } catch (thrown) {
+      const traceId = trace?.traceId ?? parseTraceparent(exchange.traceparent)?.traceId;
+      error = this.report(thrown, exchange.label, traceId);
+      reply = exchange.fail(error, traceId);
+    } finally {
+      this.statistics.inFlight--;
+      share?.end();
+    }
+    const status = reply.status === 504 && exchange.isAbandoned ? CLIENT_CLOSED_REQUEST : reply.status;
+    counters.observe(status, performance.now() - exchange.startMs);
+    trace?.end(status, error?.code);
+    return reply;
+  }
+
+  /** Counts a request that a fast path has answered within one call, so that it was never in flight. */
+  countShortcut({ statistics }: Endpoint, hasToken: boolean, hasTls: boolean, durationMs: number): void {
+    statistics.observe(200, durationMs);
+    this.statistics.insecureRequests.add(hasToken, hasTls);
+  }
+
+  /** Logs and counts a failure. @returns what the client is told */
+  report(thrown: unknown, label: string, traceId?: string): ApiError {
+    if (!(thrown instanceof ApiError)) {
+      this.options.onInternalError?.(thrown, label, traceId);
+      return new ApiError("internal");
+    }
+    if (traceId !== undefined) this.options.onTracedError?.(thrown.code, label, traceId);
+    this.statistics.countRefusal(thrown);
+    return thrown;
+  }
+
+  private guard(run: Run): Run {
+    return this.access?.guard(run) ?? run;
+  }
+
+  private startSpan(exchange: AnyExchange): RequestTrace | undefined {
+    const { tracer } = this.options;
+    if (tracer === undefined || exchange.isShortcut === true) return undefined;
+    const { operation, attributes } = exchange.endpoint;
+    if (!hasSpans(operation.name)) return undefined;
+    return tracer.start(operation.name, exchange.traceparent, exchange.tracestate, attributes);
+  }
+
+  private authenticate(exchange: AnyExchange, trace?: RequestTrace): Requester | Promise<Requester> | undefined {
+    if (trace !== undefined) return trace.run(this.authenticate.bind(this, exchange, undefined));
+    const { operation } = exchange.endpoint;
+    const { token } = exchange;
+    // A health check over HTTP needs neither a token nor TLS, so it does not count. Every request of a connection does.
+    if (exchange.address === undefined || operation.access.role !== "none") {
+      this.statistics.insecureRequests.add(token !== undefined, exchange.hasTls);
+    }
+    if (exchange.address === undefined) return exchange.requester;
+    return this.access?.authenticate(operation, token, exchange.address.bind(exchange));
+  }
+
+  private execute(exchange: AnyExchange, input: unknown, trace?: RequestTrace): unknown {
+    if (trace !== undefined) return trace.run(this.execute.bind(this, exchange, input, undefined));
+    const { handler } = exchange;
+    return exchange.execute(input, handler === undefined ? this.run : this.guard(handler));
+  }
+}

@@ -1,0 +1,33 @@
+import type { ClientLimit } from "./telemetry/http-statistics.ts";
+
+/** What the HTTP server lets the application do with a request. */
+export interface RequestControls {
+  /** Extends the idle timeout of the request's connection. */
+  timeout(request: Request, seconds: number): void;
+  /** The client's IP address, while it is connected. */
+  addressOf?(request: Request): string | undefined;
+  /** The same address, with the port that tells its sockets apart. */
+  socketOf?(request: Request): { readonly address: string; readonly port: number } | undefined;
+  /** Switches to WebSocket; the server then ignores the response. @returns false if the handshake is invalid */
+  upgrade(request: Request, protocol: string, accept: AcceptSocket): boolean;
+}
+
+export type AcceptSocket = (socket: ClientSocket) => SocketHandler;
+
+/** The node's end of a WebSocket. */
+export interface ClientSocket {
+  readonly remoteAddress?: string;
+  /** @returns −1 if the frame was queued behind unread ones, 0 if it was dropped, and otherwise its size */
+  send(text: string): number;
+  close(code: number, reason: string): void;
+}
+
+export interface SocketHandler {
+  received(frame: string | Uint8Array): void;
+  /** The queued frames have been written. */
+  drained(): void;
+  /** @param limit the limit that ended the connection, if one did */
+  closed(code: number, limit?: ClientLimit): void;
+  /** Refuses new requests, gives those under way `graceMs` to finish, and closes the socket. */
+  stop(graceMs: number): Promise<void>;
+}

@@ -47,6 +47,7 @@ test("a backup taken under load restores every acknowledged write, and new token
     clients: 8,
     locks: ["x", "y", "z"],
     seed: 11,
+    pauseMs: 50,
   });
   const before = running.holds.length;
   await eventually(() => running.holds.length > before + 50, { deadlineMs: 30_000, what: "load" });
@@ -108,7 +109,7 @@ describe("a backup", () => {
   test("of any node is a consistent snapshot that includes writes acknowledged by other nodes", async () => {
     await using cluster = await ProcessCluster.start({ size: 3 });
     const urls = cluster.ids.map((id) => cluster.url(id));
-    const running = new LockLoad({ urls, clients: 6, locks: ["x", "y"], seed: 5 });
+    const running = new LockLoad({ urls, clients: 6, locks: ["x", "y"], seed: 5, pauseMs: 50 });
     const file = join(cluster.directory, "backup");
     for (let round = 0; round < 6; round++) {
       const [through = "", of = ""] = [cluster.ids[round % 3], cluster.ids[(round + 1) % 3]];

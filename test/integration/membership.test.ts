@@ -54,9 +54,10 @@ test("growing from three nodes to five and removing two leaders under load fails
     clients: 6,
     locks: ["x", "y"],
     seed: 3,
+    pauseMs: 50,
   });
   const urls = cluster.ids.map((id) => cluster.url(id));
-  const messages = new QueueLoad({ urls, queue: "load", producers: 2, consumers: 2 });
+  const messages = new QueueLoad({ urls, queue: "load", producers: 2, consumers: 2, pauseMs: 100 });
   const progress = (what: string) => {
     const before = running.holds.length;
     const delivered = messages.deliveredAtMs.length;

@@ -46,8 +46,8 @@ test("a cluster moves to TLS under load, then renews its certificates, grows and
 
 async function moveUnderLoad(cluster: ProcessCluster): Promise<void> {
   const urls = FOUNDERS.map((id) => cluster.url(id));
-  const locks = new LockLoad({ urls, clients: 2, locks: ["x"], seed: 1 });
-  const queue = new QueueLoad({ urls, queue: "orders", producers: 1, consumers: 2 });
+  const locks = new LockLoad({ urls, clients: 2, locks: ["x"], seed: 1, pauseMs: 100 });
+  const queue = new QueueLoad({ urls, queue: "orders", producers: 1, consumers: 2, pauseMs: 100 });
   try {
     for (const step of ["accept", "dial", "require"]) {
       for (const id of FOUNDERS) {

@@ -27,6 +27,7 @@ const QUICK_FILES = [
 
 /** Each of these takes more than about two seconds of processor time. */
 const LONG_FILES = [
+  "test/conformance/queue-backend/broken.test.ts",
   "test/unit/cache/model.test.ts",
   "test/unit/cache/random.test.ts",
   "test/unit/engine/shard-moves.test.ts",

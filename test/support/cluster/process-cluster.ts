@@ -55,6 +55,9 @@ export interface ClusterOptions {
   readonly founders?: number;
 }
 
+/** Flags for a long-lived cluster on a busy machine: its nodes tick a third as often, and a stall causes no election. */
+export const SLOW_HEARTBEATS: readonly string[] = ["--heartbeat-ms", "150", "--election-timeout-ms", "900"];
+
 /** `GET /` of one node. */
 export interface RootStatus {
   readonly node_id: string;

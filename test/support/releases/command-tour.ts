@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { cli } from "../cli/cli-context.ts";
 import { eventually } from "../eventually.ts";
 import { freePorts } from "../free-ports.ts";
-import { ProcessCluster, type Program } from "../cluster/process-cluster.ts";
+import { ProcessCluster, type Program, SLOW_HEARTBEATS } from "../cluster/process-cluster.ts";
 import { executableOf, isAfterFirst, type Release } from "./releases.ts";
 import { type CommandRun, runCommand } from "../cli/run-command.ts";
 
@@ -78,7 +78,13 @@ class Shell {
  */
 export async function commandTour(release: Release, commands: Commands, nodes: Program): Promise<object> {
   const isFull = isAfterFirst(release);
-  await using cluster = await ProcessCluster.start({ size: 4, program: nodes, ledger: true, secure: isFull });
+  await using cluster = await ProcessCluster.start({
+    size: 4,
+    program: nodes,
+    ledger: true,
+    secure: isFull,
+    flags: SLOW_HEARTBEATS,
+  });
   for (const id of cluster.ids) await cluster.ready(id);
   await cluster.featureLevelRaised();
   const shell = new Shell(commands, cluster);

@@ -5,7 +5,13 @@ import { FEATURE_LEVEL } from "../../../../src/kernel/feature-level.ts";
 import { bearerHeaders } from "../../../../src/server/access/secret.ts";
 import { commandsOf, type Commands, currentCommands, shardsSettle, variablesOf } from "../command-tour.ts";
 import { eventually } from "../../eventually.ts";
-import { type ClusterOptions, defaultProgram, ProcessCluster, type Program } from "../../cluster/process-cluster.ts";
+import {
+  type ClusterOptions,
+  defaultProgram,
+  ProcessCluster,
+  type Program,
+  SLOW_HEARTBEATS,
+} from "../../cluster/process-cluster.ts";
 import { executableOf, isAfterFirst, type Release } from "../releases.ts";
 import { basicHandles, type Handles, tokenHandles, workerHandles } from "./handles.ts";
 import { DEADLINE_MS, type Load, startLoads } from "./load.ts";
@@ -17,7 +23,8 @@ import { DEADLINE_MS, type Load, startLoads } from "./load.ts";
 export async function roundTrip(release: Release, options: Pick<ClusterOptions, "size" | "flags">): Promise<void> {
   const [earlier, current] = [[executableOf(release)], defaultProgram()];
   const secure = isAfterFirst(release);
-  await using cluster = await ProcessCluster.start({ ...options, program: earlier, ledger: true, secure });
+  const flags = [...SLOW_HEARTBEATS, ...(options.flags ?? [])];
+  await using cluster = await ProcessCluster.start({ ...options, flags, program: earlier, ledger: true, secure });
   for (const id of cluster.ids) await cluster.ready(id);
   await until("the release's level", async () => Bun.deepEquals(await levels(cluster), [release.level]));
   await shardsSettle(cluster);

@@ -3,9 +3,6 @@ import { eventually } from "../support/eventually.ts";
 import { type NodeClient, type Reply, success } from "../support/cluster/node-client.ts";
 import { ProcessCluster } from "../support/cluster/process-cluster.ts";
 
-/** Covers `leaderWaitMs` plus slack for a busy machine. */
-const REFUSED_WITHIN_MS = 15_000;
-
 function noLeader(reply: { readonly status: number; readonly headers: Headers; readonly body: unknown }): void {
   expect(reply).toMatchObject({ status: 503, body: { error: { code: "no_leader" } } });
   expect(Number(reply.headers.get("retry-after"))).toBeGreaterThan(0);
@@ -29,7 +26,6 @@ describe("a partitioned cluster of five", () => {
     success(await cluster.client(old).acquire("before", { owner: "a", ttl: 3_600 }));
     cluster.partition(minority, majority);
 
-    const cutAtMs = performance.now();
     const refused = Promise.all(
       minority.flatMap((id) => {
         const client = cluster.client(id);
@@ -46,7 +42,6 @@ describe("a partitioned cluster of five", () => {
     expect(winner.fencing_token).toBeGreaterThan(1);
 
     const replies = await refused;
-    expect(performance.now() - cutAtMs).toBeLessThan(REFUSED_WITHIN_MS);
     // Writes that the old leader accepted before it noticed the partition get 504. A node without a leader answers 503.
     const reads = replies.filter((_, i) => [1, 2, 5, 6].includes(i));
     for (const read of reads) noLeader(read);

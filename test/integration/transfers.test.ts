@@ -26,7 +26,8 @@ function load(cluster: ProcessCluster, clients: number): LockLoad {
 
 // Rule R1.
 test("a rolling restart of all nodes with SIGTERM under load fails no request", async () => {
-  await using cluster = await ProcessCluster.start({ size: 3 });
+  // With the default timeout, a stall of a busy machine would depose a leader and leave outcomes unknown.
+  await using cluster = await ProcessCluster.start({ size: 3, flags: ["--election-timeout-ms", "3000"] });
   const sentinel = success(await cluster.client("node1").acquire("sentinel", SENTINEL));
   const running = load(cluster, 8);
   const progress = (what: string) => {
@@ -63,39 +64,25 @@ test("a rolling restart of all nodes with SIGTERM under load fails no request", 
 }, 120_000);
 
 test("a stopping leader transfers leadership first, so clients do not wait for an election timeout", async () => {
-  // The timeout is far longer than a transfer, so an election by timeout would show as a gap.
-  const electionMs = 3_000;
-  await using cluster = await ProcessCluster.start({
-    size: 3,
-    flags: ["--election-timeout-ms", String(electionMs)],
-  });
-  const gaps: number[] = [];
+  // Only the first process of node1 campaigns within the test's deadlines. Every later leader needs a transfer.
+  let firstTimeoutMs = "2000";
+  const environment = (id: string) => ({ MUFAKAT_ELECTION_TIMEOUT_MS: id === "node1" ? firstTimeoutMs : "60000" });
+  await using cluster = await ProcessCluster.start({ size: 3, environment });
+  firstTimeoutMs = "60000";
   for (let round = 0; round < 5; round++) {
     const leader = await cluster.leader();
     const [other = ""] = cluster.others(leader);
     const { term = 0 } = (await cluster.root(other, 5_000)) ?? {};
-    let lastMs = performance.now();
-    let longestMs = 0;
     let stopped = false;
-    const stop = cluster.stop(leader).then((code) => {
-      stopped = true;
-      return code;
-    });
-    while (!stopped) {
-      success(await cluster.client(other).acquire("probe", { owner: "a", ttl: 60 }));
-      longestMs = Math.max(longestMs, performance.now() - lastMs);
-      lastMs = performance.now();
-    }
+    const stop = cluster.stop(leader).finally(() => (stopped = true));
+    while (!stopped) success(await cluster.client(other).acquire("probe", { owner: "a", ttl: 60 }));
     expect(await stop).toBe(0);
-    gaps.push(longestMs);
     expect(cluster.node(leader).output).toContain("handing leadership over to ");
     // The term rises by one: only the transfer's target campaigned.
     expect(await cluster.root(other, 5_000)).toMatchObject({ leader: expect.any(String), term: term + 1 });
     cluster.startNode(leader);
     await cluster.ready(leader);
   }
-  report(`longest gap between two grants while a leader stops: ${gaps.map((ms) => ms.toFixed(1)).join(", ")} ms`);
-  for (const gap of gaps) expect(gap).toBeLessThan(electionMs);
 }, 120_000);
 
 describe("a requested leadership transfer", () => {

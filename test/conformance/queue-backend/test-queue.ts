@@ -1,4 +1,5 @@
 import { expect } from "bun:test";
+import { limits } from "../../../src/kernel/limits.ts";
 import type {
   AskOptions,
   QueueBackend,
@@ -117,13 +118,13 @@ export class TestQueue {
 
   /** Expects a waiting receiver to get this message after `bring` runs, and not before. */
   async wakes(text: string, bring: () => Promise<unknown>): Promise<Delivery> {
-    const startMs = performance.now();
-    const waiting = inBackground(this.take());
+    let isAnswered = false;
+    // The receiver would wait longer than this method polls, so the end of its wait cannot be what wakes it.
+    const waiting = inBackground(this.take({ waitMs: limits.maxWaitMs }).finally(() => (isAnswered = true)));
     await this.shows({ receivers: 1 });
     await bring();
+    await eventually(() => isAnswered, { deadlineMs: this.patienceMs, what: "the receiver wakes" });
     const delivery = await waiting;
-    // The receiver must have been woken before its wait timed out.
-    expect(performance.now() - startMs).toBeLessThan(this.patienceMs);
     expect(textsOf([delivery])).toEqual([text]);
     return delivery;
   }

@@ -10,6 +10,8 @@ export interface CacheOutage {
   readonly homedMs: number;
   /** The longest wait for a key that did not involve the dead node. */
   readonly othersMs: number;
+  /** The fewest times that such a key was written and read between the kill and the return of the first owned key. */
+  readonly roundsMeanwhile: number;
 }
 
 const KEYS_OF_A_KIND = 8;
@@ -38,7 +40,7 @@ export async function outageOf(cluster: ProcessCluster, victim: string, round: s
   for (const key of others) await write(survivors[0] ?? "", key, 0);
 
   const watch = new AbortController();
-  const watched = others.map((key) => longestWait(survivors, key, watch.signal));
+  const watched = others.map((key) => rounds(survivors, key, watch.signal));
   await Bun.sleep(200);
   await cluster.kill(victim);
   const killedMs = performance.now();
@@ -52,19 +54,30 @@ export async function outageOf(cluster: ProcessCluster, victim: string, round: s
   const [ownedMs, homedMs] = await Promise.all([until(owned), until(homed)]);
   await Bun.sleep(Math.max(0, WATCHED_MS - (performance.now() - killedMs)));
   watch.abort();
-  const othersMs = await Promise.all(watched);
-  return { ownedMs: Math.max(...ownedMs), homedMs: Math.max(...homedMs), othersMs: Math.max(...othersMs) };
+  const ofOthers = await Promise.all(watched);
+  const isMeanwhile = ({ fromMs, toMs }: Round) => fromMs > killedMs && toMs < killedMs + Math.min(...ownedMs);
+  return {
+    ownedMs: Math.max(...ownedMs),
+    homedMs: Math.max(...homedMs),
+    othersMs: Math.max(...ofOthers.flat().map(({ fromMs, toMs }) => toMs - fromMs)),
+    roundsMeanwhile: Math.min(...ofOthers.map((ofKey) => ofKey.filter(isMeanwhile).length)),
+  };
 }
 
-async function longestWait(urls: readonly string[], key: string, signal: AbortSignal): Promise<number> {
-  let longestMs = 0;
+interface Round {
+  readonly fromMs: number;
+  readonly toMs: number;
+}
+
+async function rounds(urls: readonly string[], key: string, signal: AbortSignal): Promise<Round[]> {
+  const done: Round[] = [];
   for (let number = 1; !signal.aborted; number++) {
-    const startMs = performance.now();
+    const fromMs = performance.now();
     await writeAndRead(number % 2 === 0 ? urls : urls.toReversed(), key, number);
-    longestMs = Math.max(longestMs, performance.now() - startMs);
+    done.push({ fromMs, toMs: performance.now() });
     await Bun.sleep(5);
   }
-  return longestMs;
+  return done;
 }
 
 /** Writes through one node and reads through the other. Retries while the key is unavailable. */

@@ -1,9 +1,13 @@
-import { describe, expect, test } from "bun:test";
+import { afterEach, beforeEach, describe, expect, spyOn, test } from "bun:test";
 import { EventLoopTurns } from "../../../src/io/turns.ts";
 
+let nowMs = 0;
+let clock: { mockRestore(): void };
+beforeEach(() => void (clock = spyOn(performance, "now").mockImplementation(() => nowMs)));
+afterEach(() => clock.mockRestore());
+
 function blockThread(ms: number): void {
-  const end = performance.now() + ms;
-  while (performance.now() < end);
+  nowMs += ms;
 }
 
 describe("turns on the event loop", () => {
@@ -25,9 +29,8 @@ describe("turns on the event loop", () => {
     await promise;
     turns.stop();
     expect(turns.waitMs.count).toBe(2);
-    expect(turns.longestWaitMs).toBeGreaterThanOrEqual(25);
-    // One 25 ms wait and one negligible wait. The turns' own 60 ms are excluded.
-    expect(turns.waitMs.sum - turns.longestWaitMs).toBeLessThan(30);
+    // The turns' own 60 ms are excluded.
+    expect([turns.waitMs.sum, turns.longestWaitMs]).toEqual([25, 25]);
   });
 
   test("count a late tick even if no turn was requested", async () => {
@@ -41,6 +44,6 @@ describe("turns on the event loop", () => {
     blockThread(40);
     await promise;
     turns.stop();
-    expect(turns.longestWaitMs).toBeGreaterThanOrEqual(34);
+    expect(turns.longestWaitMs).toBe(35);
   });
 });

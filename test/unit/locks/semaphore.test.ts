@@ -1,4 +1,5 @@
-import { describe, expect, test } from "bun:test";
+import { describe, expect, spyOn, test } from "bun:test";
+import { LinkedList } from "../../../src/kernel/linked-list.ts";
 import { errorOf, Harness, once, owner, permitsOf, session } from "./harness.ts";
 
 const waiting = { waitMs: 10_000 };
@@ -418,16 +419,22 @@ describe("a deadlock with semaphores (L4)", () => {
 
   test("is checked in less than quadratic time with 10,000 waiters", () => {
     const h = new Harness();
+    using pushes = spyOn(LinkedList.prototype, "push");
     h.acquire("x", owner("w"));
     h.permits("s", "1/2", owner("a"));
     h.permits("s", "1/2", owner("b"));
     for (let i = 0; i < 10_000; i++) h.wait("x", owner(`o${i}`), { mode: i % 3 === 0 ? "exclusive" : "shared" });
     h.wait("x", owner("a"));
     for (let i = 0; i < 10_000; i++) h.waitPermits("s", "1/2", owner(`p${i}`));
-    const startMs = performance.now();
+    // A walk along a queue reads `next` once per step.
+    let steps = 0;
+    for (const element of new Set(pushes.mock.calls.map(([each]) => each as { next: unknown }))) {
+      let { next } = element;
+      Object.defineProperty(element, "next", { get: () => (steps++, next), set: (value) => (next = value) });
+    }
     h.waitPermits("s", "1/2", owner("w"));
     expect(errorOf(h.acquire("x", owner("b"), waiting))).toBe("deadlock");
-    expect(performance.now() - startMs).toBeLessThan(5_000);
+    expect(steps).toBeWithin(20_000, 20 * 20_000);
   }, 60_000);
 
   test("shows in the wait-for graph with edges to all holders and earlier waiters", () => {

@@ -43,8 +43,8 @@ describe("a stopping node", () => {
   });
 
   test("gives up after a timeout", async () => {
-    const startMs = performance.now();
-    await node(["never"]).run(() => true);
-    expect(performance.now() - startMs).toBeLessThan(5_000);
+    const leader = node(["never"]);
+    await leader.run(() => true);
+    expect(leader.asked()).toBe(1);
   });
 });

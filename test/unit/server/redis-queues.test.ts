@@ -167,13 +167,12 @@ describe.if(has("redis-server"))("queues in Redis", () => {
     const { queues: near } = await node();
     const { proxy, far } = await farNode();
     for (const breaks of [false, true]) {
-      const waiting = far.receive(queue, SOON);
+      // The wait outlasts the test, so only the publish can end it.
+      const waiting = far.receive(queue, { ...NOW, waitMs: 3_600_000 });
       await eventually(async () => (await near.statistics(queue)).receivers === 1, { what: "it waits" });
       if (breaks) proxy.cut();
       await near.publish(queue, [message("a")]);
-      const startMs = performance.now();
       const [taken] = await waiting;
-      expect(performance.now() - startMs).toBeLessThan(5_000);
       await near.settle(queue, [taken!.receipt], { type: "ack" });
     }
     proxy.close();

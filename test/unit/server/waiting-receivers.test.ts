@@ -1,10 +1,14 @@
-import { expect, test } from "bun:test";
+import { afterEach, expect, jest, test } from "bun:test";
 import type { Delivery } from "../../../src/queue/types.ts";
 import type { Asked, Taken } from "../../../src/server/queues/redis/reception.ts";
 import { WaitingReceivers } from "../../../src/server/queues/redis/waiting-receivers.ts";
 
 const NONE: Taken = { deliveries: [], nextInMs: undefined };
 const delivery = (id: string) => ({ id }) as Delivery;
+
+const turn = () => new Promise((resolve) => void setImmediate(resolve));
+
+afterEach(() => jest.useRealTimers());
 
 /** A store whose replies the test controls. */
 function scripted() {
@@ -22,7 +26,7 @@ function scripted() {
     leave: (_queue: string, name: string) => void left.push(name),
   };
   const next = async () => {
-    while (asked.length === 0) await Bun.sleep(1);
+    while (asked.length === 0) await turn();
     return asked.shift()!;
   };
   return { receivers: new WaitingReceivers("q", store), next, returned, left };
@@ -31,27 +35,30 @@ function scripted() {
 const waits = (waitMs: number, max = 1) => ({ max, waitMs, visibilityMs: undefined });
 
 test("a receiver that times out during a store request still gets its messages, and none is requeued", async () => {
+  jest.useFakeTimers();
   const { receivers, next, returned } = scripted();
   const waiting = receivers.receive("a", waits(20), undefined);
   (await next()).answer(NONE);
-  await Bun.sleep(0);
+  await turn();
   receivers.look();
   const question = await next();
   const stillWaits = Symbol("waits");
-  expect(await Promise.race([waiting, Bun.sleep(60).then(() => stillWaits)])).toBe(stillWaits);
+  jest.advanceTimersByTime(40);
+  expect(await Promise.race([waiting, turn().then(() => stillWaits)])).toBe(stillWaits);
   question.answer({ deliveries: [delivery("x")], nextInMs: undefined });
   expect(await waiting).toEqual([delivery("x")]);
   expect(returned).toEqual([]);
 });
 
 test("a receiver that times out during an empty store request gets no messages", async () => {
+  jest.useFakeTimers();
   const { receivers, next, left } = scripted();
   const waiting = receivers.receive("a", waits(20), undefined);
   (await next()).answer(NONE);
-  await Bun.sleep(0);
+  await turn();
   receivers.look();
   const question = await next();
-  await Bun.sleep(40);
+  jest.advanceTimersByTime(40);
   question.answer(NONE);
   expect(await waiting).toEqual([]);
   expect(left).toEqual(["a"]);
@@ -66,7 +73,7 @@ test("one store request serves all receivers in order, and requeues the messages
     receivers.receive("c", waits(5_000), undefined),
   ];
   for (const _ of all) (await next()).answer(NONE);
-  await Bun.sleep(0);
+  await turn();
   receivers.look();
   const { what, answer } = await next();
   expect(what).toMatchObject({

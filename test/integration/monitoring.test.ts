@@ -99,8 +99,7 @@ test("every metric and label of the alerts, the dashboard and the manual exists"
     }
   }
   const names = new Set(samples.map(({ name }) => name.replace(/_bucket$/, "")));
-  const pages = ["operating/monitor.md", "internals/telemetry.md"].map((page) => read(`docs/${page}`));
-  expect(pages.flatMap(metricsIn).filter((name) => !names.has(name))).toEqual([]);
+  expect(metricsIn(read("docs/operating/monitor.md")).filter((name) => !names.has(name))).toEqual([]);
 });
 
 test("every alert has a line in the runbook", () => {

@@ -37,7 +37,7 @@ const FINISH_MS = 500;
 const POLL_MS = 5;
 
 /**
- * One client's WebSocket (docs/connection.md). It is *greeting* until the client's first frame, *verifying* while
+ * One client's WebSocket (docs/reference/connection.md). It is *greeting* until the client's first frame, *verifying* while
  * the node looks up a token that is new to it, then *open*, possibly *stopping* with its node, and finally *closed*.
  *
  * The dispatcher serves each request as it would over HTTP. The engine's next turn comes after all

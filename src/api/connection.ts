@@ -4,7 +4,7 @@ import { ApiError } from "./errors.ts";
 import { integer, text } from "./names.ts";
 import { operation } from "./operation.ts";
 
-// The definitions of the WebSocket protocol at `GET /connect`, which docs/connection.md describes.
+// The definitions of the WebSocket protocol at `GET /connect`, which docs/reference/connection.md describes.
 
 export const SUBPROTOCOL = "mufakat.v1";
 

@@ -40,7 +40,7 @@ const WAITING = 102;
 const CLOSE_NORMAL = 1000;
 const CLOSE_WILL_RETRY = 4000;
 
-/** Sends attempts over one WebSocket per node. docs/connection.md describes the protocol. */
+/** Sends attempts over one WebSocket per node. docs/reference/connection.md describes the protocol. */
 export function socketTransport({ clock, WebSocket, token }: SocketOptions): Transport {
   return (url, events) =>
     new Promise((resolve, reject) => {

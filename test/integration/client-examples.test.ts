@@ -1,9 +1,19 @@
 /** Runs the client's examples on the built library, under each runtime. */
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import { cpSync, readdirSync, readFileSync, symlinkSync, writeFileSync } from "node:fs";
-import { join } from "node:path";
+import { basename, join } from "node:path";
 import { buildLibrary } from "../../deploy/build/npm/library.ts";
 import { docstringExamples, programOf } from "../support/docs/docstring-examples.ts";
+import {
+  type CodeBlock,
+  codeBlocks,
+  developerPages,
+  ORIGIN_FLAGS,
+  ORIGIN_PAGE,
+  readPage,
+  statedOutput,
+  withPorts,
+} from "../support/docs/manual.ts";
 import { ProcessCluster } from "../support/cluster/process-cluster.ts";
 import { runCommand } from "../support/cli/run-command.ts";
 import { projectRoot } from "../support/source-files.ts";
@@ -31,6 +41,44 @@ async function linesOf(command: readonly string[], path: string): Promise<string
   return stdout.split("\n").slice(0, -1);
 }
 
+function matching(statedLine: string): string {
+  return expect.stringMatching(new RegExp(`^${RegExp.escape(statedLine).replaceAll("…", ".*")}$`));
+}
+
+/** Completes a page's example: it connects unless the example does, and closes once the stated lines are printed. */
+function completed({ code, shown }: CodeBlock): string {
+  const connection = 'import { connect } from "mufakat"; const cluster = connect();';
+  return `
+    let linesLeft = ${shown.length};
+    const allPrinted = new Promise((resolve) => {
+      const { log } = console;
+      console.log = (...words) => (log(...words), --linesLeft === 0 && resolve());
+    });
+    ${code.includes('from "mufakat";') ? "" : connection}
+    ${code}
+    if (linesLeft > 0) await allPrinted;
+    await cluster.close();`;
+}
+
+async function runPage(nodes: ProcessCluster, path: string): Promise<void> {
+  const ports = nodes.nodes.map((node) => node.clientPort);
+  for (const block of codeBlocks(readPage(path), "js")) {
+    const name = `${basename(path)}-${block.line}.mjs`;
+    writeFileSync(
+      join(folder.path, name),
+      withPorts(completed(block), ports).replace(".mufakat/genesis.json", nodes.genesis),
+    );
+    const lines = await linesOf([`MUFAKAT_URL=${nodes.url("node1")}`, ...runtimes.Node], name);
+    // An example that states no output must only succeed: `node:test` prints a report.
+    if (block.shown.length > 0) expect(lines, name).toEqual(block.shown.map(matching));
+  }
+}
+
+test(`the code in ${ORIGIN_PAGE} reads from the origin`, async () => {
+  await using nodes = await ProcessCluster.start({ size: 3, ledger: true, flags: ORIGIN_FLAGS });
+  await runPage(nodes, ORIGIN_PAGE);
+});
+
 describe(EXAMPLES, () => {
   let nodes: ProcessCluster;
   beforeAll(async () => {
@@ -43,9 +91,7 @@ describe(EXAMPLES, () => {
 
   async function expectOutput(runtime: readonly string[], name: string): Promise<void> {
     const variables = [`MUFAKAT_URL=${nodes.url("node1")}`, `MUFAKAT_GENESIS=${nodes.genesis}`];
-    const stated = [...textOf(name).matchAll(/\/\/ prints: (.*)/g)].map(([, line = ""]) =>
-      expect.stringMatching(new RegExp(`^${RegExp.escape(line).replaceAll("…", ".*")}$`)),
-    );
+    const stated = statedOutput(textOf(name), "js").map(matching);
     expect(stated).not.toBeEmpty();
     expect(await linesOf([...variables, ...runtime], join(EXAMPLES, name))).toEqual(stated);
   }
@@ -57,6 +103,11 @@ describe(EXAMPLES, () => {
     test("prints what it states under Bun", () => expectOutput(runtimes.Bun, name));
     test("prints what it states under Node", () => expectOutput(runtimes.Node, name));
   });
+
+  test.each(developerPages().filter((path) => readPage(path).includes("```js")))(
+    "the code in %s prints what it states",
+    (path) => runPage(nodes, path),
+  );
 
   test("one runs under Deno", () => expectOutput([...deno, "--allow-env", "--allow-net=127.0.0.1"], "lock.mjs"));
   test("one runs with Node's WebSocket", () => expectOutput(["node", "--experimental-websocket"], "lock.mjs"));

@@ -1,4 +1,4 @@
-/** Speaks the protocol of docs/connection.md to real nodes, as a client in another language would. */
+/** Speaks the protocol of docs/reference/connection.md to real nodes, as a client in another language would. */
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import { connect } from "../../src/client/index.ts";
 import { limits } from "../../src/kernel/limits.ts";

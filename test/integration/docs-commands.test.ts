@@ -1,63 +1,61 @@
-/** Runs the shell examples of the documentation against a real cluster. */
-import { expect, test } from "bun:test";
-import { readFileSync } from "node:fs";
+/** Pastes the shell examples of the concepts, guides and reference into a terminal, beside a real cluster. */
+import { afterAll, beforeAll, describe, expect, test } from "bun:test";
+import { cpSync } from "node:fs";
 import { join } from "node:path";
 import { success } from "../support/cluster/node-client.ts";
 import { ProcessCluster } from "../support/cluster/process-cluster.ts";
-import { missing, paste, readCommands } from "../support/docs/replay-commands.ts";
-import { RedisServer } from "../support/redis/redis-server.ts";
-import { projectRoot } from "../support/source-files.ts";
+import { codeBlocks, developerPages, ORIGIN_FLAGS, ORIGIN_PAGE, readPage } from "../support/docs/manual.ts";
+import { Terminal } from "../support/docs/terminal.ts";
 import { has } from "../support/needs.ts";
+import { RedisServer } from "../support/redis/redis-server.ts";
+import { temporaryDirectory } from "../support/temporary-directory.ts";
 
-/** Checks each example's output and returns the number of examples. @param edit transforms the document first */
-async function replay(
-  cluster: ProcessCluster,
-  document: string,
-  edit = (text: string): string => text,
-): Promise<number> {
-  const blocks = readCommands(edit(readFileSync(join(projectRoot, document), "utf8")));
+/** The ledger guide's last section needs a cluster of its own. */
+const CHAOS_SECTION = /^## Watch it catch a liar[^]*/m;
+
+async function replay(cluster: ProcessCluster, markdown: string): Promise<void> {
+  const blocks = codeBlocks(markdown, "sh");
+  expect(blocks).not.toBeEmpty();
+  using folder = temporaryDirectory();
+  if (markdown.includes("genesis.json")) cpSync(cluster.genesis, join(folder.path, ".mufakat/genesis.json"));
   const ports = cluster.nodes.map((node) => node.clientPort);
-  const printed = await paste(blocks, ports);
-  for (const [i, { line, shown }] of blocks.entries()) {
-    const output = printed[i] ?? "";
-    expect([line, missing(output, shown), output]).toEqual([line, undefined, output]);
-  }
-  return blocks.length;
+  await using terminal = new Terminal(ports, folder.path);
+  for (const block of blocks) await terminal.paste(block);
 }
 
-test("the examples in docs/locks.md print the documented output and release their locks", async () => {
-  await using cluster = await ProcessCluster.start({ size: 3 });
-  // A release by token alone needs the newest feature level, which a new cluster reaches soon after its start.
-  await cluster.featureLevelRaised();
-  expect(await replay(cluster, "docs/locks.md")).toBeGreaterThanOrEqual(4);
-  expect(success(await cluster.client("node1").locks()).locks).toEqual({});
-}, 120_000);
+describe("the commands print what the page shows, and release their locks", () => {
+  let cluster: ProcessCluster;
+  beforeAll(async () => {
+    cluster = await ProcessCluster.start({ size: 3, ledger: true });
+    await cluster.featureLevelRaised();
+  });
+  afterAll(() => cluster[Symbol.asyncDispose]());
 
-test("the examples in docs/queue.md print the documented output", async () => {
-  await using cluster = await ProcessCluster.start({ size: 3 });
-  expect(await replay(cluster, "docs/queue.md")).toBeGreaterThanOrEqual(2);
-}, 120_000);
+  test.each(developerPages().filter((path) => readPage(path).includes("```sh")))("in %s", async (path) => {
+    await replay(cluster, readPage(path).replace(CHAOS_SECTION, ""));
+    expect(success(await cluster.client("node1").locks()).locks).toEqual({});
+  });
+});
 
-test("the examples in docs/cache.md print the documented output", async () => {
-  await using cluster = await ProcessCluster.start({ size: 3 });
-  await cluster.featureLevelRaised();
-  expect(await replay(cluster, "docs/cache.md")).toBeGreaterThanOrEqual(2);
-}, 120_000);
+test("the ledger guide's cluster keeps working beside a lying node", async () => {
+  await using cluster = await ProcessCluster.start({ size: 4, ledger: true, flags: ["--chaos"] });
+  await replay(cluster, CHAOS_SECTION.exec(readPage("docs/guides/ledger.md"))?.[0] ?? "");
+});
 
-test.if(has("redis-server"))(
-  "the examples in docs/queue.md print the same on Redis, except for the durability",
-  async () => {
-    await using redis = await RedisServer.start("--appendonly", "yes");
-    const environment = () => ({ MUFAKAT_QUEUE_STORE: "redis", MUFAKAT_REDIS: redis.url });
-    await using cluster = await ProcessCluster.start({ size: 3, environment });
-    const onRedis = (text: string) => text.replaceAll("majority_disk", "redis_everysec");
-    expect(await replay(cluster, "docs/queue.md", onRedis)).toBeGreaterThanOrEqual(2);
-  },
-  120_000,
-);
+test(`the commands in ${ORIGIN_PAGE} read from the origin`, async () => {
+  await using cluster = await ProcessCluster.start({ size: 3, flags: ORIGIN_FLAGS });
+  await replay(cluster, readPage(ORIGIN_PAGE));
+});
 
-test("detects output that differs from the documentation", () => {
-  expect(missing('{"a":1,"b":2}{"c":3}', ['{"a":…}', '{"c":3}'])).toBeUndefined();
-  expect(missing('{"c":3}{"a":1}', ['{"a":…}', '{"c":3}'])).toBe('{"c":3}');
-  expect(missing('{"a":1}', ['{"b":…}'])).toBe('{"b":…}');
+test.if(has("redis-server"))("the queue guides print the same on Redis, except for the durability", async () => {
+  await using redis = await RedisServer.start("--appendonly", "yes");
+  const environment = () => ({ MUFAKAT_QUEUE_STORE: "redis", MUFAKAT_REDIS: redis.url });
+  await using cluster = await ProcessCluster.start({ size: 3, environment });
+  const pages = readPage("docs/guides/queues.md") + readPage("docs/guides/managing-queues.md");
+  await replay(cluster, pages.replaceAll("majority_disk", "redis_everysec"));
+});
+
+test("a command that fails is noticed, even if later ones succeed", async () => {
+  await using terminal = new Terminal([], ".");
+  await expect(terminal.paste({ code: "false\necho fine", shown: ["fine"] })).rejects.toThrow("a command failed");
 });

@@ -115,7 +115,8 @@ describe.each(["http", "connection"] as const)("over %s", (transport) => {
 });
 
 test("the manual's hook makes the client's span the parent of the node's", async () => {
-  const [, example = ""] = /```js\n(.*?)```/s.exec(readFileSync(join(root, "docs/monitoring.md"), "utf8")) ?? [];
+  const [, example = ""] =
+    /## Tracing.*?```js\n(.*?)```/s.exec(readFileSync(join(root, "docs/reference/client.md"), "utf8")) ?? [];
   const script = `
     import { W3CTraceContextPropagator } from "@opentelemetry/core";
     import { OTLPTraceExporter } from "@opentelemetry/exporter-trace-otlp-proto";

@@ -4,7 +4,7 @@ import { eventually } from "../support/eventually.ts";
 import type { ProcessCluster } from "../support/cluster/process-cluster.ts";
 import { type ClockSkew, NO_SKEW } from "../support/preloads/skewed-clock.ts";
 
-/** Leases are guaranteed for clocks that drift by at most this share (rule T2, docs/locks.md). */
+/** Leases are guaranteed for clocks that drift by at most this share (rule T2, docs/concepts/guarantees.md). */
 export const MAX_DRIFT = 0.01;
 /** Longer than any pause, since a paused process sees a change only when it resumes. */
 const SEEN_MS = 10_000;

@@ -61,8 +61,8 @@ test("every page that the code names exists", () => {
 
 test("detects a link to a missing file or heading", () => {
   const markdown =
-    "[a](internals/rules.md#d4) [b](none.md) [c](cli.md#none) [d](https://example.com) [e](#names) [f](#none)";
-  expect(brokenLinks("docs/locks.md", markdown)).toEqual(["none.md", "cli.md#none", "#none"]);
+    "[a](internals/rules.md#d4) [b](none.md) [c](start.md#none) [d](https://example.com) [e](#guides) [f](#none)";
+  expect(brokenLinks("docs/README.md", markdown)).toEqual(["none.md", "start.md#none", "#none"]);
 });
 
 test("detects a missing path in a document", () => {

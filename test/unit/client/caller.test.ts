@@ -165,8 +165,8 @@ describe("the choice of a node", () => {
     expect(await end(cluster.status())).toEqual({ node: "a" });
   });
 
-  test("uses the hash that docs/connection.md specifies", async () => {
-    const page = readFileSync(`${import.meta.dir}/../../../docs/connection.md`, "utf8");
+  test("uses the hash that docs/reference/connection.md specifies", async () => {
+    const page = readFileSync(`${import.meta.dir}/../../../docs/reference/connection.md`, "utf8");
     const source = `export ${/```js\n([^`]+)```/.exec(page)?.[1]}`;
     const { hash } = await import(URL.createObjectURL(new Blob([source], { type: "text/javascript" })));
     for (const name of ["orders", "é😀", "x".repeat(512)]) expect(hash(name)).toBe(shardOf(name, 2 ** 53));

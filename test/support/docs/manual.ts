@@ -1,0 +1,61 @@
+import { readFileSync } from "node:fs";
+import { join } from "node:path";
+import { projectRoot } from "../source-files.ts";
+
+/** A fenced block of a page, with the output that its comments state. */
+export interface CodeBlock {
+  /** The line number in the page, for failure messages. */
+  readonly line: number;
+  readonly code: string;
+  /** The stated output, in order. `…` matches any text. */
+  readonly shown: readonly string[];
+}
+
+const STATED_OUTPUT = { sh: /^# (.*)/gm, js: /\/\/ prints: (.*)/g };
+
+/** @param path relative to the project root */
+export function readPage(path: string): string {
+  return readFileSync(join(projectRoot, path), "utf8");
+}
+
+/** The pages for application developers whose examples run against any cluster of three nodes. */
+export function developerPages(): string[] {
+  const patterns = ["docs/README.md", "docs/{concepts,guides}/*.md", "docs/reference/{http,client,connection}.md"];
+  return patterns
+    .flatMap((pattern) => [...new Bun.Glob(pattern).scanSync(projectRoot)])
+    .filter((path) => path !== ORIGIN_PAGE)
+    .toSorted();
+}
+
+/** Its examples need nodes with {@link ORIGIN_FLAGS}. */
+export const ORIGIN_PAGE = "docs/guides/cache-origins.md";
+export const ORIGIN_FLAGS: string[] = ["--cache-origin", `file:${join(projectRoot, "deploy/sample-origin.json")}`];
+
+export function codeBlocks(markdown: string, language: "sh" | "js"): CodeBlock[] {
+  const fences = markdown.matchAll(new RegExp(`^\`\`\`${language}\\n(.*?)\\n\`\`\`$`, "gms"));
+  return [...fences].map(({ 1: code = "", index }) => ({
+    line: markdown.slice(0, index).split("\n").length,
+    code,
+    shown: statedOutput(code, language),
+  }));
+}
+
+export function statedOutput(code: string, language: "sh" | "js"): string[] {
+  return [...code.matchAll(STATED_OUTPUT[language])].map(([, text = ""]) => text);
+}
+
+/** Replaces the manual's ports 8001, 8002, … with those of a test's nodes. */
+export function withPorts(text: string, ports: readonly number[]): string {
+  return text.replaceAll(/(?:localhost|127\.0\.0\.1):800(\d)/g, (_all, node) => `127.0.0.1:${ports[Number(node) - 1]}`);
+}
+
+/** Looks for the `shown` texts in the output, in order. @returns the first missing text, or undefined */
+export function missing(output: string, shown: readonly string[]): string | undefined {
+  let rest = output;
+  for (const text of shown) {
+    const match = new RegExp(RegExp.escape(text).replaceAll("…", "[^]*?")).exec(rest);
+    if (match === null) return text;
+    rest = rest.slice(match.index + match[0].length);
+  }
+  return undefined;
+}

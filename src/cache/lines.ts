@@ -273,7 +273,7 @@ function spareOf(bound: number): number {
   return bound > 1 ? Math.ceil(bound / SPARE_PART) : 0;
 }
 
-/** The size charged against `maxBytes`: slightly above what a full node really uses (`bench:load -- cache`). */
+/** The size charged against `maxBytes`: slightly above what a full node really uses (`bench:load -- sizing`). */
 export function sizeOf(key: string, { body, contentType }: Value): number {
   return Math.ceil(LINE_BYTES + VALUE_PART * (utf8Length(key) + body.length + contentType.length));
 }

@@ -2,14 +2,19 @@ import { existsSync, mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { afterAll, expect, test } from "bun:test";
-import { slowDisk } from "../../bench/load/clusters/slow-disk.ts";
-import type { Comparison } from "../../bench/load/compare/comparison.ts";
-import type { Change } from "../../bench/load/versions/parts.ts";
+import type { Changes } from "../../bench/load/report/changes.ts";
+import type { Comparison } from "../../bench/load/report/comparison.ts";
+import type { Sizes } from "../../bench/load/report/sizes.ts";
+import { slowDisk } from "../../bench/load/servers/slow-disk.ts";
+import { groupsOf, WORKLOAD_NAMES } from "../../bench/load/workloads/list.ts";
 import { root } from "../../deploy/build/command.ts";
+import { has } from "../support/needs.ts";
 
 const directory = mkdtempSync(join(tmpdir(), "mufakat-compare-"));
 afterAll(() => rmSync(directory, { recursive: true, force: true }));
-const isLinux = process.platform === "linux";
+const DEADLINE_MS = 300_000;
+/** The test of `versions` runs these workloads, and that of `compare` all others. */
+const IDLE = ["idle", "idle-queues"];
 
 async function bench(...words: string[]): Promise<[code: number, errors: string]> {
   const child = Bun.spawn([process.execPath, "bench/load/main.ts", ...words], {
@@ -26,67 +31,80 @@ async function smoke<Results>(command: string, ...flags: string[]): Promise<Resu
   return (await Bun.file(json).json()) as Results;
 }
 
-test("compare measures mufakat and every installed peer", async () => {
-  const parts = "locks,open-loop,messages,failover,partition,scale";
-  const { rows, scale, skipped } = await smoke<Comparison>("compare", "--parts", parts, "--rate", "100");
-  for (const line of skipped) console.warn(`skipped ${line}`);
-  const locks = ["mufakat", "mufakat", "etcd", "etcd", "Redlock", "Redlock"];
-  for (const [workload, systems] of Object.entries({
-    "lock + unlock, 64 outstanding": locks,
-    "lock + unlock, 1 outstanding": locks,
-    "lock + unlock, open loop at 100/s": ["mufakat"],
-    "single messages, 64 outstanding": ["mufakat", "BullMQ", "NATS", "NATS"],
-    "fail-over after kill -9": ["mufakat", "etcd", "etcd"],
-  })) {
-    const measured = rows.filter((row) => row.workload === workload).map(({ system }) => system.split(",")[0]);
-    expect(measured).toEqual(systems.filter((system) => !skipped.join().includes(system)));
-  }
-  for (const { result, unit } of rows) expect(result.median).toBeGreaterThan(unit === "ms" ? 50 : 0);
-  expect(scale?.stages.map(({ holds, waiters }) => [holds, waiters])).toEqual([
-    [0, 0],
-    [2_000, 0],
-    [2_001, 1_000],
-    [2_001, 0],
-  ]);
-}, 180_000);
+test(
+  "compare measures mufakat and every installed peer",
+  async () => {
+    const names = WORKLOAD_NAMES.filter((name) => !IDLE.includes(name));
+    const { rows, skipped, versions } = await smoke<Comparison>("compare", "--only", names.join());
+    for (const line of skipped) console.warn(`SKIPPED in test/integration/bench-compare.test.ts: ${line}`);
+    for (const { title, contenders } of groupsOf(names).flat()) {
+      const runnable = contenders.filter(({ needs }) => needs.every((peer) => peer in versions));
+      const measured = rows.filter(({ workload }) => workload === title);
+      expect(measured.map(({ system }) => system)).toEqual(runnable.map(({ name }) => name));
+    }
+    for (const { result } of rows) expect(result.median).toBeGreaterThan(0);
+    expect(rows.find(({ workload }) => workload.startsWith("cache, 95"))).toMatchObject({ staleReads: 0 });
+  },
+  DEADLINE_MS,
+);
 
-test.if(isLinux && existsSync(join(root, "dist/mufakat")))(
+test.if(has("linux") && existsSync(join(root, "dist/mufakat")))(
   "versions measures two checkouts",
   async () => {
-    const { changes } = await smoke<{ changes: Change[] }>("versions", "--before", root, "--parts", "inside,cold,http");
-    for (const figure of ["inside the leader, 64 outstanding: pairs/s", "seconds to 90 %", "CPU µs per request"]) {
-      const change = changes.find(({ what }) => what.includes(figure));
-      expect(change?.before.median).toBeGreaterThan(0);
-      expect(change?.after.median).toBeGreaterThan(0);
+    const { changes } = await smoke<Changes>("versions", "--before", root, "--only", IDLE.join());
+    expect(changes.map(({ figure }) => figure)).toEqual(IDLE.flatMap(() => ["% of a core", "MiB per node"]));
+    for (const { ratio } of changes.filter(({ figure }) => figure === "MiB per node")) {
+      expect(ratio.median).toBeWithin(0.5, 2);
     }
   },
-  180_000,
+  DEADLINE_MS,
+);
+
+test.if(has("linux"))(
+  "sizing measures every state",
+  async () => {
+    const { sizes } = await smoke<Sizes>("sizing");
+    expect(sizes.map(({ state, restartSeconds }) => [state, restartSeconds !== undefined])).toEqual([
+      ["idle", false],
+      ["idle, 100 queues", false],
+      ["2,000 held locks", true],
+      ["the same, and 500 waiters", false],
+      ["10,000 messages of 200 B", true],
+      ["1,000 cached values of 1 kB, 1 node", false],
+      [expect.stringContaining("ledger entries"), true],
+      ["mixed load, 1 node", false],
+      ["mixed load, 3 nodes", false],
+      ["mixed load, 5 nodes", false],
+    ]);
+    for (const { memoryMiB, diskMiB } of sizes) expect(Math.min(memoryMiB, diskMiB)).toBeGreaterThan(0);
+  },
+  DEADLINE_MS,
 );
 
 test.each([
-  ["compare --parts lock", '"lock" is not one of locks'],
+  ["locks", "versions --before CHECKOUT"],
+  ["compare --only lock", '"lock" is not one of locks'],
   ["compare --disk-ms slow", '--disk-ms: "slow" is not a number'],
+  ["compare --only locks --write", "cannot be used with --quick or --only"],
+  ["versions --write", "has no --write"],
   ["versions --before docs", "run `npm run build` in"],
 ])("%s is refused with the cause", async (line, cause) => {
   expect(await bench(...line.split(" "))).toEqual([64, expect.stringContaining(cause)]);
 });
 
-test.if(isLinux && Bun.which("cc") !== null)(
-  "a slow disk delays syncs on any thread, and ends with its server",
-  async () => {
-    const script = `
+test.if(has("linux", "cc"))("a slow disk delays syncs on any thread, and ends with its server", async () => {
+  const script = `
     const file = await fs.promises.open("synced", "w");
     const start = performance.now();
     fs.fsyncSync(file.fd);
     await file.datasync();
     fs.writeSync(1, process.pid + " " + (performance.now() - start));
     process.kill(process.pid, "SIGKILL");`;
-    const prefix = slowDisk(200);
-    const child = Bun.spawn([...prefix, process.execPath, "-e", script], { cwd: directory });
-    // The delaying process shares the pipe, so the output ends only once it has exited too.
-    const [pid, elapsedMs] = (await new Response(child.stdout).text()).split(" ").map(Number);
-    rmSync(dirname(prefix[0]!), { recursive: true });
-    expect(pid).toBe(child.pid);
-    expect(elapsedMs).toBeGreaterThanOrEqual(400);
-  },
-);
+  const prefix = slowDisk(200);
+  const child = Bun.spawn([...prefix, process.execPath, "-e", script], { cwd: directory });
+  // The delaying process shares the pipe, so the output ends only once it has exited too.
+  const [pid, elapsedMs] = (await new Response(child.stdout).text()).split(" ").map(Number);
+  rmSync(dirname(prefix[0]!), { recursive: true });
+  expect(pid).toBe(child.pid);
+  expect(elapsedMs).toBeGreaterThanOrEqual(400);
+});

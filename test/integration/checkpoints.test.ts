@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import { readdirSync, rmSync } from "node:fs";
 import { join } from "node:path";
-import { HttpConnection } from "../../bench/load/http-connection.ts";
+import { HttpConnection } from "../../bench/load/clients/http-connection.ts";
 import { eventually } from "../support/eventually.ts";
 import { ProcessCluster, sourceProgram } from "../support/cluster/process-cluster.ts";
 

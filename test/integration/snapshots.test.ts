@@ -1,7 +1,7 @@
 import { describe, expect, test } from "bun:test";
 import { readdirSync, readFileSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { HttpConnection } from "../../bench/load/http-connection.ts";
+import { HttpConnection } from "../../bench/load/clients/http-connection.ts";
 import { limits } from "../../src/kernel/limits.ts";
 import { eventually } from "../support/eventually.ts";
 import { success } from "../support/cluster/node-client.ts";

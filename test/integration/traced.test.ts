@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import { join } from "node:path";
-import { HttpConnection } from "../../bench/load/http-connection.ts";
+import { HttpConnection } from "../../bench/load/clients/http-connection.ts";
 import { eventually } from "../support/eventually.ts";
 import { defaultProgram, ProcessCluster } from "../support/cluster/process-cluster.ts";
 import { temporaryDirectory } from "../support/temporary-directory.ts";

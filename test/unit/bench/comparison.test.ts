@@ -1,36 +1,37 @@
 import { describe, expect, test } from "bun:test";
-import { pageOf, withMeasured } from "../../../bench/load/compare/command.ts";
-import type { Comparison } from "../../../bench/load/compare/comparison.ts";
-import { Contenders } from "../../../bench/load/compare/contenders.ts";
-import { markdownOf } from "../../../bench/load/compare/markdown.ts";
-import { pictureOf } from "../../../bench/load/compare/picture.ts";
-import { longestGapMs } from "../../../bench/load/compare/probe.ts";
-import { CONNECTION, GATEWAY, HTTP, rateRows } from "../../../bench/load/compare/rows.ts";
-import type { Run } from "../../../bench/load/drive.ts";
-import { secondsToFullSpeed } from "../../../bench/load/versions/cold-start.ts";
+import { obstacleOf } from "../../../bench/load/commands/versions.ts";
+import { findPeers } from "../../../bench/load/peers/installed.ts";
+import { changesOf, changesText } from "../../../bench/load/report/changes.ts";
+import { barsOf } from "../../../bench/load/report/charts.ts";
+import { type Comparison, comparisonPage, comparisonText, rowsOf } from "../../../bench/load/report/comparison.ts";
+import { withMeasured } from "../../../bench/load/report/files.ts";
+import { sizesText } from "../../../bench/load/report/sizes.ts";
+import { takeTurns, type Turn } from "../../../bench/load/rounds/rounds.ts";
+import { Stage } from "../../../bench/load/rounds/stage.ts";
+import { type Load, ours, peer, type Workload } from "../../../bench/load/rounds/workload.ts";
+import { longestGapMs } from "../../../bench/load/workloads/failover/probe.ts";
 
 const circumstances = {
   at: "2026-01-02T03:04:05.000Z",
-  seconds: 9,
   loadBefore: 0.5,
+  diskMs: 2,
   versions: { mufakat: "1.0.0", etcd: "3.4.23" },
-  machine: { processors: 2, model: "a model", memory_gib: 24, kernel: "6.1", setting: "one disk" },
+  machine: { processors: 2, model: "a model", memory_gib: 24, kernel: "6.1" },
 };
 
-const runs = (...perSecond: number[]): Run[] => perSecond.map((rate) => ({ perSecond: rate, p50Ms: 1, p99Ms: 2 }));
+const load: Load = async () => ({ value: 1 });
+const pairs: Workload = { name: "pairs", title: "pairs", unit: "/s", contenders: [] };
+const turns = (...values: number[]): Turn[] =>
+  values.map((value) => ({ value, operations: value, p50Ms: 1, p99Ms: 2, cpuSeconds: 3, residentMiB: 100 }));
 
 // The machine is twice as fast in the second round, which must not change the ratios.
-const rows = rateRows(
-  "pairs",
-  new Map([
-    [CONNECTION, runs(300, 600)],
-    [`${HTTP} (leader)`, runs(120, 240)],
-    [`${HTTP} (all nodes)`, runs(100, 200)],
-    [`${GATEWAY} (leader)`, runs(30, 60)],
-    [`${GATEWAY} (all nodes)`, runs(60, 120)],
-    ["Redlock", runs(3_000, 6_000)],
-  ]),
-);
+const results = [
+  { contender: ours("connection", load), turns: turns(300, 600) },
+  { contender: ours("HTTP", load), turns: turns(120, 240) },
+  { contender: peer("gateway", load, { needs: [], against: "mufakat, HTTP" }), turns: turns(60, 120) },
+  { contender: peer("Redlock", load, { needs: [] }), turns: turns(3_000, 6_000) },
+];
+const rows = rowsOf(pairs, results);
 
 describe("the gap between grants", () => {
   test("begins with the last success before the fault and ends with the first after it", () => {
@@ -51,55 +52,84 @@ describe("the gap between grants", () => {
   });
 });
 
-test("each system gets its fastest routing, and is compared with mufakat's matching transport", () => {
-  expect(rows.map(({ system, lead }) => [system, lead])).toEqual([
-    [CONNECTION, undefined],
-    [`${HTTP} (leader)`, undefined],
-    [`${GATEWAY} (all nodes)`, 2],
-    ["Redlock", 0.1],
-  ]);
+test("contenders warm up once for each stage, then take turns in alternating order", async () => {
+  await using stage = new Stage([], [], true);
+  const calls: string[] = [];
+  const recorded =
+    (name: string): Load =>
+    async (_stage, seconds) => ({ value: calls.push(`${name} ${seconds}`) });
+  const contenders = [ours("", recorded("ours")), peer("peer", recorded("peer"), { needs: [] })];
+  const entries = contenders.map((contender) => ({ contender, stage }));
+  const [first] = await takeTurns(pairs, entries, { warmSeconds: 9, rounds: 2, seconds: 1 });
+  await takeTurns(pairs, entries, { warmSeconds: 9, rounds: 0, seconds: 2 });
+  expect(calls).toEqual(["ours 9", "peer 3", "ours 1", "peer 1", "peer 1", "ours 1", "ours 2", "peer 2"]);
+  expect(first?.turns.map(({ value }) => value)).toEqual([3, 6]);
+});
+
+test("a peer is compared round by round with our first contender, or with the one that it names", () => {
+  expect(rows.map(({ lead }) => lead)).toEqual([undefined, undefined, 2, 0.1]);
+  expect(rowsOf({ ...pairs, unit: "ms" }, results).map(({ lead }) => lead)).toEqual([undefined, undefined, 0.5, 10]);
 });
 
 test("a missing or old peer is skipped by name", () => {
   const installed: Record<string, string> = { etcd: "3.4.23", "redis-server": "10.0.0" };
-  const contenders = new Contenders([], [], "current", (program) => installed[program]);
-  expect(contenders.skipped).toEqual([
-    "etcd: `etcd` 3.4.23 is older than 3.7",
-    "NATS: there is no `nats-server` on the PATH",
-  ]);
-  expect(contenders.etcd()).toBeUndefined();
-  expect(new Contenders([], [], "working", (program) => installed[program]).etcd()).toBeDefined();
+  const { skipped, versions } = findPeers("current", (program) => installed[program]);
+  expect(skipped).toEqual(["etcd: `etcd` 3.4.23 is older than 3.7", "NATS: there is no `nats-server` on the PATH"]);
+  expect(Object.keys(versions)).toEqual(["redis-server", "redlock", "bullmq"]);
+  expect(findPeers("working", (program) => installed[program]).versions["etcd"]).toBe("3.4.23");
 });
 
-test("the time to full speed ignores an early spike and a late dip", () => {
-  expect(secondsToFullSpeed([10, 95, 40, 60, 91, 99, 100, 50, 100])).toBe(5);
-  expect(secondsToFullSpeed([100])).toBe(1);
+test("a contender is skipped beside a release that lacks its feature", () => {
+  const contender = ours("connection", load, { since: "0.2.0" });
+  expect(obstacleOf(contender, "0.1.0 (cc42d79, executable)")).toBe("it needs mufakat 0.2.0");
+  expect(obstacleOf(contender, "0.2.0 (b810a136, executable)")).toBeUndefined();
 });
 
 describe("the report", () => {
-  test("has one table, and names the machine, the disk and the skipped systems", () => {
-    const page = markdownOf({ ...circumstances, rows, diskMs: 2, skipped: ["NATS: too old"] });
+  const read = (path: string): Bun.BunFile => Bun.file(new URL(`../../../${path}`, import.meta.url));
+
+  test("beside peers has one table, and names the machine, the disk and the skipped systems", () => {
+    const page = comparisonText({ ...circumstances, rows, skipped: ["NATS: too old"] });
     expect(page.match(/^\| ---/gm)).toHaveLength(1);
-    expect(page).toContain("|  | Redlock | 4,500 (3,000–6,000) /s | 1.0 | 2.0 | 0.10 × |");
+    expect(page).toContain("|  | Redlock | 4,500/s (3,000–6,000) | 1.0 | 2.0 | 0.10× |");
     expect(page).toContain("Not measured: NATS: too old.");
     expect(page).toContain("2 × a model, 24 GiB, 2 ms added to each sync; mufakat 1.0.0, etcd 3.4.23.");
   });
 
-  test("has a picture with each system and its median", () => {
-    const picture = pictureOf(rows);
-    for (const text of [CONNECTION, "450", "Redlock", "4,500"]) expect(picture).toContain(`>${text}</text>`);
+  test("counts the stale reads of all rounds", () => {
+    const stale = turns(1_000, 2_000).map((turn) => ({ ...turn, staleReads: 4 }));
+    const counted = rowsOf(pairs, [{ contender: peer("Redis", load, { needs: [] }), turns: stale }]);
+    expect(comparisonText({ ...circumstances, rows: counted, skipped: [] })).toContain("8 in 3,000 (Redis)");
   });
 
-  test("in docs/performance.md matches the stored results", async () => {
-    const page = await Bun.file(new URL("../../../docs/performance.md", import.meta.url)).text();
-    const results = Bun.file(new URL("../../../bench/results/compare.json", import.meta.url));
-    expect(page).toBe(withMeasured(page, pageOf((await results.json()) as Comparison)));
+  test("of two versions has the median and the range of the rounds' ratios", () => {
+    const changes = changesOf("pairs", "/s", turns(100, 200, 400), turns(110, 180, 400));
+    expect(changesText({ ...circumstances, changes, skipped: [] })).toContain(
+      "| pairs | per second | 200 (100–400) | 180 (110–400) | 1.00 (0.90–1.10) |",
+    );
+  });
+
+  test("has a picture with each system and its median", () => {
+    const picture = barsOf(rows);
+    for (const text of ["mufakat, connection", "450", "Redlock", "4,500"]) expect(picture).toContain(`>${text}</text>`);
+  });
+
+  test("in docs/reference/benchmarks.md matches the stored results", async () => {
+    const page = await read("docs/reference/benchmarks.md").text();
+    const stored = (await read("bench/results/compare.json").json()) as Comparison;
+    expect(page).toBe(withMeasured(page, "compare", comparisonPage(stored)));
+  });
+
+  test("of sizes has its place in docs/operating/checklist.md", async () => {
+    const table = sizesText({ ...circumstances, sizes: [{ state: "locks", memoryMiB: 1_234, diskMiB: 5 }] });
+    const page = withMeasured(await read("docs/operating/checklist.md").text(), "sizing", table);
+    expect(page.slice(page.indexOf("## Sizing"))).toContain("| locks | 1,234 | 5 |  |  |");
   });
 
   test("replaces only the text between the page's markers", () => {
     const page = (figures: string): string =>
       `# Title\n\n<!-- measured by \`npm run bench:load -- compare --write\` -->\n\n${figures}\n\n<!-- end of what was measured -->\n\nrest\n`;
-    expect(withMeasured(page("old"), "new")).toBe(page("new"));
-    expect(() => withMeasured("# Title\n", "new")).toThrow("lacks the markers");
+    expect(withMeasured(page("old"), "compare", "new")).toBe(page("new"));
+    expect(() => withMeasured(page("old"), "sizing", "new")).toThrow("lacks the markers");
   });
 });

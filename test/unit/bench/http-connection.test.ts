@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { HttpConnection } from "../../../bench/load/http-connection.ts";
+import { HttpConnection } from "../../../bench/load/clients/http-connection.ts";
 
 test("HttpConnection sends and receives bodies larger than the socket buffer", async () => {
   using server = Bun.serve({

@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { arrive } from "../../../bench/load/open-loop.ts";
+import { arrive } from "../../../bench/load/clients/open-loop.ts";
 
 test("an open loop starts steps while earlier ones are unfinished, each in its own slot", async () => {
   const slots = new Set<number>();

@@ -1,0 +1,97 @@
+import { parseArgs } from "node:util";
+import type { Effort } from "../rounds/rounds.ts";
+
+export const USAGE = `npm run bench:load -- COMMAND [FLAGS]
+
+  compare [--write]            mufakat beside etcd, Redis, BullMQ and NATS
+  versions --before CHECKOUT   this checkout beside another one; build both first
+  sizing [--write]             memory, disk and restart time of a node
+
+  --only A,B    the workloads to run, or "all"
+  --rounds N    turns of each contender (not for sizing)
+  --seconds S   length of a turn
+  --warm S      unmeasured load before the first turn
+  --disk-ms MS  delay added to every server's syncs, like a cloud volume
+  --quick       a smoke test, whose figures mean nothing
+  --json FILE   also save the results
+  --write       update the tables and pictures in docs/`;
+
+/** A mistake on the command line, which is printed without a stack trace. */
+export class UsageError extends Error {}
+
+export interface Options extends Effort {
+  readonly only: readonly string[];
+  readonly diskMs: number;
+  readonly isQuick: boolean;
+  readonly json: string | undefined;
+  readonly write: boolean;
+  readonly before: string | undefined;
+}
+
+interface Defaults extends Effort {
+  /** Every name that `--only` accepts. */
+  readonly known: readonly string[];
+  readonly only: readonly string[];
+  /** The command's own flags, besides the common ones. */
+  readonly flags: readonly ("rounds" | "write" | "before")[];
+}
+
+const QUICK: Effort = { warmSeconds: 0, rounds: 1, seconds: 0.1 };
+
+export function readOptions(args: readonly string[], defaults: Defaults): Options {
+  const values = parse(args);
+  for (const flag of ["rounds", "write", "before"] as const) {
+    if (flag in values && !defaults.flags.includes(flag)) throw new UsageError(`This command has no --${flag}.`);
+  }
+  const { quick = false, write = false } = values;
+  if (write && (quick || values.only !== undefined)) {
+    throw new UsageError("--write replaces the whole table, so it cannot be used with --quick or --only.");
+  }
+  const effort = quick ? QUICK : defaults;
+  return {
+    only: values.only === undefined ? defaults.only : chosen(values.only, defaults.known),
+    rounds: numberOf("rounds", values.rounds, 1) ?? effort.rounds,
+    seconds: numberOf("seconds", values.seconds, 0.01) ?? effort.seconds,
+    warmSeconds: numberOf("warm", values.warm, 0) ?? effort.warmSeconds,
+    diskMs: numberOf("disk-ms", values["disk-ms"], 0) ?? 0,
+    isQuick: quick,
+    json: values.json,
+    write,
+    before: values.before,
+  };
+}
+
+const FLAGS = {
+  only: { type: "string" },
+  rounds: { type: "string" },
+  seconds: { type: "string" },
+  warm: { type: "string" },
+  "disk-ms": { type: "string" },
+  quick: { type: "boolean" },
+  json: { type: "string" },
+  write: { type: "boolean" },
+  before: { type: "string" },
+} as const;
+
+function parse(args: readonly string[]): ReturnType<typeof parseArgs<{ options: typeof FLAGS }>>["values"] {
+  try {
+    return parseArgs({ args: [...args], options: FLAGS }).values;
+  } catch (error) {
+    throw new UsageError(`${(error as Error).message}\n\n${USAGE}`);
+  }
+}
+
+function chosen(list: string, known: readonly string[]): readonly string[] {
+  if (list === "all") return known;
+  const names = list.split(",");
+  const unknown = names.find((name) => !known.includes(name));
+  if (unknown !== undefined) throw new UsageError(`--only: "${unknown}" is not one of ${known.join(", ")}`);
+  return names;
+}
+
+function numberOf(flag: string, text: string | undefined, min: number): number | undefined {
+  if (text === undefined) return undefined;
+  const value = Number(text);
+  if (Number.isFinite(value) && value >= min) return value;
+  throw new UsageError(`--${flag}: "${text}" is not a number of at least ${min}`);
+}

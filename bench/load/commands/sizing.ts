@@ -1,0 +1,48 @@
+import { defaultProgram } from "../../../test/support/cluster/process-cluster.ts";
+import { circumstancesOf, versionOfBuild } from "../report/circumstances.ts";
+import { writeJson, writeMeasured, writePicture } from "../report/files.ts";
+import { type Size, sizesText } from "../report/sizes.ts";
+import { Stage } from "../rounds/stage.ts";
+import { slowDisk } from "../servers/slow-disk.ts";
+import { sizeBacklog } from "../sizing/backlog.ts";
+import { sizeCache } from "../sizing/cache.ts";
+import { sizeIdle } from "../sizing/idle.ts";
+import { sizeLedger } from "../sizing/ledger.ts";
+import { sizeLocks } from "../sizing/locks.ts";
+import { sizeMixed } from "../sizing/mixed.ts";
+import type { Sizer } from "../sizing/sizer.ts";
+import { readOptions } from "./options.ts";
+
+const SIZERS: Readonly<Record<string, Sizer>> = {
+  idle: sizeIdle,
+  locks: sizeLocks,
+  backlog: sizeBacklog,
+  cache: sizeCache,
+  ledger: sizeLedger,
+  mixed: sizeMixed,
+};
+
+/** Measures what a node needs in each of several states. Each state has the machine to itself. */
+export async function sizing(flags: readonly string[]): Promise<void> {
+  const known = Object.keys(SIZERS);
+  const options = readOptions(flags, { known, only: known, flags: ["write"], warmSeconds: 4, rounds: 1, seconds: 6 });
+  const program = defaultProgram();
+  const disk = slowDisk(options.diskMs);
+  const circumstances = circumstancesOf({ mufakat: versionOfBuild(program) }, options);
+
+  const sizes: Size[] = [];
+  const pictures = new Map<string, string>();
+  for (const [name, measure] of Object.entries(SIZERS)) {
+    if (!options.only.includes(name)) continue;
+    console.log(name);
+    await using stage = new Stage(program, disk, options.isQuick);
+    sizes.push(...(await measure(stage, options, pictures)));
+  }
+
+  const results = { ...circumstances, sizes };
+  console.log(`\n${sizesText(results)}`);
+  if (options.json !== undefined) writeJson(options.json, results);
+  if (!options.write) return;
+  for (const [name, svg] of pictures) writePicture(name, svg);
+  writeMeasured("operating/checklist.md", "sizing", sizesText(results));
+}

@@ -1,0 +1,49 @@
+import type { Turn } from "../rounds/rounds.ts";
+import { ratioByRound, type Summary, summarize } from "../rounds/summary.ts";
+import type { Unit } from "../rounds/workload.ts";
+import { type Circumstances, circumstancesText } from "./circumstances.ts";
+import { notMeasured, range, table } from "./markdown.ts";
+
+/** One figure of two versions. */
+export interface Change {
+  readonly workload: string;
+  readonly figure: string;
+  readonly before: Summary;
+  readonly after: Summary;
+  /** After divided by before, round by round. */
+  readonly ratio: Summary;
+}
+
+export interface Changes extends Circumstances {
+  readonly changes: readonly Change[];
+  readonly skipped: readonly string[];
+}
+
+export function changesOf(workload: string, unit: Unit, before: readonly Turn[], after: readonly Turn[]): Change[] {
+  const figures: Record<string, (turn: Turn) => number | undefined> = {
+    [unit === "/s" ? "per second" : unit]: ({ value }) => value,
+    "p99 ms": ({ p99Ms }) => p99Ms,
+    // Other work on the machine disturbs this figure less than the rate.
+    "CPU µs each, all nodes": ({ cpuSeconds, operations }) => operations && (1e6 * cpuSeconds) / operations,
+    "MiB per node": ({ residentMiB }) => residentMiB,
+  };
+  return Object.entries(figures).flatMap(([figure, read]) => {
+    const older = before.flatMap((turn) => read(turn) ?? []);
+    const newer = after.flatMap((turn) => read(turn) ?? []);
+    if (older.length === 0) return [];
+    return { workload, figure, before: summarize(older), after: summarize(newer), ratio: ratioByRound(newer, older) };
+  });
+}
+
+export function changesText(results: Changes): string {
+  const { changes, skipped } = results;
+  const lines = changes.map(({ workload, figure, before, after, ratio }, at) => [
+    workload === changes[at - 1]?.workload ? "" : workload,
+    figure,
+    range(before),
+    range(after),
+    before.min > 0 ? range(ratio, { digits: 2 }) : "",
+  ]);
+  const head = ["workload", "figure", "before", "after", "after / before"];
+  return [circumstancesText(results), table(head, lines), ...notMeasured(skipped)].join("\n\n");
+}

@@ -1,0 +1,84 @@
+import type { Result, Turn } from "../rounds/rounds.ts";
+import { median, ratioByRound, type Summary, summarize } from "../rounds/summary.ts";
+import type { Unit, Workload } from "../rounds/workload.ts";
+import { type Circumstances, circumstancesText } from "./circumstances.ts";
+import { figure, notMeasured, range, table } from "./markdown.ts";
+
+/** One contender's results in one workload. */
+export interface Row {
+  readonly workload: string;
+  readonly system: string;
+  readonly result: Summary;
+  readonly unit: Unit;
+  readonly p50Ms?: number | undefined;
+  readonly p99Ms?: number | undefined;
+  /** The totals of all rounds. */
+  readonly operations?: number | undefined;
+  readonly staleReads?: number | undefined;
+  /** How many times as fast mufakat is. Absent in mufakat's own rows. */
+  readonly lead?: number | undefined;
+}
+
+export interface Comparison extends Circumstances {
+  readonly rows: readonly Row[];
+  readonly skipped: readonly string[];
+}
+
+export function rowsOf({ title, unit }: Workload, results: readonly Result[]): Row[] {
+  const valuesOf = (result: Result | undefined): number[] => result?.turns.map(({ value }) => value) ?? [];
+  return results.map((result) => {
+    const { contender, turns } = result;
+    const own = valuesOf(result);
+    const ours = valuesOf(results.find((other) => other.contender.name === contender.against) ?? results[0]);
+    const lead = unit === "/s" ? ratioByRound(ours, own) : ratioByRound(own, ours);
+    return {
+      workload: title,
+      system: contender.name,
+      result: summarize(own),
+      unit,
+      p50Ms: combine(turns, "p50Ms", median),
+      p99Ms: combine(turns, "p99Ms", median),
+      operations: combine(turns, "operations", sum),
+      staleReads: combine(turns, "staleReads", sum),
+      lead: contender.isOurs ? undefined : lead.median,
+    };
+  });
+}
+
+/** Returns nothing if the workload does not measure the field. */
+function combine(turns: readonly Turn[], field: keyof Turn, reduce: (values: number[]) => number): number | undefined {
+  const values = turns.flatMap((turn) => turn[field] ?? []);
+  return values.length === 0 ? undefined : reduce(values);
+}
+
+function sum(values: readonly number[]): number {
+  return values.reduce((total, value) => total + value, 0);
+}
+
+export function comparisonText(comparison: Comparison): string {
+  const { rows, skipped } = comparison;
+  const head = ["workload", "system", "median (range)", "p50 ms", "p99 ms", "mufakat's speed"];
+  const lines = rows.map(({ workload, system, result, unit, p50Ms, p99Ms, lead }, at) => [
+    workload === rows[at - 1]?.workload ? "" : workload,
+    system,
+    range(result, { unit: unit === "/s" ? unit : ` ${unit}` }),
+    figure(p50Ms, 1),
+    figure(p99Ms, 1),
+    lead === undefined ? "" : `${figure(lead, 2)}×`,
+  ]);
+  return [circumstancesText(comparison), table(head, lines), ...staleReadsText(rows), ...notMeasured(skipped)].join(
+    "\n\n",
+  );
+}
+
+function staleReadsText(rows: readonly Row[]): string[] {
+  const counts = rows
+    .filter(({ staleReads }) => staleReads !== undefined)
+    .map(({ system, staleReads, operations }) => `${figure(staleReads)} in ${figure(operations)} (${system})`);
+  return counts.length === 0 ? [] : [`Stale reads in all operations: ${counts.join("; ")}.`];
+}
+
+/** The generated part of docs/reference/benchmarks.md. */
+export function comparisonPage(comparison: Comparison): string {
+  return `${comparisonText(comparison)}\n\n![The table's medians as bars](../pictures/compare.svg)`;
+}

@@ -1,0 +1,74 @@
+import { cpuSecondsOf, residentMiBOf, untilQuiet } from "../servers/usage.ts";
+import type { Stage } from "./stage.ts";
+import type { Contender, Sample, Workload } from "./workload.ts";
+
+export interface Effort {
+  /** The unmeasured load on each of our contenders, for JIT compilation. */
+  readonly warmSeconds: number;
+  readonly rounds: number;
+  /** The length of a turn. */
+  readonly seconds: number;
+}
+
+export interface Entry {
+  readonly contender: Contender;
+  readonly stage: Stage;
+}
+
+/** A sample, with what mufakat's nodes used for it. */
+export interface Turn extends Sample {
+  /** The total of all nodes. */
+  readonly cpuSeconds: number;
+  /** The median node's memory after the turn. */
+  readonly residentMiB: number;
+}
+
+export interface Result {
+  readonly contender: Contender;
+  /** One for each round. */
+  readonly turns: readonly Turn[];
+}
+
+/** A turn that overruns by this much has lost a message or a reply. */
+const STALLED_MS = 120_000;
+/** The peers' servers are compiled ahead of time, so only their clients need a warm-up. */
+const PEER_WARM_SHARE = 1 / 3;
+
+/**
+ * Warms up each entry, then lets the entries take turns. Every second round runs in reverse order, so that no entry
+ * always follows the same one.
+ */
+export async function takeTurns(workload: Workload, entries: readonly Entry[], effort: Effort): Promise<Result[]> {
+  console.log(`${workload.title}: ${[...new Set(entries.map(({ contender }) => contender.name))].join("; ")}`);
+  if (effort.warmSeconds > 0) for (const entry of entries) await warmUp(entry, effort);
+  const results = entries.map((entry) => ({ ...entry, turns: [] as Turn[] }));
+  for (let round = 0; round < effort.rounds; round++) {
+    for (const result of round % 2 === 0 ? results : results.toReversed()) {
+      result.turns.push(await takeTurn(result, effort.seconds));
+    }
+  }
+  return results;
+}
+
+/** A contender that has run an earlier workload on its stage needs only a short warm-up. */
+async function warmUp(entry: Entry, { warmSeconds, seconds }: Effort): Promise<void> {
+  const { contender, stage } = entry;
+  let lengthSeconds = Math.min(seconds, warmSeconds);
+  await stage.once(`warm-up of ${contender.name}`, async () => {
+    lengthSeconds = contender.isOurs ? warmSeconds : warmSeconds * PEER_WARM_SHARE;
+  });
+  await takeTurn(entry, lengthSeconds);
+}
+
+async function takeTurn({ contender, stage }: Entry, seconds: number): Promise<Turn> {
+  const cpuBefore = cpuSecondsOf(stage.nodePids);
+  const stalled = Promise.withResolvers<never>();
+  const timer = setTimeout(() => stalled.reject(new Error(`${contender.name} stalled`)), seconds * 1000 + STALLED_MS);
+  const sample = await Promise.race([contender.load(stage, seconds), stalled.promise]).finally(() =>
+    clearTimeout(timer),
+  );
+  // A snapshot that outlasts the turn counts towards it. Otherwise it would slow down the next contender.
+  if (contender.isOurs) await untilQuiet(stage.nodePids, seconds);
+  const pids = stage.nodePids;
+  return { ...sample, cpuSeconds: cpuSecondsOf(pids) - cpuBefore, residentMiB: residentMiBOf(pids) };
+}

@@ -1,0 +1,86 @@
+import { closeSync, mkdirSync, mkdtempSync, openSync, readFileSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { jitSettings } from "../../../src/cli/commands/up/jit-settings.ts";
+import { cleanEnvironment, type Program } from "../../../test/support/cluster/process-cluster.ts";
+import { onExit } from "../servers/on-exit.ts";
+
+/** A smoke test divides the sizes of states by this number. */
+const QUICK_DIVISOR = 100;
+
+/** Owns the servers, clients and files of some workloads, and removes them when it is disposed or the process exits. */
+export class Stage implements AsyncDisposable {
+  /** Clients that live longer than a turn. They close before the servers stop. */
+  readonly clients = new AsyncDisposableStack();
+  private readonly root = mkdtempSync(join(tmpdir(), "mufakat-bench-"));
+  private readonly logs = new Map<Bun.Subprocess, string>();
+  private readonly nodes: Bun.Subprocess[] = [];
+  private readonly started = new Map<string, Promise<unknown>>();
+  private directories = 0;
+  private readonly remove = onExit(() => {
+    for (const server of this.logs.keys()) server.kill("SIGKILL");
+    rmSync(this.root, { recursive: true, force: true, maxRetries: 3 });
+  });
+
+  /** @param disk the prefix of every server's command: see `slowDisk` */
+  constructor(
+    private readonly program: Program,
+    private readonly disk: readonly string[],
+    private readonly isQuick: boolean,
+  ) {}
+
+  /** Calls `start` on the first use of the key, so that turns, contenders and workloads can share its result. */
+  once<Value>(key: string, start: () => Promise<Value>): Promise<Value> {
+    if (!this.started.has(key)) this.started.set(key, start());
+    return this.started.get(key) as Promise<Value>;
+  }
+
+  /** The number of keys, locks or messages to use. It is smaller in a smoke test. */
+  sized(count: number): number {
+    return this.isQuick ? Math.ceil(count / QUICK_DIVISOR) : count;
+  }
+
+  newDirectory(): string {
+    const directory = join(this.root, String(this.directories++));
+    mkdirSync(directory, { mode: 0o700 });
+    return directory;
+  }
+
+  spawn(command: readonly string[], variables: Readonly<Record<string, string | undefined>> = {}): Bun.Subprocess {
+    const path = join(this.root, `${this.logs.size}.log`);
+    const log = openSync(path, "a");
+    const env = { ...cleanEnvironment(), ...variables };
+    const server = Bun.spawn([...this.disk, ...command], { stdio: ["ignore", log, log], env });
+    closeSync(log);
+    this.logs.set(server, path);
+    return server;
+  }
+
+  /** Starts a node of mufakat with the JIT setting that `up`, the image and the unit give it. */
+  serve(flags: readonly string[]): Bun.Subprocess {
+    const node = this.spawn([...this.program, "serve", ...flags], jitSettings(process.env));
+    this.nodes.push(node);
+    return node;
+  }
+
+  /** The process ids of mufakat's running nodes. */
+  get nodePids(): number[] {
+    return this.nodes.filter(isRunning).map(({ pid }) => pid);
+  }
+
+  /** The end of a server's output, for error messages. */
+  outputOf(server: Bun.Subprocess): string {
+    return readFileSync(this.logs.get(server) ?? "", "utf8").slice(-1_000);
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    await this.clients.disposeAsync();
+    for (const server of this.logs.keys()) server.kill("SIGKILL");
+    await Promise.all([...this.logs.keys()].map((server) => server.exited));
+    this.remove();
+  }
+}
+
+export function isRunning(server: Bun.Subprocess): boolean {
+  return server.exitCode === null && server.signalCode === null;
+}

@@ -1,0 +1,53 @@
+import type { PeerProgram } from "../peers/installed.ts";
+import type { Stage } from "./stage.ts";
+
+/** A rate is better when it is higher, and the other units when they are lower. */
+export type Unit = "/s" | "ms" | "% of a core";
+
+/** One kind of load, and the systems that can take it. `compare` runs all contenders, and `versions` only ours. */
+export interface Workload {
+  /** The name for `--only`. */
+  readonly name: string;
+  readonly title: string;
+  readonly unit: Unit;
+  /** A peer's figures are compared with those of the first, unless it names another. */
+  readonly contenders: readonly Contender[];
+}
+
+/** The result of one turn. */
+export interface Sample {
+  /** In the workload's unit. */
+  readonly value: number;
+  readonly operations?: number;
+  readonly p50Ms?: number;
+  readonly p99Ms?: number;
+  /** Reads that started after a write had returned, and saw an older value. */
+  readonly staleReads?: number;
+}
+
+/** Runs the load for one turn. It gets its servers from the stage, which starts them on first use. */
+export type Load = (stage: Stage, seconds: number) => Promise<Sample>;
+
+export interface Contender {
+  readonly name: string;
+  readonly load: Load;
+  readonly isOurs: boolean;
+  /** The programs without which it is skipped. */
+  readonly needs: readonly PeerProgram[];
+  /** The first release of mufakat that can take the load. */
+  readonly since?: string;
+  /** The name of our contender that this peer is compared with. */
+  readonly against?: string;
+}
+
+export function ours(
+  variant: string,
+  load: Load,
+  options: Partial<Pick<Contender, "since" | "needs">> = {},
+): Contender {
+  return { name: variant === "" ? "mufakat" : `mufakat, ${variant}`, load, isOurs: true, needs: [], ...options };
+}
+
+export function peer(name: string, load: Load, options: Pick<Contender, "needs" | "against">): Contender {
+  return { name, load, isOurs: false, ...options };
+}

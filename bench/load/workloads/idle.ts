@@ -1,0 +1,33 @@
+import { bodyOf } from "../clients/body.ts";
+import { HttpClients } from "../clients/http-clients.ts";
+import { type Load, ours, type Workload } from "../rounds/workload.ts";
+import { threeNodes } from "../servers/mufakat.ts";
+import { cpuSecondsOf } from "../servers/usage.ts";
+
+export const IDLE_QUEUES = 10_000;
+
+/** Watches three nodes whose queues have one message each. The value is the mean node's share of a core. */
+export function idleWith(queues: number): Load {
+  return async (stage, seconds) => {
+    const { ports, pids } = await threeNodes(stage);
+    await stage.once(`${queues} queues`, async () => {
+      using clients = await HttpClients.open(ports, 64);
+      await clients.share(stage.sized(queues), (connection, i) =>
+        connection.call("POST", `/queue/idle-${i}`, bodyOf(100)),
+      );
+    });
+    const before = cpuSecondsOf(pids);
+    await Bun.sleep(seconds * 1000);
+    return { value: (100 * (cpuSecondsOf(pids) - before)) / seconds / pids.length };
+  };
+}
+
+export const idleWorkloads: readonly Workload[] = [
+  { name: "idle", title: "an idle node", unit: "% of a core", contenders: [ours("", idleWith(0))] },
+  {
+    name: "idle-queues",
+    title: "an idle node with 10,000 queues",
+    unit: "% of a core",
+    contenders: [ours("", idleWith(IDLE_QUEUES))],
+  },
+];

@@ -1,0 +1,27 @@
+import type { Workload } from "../rounds/workload.ts";
+import { cacheWorkloads } from "./cache/workloads.ts";
+import { failoverWorkloads } from "./failover/workloads.ts";
+import { idleWorkloads } from "./idle.ts";
+import { ledgerWorkloads } from "./ledger.ts";
+import { lockWorkloads } from "./locks.ts";
+import { messageWorkloads, redisStoreWorkloads } from "./messages/workloads.ts";
+import { mixedWorkloads } from "./mixed/crowd.ts";
+
+/** The workloads of a group share their servers, which stop before the next group starts. */
+const GROUPS: readonly (readonly Workload[])[] = [
+  lockWorkloads,
+  messageWorkloads,
+  redisStoreWorkloads,
+  cacheWorkloads,
+  ledgerWorkloads,
+  mixedWorkloads,
+  idleWorkloads,
+  failoverWorkloads,
+];
+
+export const WORKLOAD_NAMES: readonly string[] = GROUPS.flat().map(({ name }) => name);
+
+/** The named workloads, in their groups. */
+export function groupsOf(names: readonly string[]): Workload[][] {
+  return GROUPS.map((group) => group.filter(({ name }) => names.includes(name))).filter((group) => group.length > 0);
+}

@@ -1,0 +1,63 @@
+import type { Cluster as Client } from "../../../src/client/index.ts";
+import { repeat } from "../clients/closed-loop.ts";
+import { connectHttpLocks, repeatPairs } from "../clients/lock-client.ts";
+import { arrive } from "../clients/open-loop.ts";
+import { gatewayPairs, grpcPairs } from "../peers/etcd.ts";
+import { redlockPairs } from "../peers/redlock.ts";
+import { type Contender, type Load, ours, peer, type Workload } from "../rounds/workload.ts";
+import { clientOf, CONNECTION_SINCE, threeNodes } from "../servers/mufakat.ts";
+
+const ARRIVALS_PER_SECOND = 2_000;
+
+async function pair(client: Client, id: number): Promise<void> {
+  const lock = await client.lock(`bench-${id}`, { ttlMs: 60_000, waitMs: 0 });
+  await lock.release();
+}
+
+function connectionPairs(outstanding: number): Load {
+  return async (stage, seconds) => {
+    const client = await clientOf(stage);
+    return repeat(outstanding, seconds, (id) => pair(client, id));
+  };
+}
+
+function httpPairs(outstanding: number): Load {
+  return async (stage, seconds) => {
+    const leader = await (await threeNodes(stage)).leader();
+    return repeatPairs(connectHttpLocks, leader.clientPort, outstanding, seconds);
+  };
+}
+
+const arrivingPairs: Load = async (stage, seconds) => {
+  const client = await clientOf(stage);
+  return arrive(ARRIVALS_PER_SECOND, seconds, (slot) => pair(client, slot));
+};
+
+/** Clients of mufakat and of etcd talk to the leader, which is the fastest way for both. */
+function contenders(outstanding: number): Contender[] {
+  const http = ours("HTTP", httpPairs(outstanding));
+  return [
+    ours("connection", connectionPairs(outstanding), { since: CONNECTION_SINCE }),
+    http,
+    peer("etcd, gRPC", grpcPairs(outstanding), { needs: ["etcd"] }),
+    peer("etcd, HTTP gateway", gatewayPairs(outstanding), { needs: ["etcd"], against: http.name }),
+    peer("Redlock, appendfsync always", redlockPairs("always", outstanding), { needs: ["redis-server"] }),
+    peer("Redlock, no persistence", redlockPairs("nothing", outstanding), { needs: ["redis-server"] }),
+  ];
+}
+
+/** A single client's rate is steady, so half a turn is enough. */
+function halved(contender: Contender): Contender {
+  return { ...contender, load: (stage, seconds) => contender.load(stage, seconds / 2) };
+}
+
+export const lockWorkloads: readonly Workload[] = [
+  { name: "locks", title: "lock + unlock, 64 outstanding", unit: "/s", contenders: contenders(64) },
+  { name: "one-lock", title: "lock + unlock, 1 outstanding", unit: "/s", contenders: contenders(1).map(halved) },
+  {
+    name: "open-loop",
+    title: "lock + unlock, open loop",
+    unit: "/s",
+    contenders: [ours("connection", arrivingPairs, { since: CONNECTION_SINCE })],
+  },
+];

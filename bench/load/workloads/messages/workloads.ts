@@ -1,0 +1,92 @@
+import { Credits } from "../../clients/credits.ts";
+import { HttpClients } from "../../clients/http-clients.ts";
+import { bullmqMessages } from "../../peers/bullmq.ts";
+import { natsMessages } from "../../peers/nats.ts";
+import { startRedis } from "../../peers/redis.ts";
+import { startRoutes } from "../../peers/routes.ts";
+import type { Stage } from "../../rounds/stage.ts";
+import { type Contender, type Load, ours, peer, type Workload } from "../../rounds/workload.ts";
+import { HOST } from "../../servers/cluster.ts";
+import { clientOf, CONNECTION_SINCE, startMufakat, threeNodes } from "../../servers/mufakat.ts";
+import { httpPass, queueRoutes } from "./http-pass.ts";
+import { DATA, OUTSTANDING, QUEUE, repeatPasses } from "./pass.ts";
+
+/** The client library and its worker. A pass ends when the cluster has confirmed the acks, as it does for BullMQ. */
+function workerMessages(batch: number): Load {
+  return async (stage, seconds) => {
+    const queue = (await clientOf(stage)).queue(QUEUE);
+    const messages = Array.from({ length: batch }, () => ({ data: DATA }));
+    const completed = new Credits();
+    const worker = queue.work(() => {}, { concurrency: OUTSTANDING * batch, onCompleted: () => completed.give() });
+    try {
+      return await repeatPasses(batch, seconds, async () => {
+        await (batch === 1 ? queue.publish(DATA) : queue.publishBatch(messages));
+        await completed.take(batch);
+      });
+    } finally {
+      await worker.stop();
+    }
+  };
+}
+
+function httpMessages(batch: number, portsOf: (stage: Stage) => Promise<readonly number[]>): Load {
+  const routes = queueRoutes(batch);
+  return async (stage, seconds) => {
+    using clients = await HttpClients.open(await portsOf(stage), OUTSTANDING);
+    return await repeatPasses(batch, seconds, (client) => httpPass(clients.at(client), routes));
+  };
+}
+
+async function embeddedStore(stage: Stage): Promise<number[]> {
+  return (await threeNodes(stage)).ports;
+}
+
+/** One node, to match BullMQ's single HTTP process. */
+function redisStore(stage: Stage): Promise<number[]> {
+  return stage.once("mufakat on Redis", async () => {
+    const flags = ["--queue-store=redis", `--redis=redis://${HOST}:${await startRedis(stage, "always")}`];
+    return (await startMufakat(stage, 1, () => flags)).ports;
+  });
+}
+
+function bullmqRoutes(stage: Stage): Promise<number[]> {
+  return stage.once("BullMQ's routes", async () => [
+    await startRoutes(stage, "bullmq-routes.ts", await startRedis(stage, "always")),
+  ]);
+}
+
+export const messageWorkloads: readonly Workload[] = [
+  {
+    name: "messages",
+    title: "single messages, 64 outstanding",
+    unit: "/s",
+    contenders: [
+      ours("connection", workerMessages(1), { since: CONNECTION_SINCE }),
+      ours("HTTP", httpMessages(1, embeddedStore)),
+      peer("BullMQ, appendfsync always", bullmqMessages(1), { needs: ["redis-server"] }),
+      peer("NATS, its defaults", natsMessages(false), { needs: ["nats-server"] }),
+      peer("NATS, sync_interval: always", natsMessages(true), { needs: ["nats-server"] }),
+    ],
+  },
+  {
+    name: "batches",
+    title: "messages in 64 batches of 10",
+    unit: "/s",
+    contenders: [
+      ours("connection", workerMessages(10), { since: CONNECTION_SINCE }),
+      peer("BullMQ, appendfsync always", bullmqMessages(10), { needs: ["redis-server"] }),
+    ],
+  },
+];
+
+function onRedis(batch: number): Contender[] {
+  return [
+    ours("HTTP", httpMessages(batch, redisStore), { needs: ["redis-server"] }),
+    peer("BullMQ, HTTP", httpMessages(batch, bullmqRoutes), { needs: ["redis-server"] }),
+  ];
+}
+
+export const redisStoreWorkloads: readonly Workload[] = [
+  { name: "redis-store", title: "single messages on Redis", unit: "/s", contenders: onRedis(1) },
+  { name: "redis-batches", title: "batches of 10 on Redis", unit: "/s", contenders: onRedis(10) },
+];

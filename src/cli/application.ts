@@ -24,7 +24,6 @@ import { asCliError, CliError, errorText } from "./support/cli-error.ts";
 import { clusterRoutes } from "./commands/cluster.ts";
 import { kebabCase } from "../settings/setting.ts";
 import type { CliContext, CliProcess } from "./context.ts";
-import { withDashChecks } from "./support/dash-checks.ts";
 import { demoCommand } from "./commands/demo.ts";
 import { exitCode } from "./support/exit-code.ts";
 import { healthcheckCommand } from "./commands/healthcheck.ts";
@@ -120,7 +119,7 @@ export async function runCli(
     return split.exitCode;
   }
   const { own, command } = split;
-  await run(applicationFor(withDashChecks(routes), asJson), own, {
+  await run(applicationFor(routes, asJson), own, {
     ...context,
     process: guardedProcess,
     ...(command !== undefined && { childCommand: command }),

@@ -13,7 +13,7 @@ const commands = { serve: nodeSettings, up: clusterSettings } as const;
  */
 export function loadSettings<Command extends keyof typeof commands>(
   command: Command,
-  flags: SettingFlags<(typeof commands)[Command]> & { readonly config?: string },
+  flags: SettingFlags<(typeof commands)[Command]> & { readonly config?: string | undefined },
   environment: Environment,
 ): { readonly settings: Settings<(typeof commands)[Command]>; readonly configurationFile: string | undefined } {
   const named = flags.config === undefined ? namedBy(environment) : settingOf(flags.config, "--config");

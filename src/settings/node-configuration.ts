@@ -25,7 +25,7 @@ import { checkWorkingDirectory } from "./working-directory.ts";
 import { CLIENT_LEVEL } from "../kernel/feature-level.ts";
 
 /** The flags of `serve` that configure the node. */
-export type NodeFlags = SettingFlags<typeof nodeSettings> & { readonly config?: string };
+export type NodeFlags = SettingFlags<typeof nodeSettings> & { readonly config?: string | undefined };
 
 export interface CheckedConfiguration {
   readonly configuration: NodeConfiguration;

@@ -13,7 +13,9 @@ export interface Setting {
 
 /** The flag values for a table of settings. All are optional, since other sources may supply them. */
 export type SettingFlags<Definitions extends SettingDefinitions> = {
-  readonly [Name in keyof Definitions]?: Definitions[Name]["type"] extends "switch" ? boolean : string;
+  readonly [Name in keyof Definitions]?: Definitions[Name]["type"] extends "switch"
+    ? boolean | undefined
+    : string | undefined;
 };
 
 /** The parsed value of a setting. It is undefined only if the setting is unset and has no default. */

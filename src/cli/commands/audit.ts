@@ -1,7 +1,7 @@
 /** The `audit` commands. They read files, so they need neither a token nor a running cluster. */
 import { existsSync, readdirSync } from "node:fs";
 import { join } from "node:path";
-import { buildCommand, buildRouteMap } from "@stricli/core";
+import { buildRouteMap } from "@stricli/core";
 import { unreachable } from "../../kernel/assert.ts";
 import { readAnchors } from "../../server/audit/anchors.ts";
 import { AUDIT_FOLDER, fileName } from "../../server/audit/files.ts";
@@ -17,46 +17,30 @@ import { readFault } from "../../text/read-file.ts";
 import { CliError } from "../support/cli-error.ts";
 import { type Environment, findVariable } from "../../settings/settings.ts";
 import type { CliContext } from "../context.ts";
-import { integerBetween, jsonFlag, nameFlag, switchFlag, textFlag } from "../support/flags.ts";
-import { help } from "../support/help.ts";
+import { integerBetween, nameFlag, optionalFlag, switchFlag, textFlag } from "../support/flags.ts";
 import { openInput } from "../support/input.ts";
-import { jsonText, plain, printExactly } from "../support/output.ts";
+import { plain, printExactly } from "../support/output.ts";
 import { pause } from "../support/pause.ts";
-
-interface LogFlags {
-  readonly id?: string;
-  readonly data?: string;
-  readonly json: boolean;
-}
-
-interface VerifyFlags extends LogFlags {
-  readonly genesis?: string;
-  readonly ca?: string;
-  readonly ledger?: string;
-}
+import { command, type FlagValues } from "../support/command.ts";
 
 const FOLLOW_MS = 250;
 const logFlags = {
   id: nameFlag("--id", "Name of the node (default: MUFAKAT_ID, or node1)", "ID"),
   data: textFlag("The node's data directory (default: MUFAKAT_DATA, or .mufakat/ID)", "DIR"),
-  json: jsonFlag,
 };
 
-const tailCommand = buildCommand<LogFlags & { readonly lines?: number; readonly follow: boolean }, [], CliContext>({
-  docs: help({
-    brief: "Print the end of a node's audit log, without verifying it",
-    json: 'the stored lines, {seq, time, type, …}; a damaged one as {type: "unreadable", text}',
-    exitCodes: "0 printed, 64 no readable audit log",
-  }),
-  parameters: {
-    flags: {
-      lines: { ...textFlag("Number of lines (default 10)", "N"), parse: integerBetween("--lines", 0, 1_000_000) },
-      follow: switchFlag("Keep printing new lines"),
-      ...logFlags,
-    },
+const tailCommand = command({
+  brief: "Print the end of a node's audit log, without verifying it",
+  json: 'the stored lines, {seq, time, type, …}; a damaged one as {type: "unreadable", text}',
+  exitCodes: "0 printed, 64 no readable audit log",
+  flags: {
+    lines: optionalFlag("Number of lines (default 10)", "N", integerBetween("--lines", 0, 1_000_000)),
+    follow: switchFlag("Keep printing new lines"),
+    ...logFlags,
   },
-  async func({ lines = 10, follow, ...flags }) {
-    const { folder } = await locate(flags, this.environment);
+  async run(context) {
+    const { lines = 10, follow } = context.flags;
+    const { folder } = await locate(context.flags, context.environment);
     if (!existsSync(folder))
       throw new CliError(
         "usage",
@@ -65,8 +49,8 @@ const tailCommand = buildCommand<LogFlags & { readonly lines?: number; readonly 
     await reading(folder, async () => {
       for (const tail = new AuditTail(folder, lines); ; await pause(FOLLOW_MS)) {
         for (const texts of tail.read()) {
-          printExactly(this, texts.map(flags.json ? lineJson : lineText).join(""));
-          if (!(await this.outputTaken())) return;
+          printExactly(context, texts.map(context.json ? lineJson : lineText).join(""));
+          if (!(await context.outputTaken())) return;
         }
         if (!follow) return;
       }
@@ -112,34 +96,33 @@ function requestText({
   return `${operation}${id === undefined ? "" : ` by ${id}`}${address === undefined ? "" : ` from ${address}`}`;
 }
 
-const verifyCommand = buildCommand<VerifyFlags, [], CliContext>({
-  docs: help({
-    brief: "Verify a node's audit log offline",
-    details: [
-      "Detects edited, removed, reordered and re-signed lines. With --ledger it also detects a removed end, and a log that was rewritten with the node's own key.",
-    ],
-    json: "{valid, node, first, last, anchored, findings: [{kind, message}]}",
-    exitCodes: "0 valid, 65 changed, incomplete or unsigned, 78 unusable genesis or CA file",
-  }),
-  parameters: {
-    flags: {
-      genesis: textFlag("Genesis file, for a ledger validator (default: MUFAKAT_GENESIS)", "FILE"),
-      ca: textFlag("The cluster's ca.pem, for any other node", "FILE"),
-      ledger: textFlag('Output of "mufakat ledger export"; needs --genesis', "FILE"),
-      ...logFlags,
-    },
-  },
-  async func(flags) {
-    const { node, folder } = await locate(flags, this.environment);
-    const trust = readTrust(flags, this.environment);
-    const anchors = flags.ledger === undefined ? undefined : await anchorsIn(this, flags.ledger, trust, node);
+const verifyFlags = {
+  genesis: textFlag("Genesis file, for a ledger validator (default: MUFAKAT_GENESIS)", "FILE"),
+  ca: textFlag("The cluster's ca.pem, for any other node", "FILE"),
+  ledger: textFlag('Output of "mufakat ledger export"; needs --genesis', "FILE"),
+  ...logFlags,
+};
+
+const verifyCommand = command({
+  brief: "Verify a node's audit log offline",
+  details: [
+    "Detects edited, removed, reordered and re-signed lines. With --ledger it also detects a removed end, and a log that was rewritten with the node's own key.",
+  ],
+  json: "{valid, node, first, last, anchored, findings: [{kind, message}]}",
+  exitCodes: "0 valid, 65 changed, incomplete or unsigned, 78 unusable genesis or CA file",
+  flags: verifyFlags,
+  async run(context) {
+    const { node, folder } = await locate(context.flags, context.environment);
+    const trust = readTrust(context.flags, context.environment);
+    const anchors =
+      context.flags.ledger === undefined ? undefined : await anchorsIn(context, context.flags.ledger, trust, node);
     const report = await reading(folder, () => verifyAudit(folder, node, trust, anchors));
-    this.process.stdout.write(flags.json ? jsonText(report) : reportText(report, anchors !== undefined));
+    context.print(report, () => reportText(report, anchors !== undefined));
     if (!report.valid) throw new CliError("not_proven", `the audit log in ${folder} is not valid.`);
   },
 });
 
-function readTrust(flags: VerifyFlags, environment: Environment): Trust {
+function readTrust(flags: FlagValues<typeof verifyFlags>, environment: Environment): Trust {
   const { ca, genesis = findVariable(environment, "MUFAKAT_GENESIS")?.text } = flags;
   if (ca === undefined && genesis === undefined) {
     throw new CliError("usage", 'give --genesis or --ca, with your own copy of the file that "mufakat init" wrote.');
@@ -168,8 +151,11 @@ function reportText({ valid, node, first, last, anchored, findings }: AuditRepor
   );
 }
 
-/** The node's name never comes from the data directory. ↯ Another node's intact log would pass as this one's. */
-async function locate(flags: LogFlags, environment: Environment): Promise<{ node: string; folder: string }> {
+/** The node's name never comes from the data directory, or another node's intact log would pass as its own. */
+async function locate(
+  flags: FlagValues<typeof logFlags>,
+  environment: Environment,
+): Promise<{ node: string; folder: string }> {
   const node = flags.id ?? findVariable(environment, "MUFAKAT_ID")?.text ?? "node1";
   const data = flags.data ?? findVariable(environment, "MUFAKAT_DATA")?.text ?? `.mufakat/${node}`;
   await reading(`--data ${data}`, () => readdirSync(data));

@@ -1,4 +1,3 @@
-import { buildCommand } from "@stricli/core";
 import type { ErrorBody } from "../../api/errors.ts";
 import { BackupError } from "../../kernel/backup-error.ts";
 import type { NodeTarget } from "../../server/outgoing/node-client.ts";
@@ -13,49 +12,34 @@ import {
 import { chooseNode } from "../support/choose-node.ts";
 import { CliError } from "../support/cli-error.ts";
 import { isApiCode } from "../support/cluster-client.ts";
-import type { CliContext } from "../context.ts";
 import { exitCode } from "../support/exit-code.ts";
-import { type ClientFlags, clusterFlags, jsonFlag, switchFlag } from "../support/flags.ts";
-import { help } from "../support/help.ts";
+import { switchFlag } from "../support/flags.ts";
 import { openOutputStream, type OutputStream } from "../support/output-stream.ts";
 import { jsonText, plain, progressBar } from "../support/output.ts";
-import { type ClusterTarget, clusterTarget } from "../support/target.ts";
+import type { ClusterTarget } from "../support/target.ts";
+import { clientCommand } from "../support/client-command.ts";
 
-interface BackupFlags extends ClientFlags {
-  readonly force: boolean;
-}
-
-export const backupCommand = buildCommand<BackupFlags, [file: string], CliContext>({
-  docs: help({
-    brief: "Save the cluster's state to a file",
-    details: [
-      "Downloads a consistent snapshot that includes every acknowledged write, while the cluster keeps serving. " +
-        "It is written to FILE.partial and renamed once synced and verified. Keep it private: it contains session " +
-        "ids, which are secrets.",
-      "With - the backup goes to standard output, and the status to standard error. That stream, a named pipe or a " +
-        "device is verified on the way. It is complete only if the command exits with 0, so use set -o pipefail.",
-    ],
-    json: "{file, bytes, cluster, cluster_id, last_index, last_term, taken_at, version}",
-    exitCodes:
-      "0 saved, 1 refused (for example during another backup) or the reader has gone, 64 the output is a terminal, " +
-      "65 damaged download, 69 node unavailable, 78 the file exists or cannot be written",
-  }),
-  parameters: {
-    positional: {
-      kind: "tuple",
-      parameters: [{ brief: "Backup file to write, or - for standard output", placeholder: "FILE", parse: String }],
-    },
-    flags: {
-      ...clusterFlags,
-      force: switchFlag("Overwrite an existing file"),
-      json: jsonFlag,
-    },
-  },
-  async func({ force, json, ...flags }, file) {
-    const target = clusterTarget(flags, this.environment);
-    const bar = progressBar(this.process.stderr, "bytes");
+export const backupCommand = clientCommand({
+  brief: "Save the cluster's state to a file",
+  details: [
+    "Downloads a consistent snapshot that includes every acknowledged write, while the cluster keeps serving. " +
+      "It is written to FILE.partial and renamed once synced and verified. Keep it private: it contains session " +
+      "ids, which are secrets.",
+    "With - the backup goes to standard output, and the status to standard error. That stream, a named pipe or a " +
+      "device is verified on the way. It is complete only if the command exits with 0, so use set -o pipefail.",
+  ],
+  json: "{file, bytes, cluster, cluster_id, last_index, last_term, taken_at, version}",
+  exitCodes:
+    "0 saved, 1 refused (for example during another backup) or the reader has gone, 64 the output is a terminal, " +
+    "65 damaged download, 69 node unavailable, 78 the file exists or cannot be written",
+  args: [{ brief: "Backup file to write, or - for standard output", placeholder: "FILE" }],
+  flags: { force: switchFlag("Overwrite an existing file") },
+  async run(context, file) {
+    const { force } = context.flags;
+    const target = context.target();
+    const bar = progressBar(context.process.stderr, "bytes");
     try {
-      using stream = openOutputStream(this, file);
+      using stream = openOutputStream(context, file);
       if (stream?.isTerminal === true) {
         throw new CliError(
           "usage",
@@ -68,7 +52,7 @@ export const backupCommand = buildCommand<BackupFlags, [file: string], CliContex
           : sendBackup(node, stream, bar.update),
       );
       bar.end();
-      this.process[stream?.isStandard === true ? "stderr" : "stdout"].write(statusText(file, saved, json));
+      context.process[stream?.isStandard === true ? "stderr" : "stdout"].write(statusText(file, saved, context.json));
     } catch (error) {
       throw explained(error, file);
     } finally {

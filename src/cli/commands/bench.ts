@@ -1,14 +1,11 @@
 /** The `bench` commands. */
-import { buildCommand, buildRouteMap } from "@stricli/core";
+import { buildRouteMap } from "@stricli/core";
 import { limits } from "../../kernel/limits.ts";
 import { StartError } from "../../kernel/start-error.ts";
 import { type BenchFlags, runBench } from "./bench/run-bench.ts";
 import { cacheWorkload, ledgerWorkload, lockWorkload, MIN_PAYLOAD_BYTES, queueWorkload } from "./bench/workloads.ts";
-import type { CliContext } from "../context.ts";
-import { clusterFlags, integerBetween, jsonFlag, secondsBetween } from "../support/flags.ts";
-import { help } from "../support/help.ts";
-
-type CommonFlags = Omit<BenchFlags, "batch">;
+import { defaultedFlag, integerBetween, secondsBetween } from "../support/flags.ts";
+import { clientCommand } from "../support/client-command.ts";
 
 /** Leaves room for the rest of the request. */
 const MAX_PAYLOAD_BYTES = 1_000_000;
@@ -18,33 +15,12 @@ const exitCodes = "0 no failures, 1 an operation or the cleanup failed, 69 clust
 
 const common = {
   outstanding: countFlag("--outstanding", "Operations under way", [1, 10_000], 64),
-  duration: {
-    kind: "parsed",
-    parse: secondsBetween("--duration", 0.01, 86_400),
-    default: "10",
-    brief: "Seconds to run",
-    placeholder: "SECONDS",
-  },
-  transport: {
-    kind: "parsed",
-    parse: parseTransport,
-    default: "connection",
-    brief: "http or connection",
-    placeholder: "NAME",
-  },
-  ...clusterFlags,
-  json: jsonFlag,
+  duration: defaultedFlag("Seconds to run", "SECONDS", secondsBetween("--duration", 0.01, 86_400), "10"),
+  transport: defaultedFlag("http or connection", "NAME", parseTransport, "connection"),
 } as const;
 
 function countFlag(flag: string, brief: string, [min, max]: readonly [number, number], usual: number) {
-  const parse = integerBetween(flag, min, max);
-  return {
-    kind: "parsed",
-    parse,
-    default: String(usual),
-    brief: `${brief}, ${min} to ${max}`,
-    placeholder: "N",
-  } as const;
+  return defaultedFlag(`${brief}, ${min} to ${max}`, "N", integerBetween(flag, min, max), String(usual));
 }
 
 function sizeFlag(maxBytes: number) {
@@ -56,77 +32,60 @@ function parseTransport(input: string): BenchFlags["transport"] {
   throw new StartError(`--transport must be http or connection, not "${input}".`);
 }
 
-const locksCommand = buildCommand<CommonFlags, [], CliContext>({
-  docs: help({
-    brief: "Measure acquiring and releasing locks",
-    details: [
-      "One operation acquires an uncontended lock and releases it.",
-      "Every benchmark uses the client library, and starts an operation whenever one ends. A refusal counts as a " +
-        "failure, by its code, unless the library's own retry succeeds. Latencies cover successful operations with " +
-        "their retries, to about 1 %. Nodes speed up under load, so discard a first run. Names start with " +
-        "mufakat-bench- and are unique to the run. SIGINT or SIGTERM prints the figures so far and cleans up.",
-    ],
-    json:
-      "{benchmark, transport, outstanding, size, batch, interrupted, elapsed_ms, completed, per_second, failed, " +
-      "failures: {CODE: count}, latency_ms: {mean, p50, p90, p99, p999, max}, histogram: [{le_ms, count}]}; the " +
-      "counts are not cumulative",
-    exitCodes,
-  }),
-  parameters: {
-    flags: { size: countFlag("--size", "Bytes in each lock's value", [0, limits.maxValueBytes], 0), ...common },
-  },
-  func(flags) {
-    return runBench(this, flags, { name: "locks", unit: "lock + release pairs", start: lockWorkload });
+const locksCommand = clientCommand({
+  brief: "Measure acquiring and releasing locks",
+  details: [
+    "One operation acquires an uncontended lock and releases it.",
+    "Every benchmark uses the client library, and starts an operation whenever one ends. A refusal counts as a " +
+      "failure, by its code, unless the library's own retry succeeds. Latencies cover successful operations with " +
+      "their retries, to about 1 %. Nodes speed up under load, so discard a first run. Names start with " +
+      "mufakat-bench- and are unique to the run. SIGINT or SIGTERM prints the figures so far and cleans up.",
+  ],
+  json:
+    "{benchmark, transport, outstanding, size, batch, interrupted, elapsed_ms, completed, per_second, failed, " +
+    "failures: {CODE: count}, latency_ms: {mean, p50, p90, p99, p999, max}, histogram: [{le_ms, count}]}; the " +
+    "counts are not cumulative",
+  exitCodes,
+  flags: { size: countFlag("--size", "Bytes in each lock's value", [0, limits.maxValueBytes], 0), ...common },
+  run(context) {
+    return runBench(context, { name: "locks", unit: "lock + release pairs", start: lockWorkload });
   },
 });
 
-const queueCommand = buildCommand<CommonFlags & { readonly batch: number }, [], CliContext>({
-  docs: help({
-    brief: "Measure messages from publish to ack",
-    details: [
-      "One operation publishes a message, delivers it to a worker and confirms its ack. The messages of a batch " +
-        `end with its last ack. The queue is purged afterwards. ${SEE_LOCKS}`,
-    ],
-    exitCodes,
-  }),
-  parameters: {
-    flags: {
-      size: sizeFlag(MAX_PAYLOAD_BYTES),
-      batch: countFlag(
-        "--batch",
-        "Messages per publish; a divisor of --outstanding",
-        [1, limits.maxPublishMessages],
-        1,
-      ),
-      ...common,
-    },
+const queueCommand = clientCommand({
+  brief: "Measure messages from publish to ack",
+  details: [
+    "One operation publishes a message, delivers it to a worker and confirms its ack. The messages of a batch " +
+      `end with its last ack. The queue is purged afterwards. ${SEE_LOCKS}`,
+  ],
+  exitCodes,
+  flags: {
+    size: sizeFlag(MAX_PAYLOAD_BYTES),
+    batch: countFlag("--batch", "Messages per publish; a divisor of --outstanding", [1, limits.maxPublishMessages], 1),
+    ...common,
   },
-  func(flags) {
-    return runBench(this, flags, { name: "queue", unit: "messages", start: queueWorkload });
+  run(context) {
+    return runBench(context, { name: "queue", unit: "messages", start: queueWorkload });
   },
 });
 
-const cacheCommand = buildCommand<CommonFlags, [], CliContext>({
-  docs: help({
-    brief: "Measure cache writes and reads",
-    details: [`One operation writes a key and reads it back. The keys are deleted afterwards. ${SEE_LOCKS}`],
-    exitCodes,
-  }),
-  parameters: { flags: { size: sizeFlag(MAX_PAYLOAD_BYTES), ...common } },
-  func(flags) {
-    return runBench(this, flags, { name: "cache", unit: "set + get pairs", start: cacheWorkload });
+const cacheCommand = clientCommand({
+  brief: "Measure cache writes and reads",
+  details: [`One operation writes a key and reads it back. The keys are deleted afterwards. ${SEE_LOCKS}`],
+  exitCodes,
+  flags: { size: sizeFlag(MAX_PAYLOAD_BYTES), ...common },
+  run(context) {
+    return runBench(context, { name: "cache", unit: "set + get pairs", start: cacheWorkload });
   },
 });
 
-const ledgerCommand = buildCommand<CommonFlags, [], CliContext>({
-  docs: help({
-    brief: "Measure appending permanent entries to the ledger",
-    details: [`One operation submits an entry and waits for its certificate. ${PERMANENT} ${SEE_LOCKS}`],
-    exitCodes,
-  }),
-  parameters: { flags: { size: sizeFlag(limits.maxLedgerOperationBytes), ...common } },
-  func(flags) {
-    return runBench(this, flags, { name: "ledger", unit: "entries", start: ledgerWorkload, warning: PERMANENT });
+const ledgerCommand = clientCommand({
+  brief: "Measure appending permanent entries to the ledger",
+  details: [`One operation submits an entry and waits for its certificate. ${PERMANENT} ${SEE_LOCKS}`],
+  exitCodes,
+  flags: { size: sizeFlag(limits.maxLedgerOperationBytes), ...common },
+  run(context) {
+    return runBench(context, { name: "ledger", unit: "entries", start: ledgerWorkload, warning: PERMANENT });
   },
 });
 

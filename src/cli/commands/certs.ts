@@ -1,5 +1,5 @@
 import { isIP } from "node:net";
-import { buildCommand, buildRouteMap } from "@stricli/core";
+import { buildRouteMap } from "@stricli/core";
 import { shownName } from "../../api/names.ts";
 import { isWildcard } from "../../kernel/addresses.ts";
 import { StartError } from "../../kernel/start-error.ts";
@@ -10,96 +10,69 @@ import { CA_DAYS, issueCertificate, renewCertificates } from "../../server/tls/k
 import { checkName, splitList } from "../../settings/addresses.ts";
 import type { CliContext } from "../context.ts";
 import { exitCode } from "../support/exit-code.ts";
-import { jsonFlag, switchFlag, textFlag } from "../support/flags.ts";
-import { help } from "../support/help.ts";
-import { jsonText, printable, tableText } from "../support/output.ts";
-
-export interface CertificateFlags {
-  readonly names?: string;
-  readonly days?: number;
-}
-
-interface IssueFlags extends CertificateFlags {
-  readonly dir?: string;
-  readonly json: boolean;
-}
+import { optionalFlag, switchFlag, textFlag } from "../support/flags.ts";
+import { printable, tableText } from "../support/output.ts";
+import { command, type CommandContext } from "../support/command.ts";
 
 /** The flags of every command that creates certificates. */
 export const certificateFlags = {
-  names: { ...textFlag("Further host names and IP addresses that clients use", "NAME,…"), parse: checkNames },
-  days: { ...textFlag(`Days until node certificates expire, 1 to ${CA_DAYS} (default 730)`, "N"), parse: parseDays },
+  names: optionalFlag("Further host names and IP addresses that clients use", "NAME,…", checkNames),
+  days: optionalFlag(`Days until node certificates expire, 1 to ${CA_DAYS} (default 730)`, "N", parseDays),
 } as const;
 
 const issueFlags = {
   dir: textFlag('Directory that "mufakat init" wrote (default: the working directory)', "DIR"),
   ...certificateFlags,
-  json: jsonFlag,
 } as const;
 
 const nodeParameter = { parse: (input: string) => checkName(input, "NODE"), brief: "Node id", placeholder: "NODE" };
 const JSON_OUTPUT = "{certificates: [{file, node, ca, names, issuer, valid_from, expires_at, sha256, problem}]}";
 
-const issueCommand = buildCommand<IssueFlags, [string], CliContext>({
-  docs: help({
-    brief: "Create the certificate of a further node",
-    details: ["Signs NODE.tls.pem with ca.key. List the node's own host in --names, so that clients accept it."],
-    json: JSON_OUTPUT,
-    exitCodes: "0 success, 78 the file exists or the CA is unusable",
-  }),
-  parameters: { positional: { kind: "tuple", parameters: [nodeParameter] }, flags: issueFlags },
-  async func({ dir = ".", names = "", days, json }, node) {
+const issueCommand = command({
+  brief: "Create the certificate of a further node",
+  details: ["Signs NODE.tls.pem with ca.key. List the node's own host in --names, so that clients accept it."],
+  json: JSON_OUTPUT,
+  exitCodes: "0 success, 78 the file exists or the CA is unusable",
+  args: [nodeParameter],
+  flags: issueFlags,
+  async run(context, node) {
+    const { dir = ".", names = "", days } = context.flags;
     const path = await issueCertificate(dir, node, { names: splitList(names), days });
-    warnOfDays(this, days);
-    print(this, [path], json, `Copy ${path} only to ${node}, and name it with --tls.`);
+    warnOfDays(context, days);
+    print(context, [path], `Copy ${path} only to ${node}, and name it with --tls.`);
   },
 });
 
-const renewCommand = buildCommand<IssueFlags & { readonly ca: boolean }, string[], CliContext>({
-  docs: help({
-    brief: "Replace node certificates before they expire",
-    details: [
-      "Gives each NODE, or else every node in the directory, a new key and certificate. It keeps their names and " +
-        "adds --names. Old and new certificates work together, also after --ca.",
-    ],
-    json: JSON_OUTPUT,
-    exitCodes: "0 success, 78 a file is missing or the CA is unusable",
-  }),
-  parameters: {
-    positional: { kind: "array", parameter: nodeParameter },
-    flags: { ca: switchFlag("First renew the CA certificate for ten years, with the same key"), ...issueFlags },
-  },
-  async func({ dir = ".", names = "", days, ca, json }, ...nodes) {
+const renewCommand = command({
+  brief: "Replace node certificates before they expire",
+  details: [
+    "Gives each NODE, or else every node in the directory, a new key and certificate. It keeps their names and " +
+      "adds --names. Old and new certificates work together, also after --ca.",
+  ],
+  json: JSON_OUTPUT,
+  exitCodes: "0 success, 78 a file is missing or the CA is unusable",
+  args: [{ ...nodeParameter, atLeast: 0 }],
+  flags: { ca: switchFlag("First renew the CA certificate for ten years, with the same key"), ...issueFlags },
+  async run(context, ...nodes) {
+    const { dir = ".", names = "", days, ca } = context.flags;
     const paths = await renewCertificates(dir, nodes, { names: splitList(names), days, ca });
-    warnOfDays(this, days);
+    warnOfDays(context, days);
     const clients = ca ? ", and ca.pem to the clients" : "";
-    print(
-      this,
-      paths,
-      json,
-      `Copy each node's file to it${clients}. "mufakat status" then names the nodes to restart.`,
-    );
+    print(context, paths, `Copy each node's file to it${clients}. "mufakat status" then names the nodes to restart.`);
   },
 });
 
-const showCommand = buildCommand<{ readonly json: boolean }, string[], CliContext>({
-  docs: help({
-    brief: "Show and check certificates",
-    details: [
-      "Checks each node's file as the node does when it starts, and warns 30 days before a certificate expires, " +
-        "or in the last quarter of a shorter life.",
-    ],
-    json: JSON_OUTPUT,
-    exitCodes: "0 success, 1 a certificate is unusable, 78 a file cannot be read",
-  }),
-  parameters: {
-    positional: {
-      kind: "array",
-      parameter: { parse: String, brief: "File or directory (default: the working directory)", placeholder: "PATH" },
-    },
-    flags: { json: jsonFlag },
-  },
-  func({ json }, ...paths) {
-    print(this, paths.length > 0 ? paths : ["."], json);
+const showCommand = command({
+  brief: "Show and check certificates",
+  details: [
+    "Checks each node's file as the node does when it starts, and warns 30 days before a certificate expires, " +
+      "or in the last quarter of a shorter life.",
+  ],
+  json: JSON_OUTPUT,
+  exitCodes: "0 success, 1 a certificate is unusable, 78 a file cannot be read",
+  args: [{ ...{ brief: "File or directory (default: the working directory)", placeholder: "PATH" }, atLeast: 0 }],
+  run(context, ...paths) {
+    print(context, paths.length > 0 ? paths : ["."]);
   },
 });
 
@@ -108,7 +81,7 @@ export const certsRoutes = buildRouteMap({
   docs: { brief: "Issue, show and renew TLS certificates" },
 });
 
-function print(context: CliContext, paths: readonly string[], json: boolean, nextStep?: string): void {
+function print(context: CommandContext, paths: readonly string[], nextStep?: string): void {
   // Every node's file repeats the CA certificate.
   const certificates = paths
     .flatMap(describeCertificates)
@@ -119,8 +92,9 @@ function print(context: CliContext, paths: readonly string[], json: boolean, nex
   const notes = [...certificates.map(noteOf), nextStep].flatMap((note) =>
     note === undefined ? [] : `${printable(note)}\n`,
   );
-  context.process.stdout.write(
-    json ? jsonText({ certificates }) : tableText(context, ["file", "node", "expires", "names"], rows) + notes.join(""),
+  context.print(
+    { certificates },
+    () => tableText(context, ["file", "node", "expires", "names"], rows) + notes.join(""),
   );
   if (certificates.some(({ problem }) => problem !== null)) context.process.exitCode = exitCode.failure;
 }

@@ -1,31 +1,26 @@
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { buildCommand } from "@stricli/core";
-import type { CliContext } from "../context.ts";
 import { contendedLock, crashingConsumer, deadlock, failover, lyingPrimary, pausedReader } from "./demo/scenarios.ts";
 import { DemoCluster, type Stage } from "./demo/stage.ts";
 import { exitCode } from "../support/exit-code.ts";
-import { jsonFlag } from "../support/flags.ts";
-import { help } from "../support/help.ts";
-import { jsonText, tableText } from "../support/output.ts";
+import { tableText } from "../support/output.ts";
+import { command } from "../support/command.ts";
 
-export const demoCommand = buildCommand<{ readonly json: boolean }, [], CliContext>({
-  docs: help({
-    brief: "Demonstrate and check the cluster's guarantees",
-    details: [
-      "Starts four temporary nodes and runs clients while it kills one node, pauses one and makes one " +
-        "Byzantine. It takes under two minutes, prints a table of results and cleans up.",
-    ],
-    json: "[{claim, holds, seen}], with the narration on standard error",
-    exitCodes: "0 every claim holds, 1 a claim failed",
-  }),
-  parameters: { flags: { json: jsonFlag } },
-  async func({ json }) {
-    const tell = (line: string): void => (json ? this.process.stderr : this.process.stdout).write(`${line}\n`);
+export const demoCommand = command({
+  brief: "Demonstrate and check the cluster's guarantees",
+  details: [
+    "Starts four temporary nodes and runs clients while it kills one node, pauses one and makes one " +
+      "Byzantine. It takes under two minutes, prints a table of results and cleans up.",
+  ],
+  json: "[{claim, holds, seen}], with the narration on standard error",
+  exitCodes: "0 every claim holds, 1 a claim failed",
+  async run(context) {
+    const tell = (line: string): void =>
+      (context.json ? context.process.stderr : context.process.stdout).write(`${line}\n`);
     const directory = mkdtempSync(join(tmpdir(), "mufakat-demo-"));
-    const cluster = new DemoCluster(this, directory);
-    const unsubscribe = this.signals.subscribe(() => cluster.interrupt());
+    const cluster = new DemoCluster(context, directory);
+    const unsubscribe = context.signals.subscribe(() => cluster.interrupt());
     let stage: Stage | undefined;
     let end: string | undefined;
     try {
@@ -41,8 +36,8 @@ export const demoCommand = buildCommand<{ readonly json: boolean }, [], CliConte
     const claims = [...(stage?.claims ?? [])];
     if (end !== undefined) claims.push({ claim: "the demo runs to completion", holds: false, seen: end });
     const rows = claims.map(({ claim, holds, seen }) => [holds ? "✓" : "✗", claim, seen]);
-    this.process.stdout.write(json ? jsonText(claims) : `\n${tableText(this, ["", "claim", "seen"], rows)}`);
-    this.process.exitCode = claims.every(({ holds }) => holds) ? exitCode.ok : exitCode.failure;
+    context.print(claims, `\n${tableText(context, ["", "claim", "seen"], rows)}`);
+    context.process.exitCode = claims.every(({ holds }) => holds) ? exitCode.ok : exitCode.failure;
   },
 });
 

@@ -1,54 +1,43 @@
-import { buildCommand } from "@stricli/core";
 import { messageOf } from "../../client/errors.ts";
 import { httpRequest, tlsFault } from "../../server/outgoing/http-request.ts";
 import type { NodeTarget } from "../../server/outgoing/node-client.ts";
 import type { Environment } from "../../settings/settings.ts";
-import type { CliContext } from "../context.ts";
 import { exitCode } from "../support/exit-code.ts";
-import { caFlag, type ClientFlags, jsonFlag, type TargetFlags, urlFlag } from "../support/flags.ts";
-import { help } from "../support/help.ts";
+import { caFlag, type TargetFlags, urlFlag } from "../support/flags.ts";
 import { nodeUrls } from "../support/node-url.ts";
-import { jsonText } from "../support/output.ts";
 import { clusterTarget, isLocal } from "../support/target.ts";
+import { command, type CommandContext } from "../support/command.ts";
 
 const TIMEOUT_MS = 2_000;
 
-export const healthcheckCommand = buildCommand<Omit<ClientFlags, "tokenFile">, [], CliContext>({
-  docs: help({
-    brief: "Check whether a node is alive",
-    details: [
-      "Requests /healthz, which needs no token. Intended for container health checks: without an address, it asks the " +
-        "local node with or without TLS, and accepts any certificate.",
-      "Of a list it checks only the first address, because another node's answer would hide a dead one. " +
-        '"mufakat status" checks the cluster.',
-    ],
-    json: "{url, alive, reason}, on standard output even on failure",
-    exitCodes: "0 alive, 1 unhealthy or unreachable",
-  }),
-  parameters: { flags: { url: urlFlag, ca: caFlag, json: jsonFlag } },
-  async func(flags) {
-    const environment = { ...this.environment, MUFAKAT_TOKEN: undefined, MUFAKAT_TOKEN_FILE: undefined };
-    const { url, problem } = await (isLocal(flags, environment) && flags.ca === undefined
+export const healthcheckCommand = command({
+  brief: "Check whether a node is alive",
+  details: [
+    "Requests /healthz, which needs no token. Intended for container health checks: without an address, it asks the " +
+      "local node with or without TLS, and accepts any certificate.",
+    "Of a list it checks only the first address, because another node's answer would hide a dead one. " +
+      '"mufakat status" checks the cluster.',
+  ],
+  json: "{url, alive, reason}, on standard output even on failure",
+  exitCodes: "0 alive, 1 unhealthy or unreachable",
+  flags: { url: urlFlag, ca: caFlag },
+  async run(context) {
+    const environment = { ...context.environment, MUFAKAT_TOKEN: undefined, MUFAKAT_TOKEN_FILE: undefined };
+    const { url, problem } = await (isLocal(context.flags, environment) && context.flags.ca === undefined
       ? checkLocal(environment)
-      : check(namedNode(this, flags, environment)));
+      : check(namedNode(context, environment)));
     const text = problem === undefined ? `${url} is alive\n` : `${url} ${problem}\n`;
-    this.process.stdout.write(
-      flags.json ? jsonText({ url, alive: problem === undefined, reason: problem ?? null }) : text,
-    );
-    this.process.exitCode = problem === undefined ? exitCode.ok : exitCode.failure;
+    context.print({ url, alive: problem === undefined, reason: problem ?? null }, text);
+    context.process.exitCode = problem === undefined ? exitCode.ok : exitCode.failure;
   },
 });
 
-function namedNode(
-  context: CliContext,
-  flags: TargetFlags & { readonly json: boolean },
-  environment: Environment,
-): NodeTarget {
+function namedNode(context: CommandContext<TargetFlags>, environment: Environment): NodeTarget {
   const {
     urls: [url = "", ...others],
     ca,
-  } = clusterTarget(flags, environment);
-  if (others.length > 0 && !flags.json) {
+  } = clusterTarget(context.flags, environment);
+  if (others.length > 0 && !context.json) {
     context.process.stderr.write(`mufakat: only ${url} is checked: "mufakat status" checks the cluster.\n`);
   }
   return { url, ca };

@@ -1,6 +1,5 @@
 import { existsSync } from "node:fs";
 import { join } from "node:path";
-import { buildCommand } from "@stricli/core";
 import { StartError } from "../../kernel/start-error.ts";
 import { TOKEN_FILE, writeFirstToken } from "../../server/access/first-token.ts";
 import { ACCESS_FILE, DEFAULT_CLUSTER_NAME, tlsFileName } from "../../server/configuration.ts";
@@ -14,50 +13,35 @@ import {
 } from "../../server/ledger/genesis.ts";
 import { CREATED } from "../../server/ledger/key-use.ts";
 import { CA_FILE, CA_KEY_FILE, writeCertificates, writing } from "../../server/tls/key-directory.ts";
-import { type CertificateFlags, certificateFlags, warnOfDays } from "./certs.ts";
+import { certificateFlags, warnOfDays } from "./certs.ts";
 import { parsePeers, splitList } from "../../settings/addresses.ts";
 import { checkWorkingDirectory } from "../../settings/working-directory.ts";
-import type { CliContext } from "../context.ts";
-import { jsonFlag, nameFlag, switchFlag } from "../support/flags.ts";
-import { help } from "../support/help.ts";
+import { nameFlag, requiredFlag, switchFlag } from "../support/flags.ts";
 import { shellWord } from "../../text/shell-word.ts";
-import { jsonText, printable, programName } from "../support/output.ts";
+import { printable, programName } from "../support/output.ts";
+import { command } from "../support/command.ts";
 
-interface InitFlags extends CertificateFlags {
-  readonly nodes: ReturnType<typeof parsePeers>;
-  readonly cluster?: string;
-  readonly ifMissing: boolean;
-  readonly json: boolean;
-}
-
-export const initCommand = buildCommand<InitFlags, [string], CliContext>({
-  docs: help({
-    brief: "Generate a cluster's keys, certificates and first token",
-    details: [
-      "Every node needs genesis.json and access.json, and only its own NODE.secrets.json and NODE.tls.pem. " +
-        "Clients need ca.pem. Keep ca.key, admin.token and operator.secrets.json off the nodes.",
-      "The nodes become the ledger's validators, which cannot change later. Four tolerate one Byzantine node, and " +
-        "seven tolerate two.",
-    ],
-    json: "{cluster_id, genesis, ca, ca_key, access, admin_token, nodes: [{node, secrets, tls}]}",
-    exitCodes: "0 success, 78 keys already exist or DIR cannot be written",
-  }),
-  parameters: {
-    positional: { kind: "tuple", parameters: [{ parse: String, brief: "Output directory", placeholder: "DIR" }] },
-    flags: {
-      nodes: {
-        kind: "parsed",
-        parse: (input) => parsePeers({ text: input, source: "--nodes" }),
-        brief: "Nodes: node1=HOST:PEERPORT,…",
-        placeholder: "LIST",
-      },
-      cluster: nameFlag("--cluster", "Name of the cluster (default mufakat)", "NAME"),
-      ...certificateFlags,
-      ifMissing: switchFlag("Keep existing keys if they are for the same nodes, and add missing files"),
-      json: jsonFlag,
-    },
+export const initCommand = command({
+  brief: "Generate a cluster's keys, certificates and first token",
+  details: [
+    "Every node needs genesis.json and access.json, and only its own NODE.secrets.json and NODE.tls.pem. " +
+      "Clients need ca.pem. Keep ca.key, admin.token and operator.secrets.json off the nodes.",
+    "The nodes become the ledger's validators, which cannot change later. Four tolerate one Byzantine node, and " +
+      "seven tolerate two.",
+  ],
+  json: "{cluster_id, genesis, ca, ca_key, access, admin_token, nodes: [{node, secrets, tls}]}",
+  exitCodes: "0 success, 78 keys already exist or DIR cannot be written",
+  args: [{ brief: "Output directory", placeholder: "DIR" }],
+  flags: {
+    nodes: requiredFlag("Nodes: node1=HOST:PEERPORT,…", "LIST", (input) =>
+      parsePeers({ text: input, source: "--nodes" }),
+    ),
+    cluster: nameFlag("--cluster", "Name of the cluster (default mufakat)", "NAME"),
+    ...certificateFlags,
+    ifMissing: switchFlag("Keep existing keys if they are for the same nodes, and add missing files"),
   },
-  async func({ nodes: members, cluster: name = DEFAULT_CLUSTER_NAME, names = "", days, ifMissing, json }, directory) {
+  async run(context, directory) {
+    const { nodes: members, cluster: name = DEFAULT_CLUSTER_NAME, names = "", days, ifMissing } = context.flags;
     checkWorkingDirectory(directory);
     const isThere = ifMissing && hasGenesis(directory);
     const genesis = isThere ? readOwnGenesis(directory, [...members.keys()]) : writeGenesis(directory, name, members);
@@ -65,9 +49,9 @@ export const initCommand = buildCommand<InitFlags, [string], CliContext>({
     if (![ACCESS_FILE, TOKEN_FILE].some((file) => existsSync(join(directory, file)))) {
       writing(directory, () => writeFirstToken(directory));
     }
-    warnOfDays(this, days);
+    warnOfDays(context, days);
     const written = filesOf(directory, genesis);
-    this.process.stdout.write(json ? jsonText(written) : textOf(written, programName(this.selfCommand)));
+    context.print(written, textOf(written, programName(context.selfCommand)));
   },
 });
 

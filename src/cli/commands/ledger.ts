@@ -2,10 +2,9 @@
  * The `ledger` commands. `verify` rejects a field that it does not know, which would otherwise pass as signed. So the
  * commands that print proofs leave out the fields of later releases.
  */
-import { buildCommand, buildRouteMap } from "@stricli/core";
+import { buildRouteMap } from "@stricli/core";
 import { listBatches, listEntries, listEvidence, readEntry, submitEntry } from "../../api/ledger/operations.ts";
 import { knownFields } from "../../api/parse-reply.ts";
-import type { Caller } from "../../client/caller.ts";
 import { printJson } from "../../client/json.ts";
 import type { Output } from "../../client/operations.ts";
 import { unreachable } from "../../kernel/assert.ts";
@@ -14,65 +13,43 @@ import { readGenesis } from "../../server/ledger/genesis.ts";
 import { NotProvenError, type Proven, TextVerifier } from "../../server/ledger/verify-text.ts";
 import { isPresent, readFault, STANDARD_STREAM } from "../../text/read-file.ts";
 import { CliError } from "../support/cli-error.ts";
-import { ask, clusterClient } from "../support/cluster-client.ts";
-import type { CliContext } from "../context.ts";
-import {
-  type ClientFlags,
-  clusterFlags,
-  fieldFlag,
-  fieldParser,
-  jsonFlag,
-  numberFlag,
-  switchFlag,
-  textFlag,
-} from "../support/flags.ts";
-import { help } from "../support/help.ts";
+import { fieldFlag, fieldParser, numberFlag, switchFlag, textFlag } from "../support/flags.ts";
 import { jsonOf, openInput } from "../support/input.ts";
-import { exactJson, jsonLine, jsonText, plain, printable, printExactly } from "../support/output.ts";
+import { exactJson, jsonLine, plain, printable, printExactly } from "../support/output.ts";
 import { pause } from "../support/pause.ts";
-import { clusterTarget } from "../support/target.ts";
-
-interface SubmitFlags extends ClientFlags {
-  readonly client?: string;
-  readonly timestamp?: number;
-}
+import { command } from "../support/command.ts";
+import { clientCommand, type ClientContext } from "../support/client-command.ts";
 
 const CLIENT = "mufakat-cli";
 /** Allows time for a quorum and a view change. */
 const SUBMIT_MS = 30_000;
 
-const submitCommand = buildCommand<SubmitFlags, [string], CliContext>({
-  docs: help({
-    brief: "Append a JSON object to the ledger",
-    details: [
-      "Waits until the entry is certified. Resubmitting the same client, timestamp and object adds no second " +
-        "entry.",
-    ],
-    json: '{status, sequence, view, digest, result, certificate}, a proof for "mufakat ledger verify"',
-    exitCodes: "0 appended, 1 refused, 65 invalid JSON, 69 cluster unavailable or too few validators",
-  }),
-  parameters: {
-    positional: { kind: "tuple", parameters: [{ parse: String, brief: "Any JSON object", placeholder: "JSON" }] },
-    flags: {
-      client: fieldFlag(submitEntry.input, "client", "Client name (default mufakat-cli)", "NAME"),
-      timestamp: numberFlag(
-        submitEntry.input,
-        "timestamp",
-        "Must increase with each request of a client (default: the time in µs)",
-        "N",
-      ),
-      ...clusterFlags,
-      json: jsonFlag,
-    },
+const submitCommand = clientCommand({
+  brief: "Append a JSON object to the ledger",
+  details: [
+    "Waits until the entry is certified. Resubmitting the same client, timestamp and object adds no second " + "entry.",
+  ],
+  json: '{status, sequence, view, digest, result, certificate}, a proof for "mufakat ledger verify"',
+  exitCodes: "0 appended, 1 refused, 65 invalid JSON, 69 cluster unavailable or too few validators",
+  args: [{ brief: "Any JSON object", placeholder: "JSON" }],
+  flags: {
+    client: fieldFlag(submitEntry.input, "client", "Client name (default mufakat-cli)", "NAME"),
+    timestamp: numberFlag(
+      submitEntry.input,
+      "timestamp",
+      "Must increase with each request of a client (default: the time in µs)",
+      "N",
+    ),
   },
-  async func({ client: name = CLIENT, timestamp = Date.now() * 1000, json, ...flags }, text) {
+  async run(context, text) {
+    const { client: name = CLIENT, timestamp = Date.now() * 1000 } = context.flags;
     const operation = jsonOf(new TextEncoder().encode(text), "the entry");
-    const client = clusterClient(clusterTarget(flags, this.environment));
     // The ledger deduplicates by client and timestamp.
     const options = { attemptMs: SUBMIT_MS, repeatable: true };
-    const output = await ask(client, "ledger.submit", { operation, client: name, timestamp }, options);
-    if (json) printExactly(this, `${printJson(knownFields(submitEntry.output, output), { result: true })}\n`);
-    else this.process.stdout.write(plain`entry ${output.sequence}: ${exactJson(output.result)}\n`);
+    const output = await context.call("ledger.submit", { operation, client: name, timestamp }, options);
+    if (context.json)
+      printExactly(context, `${printJson(knownFields(submitEntry.output, output), { result: true })}\n`);
+    else context.process.stdout.write(plain`entry ${output.sequence}: ${exactJson(output.result)}\n`);
   },
 });
 
@@ -81,30 +58,21 @@ type LedgerEntry = Output<"ledger.entries">["entries"][number];
 const PAGE = 500;
 const FOLLOW_MS = 500;
 
-const getCommand = buildCommand<ClientFlags, [string], CliContext>({
-  docs: help({
-    brief: "Show a ledger entry",
-    json: '{sequence, view, digest, result, certificate, operation}, a proof for "mufakat ledger verify"',
-  }),
-  parameters: {
-    positional: {
-      kind: "tuple",
-      parameters: [
-        {
-          parse: fieldParser("SEQUENCE", readEntry.input.shape.sequence),
-          brief: "Sequence number of the entry",
-          placeholder: "SEQUENCE",
-        },
-      ],
+const getCommand = clientCommand({
+  brief: "Show a ledger entry",
+  json: '{sequence, view, digest, result, certificate, operation}, a proof for "mufakat ledger verify"',
+  args: [
+    {
+      parse: fieldParser("SEQUENCE", readEntry.input.shape.sequence),
+      brief: "Sequence number of the entry",
+      placeholder: "SEQUENCE",
     },
-    flags: { ...clusterFlags, json: jsonFlag },
-  },
-  async func({ json, ...flags }, sequence) {
-    const client = clusterClient(clusterTarget(flags, this.environment));
-    const output = await ask(client, "ledger.entry", { sequence: Number(sequence) });
-    if (json)
+  ],
+  async run(context, sequence) {
+    const output = await context.call("ledger.entry", { sequence: Number(sequence) });
+    if (context.json)
       return printExactly(
-        this,
+        context,
         `${printJson(knownFields(readEntry.output, output), { operation: true, result: true })}\n`,
       );
     const { certificate, operation, result } = output;
@@ -117,37 +85,34 @@ const getCommand = buildCommand<ClientFlags, [string], CliContext>({
       `result     ${exactJson(result)}`,
       `signed by  ${signers} in view ${output.view}`,
     ];
-    this.process.stdout.write(`${lines.map(printable).join("\n")}\n`);
+    context.process.stdout.write(`${lines.map(printable).join("\n")}\n`);
   },
 });
 
-const tailCommand = buildCommand<ClientFlags & { readonly from?: number; readonly follow: boolean }, [], CliContext>({
-  docs: help({
-    brief: "Print ledger entries, one per line",
-    json: "lines of {sequence, batch, node, time_ms, client, timestamp, operation, result}",
-  }),
-  parameters: {
-    flags: {
-      from: numberFlag(listEntries.input, "from", "First sequence number (default: the last ten entries)", "SEQUENCE"),
-      follow: switchFlag("Keep printing new entries"),
-      ...clusterFlags,
-      json: jsonFlag,
-    },
+const tailCommand = clientCommand({
+  brief: "Print ledger entries, one per line",
+  json: "lines of {sequence, batch, node, time_ms, client, timestamp, operation, result}",
+  flags: {
+    from: numberFlag(listEntries.input, "from", "First sequence number (default: the last ten entries)", "SEQUENCE"),
+    follow: switchFlag("Keep printing new entries"),
   },
-  async func({ from, follow, json, ...flags }) {
-    const client = clusterClient(clusterTarget(flags, this.environment));
-    for (let next = from ?? (await lastTen(client)); ;) {
-      const page = await ask(client, "ledger.entries", { from: next, limit: PAGE });
-      printExactly(this, page.entries.map((entry) => (json ? `${exactJson(entry)}\n` : entryLine(entry))).join(""));
+  async run(context) {
+    const { from, follow } = context.flags;
+    for (let next = from ?? (await lastTen(context)); ;) {
+      const page = await context.call("ledger.entries", { from: next, limit: PAGE });
+      printExactly(
+        context,
+        page.entries.map((entry) => (context.json ? `${exactJson(entry)}\n` : entryLine(entry))).join(""),
+      );
       next = page.next ?? next + page.entries.length;
-      if (!(await this.outputTaken()) || (page.next === undefined && !follow)) return;
+      if (!(await context.outputTaken()) || (page.next === undefined && !follow)) return;
       if (page.next === undefined) await pause(FOLLOW_MS);
     }
   },
 });
 
-async function lastTen(client: Caller): Promise<number> {
-  const { sequence } = await ask(client, "ledger.status", {});
+async function lastTen(context: ClientContext): Promise<number> {
+  const { sequence } = await context.call("ledger.status", {});
   return Math.max(1, sequence - 9);
 }
 
@@ -155,37 +120,29 @@ function entryLine({ sequence, time_ms: ms, node, client, operation }: LedgerEnt
   return plain`${sequence}  ${new Date(ms).toISOString()}  ${client ?? node}  ${exactJson(operation)}\n`;
 }
 
-const exportCommand = buildCommand<ClientFlags, [], CliContext>({
-  docs: help({
-    brief: "Print the whole ledger with its proofs",
-    details: ['Prints one batch per line, always as JSON. "mufakat ledger verify" checks the output.'],
-  }),
-  parameters: { flags: { ...clusterFlags, json: jsonFlag } },
-  async func(flags) {
-    const client = clusterClient(clusterTarget(flags, this.environment));
+const exportCommand = clientCommand({
+  brief: "Print the whole ledger with its proofs",
+  details: ['Prints one batch per line, always as JSON. "mufakat ledger verify" checks the output.'],
+  async run(context) {
     for (let next: number | undefined = 1; next !== undefined;) {
-      const page: Output<"ledger.batches"> = await ask(client, "ledger.batches", {
+      const page: Output<"ledger.batches"> = await context.call("ledger.batches", {
         from: next,
         limit: limits.maxListedBatches,
       });
       const { batches } = knownFields(listBatches.output, page);
-      printExactly(this, batches.map((batch) => `${JSON.stringify(batch)}\n`).join(""));
-      if (!(await this.outputTaken())) return;
+      printExactly(context, batches.map((batch) => `${JSON.stringify(batch)}\n`).join(""));
+      if (!(await context.outputTaken())) return;
       next = page.next;
     }
   },
 });
 
-const ledgerStatusCommand = buildCommand<ClientFlags, [], CliContext>({
-  docs: help({
-    brief: "Show the ledger's primary, validators and faulty nodes",
-    json: "the reply of GET /pbft/status",
-  }),
-  parameters: { flags: { ...clusterFlags, json: jsonFlag } },
-  async func({ json, ...flags }) {
-    const client = clusterClient(clusterTarget(flags, this.environment));
-    const status = await ask(client, "ledger.status", {});
-    this.process.stdout.write(json ? jsonText(status) : statusText(status));
+const ledgerStatusCommand = clientCommand({
+  brief: "Show the ledger's primary, validators and faulty nodes",
+  json: "the reply of GET /pbft/status",
+  async run(context) {
+    const status = await context.call("ledger.status", {});
+    context.print(status, () => statusText(status));
   },
 });
 
@@ -208,52 +165,37 @@ function statusText(status: Output<"ledger.status">): string {
   return `${lines.map(printable).join("\n")}\n`;
 }
 
-const evidenceCommand = buildCommand<ClientFlags, [], CliContext>({
-  docs: help({
-    brief: "Show evidence against Byzantine nodes",
-    json: '{cluster_id, evidence}, a proof for "mufakat ledger verify"',
-  }),
-  parameters: { flags: { ...clusterFlags, json: jsonFlag } },
-  async func({ json, ...flags }) {
-    const client = clusterClient(clusterTarget(flags, this.environment));
-    const output = await ask(client, "ledger.evidence", {});
-    if (json) return printExactly(this, `${jsonLine(knownFields(listEvidence.output, output))}\n`);
+const evidenceCommand = clientCommand({
+  brief: "Show evidence against Byzantine nodes",
+  json: '{cluster_id, evidence}, a proof for "mufakat ledger verify"',
+  async run(context) {
+    const output = await context.call("ledger.evidence", {});
+    if (context.json) return printExactly(context, `${jsonLine(knownFields(listEvidence.output, output))}\n`);
     const lines = output.evidence.map(({ node, first, second }) => {
       const what = `two ${first.type}s for batch ${first.batch} of view ${first.view}`;
       return plain`${node} signed ${what}: ${first.digest.slice(0, 16)}… and ${second.digest.slice(0, 16)}…\n`;
     });
-    this.process.stdout.write(lines.length === 0 ? "no evidence against any node\n" : lines.join(""));
+    context.process.stdout.write(lines.length === 0 ? "no evidence against any node\n" : lines.join(""));
   },
 });
 
 const LOCAL_GENESIS = ".mufakat/genesis.json";
 
-const verifyCommand = buildCommand<{ readonly genesis?: string; readonly json: boolean }, [string?], CliContext>({
-  docs: help({
-    brief: "Verify a proof offline",
-    details: [
-      "Checks the --json output of the ledger commands submit, get, evidence and export against the genesis " +
-        "file. The certificate holds the signed text, so reformatting the JSON around it, or rounding its " +
-        "numbers, is harmless.",
-    ],
-    json:
-      '{type: "entry", sequence, node, signers, view, time_ms}, {type: "evidence", liars} or {type: "log", ' +
-      "batches, entries}",
-    exitCodes: "0 valid, 65 invalid or not a proof, 78 unusable genesis file",
-  }),
-  parameters: {
-    positional: {
-      kind: "tuple",
-      parameters: [
-        { parse: String, brief: "Proof to verify (default: standard input)", placeholder: "FILE", optional: true },
-      ],
-    },
-    flags: {
-      genesis: textFlag(`Genesis file with the trusted keys (default ${LOCAL_GENESIS})`, "FILE"),
-      json: jsonFlag,
-    },
-  },
-  async func({ genesis = LOCAL_GENESIS, json }, file = STANDARD_STREAM) {
+const verifyCommand = command({
+  brief: "Verify a proof offline",
+  details: [
+    "Checks the --json output of the ledger commands submit, get, evidence and export against the genesis " +
+      "file. The certificate holds the signed text, so reformatting the JSON around it, or rounding its " +
+      "numbers, is harmless.",
+  ],
+  json:
+    '{type: "entry", sequence, node, signers, view, time_ms}, {type: "evidence", liars} or {type: "log", ' +
+    "batches, entries}",
+  exitCodes: "0 valid, 65 invalid or not a proof, 78 unusable genesis file",
+  args: [{ brief: "Proof to verify (default: standard input)", placeholder: "FILE", optional: true }],
+  flags: { genesis: textFlag(`Genesis file with the trusted keys (default ${LOCAL_GENESIS})`, "FILE") },
+  async run(context, file = STANDARD_STREAM) {
+    const { genesis = LOCAL_GENESIS } = context.flags;
     if (!isPresent(file)) throw new CliError("usage", `there is no file ${file}.`);
     if (!isPresent(genesis)) {
       throw new CliError(
@@ -261,11 +203,11 @@ const verifyCommand = buildCommand<{ readonly genesis?: string; readonly json: b
         `there is no genesis file ${genesis}: pass the cluster's file with --genesis.`,
       );
     }
-    const input = openInput(this, file);
+    const input = openInput(context, file);
     const verifier = new TextVerifier(readGenesis(genesis));
     try {
       const proven = await verifier.verify(input);
-      this.process.stdout.write(json ? jsonText(shown(proven)) : plain`${sentence(proven)}\n`);
+      context.print(shown(proven), plain`${sentence(proven)}\n`);
     } catch (error) {
       if (error instanceof NotProvenError) throw new CliError("not_proven", error.message);
       // Report system errors, such as EISDIR, as usage errors.

@@ -1,101 +1,75 @@
-import { buildCommand } from "@stricli/core";
 import { MufakatError } from "../../client/errors.ts";
 import { limits } from "../../kernel/limits.ts";
 import { StartError } from "../../kernel/start-error.ts";
 import { CliError } from "../support/cli-error.ts";
-import { clusterClient, failureText } from "../support/cluster-client.ts";
+import { failureText } from "../support/cluster-client.ts";
 import type { CliContext, StopSignal } from "../context.ts";
 import { exitCode } from "../support/exit-code.ts";
-import { clusterFlags, secondsBetween, switchFlag, type TargetFlags } from "../support/flags.ts";
-import { help } from "../support/help.ts";
+import { defaultedFlag, optionalFlag, secondsBetween, switchFlag } from "../support/flags.ts";
 import { Child, NotStarted, signalExitCode } from "./lock-run/child.ts";
 import { takeLock, type Taken } from "./lock-run/take-lock.ts";
 import { plain, shortDuration } from "../support/output.ts";
 import { validName } from "../support/names.ts";
-import { clusterTarget } from "../support/target.ts";
-
-interface LockRunFlags extends TargetFlags {
-  readonly shared: boolean;
-  readonly ttl: number;
-  readonly wait?: number;
-  readonly grace?: number;
-  readonly conflictExitCode?: number;
-}
+import { clientCommand, type ClientContext } from "../support/client-command.ts";
+import type { FlagValues } from "../support/command.ts";
 
 type Granted = Extract<Taken, { type: "granted" }>;
 
 const DEFAULT_GRACE_MS = 5_000;
 const FORWARDED: readonly StopSignal[] = ["SIGINT", "SIGTERM", "SIGHUP", "SIGQUIT"];
 
-export const lockRunCommand = buildCommand<LockRunFlags, [string], CliContext>({
-  docs: help({
-    brief: "Run a command while holding a lock",
-    customUsage: ["NAME [--shared] [--ttl SECONDS] [--wait SECONDS] [--url URL,URL…] -- COMMAND [ARG…]"],
-    details: [
-      "Waits for the lock, runs the command and releases the lock when the command exits. It keeps its place in " +
-        "the wait queue, but gives up after 30 s if no node answers. Finding a node can take up to 5 s per node, " +
-        "even with --wait 0.",
-      "The command is looked up in PATH and runs without a shell, except that a script without #! runs in sh. " +
-        "Its environment has MUFAKAT_LOCK (the name), MUFAKAT_LOCK_SESSION (the secret session id) and " +
-        "MUFAKAT_FENCING_TOKEN. The token exceeds that of every earlier conflicting grant: store it with your " +
-        "writes.",
-      "The session is renewed every third of --ttl. If it ends, or is within --grace of expiring, the command " +
-        "gets SIGTERM, then SIGKILL after --grace, which may be at most half of --ttl. If mufakat itself is " +
-        "killed, the lock expires within --ttl but the command keeps running.",
-      "SIGINT, SIGTERM, SIGHUP and SIGQUIT are forwarded unless already ignored, as under nohup. Without a " +
-        "terminal they go to the command's whole process group.",
-      "To tell mufakat's failures from the command's, look for a line on standard error that starts with " +
-        '"mufakat:". Exit codes 1 and 2 always come from the command, unless chosen with --conflict-exit-code.',
-    ],
-    exitCodes:
-      "the command's own, or 69 cluster unavailable, 74 not acquired within --wait, 75 lock lost, 76 refused, " +
-      "126 command not executable, 127 command not found, 128 + n stopped by signal n",
-  }),
-  parameters: {
-    positional: { kind: "tuple", parameters: [{ parse: String, brief: "Name of the lock", placeholder: "NAME" }] },
-    flags: {
-      shared: switchFlag("Acquire the lock in shared mode"),
-      ttl: {
-        kind: "parsed",
-        parse: secondsBetween("--ttl", 1, 86_400),
-        default: "30",
-        brief: "Session TTL in seconds, 1 to 86400",
-        placeholder: "SECONDS",
-      },
-      wait: {
-        kind: "parsed",
-        parse: secondsBetween("--wait", 0, 999_999_999),
-        optional: true,
-        brief: "Seconds to wait for the lock; 0 tries once (default: no limit)",
-        placeholder: "SECONDS",
-      },
-      grace: {
-        kind: "parsed",
-        parse: secondsBetween("--grace", 0, 43_200),
-        optional: true,
-        brief: "Seconds from SIGTERM to SIGKILL (default: 5, or --ttl / 4 if less)",
-        placeholder: "SECONDS",
-      },
-      conflictExitCode: {
-        kind: "parsed",
-        parse: parseExitCode,
-        optional: true,
-        brief: "Exit code to use instead of 74, like flock -E",
-        placeholder: "CODE",
-      },
-      ...clusterFlags,
-    },
-  },
-  async func(flags, name) {
-    this.process.exitCode = await lockRun(this, flags, name);
+const lockRunFlags = {
+  shared: switchFlag("Acquire the lock in shared mode"),
+  ttl: defaultedFlag("Session TTL in seconds, 1 to 86400", "SECONDS", secondsBetween("--ttl", 1, 86_400), "30"),
+  wait: optionalFlag(
+    "Seconds to wait for the lock; 0 tries once (default: no limit)",
+    "SECONDS",
+    secondsBetween("--wait", 0, 999_999_999),
+  ),
+  grace: optionalFlag(
+    "Seconds from SIGTERM to SIGKILL (default: 5, or --ttl / 4 if less)",
+    "SECONDS",
+    secondsBetween("--grace", 0, 43_200),
+  ),
+  conflictExitCode: optionalFlag("Exit code to use instead of 74, like flock -E", "CODE", parseExitCode),
+};
+
+export const lockRunCommand = clientCommand({
+  brief: "Run a command while holding a lock",
+  customUsage: ["NAME [--shared] [--ttl SECONDS] [--wait SECONDS] [--url URL,URL…] -- COMMAND [ARG…]"],
+  details: [
+    "Waits for the lock, runs the command and releases the lock when the command exits. It keeps its place in " +
+      "the wait queue, but gives up after 30 s if no node answers. Finding a node can take up to 5 s per node, " +
+      "even with --wait 0.",
+    "The command is looked up in PATH and runs without a shell, except that a script without #! runs in sh. " +
+      "Its environment has MUFAKAT_LOCK (the name), MUFAKAT_LOCK_SESSION (the secret session id) and " +
+      "MUFAKAT_FENCING_TOKEN. The token exceeds that of every earlier conflicting grant: store it with your " +
+      "writes.",
+    "The session is renewed every third of --ttl. If it ends, or is within --grace of expiring, the command " +
+      "gets SIGTERM, then SIGKILL after --grace, which may be at most half of --ttl. If mufakat itself is " +
+      "killed, the lock expires within --ttl but the command keeps running.",
+    "SIGINT, SIGTERM, SIGHUP and SIGQUIT are forwarded unless already ignored, as under nohup. Without a " +
+      "terminal they go to the command's whole process group.",
+    "To tell mufakat's failures from the command's, look for a line on standard error that starts with " +
+      '"mufakat:". Exit codes 1 and 2 always come from the command, unless chosen with --conflict-exit-code.',
+  ],
+  exitCodes:
+    "the command's own, or 69 cluster unavailable, 74 not acquired within --wait, 75 lock lost, 76 refused, " +
+    "126 command not executable, 127 command not found, 128 + n stopped by signal n",
+  args: [{ brief: "Name of the lock", placeholder: "NAME" }],
+  flags: lockRunFlags,
+  withoutJson: true,
+  async run(context, name) {
+    context.process.exitCode = await lockRun(context, name);
   },
 });
 
-async function lockRun(context: CliContext, flags: LockRunFlags, name: string): Promise<number> {
+async function lockRun(context: ClientContext<FlagValues<typeof lockRunFlags>>, name: string): Promise<number> {
+  const { flags } = context;
   const command = context.childCommand ?? [];
   const graceMs = flags.grace ?? Math.min(DEFAULT_GRACE_MS, flags.ttl / 4);
   if (graceMs > flags.ttl / 2) throw new CliError("usage", "--grace must be at most half of --ttl.");
-  const client = clusterClient(clusterTarget(flags, context.environment));
+  const client = context.client();
   const signals = new Signals(context);
   try {
     const taken = await takeLock({

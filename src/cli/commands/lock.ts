@@ -1,64 +1,38 @@
 /** The `lock`, `session` and `semaphore` commands, except `lock run`. */
-import { buildCommand, buildRouteMap } from "@stricli/core";
+import { buildRouteMap } from "@stricli/core";
 import { listLocks, releaseLock } from "../../api/locks.ts";
-import type { Caller } from "../../client/caller.ts";
 import type { Input, Output } from "../../client/operations.ts";
 import { CliError } from "../support/cli-error.ts";
-import { ask, clusterClient, once } from "../support/cluster-client.ts";
+import { allPages, once } from "../support/cluster-client.ts";
 import type { CliContext } from "../context.ts";
-import { type ClientFlags, clusterFlags, fieldFlag, fieldParser, jsonFlag } from "../support/flags.ts";
-import { help } from "../support/help.ts";
+import { fieldFlag, fieldParser, optionalFlag } from "../support/flags.ts";
 import { lockRunCommand } from "./lock-run.ts";
-import { jsonText, plain, shortDuration, tableText } from "../support/output.ts";
+import { plain, shortDuration, tableText } from "../support/output.ts";
 import { validName } from "../support/names.ts";
-import { clusterTarget } from "../support/target.ts";
-
-interface LockLsFlags extends ClientFlags {
-  readonly prefix?: string;
-}
+import { clientCommand } from "../support/client-command.ts";
+import type { FlagValues } from "../support/command.ts";
 
 type LockState = Output<"locks.list">["locks"][string];
 
 const PAGE = 500;
 const SHOWN_HOLDERS = 3;
 
-const lockLsCommand = buildCommand<LockLsFlags, [], CliContext>({
-  docs: help({
-    brief: "List locks that have holders or waiters",
-    details: [
-      "Each page is a separate linearizable read. Durations are in lease time, which stops while there is no " +
-        "leader.",
-    ],
-    json: "{locks: [{lock_name, status, type, fencing_token, owners, holders, waiters, queue, …}]}",
-  }),
-  parameters: {
-    flags: {
-      prefix: fieldFlag(listLocks.input, "prefix", "List only names with this prefix", "PREFIX"),
-      ...clusterFlags,
-      json: jsonFlag,
-    },
-  },
-  async func(flags) {
-    const client = clusterClient(clusterTarget(flags, this.environment));
-    const locks = await allLocks(client, flags.prefix ?? "");
-    this.process.stdout.write(flags.json ? locksJson(locks) : locksText(this, locks));
+const lockLsCommand = clientCommand({
+  brief: "List locks that have holders or waiters",
+  details: [
+    "Each page is a separate linearizable read. Durations are in lease time, which stops while there is no " +
+      "leader.",
+  ],
+  json: "{locks: [{lock_name, status, type, fencing_token, owners, holders, waiters, queue, …}]}",
+  flags: { prefix: fieldFlag(listLocks.input, "prefix", "List only names with this prefix", "PREFIX") },
+  async run(context) {
+    const { prefix = "" } = context.flags;
+    const pages = await allPages((after = "") => context.call("locks.list", { prefix, after, limit: PAGE }));
+    const locks = new Map(pages.flatMap((page) => Object.entries(page.locks)));
+    const shown = [...locks].map(([name, state]) => ({ lock_name: name, ...state }));
+    context.print({ locks: shown }, () => locksText(context, locks));
   },
 });
-
-async function allLocks(client: Caller, prefix: string): Promise<Map<string, LockState>> {
-  const locks = new Map<string, LockState>();
-  for (let after: string | undefined = ""; after !== undefined;) {
-    const page: Output<"locks.list"> = await ask(client, "locks.list", { prefix, after, limit: PAGE });
-    for (const [name, state] of Object.entries(page.locks)) locks.set(name, state);
-    after = page.next;
-  }
-  return locks;
-}
-
-function locksJson(locks: ReadonlyMap<string, LockState>): string {
-  const shown = [...locks].map(([name, state]) => ({ lock_name: name, ...state }));
-  return jsonText({ locks: shown });
-}
 
 function locksText(context: CliContext, locks: ReadonlyMap<string, LockState>): string {
   if (locks.size === 0) return "no lock is held\n";
@@ -85,15 +59,7 @@ function shownOwners(owners: readonly string[]): string {
   return `${owners.slice(0, SHOWN_HOLDERS).join(", ")}${more > 0 ? ` and ${more} more` : ""}`;
 }
 
-/** Identifies the grant to release. */
-interface ReleaseFlags {
-  readonly owner?: string;
-  readonly session?: string;
-  readonly token?: string;
-  /** An alias of `--token`. */
-  readonly fencingToken?: string;
-}
-
+/** The flags that identify the grant to release. */
 const releaseFlags = {
   owner: fieldFlag(releaseLock.input, "owner", "Owner name of the holder", "NAME"),
   session: fieldFlag(releaseLock.input, "session", "Session name or id of the holder", "SESSION"),
@@ -106,7 +72,10 @@ const releaseFlags = {
  *
  * @throws {CliError} if no grant is identified: the node would release its latest anonymous grant
  */
-function grantFields(command: string, flags: ReleaseFlags): Omit<Input<"locks.release">, "lock_name"> {
+function grantFields(
+  command: string,
+  flags: FlagValues<typeof releaseFlags>,
+): Omit<Input<"locks.release">, "lock_name"> {
   const { owner, session, token = flags.fencingToken } = flags;
   if ((owner ?? session ?? token) === undefined || (owner !== undefined && session !== undefined)) {
     throw new CliError(
@@ -118,69 +87,42 @@ function grantFields(command: string, flags: ReleaseFlags): Omit<Input<"locks.re
 }
 
 function tokenFlag(flag: `--${string}`, brief: string) {
-  const parse = fieldParser(flag, releaseLock.input.shape.fencing_token);
-  return { kind: "parsed", parse, optional: true, brief, placeholder: "N" } as const;
+  return optionalFlag(brief, "N", fieldParser(flag, releaseLock.input.shape.fencing_token));
 }
 
-const lockReleaseCommand = buildCommand<ClientFlags & ReleaseFlags, [string], CliContext>({
-  docs: help({
-    brief: "Release a lock on behalf of its holder",
-    details: [
-      'Identify the grant by the token or holder that "mufakat lock ls" prints. A token never releases a newer ' +
-        "grant. Use --session for a holder such as session-19, --owner for a named holder, and --token for an " +
-        "anonymous one. Shared holders have one token in common, so also name the holder.",
-    ],
-    json: "{status, lock_name, released_by, fencing_token, granted_to}",
-  }),
-  parameters: {
-    positional: { kind: "tuple", parameters: [{ parse: String, brief: "Name of the lock", placeholder: "NAME" }] },
-    flags: { ...releaseFlags, ...clusterFlags, json: jsonFlag },
-  },
-  async func({ json, ...flags }, name) {
-    const input = { lock_name: validName("lock", name), ...grantFields("lock release", flags) };
-    const client = clusterClient(clusterTarget(flags, this.environment));
-    const released = await ask(client, "locks.release", input, once());
+const lockReleaseCommand = clientCommand({
+  brief: "Release a lock on behalf of its holder",
+  details: [
+    'Identify the grant by the token or holder that "mufakat lock ls" prints. A token never releases a newer ' +
+      "grant. Use --session for a holder such as session-19, --owner for a named holder, and --token for an " +
+      "anonymous one. Shared holders have one token in common, so also name the holder.",
+  ],
+  json: "{status, lock_name, released_by, fencing_token, granted_to}",
+  args: [{ brief: "Name of the lock", placeholder: "NAME" }],
+  flags: releaseFlags,
+  async run(context, name) {
+    const input = { lock_name: validName("lock", name), ...grantFields("lock release", context.flags) };
+    const released = await context.call("locks.release", input, once());
     const next = released.granted_to === null ? "" : `; granted to ${released.granted_to.join(", ")}`;
-    const text = plain`${name} was released by ${released.released_by}${next}\n`;
-    this.process.stdout.write(json ? jsonText(released) : text);
+    context.print(released, plain`${name} was released by ${released.released_by}${next}\n`);
   },
 });
 
-type Page = Output<"sessions.list">;
-
-const sessionLsCommand = buildCommand<ClientFlags, [], CliContext>({
-  docs: help({
-    brief: "List sessions",
-    details: [
-      "Shows public session names, never the secret ids. Durations are in lease time, which stops while there " +
-        "is no leader.",
-    ],
-    json: "{sessions: [{session, ttl_ms, expires_in_ms, holds, waiters}]}",
-  }),
-  parameters: {
-    flags: {
-      ...clusterFlags,
-      json: jsonFlag,
-    },
-  },
-  async func(flags) {
-    const sessions = await allSessions(clusterClient(clusterTarget(flags, this.environment)));
-    this.process.stdout.write(flags.json ? jsonText({ sessions }) : sessionsText(this, sessions));
+const sessionLsCommand = clientCommand({
+  brief: "List sessions",
+  details: [
+    "Shows public session names, never the secret ids. Durations are in lease time, which stops while there " +
+      "is no leader.",
+  ],
+  json: "{sessions: [{session, ttl_ms, expires_in_ms, holds, waiters}]}",
+  async run(context) {
+    const pages = await allPages((after) => context.call("sessions.list", { after }));
+    const sessions = pages.flatMap((page) => page.sessions);
+    context.print({ sessions }, () => sessionsText(context, sessions));
   },
 });
 
-async function allSessions(client: Caller): Promise<Page["sessions"][number][]> {
-  const sessions: Page["sessions"][number][] = [];
-  let after: string | undefined;
-  do {
-    const page: Page = await ask(client, "sessions.list", { after });
-    sessions.push(...page.sessions);
-    after = page.next;
-  } while (after !== undefined);
-  return sessions;
-}
-
-function sessionsText(context: CliContext, sessions: readonly Page["sessions"][number][]): string {
+function sessionsText(context: CliContext, sessions: Output<"sessions.list">["sessions"]): string {
   if (sessions.length === 0) return "no session is open\n";
   const rows = sessions.map(({ session, ttl_ms: ttlMs, expires_in_ms: leftMs, holds, waiters }) => [
     session,
@@ -192,61 +134,43 @@ function sessionsText(context: CliContext, sessions: readonly Page["sessions"][n
   return tableText(context, ["session", "ttl", "expires in", "holds", "waits for"], rows);
 }
 
-const sessionCloseCommand = buildCommand<ClientFlags, [string], CliContext>({
-  docs: help({
-    brief: "Close a session and release everything it holds",
-    details: ['This frees the lock of a hung "mufakat lock run". If that process resumes, it stops its command.'],
-    json: "{status, session, released, released_semaphores}",
-  }),
-  parameters: {
-    positional: {
-      kind: "tuple",
-      parameters: [{ parse: String, brief: 'Session name from "session ls", or session id', placeholder: "SESSION" }],
-    },
-    flags: { ...clusterFlags, json: jsonFlag },
-  },
-  async func({ json, ...flags }, session) {
-    const client = clusterClient(clusterTarget(flags, this.environment));
-    const closed = await ask(client, "sessions.close", { session: validName("session", session) }, once());
+const sessionCloseCommand = clientCommand({
+  brief: "Close a session and release everything it holds",
+  details: ['This frees the lock of a hung "mufakat lock run". If that process resumes, it stops its command.'],
+  json: "{status, session, released, released_semaphores}",
+  args: [{ brief: 'Session name from "session ls", or session id', placeholder: "SESSION" }],
+  async run(context, session) {
+    const closed = await context.call("sessions.close", { session: validName("session", session) }, once());
     const held = [...closed.released, ...closed.released_semaphores.map((name) => `permits of ${name}`)];
     const text = plain`${session} was closed, and released ${held.length === 0 ? "nothing" : held.join(", ")}\n`;
-    this.process.stdout.write(json ? jsonText(closed) : text);
+    context.print(closed, text);
   },
 });
 
-const semaphoreName = {
-  kind: "tuple",
-  parameters: [{ parse: String, brief: "Name of the semaphore", placeholder: "NAME" }],
-} as const;
+const semaphoreName = { brief: "Name of the semaphore", placeholder: "NAME" };
 
-const semaphoreShowCommand = buildCommand<ClientFlags, [string], CliContext>({
-  docs: help({
-    brief: "Show the holders of a semaphore",
-    details: ["Durations are in lease time, which stops while there is no leader."],
-    json: "{semaphore, limit, available, holders, queue, as_of_index}",
-  }),
-  parameters: { positional: semaphoreName, flags: { ...clusterFlags, json: jsonFlag } },
-  async func(flags, name) {
-    const client = clusterClient(clusterTarget(flags, this.environment));
-    const shown = await ask(client, "semaphores.inspect", { semaphore: validName("semaphore", name) });
-    this.process.stdout.write(flags.json ? jsonText(shown) : semaphoreText(this, shown));
+const semaphoreShowCommand = clientCommand({
+  brief: "Show the holders of a semaphore",
+  details: ["Durations are in lease time, which stops while there is no leader."],
+  json: "{semaphore, limit, available, holders, queue, as_of_index}",
+  args: [semaphoreName],
+  async run(context, name) {
+    const shown = await context.call("semaphores.inspect", { semaphore: validName("semaphore", name) });
+    context.print(shown, () => semaphoreText(context, shown));
   },
 });
 
-const semaphoreReleaseCommand = buildCommand<ClientFlags & ReleaseFlags, [string], CliContext>({
-  docs: help({
-    brief: "Release permits on behalf of their holder",
-    details: ['Releases all permits of one grant, identified as for "mufakat lock release".'],
-    json: "{status, semaphore, released_by, fencing_token, granted_to}",
-  }),
-  parameters: { positional: semaphoreName, flags: { ...releaseFlags, ...clusterFlags, json: jsonFlag } },
-  async func({ json, ...flags }, name) {
-    const input = { ...grantFields("semaphore release", flags), semaphore: validName("semaphore", name) };
-    const client = clusterClient(clusterTarget(flags, this.environment));
-    const released = await ask(client, "semaphores.release", input, once());
+const semaphoreReleaseCommand = clientCommand({
+  brief: "Release permits on behalf of their holder",
+  details: ['Releases all permits of one grant, identified as for "mufakat lock release".'],
+  json: "{status, semaphore, released_by, fencing_token, granted_to}",
+  args: [semaphoreName],
+  flags: releaseFlags,
+  async run(context, name) {
+    const input = { ...grantFields("semaphore release", context.flags), semaphore: validName("semaphore", name) };
+    const released = await context.call("semaphores.release", input, once());
     const next = released.granted_to === null ? "" : `; granted to ${released.granted_to.join(", ")}`;
-    const text = plain`permits of ${name} were released by ${released.released_by}${next}\n`;
-    this.process.stdout.write(json ? jsonText(released) : text);
+    context.print(released, plain`permits of ${name} were released by ${released.released_by}${next}\n`);
   },
 });
 

@@ -1,6 +1,5 @@
 /** The two commands that create a new cluster from old state: `restore` and `recover`. */
 import { resolve } from "node:path";
-import { buildCommand } from "@stricli/core";
 import { formatHostPort, type HostPort, isWildcard } from "../../kernel/addresses.ts";
 import { BackupError } from "../../kernel/backup-error.ts";
 import { StartError } from "../../kernel/start-error.ts";
@@ -14,32 +13,24 @@ import { listenAddress } from "../../settings/addresses.ts";
 import { loadSettings } from "../../settings/load-settings.ts";
 import { checkWorkingDirectory } from "../../settings/working-directory.ts";
 import type { Environment } from "../../settings/settings.ts";
-import type { CliContext } from "../context.ts";
 import { exitCode } from "../support/exit-code.ts";
-import { jsonFlag, nameFlag, switchFlag, textFlag } from "../support/flags.ts";
-import { help } from "../support/help.ts";
+import { nameFlag, optionalFlag, switchFlag, textFlag } from "../support/flags.ts";
 import { shellWord } from "../../text/shell-word.ts";
-import { jsonText, plain, printable, programName, progressBar } from "../support/output.ts";
+import { plain, printable, programName, progressBar } from "../support/output.ts";
 import { dataDirectoryOf, readNodeId } from "../../settings/node-configuration.ts";
+import { command, type FlagValues } from "../support/command.ts";
 
 /** Flags of the commands that create a data directory. They mean the same as for `serve`. */
-interface DataFlags {
-  readonly id?: string;
-  readonly data?: string;
-}
-
 const dataFlags = {
   id: nameFlag("--id", "Name of the node (default node1)", "ID"),
   data: textFlag("Data directory (default .mufakat/ID)", "DIR"),
 };
 
-const tokensAboveFlag = {
-  kind: "parsed",
-  parse: parseToken,
-  optional: true,
-  brief: "Issue only fencing tokens and message numbers above this one; needed only if clocks are wrong",
-  placeholder: "N",
-} as const;
+const tokensAboveFlag = optionalFlag(
+  "Issue only fencing tokens and message numbers above this one; needed only if clocks are wrong",
+  "N",
+  parseToken,
+);
 
 const keepAccessTokensFlag = switchFlag(
   "Keep the clients' tokens, even those revoked later, instead of printing a new admin token",
@@ -58,7 +49,7 @@ interface NewNode {
 }
 
 /** Resolves the node id, absolute data directory and client address as `serve` would. @throws {StartError} */
-function nodeAndData(flags: DataFlags, environment: Environment): NewNode {
+function nodeAndData(flags: FlagValues<typeof dataFlags>, environment: Environment): NewNode {
   const { settings } = loadSettings("serve", flags, environment);
   const nodeId = readNodeId(settings);
   const data = dataDirectoryOf(settings);
@@ -144,13 +135,6 @@ function foundedJson({ path, identity, generation, tokenFloor, point, counts, ad
   };
 }
 
-interface RestoreFlags extends DataFlags {
-  readonly cluster?: string;
-  readonly tokensAbove?: number;
-  readonly keepAccessTokens: boolean;
-  readonly json: boolean;
-}
-
 /** Advice to append to errors that give none. */
 const remedies: Readonly<Record<BackupError["code"], string>> = {
   damaged_backup: ": restore another backup",
@@ -158,39 +142,30 @@ const remedies: Readonly<Record<BackupError["code"], string>> = {
   other_format: "",
 };
 
-export const restoreCommand = buildCommand<RestoreFlags, [file: string], CliContext>({
-  docs: help({
-    brief: "Create a new cluster from a backup",
-    details: [
-      "Verifies the backup, then creates a one-node cluster in an empty data directory. Locks and sessions keep " +
-        "their remaining lease time. Changes after the backup are lost, but new fencing tokens and message ids " +
-        "exceed all that the old cluster issued. The ledger is closed: a backup has none of its entries, and its " +
-        "keys sign nothing more. An interrupted restore can be run again.",
-    ],
-    json:
-      "{cluster, cluster_id, node_id, data, generation, token_floor, last_index, last_term, locks, semaphores, " +
-      "holds, waiters, sessions, fences, ledger: {closed, batches, proven_batches}, taken_at, version}, and admin_token if client tokens were voided",
-    exitCodes: "0 restored, 65 not a valid backup for this version, 78 --data is not empty, in use or on a full disk",
-  }),
-  parameters: {
-    positional: {
-      kind: "tuple",
-      parameters: [
-        { brief: 'File written by "mufakat backup", or - for standard input', placeholder: "FILE", parse: String },
-      ],
-    },
-    flags: {
-      ...dataFlags,
-      cluster: nameFlag("--cluster", "Name of the new cluster (default: unchanged)", "NAME"),
-      tokensAbove: tokensAboveFlag,
-      keepAccessTokens: keepAccessTokensFlag,
-      json: jsonFlag,
-    },
+export const restoreCommand = command({
+  brief: "Create a new cluster from a backup",
+  details: [
+    "Verifies the backup, then creates a one-node cluster in an empty data directory. Locks and sessions keep " +
+      "their remaining lease time. Changes after the backup are lost, but new fencing tokens and message ids " +
+      "exceed all that the old cluster issued. The ledger is closed: a backup has none of its entries, and its " +
+      "keys sign nothing more. An interrupted restore can be run again.",
+  ],
+  json:
+    "{cluster, cluster_id, node_id, data, generation, token_floor, last_index, last_term, locks, semaphores, " +
+    "holds, waiters, sessions, fences, ledger: {closed, batches, proven_batches}, taken_at, version}, and admin_token if client tokens were voided",
+  exitCodes: "0 restored, 65 not a valid backup for this version, 78 --data is not empty, in use or on a full disk",
+  args: [{ brief: 'File written by "mufakat backup", or - for standard input', placeholder: "FILE" }],
+  flags: {
+    ...dataFlags,
+    cluster: nameFlag("--cluster", "Name of the new cluster (default: unchanged)", "NAME"),
+    tokensAbove: tokensAboveFlag,
+    keepAccessTokens: keepAccessTokensFlag,
   },
-  async func({ cluster: clusterName, tokensAbove, keepAccessTokens, json, ...flags }, file) {
-    const { nodeId, dataDirectory, listen } = nodeAndData(flags, this.environment);
-    const input = file === STANDARD_STREAM ? this.input() : undefined;
-    const bar = progressBar(this.process.stderr, "bytes");
+  async run(context, file) {
+    const { cluster: clusterName, tokensAbove, keepAccessTokens } = context.flags;
+    const { nodeId, dataDirectory, listen } = nodeAndData(context.flags, context.environment);
+    const input = file === STANDARD_STREAM ? context.input() : undefined;
+    const bar = progressBar(context.process.stderr, "bytes");
     try {
       const restored = await restoreBackup(
         { file, input, dataDirectory, nodeId, clusterName, tokensAbove, keepAccessTokens },
@@ -200,10 +175,9 @@ export const restoreCommand = buildCommand<RestoreFlags, [file: string], CliCont
       const { backup, counts, point } = restored;
       const takenAt = new Date(backup.wallMs).toISOString();
       const text = `restored  ${countsText(counts)}, as of ${takenAt}, entry ${point.index} of term ${point.term}\n`;
-      this.process.stdout.write(
-        json
-          ? jsonText({ ...foundedJson(restored), taken_at: takenAt, version: backup.version })
-          : text + foundedText(restored, listen, programName(this.selfCommand)),
+      context.print(
+        { ...foundedJson(restored), taken_at: takenAt, version: backup.version },
+        text + foundedText(restored, listen, programName(context.selfCommand)),
       );
     } catch (error) {
       bar.end();
@@ -214,57 +188,44 @@ export const restoreCommand = buildCommand<RestoreFlags, [file: string], CliCont
   },
 });
 
-interface RecoverFlags extends DataFlags {
-  readonly fromSurvivor: boolean;
-  readonly acceptLoss: boolean;
-  readonly tokensAbove?: number;
-  readonly keepAccessTokens: boolean;
-  readonly json: boolean;
-}
-
 const LOSS =
   "Acknowledged operations that had not reached this node are lost, and there is no way to list them.\n" +
   "If several nodes survived, use the one with the highest term, then the highest index.\n" +
   "If you can still bring back a majority, do that instead: it loses nothing.\n";
 
-export const recoverCommand = buildCommand<RecoverFlags, [], CliContext>({
-  docs: help({
-    brief: "Rebuild a cluster from one node after losing the majority",
-    details: [
-      "Creates a one-node cluster from a stopped node's snapshot and log. The old directory is kept as " +
-        "DIR.before-recovery, where a file named tokens records the new token floor. Without --accept-loss it " +
-        "only reports what the node has. The ledger keeps this node's entries and is closed: its keys sign " +
-        "nothing more. An interrupted recovery can be run again.",
-      LOSS,
-    ],
-    json:
-      'like "mufakat restore", with {recovered, old_data} in place of {taken_at, version}; without ' +
-      "--accept-loss, {recovered: false, last_index, last_term, is_damaged, …}",
-    exitCodes: "0 recovered, 1 --accept-loss is missing, 78 --data is in use, damaged or missing",
-  }),
-  parameters: {
-    flags: {
-      fromSurvivor: switchFlag("Required: confirms that the majority is permanently lost"),
-      ...dataFlags,
-      acceptLoss: switchFlag("Recover even though acknowledged operations may be lost"),
-      tokensAbove: tokensAboveFlag,
-      keepAccessTokens: keepAccessTokensFlag,
-      json: jsonFlag,
-    },
+export const recoverCommand = command({
+  brief: "Rebuild a cluster from one node after losing the majority",
+  details: [
+    "Creates a one-node cluster from a stopped node's snapshot and log. The old directory is kept as " +
+      "DIR.before-recovery, where a file named tokens records the new token floor. Without --accept-loss it " +
+      "only reports what the node has. The ledger keeps this node's entries and is closed: its keys sign " +
+      "nothing more. An interrupted recovery can be run again.",
+    LOSS,
+  ],
+  json:
+    'like "mufakat restore", with {recovered, old_data} in place of {taken_at, version}; without ' +
+    "--accept-loss, {recovered: false, last_index, last_term, is_damaged, …}",
+  exitCodes: "0 recovered, 1 --accept-loss is missing, 78 --data is in use, damaged or missing",
+  flags: {
+    fromSurvivor: switchFlag("Required: confirms that the majority is permanently lost"),
+    ...dataFlags,
+    acceptLoss: switchFlag("Recover even though acknowledged operations may be lost"),
+    tokensAbove: tokensAboveFlag,
+    keepAccessTokens: keepAccessTokensFlag,
   },
-  async func({ fromSurvivor, acceptLoss, tokensAbove, keepAccessTokens, json, ...flags }) {
+  async run(context) {
+    const { fromSurvivor, acceptLoss, tokensAbove, keepAccessTokens } = context.flags;
     if (!fromSurvivor) {
       throw new CliError("usage", "--from-survivor is missing: it is the only recovery mode.");
     }
-    const { dataDirectory, listen } = nodeAndData(flags, this.environment);
-    const { stdout, stderr } = this.process;
-    const bar = progressBar(stderr, "entries");
+    const { dataDirectory, listen } = nodeAndData(context.flags, context.environment);
+    const bar = progressBar(context.process.stderr, "entries");
     try {
       if (!acceptLoss) {
         const survey = surveySurvivor(dataDirectory, bar.update);
         bar.end();
-        stdout.write(json ? jsonText({ recovered: false, ...surveyJson(survey) }) : surveyText(survey));
-        this.process.exitCode = exitCode.failure;
+        context.print({ recovered: false, ...surveyJson(survey) }, surveyText(survey));
+        context.process.exitCode = exitCode.failure;
         return;
       }
       const recovered = await recoverSurvivor(dataDirectory, bar.update, { tokensAbove, keepAccessTokens });
@@ -278,9 +239,7 @@ export const recoverCommand = buildCommand<RecoverFlags, [], CliContext>({
           ? "old data  next to the new directory, moved there by an earlier run\n"
           : plain`old data  ${keptAt}\n`);
       const asJson = { recovered: true, ...foundedJson(recovered), old_data: keptAt ?? null };
-      stdout.write(
-        json ? jsonText(asJson) : text + foundedText(recovered, listen, programName(this.selfCommand)) + LOSS,
-      );
+      context.print(asJson, text + foundedText(recovered, listen, programName(context.selfCommand)) + LOSS);
     } finally {
       bar.end();
     }

@@ -1,43 +1,26 @@
-import { buildCommand } from "@stricli/core";
 import type { Output } from "../../client/operations.ts";
 import { shardOf } from "../../ring/shard-of.ts";
 import { CliError } from "../support/cli-error.ts";
-import { ask, clusterClient } from "../support/cluster-client.ts";
-import type { CliContext } from "../context.ts";
-import { type ClientFlags, clusterFlags, jsonFlag } from "../support/flags.ts";
-import { help } from "../support/help.ts";
-import { jsonText, plain, tableText } from "../support/output.ts";
+import { plain, tableText } from "../support/output.ts";
 import { validName } from "../support/names.ts";
-import { clusterTarget } from "../support/target.ts";
+import { clientCommand } from "../support/client-command.ts";
 
 type Group = Output<"cluster.status">["groups"][number];
 
-export const ringShowCommand = buildCommand<ClientFlags, [queue?: string], CliContext>({
-  docs: help({
-    brief: "Show where queue shards are placed, and why",
-    details: [
-      "Lists each shard's leader, preferred leader and replicas, as the contacted node sees them. A shard moves " +
-        "one replica at a time. The preferred leader takes over once it has been present for 5 s.",
-    ],
-    json:
-      "{queue, shards: [{shard, leader, term, voters, learners, preferred_leader, ring_order, ring_offers: " +
-      "[{node, verdict}]}]}; a verdict is taken, full, or kept for a later shard",
-    exitCodes: "0 shown, 1 there are no shards or the queue is in Redis, 69 cluster unavailable",
-  }),
-  parameters: {
-    positional: {
-      kind: "tuple",
-      parameters: [{ brief: "Show only this queue's shard", placeholder: "QUEUE", parse: String, optional: true }],
-    },
-    flags: {
-      ...clusterFlags,
-      json: jsonFlag,
-    },
-  },
-  async func(flags, queue) {
+export const ringShowCommand = clientCommand({
+  brief: "Show where queue shards are placed, and why",
+  details: [
+    "Lists each shard's leader, preferred leader and replicas, as the contacted node sees them. A shard moves " +
+      "one replica at a time. The preferred leader takes over once it has been present for 5 s.",
+  ],
+  json:
+    "{queue, shards: [{shard, leader, term, voters, learners, preferred_leader, ring_order, ring_offers: " +
+    "[{node, verdict}]}]}; a verdict is taken, full, or kept for a later shard",
+  exitCodes: "0 shown, 1 there are no shards or the queue is in Redis, 69 cluster unavailable",
+  args: [{ brief: "Show only this queue's shard", placeholder: "QUEUE", optional: true }],
+  async run(context, queue) {
     if (queue !== undefined) validName("queue", queue);
-    const client = clusterClient(clusterTarget(flags, this.environment));
-    const { groups, members } = await ask(client, "cluster.status", { consistency: "local" });
+    const { groups, members } = await context.call("cluster.status", { consistency: "local" });
     const elsewhere = members.find(({ queue_store: store = "embedded" }) => store !== "embedded")?.queue_store;
     if (queue !== undefined && elsewhere !== undefined) {
       throw new CliError("store_unavailable", `${queue} has no shard: this cluster keeps its queues in ${elsewhere}.`);
@@ -48,16 +31,13 @@ export const ringShowCommand = buildCommand<ClientFlags, [queue?: string], CliCo
     }
     const shard = queue === undefined ? undefined : 1 + shardOf(queue, all.length);
     const shown = shard === undefined ? all : all.filter(({ group }) => group === shard);
-    if (flags.json) {
-      this.process.stdout.write(jsonText({ ...(queue !== undefined && { queue }), shards: shown.map(shardView) }));
-      return;
-    }
     const head =
       shard === undefined
         ? ""
         : plain`${queue ?? ""} is in shard ${shard} of ${all.length}, by the hash of its name\n\n`;
-    const table = tableText(this, ["shard", "leader", "preferred", "replicas", "why"], shown.map(rowOf));
-    this.process.stdout.write(`${head}${table}`);
+    const text = (): string =>
+      head + tableText(context, ["shard", "leader", "preferred", "replicas", "why"], shown.map(rowOf));
+    context.print({ ...(queue !== undefined && { queue }), shards: shown.map(shardView) }, text);
   },
 });
 

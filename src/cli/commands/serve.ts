@@ -1,4 +1,3 @@
-import { buildCommand } from "@stricli/core";
 import { formatHostPort } from "../../kernel/addresses.ts";
 import { StartError } from "../../kernel/start-error.ts";
 import { checkStart } from "../../server/startup/check-start.ts";
@@ -18,71 +17,62 @@ import {
 } from "../../settings/node-configuration.ts";
 import type { CliContext } from "../context.ts";
 import { exitCode } from "../support/exit-code.ts";
-import { jsonFlag, switchFlag } from "../support/flags.ts";
-import { help } from "../support/help.ts";
+import { switchFlag } from "../support/flags.ts";
 import { createLogger } from "../support/log.ts";
-import { jsonText } from "../support/output.ts";
 import { Reloader } from "./serve/reload.ts";
+import { command, type CommandContext } from "../support/command.ts";
 
-type ServeFlags = NodeFlags & {
-  readonly check: boolean;
-  readonly json: boolean;
-  readonly supervised: boolean;
-};
+type ServeFlags = NodeFlags & { readonly supervised: boolean };
 
 /** Shutdown is abandoned after this long. That is safe because everything acknowledged is already durable. */
 const STOP_DEADLINE_MS = 10_000;
 
-export const serveCommand = buildCommand<ServeFlags, [], CliContext>({
-  docs: help({
-    brief: "Run one node",
-    details: [
-      "Runs in the foreground until SIGTERM or Ctrl-C. Once the node has data, its log determines the members: " +
-        "--peers only updates their addresses, and --join can stay set. It refuses to start if they refer to " +
-        "another cluster, or if it was removed or wiped.",
-      "SIGHUP reloads the certificates and the log settings, and logs which other changes need a restart.",
-      SETTINGS_HELP,
-    ],
-    json:
-      "the log; with --check, {node_id, cluster, cluster_state, listen, peer_listen, advertise, data, members, " +
-      "quorum, peer_tls, client_tls, tokens, configuration_file, notices, …}",
-    exitCodes: "0 stopped, 1 the node failed, 75 cannot start yet (port in use, disk full), 78 invalid configuration",
-  }),
-  parameters: {
-    flags: {
-      ...flagsOf(nodeSettings),
-      config: configFlag,
-      check: switchFlag("Read everything that a start reads, print the configuration and exit"),
-      json: jsonFlag,
-      supervised: {
-        kind: "boolean",
-        default: false,
-        hidden: true,
-        brief: "Also stop when standard input closes; used by `up`",
-      },
+export const serveCommand = command({
+  brief: "Run one node",
+  details: [
+    "Runs in the foreground until SIGTERM or Ctrl-C. Once the node has data, its log determines the members: " +
+      "--peers only updates their addresses, and --join can stay set. It refuses to start if they refer to " +
+      "another cluster, or if it was removed or wiped.",
+    "SIGHUP reloads the certificates and the log settings, and logs which other changes need a restart.",
+    SETTINGS_HELP,
+  ],
+  json:
+    "the log; with --check, {node_id, cluster, cluster_state, listen, peer_listen, advertise, data, members, " +
+    "quorum, peer_tls, client_tls, tokens, configuration_file, notices, …}",
+  exitCodes: "0 stopped, 1 the node failed, 75 cannot start yet (port in use, disk full), 78 invalid configuration",
+  flags: {
+    ...flagsOf(nodeSettings),
+    config: configFlag,
+    check: switchFlag("Read everything that a start reads, print the configuration and exit"),
+    supervised: {
+      kind: "boolean",
+      default: false,
+      hidden: true,
+      brief: "Also stop when standard input closes; used by `up`",
     },
   },
-  async func(flags) {
-    const checked = nodeConfiguration(flags, this.environment);
-    if (flags.check) {
+  async run(context) {
+    const checked = nodeConfiguration(context.flags, context.environment);
+    if (context.flags.check) {
       const { plan, probes, warnings } = await checkStart(checked.configuration);
       const report = { ...checked, notices: [...checked.notices, ...warnings], plan, probes };
-      this.process.stdout.write(flags.json ? checkJson(report) : checkText(report));
-      if (!flags.json) this.process.stderr.write(report.notices.map((notice) => `mufakat: ${notice}\n`).join(""));
+      context.print(checkJson(report), checkText(report));
+      if (!context.json) context.process.stderr.write(report.notices.map((notice) => `mufakat: ${notice}\n`).join(""));
       const unfit = [probes.queues, probes.cache].find((probe) => probe?.state === "unfit");
       if (unfit !== undefined) throw new StartError(unfit.detail);
       return;
     }
-    await supervised(() => serve(this, flags, checked));
+    await supervised(() => serve(context, checked));
   },
 });
 
-async function serve(context: CliContext, flags: ServeFlags, checked: CheckedConfiguration): Promise<void> {
+async function serve(context: CommandContext<ServeFlags>, checked: CheckedConfiguration): Promise<void> {
+  const { flags } = context;
   const { configuration, configurationFile, logFormat, logLevel, notices } = checked;
   const { stdout } = context.process;
   const log = createLogger({
     format: logFormat,
-    defaultFormat: stdout.isTTY === true && !flags.json ? "text" : "json",
+    defaultFormat: stdout.isTTY === true && !context.json ? "text" : "json",
     level: logLevel,
     nodeId: configuration.nodeId,
     write: (line) => stdout.write(line),
@@ -226,10 +216,10 @@ function survives(failures: number): string {
   return failures === 1 ? "one node may fail" : `${failures} nodes may fail`;
 }
 
-function checkJson({ configuration, configurationFile, notices, plan, probes }: CheckReport): string {
+function checkJson({ configuration, configurationFile, notices, plan, probes }: CheckReport): object {
   const members = Object.fromEntries([...plan.members].map(([id, at]) => [id, formatHostPort(at)]));
   const { peerTls, clientTls, tokens } = configuration.security ?? NO_SECURITY;
-  const shown = {
+  return {
     node_id: configuration.nodeId,
     cluster: plan.clusterName,
     cluster_state: plan.state,
@@ -253,5 +243,4 @@ function checkJson({ configuration, configurationFile, notices, plan, probes }: 
     configuration_file: configurationFile ?? null,
     notices,
   };
-  return jsonText(shown);
 }

@@ -1,39 +1,36 @@
-import { buildCommand } from "@stricli/core";
-import type { CliContext } from "../context.ts";
 import { exitCode } from "../support/exit-code.ts";
-import { help } from "../support/help.ts";
 import { isStandardOutput } from "../support/output-stream.ts";
 import { printExactly } from "../support/output.ts";
-import { adversaryNames, type SimFlags, simFlags } from "./sim/flags.ts";
+import { adversaryNames, simFlags } from "./sim/flags.ts";
+import { command } from "../support/command.ts";
 
-export const simCommand = buildCommand<SimFlags, [], CliContext>({
-  docs: help({
-    brief: "Run clusters in a deterministic simulation",
-    details: [
-      "Runs the production code on a simulated network, disk and clock with random faults. It checks invariants " +
-        "after every event, then heals the faults and checks that the cluster recovers. The same seeds give the " +
-        "same runs and the same final hash. --history writes JSON lines, even if a check fails; " +
-        "test/torture/README.md describes them.",
-      `Adversaries: ${adversaryNames.join(", ")}.`,
-    ],
-    json:
-      "one line per run, {seed, hash, nodes, virtual_ms, events, faults, ends, failure, …}; failure is null or " +
-      "{rule, message, stack, events, trace, replay}",
-    exitCodes: "0 all runs passed, 1 a run failed",
-  }),
-  parameters: { flags: simFlags },
-  async func(flags) {
+export const simCommand = command({
+  brief: "Run clusters in a deterministic simulation",
+  details: [
+    "Runs the production code on a simulated network, disk and clock with random faults. It checks invariants " +
+      "after every event, then heals the faults and checks that the cluster recovers. The same seeds give the " +
+      "same runs and the same final hash. --history writes JSON lines, even if a check fails; " +
+      "test/torture/README.md describes them.",
+    `Adversaries: ${adversaryNames.join(", ")}.`,
+  ],
+  json:
+    "one line per run, {seed, hash, nodes, virtual_ms, events, faults, ends, failure, …}; failure is null or " +
+    "{rule, message, stack, events, trace, replay}",
+  exitCodes: "0 all runs passed, 1 a run failed",
+  flags: simFlags,
+  async run(context) {
+    const flags = { ...context.flags, json: context.json };
     // Loaded on demand, so that a production node never evaluates the simulator.
     const { runSeed } = await import("../../sim/run-seed.ts");
     const { runLedgerSeed } = await import("../../sim/ledger/run-ledger-seed.ts");
     const { ledgerSeedSteps, runWhileRead, seedSteps } = await import("./sim/run-seeds.ts");
     const printsHistory = !flags.pbft && flags.history !== undefined && isStandardOutput(flags.history);
-    const writeHistory = printsHistory ? (text: string): void => printExactly(this, text) : undefined;
-    const write = (line: string): void => this.process[printsHistory ? "stderr" : "stdout"].write(`${line}\n`);
+    const writeHistory = printsHistory ? (text: string): void => printExactly(context, text) : undefined;
+    const write = (line: string): void => context.process[printsHistory ? "stderr" : "stdout"].write(`${line}\n`);
     const command = "mufakat sim";
     const steps = flags.pbft
       ? ledgerSeedSteps(flags, { run: (options) => runLedgerSeed(options), command, write })
       : seedSteps(flags, { run: (options) => runSeed(options), command, write, writeHistory });
-    if (await runWhileRead(steps, () => this.outputTaken())) this.process.exitCode = exitCode.failure;
+    if (await runWhileRead(steps, () => context.outputTaken())) context.process.exitCode = exitCode.failure;
   },
 });

@@ -1,18 +1,15 @@
-import { buildCommand } from "@stricli/core";
 import Table from "cli-table3";
 import { firstTermOf, generationOf } from "../../kernel/group-generation.ts";
 import type { NodeTarget } from "../../server/outgoing/node-client.ts";
 import { firstNode } from "../support/choose-node.ts";
 import { CliError } from "../support/cli-error.ts";
-import { askCluster, type ClusterStatus, memberTarget } from "../support/cluster-client.ts";
-import { type CliContext, usesColour } from "../context.ts";
+import { queryStatus, type ClusterStatus, memberTarget } from "../support/cluster-client.ts";
+import { usesColour } from "../context.ts";
 import { exitCode } from "../support/exit-code.ts";
-import { type ClientFlags, clusterFlags, jsonFlag } from "../support/flags.ts";
-import { help } from "../support/help.ts";
 import { jsonText, plain, printable } from "../support/output.ts";
 import { featureLevelOf, modesText, type NodeModes } from "./status/modes.ts";
 import { type OutsideReport, type TlsReport, tlsText } from "./status/tls.ts";
-import { clusterTarget } from "../support/target.ts";
+import { clientCommand } from "../support/client-command.ts";
 
 /** A row of the status table. Fields are null if the node did not answer. */
 interface NodeRow extends NodeModes {
@@ -43,37 +40,29 @@ interface NodeRow extends NodeModes {
 
 const TIMEOUT_MS = 2_000;
 
-export const statusCommand = buildCommand<ClientFlags, [], CliContext>({
-  docs: help({
-    brief: "Show the state of every node and shard",
-    details: [
-      "Gets the members from one node, then queries each. If a member's client address is not known yet, tries " +
-        "its peer port minus 1000. A learner does not vote yet; a leaving node's removal is not yet committed; a " +
-        "stopped node serves nothing. Below the table it shows why a node has stopped or is unreachable, the " +
-        "feature level, the modes of TLS and tokens, and the certificates.",
-    ],
-    json:
-      "{cluster_name, cluster_id, leader, feature_level, shards, nodes: [{node_id, address, peer_address, membership, " +
-      "reachable, error: {code, message}, role, term, commit_index, applied_index, disk, version, repairing, damaged_snapshots, " +
-      "stopped, unreached, security: {peer_tls, client_tls, tokens}, feature_level: {current, supported, hold}, " +
-      "tls, client_certificate}]}, with null for unknown values",
-    exitCodes: "0 there is a leader and a serving node, 1 there is not, 69 node unavailable",
-  }),
-  parameters: {
-    flags: {
-      ...clusterFlags,
-      json: jsonFlag,
-    },
-  },
-  async func(flags) {
-    const { node: first, status: asked } = await firstNode(clusterTarget(flags, this.environment));
+export const statusCommand = clientCommand({
+  brief: "Show the state of every node and shard",
+  details: [
+    "Gets the members from one node, then queries each. If a member's client address is not known yet, tries " +
+      "its peer port minus 1000. A learner does not vote yet; a leaving node's removal is not yet committed; a " +
+      "stopped node serves nothing. Below the table it shows why a node has stopped or is unreachable, the " +
+      "feature level, the modes of TLS and tokens, and the certificates.",
+  ],
+  json:
+    "{cluster_name, cluster_id, leader, feature_level, shards, nodes: [{node_id, address, peer_address, membership, " +
+    "reachable, error: {code, message}, role, term, commit_index, applied_index, disk, version, repairing, damaged_snapshots, " +
+    "stopped, unreached, security: {peer_tls, client_tls, tokens}, feature_level: {current, supported, hold}, " +
+    "tls, client_certificate}]}, with null for unknown values",
+  exitCodes: "0 there is a leader and a serving node, 1 there is not, 69 node unavailable",
+  async run(context) {
+    const { node: first, status: asked } = await firstNode(context.target());
     const leader = asked.groups[0]?.leader ?? null;
-    const answers = await Promise.all(asked.members.map((member) => askMember(member, asked, first)));
+    const answers = await Promise.all(asked.members.map((member) => queryMember(member, asked, first)));
     const nodes = answers.map(({ row: each }) => each);
     const shards = shardsOf(answers.map(({ status }) => status));
-    const colour = usesColour(this.process.stdout, this.environment);
-    this.process.stdout.write(
-      flags.json
+    const colour = usesColour(context.process.stdout, context.environment);
+    context.process.stdout.write(
+      context.json
         ? statusJson(asked, leader, nodes, shards)
         : statusText(asked, leader, nodes, colour) +
             modesText(nodes) +
@@ -81,7 +70,7 @@ export const statusCommand = buildCommand<ClientFlags, [], CliContext>({
             shards.map(shardText).join(""),
     );
     const isServed = leader !== null && nodes.some((node) => node.reachable && node.stopped === null);
-    this.process.exitCode = isServed ? exitCode.ok : exitCode.failure;
+    context.process.exitCode = isServed ? exitCode.ok : exitCode.failure;
   },
 });
 
@@ -97,7 +86,7 @@ interface Answer {
   readonly status: ClusterStatus | undefined;
 }
 
-async function askMember(
+async function queryMember(
   member: ClusterStatus["members"][number],
   asked: ClusterStatus,
   first: NodeTarget,
@@ -117,7 +106,7 @@ async function ownStatus(
 ): Promise<ClusterStatus | CliError> {
   if (target === undefined) return new CliError("unreachable", "Its client address is not known yet.");
   try {
-    const status = await askCluster(target, TIMEOUT_MS);
+    const status = await queryStatus(target, TIMEOUT_MS);
     // A guessed address may belong to another node.
     if (status.cluster_id !== clusterId)
       return new CliError("wrong_cluster", `${target.url} belongs to another cluster.`);

@@ -1,9 +1,8 @@
 import { existsSync, mkdirSync } from "node:fs";
 import { join } from "node:path";
-import { buildCommand, buildRouteMap } from "@stricli/core";
+import { buildRouteMap } from "@stricli/core";
 import { shownName } from "../../api/names.ts";
 import { createToken, TokenId } from "../../api/tokens.ts";
-import type { Caller } from "../../client/caller.ts";
 import type { Output } from "../../client/operations.ts";
 import { limits } from "../../kernel/limits.ts";
 import type { AccessRole } from "../../kernel/roles.ts";
@@ -12,76 +11,54 @@ import { TOKEN_FILE, writeFirstToken } from "../../server/access/first-token.ts"
 import { ACCESS_FILE } from "../../server/configuration.ts";
 import { writing } from "../../server/tls/key-directory.ts";
 import { CliError } from "../support/cli-error.ts";
-import { ask, clusterClient } from "../support/cluster-client.ts";
 import { checkWorkingDirectory } from "../../settings/working-directory.ts";
 import type { CliContext } from "../context.ts";
 import {
-  type ClientFlags,
-  clusterFlags,
   fieldFlag,
   fieldParser,
-  jsonFlag,
-  ownFlags,
   numberFlag,
+  optionalFlag,
+  requiredFlag,
   switchFlag,
   textFlag,
 } from "../support/flags.ts";
-import { help } from "../support/help.ts";
 import { shellWord } from "../../text/shell-word.ts";
-import { jsonText, plain, tableText } from "../support/output.ts";
-import { clusterTarget } from "../support/target.ts";
+import { plain, tableText } from "../support/output.ts";
+import { command } from "../support/command.ts";
+import { clientCommand, type ClientContext } from "../support/client-command.ts";
 
-interface CreateFlags extends ClientFlags {
-  readonly role: AccessRole;
-  readonly label?: string;
-  readonly allow?: readonly string[];
-  readonly expires?: number;
-  readonly rate?: number;
-}
-
-const common = { ...clusterFlags, json: jsonFlag };
 const { shape } = createToken.input;
 const DAY_SECONDS = 86_400;
 const UNIT_SECONDS: Readonly<Record<string, number>> = { s: 1, m: 60, h: 3_600, d: DAY_SECONDS };
 
-const createCommand = buildCommand<CreateFlags, [], CliContext>({
-  docs: help({
-    brief: "Create a token and print it once",
-    details: [
-      "A reader changes nothing. A writer also changes data. An operator also frees the locks of others, purges, " +
-        "transfers leadership and takes backups. An admin also manages nodes and tokens.",
-      "To replace a service's token, create one with the same label, role and grants: the service keeps its locks.",
-    ],
-    json: "{token, id, label, role, allow, rate, created_at_ms, expires_at_ms}",
-  }),
-  parameters: {
-    flags: {
-      role: {
-        kind: "parsed",
-        parse: (input) => fieldParser("--role", shape.role)(input) as AccessRole,
-        brief: "reader, writer, operator or admin",
-        placeholder: "ROLE",
-      },
-      label: fieldFlag(createToken.input, "label", "Name of the service (default: the token's id)", "NAME"),
-      allow: {
-        ...textFlag("Allow only these names, such as 'locks:billing.*'; repeatable (default: all)", "GRANT"),
-        parse: fieldParser("--allow", shape.allow.unwrap().element),
-        variadic: true,
-      },
-      expires: {
-        ...textFlag("Lifetime, such as 90d, 12h, 30m or 45s (default: unlimited)", "TIME"),
-        parse: lifeSeconds,
-      },
-      rate: numberFlag(createToken.input, "rate", "Requests per second on each node (default: unlimited)", "N"),
-      ...common,
+const createCommand = clientCommand({
+  brief: "Create a token and print it once",
+  details: [
+    "A reader changes nothing. A writer also changes data. An operator also frees the locks of others, purges, " +
+      "transfers leadership and takes backups. An admin also manages nodes and tokens.",
+    "To replace a service's token, create one with the same label, role and grants: the service keeps its locks.",
+  ],
+  json: "{token, id, label, role, allow, rate, created_at_ms, expires_at_ms}",
+  flags: {
+    role: requiredFlag(
+      "reader, writer, operator or admin",
+      "ROLE",
+      (input) => fieldParser("--role", shape.role)(input) as AccessRole,
+    ),
+    label: fieldFlag(createToken.input, "label", "Name of the service (default: the token's id)", "NAME"),
+    allow: {
+      ...textFlag("Allow only these names, such as 'locks:billing.*'; repeatable (default: all)", "GRANT"),
+      parse: fieldParser("--allow", shape.allow.unwrap().element),
+      variadic: true,
     },
+    expires: optionalFlag("Lifetime, such as 90d, 12h, 30m or 45s (default: unlimited)", "TIME", lifeSeconds),
+    rate: numberFlag(createToken.input, "rate", "Requests per second on each node (default: unlimited)", "N"),
   },
-  async func({ json, ...flags }) {
-    const input = ownFlags(flags);
-    const created = await ask(clusterClient(clusterTarget(flags, this.environment)), "tokens.create", input);
-    if (json) return this.process.stdout.write(jsonText(created));
-    this.process.stderr.write(plain`Created the ${created.role} token ${created.id}. It is not shown again.\n`);
-    this.process.stdout.write(plain`${created.token}\n`);
+  async run(context) {
+    const created = await context.call("tokens.create", context.flags);
+    if (!context.json)
+      context.process.stderr.write(plain`Created the ${created.role} token ${created.id}. It is not shown again.\n`);
+    context.print(created, plain`${created.token}\n`);
   },
 });
 
@@ -95,16 +72,13 @@ function lifeSeconds(input: string): number {
   );
 }
 
-const lsCommand = buildCommand<ClientFlags, [], CliContext>({
-  docs: help({
-    brief: "List tokens, without their secrets",
-    json: "{tokens: [{id, label, role, allow, rate, created_at_ms, expires_at_ms, expired}]}",
-  }),
-  parameters: { flags: common },
-  async func({ json, ...flags }) {
-    const listed = await ask(clusterClient(clusterTarget(flags, this.environment)), "tokens.list", {});
+const lsCommand = clientCommand({
+  brief: "List tokens, without their secrets",
+  json: "{tokens: [{id, label, role, allow, rate, created_at_ms, expires_at_ms, expired}]}",
+  async run(context) {
+    const listed = await context.call("tokens.list", {});
     const head = ["id", "label", "role", "allow", "rate", "expires"];
-    this.process.stdout.write(json ? jsonText(listed) : tableText(this, head, listed.tokens.map(rowOf)));
+    context.print(listed, () => tableText(context, head, listed.tokens.map(rowOf)));
   },
 });
 
@@ -114,37 +88,33 @@ function rowOf(token: Output<"tokens.list">["tokens"][number]): string[] {
   return [id, label, role, allow?.join(" ") ?? "everything", rate === null ? "" : `${rate}/s`, end];
 }
 
-const revokeCommand = buildCommand<ClientFlags & { readonly yes: boolean }, [string], CliContext>({
-  docs: help({
-    brief: "Revoke a token",
-    details: [
-      "Returns when all reachable nodes refuse the token, and names the others.",
-      "Warns before it revokes the last admin token, and at a terminal asks first.",
-    ],
-    json: "{status, id, unconfirmed}",
-  }),
-  parameters: {
-    positional: { kind: "tuple", parameters: [{ parse: parseId, brief: "Id of the token", placeholder: "ID" }] },
-    flags: { yes: switchFlag("Revoke the last admin token without asking"), ...common },
-  },
-  async func({ json, yes, ...flags }, id) {
-    const client = clusterClient(clusterTarget(flags, this.environment));
-    if (await isLastAdmin(client, id)) {
-      this.process.stderr.write(
+const revokeCommand = clientCommand({
+  brief: "Revoke a token",
+  details: [
+    "Returns when all reachable nodes refuse the token, and names the others.",
+    "Warns before it revokes the last admin token, and at a terminal asks first.",
+  ],
+  json: "{status, id, unconfirmed}",
+  args: [{ parse: parseId, brief: "Id of the token", placeholder: "ID" }],
+  flags: { yes: switchFlag("Revoke the last admin token without asking") },
+  async run(context, id) {
+    const { yes } = context.flags;
+    if (await isLastAdmin(context, id)) {
+      context.process.stderr.write(
         plain`mufakat: ${id} is the last admin token. A new one will need \`mufakat token bootstrap\` and the restart of a node.\n`,
       );
-      if (this.isInteractive && !yes && !json && !(await agrees(this, "Revoke it?"))) {
+      if (context.isInteractive && !yes && !context.json && !(await agrees(context, "Revoke it?"))) {
         throw new CliError("cancelled", "The token is not revoked. Create another admin token first.");
       }
     }
-    const revoked = await ask(client, "tokens.revoke", { id });
-    this.process.stdout.write(json ? jsonText(revoked) : revokedText(revoked));
+    const revoked = await context.call("tokens.revoke", { id });
+    context.print(revoked, () => revokedText(revoked));
   },
 });
 
 /** A failed listing must not block a revocation, which is also served above the token's rate. */
-async function isLastAdmin(client: Caller, id: string): Promise<boolean> {
-  const { tokens } = await ask(client, "tokens.list", {}).catch(() => ({ tokens: [] }));
+async function isLastAdmin(context: ClientContext, id: string): Promise<boolean> {
+  const { tokens } = await context.call("tokens.list", {}).catch(() => ({ tokens: [] }));
   const admins = tokens.filter(({ role, expired }) => role === "admin" && !expired);
   return admins.length === 1 && admins[0]?.id === id;
 }
@@ -171,21 +141,16 @@ function revokedText({ id, unconfirmed }: Output<"tokens.revoke">): string {
   );
 }
 
-const bootstrapCommand = buildCommand<{ readonly json: boolean }, [string], CliContext>({
-  docs: help({
-    brief: "Create an admin token without having one",
-    details: [
-      `Writes ${TOKEN_FILE} and ${ACCESS_FILE}, and contacts no node. The token works once any one node has been ` +
-        `restarted with this ${ACCESS_FILE} as --access. Other tokens stay valid.`,
-    ],
-    json: "{admin_token, access}",
-    exitCodes: "0 success, 78 the files already exist or DIR cannot be written",
-  }),
-  parameters: {
-    positional: { kind: "tuple", parameters: [{ parse: String, brief: "Output directory", placeholder: "DIR" }] },
-    flags: { json: jsonFlag },
-  },
-  func({ json }, directory) {
+const bootstrapCommand = command({
+  brief: "Create an admin token without having one",
+  details: [
+    `Writes ${TOKEN_FILE} and ${ACCESS_FILE}, and contacts no node. The token works once any one node has been ` +
+      `restarted with this ${ACCESS_FILE} as --access. Other tokens stay valid.`,
+  ],
+  json: "{admin_token, access}",
+  exitCodes: "0 success, 78 the files already exist or DIR cannot be written",
+  args: [{ brief: "Output directory", placeholder: "DIR" }],
+  run(context, directory) {
     checkWorkingDirectory(directory);
     const [token, access] = [join(directory, TOKEN_FILE), join(directory, ACCESS_FILE)];
     const taken = [token, access].find((path) => existsSync(path));
@@ -195,7 +160,7 @@ const bootstrapCommand = buildCommand<{ readonly json: boolean }, [string], CliC
       writeFirstToken(directory);
     });
     const text = plain`Restart one node with --access ${shellWord(access)}. Then ${token} is a valid admin token.\n`;
-    this.process.stdout.write(json ? jsonText({ admin_token: token, access }) : text);
+    context.print({ admin_token: token, access }, text);
   },
 });
 

@@ -1,15 +1,12 @@
-import { buildCommand } from "@stricli/core";
 import { surveyData } from "../../server/startup/data-survey.ts";
 import { supervised } from "../support/cli-error.ts";
 import { clusterSettings } from "../../settings/definitions.ts";
 import { configFlag, flagsOf, SETTINGS_HELP } from "../support/setting-flags.ts";
 import { loadSettings } from "../../settings/load-settings.ts";
-import type { Environment, SettingFlags } from "../../settings/settings.ts";
+import type { Environment } from "../../settings/settings.ts";
 import { readCache, readRedis, redisSetting } from "../../settings/stores.ts";
 import type { CliContext } from "../context.ts";
 import { exitCode } from "../support/exit-code.ts";
-import { jsonFlag } from "../support/flags.ts";
-import { help } from "../support/help.ts";
 import { programName } from "../support/output.ts";
 import { UpConsole } from "./up/console.ts";
 import { checkPortsAreFree, type ClusterPlan, planCluster, withLedger } from "./up/plan.ts";
@@ -17,8 +14,7 @@ import { findLeader, greeting, readyLine } from "./up/readiness.ts";
 import { type CacheSeed, readSeed, seedCache } from "./up/seed-cache.ts";
 import { Cluster } from "./up/supervisor.ts";
 import { nodeEnvironment } from "./up/forward.ts";
-
-type UpFlags = SettingFlags<typeof clusterSettings> & { readonly config?: string; readonly json: boolean };
+import { command } from "../support/command.ts";
 
 const LEADER_POLL_MS = 100;
 const NO_LEADER_WARNING_MS = 15_000;
@@ -27,53 +23,47 @@ const ALL_NODES_WAIT_MS = 3_000;
 /** One Ctrl-C can arrive twice: from the terminal, and forwarded by npm or npx. */
 const SAME_SIGNAL_MS = 250;
 
-export const upCommand = buildCommand<UpFlags, [], CliContext>({
-  docs: help({
-    brief: "Run a whole cluster on this machine",
-    details: [
-      "Runs the nodes as child processes on 127.0.0.1, shows their logs and restarts any that crash. Client " +
-        "ports count up from --port, and peer ports are 1000 higher. Ctrl-C or SIGTERM stops all nodes, " +
-        "and SIGHUP is passed on to them.",
-      "Raising --nodes adds members to an existing cluster. Lowering it only starts fewer of them and does not " +
-        'shrink the quorum: use "mufakat cluster remove". A node that lost its data waits for "mufakat cluster ' +
-        "replace\". The first start writes the ledger's keys and genesis.json to --data; nodes added later are not " +
-        "validators.",
-      SETTINGS_HELP,
-    ],
-    json:
-      "one line when ready, {leader, term, data, nodes: [{node_id, url, process_id}]}, with logs on standard " +
-      "error",
-    exitCodes: "0 stopped, 75 cannot start yet (port in use, disk full), 78 invalid configuration",
-  }),
-  parameters: {
-    flags: {
-      ...flagsOf(clusterSettings),
-      config: configFlag,
-      json: jsonFlag,
-    },
+export const upCommand = command({
+  brief: "Run a whole cluster on this machine",
+  details: [
+    "Runs the nodes as child processes on 127.0.0.1, shows their logs and restarts any that crash. Client " +
+      "ports count up from --port, and peer ports are 1000 higher. Ctrl-C or SIGTERM stops all nodes, " +
+      "and SIGHUP is passed on to them.",
+    "Raising --nodes adds members to an existing cluster. Lowering it only starts fewer of them and does not " +
+      'shrink the quorum: use "mufakat cluster remove". A node that lost its data waits for "mufakat cluster ' +
+      "replace\". The first start writes the ledger's keys and genesis.json to --data; nodes added later are not " +
+      "validators.",
+    SETTINGS_HELP,
+  ],
+  json:
+    "one line when ready, {leader, term, data, nodes: [{node_id, url, process_id}]}, with logs on standard " + "error",
+  exitCodes: "0 stopped, 75 cannot start yet (port in use, disk full), 78 invalid configuration",
+  flags: {
+    ...flagsOf(clusterSettings),
+    config: configFlag,
   },
-  async func({ json, ...flags }) {
-    const { settings } = loadSettings("up", flags, this.environment);
-    readRedis(redisSetting(settings, this.environment));
-    const { behind } = readCache(settings, this.environment);
+  async run(context) {
+    const { settings } = loadSettings("up", context.flags, context.environment);
+    readRedis(redisSetting(settings, context.environment));
+    const { behind } = readCache(settings, context.environment);
     const file = settings.find("cacheSeed");
     const seed = file === undefined || behind !== undefined ? new Map<string, Uint8Array>() : readSeed(file);
     if (file !== undefined && behind !== undefined) {
       const reason = "the cache has a backend";
-      this.process.stderr.write(`mufakat: ${file.source} is not written into the cache: ${reason}.\n`);
+      context.process.stderr.write(`mufakat: ${file.source} is not written into the cache: ${reason}.\n`);
     }
     const plan = planCluster(settings, surveyData);
-    const children = { environment: nodeEnvironment(settings, this.environment), seed };
+    const children = { environment: nodeEnvironment(settings, context.environment), seed };
     await supervised(async () => {
       await checkPortsAreFree(plan.nodes.flatMap((node) => [node.port, node.peerPort]));
       await runCluster(
-        this,
+        context,
         withLedger(plan, settings.value("cluster")),
         children,
-        new UpConsole(this, plan.logFormat, json),
+        new UpConsole(context, plan.logFormat, context.json),
       );
     });
-    this.process.exitCode = exitCode.ok;
+    context.process.exitCode = exitCode.ok;
   },
 });
 

@@ -1,7 +1,7 @@
 /** Chooses among the addresses of `--url`, for commands that ask a single node. */
 import type { NodeTarget } from "../../server/outgoing/node-client.ts";
 import { CliError } from "./cli-error.ts";
-import { askCluster, type ClusterStatus } from "./cluster-client.ts";
+import { queryStatus, type ClusterStatus } from "./cluster-client.ts";
 import type { ClusterTarget } from "./target.ts";
 
 /** A node that has answered, and its view of the cluster. */
@@ -23,7 +23,7 @@ export async function firstNode(target: ClusterTarget, unwanted?: string): Promi
   let fallback: AnsweringNode | undefined;
   for (const node of nodesOf(target)) {
     try {
-      const status = await askCluster(node, ANSWER_MS);
+      const status = await queryStatus(node, ANSWER_MS);
       if (serves(status) && status.node_id !== unwanted) return { node, status };
       if (fallback === undefined || serves(status)) fallback = { node, status };
     } catch (error) {

@@ -62,7 +62,7 @@ function withGuessedAddresses(view: ClusterView): ClusterView {
 }
 
 /** Runs one operation on the cluster. @throws {CliError} with the node's error code, or `unreachable` */
-export async function ask<Name extends OperationName>(
+export async function callCluster<Name extends OperationName>(
   client: Caller,
   name: Name,
   input: Input<Name>,
@@ -126,7 +126,7 @@ function unusableText(error: unknown): string {
  *
  * @throws {CliError} with the node's error code, or `unreachable`
  */
-export async function askNode<Name extends OperationName>(
+export async function submitChange<Name extends OperationName>(
   node: NodeTarget,
   name: Name,
   input: Input<Name>,
@@ -142,7 +142,7 @@ export async function askNode<Name extends OperationName>(
 }
 
 /** Fetches a node's local view of the cluster, which needs no leader. @throws {CliError} */
-export async function askCluster(node: NodeTarget, timeoutMs: number): Promise<ClusterStatus> {
+export async function queryStatus(node: NodeTarget, timeoutMs: number): Promise<ClusterStatus> {
   const call = (detail?: "all" | "full"): Promise<unknown> =>
     callNode(node, "cluster.status", { consistency: "local", detail }, { timeoutMs }).catch((error: unknown) => {
       if (detail === undefined || !(error instanceof MufakatError) || error.code !== "bad_request") throw error;
@@ -184,4 +184,17 @@ function clientAddress(member: ClusterStatus["members"][number]): HostPort | und
   if (member.address !== null) return parseHostPort(member.address, "address");
   const peer = parseHostPort(member.peer_address, "peer_address");
   return peer.port > PEER_PORT_OFFSET ? { host: peer.host, port: peer.port - PEER_PORT_OFFSET } : undefined;
+}
+
+/** Reads a listing to its end. */
+export async function allPages<Page extends { readonly next?: string | undefined }>(
+  read: (after?: string) => Promise<Page>,
+): Promise<Page[]> {
+  let page = await read();
+  const pages = [page];
+  while (page.next !== undefined) {
+    page = await read(page.next);
+    pages.push(page);
+  }
+  return pages;
 }

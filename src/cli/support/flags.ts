@@ -5,16 +5,24 @@ import { StartError } from "../../kernel/start-error.ts";
 import { checkName } from "../../settings/addresses.ts";
 import { kebabCase } from "../../settings/setting.ts";
 
-/** The flags that say how to reach a cluster. */
-export interface TargetFlags {
-  readonly url?: string;
-  readonly ca?: string;
-  readonly tokenFile?: string;
+export interface Argument {
+  readonly brief: string;
+  readonly placeholder: string;
+  /** Without it, the command gets the text. */
+  readonly parse?: (input: string) => unknown;
+  readonly optional?: boolean;
+  /** Makes a command's only argument repeatable. */
+  readonly atLeast?: number;
 }
 
-/** The flags that every client command has. */
-export interface ClientFlags extends TargetFlags {
-  readonly json: boolean;
+/** By camelCase name, as the functions below return them. */
+export type FlagDefinitions = Readonly<Record<string, { readonly kind: string; readonly placeholder?: string }>>;
+
+/** The flags that say how to reach a cluster. */
+export interface TargetFlags {
+  readonly url?: string | undefined;
+  readonly ca?: string | undefined;
+  readonly tokenFile?: string | undefined;
 }
 
 /** `runCli` also looks for `--json`, to format errors. */
@@ -32,20 +40,33 @@ export const tokenFileFlag = textFlag("File with an access token (or MUFAKAT_TOK
 
 export const clusterFlags = { url: urlsFlag, ca: caFlag, tokenFile: tokenFileFlag } as const;
 
-/** Removes the {@link TargetFlags}, for a command that sends its other flags to the node. */
-export function ownFlags<Flags extends TargetFlags>(flags: Flags): Omit<Flags, keyof TargetFlags> {
-  const { url: _url, ca: _ca, tokenFile: _tokenFile, ...own } = flags;
-  return own;
+/** @param parse throws {@link StartError}, which exits with 64 */
+export function requiredFlag<Value>(brief: string, placeholder: string, parse: (input: string) => Value) {
+  return { kind: "parsed", parse, brief, placeholder } as const;
+}
+
+export function optionalFlag<Value>(brief: string, placeholder: string, parse: (input: string) => Value) {
+  return { ...requiredFlag(brief, placeholder, parse), optional: true } as const;
+}
+
+/** @param fallback the input to parse if the flag is not given */
+export function defaultedFlag<Value>(
+  brief: string,
+  placeholder: string,
+  parse: (input: string) => Value,
+  fallback: string,
+) {
+  return { ...requiredFlag(brief, placeholder, parse), default: fallback } as const;
 }
 
 /** An optional, unvalidated flag. Its value is checked later, by the code that also checks its variable. */
 export function textFlag(brief: string, placeholder: string) {
-  return { kind: "parsed", parse: String, optional: true, brief, placeholder } as const;
+  return optionalFlag(brief, placeholder, String);
 }
 
 /** An optional flag for the name of a node or a cluster. */
 export function nameFlag(flag: `--${string}`, brief: string, placeholder: string) {
-  return { ...textFlag(brief, placeholder), parse: (input: string) => checkName(input, flag) } as const;
+  return optionalFlag(brief, placeholder, (input) => checkName(input, flag));
 }
 
 /**
@@ -61,7 +82,7 @@ export function fieldFlag<Shape extends z.core.$ZodLooseShape>(
   placeholder: string,
 ) {
   const name = `--${kebabCase(field).replaceAll("_", "-")}`;
-  return { kind: "parsed", parse: fieldParser(name, input.shape[field]), optional: true, brief, placeholder } as const;
+  return optionalFlag(brief, placeholder, fieldParser(name, input.shape[field]));
 }
 
 /** A {@link fieldFlag} for a count or a number of seconds. */

@@ -1,5 +1,5 @@
 /** The help text of a command. `npm run docs` generates docs/reference/commands.md from the same text. */
-interface CommandHelp {
+export interface CommandHelp {
   /** One imperative line without a full stop, also shown in the list of commands. */
   readonly brief: string;
   readonly customUsage?: readonly string[];
@@ -15,14 +15,14 @@ export const CLIENT_EXIT_CODES = "0 success, 1 refused, 69 cluster unavailable";
 export const USAGE_EXIT_CODE = "A usage error exits with 64.";
 
 /** Builds a command's `docs`. The description starts with the brief, because `--help` prints only one of the two. */
-export function help({ details = [], json, exitCodes = CLIENT_EXIT_CODES, ...docs }: CommandHelp) {
+export function help({ brief, customUsage, details = [], json, exitCodes = CLIENT_EXIT_CODES }: CommandHelp) {
   const paragraphs = [
-    `${docs.brief}.`,
+    `${brief}.`,
     ...details,
     ...(json === undefined ? [] : [`JSON output: ${json}.`]),
     `Exit codes: ${exitCodes}. ${USAGE_EXIT_CODE}`,
   ];
-  return { ...docs, fullDescription: paragraphs.map(wrap).join("\n\n") };
+  return { brief, ...(customUsage && { customUsage }), fullDescription: paragraphs.map(wrap).join("\n\n") };
 }
 
 /** Wraps a paragraph at 100 columns. */

@@ -1,6 +1,6 @@
 import { afterEach, describe, expect, test } from "bun:test";
 import { ApiError, type ErrorCode } from "../../../src/api/errors.ts";
-import { ask, clusterClient } from "../../../src/cli/support/cluster-client.ts";
+import { callCluster, clusterClient } from "../../../src/cli/support/cluster-client.ts";
 import type { Caller } from "../../../src/client/caller.ts";
 import { cli } from "../../support/cli/cli-context.ts";
 import { fakeNode, type FakeView, requestLine } from "../../support/cli/fake-node.ts";
@@ -41,7 +41,7 @@ function refusal(code: ErrorCode): Response {
 }
 
 const call = (client: Caller, retryMs = 0) =>
-  ask(client, "sessions.close", { session: "x" }, { retryMs, idempotencyKey: "k" });
+  callCluster(client, "sessions.close", { session: "x" }, { retryMs, idempotencyKey: "k" });
 
 describe("the client of the commands", () => {
   test("stays with the node that answers", async () => {

@@ -5,17 +5,15 @@ import { type Cluster, connect, MufakatError } from "../../../client/index.ts";
 import { directFetch } from "../../../server/outgoing/http-request.ts";
 import { CliError } from "../../support/cli-error.ts";
 import { commandError } from "../../support/cluster-client.ts";
-import type { CliContext } from "../../context.ts";
 import { exitCode } from "../../support/exit-code.ts";
-import type { ClientFlags } from "../../support/flags.ts";
-import { jsonText, plain } from "../../support/output.ts";
+import { plain } from "../../support/output.ts";
 import { pause } from "../../support/pause.ts";
-import { clusterTarget } from "../../support/target.ts";
 import { ClosedLoop } from "./closed-loop.ts";
 import { figuresOf, figuresText } from "./report.ts";
 import type { Load, Workload } from "./workloads.ts";
+import type { ClientContext } from "../../support/client-command.ts";
 
-export interface BenchFlags extends ClientFlags {
+export interface BenchFlags {
   readonly outstanding: number;
   /** In ms. */
   readonly duration: number;
@@ -37,9 +35,10 @@ const MAX_OUTSTANDING_MIB = 256;
 const CONNECT_MS = 2_000;
 
 /** Runs one benchmark, prints its figures and sets the exit code. @throws {CliError} if it cannot start */
-export async function runBench(context: CliContext, flags: BenchFlags, benchmark: Benchmark): Promise<void> {
+export async function runBench(context: ClientContext<BenchFlags>, benchmark: Benchmark): Promise<void> {
+  const { flags } = context;
   const load = loadOf(flags);
-  const { urls, token, ca } = clusterTarget(flags, context.environment);
+  const { urls, token, ca } = context.target();
   const isSecure = (url: string): boolean => url.startsWith("https:");
   // Reuse connections, as an application's `fetch` does.
   const pooling = { keepAlive: true, maxFreeSockets: 2 * flags.outstanding };
@@ -52,7 +51,7 @@ export async function runBench(context: CliContext, flags: BenchFlags, benchmark
   });
   try {
     await cluster.status({ timeoutMs: CONNECT_MS });
-    if (benchmark.warning !== undefined && !flags.json) context.process.stderr.write(`${benchmark.warning}\n`);
+    if (benchmark.warning !== undefined && !context.json) context.process.stderr.write(`${benchmark.warning}\n`);
     await measure(context, flags, benchmark, cluster, load);
   } catch (error) {
     throw error instanceof MufakatError ? commandError(error) : error;
@@ -77,7 +76,7 @@ function loadOf({ outstanding, batch = 1, size }: BenchFlags): Load {
 }
 
 async function measure(
-  context: CliContext,
+  context: ClientContext,
   flags: BenchFlags,
   benchmark: Benchmark,
   cluster: Cluster,
@@ -109,7 +108,7 @@ async function measure(
 }
 
 function report(
-  context: CliContext,
+  context: ClientContext,
   flags: BenchFlags,
   { name, unit }: Benchmark,
   loop: ClosedLoop,
@@ -123,10 +122,9 @@ function report(
     ...((batch ?? 1) === 1 ? [] : [`batches of ${batch}`]),
     ...(interrupted ? ["interrupted"] : []),
   ];
-  context.process.stdout.write(
-    flags.json
-      ? jsonText({ benchmark: name, transport, outstanding, size, batch, interrupted, ...figures })
-      : plain`${name} over ${transport}: ${settings.join(", ")}\n` + figuresText(figures, unit),
+  context.print(
+    { benchmark: name, transport, outstanding, size, batch, interrupted, ...figures },
+    plain`${name} over ${transport}: ${settings.join(", ")}\n` + figuresText(figures, unit),
   );
   if (figures.failed > 0) context.process.exitCode = exitCode.failure;
 }

@@ -52,7 +52,7 @@ export async function deadlock(stage: Stage): Promise<void> {
     return waiters.length === 1;
   });
   const startMs = performance.now();
-  const { status, body } = await stage.ask<Refusal>(second, "POST", "/lock/x?owner=budi&ttl=60&timeout=10");
+  const { status, body } = await stage.request<Refusal>(second, "POST", "/lock/x?owner=budi&ttl=60&timeout=10");
   const tookMs = performance.now() - startMs;
   const cycle = body.error.details?.cycle;
   stage.tell(`  ${JSON.stringify(cycle)}`);
@@ -88,7 +88,7 @@ export async function failover(stage: Stage): Promise<StageNode> {
   stage.kill(leader);
   const startMs = performance.now();
   await stage.until("a write after the leader's crash", async () => {
-    return (await stage.ask(witness, "POST", "/lock/next?owner=budi&ttl=60")).status === 200;
+    return (await stage.request(witness, "POST", "/lock/next?owner=budi&ttl=60")).status === 200;
   });
   const tookMs = performance.now() - startMs;
   stage.claim("the cluster survives a leader crash", true, `the next write succeeded after ${tookMs.toFixed(0)} ms`);
@@ -164,14 +164,14 @@ export async function pausedReader(stage: Stage, reader: StageNode): Promise<voi
   let tookMs: number;
   try {
     await stage.until("a write while the node is paused", async () => {
-      return (await stage.ask(writer, "POST", "/cache/price", { data: 2 })).status === 200;
+      return (await stage.request(writer, "POST", "/cache/price", { data: 2 })).status === 200;
     });
   } finally {
     tookMs = performance.now() - startMs;
     stage.wake(reader);
   }
   const read = await stage.until("a reply from the resumed node", async () => {
-    const { status, body } = await stage.ask<CachedValue>(reader, "GET", "/cache/price");
+    const { status, body } = await stage.request<CachedValue>(reader, "GET", "/cache/price");
     return status === 200 ? body : undefined;
   });
   const seen = `it returned ${read.data}; the write waited ${tookMs.toFixed(0)} ms for its lease to expire`;
@@ -192,7 +192,7 @@ export async function lyingPrimary(stage: Stage, verify: Verify): Promise<void> 
   if (first === undefined) return;
   const submitted = async (through: StageNode, amount: number): Promise<unknown> =>
     stage.until("an entry in the ledger", async () => {
-      const { status, body } = await stage.ask(through, "POST", "/pbft/request", { transfer: amount });
+      const { status, body } = await stage.request(through, "POST", "/pbft/request", { transfer: amount });
       return status === 200 ? body : undefined;
     });
   stage.tell("Ledger: a client appends an entry and verifies its certificate with the nodes' public keys.");

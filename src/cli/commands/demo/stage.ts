@@ -49,18 +49,18 @@ export class Stage {
   }
 
   /** @throws {Error} if the node does not answer */
-  ask<Body>(node: StageNode, method: Method, path: string, body?: unknown): Promise<Answer<Body>> {
+  request<Body>(node: StageNode, method: Method, path: string, body?: unknown): Promise<Answer<Body>> {
     const json = body === undefined ? undefined : new TextEncoder().encode(JSON.stringify(body));
     return httpRequest(method, `${node.url}${path}`, { timeoutMs: REQUEST_MS, body: json }) as Promise<Answer<Body>>;
   }
 
-  /** Like {@link ask}, but retries a 503, which has no effect. @throws {Error} for any other failure */
+  /** Like {@link request}, but retries a 503, which has no effect. @throws {Error} for any other failure */
   async succeed<Body>(node: StageNode, method: Method, path: string, body?: unknown): Promise<Body> {
     const endMs = performance.now() + REQUEST_MS;
-    let answer = await this.ask<Body>(node, method, path, body);
+    let answer = await this.request<Body>(node, method, path, body);
     while (answer.status === 503 && performance.now() < endMs) {
       await pause(POLL_MS);
-      answer = await this.ask<Body>(node, method, path, body);
+      answer = await this.request<Body>(node, method, path, body);
     }
     if (answer.status === 200) return answer.body;
     throw new Error(`${method} ${path} at ${node.id} returned ${answer.status}: ${answer.text}`);

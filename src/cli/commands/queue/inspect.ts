@@ -1,50 +1,37 @@
-import { buildCommand } from "@stricli/core";
 import { knownFields } from "../../../api/parse-reply.ts";
 import { browseMessages, listQueues, queueStatistics } from "../../../api/queues/views.ts";
-import type { Caller } from "../../../client/caller.ts";
 import type { Input, Output } from "../../../client/operations.ts";
-import { ask, clusterClient } from "../../support/cluster-client.ts";
 import type { CliContext } from "../../context.ts";
-import { type ClientFlags, clusterFlags, fieldFlag, jsonFlag, numberFlag } from "../../support/flags.ts";
-import { help } from "../../support/help.ts";
-import { jsonLine, jsonText, plain, printExactly, shortDuration, tableText } from "../../support/output.ts";
+import { fieldFlag, numberFlag } from "../../support/flags.ts";
+import { jsonLine, plain, printExactly, shortDuration, tableText } from "../../support/output.ts";
 import { validName } from "../../support/names.ts";
-import { clusterTarget } from "../../support/target.ts";
 import { messageParameter, queueParameter } from "./queue-flags.ts";
 import { messageLine } from "./receive.ts";
+import { clientCommand } from "../../support/client-command.ts";
+import { allPages } from "../../support/cluster-client.ts";
 
 type Figures = Output<"queues.list">["queues"][number];
 
 const PAGE = 500;
 const SHOWN_CHARACTERS = 80;
 
-export const peekCommand = buildCommand<
-  ClientFlags & { readonly state?: string; readonly after?: string; readonly limit?: number },
-  [string],
-  CliContext
->({
-  docs: help({
-    brief: "List messages without receiving them",
-    details: ["Lists the oldest first. With --json, prints one line per message."],
-  }),
-  parameters: {
-    positional: { kind: "tuple", parameters: [queueParameter] },
-    flags: {
-      state: fieldFlag(browseMessages.input, "state", "ready, delayed, in_flight or dead (default ready)", "STATE"),
-      after: fieldFlag(browseMessages.input, "after", "Start after this message id", "ID"),
-      limit: numberFlag(browseMessages.input, "limit", "Maximum number of messages, up to 1000 (default 100)", "N"),
-      ...clusterFlags,
-      json: jsonFlag,
-    },
+export const peekCommand = clientCommand({
+  brief: "List messages without receiving them",
+  details: ["Lists the oldest first. With --json, prints one line per message."],
+  args: [queueParameter],
+  flags: {
+    state: fieldFlag(browseMessages.input, "state", "ready, delayed, in_flight or dead (default ready)", "STATE"),
+    after: fieldFlag(browseMessages.input, "after", "Start after this message id", "ID"),
+    limit: numberFlag(browseMessages.input, "limit", "Maximum number of messages, up to 1000 (default 100)", "N"),
   },
-  async func({ state, after, limit, ...flags }, queue) {
+  async run(context, queue) {
+    const { state, after, limit } = context.flags;
     validName("queue", queue);
-    const client = clusterClient(clusterTarget(flags, this.environment));
     const input = { queue, state: state as Input<"queues.browse">["state"], after, limit };
-    const output = await ask(client, "queues.browse", input);
-    if (flags.json) return printExactly(this, output.messages.map(messageLine).join(""));
+    const output = await context.call("queues.browse", input);
+    if (context.json) return printExactly(context, output.messages.map(messageLine).join(""));
     if (output.messages.length === 0)
-      return this.process.stdout.write(`no message is ${output.state.replace("_", " ")}\n`);
+      return context.process.stdout.write(`no message is ${output.state.replace("_", " ")}\n`);
     const hasReasons = output.messages.some(({ reason }) => reason !== undefined);
     const rows = output.messages.map((message) => [
       message.id,
@@ -66,20 +53,16 @@ export const peekCommand = buildCommand<
       ...(hasReasons ? ["reason"] : []),
       "data",
     ];
-    this.process.stdout.write(tableText(this, head, rows));
+    context.process.stdout.write(tableText(context, head, rows));
   },
 });
 
-export const showCommand = buildCommand<ClientFlags, [string, string], CliContext>({
-  docs: help({ brief: "Show one message without receiving it" }),
-  parameters: {
-    positional: { kind: "tuple", parameters: [queueParameter, messageParameter] },
-    flags: { ...clusterFlags, json: jsonFlag },
-  },
-  async func(flags, queue, id) {
-    const client = clusterClient(clusterTarget(flags, this.environment));
-    const output = await ask(client, "queues.message", { queue: validName("queue", queue), id });
-    if (flags.json) return printExactly(this, messageLine(output));
+export const showCommand = clientCommand({
+  brief: "Show one message without receiving it",
+  args: [queueParameter, messageParameter],
+  async run(context, queue, id) {
+    const output = await context.call("queues.message", { queue: validName("queue", queue), id });
+    if (context.json) return printExactly(context, messageLine(output));
     const rows = {
       id: output.id,
       state: output.state.replace("_", " "),
@@ -92,50 +75,31 @@ export const showCommand = buildCommand<ClientFlags, [string, string], CliContex
       ...(output.dead_reason !== undefined && { "dead reason": output.dead_reason }),
       ...(output.reason !== undefined && { reason: onOneLine(output.reason) }),
     };
-    this.process.stdout.write(columns(rows));
-    printExactly(this, `${"data".padEnd(widthOf(rows))}  ${jsonLine(output.data)}\n`);
+    context.process.stdout.write(columns(rows));
+    printExactly(context, `${"data".padEnd(widthOf(rows))}  ${jsonLine(output.data)}\n`);
   },
 });
 
-export const statsCommand = buildCommand<ClientFlags, [string], CliContext>({
-  docs: help({ brief: "Show a queue's statistics" }),
-  parameters: {
-    positional: { kind: "tuple", parameters: [queueParameter] },
-    flags: { ...clusterFlags, json: jsonFlag },
-  },
-  async func(flags, queue) {
+export const statsCommand = clientCommand({
+  brief: "Show a queue's statistics",
+  args: [queueParameter],
+  async run(context, queue) {
     validName("queue", queue);
-    const client = clusterClient(clusterTarget(flags, this.environment));
-    const statistics = await ask(client, "queues.stats", { queue });
-    this.process.stdout.write(flags.json ? jsonText(statistics) : statisticsText(statistics));
+    const statistics = await context.call("queues.stats", { queue });
+    context.print(statistics, () => statisticsText(statistics));
   },
 });
 
-export const queueLsCommand = buildCommand<ClientFlags & { readonly prefix?: string }, [], CliContext>({
-  docs: help({ brief: "List queues" }),
-  parameters: {
-    flags: {
-      prefix: fieldFlag(listQueues.input, "prefix", "List only names with this prefix", "PREFIX"),
-      ...clusterFlags,
-      json: jsonFlag,
-    },
-  },
-  async func(flags) {
-    const client = clusterClient(clusterTarget(flags, this.environment));
-    const queues = await allQueues(client, flags.prefix);
-    this.process.stdout.write(flags.json ? jsonText({ queues }) : queuesText(this, queues));
+export const queueLsCommand = clientCommand({
+  brief: "List queues",
+  flags: { prefix: fieldFlag(listQueues.input, "prefix", "List only names with this prefix", "PREFIX") },
+  async run(context) {
+    const { prefix } = context.flags;
+    const pages = await allPages((after = "") => context.call("queues.list", { prefix, after, limit: PAGE }));
+    const queues = pages.flatMap((page) => page.queues);
+    context.print({ queues }, () => queuesText(context, queues));
   },
 });
-
-async function allQueues(client: Caller, prefix: string | undefined): Promise<Figures[]> {
-  const queues: Figures[] = [];
-  for (let after: string | undefined = ""; after !== undefined;) {
-    const page: Output<"queues.list"> = await ask(client, "queues.list", { prefix, after, limit: PAGE });
-    queues.push(...page.queues);
-    after = page.next;
-  }
-  return queues;
-}
 
 function queuesText(context: CliContext, queues: readonly Figures[]): string {
   if (queues.length === 0) return "no queue has messages\n";

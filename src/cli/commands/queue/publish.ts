@@ -1,88 +1,70 @@
-import { buildCommand } from "@stricli/core";
 import { publishMessage } from "../../../api/queues/messages.ts";
 import { printJson, type RawJson } from "../../../client/json.ts";
 import type { Input } from "../../../client/operations.ts";
 import { limits } from "../../../kernel/limits.ts";
 import { withoutMark } from "../../../text/decode.ts";
 import { CliError } from "../../support/cli-error.ts";
-import { ask, clusterClient } from "../../support/cluster-client.ts";
-import type { CliContext } from "../../context.ts";
-import { clusterFlags, fieldFlag, jsonFlag, switchFlag } from "../../support/flags.ts";
-import { help } from "../../support/help.ts";
+import { fieldFlag, switchFlag } from "../../support/flags.ts";
 import { jsonOf, readAll } from "../../support/input.ts";
-import { jsonText, plain, progressBar } from "../../support/output.ts";
+import { plain, progressBar } from "../../support/output.ts";
 import { validName } from "../../support/names.ts";
-import { clusterTarget } from "../../support/target.ts";
-import { checkExpiry, messageFlags, type MessageFlags, queueParameter } from "./queue-flags.ts";
+import { checkExpiry, messageFlags, queueParameter } from "./queue-flags.ts";
+import { clientCommand, type ClientContext } from "../../support/client-command.ts";
+import type { FlagValues } from "../../support/command.ts";
 
-type PublishFlags = MessageFlags & {
-  readonly dedupeId?: string;
-  readonly ndjson: boolean;
-  readonly url?: string;
-  readonly json: boolean;
+const publishFlags = {
+  ...messageFlags,
+  dedupeId: fieldFlag(
+    publishMessage.input,
+    "dedupe_id",
+    "Publish at most once per id within the queue's dedupe window",
+    "ID",
+  ),
+  ndjson: switchFlag("Publish each line of standard input as a message"),
 };
 
-export const publishCommand = buildCommand<PublishFlags, [string, string?], CliContext>({
-  docs: help({
-    brief: "Publish messages to a queue",
-    details: [
-      "Messages are JSON and are stored byte for byte. --ndjson sends batches of up to 1,000 messages or 1 MiB.",
-      "Each message gets a dedupe id, so automatic retries are safe. Set --dedupe-id to make rerunning the " +
-        "command safe too: with --ndjson, line N gets ID-N.",
-    ],
-    exitCodes: "0 published, 1 refused, 65 invalid JSON, 69 cluster unavailable",
-  }),
-  parameters: {
-    positional: {
-      kind: "tuple",
-      parameters: [
-        queueParameter,
-        { parse: String, brief: "The message, as JSON (default: standard input)", placeholder: "JSON", optional: true },
-      ],
-    },
-    flags: {
-      ...messageFlags,
-      dedupeId: fieldFlag(
-        publishMessage.input,
-        "dedupe_id",
-        "Publish at most once per id within the queue's dedupe window",
-        "ID",
-      ),
-      ndjson: switchFlag("Publish each line of standard input as a message"),
-      ...clusterFlags,
-      json: jsonFlag,
-    },
-  },
-  async func(flags, queue, message) {
-    if (flags.ndjson && message !== undefined) {
+type PublishContext = ClientContext<FlagValues<typeof publishFlags>>;
+
+export const publishCommand = clientCommand({
+  brief: "Publish messages to a queue",
+  details: [
+    "Messages are JSON and are stored byte for byte. --ndjson sends batches of up to 1,000 messages or 1 MiB.",
+    "Each message gets a dedupe id, so automatic retries are safe. Set --dedupe-id to make rerunning the " +
+      "command safe too: with --ndjson, line N gets ID-N.",
+  ],
+  exitCodes: "0 published, 1 refused, 65 invalid JSON, 69 cluster unavailable",
+  args: [
+    queueParameter,
+    { brief: "The message, as JSON (default: standard input)", placeholder: "JSON", optional: true },
+  ],
+  flags: publishFlags,
+  async run(context, queue, message) {
+    if (context.flags.ndjson && message !== undefined) {
       throw new CliError("usage", "with --ndjson the messages come from standard input, not from the command line.");
     }
-    checkExpiry(flags);
-    await (flags.ndjson ? publishLines(this, flags, queue) : publishOne(this, flags, queue, message));
+    checkExpiry(context.flags);
+    await (context.flags.ndjson ? publishLines(context, queue) : publishOne(context, queue, message));
   },
 });
 
-async function publishOne(context: CliContext, flags: PublishFlags, queue: string, message: string | undefined) {
-  const { delay, priority, group, expires, dedupeId = crypto.randomUUID() } = flags;
+async function publishOne(context: PublishContext, queue: string, message: string | undefined) {
+  const { delay, priority, group, expires, dedupeId = crypto.randomUUID() } = context.flags;
   validName("queue", queue);
   const given =
     message === undefined ? await readAll(context.input(), "the message") : new TextEncoder().encode(message);
   const data = jsonOf(given, "the message");
   const input = { queue, data, dedupe_id: dedupeId, delay, priority, group, expires, echo: false };
-  const client = clusterClient(clusterTarget(flags, context.environment));
-  const published = await ask(client, "queues.publish", input, { repeatable: true }).catch((error: unknown) => {
-    throw flags.dedupeId === undefined ? withRetryAdvice(error, dedupeId) : error;
+  const published = await context.call("queues.publish", input, { repeatable: true }).catch((error: unknown) => {
+    throw context.flags.dedupeId === undefined ? withRetryAdvice(error, dedupeId) : error;
   });
   const note = published.duplicate ? " was already published" : "";
-  context.process.stdout.write(flags.json ? jsonText(published) : plain`${published.id}${note}\n`);
+  context.print(published, plain`${published.id}${note}\n`);
 }
 
-async function publishLines(context: CliContext, flags: PublishFlags, queue: string) {
-  const { delay, priority, group, expires, dedupeId: dedupePrefix = crypto.randomUUID() } = flags;
+async function publishLines(context: PublishContext, queue: string) {
+  const { delay, priority, group, expires, dedupeId: dedupePrefix = crypto.randomUUID() } = context.flags;
   validName("queue", queue);
-  const client = clusterClient(clusterTarget(flags, context.environment));
-  const { stderr, stdout } = context.process;
-  const bar = progressBar(stderr, "bytes", context.inputBytes !== undefined);
+  const bar = progressBar(context.process.stderr, "bytes", context.inputBytes !== undefined);
   const done = { published: 0, duplicates: 0 };
   try {
     for await (const batch of batchesOf(context.input(), {
@@ -90,7 +72,7 @@ async function publishLines(context: CliContext, flags: PublishFlags, queue: str
       fields: { delay, priority, group, expires },
     })) {
       const input = { queue, messages: batch.messages };
-      const { ids, duplicates } = await ask(client, "queues.publishBatch", input, { repeatable: true });
+      const { ids, duplicates } = await context.call("queues.publishBatch", input, { repeatable: true });
       done.published += ids.length;
       done.duplicates += duplicates.length;
       bar.update("publishing", batch.inputBytes, context.inputBytes ?? batch.inputBytes);
@@ -102,11 +84,7 @@ async function publishLines(context: CliContext, flags: PublishFlags, queue: str
   }
   const { published, duplicates } = done;
   const note = duplicates === 0 ? "" : `, of which ${duplicates} were duplicates`;
-  stdout.write(
-    flags.json
-      ? jsonText({ queue, published, duplicates })
-      : plain`published ${published} messages to ${queue}${note}\n`,
-  );
+  context.print({ queue, published, duplicates }, plain`published ${published} messages to ${queue}${note}\n`);
 }
 
 /** After an unknown outcome, tells the user how to retry without creating a duplicate. */

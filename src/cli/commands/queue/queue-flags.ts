@@ -3,8 +3,9 @@ import { publishMessage } from "../../../api/queues/messages.ts";
 import { showMessage } from "../../../api/queues/single-messages.ts";
 import { CliError } from "../../support/cli-error.ts";
 import { fieldFlag, fieldParser, numberFlag } from "../../support/flags.ts";
+import type { FlagValues } from "../../support/command.ts";
 
-export const queueParameter = { parse: String, brief: "Name of the queue", placeholder: "QUEUE" } as const;
+export const queueParameter = { brief: "Name of the queue", placeholder: "QUEUE" } as const;
 
 /** Fields of a message that `publish` and `schedule set` have in common. */
 export const messageFlags = {
@@ -27,15 +28,8 @@ export const messageParameter = {
 } as const;
 
 /** @throws {CliError} if the message would expire before it is due */
-export function checkExpiry({ delay = 0, expires = 0 }: MessageFlags): void {
+export function checkExpiry({ delay = 0, expires = 0 }: FlagValues<typeof messageFlags>): void {
   const { shape } = publishMessage.input;
   if (outlivesDelay.check({ delay: shape.delay.parse(delay), expires: shape.expires.parse(expires) })) return;
   throw new CliError("usage", "--expires must be longer than --delay: the message would expire before it is due.");
-}
-
-export interface MessageFlags {
-  readonly delay?: number;
-  readonly priority?: number;
-  readonly group?: string;
-  readonly expires?: number;
 }

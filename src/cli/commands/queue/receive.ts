@@ -1,85 +1,61 @@
 /** The consumer commands: `queue receive`, `ack`, `nack` and `extend`. */
-import { buildCommand } from "@stricli/core";
 import { receiveBatch } from "../../../api/queues/messages.ts";
 import { extendMessages, nackMessages } from "../../../api/queues/settlements.ts";
-import type { Caller } from "../../../client/caller.ts";
 import type { Input, Output } from "../../../client/operations.ts";
 import { CliError } from "../../support/cli-error.ts";
-import { ask, clusterClient, once } from "../../support/cluster-client.ts";
-import type { CliContext } from "../../context.ts";
+import { once } from "../../support/cluster-client.ts";
 import { exitCode } from "../../support/exit-code.ts";
 import {
-  type ClientFlags,
-  clusterFlags,
+  defaultedFlag,
   fieldFlag,
   integerBetween,
-  jsonFlag,
   numberFlag,
+  optionalFlag,
   secondsBetween,
   switchFlag,
 } from "../../support/flags.ts";
-import { help } from "../../support/help.ts";
-import { jsonLine, jsonText, printExactly } from "../../support/output.ts";
+import { jsonLine, printExactly } from "../../support/output.ts";
 import { validName } from "../../support/names.ts";
-import { clusterTarget } from "../../support/target.ts";
 import { queueParameter } from "./queue-flags.ts";
-
-interface ReceiveFlags extends ClientFlags {
-  readonly max: number;
-  readonly wait?: number;
-  readonly visibility?: number;
-  readonly ack: boolean;
-  readonly follow: boolean;
-}
+import { clientCommand, type ClientContext } from "../../support/client-command.ts";
+import type { FlagValues } from "../../support/command.ts";
 
 /** The default long-poll duration with --follow. */
 const FOLLOW_WAIT_MS = 20_000;
 const MAX_WAIT_SECONDS = 60;
 
-export const receiveCommand = buildCommand<ReceiveFlags, [string], CliContext>({
-  docs: help({
-    brief: "Receive messages from a queue",
-    details: [
-      "Prints each message as one line on standard output, and the command that acks it on standard error. An " +
-        "unacked message is redelivered after its visibility timeout. Messages that could not be printed are " +
-        "requeued without counting the delivery.",
-    ],
-    json: "lines of {id, attempt, ack_token, data, …}",
-    exitCodes: "0 received or stopped by a signal, 1 no messages or refused, 69 cluster unavailable",
-  }),
-  parameters: {
-    positional: { kind: "tuple", parameters: [queueParameter] },
-    flags: {
-      max: {
-        kind: "parsed",
-        parse: integerBetween("--max", 1, 1000),
-        default: "1",
-        brief: "Maximum messages per request, up to 1000",
-        placeholder: "N",
-      },
-      wait: {
-        kind: "parsed",
-        parse: secondsBetween("--wait", 0, MAX_WAIT_SECONDS),
-        optional: true,
-        brief: "Seconds to wait for the first message, up to 60 (default 0)",
-        placeholder: "SECONDS",
-      },
-      visibility: numberFlag(
-        receiveBatch.input,
-        "visibility",
-        "Seconds until an unacked message is redelivered (default: queue setting)",
-        "SECONDS",
-      ),
-      ack: switchFlag("Ack each message once it is printed"),
-      follow: switchFlag("Keep receiving until SIGINT or SIGTERM"),
-      ...clusterFlags,
-      json: jsonFlag,
-    },
-  },
-  async func(flags, queue) {
-    const receiver = new Receiver(this, flags, queue);
+const receiveFlags = {
+  max: defaultedFlag("Maximum messages per request, up to 1000", "N", integerBetween("--max", 1, 1000), "1"),
+  wait: optionalFlag(
+    "Seconds to wait for the first message, up to 60 (default 0)",
+    "SECONDS",
+    secondsBetween("--wait", 0, MAX_WAIT_SECONDS),
+  ),
+  visibility: numberFlag(
+    receiveBatch.input,
+    "visibility",
+    "Seconds until an unacked message is redelivered (default: queue setting)",
+    "SECONDS",
+  ),
+  ack: switchFlag("Ack each message once it is printed"),
+  follow: switchFlag("Keep receiving until SIGINT or SIGTERM"),
+};
+
+export const receiveCommand = clientCommand({
+  brief: "Receive messages from a queue",
+  details: [
+    "Prints each message as one line on standard output, and the command that acks it on standard error. An " +
+      "unacked message is redelivered after its visibility timeout. Messages that could not be printed are " +
+      "requeued without counting the delivery.",
+  ],
+  json: "lines of {id, attempt, ack_token, data, …}",
+  exitCodes: "0 received or stopped by a signal, 1 no messages or refused, 69 cluster unavailable",
+  args: [queueParameter],
+  flags: receiveFlags,
+  async run(context, queue) {
+    const receiver = new Receiver(context, validName("queue", queue));
     const stop = new AbortController();
-    const end = this.signals.subscribe(() => stop.abort());
+    const end = context.signals.subscribe(() => stop.abort());
     try {
       await receiver.run(stop.signal);
     } finally {
@@ -87,7 +63,7 @@ export const receiveCommand = buildCommand<ReceiveFlags, [string], CliContext>({
     }
     if (receiver.count > 0 || stop.signal.aborted) return;
     if (receiver.isOutputOpen) throw new CliError("empty", "nothing to receive");
-    this.process.exitCode = exitCode.failure;
+    context.process.exitCode = exitCode.failure;
   },
 });
 
@@ -96,33 +72,27 @@ class Receiver {
   count = 0;
   /** False once standard output has been closed. */
   isOutputOpen = true;
-  private readonly client: Caller;
-  private readonly queue: string;
 
   constructor(
-    private readonly context: CliContext,
-    private readonly flags: ReceiveFlags,
-    queue: string,
-  ) {
-    this.queue = validName("queue", queue);
-    this.client = clusterClient(clusterTarget(flags, context.environment));
-  }
+    private readonly context: ClientContext<FlagValues<typeof receiveFlags>>,
+    private readonly queue: string,
+  ) {}
 
   async run(signal: AbortSignal): Promise<void> {
     do {
       const messages = await this.receive(signal);
       this.isOutputOpen = await this.print(messages, signal);
       if (!this.isOutputOpen) return;
-    } while (this.flags.follow && !signal.aborted);
+    } while (this.context.flags.follow && !signal.aborted);
   }
 
   /** Aborting closes the connection, and the node requeues any messages it was about to deliver. */
   private async receive(signal: AbortSignal): Promise<readonly ReceivedMessage[]> {
-    const { max, visibility, follow, wait = follow ? FOLLOW_WAIT_MS : 0 } = this.flags;
+    const { max, visibility, follow, wait = follow ? FOLLOW_WAIT_MS : 0 } = this.context.flags;
     const input = { queue: this.queue, max, wait: wait / 1000, visibility };
     try {
       // The messages of a lost reply are redelivered after their visibility timeout.
-      return (await ask(this.client, "queues.receiveBatch", input, { repeatable: true, signal })).messages;
+      return (await this.context.call("queues.receiveBatch", input, { repeatable: true, signal })).messages;
     } catch (error) {
       if (signal.aborted) return [];
       throw error;
@@ -133,13 +103,13 @@ class Receiver {
   private async print(messages: readonly ReceivedMessage[], signal: AbortSignal): Promise<boolean> {
     if (messages.length === 0) return true;
     if (signal.aborted) return this.requeue(messages);
-    const { json, ack } = this.flags;
+    const { json, flags } = this.context;
     const lines = messages.map((message) => (json ? messageLine(message) : `${jsonLine(message.data)}\n`));
     printExactly(this.context, lines.join(""));
-    // ↯ Without this check, `receive --follow --ack | head -1` would ack the whole queue unread.
+    // Otherwise `receive --follow --ack | head -1` would ack the whole queue unread.
     if (!(await this.context.outputTaken(signal))) return this.requeue(messages);
     this.count += messages.length;
-    if (ack) await this.ack(messages);
+    if (flags.ack) await this.ack(messages);
     else if (!json) {
       const note = ({ id, attempt, ack_token: ackToken }: ReceivedMessage) =>
         `${id}, attempt ${attempt}: mufakat queue ack ${ackToken}\n`;
@@ -150,7 +120,7 @@ class Receiver {
 
   private async ack(messages: readonly ReceivedMessage[]): Promise<void> {
     const input = { ack_tokens: messages.map((message) => message.ack_token) };
-    const settled = await ask(this.client, "queues.ack", input, once());
+    const settled = await this.context.call("queues.ack", input, once());
     if (settled.status !== "partial") return;
     const missed = "results" in settled ? settled.results.filter((result) => result !== "acknowledged") : [];
     throw new CliError(
@@ -161,7 +131,7 @@ class Receiver {
 
   private async requeue(messages: readonly ReceivedMessage[]): Promise<false> {
     const input = { ack_tokens: messages.map((message) => message.ack_token), unstarted: true };
-    await ask(this.client, "queues.nack", input, { repeatable: true });
+    await this.context.call("queues.nack", input, { repeatable: true });
     return false;
   }
 }
@@ -173,84 +143,66 @@ export function messageLine(message: Pick<ReceivedMessage, "data">): string {
   return `${jsonLine(message, { data: true })}\n`;
 }
 
-const positional = {
-  kind: "array",
-  parameter: { parse: String, brief: 'Ack token printed by "queue receive"', placeholder: "ACK_TOKEN" },
-  minimum: 1,
-} as const;
-const common = { ...clusterFlags, json: jsonFlag };
+const tokenArguments = { brief: 'Ack token printed by "queue receive"', placeholder: "ACK_TOKEN", atLeast: 1 };
 
-export const ackCommand = buildCommand<ClientFlags, string[], CliContext>({
-  docs: help({ brief: "Acknowledge messages", details: ["Fails if any token is stale or unknown."] }),
-  parameters: { positional, flags: common },
-  async func(flags, ...tokens) {
-    await settle(this, flags, "queues.ack", { ack_tokens: tokens });
+export const ackCommand = clientCommand({
+  brief: "Acknowledge messages",
+  details: ["Fails if any token is stale or unknown."],
+  args: [tokenArguments],
+  async run(context, ...tokens) {
+    await settle(context, "queues.ack", { ack_tokens: tokens });
   },
 });
 
-export const nackCommand = buildCommand<
-  ClientFlags & { readonly delay?: number; readonly reason?: string; readonly unstarted: boolean },
-  string[],
-  CliContext
->({
-  docs: help({
-    brief: "Return failed messages for redelivery",
-    details: ["A message is dead-lettered after its last attempt. Fails if any token is stale or unknown."],
-  }),
-  parameters: {
-    positional,
-    flags: {
-      delay: numberFlag(
-        nackMessages.input,
-        "delay",
-        "Seconds until redelivery (default: the queue's backoff)",
-        "SECONDS",
-      ),
-      reason: fieldFlag(nackMessages.input, "reason", "Failure reason to store with the message", "TEXT"),
-      unstarted: switchFlag("Requeue immediately, without counting this delivery"),
-      ...common,
-    },
+export const nackCommand = clientCommand({
+  brief: "Return failed messages for redelivery",
+  details: ["A message is dead-lettered after its last attempt. Fails if any token is stale or unknown."],
+  args: [tokenArguments],
+  flags: {
+    delay: numberFlag(
+      nackMessages.input,
+      "delay",
+      "Seconds until redelivery (default: the queue's backoff)",
+      "SECONDS",
+    ),
+    reason: fieldFlag(nackMessages.input, "reason", "Failure reason to store with the message", "TEXT"),
+    unstarted: switchFlag("Requeue immediately, without counting this delivery"),
   },
-  async func({ delay, reason, unstarted, ...flags }, ...tokens) {
-    await settle(this, flags, "queues.nack", { ack_tokens: tokens, delay, reason, unstarted });
+  async run(context, ...tokens) {
+    const { delay, reason, unstarted } = context.flags;
+    await settle(context, "queues.nack", { ack_tokens: tokens, delay, reason, unstarted });
   },
 });
 
-export const extendCommand = buildCommand<ClientFlags & { readonly visibility?: number }, string[], CliContext>({
-  docs: help({
-    brief: "Extend the visibility timeout of messages",
-    details: ["Fails if any token is stale or unknown."],
-  }),
-  parameters: {
-    positional,
-    flags: {
-      visibility: numberFlag(
-        extendMessages.input,
-        "visibility",
-        "New visibility timeout in seconds from now (default 30)",
-        "SECONDS",
-      ),
-      ...common,
-    },
+export const extendCommand = clientCommand({
+  brief: "Extend the visibility timeout of messages",
+  details: ["Fails if any token is stale or unknown."],
+  args: [tokenArguments],
+  flags: {
+    visibility: numberFlag(
+      extendMessages.input,
+      "visibility",
+      "New visibility timeout in seconds from now (default 30)",
+      "SECONDS",
+    ),
   },
-  async func({ visibility, ...flags }, ...tokens) {
-    await settle(this, flags, "queues.extend", { ack_tokens: tokens, visibility });
+  async run(context, ...tokens) {
+    const { visibility } = context.flags;
+    await settle(context, "queues.extend", { ack_tokens: tokens, visibility });
   },
 });
 
 async function settle<Name extends "queues.ack" | "queues.nack" | "queues.extend">(
-  context: CliContext,
-  flags: ClientFlags,
+  context: ClientContext,
   name: Name,
   input: Input<Name>,
 ): Promise<void> {
-  const client = clusterClient(clusterTarget(flags, context.environment));
-  const settled: { status: string; results?: readonly string[] } = await ask(client, name, input, once());
+  const settled: { status: string; results?: readonly string[] } = await context.call(name, input, once());
   const { status, results = [] } = settled;
   if (status === "partial") {
     const [first] = results.filter((result) => result === "stale_attempt" || result === "unknown_receipt");
     const message = `some ack tokens were rejected: ${results.join(", ")} (in argument order).`;
     throw new CliError(first === "unknown_receipt" ? first : "stale_attempt", message, { details: { results } });
   }
-  context.process.stdout.write(flags.json ? jsonText(settled) : `${results.join("\n")}\n`);
+  context.print(settled, `${results.join("\n")}\n`);
 }

@@ -1,25 +1,10 @@
 import { limits } from "../../../kernel/limits.ts";
 import { StartError } from "../../../kernel/start-error.ts";
 import { CliError } from "../../support/cli-error.ts";
-import { jsonFlag, switchFlag } from "../../support/flags.ts";
+import { defaultedFlag, jsonFlag, optionalFlag, switchFlag, textFlag } from "../../support/flags.ts";
+import type { FlagValues } from "../../support/command.ts";
 
-export interface SimFlags {
-  readonly seed: number;
-  /** If undefined, the command chooses its default. */
-  readonly seeds?: number;
-  readonly nodes?: number;
-  readonly events?: number;
-  readonly queues: boolean;
-  readonly workers: boolean;
-  readonly cache: boolean;
-  readonly losses: boolean;
-  /** Simulate only the ledger, with Byzantine replicas. */
-  readonly pbft: boolean;
-  readonly adversary?: string;
-  /** The file for the history of a single seed. */
-  readonly history?: string | undefined;
-  readonly json: boolean;
-}
+export type SimFlags = FlagValues<typeof simFlags>;
 
 /** Duplicates the simulator's list, so that parsing a command line does not load it. A test compares the two. */
 export const adversaryNames: readonly string[] = [
@@ -39,47 +24,20 @@ export const adversaryNames: readonly string[] = [
 
 /** Shared by `mufakat sim` and `npm run sim`. */
 export const simFlags = {
-  seed: { kind: "parsed", parse: parseCount, default: "0", brief: "First seed", placeholder: "SEED" },
-  seeds: {
-    kind: "parsed",
-    parse: parseCount,
-    optional: true,
-    brief: "Number of consecutive seeds (default 1)",
-    placeholder: "COUNT",
-  },
-  nodes: {
-    kind: "parsed",
-    parse: parseNodes,
-    optional: true,
-    brief: "1, 3, 5 or 7; with --pbft 1 to 10 (default: chosen by the seed)",
-    placeholder: "COUNT",
-  },
-  events: {
-    kind: "parsed",
-    parse: parseCount,
-    optional: true,
-    brief: "Events to run before healing all faults",
-    placeholder: "COUNT",
-  },
+  seed: defaultedFlag("First seed", "SEED", parseCount, "0"),
+  seeds: optionalFlag("Number of consecutive seeds (default 1)", "COUNT", parseCount),
+  nodes: optionalFlag("1, 3, 5 or 7; with --pbft 1 to 10 (default: chosen by the seed)", "COUNT", parseNodes),
+  events: optionalFlag("Events to run before healing all faults", "COUNT", parseCount),
   queues: switchFlag("Add a queue shard and its clients"),
   workers: switchFlag("Like --queues, with request ids and subscriptions"),
   cache: switchFlag("Add the cache and its clients"),
   losses: switchFlag("With --queues: finally destroy a majority of the shard's replicas"),
   pbft: switchFlag("Simulate the ledger instead, with Byzantine replicas"),
-  adversary: {
-    kind: "parsed",
-    parse: parseAdversary,
-    optional: true,
-    placeholder: "NAME",
-    brief: "With --pbft: the Byzantine behaviour (default: chosen by the seed)",
-  },
-  history: {
-    kind: "parsed",
-    parse: String,
-    optional: true,
-    placeholder: "FILE",
-    brief: "Write the client history of one seed to this file, or - for standard output (ignored with --pbft)",
-  },
+  adversary: optionalFlag("With --pbft: the Byzantine behaviour (default: chosen by the seed)", "NAME", parseAdversary),
+  history: textFlag(
+    "Write the client history of one seed to this file, or - for standard output (ignored with --pbft)",
+    "FILE",
+  ),
   json: jsonFlag,
 } as const;
 

@@ -18,7 +18,7 @@ interface KnownLeader {
 
 /** Asks every node once. @returns the leader, if a majority that includes it agrees */
 export async function findLeader(ports: readonly number[]): Promise<KnownLeader | undefined> {
-  const answers = await Promise.all(ports.map(askNode));
+  const answers = await Promise.all(ports.map(queryNode));
   const leading = answers.filter((answer) => answer?.role === "leader");
   for (const leader of leading) {
     if (leader === undefined) continue;
@@ -30,7 +30,7 @@ export async function findLeader(ports: readonly number[]): Promise<KnownLeader 
   return undefined;
 }
 
-async function askNode(port: number): Promise<OperationOutput<typeof nodeStatus> | undefined> {
+async function queryNode(port: number): Promise<OperationOutput<typeof nodeStatus> | undefined> {
   try {
     const { body } = await httpGet(`http://127.0.0.1:${port}/`, STATUS_TIMEOUT_MS);
     return parseReply(nodeStatus.output, body).data;

@@ -1,0 +1,75 @@
+/** Defines a command. The types of its flags and arguments follow from their parsers. */
+import { buildCommand, type Command } from "@stricli/core";
+import type { CliContext } from "../context.ts";
+import { checkDashes } from "./dash-checks.ts";
+import { type Argument, type FlagDefinitions, jsonFlag } from "./flags.ts";
+import { type CommandHelp, help } from "./help.ts";
+import { jsonText } from "./output.ts";
+
+type Parsed<Definition> = Definition extends { readonly parse: (input: string) => infer Value } ? Value : string;
+
+type ValueOf<Definition> =
+  | (Definition extends { readonly kind: "boolean" }
+      ? boolean
+      : Definition extends { readonly variadic: true }
+        ? Parsed<Definition>[]
+        : Parsed<Definition>)
+  | (Definition extends { readonly optional: true } ? undefined : never);
+
+type OptionalName<Flags> = {
+  [Name in keyof Flags]: Flags[Name] extends { readonly optional: true } ? Name : never;
+}[keyof Flags];
+
+export type FlagValues<Flags> = {
+  readonly [Name in Exclude<keyof Flags, OptionalName<Flags>>]: ValueOf<Flags[Name]>;
+} & {
+  readonly [Name in OptionalName<Flags>]?: ValueOf<Flags[Name]>;
+};
+
+type ArgumentValues<Args extends readonly Argument[]> = Args extends readonly [{ readonly atLeast: number }]
+  ? string[]
+  : { -readonly [At in keyof Args]: ValueOf<Args[At]> };
+
+export interface CommandContext<Flags = unknown> extends CliContext {
+  /** The command's own flags. */
+  readonly flags: Flags;
+  /** Whether `--json` was given. */
+  readonly json: boolean;
+  /** Prints the result with `--json`, and otherwise the text. A function is called only if its text is needed. */
+  print(result: unknown, text: string | (() => string)): void;
+}
+
+export interface CommandDefinition<Flags, Args extends readonly Argument[], Context> extends CommandHelp {
+  readonly args?: Args;
+  readonly flags?: Flags;
+  /** Omits `--json`, for a command whose output is another program's. */
+  readonly withoutJson?: boolean;
+  run(context: Context, ...values: ArgumentValues<Args>): void | Promise<void>;
+}
+
+export function command<const Flags extends FlagDefinitions, const Args extends readonly Argument[] = []>(
+  definition: CommandDefinition<Flags, Args, CommandContext<FlagValues<Flags>>>,
+): Command<CliContext> {
+  const { args = [], flags: own, withoutJson = false } = definition;
+  const flags = { ...own, ...(!withoutJson && { json: jsonFlag }) };
+  function func(this: CliContext, { json = false, ...given }: { json?: boolean }, ...values: unknown[]): unknown {
+    const context: CommandContext<FlagValues<Flags>> = {
+      ...this,
+      flags: given as FlagValues<Flags>,
+      json,
+      input: checkDashes(this, { flags, args }, given, values),
+      print: (result, text) =>
+        this.process.stdout.write(json ? jsonText(result) : typeof text === "string" ? text : text()),
+    };
+    return definition.run(context, ...(values as ArgumentValues<Args>));
+  }
+  // The library checks definitions against declared types, whereas these types are derived from the definitions.
+  return buildCommand({ docs: help(definition), parameters: { flags, positional: positionalOf(args) }, func } as never);
+}
+
+function positionalOf(args: readonly Argument[]): object {
+  const parameters = args.map((each) => ({ parse: String, ...each }));
+  const [first] = parameters;
+  if (first?.atLeast === undefined) return { kind: "tuple", parameters };
+  return { kind: "array", parameter: first, ...(first.atLeast > 0 && { minimum: first.atLeast }) };
+}

@@ -47,7 +47,7 @@ export function createApp(options: ApplicationOptions): Router {
   // The dispatcher answers every request that has a route, so only the others end here.
   app.onError((thrown, c) => {
     const traceId = parseTraceparent(c.req.header("traceparent"))?.traceId;
-    const error = dispatcher.report(thrown, `${c.req.method} (none)`, traceId);
+    const error = dispatcher.report(thrown, { label: `${c.req.method} (none)` }, traceId);
     const response = closeIfSurplus(dispatcher, c.req.raw, c.env, errorResponse(error, traceId));
     return c.req.method === "HEAD" ? withContentLength(response) : response;
   });

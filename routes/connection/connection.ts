@@ -177,7 +177,7 @@ export class Connection implements SocketHandler, CallHost {
   /** The reason of a close frame is too short for an error, so a frame of its own precedes it. */
   refuse(cause: unknown): void {
     if (this.state === "closed" && cause instanceof ApiError) return;
-    const error = this.dispatcher.report(cause, greet.name);
+    const error = this.dispatcher.report(cause, { label: greet.name });
     this.outbox.announce(JSON.stringify({ type: "refused", status: error.status, error: errorReply(error) }));
     if (error.code === "unauthorized") this.reject(closeCodes.unauthorized, "the token is missing or not valid");
     else if (error.code === "limit") this.reject(closeCodes.limit, "a limit is reached");

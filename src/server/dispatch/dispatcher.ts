@@ -87,7 +87,7 @@ export class Dispatcher {
       reply = exchange.succeed(output instanceof Promise ? await output : output);
     } catch (thrown) {
       const traceId = trace?.traceId ?? parseTraceparent(exchange.traceparent)?.traceId;
-      error = this.report(thrown, exchange.label, traceId);
+      error = this.report(thrown, exchange, traceId);
       reply = exchange.fail(error, traceId);
     } finally {
       this.statistics.inFlight--;
@@ -106,12 +106,12 @@ export class Dispatcher {
   }
 
   /** Logs and counts a failure. @returns what the client is told */
-  report(thrown: unknown, label: string, traceId?: string): ApiError {
+  report(thrown: unknown, request: { readonly label: string }, traceId?: string): ApiError {
     if (!(thrown instanceof ApiError)) {
-      this.options.onInternalError?.(thrown, label, traceId);
+      this.options.onInternalError?.(thrown, request.label, traceId);
       return new ApiError("internal");
     }
-    if (traceId !== undefined) this.options.onTracedError?.(thrown.code, label, traceId);
+    if (traceId !== undefined) this.options.onTracedError?.(thrown.code, request.label, traceId);
     this.statistics.countRefusal(thrown);
     return thrown;
   }

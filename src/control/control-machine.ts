@@ -1,41 +1,32 @@
-import { unreachable } from "../kernel/assert.ts";
 import type { BlockRestoration } from "../kernel/block-restoration.ts";
 import { decodeWallTime, RESTORE_LEVEL } from "../kernel/feature-level.ts";
+import { Hash } from "../kernel/hash.ts";
 import { limits } from "../kernel/limits.ts";
 import { decodeRosterEntry } from "../kernel/roster.ts";
-import { type MachineRules, ReplicatedMachine } from "../machine/replicated-machine.ts";
-import { limitReached } from "../machine/types.ts";
-import { LockReader } from "../locks/lock-reader.ts";
-import { AccessPart, changeAccess } from "./access/access-part.ts";
-import { RosterPart } from "./roster/roster-part.ts";
-import { acquireAll, multiLockHeld } from "../locks/acquire-all.ts";
-import { acquire, lockHeld } from "../locks/acquire.ts";
 import { cancelWait, retire, revokeGrant } from "../locks/cancel.ts";
-import { decodeCommand } from "./commands.ts";
-import { digestOf } from "../locks/digest.ts";
-import { type EarlierTokens, raiseGeneration, startFromClock } from "./generation.ts";
+import { hashLockState } from "../locks/digest.ts";
+import { expire } from "../locks/expiry.ts";
 import { grantFreed } from "../locks/holds.ts";
-import { fingerprint } from "../locks/idempotency.ts";
-import { removeWait } from "../locks/operations.ts";
-import { acquirePermits, permitsHeld, releasePermits } from "../locks/permit-commands.ts";
-import type { LockOperation } from "../locks/records.ts";
-import { release } from "../locks/release.ts";
-import { claimKey, giveBack, isRenewal, isRetryOfHold, releaseKept, retry } from "../locks/retries.ts";
-import { closeSession, endSession, keepalive, openSession } from "../locks/session-commands.ts";
-import { lockSnapshot } from "../locks/snapshot/content.ts";
-import { type Due, type LockLimits, LockState, type LockTypes } from "../locks/state.ts";
+import { LockReader } from "../locks/lock-reader.ts";
+import type { LockError } from "../locks/results.ts";
+import { claimKey, isRenewal, isRetryOfHold, retry } from "../locks/retries.ts";
+import type { LockLimits } from "../locks/state.ts";
 import { changes, TRANSITIONS_FORMULA } from "../locks/transitions.ts";
-import { LOCK_TRAITS, type LockCommand, type LockError, type LockResult, type OwnLockCommand } from "../locks/types.ts";
+import { type MachineRules, ReplicatedMachine } from "../machine/replicated-machine.ts";
+import { AccessPart } from "./access/access-part.ts";
+import { controlCommands } from "./commands.ts";
+import { type EarlierTokens, raiseGeneration, startFromClock } from "./generation.ts";
+import { RosterPart } from "./roster/roster-part.ts";
+import { controlSnapshot } from "./snapshot.ts";
+import { ControlState, type ControlTypes } from "./state.ts";
+import type { ControlCommand } from "./types.ts";
 
-const rules: MachineRules<LockTypes, LockState> = {
+const rules: MachineRules<ControlTypes, ControlState> = {
+  ...controlCommands,
   hashFormula: TRANSITIONS_FORMULA,
   changes,
-  snapshot: lockSnapshot,
-  traits: LOCK_TRAITS,
+  snapshot: controlSnapshot,
   isRenewal: (state, command) => state.renewsBeyondLimits && isRenewal(state, command),
-  decode: decodeCommand,
-  execute,
-  fingerprint,
   claimKey,
   retry,
   cancelWait,
@@ -49,25 +40,25 @@ const rules: MachineRules<LockTypes, LockState> = {
 };
 
 /**
- * The state machine of the control group: locks, semaphores, sessions and fences (rules L1–L8), and the cache roster.
- * {@link ReplicatedMachine} deduplicates each request, and {@link execute} dispatches it. A request for a lock is
- * decided in acquire.ts.
+ * The state machine of the control group. {@link ReplicatedMachine} deduplicates each request, and the command's
+ * declaration executes it. The machine has three parts:
  *
- * A principal that holds or waits for something is a *claimant*. An acquire is refused, becomes a *hold*, or becomes a
- * *wait* with a *position* in the FIFO queue of each lock that it names. A hold ends by release, expiry or the end of
- * its session, and the same entry grants the lock to the next waiters.
+ * - `locks`: locks, semaphores, sessions and fences (rules L1–L8), in src/locks
+ * - `access`: the bearer tokens of clients
+ * - `roster`: the members of the cache
  *
  * @example
  * const machine = new ControlMachine();
  * machine.apply(entry, ({ ingress, sequence, result }) => { … });
+ * machine.locks.view("orders/4711");
  */
-export class ControlMachine extends ReplicatedMachine<LockTypes, LockState> {
+export class ControlMachine extends ReplicatedMachine<ControlTypes, ControlState> {
   readonly locks = new LockReader(() => this.state);
   readonly access = new AccessPart(() => this.state);
   readonly roster = new RosterPart(() => this.state);
 
   constructor(bounds: LockLimits = limits) {
-    super(rules, new LockState(bounds));
+    super(rules, new ControlState(bounds));
   }
 
   hasKey(idempotencyKey: string): boolean {
@@ -81,11 +72,15 @@ export class ControlMachine extends ReplicatedMachine<LockTypes, LockState> {
   }
 
   digest(): string {
-    return digestOf(this.state);
+    const { roster, access } = this.state;
+    const hash = hashLockState(new Hash(), this.state);
+    if (roster.epoch > 0) hash.value(roster);
+    if (access.revision > 0) hash.value(access);
+    return hash.finish().toString(16).padStart(14, "0");
   }
 
   /** Whether, in this replica's state, the command renews an existing hold and may use the reserve (rule R9). */
-  isRenewal(command: LockCommand, idempotencyKey: string | undefined): boolean {
+  isRenewal(command: ControlCommand, idempotencyKey: string | undefined): boolean {
     return (
       isRenewal(this.state, command) || (idempotencyKey !== undefined && isRetryOfHold(this.state, idempotencyKey))
     );
@@ -94,7 +89,7 @@ export class ControlMachine extends ReplicatedMachine<LockTypes, LockState> {
   /** Starts to read a snapshot. The current state stays in effect until the snapshot is complete. */
   restore(): BlockRestoration {
     const { limits: bounds, observers } = this.state;
-    return this.restoreInto(new LockState(bounds, observers), () => {
+    return this.restoreInto(new ControlState(bounds, observers), () => {
       observers.touchAll();
       observers.notify();
       this.roster.onChange(this.roster.current);
@@ -135,68 +130,4 @@ export class ControlMachine extends ReplicatedMachine<LockTypes, LockState> {
     const entry = this.tryDecode(payload, decodeRosterEntry);
     if (entry !== undefined) this.roster.apply(entry);
   }
-}
-
-function execute(state: LockState, operation: LockOperation, command: OwnLockCommand): LockResult | undefined {
-  switch (command.type) {
-    case "openSession":
-      return openSession(state, command.session, command.ttlMs);
-    case "keepalive":
-      return keepalive(state, command.sessions);
-    case "closeSession":
-      return closeSession(state, command.session);
-    case "acquire":
-      return acquire(state, operation, command);
-    case "acquireAll":
-      return acquireAll(state, operation, command);
-    case "acquirePermits":
-      return acquirePermits(state, operation, command);
-    case "releasePermits":
-      return releasePermits(state, command);
-    case "release":
-      return release(state, command);
-    case "fence":
-      return offerFence(state, command.resource, command.token);
-    case "access":
-      return changeAccess(state, operation, command.change);
-    default:
-      return unreachable(command);
-  }
-}
-
-function offerFence(state: LockState, resource: string, token: number): LockResult {
-  const { fences } = state;
-  if (fences.find(resource) === undefined && fences.size >= state.limits.maxFences) {
-    return limitReached("maxFences");
-  }
-  const highest = fences.offer(resource, token);
-  return highest === token ? { type: "fenceAccepted", highest } : { type: "error", code: "stale_token", highest };
-}
-
-function expire(state: LockState, due: Due): number {
-  switch (due.kind) {
-    case "hold":
-    case "permits":
-      giveBack(state, due);
-      break;
-    case "waiter":
-      removeWait(state, due, lockHeld(state, due.lock));
-      break;
-    case "multiLock":
-      removeWait(state, due, multiLockHeld(state, due));
-      break;
-    case "permitWaiter":
-      removeWait(state, due, permitsHeld(state, due.semaphore));
-      break;
-    case "session":
-      endSession(state, due);
-      break;
-    case "key":
-      if (due.isKept) releaseKept(state, due);
-      else state.keys.remove(due);
-      break;
-    default:
-      unreachable(due);
-  }
-  return 1;
 }

@@ -2,9 +2,9 @@ import { DAY_MS, EPOCH_MS, GENERATION_STEP, LAST_CLOCK_GENERATION, numberAt } fr
 import { RESTORE_LEVEL } from "../kernel/feature-level.ts";
 import { limits } from "../kernel/limits.ts";
 import { limitReached } from "../machine/types.ts";
-import type { LockState } from "../locks/state.ts";
 import { changes } from "../locks/transitions.ts";
-import type { LockError } from "../locks/types.ts";
+import type { LockError } from "../locks/results.ts";
+import type { ControlState } from "./state.ts";
 
 /** An upper bound on the cache epochs of one cluster. */
 const EPOCHS_OF_GENERATION = 2 ** 24;
@@ -35,7 +35,11 @@ export interface EarlierTokens {
  * @param wallMs the current wall time
  * @returns an error if no generation is left
  */
-export function raiseGeneration(state: LockState, wallMs: number, earlier: EarlierTokens = {}): LockError | undefined {
+export function raiseGeneration(
+  state: ControlState,
+  wallMs: number,
+  earlier: EarlierTokens = {},
+): LockError | undefined {
   const lastRevision = state.firstRevision + state.appliedIndex;
   const highest = Math.max(state.lastToken, lastRevision, earlier.highest ?? 0, highestFence(state));
   const next = Math.floor(highest / GENERATION_STEP) + 1;
@@ -59,12 +63,12 @@ export function raiseGeneration(state: LockState, wallMs: number, earlier: Earli
 }
 
 /** Makes a new cluster's numbers start above those of an earlier cluster that served the same clients (rule M2). */
-export function startFromClock(state: LockState, wallMs: number): void {
+export function startFromClock(state: ControlState, wallMs: number): void {
   if (numberAt(wallMs) > state.lastToken) startAt(state, numberAt(wallMs));
 }
 
 /** Moves tokens, revisions and session numbers above `first`. */
-function startAt(state: LockState, first: number): void {
+function startAt(state: ControlState, first: number): void {
   const { sessions } = state;
   state.generation = Math.floor(first / GENERATION_STEP);
   state.tokenCounter = first % GENERATION_STEP;
@@ -75,7 +79,7 @@ function startAt(state: LockState, first: number): void {
 }
 
 /** Fences may have seen tokens that this state did not issue. Numbers too large to be real tokens are ignored. */
-function highestFence({ fences }: LockState): number {
+function highestFence({ fences }: ControlState): number {
   const most = LAST_CLOCK_GENERATION * GENERATION_STEP;
   let highest = 0;
   for (const fence of fences.values()) if (fence.highest > highest && fence.highest < most) highest = fence.highest;

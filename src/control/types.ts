@@ -1,5 +1,14 @@
-import type { LockCommand, LockResult } from "../locks/types.ts";
+import type { LockCommand } from "../locks/commands.ts";
+import type { LockResult } from "../locks/results.ts";
+import type { CommonCommand, Envelope } from "../machine/types.ts";
+import type { AccessCommand, AccessResult } from "./access/commands.ts";
 
-export type { CommandEnvelope } from "../locks/types.ts";
-export type ControlCommand = LockCommand;
-export type ControlResult = LockResult;
+/** The commands that the parts of the control machine execute. */
+export type OwnControlCommand = LockCommand | AccessCommand;
+
+/** A decoded command of the control group. */
+export type ControlCommand = CommonCommand | OwnControlCommand;
+
+export type CommandEnvelope = Envelope<ControlCommand>;
+
+export type ControlResult = LockResult | AccessResult;

@@ -1,6 +1,7 @@
 import { assert } from "../kernel/assert.ts";
 import { limitReached } from "../machine/types.ts";
 import { admitPrincipal, lockHeld } from "./acquire.ts";
+import type { AcquireAll } from "./commands.ts";
 import { findDeadlock, findUpgradeDeadlock, type WaitPosition } from "./deadlock.ts";
 import { holdAll, upgradeConflict } from "./holds.ts";
 import { attach, enterQueue, linkGrants, SESSION_EXPIRED, waiterLimit } from "./operations.ts";
@@ -13,9 +14,8 @@ import {
   requestKey,
 } from "./records.ts";
 import type { LockState } from "./state.ts";
-import type { LockCommand, LockError, LockResult, LockRequest } from "./types.ts";
-
-type AcquireAll = Extract<LockCommand, { type: "acquireAll" }>;
+import type { LockError, ResultOf } from "./results.ts";
+import type { LockRequest } from "./types.ts";
 
 /**
  * Grants all locks in this step, or grants none and takes a position in every queue (rule L6).
@@ -25,7 +25,11 @@ type AcquireAll = Extract<LockCommand, { type: "acquireAll" }>;
  *
  * @returns undefined if the operation waits
  */
-export function acquireAll(state: LockState, operation: LockOperation, command: AcquireAll): LockResult | undefined {
+export function acquireAll(
+  state: LockState,
+  command: AcquireAll,
+  operation: LockOperation,
+): ResultOf<"grantedAll"> | undefined {
   const { principal, waitMs, ttlMs } = command;
   const publicName = admitPrincipal(state, principal);
   if (publicName === undefined) return SESSION_EXPIRED;
@@ -109,7 +113,7 @@ function grantAtOnce(
   { locks, principal, ttlMs }: AcquireAll,
   publicName: string,
   known: Claimant | undefined,
-): LockResult {
+): ResultOf<"grantedAll"> {
   const wanted = locks.filter(({ lock }) => known?.hold(lock) === undefined).length;
   // Re-entry needs no capacity. The count can already exceed `maxHolds`, because grants to waiters are not limited by
   // it.

@@ -1,20 +1,24 @@
 import { limitReached } from "../machine/types.ts";
+import type { Acquire } from "./commands.ts";
 import { findDeadlock, type WaitPosition } from "./deadlock.ts";
 import { addHold, grantOf, reenter } from "./holds.ts";
 import { attach, enterQueue, linkGrant, SESSION_EXPIRED, unlinkGrant, waiterLimit } from "./operations.ts";
 import { type Claimant, type Lock, type LockOperation, Waiter } from "./records.ts";
 import type { LockState } from "./state.ts";
-import type { LockCommand, LockError, LockResult, Principal } from "./types.ts";
+import type { LockError, LockGrant } from "./results.ts";
+import type { Principal } from "./types.ts";
 import { refusingHolders } from "./views.ts";
-
-type Acquire = Extract<LockCommand, { type: "acquire" }>;
 
 /**
  * Decides a request for one lock: re-enters, grants, refuses or queues it.
  *
  * @returns undefined if the operation waits; the entry that ends the wait answers it (rule L7)
  */
-export function acquire(state: LockState, operation: LockOperation, command: Acquire): LockResult | undefined {
+export function acquire(
+  state: LockState,
+  command: Acquire,
+  operation: LockOperation,
+): LockGrant | LockError | undefined {
   const { principal, mode, ttlMs, waitMs } = command;
   const publicName = admitPrincipal(state, principal);
   if (publicName === undefined) return SESSION_EXPIRED;
@@ -82,7 +86,7 @@ function grantAtOnce(
   command: Acquire,
   existing: Lock | undefined,
   publicName: string,
-): LockResult {
+): LockGrant | LockError {
   if (state.holds >= state.limits.maxHolds) return limitReached("maxHolds");
   if (existing === undefined && state.names >= state.limits.maxLocks) {
     return limitReached("maxLocks");

@@ -18,8 +18,7 @@ import type { LockState } from "./state.ts";
  * Hashes everything that later entries can depend on. Map entries are hashed separately and summed, so insertion order
  * does not matter. Queues and holders are hashed in order.
  */
-export function digestOf(state: LockState): string {
-  const total = new Hash();
+export function hashLockState(total: Hash, state: LockState): Hash {
   total.integer(state.appliedIndex).integer(state.nowMs).integer(state.undecodable).integer(state.featureLevel);
   total.integer(state.generation).integer(state.tokenCounter).integer(state.serialCounter);
   total.integer(state.holds).integer(state.waiters).integer(state.waitingOperations).integer(state.sessions.lastNumber);
@@ -31,9 +30,7 @@ export function digestOf(state: LockState): string {
   total.integer(sum(state.keys.values(), hashKey));
   if (state.storesFirstToken) total.integer(state.firstToken);
   if (state.firstRevision > 0) total.integer(state.firstRevision).integer(state.restoredAtMs);
-  if (state.roster.epoch > 0) total.value(state.roster);
-  if (state.access.revision > 0) total.value(state.access);
-  return total.finish().toString(16).padStart(14, "0");
+  return total;
 }
 
 function sum<Item>(items: Iterable<Item>, add: (hash: Hash, item: Item) => unknown): number {

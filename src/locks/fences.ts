@@ -1,4 +1,7 @@
 import { type Hashed, HashTable, hashText } from "../kernel/hash-table.ts";
+import { limitReached } from "../machine/types.ts";
+import type { ResultOf } from "./results.ts";
+import type { LockState } from "./state.ts";
 import { changes, type Transitions } from "./transitions.ts";
 
 class Fence implements Hashed<Fence> {
@@ -45,4 +48,13 @@ export class Fences {
   ordered(): Iterable<{ readonly key: string; readonly highest: number }> {
     return this.byResource.ordered();
   }
+}
+
+export function offerFence(state: LockState, resource: string, token: number): ResultOf<"fenceAccepted"> {
+  const { fences } = state;
+  if (fences.find(resource) === undefined && fences.size >= state.limits.maxFences) {
+    return limitReached("maxFences");
+  }
+  const highest = fences.offer(resource, token);
+  return highest === token ? { type: "fenceAccepted", highest } : { type: "error", code: "stale_token", highest };
 }

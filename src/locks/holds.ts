@@ -13,7 +13,8 @@ import {
 } from "./records.ts";
 import type { LockState } from "./state.ts";
 import { changes } from "./transitions.ts";
-import type { LockError, LockGrant, LockMode } from "./types.ts";
+import type { LockError, LockGrant } from "./results.ts";
+import type { LockMode } from "./types.ts";
 import { endOf, refusingHolders } from "./views.ts";
 
 /**

@@ -4,7 +4,7 @@ import type { Hold, LockOperation, QueuePosition, Wait } from "./records.ts";
 import type { PermitHold, PermitWaiter } from "./semaphores.ts";
 import type { LockState } from "./state.ts";
 import { changes, codeOfMode } from "./transitions.ts";
-import type { LockError, LockResult } from "./types.ts";
+import type { LockError, LockResult } from "./results.ts";
 
 // Ties operations to the lock table: the waits that they queue in, and the holds that cancelling them would release.
 

@@ -1,5 +1,6 @@
 import { limitReached } from "../machine/types.ts";
 import { admitPrincipal } from "./acquire.ts";
+import type { AcquirePermits, ReleasePermits } from "./commands.ts";
 import { findDeadlock } from "./deadlock.ts";
 import { attach, enterSemaphore, linkGrant, SESSION_EXPIRED, unlinkGrant, waiterLimit } from "./operations.ts";
 import {
@@ -14,18 +15,16 @@ import type { Claimant, LockOperation } from "./records.ts";
 import { type PermitHold, PermitWaiter, type Semaphore } from "./semaphores.ts";
 import { findSession } from "./session-commands.ts";
 import type { LockState } from "./state.ts";
-import type { LockCommand, LockError, LockResult } from "./types.ts";
+import type { LockError, PermitGrant, ResultOf } from "./results.ts";
+import type { Holder } from "./types.ts";
 import { refusingPermitHolders } from "./views.ts";
-
-type AcquirePermits = Extract<LockCommand, { type: "acquirePermits" }>;
-type ReleasePermits = Extract<LockCommand, { type: "releasePermits" }>;
 
 /** @returns undefined when the operation waits */
 export function acquirePermits(
   state: LockState,
-  operation: LockOperation,
   command: AcquirePermits,
-): LockResult | undefined {
+  operation: LockOperation,
+): PermitGrant | LockError | undefined {
   const { principal, permits, waitMs, ttlMs } = command;
   const publicName = admitPrincipal(state, principal);
   if (publicName === undefined) return SESSION_EXPIRED;
@@ -58,7 +57,7 @@ export function acquirePermits(
 export function releasePermits(
   state: LockState,
   { semaphore: name, holder, fencingToken }: ReleasePermits,
-): LockResult {
+): ResultOf<"permitsReleased"> {
   const session = holder.kind === "session" ? findSession(state, holder.id) : undefined;
   if (holder.kind === "session" && session === undefined) return SESSION_EXPIRED;
   const semaphore = state.semaphores.find(name);
@@ -75,8 +74,14 @@ export function releasePermits(
   removePermitHold(state, hold);
   const names = grantPermits(state, semaphore);
   const grantedTo = names.length > 0 ? names : undefined;
-  const result = { type: "permitsReleased", semaphore: name, releasedBy: hold.holder.publicName, grantedTo } as const;
-  return state.releasesByToken ? { ...result, fencingToken: hold.token } : result;
+  const token = state.releasesByToken ? hold.token : undefined;
+  return {
+    type: "permitsReleased",
+    fencingToken: token,
+    semaphore: name,
+    releasedBy: hold.holder.publicName,
+    grantedTo,
+  };
 }
 
 /** Finds a hold by its token, which is unique among grants of permits. */
@@ -91,7 +96,7 @@ export function permitsHeld(state: LockState, semaphore: Semaphore): LockError {
   return { type: "error", code: "lock_held", lock: semaphore.name, holders };
 }
 
-function reenter(state: LockState, hold: PermitHold, { permits, ttlMs }: AcquirePermits): LockResult {
+function reenter(state: LockState, hold: PermitHold, { permits, ttlMs }: AcquirePermits): PermitGrant | LockError {
   if (hold.slots.length !== permits) return permitsConflict(hold);
   if (hold.holder.kind !== "session") state.deadlines.schedule(hold, state.nowMs + ttlMs);
   renewToken(state, hold);
@@ -105,7 +110,7 @@ function grantAtOnce(
   { semaphore: name, limit, permits, principal, ttlMs }: AcquirePermits,
   existing: Semaphore | undefined,
   publicName: string,
-): LockResult {
+): PermitGrant | LockError {
   if (state.holds >= state.limits.maxHolds) return limitReached("maxHolds");
   if (existing === undefined && state.names >= state.limits.maxLocks) {
     return limitReached("maxLocks");
@@ -136,7 +141,7 @@ function refuseWait(
   return cycle === undefined ? undefined : { type: "error", code: "deadlock", cycle };
 }
 
-function findHold(state: LockState, semaphore: Semaphore, holder: ReleasePermits["holder"]): PermitHold | undefined {
+function findHold(state: LockState, semaphore: Semaphore, holder: Holder): PermitHold | undefined {
   if (holder.kind === "onceId") return state.claimants.find("once", holder.id)?.permitHold(semaphore.name);
   if (holder.kind !== "anonymous") return state.claimants.findPrincipal(holder)?.permitHold(semaphore.name);
   for (let hold = semaphore.holders.first; hold !== undefined; hold = hold.next) {

@@ -4,7 +4,7 @@ import type { Claimant } from "./records.ts";
 import { PermitHold, type Semaphore } from "./semaphores.ts";
 import type { LockState } from "./state.ts";
 import { changes } from "./transitions.ts";
-import type { LockError, PermitGrant } from "./types.ts";
+import type { LockError, PermitGrant } from "./results.ts";
 import { endOf } from "./views.ts";
 
 /** Creates a hold on the lowest free slots. They share one new token, so tokens increase per slot (rule L2). */
@@ -60,13 +60,13 @@ export function permitGrantOf(state: LockState, hold: PermitHold): PermitGrant {
   return {
     type: "permitsGranted",
     semaphore: semaphore.name,
-    permits: slots.length,
     limit: semaphore.limit,
-    slots,
     owner: holder.publicName,
     fencingToken: token,
     principalId: holder.kind === "owner" ? `owner:${holder.id}` : holder.id,
     expiresInMs: Math.max(0, endOf(state, hold) - state.nowMs),
+    slots,
+    permits: slots.length,
   };
 }
 

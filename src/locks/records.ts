@@ -4,8 +4,9 @@ import type { Timed } from "../machine/deadlines.ts";
 import type { IngressRecord } from "../machine/deduplication.ts";
 import type { AdmittedOperation } from "../machine/types.ts";
 import type { LockKey } from "./idempotency.ts";
+import type { StoredResult } from "./results.ts";
 import type { PermitHold, PermitWaiter, Semaphore } from "./semaphores.ts";
-import type { LockMode, LockResult, LockRequest, Principal, ShownMode } from "./types.ts";
+import type { LockMode, LockRequest, Principal, ShownMode } from "./types.ts";
 
 /** A queued request. Several operations can share one wait and are answered together. */
 export type Wait = Waiter | MultiLockWait | PermitWaiter;
@@ -20,7 +21,7 @@ export type QueuePosition = Waiter | MultiLockPosition;
 /** A waiting operation, or the one that a hold is linked to. */
 export type LockOperation = AdmittedOperation<LockKey>;
 
-export type LockIngress = IngressRecord<LockResult, Wait, Hold | Set<Hold> | PermitHold>;
+export type LockIngress = IngressRecord<StoredResult, Wait, Hold | Set<Hold> | PermitHold>;
 
 /** A named lock with its holders and its queue. It exists only while it is held or waited for. */
 export class Lock implements Hashed<Lock>, Linked<Lock> {

@@ -1,14 +1,14 @@
+import type { Release } from "./commands.ts";
 import { grantFreed, grantWaiting, removeHold } from "./holds.ts";
 import { SESSION_EXPIRED } from "./operations.ts";
 import type { Hold, Lock } from "./records.ts";
 import { findSession } from "./session-commands.ts";
 import type { LockState } from "./state.ts";
-import type { LockCommand, LockResult } from "./types.ts";
+import type { ResultOf } from "./results.ts";
+import type { Holder } from "./types.ts";
 import { refusingHolders } from "./views.ts";
 
-type Release = Extract<LockCommand, { type: "release" }>;
-
-export function release(state: LockState, { lock: name, holder, fencingToken }: Release): LockResult {
+export function release(state: LockState, { lock: name, holder, fencingToken }: Release): ResultOf<"released"> {
   const session = holder.kind === "session" ? findSession(state, holder.id) : undefined;
   if (holder.kind === "session" && session === undefined) return SESSION_EXPIRED;
   const lock = state.locks.find(name);
@@ -21,11 +21,10 @@ export function release(state: LockState, { lock: name, holder, fencingToken }: 
     return { type: "error", code: "not_owner", holders: refusingHolders(state, lock) };
   }
   if (hold === undefined || isStale) return { type: "error", code: "stale_token", highest: lock.token };
-  const { token } = lock;
+  const token = state.releasesByToken ? lock.token : undefined;
   removeHold(state, hold);
   const grantedTo = grantTo(state, lock);
-  const result = { type: "released", lock: name, releasedBy: hold.holder.publicName, grantedTo } as const;
-  return state.releasesByToken ? { ...result, fencingToken: token } : result;
+  return { type: "released", fencingToken: token, lock: name, releasedBy: hold.holder.publicName, grantedTo };
 }
 
 /** All readers share one token, so the token identifies a hold only if there is a single holder. */
@@ -49,7 +48,7 @@ function grantTo(state: LockState, lock: Lock): readonly string[] | undefined {
   return names.length > 0 ? names : undefined;
 }
 
-function findHold(state: LockState, lock: Lock, holder: Release["holder"]): Hold | undefined {
+function findHold(state: LockState, lock: Lock, holder: Holder): Hold | undefined {
   if (holder.kind === "onceId") return state.claimants.find("once", holder.id)?.hold(lock.name);
   if (holder.kind !== "anonymous") return state.claimants.findPrincipal(holder)?.hold(lock.name);
   for (let hold = lock.holders.first; hold !== undefined; hold = hold.next) {

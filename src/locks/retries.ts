@@ -1,5 +1,6 @@
 import { assert } from "../kernel/assert.ts";
-import { limitReached } from "../machine/types.ts";
+import { type CommonCommand, limitReached } from "../machine/types.ts";
+import type { LockCommand } from "./commands.ts";
 import { removeHold, renewLockToken } from "./holds.ts";
 import { LockKey } from "./idempotency.ts";
 import { attach, SESSION_EXPIRED, unlinkGrant } from "./operations.ts";
@@ -7,7 +8,8 @@ import { removePermitHold, renewToken } from "./permits.ts";
 import type { Claimant, Hold, LockOperation } from "./records.ts";
 import type { PermitHold } from "./semaphores.ts";
 import type { LockState } from "./state.ts";
-import type { LockCommand, LockError, LockGrant, LockMode, LockResult, Principal } from "./types.ts";
+import type { LockError, LockGrant, StoredResult } from "./results.ts";
+import type { LockMode, Principal } from "./types.ts";
 import { endOf, refusingHolders, refusingPermitHolders } from "./views.ts";
 
 /*
@@ -22,14 +24,17 @@ import { endOf, refusingHolders, refusingPermitHolders } from "./views.ts";
  * Once a request without the key has been answered with the same hold, no cancel releases it.
  */
 
-export function claimKey(state: LockState, key: string, fingerprint: number, command: LockCommand): LockKey {
+/** Any command of the control machine. */
+type Submitted = LockCommand | CommonCommand | { readonly type: "access" };
+
+export function claimKey(state: LockState, key: string, fingerprint: number, command: Submitted): LockKey {
   const record = new LockKey(key, fingerprint, isAcquire(command) ? command.principal : undefined, state.nextSerial());
   state.keys.add(record);
   return record;
 }
 
 /** A retry of a finished request gets its result. A retry of a waiting request joins its wait. */
-export function retry(state: LockState, keyless: LockOperation, known: LockKey, command: LockCommand): void {
+export function retry(state: LockState, keyless: LockOperation, known: LockKey, command: Submitted): void {
   const operation = { ...keyless, key: known };
   const { result, wait, principal } = known;
   if (result !== undefined && state.tracksRetries) {
@@ -46,7 +51,7 @@ export function retry(state: LockState, keyless: LockOperation, known: LockKey, 
 }
 
 /** Unlinks the holds of a result that still exist. */
-function unlinkResult(state: LockState, claimant: Claimant | undefined, result: LockResult): void {
+function unlinkResult(state: LockState, claimant: Claimant | undefined, result: StoredResult): void {
   if (claimant === undefined) return;
   if (result.type === "permitsGranted") {
     const hold = claimant.permitHold(result.semaphore);
@@ -60,7 +65,7 @@ function unlinkResult(state: LockState, claimant: Claimant | undefined, result: 
 
 type AnyAcquire = Extract<LockCommand, { type: "acquire" | "acquireAll" | "acquirePermits" }>;
 
-function isAcquire(command: LockCommand): command is AnyAcquire {
+function isAcquire(command: Submitted): command is AnyAcquire {
   return command.type === "acquire" || command.type === "acquireAll" || command.type === "acquirePermits";
 }
 
@@ -72,10 +77,10 @@ function isAcquire(command: LockCommand): command is AnyAcquire {
 function answerRetry(
   state: LockState,
   key: LockKey,
-  first: LockResult,
+  first: StoredResult,
   operation: LockOperation,
-  command: LockCommand,
-): LockResult {
+  command: Submitted,
+): StoredResult {
   const result = refreshResult(state, key.principal, first, command);
   if (!isGrant(result)) return result;
   key.result = result;
@@ -141,7 +146,7 @@ function ownHolds(state: LockState, key: LockKey): (Hold | PermitHold)[] {
   return holds.filter((hold) => hold !== undefined).filter((hold) => hold.soleOperation?.key === key);
 }
 
-type Result<Type extends LockResult["type"]> = Extract<LockResult, { type: Type }>;
+type Result<Type extends StoredResult["type"]> = Extract<StoredResult, { type: Type }>;
 type Grant = Result<"granted" | "grantedAll" | "permitsGranted">;
 
 const NOT_HELD: LockError = { type: "error", code: "not_held" };
@@ -156,9 +161,9 @@ const NOT_HELD: LockError = { type: "error", code: "not_held" };
 function refreshResult(
   state: LockState,
   principal: Principal | undefined,
-  result: LockResult,
-  command: LockCommand,
-): LockResult {
+  result: StoredResult,
+  command: Submitted,
+): StoredResult {
   const claimant = principal === undefined ? undefined : state.claimants.findPrincipal(principal);
   switch (result.type) {
     case "granted":
@@ -185,25 +190,25 @@ function refreshResult(
   }
 }
 
-function isGrant(result: LockResult): result is Grant {
+function isGrant(result: StoredResult): result is Grant {
   return result.type === "granted" || result.type === "grantedAll" || result.type === "permitsGranted";
 }
 
 /** The lock grants in a result, excluding permits. */
-function grantsOf(result: LockResult): readonly LockGrant[] {
+function grantsOf(result: StoredResult): readonly LockGrant[] {
   if (result.type === "granted") return [result];
   return result.type === "grantedAll" ? result.grants : [];
 }
 
 /** Whether the claimant still holds everything that the result granted. */
-function stillHolds(claimant: Claimant | undefined, result: LockResult): boolean {
+function stillHolds(claimant: Claimant | undefined, result: StoredResult): boolean {
   if (claimant === undefined || !isGrant(result)) return false;
   if (result.type === "permitsGranted") return claimant.permitHold(result.semaphore)?.token === result.fencingToken;
   return grantsOf(result).every(({ lock, fencingToken }) => claimant.hold(lock)?.lock.token === fencingToken);
 }
 
 /** @param claimant must still hold the whole grant */
-function refreshGrant(state: LockState, claimant: Claimant, result: Grant): LockResult {
+function refreshGrant(state: LockState, claimant: Claimant, result: Grant): StoredResult {
   if (result.type === "permitsGranted") {
     const hold = claimant.permitHold(result.semaphore);
     assert(hold !== undefined, "the granted permits must still be held");
@@ -229,7 +234,7 @@ function refreshError(
   state: LockState,
   claimant: Claimant | undefined,
   error: LockError,
-  command: LockCommand,
+  command: Submitted,
 ): LockError {
   switch (error.code) {
     case "lock_held":
@@ -250,7 +255,7 @@ function refreshError(
   }
 }
 
-function currentHolders(state: LockState, command: LockCommand, name: string, except: Claimant | undefined) {
+function currentHolders(state: LockState, command: Submitted, name: string, except: Claimant | undefined) {
   if (command.type === "acquirePermits" || command.type === "releasePermits") {
     const semaphore = state.semaphores.find(name);
     return semaphore === undefined ? [] : refusingPermitHolders(state, semaphore);
@@ -264,7 +269,7 @@ function currentHolders(state: LockState, command: LockCommand, name: string, ex
  * reserve (rule R9).
  * ↯ On a full disk sessions are renewed but owners' locks are not, so those expire while in use.
  */
-export function isRenewal(state: LockState, command: LockCommand): boolean {
+export function isRenewal(state: LockState, command: Submitted): boolean {
   if (!isAcquire(command)) return false;
   const claimant = state.claimants.findPrincipal(command.principal);
   if (claimant === undefined) return false;

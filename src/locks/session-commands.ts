@@ -6,9 +6,9 @@ import { removePermitHold } from "./permits.ts";
 import type { Session } from "./sessions.ts";
 import type { LockState } from "./state.ts";
 import { changes } from "./transitions.ts";
-import type { LockResult } from "./types.ts";
+import type { ResultOf } from "./results.ts";
 
-export function openSession(state: LockState, id: string, ttlMs: number): LockResult {
+export function openSession(state: LockState, id: string, ttlMs: number): ResultOf<"sessionOpened"> {
   let session = state.sessions.find(id);
   if (session === undefined) {
     if (state.sessions.size >= state.limits.maxSessions) return limitReached("maxSessions");
@@ -21,7 +21,7 @@ export function openSession(state: LockState, id: string, ttlMs: number): LockRe
 }
 
 /** Renews overdue sessions too, because only a time entry expires a session (rule T2). */
-export function keepalive(state: LockState, ids: readonly string[]): LockResult {
+export function keepalive(state: LockState, ids: readonly string[]): ResultOf<"keptAlive"> {
   const expiresInMs = ids.map((id) => {
     const session = state.sessions.find(id);
     if (session === undefined) return undefined;
@@ -31,7 +31,7 @@ export function keepalive(state: LockState, ids: readonly string[]): LockResult 
   return { type: "keptAlive", expiresInMs };
 }
 
-export function closeSession(state: LockState, id: string): LockResult {
+export function closeSession(state: LockState, id: string): ResultOf<"sessionClosed"> {
   const session = findSession(state, id);
   if (session === undefined) return SESSION_EXPIRED;
   const released = endSession(state, session);

@@ -1,19 +1,17 @@
 import { GENERATION_STEP } from "../kernel/clock-numbers.ts";
 import { CORRECTIONS_LEVEL, FIRST_FEATURE_LEVEL } from "../kernel/feature-level.ts";
 import { hashText } from "../kernel/hash-table.ts";
-import { emptyRoster } from "../kernel/roster.ts";
 import { Deadlines } from "../machine/deadlines.ts";
 import { type MachineLimits, MachineState, type MachineTypes } from "../machine/state.ts";
 import type { MachineOutcome } from "../machine/types.ts";
-import type { AccessTable } from "../control/access/table.ts";
 import { Fences } from "./fences.ts";
 import { hadNoEffect, type LockKey, LockKeys } from "./idempotency.ts";
 import { LockTable } from "./lock-table.ts";
 import { Claimants, type Hold, type Lock, type Wait } from "./records.ts";
 import { type PermitHold, type Semaphore, Semaphores } from "./semaphores.ts";
 import { type Session, Sessions } from "./sessions.ts";
-import { type Change, changes, codeOfMode, noteResult, type Transitions } from "./transitions.ts";
-import type { LockResult, OwnLockCommand } from "./types.ts";
+import { type Change, changes, codeOfMode, type Transitions } from "./transitions.ts";
+import type { StoredResult } from "./results.ts";
 
 export type LockLimits = MachineLimits<
   | "maxLocks"
@@ -27,11 +25,10 @@ export type LockLimits = MachineLimits<
   | "maxToldRetries"
 >;
 
-export type LockOutcome = MachineOutcome<LockResult>;
+export type LockOutcome = MachineOutcome<StoredResult>;
 
 export interface LockTypes extends MachineTypes {
-  command: OwnLockCommand;
-  result: LockResult;
+  result: StoredResult;
   wait: Wait;
   grant: Hold | Set<Hold> | PermitHold;
   timed: Due;
@@ -41,15 +38,17 @@ export interface LockTypes extends MachineTypes {
   page: never;
 }
 
-/** The whole state of the lock machine. The other files in this folder are mostly functions over it. */
-export class LockState extends MachineState<LockTypes> {
+/**
+ * The locks' part of the control machine's state. The other files in this folder are mostly functions over it.
+ *
+ * A principal that holds or waits for something is a *claimant*. An acquire is refused, becomes a *hold*, or becomes a
+ * *wait* with a *position* in the FIFO queue of each lock that it names: see acquire.ts. A hold ends by release, expiry
+ * or the end of its session, and the same entry grants the lock to the next waiters.
+ */
+export abstract class LockState extends MachineState<LockTypes> {
   /** Tokens are generation · 2⁴⁰ + counter (rule L2). */
   generation = 0;
   featureLevel = FIRST_FEATURE_LEVEL;
-  /** The members of the cache. */
-  roster = emptyRoster;
-  /** The bearer tokens of clients. All other tokens in this folder are fencing tokens. */
-  access: AccessTable = { revision: 0, tokens: [], adopted: [], confirmed: [] };
   tokenCounter = 0;
   /** Smaller tokens were issued before the last restore or recovery. */
   firstToken = 0;
@@ -143,11 +142,7 @@ export class LockState extends MachineState<LockTypes> {
     this.keys.remove(record);
   }
 
-  protected noteOutcome(ingress: number, sequence: number, result: LockResult | undefined): void {
-    noteResult(this.transitions, ingress, sequence, result);
-  }
-
-  protected finishKey(record: LockKey, result: LockResult): void {
+  protected finishKey(record: LockKey, result: StoredResult): void {
     if (record.result !== undefined) return;
     if (hadNoEffect(result)) {
       if (record.pending === 0) this.forgetKey(record);
@@ -198,7 +193,7 @@ class Observers {
   private isChanged = false;
   private isObserved = false;
 
-  /** See `ControlMachine.observe`. */
+  /** See `LockReader.observe`. */
   observe(lock: string, listener: () => void): () => void {
     // Wrap the listener, because the same function may be registered twice.
     const key = (): void => listener();

@@ -99,14 +99,24 @@ export function constant<const Value>(value: Value): Field<Value> {
   return { write() {}, read: () => value };
 }
 
-/** A flag, then the value if there is one. In a snapshot, the value must fit into one block. */
+/** A flag, then the value if there is one. */
 export function optional<Value>(field: Field<Value>): Field<Value | undefined> {
+  const { stored } = field;
   return {
     write(writer, value) {
       writer.u8(value === undefined ? 0 : 1);
       if (value !== undefined) field.write(writer, value);
     },
     read: (reader, level) => (readFlag(reader) ? field.read(reader, level) : undefined),
+    stored: stored && {
+      *write(out, value) {
+        flag.write(out.bytes, value !== undefined);
+        if (value !== undefined) yield* stored.write(out, value);
+      },
+      *read(input) {
+        return readFlag(input.bytes) ? yield* stored.read(input) : undefined;
+      },
+    },
   };
 }
 
@@ -186,6 +196,24 @@ export function checked<Value>(field: Field<Value>, holds: (value: Value) => boo
       const value = field.read(reader, level);
       demand(holds(value), rule);
       return value;
+    },
+  };
+}
+
+/** A value that is converted to and from the value of `field`. */
+export function converted<Value, Plain>(
+  field: Field<Plain>,
+  convert: { write(value: Value): NoInfer<Plain>; read(plain: NoInfer<Plain>): Value },
+): Field<Value> {
+  const { stored } = field;
+  return {
+    write: (writer, value) => field.write(writer, convert.write(value)),
+    read: (reader, level) => convert.read(field.read(reader, level)),
+    stored: stored && {
+      write: (out, value) => stored.write(out, convert.write(value)),
+      *read(input) {
+        return convert.read(yield* stored.read(input));
+      },
     },
   };
 }

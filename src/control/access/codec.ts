@@ -1,4 +1,4 @@
-import { type ByteReader, type ByteWriter, demand } from "../../kernel/bytes.ts";
+import { demand } from "../../kernel/bytes.ts";
 import { limits } from "../../kernel/limits.ts";
 import { ROLES } from "../../kernel/roles.ts";
 import {
@@ -9,35 +9,46 @@ import {
   type Steps,
   writeList,
 } from "../../kernel/snapshot-blocks.ts";
-import { readPositive, readText, readUpTo, writeText, writeUpTo } from "../../machine/codec.ts";
+import { type Field, list, oneOf, positive, struct, text, upTo, varint } from "../../machine/fields.ts";
+import { union, variant } from "../../machine/variants.ts";
 import type { AccessChange, AccessTable, AccessToken } from "./table.ts";
 
-/** The index is the code in the log: append only. */
-const KINDS: readonly AccessChange["kind"][] = ["create", "adopt", "revoke", "confirm"];
-const ID_BYTES = 12;
-const HASH_BYTES = 64;
 /** The last instant that a `Date` can show. */
 export const MAX_TIME_MS = 8.64e15;
 
-export function writeAccessChange(writer: ByteWriter, change: AccessChange): void {
-  writer.u8(KINDS.indexOf(change.kind));
-  if (change.kind === "revoke") writeId(writer, change.id);
-  else if (change.kind === "confirm") writer.varint(change.revision);
-  else writeAccessToken(writer, change.token);
-}
+const id = text(12, 12);
+const wallMs = upTo(MAX_TIME_MS);
 
-export function readAccessChange(reader: ByteReader): AccessChange {
-  const kind = KINDS[reader.u8()];
-  demand(kind !== undefined, "unknown access change");
-  if (kind === "revoke") return { kind, id: readId(reader) };
-  return kind === "confirm" ? { kind, revision: reader.varint() } : { kind, token: readAccessToken(reader) };
-}
+const token: Field<AccessToken> = struct({
+  id,
+  hash: text(64, 64),
+  label: text(1, limits.maxTokenLabelBytes),
+  role: oneOf(ROLES),
+  allow: list(text(1, limits.maxGrantBytes), 0, limits.maxTokenGrants),
+  rate: varint,
+  createdAtMs: wallMs,
+  expiresAtMs: wallMs,
+});
+
+export const { write: writeAccessToken, read: readAccessToken } = token;
+
+const tag = "kind";
+
+export const accessChange: Field<AccessChange> = union(
+  [
+    variant({ tag, type: "create", code: 0, fields: { token } }),
+    variant({ tag, type: "adopt", code: 1, fields: { token } }),
+    variant({ tag, type: "revoke", code: 2, fields: { id } }),
+    variant({ tag, type: "confirm", code: 3, fields: { revision: varint } }),
+  ],
+  tag,
+);
 
 export function* writeAccessTable(out: BlockWriter, table: AccessTable): Pieces {
   out.bytes.varint(table.revision);
-  writeUpTo(out.bytes, table.voidedAtMs ?? 0, MAX_TIME_MS);
+  wallMs.write(out.bytes, table.voidedAtMs ?? 0);
   yield* writeList(out, table.tokens, writeAccessToken);
-  yield* writeList(out, table.adopted, writeId);
+  yield* writeList(out, table.adopted, id.write);
   yield* writeList(out, table.confirmed, (bytes, [node, revision]) => {
     bytes.string(node);
     bytes.varint(revision);
@@ -45,44 +56,11 @@ export function* writeAccessTable(out: BlockWriter, table: AccessTable): Pieces 
 }
 
 export function* readAccessTable(input: BlockReader): Steps<AccessTable> {
-  const revision = readPositive(input.bytes);
-  const voidedAtMs = readUpTo(input.bytes, MAX_TIME_MS);
+  const revision = positive.read(input.bytes);
+  const voidedAtMs = wallMs.read(input.bytes);
   const tokens = yield* readList(input, readAccessToken);
-  demand(new Set(tokens.map(({ id }) => id)).size === tokens.length, "duplicate access token");
-  const adopted = yield* readList(input, readId);
-  const confirmed = yield* readList(input, (bytes) => [bytes.string(), readUpTo(bytes, revision)] as const);
+  demand(new Set(tokens.map((each) => each.id)).size === tokens.length, "duplicate access token");
+  const adopted = yield* readList(input, id.read);
+  const confirmed = yield* readList(input, (bytes) => [bytes.string(), upTo(revision).read(bytes)] as const);
   return { revision, tokens, adopted, confirmed, ...(voidedAtMs > 0 && { voidedAtMs }) };
-}
-
-export function writeAccessToken(writer: ByteWriter, token: AccessToken): void {
-  writeId(writer, token.id);
-  writeText(writer, token.hash, HASH_BYTES, HASH_BYTES);
-  writeText(writer, token.label, 1, limits.maxTokenLabelBytes);
-  writer.u8(ROLES.indexOf(token.role));
-  writeUpTo(writer, token.allow.length, limits.maxTokenGrants);
-  for (const grant of token.allow) writeText(writer, grant, 1, limits.maxGrantBytes);
-  writer.varint(token.rate);
-  writeUpTo(writer, token.createdAtMs, MAX_TIME_MS);
-  writeUpTo(writer, token.expiresAtMs, MAX_TIME_MS);
-}
-
-export function readAccessToken(reader: ByteReader): AccessToken {
-  const id = readId(reader);
-  const hash = readText(reader, HASH_BYTES, HASH_BYTES);
-  const label = readText(reader, 1, limits.maxTokenLabelBytes);
-  const role = ROLES[reader.u8()];
-  demand(role !== undefined, "unknown role");
-  const length = readUpTo(reader, limits.maxTokenGrants);
-  const allow = Array.from({ length }, () => readText(reader, 1, limits.maxGrantBytes));
-  const rate = reader.varint();
-  const createdAtMs = readUpTo(reader, MAX_TIME_MS);
-  return { id, hash, label, role, allow, rate, createdAtMs, expiresAtMs: readUpTo(reader, MAX_TIME_MS) };
-}
-
-function writeId(writer: ByteWriter, id: string): void {
-  writeText(writer, id, ID_BYTES, ID_BYTES);
-}
-
-function readId(reader: ByteReader): string {
-  return readText(reader, ID_BYTES, ID_BYTES);
 }

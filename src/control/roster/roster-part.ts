@@ -1,6 +1,6 @@
 import { type Roster, rosterAfter, type RosterEntry } from "../../kernel/roster.ts";
-import type { LockState } from "../../locks/state.ts";
 import { changes } from "../../locks/transitions.ts";
+import type { ControlState } from "../state.ts";
 
 /** The part of the control machine that lists the members of the cache. */
 export class RosterPart {
@@ -8,7 +8,7 @@ export class RosterPart {
   onChange: (roster: Roster) => void = () => {};
 
   /** @param currentState a function, because restoring a snapshot replaces the state */
-  constructor(private readonly currentState: () => LockState) {}
+  constructor(private readonly currentState: () => ControlState) {}
 
   get current(): Roster {
     return this.currentState().roster;

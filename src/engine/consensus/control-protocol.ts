@@ -1,13 +1,12 @@
-import { encodeCommand } from "../../control/commands.ts";
+import { controlCommands } from "../../control/commands.ts";
 import type { ControlCommand, ControlResult } from "../../control/types.ts";
-import { LOCK_TRAITS } from "../../locks/types.ts";
 import { isReserved } from "../../machine/types.ts";
 import type { OperationOptions, OperationProtocol } from "./ingress.ts";
 
-/** The protocol between the ingress of `nodeId` and the lock machine. */
+/** The protocol between the ingress of `nodeId` and the control machine. */
 export function controlProtocol(nodeId: string): OperationProtocol<ControlCommand, ControlResult> {
   return {
-    encode: encodeCommand,
+    encode: controlCommands.encode,
     register: { type: "registerIngress", node: nodeId },
     cancel: (ingress, sequence) => ({ type: "cancel", ingress, sequence }),
     isStale: (result) => result.type === "error" && result.code === "stale_operation",
@@ -25,5 +24,5 @@ export function operationOptions(
   isRenewal: boolean,
 ): OperationOptions {
   if ("waitMs" in command) return { idempotencyKey, cancellable: true, waitMs: command.waitMs, reserved: isRenewal };
-  return { idempotencyKey, reserved: isReserved(LOCK_TRAITS, command) };
+  return { idempotencyKey, reserved: isReserved(controlCommands.traits, command) };
 }

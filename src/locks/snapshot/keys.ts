@@ -2,13 +2,14 @@ import { type ByteReader, type ByteWriter, DecodeError, demand } from "../../ker
 import { limits } from "../../kernel/limits.ts";
 import type { BlockReader, BlockWriter, Pieces, Steps } from "../../kernel/snapshot-blocks.ts";
 import { readText } from "../../machine/codec.ts";
-import { readId } from "../../control/commands.ts";
+import type { StoredForm } from "../../machine/fields.ts";
+import { id } from "../fields.ts";
 import { LockKey } from "../idempotency.ts";
 import { principalId } from "../records.ts";
+import type { StoredResult } from "../results.ts";
 import type { LockState } from "../state.ts";
 import type { Principal } from "../types.ts";
 import { readSerial } from "./counters.ts";
-import { readResult, writeResult } from "./results.ts";
 
 /** States of a key: no result yet, or a result without retries or cancellations. */
 const OPEN = 0;
@@ -22,7 +23,7 @@ const NO_PRINCIPAL = 0;
 const KINDS: readonly Principal["kind"][] = ["session", "owner", "once"];
 
 /** The wait of a key without a result is restored from its waiting operations. */
-export function* writeKeys(out: BlockWriter, { keys }: LockState): Pieces {
+export function* writeKeys(out: BlockWriter, { keys }: LockState, stored: StoredForm<StoredResult>): Pieces {
   const { bytes } = out;
   bytes.varint(keys.size);
   for (const record of keys.ordered()) {
@@ -36,13 +37,13 @@ export function* writeKeys(out: BlockWriter, { keys }: LockState): Pieces {
     bytes.u8(result === undefined ? OPEN : hasClients ? OVER_WITH_CLIENTS : OVER);
     if (result === undefined) continue;
     bytes.varint(deadlineMs);
-    yield* writeResult(out, result);
+    yield* stored.write(out, result);
     if (hasClients) writeClients(bytes, record);
   }
 }
 
 /** @returns the number of keys without a result */
-export function* readKeys(input: BlockReader, state: LockState): Steps<number> {
+export function* readKeys(input: BlockReader, state: LockState, stored: StoredForm<StoredResult>): Steps<number> {
   const { keys, deadlines } = state;
   let open = 0;
   const count = input.bytes.varint();
@@ -63,7 +64,7 @@ export function* readKeys(input: BlockReader, state: LockState): Steps<number> {
       continue;
     }
     deadlines.schedule(record, bytes.varint());
-    record.result = yield* readResult(input);
+    record.result = yield* stored.read(input);
     if (code === OVER_WITH_CLIENTS) readClients(input.bytes, state, record);
   }
   return open;
@@ -104,7 +105,6 @@ function readPrincipal(bytes: ByteReader): Principal | undefined {
   if (code === NO_PRINCIPAL) return undefined;
   const kind = KINDS[code - 1];
   if (kind === undefined) throw new DecodeError("unknown principal kind");
-  const id = readId(bytes);
-  if (kind === "owner") return { kind, name: id };
-  return kind === "once" ? { kind, id, node: readId(bytes) } : { kind, id };
+  if (kind === "owner") return { kind, name: id.read(bytes) };
+  return kind === "once" ? { kind, id: id.read(bytes), node: id.read(bytes) } : { kind, id: id.read(bytes) };
 }

@@ -1,7 +1,7 @@
 import { type ByteReader, type ByteWriter, DecodeError, demand } from "../../kernel/bytes.ts";
 import type { BlockReader, BlockWriter, Pieces, Steps } from "../../kernel/snapshot-blocks.ts";
 import { readCounter } from "../../machine/snapshot.ts";
-import { readId } from "../../control/commands.ts";
+import { id as idField } from "../fields.ts";
 import type { Claimant } from "../records.ts";
 import { Session } from "../sessions.ts";
 import type { LockState } from "../state.ts";
@@ -57,7 +57,7 @@ export function* readSessions(input: BlockReader, state: LockState): Steps<Numbe
   for (let i = 0; i < count; i++) {
     if (input.isEmpty) yield;
     const { bytes } = input;
-    const id = readId(bytes);
+    const id = idField.read(bytes);
     const number = bytes.varint();
     demand(sessions.find(id) === undefined, "duplicate session");
     demand(number > sessions.lastNumber && number <= lastNumber, "session numbers are out of order");
@@ -92,9 +92,9 @@ export function readClaimant(bytes: ByteReader, state: LockState, sessions: Numb
     const session = sessions.at(bytes.varint());
     return state.claimants.findOrAdd({ kind, id: session.id }, session.name);
   }
-  const id = readId(bytes);
+  const id = idField.read(bytes);
   if (kind === "owner") return state.claimants.findOrAdd({ kind, name: id }, id);
-  const node = readId(bytes);
+  const node = idField.read(bytes);
   const claimant = state.claimants.findOrAdd({ kind, id, node }, node);
   demand(claimant.publicName === node, "one anonymous request belongs to two nodes");
   return claimant;

@@ -3,15 +3,8 @@ import { shownName } from "../../api/names.ts";
 import { assert, unreachable } from "../../kernel/assert.ts";
 import { limits } from "../../kernel/limits.ts";
 import type { ControlResult } from "../../control/types.ts";
-import type {
-  LockError,
-  LockGrant,
-  LockView,
-  PermitGrant,
-  RefusingHolder,
-  SemaphoreView,
-  WaitEdge,
-} from "../../locks/types.ts";
+import type { LockError, LockGrant, PermitGrant } from "../../locks/results.ts";
+import type { LockView, RefusingHolder, SemaphoreView, WaitEdge } from "../../locks/types.ts";
 import type { Leadership } from "../cluster/control-group.ts";
 
 type Result<Type extends ControlResult["type"]> = Extract<ControlResult, { readonly type: Type }>;

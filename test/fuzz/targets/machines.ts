@@ -6,7 +6,6 @@ import { snapshotBytes } from "../../../src/kernel/snapshot-pages.ts";
 import { runAtOnce } from "../../../src/kernel/steps.ts";
 import * as lockCodec from "../../../src/control/commands.ts";
 import { ControlMachine } from "../../../src/control/control-machine.ts";
-import * as lockResults from "../../../src/locks/snapshot/results.ts";
 import type { ControlResult } from "../../../src/control/types.ts";
 import type { MachineEntry } from "../../../src/machine/types.ts";
 import * as queueCodec from "../../../src/queue/codec.ts";
@@ -127,9 +126,11 @@ function lockResultCodec(): Subject {
   return roundTrip<ControlResult>({
     values,
     encode: (result) =>
-      joined([...lockResults.writeResult(out, result), out.take()].map((block) => block.subarray(BLOCK_LENGTH_BYTES))),
+      joined(
+        [...lockCodec.storedResult.write(out, result), out.take()].map((block) => block.subarray(BLOCK_LENGTH_BYTES)),
+      ),
     decode: (input) =>
-      runAtOnce(lockResults.readResult(Object.assign(new BlockReader(), { bytes: new ByteReader(input) }))),
+      runAtOnce(lockCodec.storedResult.read(Object.assign(new BlockReader(), { bytes: new ByteReader(input) }))),
   });
 }
 

@@ -2,7 +2,7 @@ import type { StateMachine } from "../../../src/engine/consensus/state-machine.t
 import type { ControlMachine } from "../../../src/control/control-machine.ts";
 import { Semaphore } from "../../../src/locks/semaphores.ts";
 import type { ControlResult } from "../../../src/control/types.ts";
-import type { LockGrant } from "../../../src/locks/types.ts";
+import type { LockGrant } from "../../../src/locks/results.ts";
 import { withApply } from "../machines.ts";
 import { patch } from "../patch.ts";
 import type { Plants } from "../plant.ts";

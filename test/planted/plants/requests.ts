@@ -1,7 +1,7 @@
 import { Router } from "../../../src/engine/consensus/router.ts";
 import { Ingress } from "../../../src/engine/consensus/ingress.ts";
 import { decodeCommand, encodeCommand } from "../../../src/control/commands.ts";
-import type { LockGrant } from "../../../src/locks/types.ts";
+import type { LockGrant } from "../../../src/locks/results.ts";
 import { IngressTable, KeyTable, OperationWindow } from "../../../src/machine/deduplication.ts";
 import { Workload } from "../../../src/sim/workloads/lock-workload.ts";
 import { lateCopies } from "../late-copies.ts";

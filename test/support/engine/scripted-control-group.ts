@@ -218,9 +218,15 @@ function granted(command: ControlCommand): ControlResult {
       return { type: "permitsGranted", semaphore, permits, limit, slots, ...shown };
     }
     case "release":
-      return { type: "released", lock: command.lock, releasedBy: "a", grantedTo: undefined };
+      return { type: "released", fencingToken: undefined, lock: command.lock, releasedBy: "a", grantedTo: undefined };
     case "releasePermits":
-      return { type: "permitsReleased", semaphore: command.semaphore, releasedBy: "a", grantedTo: undefined };
+      return {
+        type: "permitsReleased",
+        fencingToken: undefined,
+        semaphore: command.semaphore,
+        releasedBy: "a",
+        grantedTo: undefined,
+      };
     case "openSession":
       return { type: "sessionOpened", session: command.session, name: "session-1", expiresInMs: command.ttlMs };
     case "closeSession":

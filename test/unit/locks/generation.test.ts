@@ -2,7 +2,7 @@ import { describe, expect, test } from "bun:test";
 import { limits } from "../../../src/kernel/limits.ts";
 import { Prng } from "../../../src/kernel/prng.ts";
 import { firstEpochAt, raiseGeneration } from "../../../src/control/generation.ts";
-import { LockState } from "../../../src/locks/state.ts";
+import { ControlState } from "../../../src/control/state.ts";
 
 const AT = Date.UTC(2026, 5, 1, 23, 59, 0);
 const MINUTE_MS = 60_000;
@@ -15,12 +15,12 @@ interface Saved {
 }
 
 describe("tokens of a restored cluster", () => {
-  const restored = (saved: Saved, wallMs: number, highest?: number): LockState => {
-    const state = Object.assign(new LockState(limits), saved);
+  const restored = (saved: Saved, wallMs: number, highest?: number): ControlState => {
+    const state = Object.assign(new ControlState(limits), saved);
     expect(raiseGeneration(state, wallMs, { highest })).toBeUndefined();
     return state;
   };
-  const saved = ({ generation, tokenCounter, firstToken }: LockState): Saved => ({
+  const saved = ({ generation, tokenCounter, firstToken }: ControlState): Saved => ({
     generation,
     tokenCounter,
     firstToken,
@@ -31,7 +31,7 @@ describe("tokens of a restored cluster", () => {
     for (let seed = 1; seed <= 200; seed++) {
       const random = new Prng(seed);
       let nowMs = AT + random.int(400 * DAY_MS);
-      let state = new LockState(limits);
+      let state = new ControlState(limits);
       const backups = [saved(state)];
       for (let i = 0; i < 40; i++) {
         const lastedMs = 1 + random.int(random.pick([1_000, 60_000, 10 * DAY_MS]));
@@ -53,7 +53,7 @@ describe("tokens of a restored cluster", () => {
   });
 
   test("exceed a known earlier token even if the clock went back", () => {
-    const backup = saved(new LockState(limits));
+    const backup = saved(new ControlState(limits));
     let { lastToken } = restored(backup, AT);
     for (const backMs of [1, MINUTE_MS, DAY_MS, 300 * DAY_MS, AT]) {
       const state = restored(backup, AT - backMs, lastToken);
@@ -64,7 +64,7 @@ describe("tokens of a restored cluster", () => {
   });
 
   test("exceed the tokens that fences have seen, ignoring impossibly large numbers", () => {
-    const state = new LockState(limits);
+    const state = new ControlState(limits);
     state.fences.offer("r", 1_500 * 2 ** 40);
     state.fences.offer("s", Number.MAX_SAFE_INTEGER);
     raiseGeneration(state, AT);
@@ -76,7 +76,7 @@ describe("tokens of a restored cluster", () => {
     const midnight = Date.UTC(2026, 5, 1);
     const counter = ((midnight - Date.UTC(2026, 0, 1)) / 1_000) * 512;
     const begun = Math.floor((midnight - Date.UTC(2026, 0, 1)) / DAY_MS) * 2 ** 40 + counter;
-    expect(restored(saved(new LockState(limits)), midnight + 1_000).lastToken).toBeGreaterThan(begun + 1e9);
+    expect(restored(saved(new ControlState(limits)), midnight + 1_000).lastToken).toBeGreaterThan(begun + 1e9);
   });
 });
 
@@ -90,7 +90,7 @@ describe("epochs of the cache", () => {
   });
 
   test("increase across a restore, even on the cluster's first day", () => {
-    const state = new LockState(limits);
+    const state = new ControlState(limits);
     state.roster = { epoch: firstEpochAt(AT), members: [] };
     const restored = [1, 2].map((minutes) => {
       raiseGeneration(state, AT + minutes * MINUTE_MS);

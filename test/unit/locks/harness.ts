@@ -4,7 +4,8 @@ import { encodeCommand } from "../../../src/control/commands.ts";
 import { ControlMachine } from "../../../src/control/control-machine.ts";
 import type { LockLimits, LockOutcome } from "../../../src/locks/state.ts";
 import type { CommandEnvelope, ControlCommand, ControlResult } from "../../../src/control/types.ts";
-import type { LockMode, LockRequest, PermitGrant, Principal } from "../../../src/locks/types.ts";
+import type { PermitGrant } from "../../../src/locks/results.ts";
+import type { LockMode, LockRequest, Principal } from "../../../src/locks/types.ts";
 import type { MachineEntry } from "../../../src/machine/types.ts";
 
 export const NODE1 = 1001;

@@ -2,7 +2,7 @@ import { describe, expect, setDefaultTimeout, test } from "bun:test";
 import fc from "fast-check";
 import type { ControlMachine } from "../../../src/control/control-machine.ts";
 import type { ControlResult } from "../../../src/control/types.ts";
-import type { LockGrant } from "../../../src/locks/types.ts";
+import type { LockGrant } from "../../../src/locks/results.ts";
 import type { LockModel } from "./model.ts";
 import type { ModelEnd } from "./model-records.ts";
 import { acquireStep, LOCKS, principals, Run, SEMAPHORES, step, type Step } from "./model-run.ts";

@@ -4,7 +4,7 @@ import { ByteWriter, DecodeError } from "../../../src/kernel/bytes.ts";
 import { limits } from "../../../src/kernel/limits.ts";
 import { ControlMachine } from "../../../src/control/control-machine.ts";
 import { encodeHead, SnapshotVersionError } from "../../../src/kernel/block-restoration.ts";
-import { LOCK_SNAPSHOT } from "../../../src/locks/snapshot/content.ts";
+import { CONTROL_SNAPSHOT } from "../../../src/control/snapshot.ts";
 import { encodeEntry, logOfLevel } from "./random-log.ts";
 import { contentOf, restoreInto } from "./snapshots.ts";
 
@@ -85,11 +85,11 @@ describe("a damaged snapshot", () => {
 
 describe("a forged snapshot", () => {
   /** A snapshot's head, and blocks that `fill` writes. */
-  function forge(fill: (writer: ByteWriter) => void, format = LOCK_SNAPSHOT.format): Uint8Array {
+  function forge(fill: (writer: ByteWriter) => void, format = CONTROL_SNAPSHOT.format): Uint8Array {
     const body = new ByteWriter();
     fill(body);
     const writer = new ByteWriter();
-    writer.raw(encodeHead({ ...LOCK_SNAPSHOT, format }));
+    writer.raw(encodeHead({ ...CONTROL_SNAPSHOT, format }));
     writer.u32(body.length);
     writer.raw(body.written());
     return writer.copy();
@@ -134,9 +134,9 @@ describe("a forged snapshot", () => {
 
   // Rule R7.
   test("with another format number is reported as a version error, not as damage", () => {
-    const newer = forge(() => {}, LOCK_SNAPSHOT.format + 1);
+    const newer = forge(() => {}, CONTROL_SNAPSHOT.format + 1);
     expect(() => new ControlMachine().restore().take(newer)).toThrow(SnapshotVersionError);
-    expect(() => new ControlMachine().restore().take(newer)).toThrow(`format ${LOCK_SNAPSHOT.format + 1}`);
+    expect(() => new ControlMachine().restore().take(newer)).toThrow(`format ${CONTROL_SNAPSHOT.format + 1}`);
     const foreign = contents[0]?.slice() ?? new Uint8Array(0);
     foreign[0] = 0;
     expect(() => new ControlMachine().restore().take(foreign)).not.toThrow(SnapshotVersionError);

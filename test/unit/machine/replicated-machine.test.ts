@@ -4,7 +4,7 @@ import { limits } from "../../../src/kernel/limits.ts";
 import { snapshotBytes } from "../../../src/kernel/snapshot-pages.ts";
 import { encodeCommand as encodeLockCommand } from "../../../src/control/commands.ts";
 import { ControlMachine } from "../../../src/control/control-machine.ts";
-import type { OwnLockCommand } from "../../../src/locks/types.ts";
+import type { LockCommand } from "../../../src/locks/commands.ts";
 import {
   CANCELLED,
   type CommonCommand,
@@ -162,7 +162,7 @@ function describeMachine<Command>(name: string, { create, encode, add, reserved 
   });
 }
 
-describeMachine<OwnLockCommand>("locks", {
+describeMachine<LockCommand>("locks", {
   create: () => new ControlMachine(bounds),
   encode: encodeLockCommand,
   add: (n) => ({ type: "openSession", session: `s${n}`, ttlMs: 1_000 + n }),

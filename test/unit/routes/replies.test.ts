@@ -3,7 +3,7 @@ import { clusterStatus, nodeStatus } from "../../../src/api/cluster.ts";
 import { errorCodes } from "../../../src/api/errors.ts";
 import { acquireLock, checkFence, inspectLock, listLocks, releaseLock } from "../../../src/api/locks.ts";
 import { closeSession, listSessions, openSession, renewSession } from "../../../src/api/sessions.ts";
-import type { LockError } from "../../../src/locks/types.ts";
+import type { LockError } from "../../../src/locks/results.ts";
 import { GroupError } from "../../../src/server/cluster/control-group.ts";
 import { appOver, ask } from "../../support/http/app.ts";
 import { ScriptedControlGroup } from "../../support/engine/scripted-control-group.ts";
@@ -52,7 +52,13 @@ describe("successful replies have exactly the fields of their schema", () => {
       released_by: "a",
       granted_to: null,
     });
-    group.answer = () => ({ type: "released", lock: "x", releasedBy: "a", grantedTo: ["b", "c"] });
+    group.answer = () => ({
+      type: "released",
+      fencingToken: undefined,
+      lock: "x",
+      releasedBy: "a",
+      grantedTo: ["b", "c"],
+    });
     expect((await ask(group, "DELETE", "/lock/x?owner=a")).body["granted_to"]).toEqual(["b", "c"]);
   });
 

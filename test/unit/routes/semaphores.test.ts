@@ -1,6 +1,6 @@
 import { describe, expect, test } from "bun:test";
 import { acquirePermits, inspectSemaphore, releasePermits } from "../../../src/api/semaphores.ts";
-import type { LockError } from "../../../src/locks/types.ts";
+import type { LockError } from "../../../src/locks/results.ts";
 import { ask } from "../../support/http/app.ts";
 import { ScriptedControlGroup } from "../../support/engine/scripted-control-group.ts";
 
@@ -106,7 +106,13 @@ describe("DELETE /semaphore/:name", () => {
 
   test("names the waiters that were granted permits", async () => {
     const group = new ScriptedControlGroup();
-    group.answer = () => ({ type: "permitsReleased", semaphore: "x", releasedBy: "a", grantedTo: ["b", "c"] });
+    group.answer = () => ({
+      type: "permitsReleased",
+      fencingToken: undefined,
+      semaphore: "x",
+      releasedBy: "a",
+      grantedTo: ["b", "c"],
+    });
     expect((await ask(group, "DELETE", "/semaphore/x?owner=a")).body["granted_to"]).toEqual(["b", "c"]);
   });
 });

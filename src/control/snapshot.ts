@@ -1,0 +1,41 @@
+import type { SnapshotFormat } from "../kernel/block-restoration.ts";
+import { RESTORE_LEVEL } from "../kernel/feature-level.ts";
+import { readRoster, writeRoster } from "../kernel/roster.ts";
+import { id } from "../locks/fields.ts";
+import { readCounters, writeCounters } from "../locks/snapshot/counters.ts";
+import { readLockTables, writeLockTables } from "../locks/snapshot/tables.ts";
+import { flag } from "../machine/fields.ts";
+import type { SnapshotCodec } from "../machine/snapshot.ts";
+import { readAccessTable, writeAccessTable } from "./access/codec.ts";
+import { storedResult } from "./commands.ts";
+import type { ControlState, ControlTypes } from "./state.ts";
+
+/**
+ * Format 2 adds the access table; below `RESTORE_LEVEL`, a cluster that has never had a token writes format 1. Format 3
+ * adds two counters, and a flag for the access table.
+ */
+export const CONTROL_SNAPSHOT: SnapshotFormat = { magic: "MUFLOCKS", format: 3, oldest: 1, of: "the lock machine" };
+
+export const controlSnapshot: SnapshotCodec<ControlTypes, ControlState> = {
+  format: CONTROL_SNAPSHOT,
+  formatOf: ({ access, featureLevel }) => (featureLevel >= RESTORE_LEVEL ? 3 : access.revision > 0 ? 2 : 1),
+  writeCounters,
+  readCounters,
+  readNodeId: id.read,
+  writeResult: storedResult.write,
+  readResult: storedResult.read,
+
+  *writeTables(out, state, ingresses) {
+    yield* writeLockTables(out, state, ingresses, storedResult);
+    if (state.featureLevel >= RESTORE_LEVEL) flag.write(out.bytes, state.access.revision > 0);
+    if (state.access.revision > 0) yield* writeAccessTable(out, state.access);
+    // The roster fits into the last block. It is optional, so that releases without a cache can read the snapshot.
+    if (state.roster.epoch > 0) writeRoster(out.bytes, state.roster);
+  },
+
+  *readTables(input, state, ingresses) {
+    yield* readLockTables(input, state, ingresses, storedResult);
+    if (input.format >= 3 ? flag.read(input.bytes) : input.format === 2) state.access = yield* readAccessTable(input);
+    if (!input.isEmpty) state.roster = readRoster(input.bytes);
+  },
+};

@@ -1,0 +1,165 @@
+import {
+  constant,
+  converted,
+  type Field,
+  type Fields,
+  list,
+  optional,
+  string,
+  struct,
+  varint,
+} from "../machine/fields.ts";
+import { union, type Variant, variant, type VariantValue } from "../machine/variants.ts";
+import { mode, shownMode } from "./fields.ts";
+import type { RefusingHolder, WaitEdge } from "./types.ts";
+
+// The results of lock commands. Snapshots store them under these codes, to answer retries (rule Q1).
+
+const names = list(string);
+
+export const sessionOpened = variant({
+  type: "sessionOpened",
+  code: 2,
+  fields: { session: string, name: string, expiresInMs: varint },
+});
+
+/** The remaining time of a session, or undefined if the session is unknown. */
+const remainingMs: Field<number | undefined> = converted(varint, {
+  write: (ms) => (ms === undefined ? 0 : ms + 1),
+  read: (stored) => (stored === 0 ? undefined : stored - 1),
+});
+
+/** The times are in the order of the command's sessions. */
+export const keptAlive = variant({ type: "keptAlive", code: 3, fields: { expiresInMs: list(remainingMs) } });
+
+export const sessionClosed = variant({
+  type: "sessionClosed",
+  code: 4,
+  fields: { released: names, releasedSemaphores: names },
+});
+
+const terms = {
+  owner: string,
+  /** For permits, one token covers all slots, and is larger than the token of any earlier grant of each. */
+  fencingToken: varint,
+  /** Identifies the holder: the session id, `owner:NAME`, or the once-id. */
+  principalId: string,
+  expiresInMs: varint,
+};
+
+/** `mode` is the mode held. It stays `exclusive` if an exclusive holder requests shared. */
+export const granted = variant({ type: "granted", code: 5, fields: { lock: string, mode, ...terms } });
+export type LockGrant = VariantValue<typeof granted>;
+
+/** The grants are in the order of the request that first queued. */
+export const grantedAll = variant({ type: "grantedAll", code: 6, fields: { grants: list(granted.body) } });
+
+const slotGrant = variant({
+  type: "permitsGranted",
+  code: 7,
+  // The slots are numbers from 0 to `limit` − 1, in ascending order.
+  fields: { semaphore: string, limit: varint, ...terms, slots: list(varint) },
+});
+
+export type PermitGrant = VariantValue<typeof slotGrant> & { readonly permits: number };
+
+/** The number of permits is not stored, because it equals the number of slots. */
+export const permitsGranted: Variant<PermitGrant> = {
+  ...slotGrant,
+  body: converted(slotGrant.body, {
+    write: (grant) => grant,
+    read: (grant) => ({ ...grant, permits: grant.slots.length }),
+  }),
+};
+
+/** `grantedTo` lists the owners that were granted the lock or the permits in the same step, if any. */
+const handOver = { releasedBy: string, grantedTo: optional(names) };
+
+export const released = releaseVariants("released", { code: 12, legacyCode: 8 }, { lock: string, ...handOver });
+
+export const permitsReleased = releaseVariants(
+  "permitsReleased",
+  { code: 13, legacyCode: 9 },
+  { semaphore: string, ...handOver },
+);
+
+/** A release reports the token of the released grant. Below CORRECTIONS_LEVEL it does not, and has another code. */
+function releaseVariants<const Type extends string, Named extends Fields>(
+  type: Type,
+  { code, legacyCode }: { readonly code: number; readonly legacyCode: number },
+  fields: Named,
+) {
+  const when = (result: { readonly fencingToken: unknown }): boolean => result.fencingToken !== undefined;
+  return [
+    variant({ type, code, when, fields: { fencingToken: varint, ...fields } }),
+    variant({ type, code: legacyCode, fields: { fencingToken: constant(undefined), ...fields } }),
+  ];
+}
+
+export const fenceAccepted = variant({ type: "fenceAccepted", code: 11, fields: { highest: varint } });
+
+const holders: Field<readonly RefusingHolder[]> = list(
+  struct({ owner: string, mode: shownMode, heldForMs: varint, expiresInMs: varint }),
+);
+const cycle: Field<readonly WaitEdge[]> = list(
+  struct({ owner: string, lock: string, mode: shownMode, blockedBy: string }),
+);
+
+/** Declares an error. Its `name` is the `code` that callers see. */
+function error<const Name extends string, Named extends Fields>(code: number, name: Name, fields: Named) {
+  return variant({ tag: "code", type: name, code, fields });
+}
+
+const errors = [
+  // `lock` is the first unavailable lock, or the semaphore. `holders` is empty if a waiting multi-lock is ahead.
+  error(0, "lock_held", { lock: string, holders }),
+  error(1, "deadlock", { cycle }),
+  error(2, "upgrade_conflict", { lock: string, holders }),
+  // The semaphore already exists with this different limit.
+  error(3, "semaphore_limit", { limit: varint }),
+  // The principal already holds this many permits, and requested a different number.
+  error(4, "permits_conflict", { permits: varint }),
+  error(5, "not_owner", { holders }),
+  error(6, "not_held", {}),
+  error(7, "session_expired", {}),
+  // `highest` is the fence's highest token, or the hold's actual token.
+  error(8, "stale_token", { highest: varint }),
+  // Every machine can return the rest: see `Refusal`.
+  error(9, "cancelled", {}),
+  error(10, "stale_operation", {}),
+  error(11, "idempotency_key_reused", {}),
+  error(12, "limit", { limit: string }),
+];
+
+/** Errors are values, and each is definite (rule Q2). */
+export type LockError = { readonly type: "error" } & VariantValue<(typeof errors)[number]>;
+
+const anyError: Variant<LockError> = {
+  type: "error",
+  code: 0,
+  since: 0,
+  body: converted(union(errors, "code"), { write: (value) => value, read: (value) => ({ type: "error", ...value }) }),
+};
+
+export const lockResults = [
+  anyError,
+  variant({ type: "registered", code: 1, fields: {} }),
+  variant({ type: "cancelled", code: 10, fields: {} }),
+  sessionOpened,
+  keptAlive,
+  sessionClosed,
+  granted,
+  grantedAll,
+  permitsGranted,
+  ...released,
+  ...permitsReleased,
+  fenceAccepted,
+];
+
+export type LockResult = VariantValue<(typeof lockResults)[number]>;
+
+/** The result of a command that succeeds with this type, or an error. */
+export type ResultOf<Type extends LockResult["type"]> = Extract<LockResult, { type: Type }> | LockError;
+
+/** What an ingress's window or a key can hold. The control machine's other parts store their results there too. */
+export type StoredResult = LockResult | { readonly type: "accessChanged"; readonly revision: number };

@@ -20,9 +20,10 @@ import type { LockState } from "./state.ts";
 const command = commandsOf<{ state: LockState; operation: LockOperation; result: results.LockError }>();
 
 const ttlMs = upTo(limits.maxTtlMs);
+const waitMs = upTo(limits.maxWaitMs);
 
 /** `ttlMs` is 0 for a session, whose own TTL applies. A `waitMs` of 0 does not wait. */
-const claim = { principal, ttlMs, waitMs: upTo(limits.maxWaitMs) };
+const claim = { principal, ttlMs, waitMs };
 
 const oneLock = { lock: name, mode, ...claim };
 
@@ -86,6 +87,23 @@ export const lockCommands = [
     when: ({ value }: Acquire) => value === undefined,
     keyed: true,
     fields: oneLock,
+    direct: {
+      write(writer, request) {
+        name.write(writer, request.lock);
+        mode.write(writer, request.mode);
+        principal.write(writer, request.principal);
+        ttlMs.write(writer, request.ttlMs);
+        waitMs.write(writer, request.waitMs);
+      },
+      read: (reader) => ({
+        type: "acquire",
+        lock: name.read(reader),
+        mode: mode.read(reader),
+        principal: principal.read(reader),
+        ttlMs: ttlMs.read(reader),
+        waitMs: waitMs.read(reader),
+      }),
+    },
     fingerprint: hashAcquire,
     result: results.granted,
     execute: acquire,
@@ -119,6 +137,19 @@ export const lockCommands = [
     keyed: true,
     reserved: true,
     fields: { lock: name, ...hold },
+    direct: {
+      write(writer, request) {
+        name.write(writer, request.lock);
+        holder.write(writer, request.holder);
+        hold.fencingToken.write(writer, request.fencingToken);
+      },
+      read: (reader) => ({
+        type: "release",
+        lock: name.read(reader),
+        holder: holder.read(reader),
+        fencingToken: hold.fencingToken.read(reader),
+      }),
+    },
     fingerprint: (hash, request) => hashHold(hash.text(request.lock), request),
     result: results.released,
     execute: release,

@@ -1,6 +1,6 @@
+import { demand } from "../kernel/bytes.ts";
 import { limits } from "../kernel/limits.ts";
 import { type Field, oneOf, text } from "../machine/fields.ts";
-import { union, variant } from "../machine/variants.ts";
 import type { Holder, LockMode, Principal, ShownMode } from "./types.ts";
 
 // The fields that the commands and results of locks share.
@@ -11,20 +11,30 @@ export const id: Field<string> = text(0, limits.maxNameBytes + 16);
 export const mode: Field<LockMode> = oneOf(["shared", "exclusive"]);
 export const shownMode: Field<ShownMode> = oneOf(["shared", "exclusive", "semaphore"]);
 
-const tag = "kind";
-const principals = [
-  variant({ tag, type: "session", code: 0, fields: { id } }),
-  variant({ tag, type: "owner", code: 1, fields: { name: id } }),
-  variant({ tag, type: "once", code: 2, fields: { id, node: id } }),
-];
+/** The index is the code in the log: append only. */
+const holderKind: Field<Holder["kind"]> = oneOf(["session", "owner", "once", "anonymous", "onceId"]);
 
-export const principal: Field<Principal> = union(principals, tag);
+/** Written by hand rather than as a union, because nearly every command has one. */
+export const holder: Field<Holder> = {
+  write(writer, value) {
+    holderKind.write(writer, value.kind);
+    if (value.kind === "owner") return id.write(writer, value.name);
+    if (value.kind !== "anonymous") id.write(writer, value.id);
+    if (value.kind === "once" || value.kind === "anonymous") id.write(writer, value.node);
+  },
+  read(reader) {
+    const kind = holderKind.read(reader);
+    if (kind === "owner") return { kind, name: id.read(reader) };
+    if (kind === "anonymous") return { kind, node: id.read(reader) };
+    return kind === "once" ? { kind, id: id.read(reader), node: id.read(reader) } : { kind, id: id.read(reader) };
+  },
+};
 
-export const holder: Field<Holder> = union(
-  [
-    ...principals,
-    variant({ tag, type: "anonymous", code: 3, fields: { node: id } }),
-    variant({ tag, type: "onceId", code: 4, fields: { id } }),
-  ],
-  tag,
-);
+export const principal: Field<Principal> = {
+  write: holder.write,
+  read(reader) {
+    const value = holder.read(reader);
+    demand(value.kind !== "anonymous" && value.kind !== "onceId", "not a principal");
+    return value;
+  },
+};

@@ -1,4 +1,4 @@
-import { assert } from "../kernel/assert.ts";
+import { assert, InvariantError } from "../kernel/assert.ts";
 import { ByteReader, ByteWriter, DecodeError } from "../kernel/bytes.ts";
 import { limits } from "../kernel/limits.ts";
 import { utf8Length } from "../kernel/utf8.ts";
@@ -51,7 +51,8 @@ export function readName(reader: ByteReader): string {
 }
 
 export function writeText(writer: ByteWriter, text: string, minBytes: number, maxBytes: number): void {
-  assert(fits(text, minBytes, maxBytes), `text must have ${minBytes} to ${maxBytes} bytes`);
+  // An `assert` would build the message on every call.
+  if (!fits(text, minBytes, maxBytes)) throw new InvariantError(`text must have ${minBytes} to ${maxBytes} bytes`);
   writer.string(text);
 }
 

@@ -29,6 +29,8 @@ export interface VariantOptions<Type extends string, Named extends Fields, Tag e
   /** Omitted if every level has it. */
   readonly since?: number;
   readonly fields: Named;
+  /** The format of `fields`, written by hand. It is for a hot variant, because named accesses are faster. */
+  readonly direct?: Field<NoInfer<Tagged<Type, Named, Tag>>>;
   /** A rule across fields, and its wording. */
   readonly check?: readonly [holds: (value: Values<Named>) => boolean, rule: string];
   /** For a type with several codes: the first variant in the union that accepts a value writes it. */
@@ -38,8 +40,8 @@ export interface VariantOptions<Type extends string, Named extends Fields, Tag e
 export function variant<const Type extends string, Named extends Fields, const Tag extends string = "type">(
   options: VariantOptions<Type, Named, Tag>,
 ): Variant<Tagged<Type, Named, NoInfer<Tag>>> {
-  const { type, tag = "type", code, since = 0, fields, check, when } = options;
-  const plain: Field<Values<Named>> = struct({ [tag]: constant(type), ...fields });
+  const { type, tag = "type", code, since = 0, fields, direct, check, when } = options;
+  const plain = (direct ?? struct({ [tag]: constant(type), ...fields })) as Field<Values<Named>>;
   const body = check === undefined ? plain : checked(plain, ...check);
   return { type, code, since, body, when } as unknown as Variant<Tagged<Type, Named, Tag>>;
 }

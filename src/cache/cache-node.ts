@@ -212,7 +212,7 @@ export class CacheNode {
       return;
     }
     const home = isToHome(message) ? self : node;
-    // ↯ The message is from or for the key's previous home, and the current home knows nothing of that exchange.
+    // Drop a message from or for the key's previous home: the current home knows nothing of that exchange.
     if (homes.homeOf(message.key) !== home || !homes.isUnmoved(message.key, epoch)) this.staleMessages++;
     else if (isToHome(message)) this.directory.receive(from, message);
     else this.controller.receive(message);

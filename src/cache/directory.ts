@@ -226,8 +226,8 @@ export class Directory {
   }
 
   /**
-   * ↯ The home's own `drop` is queued; the home releases the value and caches the next one; the stale `drop` then
-   * removes it from the holders.
+   * Removes the member's queued `drop`. Otherwise, if the home released the value and cached the next one, its own
+   * stale `drop` would then remove it from the holders.
    */
   private forgetDrop(entry: DirectoryEntry, from: Member): void {
     if (entry.queue.length === 0) return;
@@ -276,8 +276,8 @@ export class Directory {
   }
 
   /**
-   * The home's own request overtakes a write-back. ↯ The home cannot cache the value while its own line waits for it,
-   * yet lets the sender drop it: the value is lost.
+   * The home's own request overtakes a write-back. Otherwise the value would be lost: the home cannot cache it while
+   * its own line waits for it, yet would let the sender drop it.
    */
   private takeNext({ queue }: DirectoryEntry): Waiting {
     const { self } = this.context;
@@ -307,7 +307,7 @@ export class Directory {
   /** Deletes the entry if it has no holders and no requests. */
   private tidy(entry: DirectoryEntry): void {
     releaseQueue(entry);
-    // ↯ The waiter leaves, the entry is packed, and the next epoch processes the stale object left in `early`.
+    // An entry without waiters may be packed. If it stayed in `early`, the next epoch would process a stale object.
     if (entry.queue.length === 0) this.early.delete(entry);
     const isIdle = entry.transaction === undefined && entry.queue.length === 0;
     if (!isIdle || entry.state !== "None" || entry.isLost) return;
@@ -326,8 +326,8 @@ export class Directory {
     entry.transaction = undefined;
     this.busy.delete(entry);
     if (this.isMember(transaction.from)) return;
-    // The requester has left, so any ownership granted to it is lost. Do not clear its slot otherwise.
-    // ↯ It rejoins in the same slot and reads the value; clearing the slot would forget a live holder.
+    // The requester has left, so any ownership granted to it is lost. In other cases its slot stays set, because the
+    // node may have rejoined in the same slot and read the value.
     if (transition.does.some((action) => action === "grant" || action === "fillAlone")) {
       entry.holders = 0;
       this.markLost(entry);

@@ -46,7 +46,7 @@ export class Homes {
   since(key: string): number {
     let index = this.epochs.length - 1;
     const home = this.at(index, key);
-    // Compare member ids. ↯ The same node restarts, and its new process has an empty directory.
+    // Compare members rather than nodes, because a restarted node has an empty directory.
     while (index > 0 && this.at(index - 1, key).id === home.id) index--;
     return this.epochs[index]?.epoch ?? 0;
   }

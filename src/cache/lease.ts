@@ -11,8 +11,8 @@ export function overAfterMs(leaseMs: number): number {
 /**
  * A node's right to serve its own lines. The node is not excluded before its lease expires (rules C2, C3).
  *
- * The lease must be alive by both the monotonic and the wall clock. ↯ The machine is suspended, which stops its
- * monotonic clock; the node is excluded and a value changes elsewhere; the machine resumes with most of its lease left.
+ * The lease must be alive by both the monotonic and the wall clock. Suspending a machine stops its monotonic clock, so
+ * the node would otherwise resume with most of its lease left, although it was excluded and values have changed.
  */
 export class Lease {
   private untilMs = Number.NEGATIVE_INFINITY;

@@ -95,7 +95,7 @@ export class LineController {
   receive(message: FromHome): void {
     const line = this.lineOf(message.key);
     this.expire(line);
-    // ↯ A grant arrives after the lease expired, so the line stays empty; another node then asks for the value.
+    // A grant that arrived after the lease expired has left the line empty. There is no value to hand on.
     if (line.copy === undefined && isOwner(line)) this.step(line, "discard");
     const isRefused = message.type === "release" && line.copy !== undefined && failsCondition(line, message.condition);
     const isAlone = message.type === "fill" && message.grant !== undefined;
@@ -161,8 +161,7 @@ export class LineController {
     if (line.epoch === epoch) return;
     const isMoved = !homes.isUnmoved(line.key, line.epoch);
     line.epoch = epoch;
-    // Offer again. ↯ The home had no room and did not reply; this node then leaves and waits for the reply
-    // indefinitely.
+    // Offer again, because a home without room does not reply. Otherwise a leaving node would wait indefinitely.
     if (!isMoved && line.state === "SI" && this.context.isLeaving) this.act("offer", line, undefined);
     if (!isMoved || line.state === "I") return;
     line.isKept = false;
@@ -198,13 +197,13 @@ export class LineController {
       this.stalled.add(line);
       return;
     }
-    // ↯ The client cancels, the line is packed, and `resume` later serves the stale object left in `stalled`.
+    // The line may be packed from here on. If it stayed in `stalled`, `resume` would serve a stale object.
     this.stalled.delete(line);
     this.expire(line);
     if (line.copy !== undefined) this.answerReaders(line);
     while (line.changes.length > 0 && isOwner(line) && !isUnknown(line)) this.apply(line, line.changes[0] as Change);
     if (isUnknown(line)) this.step(line, "discard");
-    // Answer after applying. ↯ Readers wait on a write, the grant arrives, and the still empty line reports "absent".
+    // Answer after applying. Otherwise readers that wait on a write would get "absent" from the still empty line.
     this.answerReaders(line);
     this.ask(line);
     // The value was deleted or did not fit.
@@ -268,7 +267,7 @@ export class LineController {
     const { value, ttlMs } = change;
     if (value === undefined) this.lines.empty(line);
     else this.put(line, { value, version, expiresAtMs: this.context.nowMs + (ttlMs ?? Number.POSITIVE_INFINITY) });
-    // ↯ The value does not fit, and the next request mistakes the empty line for a deletion.
+    // Discard the line if the value did not fit. An empty line would read as a deleted key.
     if (value !== undefined && line.copy === undefined) this.step(line, "discard");
   }
 
@@ -405,7 +404,7 @@ export class LineController {
         ? { type: "absent", isLost: message.isLost }
         : { type: "unavailable", isDefinite: true };
     const { readers, asked } = line;
-    // ↯ The home replies "absent"; a write completes elsewhere; a new read starts here before that reply arrives.
+    // A read that began after the request was sent must not get "absent": a write may have completed elsewhere since.
     const isTooLate = (id: number): boolean => outcome.type === "absent" && id > asked;
     line.readers = readers.filter(isTooLate);
     for (const id of readers) if (!isTooLate(id)) this.context.answer(id, outcome);

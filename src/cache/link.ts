@@ -107,7 +107,7 @@ export class Link {
       this.sent = Math.max(0, this.sent - news);
       this.lastSentMs = nowMs;
     }
-    // ↯ A delayed report of an old gap triggers retransmission of packets that have since arrived.
+    // Ignore a delayed report of an old gap, which would retransmit packets that have since arrived.
     if (parcel.isMissing && parcel.received === this.acknowledged) this.sent = 0;
     const taken: Packet[] = [];
     for (const [i, packet] of parcel.packets.entries()) {

@@ -179,7 +179,7 @@ export class LogMemory {
     return this.head;
   }
 
-  /** Keeps the head last. ↯ Otherwise a scan that has passed the head misses records written to it later. */
+  /** Keeps the head last. Otherwise a scan that has passed the head would miss records written to it later. */
   private putLast(head: Segment): void {
     this.segments.remove(head);
     this.segments.push(head);

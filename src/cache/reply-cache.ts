@@ -43,7 +43,7 @@ export class ReplyCache {
       this.young.delete(key);
       this.youngBytes -= cached.bytes;
     }
-    // ↯ A reply is promoted and then forgotten, and its stale copy in the old generation resurfaces.
+    // A promoted reply is in both generations. Its stale copy in the old one would otherwise be served again.
     this.old.delete(key);
   }
 

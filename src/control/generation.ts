@@ -23,14 +23,14 @@ export interface EarlierTokens {
 
 /**
  * Makes every later token larger than any token issued by a cluster that descends from this state, including tokens
- * issued after the snapshot (rules L2, M2).
- * ↯ A backup at token 40 is restored; 41 to 50 were granted after it was taken. A resource that saw 50 refuses the
- * restored cluster's 41 or, worse, treats a stale holder's 50 as newer.
+ * issued after the snapshot (rules L2, M2). For example, a backup is taken at token 40, and 41 to 50 are granted
+ * afterwards. A resource that saw 50 would refuse a restored cluster's 41 or, worse, treat a stale holder's 50 as
+ * newer.
  *
  * Tokens start at the clock's number: see {@link numberAt}.
  *
  * If the clock is behind a known token, the clock is wrong, and tokens start in the generation after that token.
- * ↯ The clock is set back an hour: the second restore of a backup reuses the first cluster's tokens.
+ * Otherwise a restore under a clock that was set back would reuse the tokens of an earlier restore.
  *
  * @param wallMs the current wall time
  * @returns an error if no generation is left
@@ -87,9 +87,9 @@ function highestFence({ fences }: ControlState): number {
 }
 
 /**
- * The first cache epoch of a cluster whose cache starts at `wallMs` (rule C7).
- * ↯ A new cluster takes the name of an old one whose values are still in Redis. If its versions started at the lowest
- * number, its writes would never replace those values.
+ * The first cache epoch of a cluster whose cache starts at `wallMs` (rule C7). A new cluster may take the name of an
+ * old one whose values are still in Redis. If its versions started at the lowest number, its writes would never replace
+ * those values.
  */
 export function firstEpochAt(wallMs: number): number {
   const sinceMs = Math.max(0, wallMs - EPOCH_MS);

@@ -468,8 +468,8 @@ export class Engine implements PeerEvents, GroupServices {
     for (const group of this.groups.values()) {
       const members = group.followMembers();
       if (group.group === CONTROL_GROUP) control = members;
-      // ↯ The control group has three voters and shard 3 has one. That node discards a damaged log, expecting a repair
-      // from its peers, and the shard is lost.
+      // Every group counts. Otherwise a shard's only voter would discard a damaged log, expecting a repair from the
+      // control group's other voters, and the shard would be lost.
       if (members.onlyVoter === this.self) isAlone = true;
       else if (members.onlyVoter === undefined) isUnknown = true;
     }
@@ -496,8 +496,8 @@ export class Engine implements PeerEvents, GroupServices {
   }
 
   /**
-   * Gossips the addresses of connected peers. ↯ All nodes have moved, and B and C know only A's new address. B leads
-   * with A's vote but cannot find C, so C never learns the new addresses from the log.
+   * Gossips the addresses of connected peers. After all nodes have moved, B and C may know only A's new address. If B
+   * then leads with A's vote, it cannot find C, and C would never learn the new addresses from the log.
    */
   private gossipAddresses(nowMs: number): void {
     if (nowMs < this.placesAtMs) return;
@@ -599,7 +599,7 @@ export class Engine implements PeerEvents, GroupServices {
     }
   }
 
-  /** Busy groups share the turn's budget. ↯ Nine groups take 8 ms each, and heartbeats wait 72 ms. */
+  /** Busy groups share the turn's budget. Otherwise nine groups that take 8 ms each would delay heartbeats by 72 ms. */
   private apply(): void {
     let applying = 0;
     for (const group of this.groups.values()) if (group.isApplying) applying++;

@@ -3,8 +3,8 @@
  * The generation is the high part of the term, so every term comparison prefers it. A returning replica of an older
  * generation can neither win an election nor commit.
  *
- * ↯ {A, B, C}: B and C are lost, and A continues alone in term 8. If C had reached term 9 and came back, it would
- * overwrite the entries that A has committed since.
+ * For example, of {A, B, C}, B and C are lost and A continues alone in term 8. Without generations, a returning C in
+ * term 9 would overwrite the entries that A has committed since.
  */
 const TERMS = 2 ** 32;
 

@@ -20,7 +20,8 @@ export function findDeadlock(claimant: Claimant, positions: readonly WaitPositio
 /**
  * Returns the cycle that the sole reader of the locks would close by upgrading, or undefined. A shared position at the
  * front of a queue belongs to a multi-lock that is blocked elsewhere. It does not wait for a reader, but would wait for
- * a writer. ↯ c holds k and waits for {l shared, m}; d holds l shared and waits for k; d upgrades l.
+ * a writer. For example, c holds k and waits for {l shared, m}, and d holds l shared and waits for k. If d upgraded l,
+ * each would wait for the other.
  */
 export function findUpgradeDeadlock(claimant: Claimant, locks: readonly Lock[]): WaitEdge[] | undefined {
   if (claimant.waiterCount === 0 || locks.every(({ queue }) => queue.first?.mode !== "shared")) return undefined;
@@ -218,9 +219,9 @@ interface Supply {
  * fixpoint: every waiter is presumed stuck until all its requests can be satisfied, and then releases everything it
  * holds.
  *
- * Checking only what waits for the claimant is not enough.
- * ↯ a and b each hold one of two permits; W waits for one; a waits for a lock of W; then b requests that lock. None of
- * the three waits for b alone, yet all are stuck.
+ * Checking only what waits for the claimant is not enough. Suppose that a and b each hold one of two permits, c waits
+ * for a permit, and a waits for a lock that c holds. If b requests that lock too, none of the three waits for b alone,
+ * yet all are stuck.
  *
  * Linear in positions and holders: a position depends only on the incompatible positions back to the nearest exclusive
  * one, which depends on the rest.

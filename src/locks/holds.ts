@@ -20,8 +20,8 @@ import { endOf, refusingHolders } from "./views.ts";
 /**
  * Creates a hold. An exclusive grant always gets a new token. A shared phase, which lasts from its first reader until
  * none is left, has one token for all readers (rule L2), and gets a new one if it continues in a restored cluster.
- * ↯ In a backup, a holds x shared with token 5; afterwards b held x exclusively with 6. After the restore, c joins a
- * with token 5, and the resource that b wrote to refuses c.
+ * Otherwise a new reader would get the backup's token, and a resource that saw a writer's token after the backup would
+ * refuse it.
  */
 export function addHold(
   state: LockState,

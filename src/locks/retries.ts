@@ -18,8 +18,7 @@ import { endOf, refusingHolders, refusingPermitHolders } from "./views.ts";
  * The key tracks the attempts that were answered with the grant: the first operation and its retries. An attempt is
  * cancelled when its client disconnects. After the last one is cancelled, the grant is kept for `unheardGrantKeepMs`,
  * so that a retry can find it, and is then released. The key keeps its result, and a later retry learns that the grant
- * has ended.
- * ↯ The key is dropped with the grant: the retry gets a second grant with another token, so one request holds twice.
+ * has ended. If the key were dropped with the grant, the retry would get a second grant with another token.
  *
  * Once a request without the key has been answered with the same hold, no cancel releases it.
  */
@@ -152,9 +151,8 @@ type Grant = Result<"granted" | "grantedAll" | "permitsGranted">;
 const NOT_HELD: LockError = { type: "error", code: "not_held" };
 
 /**
- * Brings a stored result up to date for a retry: it reports the remaining lease, or that the hold has ended.
- * ↯ The first reply is lost, the lease expires and another holder writes. A retry gets the first reply and assumes that
- * it has three seconds left.
+ * Brings a stored result up to date for a retry: it reports the remaining lease, or that the hold has ended. Otherwise
+ * a retry would report the original lease even after it had expired and another holder had written.
  *
  * @param principal the principal of the original request, if that was an acquire
  */
@@ -266,8 +264,7 @@ function currentHolders(state: LockState, command: Submitted, name: string, exce
 
 /**
  * Whether the command requests only what its principal already holds. Such a command renews a lease and may use the
- * reserve (rule R9).
- * ↯ On a full disk sessions are renewed but owners' locks are not, so those expire while in use.
+ * reserve (rule R9). Otherwise a full disk would let sessions be renewed, while owners' locks expired in use.
  */
 export function isRenewal(state: LockState, command: Submitted): boolean {
   if (!isAcquire(command)) return false;

@@ -16,8 +16,8 @@ export interface Plan {
  * view, or the null batch. Every executed batch is included, because the quorum that prepared it shares an honest
  * replica with any other quorum.
  *
- * The primary computes the plan from q view changes, and each backup checks it against the same q. ↯ A backup that uses
- * its own set computes a different plan, and the view change never completes (fabric#1111).
+ * The primary computes the plan from q view changes, and each backup checks it against the same q. A backup that used
+ * its own set could compute a different plan, and the view change would never complete (fabric#1111).
  */
 export class NewViews {
   constructor(

@@ -86,8 +86,8 @@ export class Ordering {
       outbox.keep({ type: "body", batch: slot.batch, body });
       const { header, digest } = body;
       const signature = signer.prePrepare(views.view, slot.batch, body);
-      // Record the proposal now. ↯ The primary waits for its own pre-prepare to come back, starts a view change
-      // meanwhile, and has no record of what it signed.
+      // Record the proposal now. If the primary waited for its own pre-prepare to come back, a view change could start
+      // meanwhile without a record of what it signed.
       slot.proposal = { view: views.view, batch: slot.batch, digest, signature, header, isChosen: false };
       slot.isAccepted = true;
       this.next++;
@@ -149,7 +149,7 @@ export class Ordering {
    * P8). A time ahead of the clock is valid if the ledger has already reached it: ledger time then pauses until the
    * clock catches up.
    *
-   * ↯ All clocks are briefly an hour ahead and are then corrected. For an hour, no batch meets both conditions.
+   * Without that exception, correcting clocks that were all an hour ahead would leave no valid time for an hour.
    */
   private isTimely(batch: number, { header }: Batch): boolean {
     const { window, clock } = this.core;
@@ -161,7 +161,7 @@ export class Ordering {
     return header.timeMs >= earliestMs && (standsStill || Math.abs(aheadMs) <= limits.maxBatchClockSkewMs);
   }
 
-  /** ↯ Replicas that have the bundles commit a batch larger than a frame, and the others can never fetch it. */
+  /** Without this limit, replicas that have the bundles could commit a batch too large for the others to fetch. */
   private fits({ bundles }: Batch): boolean {
     const bytes = bundles.reduce((sum, { size }) => sum + size, 0);
     return bytes < this.core.options.bounds.maxBatchBytes + MAX_BUNDLE_SIZE;

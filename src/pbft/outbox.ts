@@ -45,7 +45,10 @@ export class Outbox {
     this.records.push(record);
   }
 
-  /** Prepends a renewal. ↯ Appended, it would discard the unflushed records that the state does not reflect yet. */
+  /**
+   * Prepends a renewal. If it were appended, it would discard the unflushed records that the state does not reflect
+   * yet.
+   */
   keepFirst(records: readonly LedgerRecord[]): void {
     this.records = [...records, ...this.records];
   }

@@ -87,7 +87,7 @@ export class Replica {
       pool.executed(node, options.application.lastBundle(node), clock.monotonicMs);
     }
     restoreFrom(this.core, records, (viewChange) => this.viewChanger.restore(viewChange));
-    // Persist the silence. ↯ The next process finds new records and assumes that none are missing.
+    // Persist the silence. Otherwise the next process would find new records and assume that none are missing.
     if (options.observes) this.core.outbox.keep({ type: "silenced" });
     this.execution.advance();
     const certified = records.findLast((record) => record.type === "certified");

@@ -207,7 +207,7 @@ export class Retransmission {
     if (views.newView !== undefined && isBehind) outbox.send(to, views.newView);
     const { own } = this.parts.viewChanger;
     if (views.isChanging && own !== undefined) outbox.send(to, own);
-    // Loop over an offset. ↯ A loop from the reported number never ends at 2^53, where adding one has no effect.
+    // Loop over an offset. A loop from the reported number would never end at 2^53, where adding one has no effect.
     for (let ahead = 1; ahead <= BATCHES_TOLD; ahead++) {
       const slot = window.find(status.certified + ahead);
       const executed = slot?.executed.get(this.core.options.self);

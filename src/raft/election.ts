@@ -42,8 +42,8 @@ export class Election {
  * position that its log had reached (rule D7).
  *
  * A replica with a floor is under repair. It does not campaign or count towards commits until its log reaches the floor
- * again. Its earlier acknowledgements were counted, so it votes as if it still had the lost log. ↯ Entry e is committed
- * on A and B. B loses e and, judging by its shorter log, votes for C, which never had e.
+ * again. Its earlier acknowledgements were counted, so it votes as if it still had the lost log. Otherwise it could
+ * lose an entry that was committed with its help, and then vote for a candidate that never had it.
  */
 export class Ballot {
   constructor(
@@ -117,8 +117,9 @@ function reaches(floor: Floor, lastIndex: number, lastTerm: number): boolean {
 
 /**
  * Whether this replica may campaign: it is a voter in the current configuration, or in the previous one while the
- * current one is uncommitted. ↯ The leader of two voters appends its own removal and crashes. The other voter lacks
- * that entry and cannot win, so the first must campaign, without counting its own vote (thesis §4.2.2).
+ * current one is uncommitted. The second case arises when the leader of two voters appends its own removal and crashes.
+ * The other voter lacks that entry and cannot win, so the first must campaign, without counting its own vote (thesis
+ * §4.2.2).
  *
  * Granting votes has no such condition. Even a learner votes when asked, because its configuration may be stale (§4.1).
  */

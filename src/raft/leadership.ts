@@ -24,8 +24,8 @@ const MAX_READ_ROUNDS = 8;
 /** Bytes in flight to one follower. */
 const MAX_INFLIGHT_BYTES = 8 * 1024 * 1024;
 /**
- * Bytes sent to one follower per turn; at least one append is always allowed. ↯ A follower returns two million entries
- * behind. Reading and encoding a full window takes longer than an election timeout, and the leader is deposed.
+ * Bytes sent to one follower per turn; at least one append is always allowed. Otherwise reading and encoding a full
+ * window for a follower that is far behind could outlast an election timeout and depose the leader.
  */
 const MAX_TURN_BYTES = 256 * 1024;
 /** The overhead charged per entry, so many small entries also count against the limits. */
@@ -145,8 +145,8 @@ export class Leadership {
 
   /**
    * Changes the membership by one replica, effective immediately (rule R5). An entry of this term must have committed
-   * first. ↯ Two successive leaders each append a change to the same configuration, and the resulting majorities do not
-   * overlap (Ongaro, raft-dev, 2015).
+   * first. Otherwise two successive leaders could each append a change to the same configuration, with majorities that
+   * do not overlap (Ongaro, raft-dev, 2015).
    */
   proposeConfiguration(configuration: Configuration): ProposedConfiguration {
     if (this.transfer !== undefined) return "notLeader";
@@ -365,8 +365,9 @@ export class Leadership {
   }
 
   /**
-   * Probes with an empty append when there is no entry to probe with. ↯ A follower of an idle shard reconnects. It stays
-   * in probe, so it never counts as in sync, and a node that wants to leave the shard waits indefinitely (rule R6).
+   * Probes with an empty append when there is no entry to probe with. Otherwise a reconnected follower of an idle shard
+   * would stay in probe and never count as in sync, and a node that wants to leave the shard would wait indefinitely
+   * (rule R6).
    */
   private probeIfIdle(to: ReplicaId, progress: Progress, nowMs: number): void {
     if (progress.state !== "probe" || progress.probeSent || progress.held) return;

@@ -55,8 +55,9 @@ export class LeaseTime {
 
   /**
    * A new leader resumes from its last entry's lease time, or a later value heard from that entry's leader. It ignores
-   * values from other leaders, even larger ones (rule T1). ↯ A reaches 100 s, which B hears and C does not. C is
-   * elected, resumes at 96 s and grants a lease until 97 s. C dies, B resumes at 100 s, and the lease expires early.
+   * values from other leaders, even larger ones (rule T1). Otherwise a lease could expire early: A reaches 100 s, which
+   * only B hears; C is elected, resumes at 96 s and grants a lease until 97 s; B then succeeds C and would jump to 100
+   * s.
    */
   resume(term: number, last: { readonly term: number; readonly leaseTimeMs: number }): void {
     if (this.term !== last.term || this.valueMs < last.leaseTimeMs) this.valueMs = last.leaseTimeMs;

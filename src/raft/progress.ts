@@ -113,8 +113,8 @@ export class Progress {
    * @returns false for a stale reply
    */
   refused(prevIndex: number, agreedIndex: number): boolean {
-    // ↯ The follower lost entries that it acknowledged in this term. If this reply counted as stale, it would get no
-    // more.
+    // A follower under repair may have lost entries that it acknowledged in this term. If its refusal counted as stale,
+    // it would get no more entries.
     if (this.repairing && prevIndex <= this.matchIndex) this.forgetMatch(prevIndex);
     if (prevIndex <= this.matchIndex || this.state === "snapshot") return false;
     if (this.state === "probe" && prevIndex !== this.nextIndex - 1) return false;
@@ -125,8 +125,8 @@ export class Progress {
 
   /**
    * Assumes that everything in flight was lost, including commit indexes, and resumes from `matchIndex`. A follower
-   * already in probe keeps its `nextIndex`. ↯ A follower disconnects before its first reply. Probing from index 1,
-   * which is long compacted, would send it an unnecessary snapshot.
+   * already in probe keeps its `nextIndex`. Otherwise a follower that disconnects before its first reply would be
+   * probed from index 1, which is long compacted, and get a needless snapshot.
    */
   probe(): void {
     if (this.state === "replicate") {

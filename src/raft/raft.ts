@@ -326,8 +326,8 @@ export class Raft {
 
   /**
    * Whether a deferred message may still be sent. One from an earlier term may acknowledge entries that were truncated
-   * before they were written (rule D2). ↯ Entry 59 of term 1 waits for a slow disk, and the leader of term 2 truncates
-   * it. One flush writes both changes, and the reply to the old leader still acknowledges 59.
+   * before they were written (rule D2). For example, entry 59 of term 1 waits for a slow disk while the leader of term
+   * 2 truncates it. After the flush that writes both changes, the reply to the old leader would still acknowledge 59.
    */
   stillHolds(message: Message): boolean {
     return message.term >= this.term;
@@ -522,7 +522,8 @@ export class Raft {
     const { round, commitIndex, term } = message;
     const envelope = this.envelope(message.from);
     if (round > 0) this.outbox.send({ type: "heartbeatReply", ...envelope, round });
-    // ↯ An idle leader with all entries acknowledged sends no appends, so it would never learn that we lost them.
+    // Report lost entries unasked. An idle leader whose entries are all acknowledged sends no appends, so it would
+    // never learn of the loss.
     if (!this.repairing || commitIndex <= this.log.lastIndex) return;
     this.outbox.send(refused(envelope, this.log, { prevIndex: commitIndex, prevTerm: term }, true));
   }

@@ -147,7 +147,7 @@ export class Snapshots {
       return;
     }
     const isWhole = incoming.durableBytes === snapshot.totalBytes;
-    // ↯ Installing before our term is durable would leave the log ahead of the term after a crash.
+    // Wait until the term is durable. Otherwise a crash could leave the log ahead of the term.
     if (!isWhole || !this.outbox.hardStateDurable || snapshot.term > this.replica.term) return;
     incoming.installing = true;
     this.outbox.install(snapshot);

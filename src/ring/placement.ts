@@ -46,9 +46,9 @@ export interface Placement {
  * Zadimoghaddam, SODA 2018), using the tightest bound. Each shard walks the ring from its own hash and skips full
  * nodes. The result depends only on the set of nodes, S and R, so every node computes the same placement.
  *
- * A purely greedy walk can leave a shard with fewer than R available nodes. ↯ n = 4, R = 3, S = 4, so 3 per node. The
- * first three shards all take A, B and C, and the last has only D. The walk therefore also skips a node when a later
- * node must get the replica (`kept`).
+ * A purely greedy walk can leave a shard with fewer than R available nodes. With n = 4, R = 3 and S = 4, each node has
+ * room for 3. If the first three shards all took A, B and C, the last would have only D. The walk therefore also skips
+ * a node when a later node must get the replica (`kept`).
  *
  * Proof that placement always succeeds. Let T shards remain, including this one, and let cⱼ be the remaining capacity
  * of node j. They can be placed if and only if Σ min(cⱼ, k) ≥ k·R for every k ≤ T (max-flow = min-cut). The left side

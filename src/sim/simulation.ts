@@ -53,8 +53,8 @@ export interface SimParts {
   readonly losses?: boolean | undefined;
 }
 /**
- * Keeps identities far apart, like random ones, since a process numbers requests upward from its identity. ↯ A node
- * asks to add new8, restarts, asks to add new4 under the same number, and confuses the two answers.
+ * Keeps identities far apart, like random ones, since a process numbers requests upward from its identity. Otherwise a
+ * restarted node could reuse a request's number, and take the old request's answer for the new one's.
  */
 const IDENTITY_GAP = 256;
 

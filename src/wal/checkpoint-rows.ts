@@ -25,8 +25,8 @@ export interface CheckpointRows {
 export interface CheckpointDatabases {
   list(): string[];
   /**
-   * Call this at startup, before opening the database. ↯ The node relies on changes that the previous process left only
-   * in the page cache (rule D5).
+   * Call this at startup, before opening the database. Otherwise the node could rely on changes that the previous
+   * process left only in the page cache (rule D5).
    */
   makeDurable(name: string): void;
   /** Creates the database if it does not exist. Does not wait for writers. */

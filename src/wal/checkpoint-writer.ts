@@ -16,7 +16,7 @@ export interface CheckpointTarget {
   readonly kept: readonly number[];
 }
 
-/** ↯ With one commit at the end, all data reaches the disk at once and delays the log's fdatasync. */
+/** With one commit at the end, all data would reach the disk at once and delay the log's fdatasync. */
 const COMMIT_EVERY_BYTES = 2 * 1024 * 1024;
 /** An outline row with this id means that orphaned pieces may exist. No log entry has index 0. */
 export const UNFINISHED = 0;

@@ -31,8 +31,8 @@ export interface FoundHardStates extends HardStateSlot {
 type Done = (error?: Error) => void;
 
 /**
- * The second copy of every group's term, vote and floor, in a file separate from the log (rule D7). ↯ A damaged log
- * loses a vote for X in term 9. "Repaired" to term 8, the node votes for Y in term 9.
+ * The second copy of every group's term, vote and floor, in a file separate from the log (rule D7). Without it, a node
+ * whose damaged log lost its vote in term 9 would return to term 8, and could vote for another candidate in term 9.
  *
  * The copy is written after the log flush with the change and before anything that depends on the change. It is
  * therefore never newer than an intact log; a newer copy proves that the log has lost its tail.
@@ -65,8 +65,8 @@ export class HardStateCopy {
 
   /**
    * Makes both slots durable and the newest equal to the log's state. Called once at startup, because the data just
-   * read may exist only in the page cache (rule D5). ↯ The process is killed between write and sync. On restart the
-   * slot matches the log and is not rewritten. Then power fails, the log is corrupted, and an older vote is used.
+   * read may exist only in the page cache (rule D5). Otherwise a slot that a killed process wrote but never synced
+   * would pass as durable. After a power cut and damage to the log, the node would use an older vote.
    */
   level(hardStates: ReadonlyMap<GroupId, HardState>, flush: number, done: Done): void {
     const { found } = this;
@@ -100,8 +100,8 @@ export class HardStateCopy {
   }
 
   /**
-   * Creates the file, replacing an unusable one. Both slots are valid from the first write on. ↯ If zeros meant "never
-   * written", corruption could zero the slot with the node's first vote. With a damaged log too, the node would believe
+   * Creates the file, replacing an unusable one. Both slots are valid from the first write on. If zeros meant "never
+   * written", corruption could zero the slot with the node's first vote. With a damaged log too, the node would assume
    * that it had never voted.
    */
   private create(done: Done): void {

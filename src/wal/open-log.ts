@@ -152,7 +152,7 @@ class Opening {
     }
     if (first !== undefined || copy?.found !== undefined || hadLog !== true) return;
     const where = this.options.directory ?? "the log";
-    // ↯ All other nodes have left, and the log and votes are lost. The node starts as new, and removed nodes refill it.
+    // Never start as new after losing the log and votes. If all other nodes have left, removed ones would refill it.
     if (repair === undefined) throw new LogDamageError(`There is nothing in ${where}`);
     throw new AmnesiaError(`there is nothing in ${where}`);
   }

@@ -41,7 +41,7 @@ export class Recovery implements RecordVisitor {
       if (this.oldestNeeded > segment.number) throw new DecodeError("the oldest needed segment is newer than this one");
     } catch (error) {
       if (!(error instanceof DecodeError)) throw error;
-      // ↯ Treated as damage, the log would be discarded, and peers would send the same unreadable records again.
+      // An unknown kind is not damage. A repair would discard the log, and the peers would send the same records again.
       if (error instanceof UnknownKindError) {
         throw new LogFormatError(this.pathOf(segment.name), "has records of a kind that this release does not know");
       }

@@ -146,7 +146,7 @@ export class SnapshotStore {
   adopt(group: GroupId, snapshot: Snapshot, database?: string): void {
     const state = this.group(group);
     const { kept } = state;
-    // ↯ A rebuilt snapshot has the same name as the damaged one and would be deleted in its place.
+    // A rebuilt snapshot has the name of the damaged one. If the name stayed listed, the rebuilt file would be deleted.
     const name = snapshotName(group, snapshot, "snapshot");
     state.damaged = state.damaged.filter((other) => other !== name);
     const same = this.find(group, snapshot);

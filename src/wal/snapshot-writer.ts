@@ -6,7 +6,7 @@ import { asError } from "./segment-pool.ts";
 import type { SnapshotFiles } from "./snapshot-files.ts";
 import { SNAPSHOT_HEAD_BYTES, encodeSnapshotHead, snapshotName } from "./snapshot-header.ts";
 
-/** ↯ With one sync at the end, many MiB reach the disk at once and delay the log's fdatasync. */
+/** With one sync at the end, many MiB would reach the disk at once and delay the log's fdatasync. */
 const SYNC_EVERY_BYTES = 1024 * 1024;
 
 /** @param snapshot undefined if and only if there is an error */
@@ -73,7 +73,8 @@ export class SnapshotWriter {
     const { files, group, unfinished } = this;
     const head = encodeSnapshotHead({ group, snapshot, heldBytes: snapshot.totalBytes });
     this.attempt(() => files.write(unfinished, 0, head));
-    // Wait for earlier syncs. ↯ One of them consumes a write error, and the final sync reports success (rule D9).
+    // Wait for earlier syncs. Otherwise one of them could consume a write error, and the final sync would report
+    // success (rule D9).
     this.synced = (): void => {
       if (this.failure !== undefined) this.end(this.failure, snapshot, done);
       else nameDurably(files, group, snapshot, unfinished, (error) => this.end(error, snapshot, done));

@@ -215,7 +215,8 @@ function* leases(state: State): Generator<Step<State>> {
   for (const { id, node, identity } of rosterOf(state, state.rosters.length).members) {
     const i = node - 1;
     const process = state.processes[i] as Process;
-    // ↯ A node is excluded without knowing it, and a delayed duplicate of its join request readmits it.
+    // Compare member ids, because a delayed duplicate of its join request can readmit a node that was excluded
+    // unawares.
     const isAlive = membership(state, process)?.id === id;
     if (isAlive && process.hasLease) {
       if (has(state, "lapses"))

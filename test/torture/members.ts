@@ -113,7 +113,8 @@ export class Members {
 
   /**
    * Waits until the node is ready and all replicas of every group have applied the entries committed before this call.
-   * ↯ The node has recovered only the locks, the next node loses its disk, and a shard has lost two of three replicas.
+   * Otherwise the next node could lose its disk while this one has recovered only the locks, and a shard would lose two
+   * of three replicas.
    *
    * @throws at the deadline
    */

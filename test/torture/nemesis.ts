@@ -72,8 +72,8 @@ export class Nemesis implements Striker {
 
   private async carryOut(fault: PlannedFault): Promise<void> {
     const { history, members, onFault } = this.tools;
-    // Wait for full replication before destroying data, as an operator would. ↯ Two of a shard's three nodes lose their
-    // disks in quick succession, and the shard is lost.
+    // Wait for full replication before destroying data, as an operator would. Otherwise two of a shard's three nodes
+    // could lose their disks in quick succession, and the shard would be lost.
     const lacks = losses.includes(fault.kind) ? await members.lacks() : undefined;
     if (lacks !== undefined) {
       onFault(`${fault.kind} is skipped: ${lacks}`);

@@ -24,13 +24,13 @@ export interface AccessTable {
   readonly revision: number;
   /** Oldest first. */
   readonly tokens: readonly AccessToken[];
-  /** The ids of all tokens ever taken from an access file. ↯ Without them, a restart brings a revoked one back. */
+  /** The ids of all tokens ever taken from an access file. Without them, a restart would bring a revoked one back. */
   readonly adopted: readonly string[];
   /** The newest revision that each node has reported to enforce. */
   readonly confirmed: readonly (readonly [node: string, revision: number])[];
   /**
-   * The wall time at which a restore or recovery last voided all tokens. ↯ Without it, the new cluster adopts an access
-   * file whose token the old one adopted and revoked after the backup.
+   * The wall time at which a restore or recovery last voided all tokens. Without it, the new cluster would adopt an
+   * access file whose token the old one adopted and revoked after the backup.
    */
   readonly voidedAtMs?: number;
 }

@@ -365,8 +365,8 @@ export class CacheHost {
     const isThere = new Set(roster.members.map(({ id }) => id));
     for (const { id } of this.roster.members) if (!isThere.has(id)) this.departures++;
     this.roster = roster;
-    // A member must see every epoch. ↯ The roster arrives in a snapshot. This node cannot know what happened in the
-    // skipped epochs, or which homes its peers used in them.
+    // A member must see every epoch. After a roster from a snapshot, this node cannot know what happened in the skipped
+    // epochs, or which homes its peers used in them.
     const isMember = self !== undefined && isNext;
     if (!isMember && (this.self ?? self) !== undefined) {
       const { entries } = this.node.lines;

@@ -19,8 +19,8 @@ export interface LeaseRequest {
 export interface LeaseGrant {
   readonly id: number;
   /**
-   * The member id as the leader knows it. ↯ A node is excluded, and a late copy of its first request admits it again.
-   * Its old lines are invalid and must not be served under the new lease (rule C4).
+   * The member id as the leader knows it. A late copy of an excluded node's first request can admit it again, under a
+   * new id. Its old lines are then invalid and must not be served under the new lease (rule C4).
    */
   readonly member: number;
 }

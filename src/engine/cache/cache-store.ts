@@ -36,9 +36,9 @@ export interface CacheStore {
   readonly servedBy: "store" | "origin";
 
   /**
-   * Reads and fences the key in one atomic step: afterwards, a `save` with a version below `fence` has no effect. ↯ An
-   * owner sends a write, pauses and is excluded. The next owner loads and caches the older value, and then the write
-   * arrives.
+   * Reads and fences the key in one atomic step: afterwards, a `save` with a version below `fence` has no effect.
+   * Otherwise the delayed write of an excluded owner could arrive after the next owner has loaded and cached the older
+   * value.
    *
    * @param fence a version above all those issued for the key so far
    * @returns undefined if there is no value

@@ -148,17 +148,16 @@ export class RosterKeeper {
       if (member !== 0 || intent !== "staying" || !this.isFresh(report)) continue;
       if (roleIn(this.group.raft.configuration, node) === "none") continue;
       if (members.some((known) => known.identity === identity)) continue;
-      // ↯ A node is admitted while one member cannot hear it. It blocks every write that involves both, is excluded,
-      // and joins again.
+      // Admit only a node that every member hears. Otherwise it would block writes, be excluded, and join again.
       const others = members.filter((other) => other.node !== node && !state.excluded.has(other.id));
       if (others.every((other) => this.hearEachOther(state, node, other.node))) yield { type: "join", node, identity };
     }
   }
 
   /**
-   * Stops granting leases to members that block others. ↯ Two members reach the leader but not each other, so a write
-   * by one waits forever for the other. Or a member stops applying the log, and every key that moved in the last epoch
-   * waits for it.
+   * Stops granting leases to members that block others. If two members reach the leader but not each other, a write by
+   * one would wait indefinitely for the other. If a member stops applying the log, every key that moved in the last
+   * epoch would wait for it.
    */
   private excludeBlockers(state: LeaderState): void {
     const { epoch, members: all } = this.roster();

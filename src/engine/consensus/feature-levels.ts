@@ -26,7 +26,9 @@ export class FeatureLevels {
   /** @param own the highest level that this release supports */
   constructor(readonly own: number) {}
 
-  /** Never below the cluster's level. ↯ A node whose hold came too late could never become a voter of a shard. */
+  /**
+   * Never below the cluster's level. Otherwise a node whose hold came too late could never become a voter of a shard.
+   */
   get announced(): number {
     const { own, policy } = this;
     return policy?.hold === undefined ? own : Math.min(own, Math.max(policy.hold, policy.controlLevel()));
@@ -63,9 +65,8 @@ export class FeatureLevels {
   }
 
   /**
-   * The highest level that every replica supports, or undefined while one has not announced its level. ↯ The level is
-   * raised for the two nodes that are up. The third returns with an old release and applies the same entries
-   * differently.
+   * The highest level that every replica supports, or undefined while one has not announced its level. Otherwise a node
+   * that is down could return with an old release, and apply entries of the raised level differently.
    */
   common({ voters, learners }: Configuration, self: ReplicaId): number | undefined {
     let common = this.own;

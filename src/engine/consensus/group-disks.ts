@@ -13,14 +13,14 @@ const SLOW_PAUSE_MS = 60_000;
 
 /**
  * Decides from the disks of a group's voters which proposals the leader accepts, whether lease time runs, and where to
- * transfer leadership (rule D9). Each group decides separately. ↯ Three of five nodes have room, but two of a shard's
- * three replicas do not. The shard accepts entries that never commit.
+ * transfer leadership (rule D9). Each group decides separately. Otherwise a shard whose own replicas lack room would
+ * accept entries that never commit, as long as most other nodes had room.
  */
 export class GroupDisks {
   /** The voters other than this node. */
   private voters: readonly ReplicaId[] = [];
   private selfVotes = true;
-  /** Kept per group. ↯ A node with a slow disk leads nine groups and transfers only one per minute. */
+  /** Kept per group. With one pause per node, a node with a slow disk would transfer only one group a minute. */
   private handOverNotBeforeMs = Number.NEGATIVE_INFINITY;
 
   constructor(
@@ -37,8 +37,8 @@ export class GroupDisks {
   get isStalled(): boolean {
     const { node } = this;
     if (node.allHaveRoom) return false;
-    // ↯ One of three nodes is exhausted and one is down. Heartbeat rounds succeed but nothing commits, so leases
-    // expire.
+    // Count an unreachable voter as exhausted. With one of three exhausted and one down, heartbeat rounds succeed but
+    // nothing commits, so leases would expire.
     return node.state === "exhausted" || !this.isMajority((state) => state !== "exhausted", "exhausted");
   }
 

@@ -298,8 +298,8 @@ export class GroupHost<Command, Result> {
 
   /**
    * Returns an empty host to replace this one. The log and state are discarded, but the term, the vote and the position
-   * of the log's end are kept. If the node rejoins, it acts as a replica that lost all its entries (rule D7). ↯ It
-   * forgets its vote in term 9, rejoins under the same id, and votes for another candidate.
+   * of the log's end are kept. If the node rejoins, it acts as a replica that lost all its entries (rule D7). If it
+   * forgot its vote, it could rejoin under the same id and vote for another candidate in the same term.
    */
   renewed(): GroupHost<Command, Result> {
     const next = this.options.renew(this);

@@ -392,9 +392,8 @@ export class Ingress<Command, Result> {
   }
 
   /**
-   * Whether the last attempt is probably just delayed: outcomes keep arriving, and no later attempt has overtaken it. ↯
-   * 100,000 requests arrive at once and the log lags by seconds. Every second all of them are appended again, so it
-   * never catches up.
+   * Whether the last attempt is probably just delayed: outcomes keep arriving, and no later attempt has overtaken it.
+   * Otherwise a log that lags by seconds under a burst would get every request again each second, and never catch up.
    */
   private isInFlight({ open }: PendingOperation<Result>, nowMs: number): boolean {
     return nowMs - this.lastOutcomeMs < REPROPOSE_MS && (open.at(-1) ?? 0) > this.arrivedAttempt;

@@ -47,11 +47,12 @@ export class MembersInForce {
   private onlyVoter(): ReplicaId | undefined {
     const { log, repairing } = this.replica;
     const { index, configuration } = log.configurations.current;
-    // ↯ A node founds the cluster alone, others join, and it loses its log. Until it is repaired, it sees only its
-    // initial configuration.
+    // A founder that lost its log sees only its initial configuration until it is repaired, although others have
+    // joined.
     if (repairing) return undefined;
     if (configuration.voters.length === 1) return configuration.voters[0];
-    // ↯ The entry that adds the second voter is rolled back. The commit index is also unknown just after a restart.
+    // An uncommitted entry that adds the second voter may be rolled back. Just after a restart, the commit index is
+    // unknown.
     return index <= log.commitIndex ? 0 : undefined;
   }
 }

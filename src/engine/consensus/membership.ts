@@ -123,16 +123,15 @@ export class Membership {
   asked(peer: ReplicaId, question: MembershipQuestion, nowMs: number): void {
     const { raft } = this;
     if (this.work.some((work) => work.peer === peer && work.question.id === question.id)) return;
-    // ↯ An add request from term 5 is delayed. The leader of term 6 adds the node, and it is removed again. The late
-    // request then adds it a second time.
+    // Refuse a request of another term. Otherwise a delayed request could add a node that was since added and removed.
     if (raft.role !== "leader" || question.term !== raft.term) {
       this.answer(peer, question, { type: "notLeader", replica: 0 }, nowMs);
       return;
     }
     const before = this.endOf(peer, question);
     if (before !== undefined) this.answer(peer, question, before, nowMs);
-    // If there is no room, stay silent and let the peer retry. ↯ The request gets a definite refusal, and then its
-    // duplicate finds room.
+    // If there is no room, stay silent and let the peer retry. If the request got a definite refusal, its duplicate
+    // could still find room and be carried out.
     else if (this.work.length < MAX_REQUESTS) {
       this.work.push({ peer, question, createdAtMs: nowMs, gaveWay: false, proposed: false });
       this.carryOut(nowMs);
@@ -142,8 +141,7 @@ export class Membership {
   answered({ id, term, end }: MembershipAnswer, nowMs: number): void {
     const request = this.requests.find((each) => each.id === id);
     if (request === undefined) return;
-    // ↯ The leader of term 5 refuses and is deposed. Its reply arrives while the leader of term 6 carries out the
-    // change.
+    // Ignore a deposed leader's refusal, because its successor may be carrying out the change.
     if (term !== request.askedTerm && end.type !== "done") return;
     if (end.type === "notLeader") {
       request.askAtMs = nowMs + ASK_AGAIN_MS / 5;
@@ -227,28 +225,28 @@ export class Membership {
     const { change, term } = work.question;
     if (raft.role !== "leader" || raft.term !== term) return { type: "notLeader", replica: 0 };
     const isLate = nowMs - work.createdAtMs >= WORK_MS;
-    // ↯ The change's own entry waits for slow disks. It is refused as busy, which is definite (rule Q2), and then
-    // commits.
+    // The pending entry may be this change's own and still commit, so a definite refusal would be wrong (rule Q2).
     if (!this.isIdle) return isLate ? unfinished(work.question, work.proposed) : undefined;
     if (services.featureLevel() < MEMBERSHIP_LEVEL) {
       if (nowMs - work.createdAtMs < WORK_MS / 2) return undefined;
       return { type: "outdated", replica: services.features.lagging(raft.configuration, self, MEMBERSHIP_LEVEL) };
     }
     if (change.type === "acceptLoss") return this.acceptLoss(work, change, isLate);
-    // ↯ One of the two remaining voters is under repair. If the other restarts, no leader can ever be elected (rule
-    // D7).
+    // A voter under repair does not count. If one of two remaining voters were under repair and the other restarted, no
+    // leader could ever be elected (rule D7).
     const isSound = (replica: ReplicaId): boolean =>
       replica === self || (services.isConnected(replica) && raft.follower(replica)?.repairing !== true);
     const next = nextStep(change, raft.configuration, isSound);
     if (next.type === "end" && next.end.type === "done") return next.end;
     if (isInDoubt(work.question, raft.configuration)) return { type: "timedOut", replica: 0 };
     if (next.type === "end") return next.end;
-    // ↯ The disk is full for an hour, and then removals that the operator abandoned long ago take effect.
+    // Give up on a late request. Otherwise a removal that the operator abandoned could take effect much later.
     if (isLate) return unfinished(work.question, work.proposed);
     if (change.type === "remove" && this.isNeeded(change.replica)) return undefined;
     if (change.type === "remove" && services.announcesLeaving()) {
       const { leaving } = raft.configuration.facts ?? {};
-      // One node leaves at a time. ↯ The last two nodes are both leaving, and pass leadership back and forth forever.
+      // One node leaves at a time. Otherwise the last two nodes could both be leaving, and pass leadership back and
+      // forth indefinitely.
       if (leaving !== undefined && !leaving.includes(change.replica)) return undefined;
       const announced = withLeaver(raft.configuration, change.replica);
       if (announced !== undefined) {
@@ -256,7 +254,7 @@ export class Membership {
         return undefined;
       }
     }
-    // ↯ A node is removed and stops. A shard in which it is one of two voters never commits again (rule R6).
+    // Wait for the shards to release the node. One in which it is one of two voters would never commit again (rule R6).
     if (change.type === "remove" && !services.mayLeave(change.replica, change.isLost === true)) return undefined;
     if (change.type === "remove" && change.replica === self && this.givesWay(work)) return undefined;
     if (raft.proposeConfiguration(next.configuration) === "accepted") work.proposed = true;
@@ -295,9 +293,8 @@ export class Membership {
   }
 
   /**
-   * Whether the voter must stay until another replica has caught up. ↯ {A, B, C}: C's disk was replaced, and C does not
-   * vote yet. B leaves, and then A loses its disk with the only full copy. A voter that is down protects nothing and
-   * need not stay.
+   * Whether the voter must stay until another replica has caught up. For example, in {A, B, C}, C is refilling a
+   * replaced disk. If B left, A would hold the only full copy. A voter that is down protects nothing and need not stay.
    */
   private isNeeded(replica: ReplicaId): boolean {
     const { raft, services } = this;
@@ -311,8 +308,8 @@ export class Membership {
   }
 
   /**
-   * Clears the leaving mark of a replica whose removal is no longer requested. ↯ A shard cannot remove the replica, or
-   * the leader crashes, and the request times out. With the mark in place, no shard ever uses the node again.
+   * Clears the leaving mark of a replica whose removal is no longer requested. A request times out if a shard cannot
+   * remove the replica or the leader crashes. If the mark stayed, no shard would use the node again.
    */
   private clearAbandonedRemoval(nowMs: number): boolean {
     const { raft } = this;
@@ -346,7 +343,7 @@ export class Membership {
     if (!services.promotesLearners()) return;
     for (const learner of configuration.learners) {
       if (!services.isConnected(learner) || !raft.isCaughtUp(learner)) continue;
-      // ↯ A node with an old release joins, cannot apply entries, and displaces a voter that serves (rule R7).
+      // A learner with an old release cannot apply the entries, and would displace a voter that can (rule R7).
       if (!services.features.knows(learner, services.featureLevel())) continue;
       raft.proposeConfiguration(promoted(configuration, learner));
       return;
@@ -367,7 +364,8 @@ export class Membership {
   }
 
   /**
-   * The recorded result for a duplicate request. ↯ A request gets a definite refusal, and its late copy is carried out.
+   * The recorded result for a duplicate request. Otherwise a late copy could be carried out after the request got a
+   * definite refusal.
    */
   private endOf(peer: ReplicaId, { id }: MembershipQuestion): MembershipResult | undefined {
     if (this.endedTerm !== this.raft.term) this.ended.clear();
@@ -404,10 +402,10 @@ function withoutLostFlag(change: MembershipChange): MembershipChange {
 /**
  * Whether an earlier leader may already have added the node. If so, the request is neither carried out nor refused.
  *
- * ↯ The leader of term 5 adds X as replica 4 and crashes before replying. X is removed. The leader of term 6 gets the
- * retry and adds X again as replica 5. Or X has become a voter or the cluster has filled up meanwhile, and a change
- * that happened gets a definite refusal (rule Q2). A removal is never in doubt: replica ids are not reused, so a
- * replica that is still a member was not removed.
+ * A leader may add the node and crash before it replies. If the node has been removed since, the retry would add it
+ * again. If it has become a voter or the cluster has filled up, a change that happened would get a definite refusal
+ * (rule Q2). A removal is never in doubt: replica ids are not reused, so a replica that is still a member was not
+ * removed.
  */
 function isInDoubt({ change, triedFrom }: MembershipQuestion, configuration: Configuration): boolean {
   return change.type === "add" && triedFrom !== 0 && nextReplica(configuration) > triedFrom;

@@ -110,7 +110,7 @@ export class ShardHealth {
     if (!isNews && nowMs - (this.toldAtMs.get(group) ?? Number.NEGATIVE_INFINITY) < REPORT_EVERY_MS) return;
     this.toldAtMs.set(group, nowMs);
     for (const peer of peers) {
-      // ↯ A release that does not know this message closes the connection.
+      // A release that does not know this message would close the connection.
       if (peer !== self && features.knows(peer, CORRECTIONS_LEVEL)) this.services.send(peer, message);
     }
   }

@@ -42,8 +42,8 @@ export class ShardLosses {
 
   /**
    * Picks the replica with the most up-to-date log, which contains every entry that the others know to be committed
-   * (Raft §5.4.1). Every member that may hold a copy must report first. ↯ The control leader is the first to notice
-   * that the shard is leaderless, has not yet heard from the surviving replica, and restarts the shard empty.
+   * (Raft §5.4.1). Every member that may hold a copy must report first. Otherwise the control leader could restart a
+   * leaderless shard empty before it has heard from the surviving replica.
    *
    * @param desired the desired replicas, best first. If no copy survives, the first restarts the shard empty.
    */

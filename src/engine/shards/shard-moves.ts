@@ -54,9 +54,9 @@ interface LeaderState {
  * can continue.
  *
  * Each configuration records in `asOf` the cluster view that it was based on, and no leader acts on an older view. So
- * once a shard has committed a configuration without a node that was known to be leaving, no leader adds it back. ↯ A
- * node leaves the cluster just as a leader with a stale view makes it the second of two voters. The shard never commits
- * again.
+ * once a shard has committed a configuration without a node that was known to be leaving, no leader adds it back.
+ * Otherwise a leader with a stale view could make a departing node the second of two voters, and the shard would never
+ * commit again.
  */
 export class ShardMoves {
   private readonly leaderStates = new Map<GroupId, LeaderState>();
@@ -108,7 +108,7 @@ export class ShardMoves {
     if (leaving.length === 0 && isAwaited(view, configuration)) return configuration;
     const undesired = learners.find((replica) => !desired.includes(replica));
     if (undesired !== undefined) return this.without(undesired, raft, state);
-    // ↯ A node with an old release cannot apply entries, and displaces a voter that serves (rule R7).
+    // A learner with an old release cannot apply the entries, and would displace a voter that can (rule R7).
     const knows = (replica: ReplicaId): boolean => this.services.features.knows(replica, machine.featureLevel);
     const ready = learners.find((replica) => this.isSound(raft, replica) && raft.isCaughtUp(replica) && knows(replica));
     if (ready !== undefined) return promoted(configuration, ready);
@@ -119,8 +119,8 @@ export class ShardMoves {
 
   /**
    * Removes the surplus replica last, so that the shard never has too few, whether it is rebalancing or a node is
-   * leaving. ↯ {A, B, C}: C leaves the cluster, and D needs minutes to copy the queues. Meanwhile B loses its disk, and
-   * A alone is not a majority of two.
+   * leaving. Copying the queues to a new replica can take minutes. If {A, B, C} dropped C first and B then lost its
+   * disk, A alone would not be a majority.
    */
   private withoutSurplus(
     raft: Raft,

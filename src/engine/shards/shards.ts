@@ -124,9 +124,9 @@ export class Shards implements ShardPolicy {
   }
 
   /**
-   * This node's roles in the shard's committed and newest configurations. Both matter. ↯ A leader appends its own
-   * removal, and no other node has the entry. Until it commits, no other node can be elected (Raft thesis §4.2.2). Or a
-   * node restarts and does not yet know that its addition has committed.
+   * This node's roles in the shard's committed and newest configurations. The committed one matters because, until a
+   * leader's own removal commits, that node may be the only one that can be elected (Raft thesis §4.2.2). The newest
+   * matters because a restarted node does not yet know that its addition has committed.
    */
   private rolesIn(shard: Pick<AnyGroup, "group" | "raft">): ReturnType<typeof roleIn>[] {
     const { reports, services } = this;
@@ -173,8 +173,8 @@ export class Shards implements ShardPolicy {
    * that is permanently gone: its next leader will see that the replica has left the cluster. A lost shard delays only
    * its own replicas.
    *
-   * ↯ {A, B}: B loses its disk. B cannot be replaced until the shard removes it, and the shard has no leader until B is
-   * replaced.
+   * Otherwise a shard {A, B} in which B lost its disk would be stuck: B could not be replaced until the shard removed
+   * it, and the shard has no leader until B is replaced.
    */
   private isAwaited(shard: AnyGroup, replica: ReplicaId, isGone: boolean): boolean {
     const { control, losses, services, health } = this;
@@ -271,7 +271,8 @@ export class Shards implements ShardPolicy {
       const { index, configuration } = members;
       const report = { type: "shardReport", group, term: raft.term, index, configuration } as const;
       for (const peer of control.followMembers().replicas.keys()) {
-        // Wait for the peer to announce its level. ↯ A release that does not know this message closes the connection.
+        // Wait for the peer to announce its level. A release that does not know this message would close the
+        // connection.
         if (this.services.features.knows(peer, PLACEMENT_LEVEL)) this.services.send(peer, report);
       }
     }

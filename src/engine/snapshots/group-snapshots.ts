@@ -131,8 +131,8 @@ export class GroupSnapshots {
     statistics.snapshotsFailed++;
     news({ type: "failed", index, failure });
     if (failure.reason === "disk") failed(new Error(failure.message));
-    // ↯ Checkpoints share pages, so one bad page damages both. No further snapshot can be built, and the log grows
-    // until the disk is full.
+    // Checkpoints share pages, so one bad page can damage both. Stop for a repair then: no further snapshot can be
+    // built, and the log would grow until the disk is full.
     if (!isUnrecoverable || raft.configuration.voters.length === 1) return;
     const damage = `Group ${group} has no usable snapshot (${failure.message})`;
     failed(new LogDamageError(damage, "start the node again, and it repairs itself from the other nodes"));

@@ -14,8 +14,8 @@ export interface SnapshotPace {
 /**
  * Selects the *points*, the entries of which every replica takes a snapshot. A point is a multiple of
  * `snapshotEveryEntries`, or completes `snapshotEveryBytes` since the previous point. The choice depends on the log and
- * the state, and not on when this replica's builds end. ↯ A busy replica takes each snapshot a little later than its
- * peers. When it becomes leader, a follower discards the gigabyte that it has received.
+ * the state, and not on when this replica's builds end. Otherwise the replicas' snapshots would differ, and a change of
+ * leader would make a follower discard the part that it has received.
  *
  * A replica that starts from a backup's snapshot, which is no point, counts bytes differently until the next multiple.
  */

@@ -44,8 +44,8 @@ export interface SchedulerOptions {
 const FIRST_RETRY_MS = 1_000;
 const LAST_RETRY_MS = 60_000;
 /**
- * Caps the pause between builds. ↯ On a busy machine a build takes a minute and the pause another. Meanwhile the log
- * grows by gigabytes, which a restart has to read.
+ * Caps the pause between builds. On a busy machine a build can take a minute. During an equal pause the log would grow
+ * by gigabytes, which a restart has to read.
  */
 const MAX_REST_MS = 5_000;
 
@@ -82,8 +82,8 @@ export class SnapshotScheduler {
     const { raft, self, present, captures, pace } = this.options;
     const point = present();
     const { voters } = raft.log.configurations.at(point.index);
-    // ↯ A node that joined later does not know the members before the first change in its log. Its snapshot would pass
-    // an empty configuration to other replicas.
+    // A node that joined later does not know the members before the first change in its log. A snapshot of this point
+    // would pass an empty configuration to other replicas.
     if (voters.length === 0) return;
     // A sole voter has no peer to confirm its capture.
     const captured = raft.configuration.voters.length > 1 ? captures.take(point.index) : undefined;
@@ -92,7 +92,7 @@ export class SnapshotScheduler {
     const slotMs = Math.min((nowMs - this.previousPointMs) / voters.length, maxSnapshotSlotMs);
     // The peers get one slot to confirm a capture.
     const slots = voters.filter((voter) => voter < self).length + (captured === undefined ? 0 : 1);
-    // ↯ Each new point postpones the replay again, and the log is never compacted.
+    // Keep an earlier time. Otherwise each new point would postpone the replay, and the log would never be compacted.
     const replayAtMs = Math.min(nowMs + slots * slotMs, this.pending?.replayAtMs ?? Infinity);
     this.pending = { ...point, captured, replayAtMs };
     this.previousPointMs = nowMs;
@@ -191,7 +191,7 @@ export class SnapshotScheduler {
     this.retryMs = FIRST_RETRY_MS;
     this.unreadable = 0;
     const { maxTrailingBytes = limits.maxTrailingBytes } = pace;
-    // Bound the trailing entries by size. ↯ Thousands of large batches are kept, and a restart reads gigabytes.
+    // Bound the trailing entries by size. Otherwise thousands of large batches would make a restart read gigabytes.
     const entryBytes =
       Math.max(1, appliedBytes - this.snapshotBytes) / Math.max(1, snapshot.index - (raft.log.snapshot?.index ?? 0));
     const trailing = Math.floor(maxTrailingBytes / entryBytes);

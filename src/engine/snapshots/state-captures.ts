@@ -15,8 +15,8 @@ export interface CaptureOptions extends Pick<ExchangeOptions, "group" | "self" |
 /**
  * Encodes a small state on the loop, which saves the worker from applying every entry a second time. The bytes may be
  * written only if a majority has captured the same ones (rule R8). The state hash cannot show that, because it covers
- * the changes and not the memory. ↯ A bit flips in an idle hold. The hashes still agree, and the snapshot carries the
- * damage across a restart and to the next new follower.
+ * the changes and not the memory. If a bit flipped in an idle hold, the hashes would still agree, and the snapshot
+ * would carry the damage across a restart and to the next new follower.
  */
 export class StateCaptures {
   readonly exchange: StateExchange;

@@ -140,7 +140,7 @@ export class ApplyJournalFile implements ApplyJournal {
     }
   }
 
-  /** Deletes a mark that cannot be updated. ↯ Otherwise the next crash is blamed on an entry applied long ago. */
+  /** Deletes a mark that cannot be updated. Otherwise the next crash would be blamed on an entry applied long ago. */
   private dropMark(error: unknown): void {
     this.release();
     this.guarded(() => rmSync(this.path, { force: true }));

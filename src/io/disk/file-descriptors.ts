@@ -6,11 +6,11 @@ import { errorCode } from "./durable-file.ts";
  * the log must still be able to open files. One descriptor is kept in reserve. Once that is used, the oldest file is
  * closed and later reopened on demand.
  *
- * ↯ Connections reach the limit and the log needs its next segment. EMFILE stops the node, its clients move to the next
- * node, and that one stops too.
+ * Otherwise EMFILE would stop the node when the log needs its next segment. Its clients would move to the next node,
+ * and stop that one too.
  */
 export class FileDescriptors {
-  /** In use by another thread, so it is not closed here. ↯ Its number is reused, and the sync reaches another file. */
+  /** In use by another thread. If it were closed, its number could be reused, and the sync would reach another file. */
   busy: number | undefined;
   private readonly byName = new Map<string, number>();
   private spare: number | undefined = openSync("/dev/null", "r");

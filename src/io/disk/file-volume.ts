@@ -152,8 +152,8 @@ export class FileVolume implements Volume {
   }
 
   /**
-   * Makes the loop wait for a hung disk, so that the peers elect another leader. ↯ The leader keeps sending heartbeats
-   * but applies nothing, so it answers no request and proposes no expiry.
+   * Makes the loop wait for a hung disk, so that the peers elect another leader. Otherwise the leader would keep
+   * sending heartbeats while it applies nothing, answers no request and proposes no expiry.
    */
   private blockOnDisk(descriptor: number): void {
     if (this.closed) return;

@@ -36,8 +36,8 @@ export class PeerIncarnations {
   }
 
   /**
-   * Whether all other nodes have left, making this node's log the only copy. ↯ Three nodes shrink to one, which runs
-   * for a year. A bit in its log flips, and repair discards the log although no peer can refill it.
+   * Whether all other nodes have left, making this node's log the only copy. A repair must not discard such a log,
+   * because no peer could refill it.
    */
   get isAlone(): boolean {
     return this.kept.alone;

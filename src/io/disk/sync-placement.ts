@@ -11,8 +11,8 @@ const PROBE_EVERY = 32;
  * Chooses where the log's next fdatasync runs: on the event loop if the disk is fast, and in the thread pool if it is
  * slow.
  *
- * Only a sync on the loop can be timed, because the callback of another also waits for the loop's other work. ↯ A busy
- * leader takes that delay for a slow disk, never returns to the loop, and hands its leadership to an idle follower.
+ * Only a sync on the loop can be timed, because the callback of another also waits for the loop's other work. A busy
+ * leader would take that delay for a slow disk, never return to the loop, and hand its leadership to an idle follower.
  */
 export class SyncPlacement {
   private isSlow = false;

@@ -15,7 +15,7 @@ const codings: Readonly<Record<string, Decode>> = {
   br: brotli,
   zstd: async (bytes, options) => {
     await zstd(bytes, options);
-    // Decode twice. ↯ `node:zlib` enforces the size limit but accepts a truncated frame; Bun's decoder has no limit.
+    // Decode twice: `node:zlib` enforces the size limit but accepts a truncated frame, and Bun's decoder has no limit.
     return Bun.zstdDecompress(bytes);
   },
 };

@@ -50,7 +50,7 @@ function lifetimeOf(directives: Directives, headers: ReplyHeaders, nowMs: number
   for (const name of ["s-maxage", "max-age"]) {
     if (directives.has(name)) return (deltaSeconds(directives.get(name)) ?? 0) * 1000;
   }
-  // Honour `Pragma`. ↯ An HTTP/1.0 origin sends only `Pragma: no-cache`, and its reply is cached until deleted.
+  // An HTTP/1.0 origin may send only `Pragma: no-cache`. Its reply would otherwise be cached until it is deleted.
   if (headers["expires"] === undefined) return textOf(headers, "pragma").toLowerCase() === "no-cache" ? 0 : undefined;
   const expiresAtMs = httpDate(textOf(headers, "expires"));
   return expiresAtMs === undefined ? 0 : expiresAtMs - (httpDate(textOf(headers, "date")) ?? nowMs);

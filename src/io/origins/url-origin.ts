@@ -115,8 +115,8 @@ export class UrlOrigin implements CacheStore {
         response.on("error", brokenOff);
       });
       sent.on("error", ({ message, code }: NodeJS.ErrnoException) => {
-        // Retry outside the pool, which may hold more dead connections. ↯ The origin closes an idle connection while
-        // this request is in flight.
+        // The origin may close an idle connection while a request is in flight. Retry outside the pool, which may hold
+        // more dead connections.
         if (state === "asked" && sent.reusedSocket && CLOSED.has(code)) send(false);
         else cut(`does not answer (${message})`);
       });

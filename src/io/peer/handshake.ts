@@ -161,8 +161,8 @@ function checkIncarnation(
 ): Refusal | undefined {
   const live = expectation.liveIncarnation(greeting.replica);
   if (live !== undefined && live !== greeting.incarnation) return refuseDuplicate(nodeId);
-  // ↯ {A,B,C} adds D and E, which never connect to B. B is wiped while A and C are down. Trusting first contact alone,
-  // D and E would let B vote and elect a leader that lacks entries committed by A, B and C.
+  // Check the log's record too, not only the first contact. Otherwise nodes that never met a wiped node would let it
+  // vote, and could elect a leader that lacks committed entries.
   const known = [written, expectation.knownIncarnation(greeting.replica)];
   if (known.every((incarnation) => incarnation === undefined || incarnation === greeting.incarnation)) return undefined;
   // Rule M1: it may have forgotten votes and acknowledged entries.

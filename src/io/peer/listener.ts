@@ -99,7 +99,7 @@ export class PeerListener {
     this.pending.add(incoming);
     incoming.open();
     if (this.pending.size <= this.context.bounds.maxPendingHandshakes) return;
-    // ↯ If the newest connection were closed instead, a stranger's idle connections would keep every peer out.
+    // If the newest connection were closed, a stranger's idle connections would keep every peer out.
     const text = "too many connections are in their handshake: let only nodes reach the peer port";
     this.context.sources.surplus([...this.pending])?.reject({ reason: "overloaded", text });
   }

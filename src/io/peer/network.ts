@@ -92,12 +92,12 @@ export class TcpPeerNetwork implements PeerNetwork {
     // turn.
     if (onlyVoter !== undefined) this.isAlone = onlyVoter === self;
     this.persistAlone();
-    // Use the latest value, not the maximum. ↯ A joining node knows today's members, then replays an old configuration.
-    // With the maximum, every node that joined since appears removed and is told to stop.
+    // Use the latest value, not the maximum. A joining node knows today's members, and then replays old configurations.
+    // With the maximum, every node that joined since would appear removed and be told to stop.
     this.settledBelow = settledBelow;
     for (const [replica, node] of replicas) {
-      // ↯ A replaced node restarts with a log that names its former replica. It dials itself as that replica, refuses
-      // itself as removed, and stops.
+      // A replaced node's log may name its former replica. If it dialed that, it would refuse itself as removed, and
+      // stop.
       if (replica === self || node === undefined || node.nodeId === nodeId) continue;
       if (!this.isContradicted(replica, node)) this.add(replica, node);
     }
@@ -251,8 +251,8 @@ export class TcpPeerNetwork implements PeerNetwork {
   }
 
   /**
-   * Adopts the address that a peer advertises, instead of dialing its old one indefinitely. ↯ All nodes change
-   * addresses and one knows only the old ones: the next failure leaves the cluster without a leader.
+   * Adopts the address that a peer advertises, instead of dialing its old one indefinitely. Otherwise a node that knows
+   * only old addresses would stay cut off, and the next failure would leave the cluster without a leader.
    */
   private learnAddress(member: PeerMember, address: PeerAddress): void {
     if (address.port === 0 || isWildcard(address.host) || isSameAddress(member.advertised, address)) return;
@@ -280,10 +280,9 @@ export class TcpPeerNetwork implements PeerNetwork {
    * Whether a greeting overrides this node's log on which node owns a replica id. A node learns its replica id only
    * after the assignment commits, whereas log records from `settledBelow` upwards are not known to be committed.
    *
-   * ↯ {A,B,C} becomes {C,D,E} while C is down. C does not know the new leader, and only nodes unknown to C have the
-   * log.
-   * ↯ A leader adds X as replica 4 in an entry that reaches only B. Another leader adds Y (or a wiped X) as replica 4.
-   * That node becomes leader and could overwrite the entry, but B refuses it indefinitely.
+   * Two cases need this. If {A, B, C} becomes {C, D, E} while C is down, only nodes unknown to C have the log. And if
+   * an entry that adds X as replica 4 reaches only B, another leader may add Y (or a wiped X) as replica 4. Should that
+   * node lead, B would otherwise refuse the one node that can overwrite the entry.
    */
   private overridesLog({ replica, nodeId, incarnation }: Greeting): boolean {
     if (!this.mayHaveJoined(replica)) return false;

@@ -38,7 +38,7 @@ export function openDatabaseFile(path: string): Database {
 /**
  * Opens a database without modifying it or any file next to it. No other connection may write to it meanwhile.
  *
- * ↯ The process was killed during a commit. The main file is partly updated, and a normal open would run recovery.
+ * After a process was killed during a commit, the main file is partly updated, and a normal open would run recovery.
  */
 export function openUnchanged(path: string): Database {
   const flags = constants.SQLITE_OPEN_READONLY | constants.SQLITE_OPEN_URI;

@@ -210,8 +210,8 @@ export class Recovery {
   }
 
   /**
-   * Stops removed nodes that cannot learn of their removal, as an operator would. ↯ A node is removed during a
-   * partition and all its peers are replaced: it campaigns indefinitely and no node hears it.
+   * Stops removed nodes that cannot learn of their removal, as an operator would. A node that was removed during a
+   * partition, and whose peers were all replaced, would otherwise campaign indefinitely.
    */
   private endForgotten(): void {
     const { nodes, network, checks } = this.simulation;

@@ -31,8 +31,8 @@ export function corruptDisk(
   if (scan?.last === undefined || copy === undefined) return undefined;
   // A crash during a write may have torn a slot of the copy. The log must then stay intact.
   const corruptsVotes = !copy.isNewest || random.chance(0.2);
-  // ↯ The evidence of the damage, or the intact copy, is only in the page cache, and power fails before the next start
-  // syncs it: the log then ends at the damage and looks torn.
+  // Corrupt only durable files. If the evidence of the damage or the intact copy were only in the page cache, a power
+  // cut would leave a log that ends at the damage and merely looks torn.
   if (!log.isDurable || !(corruptsVotes || votes.isDurable)) return undefined;
   if (corruptsVotes) return corruptVotes(random, votes);
   return random.chance(0.6) ? flipBit(random, log, scan) : loseMore(random, log, scan);

@@ -9,8 +9,8 @@ import type { World } from "../world.ts";
 /** Timeout of one attempt: the node may be dead. */
 const TIMEOUT_MS = 3_000;
 /**
- * Every node abandons an attempt within this time, so only a later refusal is final. ↯ A join is refused on the retry,
- * but the first attempt succeeds: the node is never started and never catches up.
+ * Every node abandons an attempt within this time, so only a later refusal is final. If a retry's refusal counted while
+ * the first attempt could still succeed, the added node would never be started.
  */
 const OPEN_MS = 15_000;
 /** Outcomes that need no retry. */

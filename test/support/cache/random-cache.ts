@@ -368,7 +368,7 @@ export class RandomCache {
     return cache.epoch > 0 && this.roster.members.some((each) => each.identity === identity);
   }
 
-  /** Checks the home's directory against the lines that the nodes hold. ↯ This reads private fields. */
+  /** Checks the home's directory against the lines that the nodes hold. It reads private fields. */
   private compare({ cache }: Member): void {
     const inner = cache as unknown as {
       directory: Record<"busy" | "early" | "loads", { size: number }> & {

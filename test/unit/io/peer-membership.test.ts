@@ -105,8 +105,8 @@ describe("a node checked against a peer's log", () => {
     ["another incarnation", "node2", 7],
   ])("is admitted while an uncommitted entry assigns its replica id to %s", async (_what, nodeId, incarnation) => {
     const [a, b] = pairByItself({}, { incarnation: "8" });
-    // ↯ An old leader adds node9 as replica 2 in an entry that reaches only node1. Another leader adds node2 as
-    // replica 2, and node2 becomes leader. Only node2 can overwrite that entry, but node1 refuses it.
+    // An old leader added node9 as replica 2 in an entry that reached only node1. Another leader added node2 as replica
+    // 2, and node2 leads now. Only node2 can overwrite that entry, so node1 must admit it.
     followAsWritten(a, incarnation, 2, nodeId);
     a.start();
     b.start();

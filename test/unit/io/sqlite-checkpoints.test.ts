@@ -236,7 +236,7 @@ describe("SqliteCheckpoints", () => {
     store.checkpoints?.close();
   });
 
-  // ↯ SQLite's WAL index needs a 32 KiB file, which a full disk cannot create.
+  // SQLite's WAL index normally needs a 32 KiB file, which a full disk cannot create.
   test.if(has("tmpfs")).each([0, 4, 8, 16, 32])("are opened, read and kept with %i KiB free", (leftKib) => {
     using temporary = temporaryDirectory();
     using disk = new SmallDisk(join(temporary.path, "disk"), 8);

@@ -2,7 +2,7 @@ import { describe, expect, test } from "bun:test";
 import { shardOf } from "../../../src/ring/shard-of.ts";
 
 describe("the shard of a queue", () => {
-  // ↯ An upgrade changes the hash: queues look empty, because their messages are in a different shard.
+  // If an upgrade changed the hash, queues would look empty, because their messages are in a different shard.
   test.each([
     ["orders", 8, 5],
     ["emails", 8, 7],

@@ -6,7 +6,7 @@ interface RecordedSeed extends SimOptions {
 }
 
 /**
- * Regression seeds, included in every test run. A change to the simulator can change a seed's run, so each bug also
+ * Regression seeds, which the long tier replays. A change to the simulator can change a seed's run, so each bug also
  * needs a unit test.
  */
 export const recordedSeeds: readonly RecordedSeed[] = [

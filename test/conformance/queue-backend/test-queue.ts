@@ -20,7 +20,7 @@ import type {
   SettlementResult,
 } from "../../../src/queue/types.ts";
 import { eventually } from "../../support/eventually.ts";
-import { HOUR_MS, message, textsOf } from "./messages.ts";
+import { HOUR_MS, message, SOON_MS, textsOf } from "./messages.ts";
 
 /** Generous, so that a busy machine does not fail a test. */
 export const PATIENCE_MS = 20_000;
@@ -137,24 +137,21 @@ export function inBackground<Value>(request: Promise<Value>): Promise<Value> {
 }
 
 /**
- * Runs a setup that must finish before a deadline. If a busy machine misses it, retries in a fresh queue.
+ * Runs a setup that must finish before a TTL or timeout that it sets. If a busy machine misses it, retries in a fresh
+ * queue with twice the limit. The setup must not wait for a message, which may have expired.
  *
- * @returns the queue and the setup's result
+ * @returns the queue, the setup's result, and the limit that it met
  */
 export async function inTime<Value>(
   queue: TestQueue,
-  limitMs: number,
-  prepare: (own: TestQueue) => Promise<Value>,
-): Promise<[own: TestQueue, prepared: Value]> {
-  for (;;) {
+  prepare: (own: TestQueue, limitMs: number) => Promise<Value>,
+): Promise<[own: TestQueue, prepared: Value, limitMs: number]> {
+  for (let limitMs = 3 * SOON_MS; ; limitMs *= 2) {
     const own = queue.another();
     const startMs = performance.now();
-    const end = await prepare(own).then(
-      (prepared) => ({ prepared }),
-      (error: unknown) => ({ error }),
-    );
+    const [result] = await Promise.allSettled([prepare(own, limitMs)]);
     if (performance.now() - startMs >= limitMs) continue;
-    if ("error" in end) throw end.error;
-    return [own, end.prepared];
+    if (result.status === "rejected") throw result.reason;
+    return [own, result.value, limitMs];
   }
 }

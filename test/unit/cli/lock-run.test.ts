@@ -135,13 +135,13 @@ describe("lock run on a held lock", () => {
       ttlMs: 10_000,
       graceMs: 1_000,
       deadlineMs: Number.POSITIVE_INFINITY,
-      stepMs: 200,
+      stepMs: 1_000,
       signal: new AbortController().signal,
     });
     await eventually(async () => (await node.client.inspect("steps")).body.queue.length === 1, { what: "a waiter" });
     const behind = node.client.acquire("steps", { owner: "behind", timeout: 20 });
     const first = async () => (await node.client.inspect("steps")).body.queue[0];
-    await eventually(async () => ((await first())?.waiting_for_ms ?? 0) > 1_000, { what: "the place is kept" });
+    await eventually(async () => ((await first())?.waiting_for_ms ?? 0) > 3_000, { what: "the place is kept" });
     expect((await first())?.owner).toMatch(/^session-/);
     success(await node.client.release("steps", { owner: "a" }));
     const taken = await taking;

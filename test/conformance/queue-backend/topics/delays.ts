@@ -27,11 +27,11 @@ export const delays: Topic = {
 
 /** Receives the messages, then waits until their TTLs have passed. @returns the deliveries, still in flight */
 async function takeAllBeforeTheyExpire(queue: TestQueue, ...texts: string[]) {
-  const expiresMs = 3 * SOON_MS;
-  const prepared = await inTime(queue, expiresMs, async (own) => {
+  const prepared = await inTime(queue, async (own, expiresMs) => {
     await own.publish(...texts.map((text) => message(text, { expiresMs })));
     return own.receive();
   });
+  const [, , expiresMs] = prepared;
   await queue.publish(message("witness", { expiresMs }));
   await queue.shows({ dead: 1 });
   return prepared;
@@ -62,11 +62,10 @@ export const expiry: Topic = {
   name: "a message with a TTL",
   promises: {
     "is dead-lettered if it is not received in time, delayed or not": async (queue) => {
-      const expiresMs = 3 * SOON_MS;
       // Only a nack can set a delay longer than the TTL.
-      const [own] = await inTime(queue, expiresMs, async (other) => {
+      const [own] = await inTime(queue, async (other, expiresMs) => {
         await other.publish(message("delayed", { expiresMs }));
-        await other.nack(await other.take(), HOUR_MS);
+        await other.nack(await other.take({ waitMs: 0 }), HOUR_MS);
       });
       await own.publish(message("ready", { expiresMs: SOON_MS }), "stays");
       await own.shows({ dead: 2, ready: 1, delayed: 0, deadLettered: 2 });
@@ -80,10 +79,9 @@ export const expiry: Topic = {
     },
 
     "is dead-lettered if it expires during a nack's delay": async (queue) => {
-      const expiresMs = 3 * SOON_MS;
-      const [own] = await inTime(queue, expiresMs, async (each) => {
+      const [own] = await inTime(queue, async (each, expiresMs) => {
         await each.publish(message("delayed", { expiresMs }));
-        await each.nack(await each.take(), HOUR_MS);
+        await each.nack(await each.take({ waitMs: 0 }), HOUR_MS);
       });
       await own.shows({ dead: 1, delayed: 0 });
       expect(await own.browse("dead")).toMatchObject([{ deadReason: "expired", attempt: 1, failures: 1 }]);

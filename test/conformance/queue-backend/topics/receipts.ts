@@ -88,10 +88,9 @@ export const receipts: Topic = {
     },
 
     "that was extended outlives its original timeout": async (queue) => {
-      const visibilityMs = 3 * SOON_MS;
-      const [own, delivery] = await inTime(queue, visibilityMs, async (prepared) => {
+      const [own, delivery, visibilityMs] = await inTime(queue, async (prepared, limitMs) => {
         await prepared.publish("x");
-        const taken = await prepared.take({ visibilityMs });
+        const taken = await prepared.take({ visibilityMs: limitMs });
         expect(await prepared.settle({ type: "extend", visibilityMs: HOUR_MS }, taken)).toEqual(["done"]);
         return taken;
       });

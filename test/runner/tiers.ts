@@ -25,16 +25,31 @@ const QUICK_FILES = [
   "test/simulation/short.test.ts",
 ];
 
-/** Each of these takes more than about two seconds of processor time. */
+/** Each of these takes more than about two seconds of processor time, or needs the releases or a responsive machine. */
 const LONG_FILES = [
   "test/conformance/queue-backend/broken.test.ts",
   "test/unit/cache/model.test.ts",
   "test/unit/cache/random.test.ts",
+  "test/unit/cli/certs.test.ts",
+  "test/unit/cli/files.test.ts",
+  "test/unit/cli/lock-run.test.ts",
+  "test/unit/cli/sim-history.test.ts",
+  "test/unit/client/ledger-receipts.test.ts",
+  "test/unit/client/queues.test.ts",
+  "test/unit/engine/shard-losses.test.ts",
   "test/unit/engine/shard-moves.test.ts",
+  "test/unit/io/peer-tls.test.ts",
   "test/unit/locks/model.test.ts",
   "test/unit/locks/transitions.test.ts",
+  "test/unit/planted/command.test.ts",
   "test/unit/queue/model.test.ts",
+  "test/unit/queue/request-ids.test.ts",
   "test/unit/raft/snapshot-random.test.ts",
+  "test/unit/routes/routing.test.ts",
+  "test/unit/server/chaos-loading.test.ts",
+  "test/unit/server/redis-growth.test.ts",
+  "test/unit/server/redis-queues.test.ts",
+  "test/unit/server/redis-versions.test.ts",
   "test/unit/server/worker-snapshot-maker.test.ts",
   "test/unit/sim/linearizability/machine-histories.test.ts",
   "test/unit/sim/linearizability/permit-histories.test.ts",

@@ -78,7 +78,9 @@ export class LocalControlGroup implements ControlGroup {
   status(): NodeStatus {
     const { nodeStatus } = new ScriptedControlGroup();
     const indices = { lastIndex: this.index, commitIndex: this.index, appliedIndex: this.index };
-    const control = { ...nodeStatus, ...indices, role: "leader" as const, leader: this.nodeId };
+    // A client that discovered the scripted addresses would fail over to whatever listens on the default ports.
+    const members = nodeStatus.members.map((member) => ({ ...member, address: undefined }));
+    const control = { ...nodeStatus, ...indices, members, role: "leader" as const, leader: this.nodeId };
     return { ...control, groups: [control], leaseTimeMs: this.nowMs() };
   }
 

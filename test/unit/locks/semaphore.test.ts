@@ -431,7 +431,15 @@ describe("a deadlock with semaphores (L4)", () => {
     let steps = 0;
     for (const element of new Set(pushes.mock.calls.map(([each]) => each as { next: unknown }))) {
       let { next } = element;
-      Object.defineProperty(element, "next", { get: () => (steps++, next), set: (value) => (next = value) });
+      Object.defineProperty(element, "next", {
+        get() {
+          steps++;
+          return next;
+        },
+        set(value) {
+          next = value;
+        },
+      });
     }
     h.waitPermits("s", "1/2", owner("w"));
     expect(errorOf(h.acquire("x", owner("b"), waiting))).toBe("deadlock");

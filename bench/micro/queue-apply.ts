@@ -1,6 +1,6 @@
 import { bench, group, run } from "mitata";
-import { encodeCommand } from "../../src/queue/codec.ts";
-import type { QueueCommand, QueueResult } from "../../src/queue/commands.ts";
+import { encodeCommand, type QueueCommand } from "../../src/queue/commands.ts";
+import type { QueueResult } from "../../src/queue/results.ts";
 import { QueueMachine } from "../../src/queue/queue-machine.ts";
 
 /**

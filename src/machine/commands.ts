@@ -22,6 +22,8 @@ export interface Command<
   readonly keyed: boolean;
   readonly reserved: boolean;
   readonly results: readonly Variant[];
+  /** The feature level that a group needs to decode the command. */
+  levelOf(this: void, command: Value): number;
   fingerprint(this: void, command: Value): number;
   execute(
     this: void,
@@ -41,6 +43,8 @@ interface CommandOptions<
   readonly keyed: boolean;
   /** Set if it releases or renews something, and so may use the last tenth of each limit (rule R9). */
   readonly reserved?: boolean;
+  /** Set if some values of its fields need a later feature level than `since`. */
+  readonly levelOf?: (command: Tagged<Type, Named>) => number;
   /** What it returns if it succeeds. */
   readonly result?: Result | readonly Result[];
   /** Set if a retry may differ from its request. By default, every field enters the fingerprint. */
@@ -64,12 +68,13 @@ export function commandsOf<Context extends CommandContext>() {
   return <const Type extends string, Named extends Fields, Result extends Variant = never>(
     options: CommandOptions<Context, Type, Named, Result>,
   ): Command<Context, Tagged<Type, Named>, VariantValue<Result>> => {
-    const { type, keyed, reserved = false, result = [], fingerprint = hashAll, execute } = options;
+    const { type, since = 0, levelOf, keyed, reserved = false, result = [], fingerprint = hashAll, execute } = options;
     return {
       ...variant(options),
       keyed,
       reserved,
       results: [result].flat() as readonly Variant[],
+      levelOf: (command) => Math.max(since, levelOf?.(command) ?? 0),
       fingerprint: (command) => fingerprint(new Hash().text(type), command).finish(),
       execute,
     };

@@ -185,6 +185,34 @@ export function struct<Named extends Fields>(fields: Named): Field<Values<Named>
   };
 }
 
+/** One object from three runs of fields, for a format that has a shared run in its middle. */
+export function joined<A extends object, B extends object, C extends object>(
+  first: Field<A>,
+  second: Field<B>,
+  third: Field<C>,
+): Field<A & B & C> {
+  const [a, b, c] = [storedForm(first), storedForm(second), storedForm(third)];
+  return {
+    write(writer, value) {
+      first.write(writer, value);
+      second.write(writer, value);
+      third.write(writer, value);
+    },
+    read: (reader, level) =>
+      Object.assign(first.read(reader, level), second.read(reader, level), third.read(reader, level)),
+    stored: {
+      *write(out, value) {
+        yield* a.write(out, value);
+        yield* b.write(out, value);
+        yield* c.write(out, value);
+      },
+      *read(input) {
+        return Object.assign(yield* a.read(input), yield* b.read(input), yield* c.read(input));
+      },
+    },
+  };
+}
+
 /** Adds a rule that the value must follow. In a snapshot, the value must fit into one block. */
 export function checked<Value>(field: Field<Value>, holds: (value: Value) => boolean, rule: string): Field<Value> {
   return {

@@ -1,4 +1,3 @@
-import { CORRECTIONS_LEVEL } from "../kernel/feature-level.ts";
 import type { limits } from "../kernel/limits.ts";
 import type { SnapshotPage } from "../kernel/snapshot-pages.ts";
 import type { Deadlines, Timed } from "./deadlines.ts";
@@ -68,11 +67,6 @@ export abstract class MachineState<T extends MachineTypes> {
 
   /** Receives the outcomes of the current entry. */
   emit: Emit<T> = discard;
-
-  /** Whether the group has reached {@link CORRECTIONS_LEVEL}. */
-  get isCorrected(): boolean {
-    return this.featureLevel >= CORRECTIONS_LEVEL;
-  }
 
   nextSerial(): number {
     this.serialCounter += 1;

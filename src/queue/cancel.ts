@@ -22,8 +22,8 @@ export function revokeGrant(state: QueueState, ingress: QueueIngress, sequence: 
 
 /** Cancels the ingress's receivers. Its deliveries may have reached consumers, so they stay in flight. */
 export function retire(state: QueueState, ingress: QueueIngress): void {
-  // Sort by sequence (rules R7, R8). ↯ One replica has the receivers in arrival order and a restored one has them by
-  // queue. They emit outcomes in different orders and stop as diverged.
+  // Sort by sequence (rules R7, R8). One replica has the receivers in arrival order and a restored one has them by
+  // queue, so they would otherwise emit outcomes in different orders and stop as diverged.
   const waiting = [...ingress.waiting].sort(([a], [b]) => a - b);
   for (const [, receiver] of waiting) cancelWait(state, receiver);
   for (const batch of ingress.granted.values()) {

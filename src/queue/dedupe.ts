@@ -24,7 +24,7 @@ export function rememberId(state: QueueState, queue: Queue, id: string, message:
   queue.dedupe.set(id, record);
   state.dedupeIds += 1;
   state.deadlines.schedule(record, state.nowMs + queue.settings.dedupeWindowMs);
-  if (state.isCorrected) makePurgeable(state, record, "live");
+  if (state.purgeForgetsDedupeIds) makePurgeable(state, record, "live");
 }
 
 /** Removes an id, so that the next message with it is not a duplicate. */
@@ -58,7 +58,7 @@ export function notePurge(
   { purgedAt }: Queue,
   part: "live" | "dead",
 ): void {
-  // ↯ Snapshots below this level omit `purgedAt`, so setting it there would make restored replicas diverge.
+  // Snapshots below this level omit `purgedAt`, so setting it there would make restored replicas diverge.
   if (featureLevel >= CORRECTIONS_LEVEL) purgedAt[part] = appliedIndex;
 }
 

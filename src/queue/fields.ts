@@ -1,125 +1,88 @@
 import { assert } from "../kernel/assert.ts";
-import { type ByteReader, type ByteWriter, demand } from "../kernel/bytes.ts";
+import { demand } from "../kernel/bytes.ts";
+import { crc32c } from "../kernel/crc32c.ts";
+import type { Hash } from "../kernel/hash.ts";
 import { limits } from "../kernel/limits.ts";
-import {
-  readFlag,
-  readName,
-  readText,
-  readUpTo,
-  writeName,
-  writeOptional,
-  writeText,
-  writeUpTo,
-} from "../machine/codec.ts";
-import { SETTING_NAMES, SETTING_RANGES } from "./settings.ts";
-import type { NewMessage, QueueSettings, Schedule } from "./types.ts";
+import { withAttributes } from "../kernel/message-attributes.ts";
+import { readPositive, readUpTo, writePositive, writeUpTo } from "../machine/codec.ts";
+import { between, type Field, name, oneOf, optional, struct, text, upTo } from "../machine/fields.ts";
+import { attributes, hashAttributes } from "./attributes.ts";
+import type { NewMessage, Schedule } from "./types.ts";
 
-// Fields shared by queue commands and snapshots. Each writer asserts what its reader checks.
+// Fields that several commands, results and snapshot sections share.
 
 export const MAX_NONCE = 2 ** 48 - 1;
 
-export function writeMessage(writer: ByteWriter, message: NewMessage): void {
-  assert(message.body.length <= limits.maxBodyBytes, "message body is too large");
-  writer.blob(message.body);
-  writeUpTo(writer, message.delayMs, limits.maxDelayMs);
-  writeUpTo(writer, message.priority, limits.maxPriority);
-  writeOptional(writer, message.dedupeId, (id) => writeText(writer, id, 1, limits.maxDedupeIdBytes));
-  writeOptional(writer, message.groupKey, (key) => writeText(writer, key, 1, limits.maxGroupKeyBytes));
-  writeUpTo(writer, message.expiresMs, limits.maxExpiresMs);
+export const nodeId: Field<string> = text(0, limits.maxNameBytes);
+export const nonce: Field<number> = upTo(MAX_NONCE);
+export const visibility: Field<number> = between(limits.minVisibilityMs, limits.maxVisibilityMs);
+const dedupeId = optional(text(1, limits.maxDedupeIdBytes));
+
+/** A receipt within its shard and queue: see {@link import("./types.ts").Receipt}. */
+export interface DeliveryId {
+  readonly message: number;
+  readonly attempt: number;
+  readonly nonce: number;
 }
 
-export function readMessage(reader: ByteReader): NewMessage {
-  const body = reader.blob();
-  demand(body.length <= limits.maxBodyBytes, "message body is too large");
-  return {
-    body,
-    delayMs: readUpTo(reader, limits.maxDelayMs),
-    priority: readUpTo(reader, limits.maxPriority),
-    dedupeId: readFlag(reader) ? readText(reader, 1, limits.maxDedupeIdBytes) : undefined,
-    groupKey: readFlag(reader) ? readText(reader, 1, limits.maxGroupKeyBytes) : undefined,
-    expiresMs: readUpTo(reader, limits.maxExpiresMs),
-  };
+/** This and {@link newMessage} are written out, because a batch repeats them up to a thousand times. */
+export const deliveryId: Field<DeliveryId> = {
+  write(writer, receipt) {
+    writePositive(writer, receipt.message);
+    writePositive(writer, receipt.attempt);
+    writeUpTo(writer, receipt.nonce, MAX_NONCE);
+  },
+  read: (reader) => ({
+    message: readPositive(reader),
+    attempt: readPositive(reader),
+    nonce: readUpTo(reader, MAX_NONCE),
+  }),
+};
+
+/** A decoded body is a view into the payload, and is never inspected. */
+export const newMessage: Field<NewMessage> = {
+  write(writer, message) {
+    assert(message.body.length <= limits.maxBodyBytes, "message body is too large");
+    writer.blob(message.body);
+    writeUpTo(writer, message.delayMs, limits.maxDelayMs);
+    writeUpTo(writer, message.priority, limits.maxPriority);
+    dedupeId.write(writer, message.dedupeId);
+    attributes.write(writer, message);
+    writeUpTo(writer, message.expiresMs, limits.maxExpiresMs);
+  },
+  read(reader, level) {
+    const body = reader.blob();
+    demand(body.length <= limits.maxBodyBytes, "message body is too large");
+    const delayMs = readUpTo(reader, limits.maxDelayMs);
+    const priority = readUpTo(reader, limits.maxPriority);
+    const id = dedupeId.read(reader);
+    const found = attributes.read(reader, level);
+    const expiresMs = readUpTo(reader, limits.maxExpiresMs);
+    return withAttributes({ body, delayMs, priority, dedupeId: id, expiresMs }, found);
+  },
+};
+
+/** Adds a message to a request's fingerprint. */
+export function hashMessage(hash: Hash, message: NewMessage): Hash {
+  const { body, delayMs, priority, expiresMs } = message;
+  hash.integer(body.length).integer(crc32c(body, 0, body.length) >>> 0);
+  hash.integer(delayMs).integer(priority).integer(expiresMs).value(message.dedupeId);
+  return hashAttributes(hash, message);
 }
 
-export function writeSchedule(writer: ByteWriter, { id, cron, zone, missed, message }: Schedule): void {
-  writeName(writer, id);
-  writeText(writer, cron, 1, limits.maxCronBytes);
-  writeText(writer, zone, 1, limits.maxZoneBytes);
-  writer.u8(missed === "once" ? 1 : 0);
-  writeMessage(writer, { ...message, dedupeId: undefined });
-}
+const scheduledMessage: Field<Schedule["message"]> = {
+  write: (writer, message) => newMessage.write(writer, { ...message, dedupeId: undefined }),
+  read(reader, level) {
+    const { dedupeId: id, ...message } = newMessage.read(reader, level);
+    demand(id === undefined, "a scheduled message must not have a dedupe id");
+    return message;
+  },
+};
 
-export function readSchedule(reader: ByteReader): Schedule {
-  const id = readName(reader);
-  const cron = readText(reader, 1, limits.maxCronBytes);
-  const zone = readText(reader, 1, limits.maxZoneBytes);
-  const missed = readFlag(reader) ? "once" : "skip";
-  const { dedupeId, ...message } = readMessage(reader);
-  demand(dedupeId === undefined, "a scheduled message must not have a dedupe id");
-  return { id, cron, zone, missed, message };
-}
-
-/** Writes a bit mask of the settings that are present, then their values. */
-export function writeChanges(writer: ByteWriter, changes: Partial<QueueSettings>): void {
-  let named = 0;
-  for (const [place, name] of SETTING_NAMES.entries()) if (changes[name] !== undefined) named |= 1 << place;
-  writer.varint(named);
-  for (const name of SETTING_NAMES) {
-    const value = changes[name];
-    if (value === undefined) continue;
-    const [min, max] = SETTING_RANGES[name];
-    assert(value >= min && value <= max, `${name} is ${min} to ${max}`);
-    writer.varint(value);
-  }
-}
-
-export function readChanges(reader: ByteReader): Partial<QueueSettings> {
-  const named = reader.varint();
-  demand(named < 2 ** SETTING_NAMES.length, "unknown setting");
-  const changes: { -readonly [Name in keyof QueueSettings]?: number } = {};
-  for (const [place, name] of SETTING_NAMES.entries()) {
-    if ((named & (1 << place)) === 0) continue;
-    const value = reader.varint();
-    const [min, max] = SETTING_RANGES[name];
-    demand(value >= min && value <= max, `${name} is ${min} to ${max}`);
-    changes[name] = value;
-  }
-  return changes;
-}
-
-/** Reads a complete set of settings. Snapshots store all of them, because defaults may change. */
-export function readSettings(reader: ByteReader): QueueSettings {
-  const settings = readChanges(reader);
-  demand(
-    SETTING_NAMES.every((name) => settings[name] !== undefined),
-    "a setting is missing",
-  );
-  return settings as QueueSettings;
-}
-
-/** Writes a node id. */
-export function writeId(writer: ByteWriter, id: string): void {
-  writeText(writer, id, 0, limits.maxNameBytes);
-}
-
-export function readId(reader: ByteReader): string {
-  return readText(reader, 0, limits.maxNameBytes);
-}
-
-export function writeVisibility(writer: ByteWriter, ms: number): void {
-  assert(ms >= limits.minVisibilityMs, "visibility timeout is too short");
-  writeUpTo(writer, ms, limits.maxVisibilityMs);
-}
-
-export function readVisibility(reader: ByteReader): number {
-  const ms = readUpTo(reader, limits.maxVisibilityMs);
-  demand(ms >= limits.minVisibilityMs, "visibility timeout is too short");
-  return ms;
-}
-
-/** Reads a count in 1…max, so that a forged count cannot cause a large allocation. */
-export function readCount(reader: ByteReader, max: number): number {
-  const count = readUpTo(reader, max);
-  demand(count > 0, "count must be positive");
-  return count;
-}
+export const schedule: Field<Schedule> = struct({
+  id: name,
+  cron: text(1, limits.maxCronBytes),
+  zone: text(1, limits.maxZoneBytes),
+  missed: oneOf(["skip", "once"]),
+  message: scheduledMessage,
+});

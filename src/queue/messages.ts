@@ -79,7 +79,7 @@ export function assignDelivery(message: Message, subscriber: Subscriber | undefi
 
 /**
  * Returns a message in flight to its queue, or dead-letters it if it has expired meanwhile.
- * ↯ An expired message is made ready and left to the next time entry: a waiting receiver gets it first.
+ * If that were left to the next time entry, a waiting receiver would get the expired message first.
  *
  * @param delayMs 0 makes it ready immediately
  */

@@ -1,5 +1,7 @@
 import { ByteReader, ByteWriter, demand } from "../kernel/bytes.ts";
+import type { MessageAttributes } from "../kernel/message-attributes.ts";
 import type { KeptPages } from "../kernel/snapshot-pages.ts";
+import { attributeBits, readAttributes, REASON_BIT, writeAttributes } from "./attributes.ts";
 
 /** Storage for pages, whose contents are part of the replicated state. */
 export interface PageStore {
@@ -53,7 +55,7 @@ export interface PagedMessage {
   readonly attempt: number;
   readonly failures: number;
   readonly priority: number;
-  readonly groupKey: string | undefined;
+  readonly attributes: MessageAttributes;
   readonly publishedAtMs: number;
   readonly deadReason: "deliveries" | "expired" | undefined;
   /** The most recent nack reason. */
@@ -61,9 +63,6 @@ export interface PagedMessage {
   readonly body: Uint8Array;
 }
 
-/** Flags for the optional fields. */
-const WITH_GROUP = 1;
-const WITH_REASON = 2;
 const REASONS = [undefined, "deliveries", "expired"] as const;
 const scratch = new ByteWriter(256 * 1024);
 
@@ -85,9 +84,9 @@ function writePagedMessage(writer: ByteWriter, message: PagedMessage): void {
   writer.varint(message.failures);
   writer.u8(message.priority);
   writer.u8(REASONS.indexOf(message.deadReason));
-  const { groupKey, reason } = message;
-  writer.u8((groupKey === undefined ? 0 : WITH_GROUP) | (reason === undefined ? 0 : WITH_REASON));
-  if (groupKey !== undefined) writer.string(groupKey);
+  const { attributes, reason } = message;
+  writer.u8(attributeBits(attributes) | (reason === undefined ? 0 : REASON_BIT));
+  writeAttributes(writer, attributes, false);
   if (reason !== undefined) writer.string(reason);
   writer.varint(message.publishedAtMs);
   writer.blob(message.body);
@@ -101,15 +100,15 @@ function readPagedMessage(reader: ByteReader): PagedMessage {
   const death = reader.u8();
   demand(death < REASONS.length && failures <= attempt, "invalid message in a page");
   const fields = reader.u8();
-  const groupKey = (fields & WITH_GROUP) === 0 ? undefined : reader.string();
-  const reason = (fields & WITH_REASON) === 0 ? undefined : reader.string();
+  const attributes = readAttributes(reader, fields, false);
+  const reason = (fields & REASON_BIT) === 0 ? undefined : reader.string();
   const publishedAtMs = reader.varint();
   return {
     number,
     attempt,
     failures,
     priority,
-    groupKey,
+    attributes,
     publishedAtMs,
     deadReason: REASONS[death],
     reason,

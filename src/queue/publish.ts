@@ -1,25 +1,52 @@
 import { numberAt } from "../kernel/clock-numbers.ts";
 import { RESTORE_LEVEL } from "../kernel/feature-level.ts";
+import { limits } from "../kernel/limits.ts";
+import { list, name, varint } from "../machine/fields.ts";
 import { limitReached } from "../machine/types.ts";
-import type { PublishedMessage, QueueCommand, QueueRefusal, QueueResult } from "./commands.ts";
+import { attributesOf, levelOfMessages } from "./attributes.ts";
+import { changeQueue, command } from "./command.ts";
 import { publishedUnder, rememberId } from "./dedupe.ts";
+import { hashMessage, newMessage } from "./fields.ts";
 import { makeDelayed, makeReady } from "./messages.ts";
 import type { Queue } from "./queue.ts";
 import { Message } from "./records.ts";
+import { published, type PublishedMessage, type QueueRefusal } from "./results.ts";
 import type { QueueState } from "./state.ts";
 import { changes } from "./transitions.ts";
 import type { NewMessage } from "./types.ts";
 
-/** Publishes all messages or none. */
-export function publish(state: QueueState, command: Extract<QueueCommand, { type: "publish" }>): QueueResult {
-  const { messages, wallMs } = command;
-  const refusal = checkCapacity(state, messages, state.queues.find(command.queue));
-  if (refusal !== undefined) return refusal;
-  const queue = state.queues.findOrAdd(command.queue);
-  if (queue === undefined) return limitReached("maxQueues");
-  state.touched.add(queue);
-  return { type: "published", messages: messages.map((message) => publishOne(state, queue, message, wallMs)) };
-}
+const fields = { queue: name, wallMs: varint, messages: list(newMessage, 1, limits.maxPublishMessages) };
+
+/** Publishes all messages or none. `wallMs` is the ingress's wall time. Message numbers follow it. */
+export const publish = command({
+  type: "publish",
+  code: 1,
+  keyed: true,
+  fields,
+  direct: {
+    write(writer, request) {
+      fields.queue.write(writer, request.queue);
+      fields.wallMs.write(writer, request.wallMs);
+      fields.messages.write(writer, request.messages);
+    },
+    read: (reader, level) => ({
+      type: "publish",
+      queue: fields.queue.read(reader),
+      wallMs: fields.wallMs.read(reader),
+      messages: fields.messages.read(reader, level),
+    }),
+  },
+  levelOf: ({ messages }) => levelOfMessages(messages),
+  result: published,
+  // A retry has another wall time.
+  fingerprint: (hash, { queue, messages }) => messages.reduce(hashMessage, hash.text(queue)),
+  execute: (state, { queue: key, wallMs, messages }) =>
+    checkCapacity(state, messages, state.queues.find(key)) ??
+    changeQueue(state, key, (queue) => ({
+      type: "published",
+      messages: messages.map((message) => publishOne(state, queue, message, wallMs)),
+    })),
+});
 
 /**
  * Returns a refusal if the messages would exceed a limit.
@@ -31,18 +58,17 @@ export function checkCapacity(
   messages: readonly NewMessage[],
   queue?: Queue,
 ): QueueRefusal | undefined {
-  const { limits } = state;
-  // ↯ A queue is purged and refilled with the same ids. If they counted twice, it would be full at half the limit.
-  const known = state.isCorrected ? queue?.dedupe : undefined;
+  // A known id counts once. Otherwise a queue that is purged and refilled would be full at half the limit.
+  const known = state.purgeForgetsDedupeIds ? queue?.dedupe : undefined;
   let bytes = 0;
   let ids = 0;
   for (const { body, dedupeId } of messages) {
     bytes += body.length;
     if (dedupeId !== undefined && known?.has(dedupeId) !== true) ids += 1;
   }
-  if (state.messages + messages.length > limits.maxMessages) return limitReached("maxMessages");
-  if (state.bytes + bytes > limits.maxQueuedBytes) return limitReached("maxQueuedBytes");
-  if (state.dedupeIds + ids > limits.maxDedupeIds) return limitReached("maxDedupeIds");
+  if (state.messages + messages.length > state.limits.maxMessages) return limitReached("maxMessages");
+  if (state.bytes + bytes > state.limits.maxQueuedBytes) return limitReached("maxQueuedBytes");
+  if (state.dedupeIds + ids > state.limits.maxDedupeIds) return limitReached("maxDedupeIds");
   return undefined;
 }
 
@@ -60,13 +86,13 @@ function publishOne(state: QueueState, queue: Queue, message: NewMessage, wallMs
 
 /** @returns the new message's number */
 export function publishNew(state: QueueState, queue: Queue, message: NewMessage, wallMs: number): number {
-  const { body, delayMs, priority, groupKey } = message;
+  const { body, delayMs, priority } = message;
   const expiresAtMs = expiryOf(state, queue, message);
   // Otherwise a shard that lost its newest messages, or a new cluster, would give their numbers again (rule M2).
   const least = state.featureLevel >= RESTORE_LEVEL ? numberAt(wallMs) : 0;
   state.messageCounter = Math.max(state.messageCounter + 1, least);
   const number = state.messageCounter;
-  const record = new Message(number, queue, body, priority, groupKey, wallMs, expiresAtMs);
+  const record = new Message(number, queue, body, priority, attributesOf(message), wallMs, expiresAtMs);
   state.transitions.note(changes.published, number, queue.serial, expiresAtMs);
   state.messages += 1;
   state.bytes += body.length;
@@ -82,5 +108,5 @@ export function publishNew(state: QueueState, queue: Queue, message: NewMessage,
 function expiryOf(state: QueueState, { settings }: Queue, { expiresMs, delayMs }: NewMessage): number {
   if (expiresMs > 0) return state.nowMs + expiresMs;
   if (settings.expiresMs === 0) return 0;
-  return state.nowMs + settings.expiresMs + (state.isCorrected ? delayMs : 0);
+  return state.nowMs + settings.expiresMs + (state.expiryStartsWhenDue ? delayMs : 0);
 }

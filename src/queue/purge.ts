@@ -1,11 +1,40 @@
 import { HashTable } from "../kernel/hash-table.ts";
+import { limits } from "../kernel/limits.ts";
 import { LinkedList } from "../kernel/linked-list.ts";
+import { between, name, oneOf } from "../machine/fields.ts";
+import { changeQueue, command } from "./command.ts";
 import { noteMove, notePurge } from "./dedupe.ts";
 import { makeReady } from "./messages.ts";
 import { DelayedMessages, newExpiries, type Queue } from "./queue.ts";
 import type { Message } from "./records.ts";
+import { counted } from "./results.ts";
 import type { QueueState } from "./state.ts";
 import { changes } from "./transitions.ts";
+
+export const purge = command({
+  type: "purge",
+  code: 8,
+  keyed: true,
+  fields: { queue: name, part: oneOf(["live", "dead"]) },
+  result: counted,
+  execute: (state, { queue: key, part }) =>
+    changeQueue(state, key, (queue) => ({
+      type: "counted",
+      count: part === "live" ? purgeLive(state, queue) : purgeDead(state, queue),
+    })),
+});
+
+export const redrive = command({
+  type: "redrive",
+  code: 9,
+  keyed: true,
+  fields: { queue: name, max: between(1, limits.maxReceiveMessages) },
+  result: counted,
+  execute: (state, { queue: key, max }) =>
+    changeQueue(state, key, (queue) => ({ type: "counted", count: redriveOldest(state, queue, max) })),
+});
+
+export const purgeCommands = [purge, redrive];
 
 /**
  * Drops all ready and delayed messages; those in flight stay. It does not visit individual messages, so a backlog of
@@ -13,7 +42,7 @@ import { changes } from "./transitions.ts";
  *
  * @returns the number of messages dropped
  */
-export function purgeLive(state: QueueState, queue: Queue): number {
+function purgeLive(state: QueueState, queue: Queue): number {
   const count = queue.readyCount + queue.delayed.size;
   const { liveBytes } = queue;
   const { paged, pagedBytes } = queue.ready.clear();
@@ -33,7 +62,7 @@ export function purgeLive(state: QueueState, queue: Queue): number {
 }
 
 /** Drops the dead letters. @returns their number */
-export function purgeDead(state: QueueState, queue: Queue): number {
+function purgeDead(state: QueueState, queue: Queue): number {
   const { size: count } = queue.dead;
   const { deadBytes } = queue;
   const { paged, pagedBytes } = queue.dead.clear();
@@ -45,7 +74,7 @@ export function purgeDead(state: QueueState, queue: Queue): number {
 }
 
 /** Makes the oldest dead letters ready again and resets their failure counts. @returns their number */
-export function redrive(state: QueueState, queue: Queue, max: number): number {
+function redriveOldest(state: QueueState, queue: Queue, max: number): number {
   let count = 0;
   for (; count < max; count++) {
     const message = queue.dead.shift();

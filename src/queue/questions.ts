@@ -1,43 +1,52 @@
+import { CORRECTIONS_LEVEL } from "../kernel/feature-level.ts";
 import { limits } from "../kernel/limits.ts";
-import type { StoredMessageView } from "./commands.ts";
+import { constant, string, type ValueOf, varint } from "../machine/fields.ts";
+import { decode, encode, union, variant } from "../machine/variants.ts";
+import { messageState, type QueueAnswer } from "./answers.ts";
 import type { MessageState } from "./types.ts";
-import type { QueueView, ScheduleState } from "./views.ts";
+import type { QueueView, ScheduleState, StoredMessageView } from "./views.ts";
+
+/** See `QueueMachine.messages`. `withReasons` includes nack reasons. */
+function messagesQuestion(code: number, since: number, withReasons: boolean) {
+  return variant({
+    type: "messages",
+    code,
+    since,
+    fields: { queue: string, state: messageState, after: varint, limit: varint, withReasons: constant(withReasons) },
+    when: (question) => question.withReasons === withReasons,
+  });
+}
+
+const questions = union([
+  variant({ type: "queue", code: 0, fields: { queue: string } }),
+  // By name in code-unit order, after `after`, at most `limit`.
+  variant({ type: "queues", code: 1, fields: { prefix: string, after: string, limit: varint } }),
+  messagesQuestion(2, 0, false),
+  // By id, after `after`.
+  variant({ type: "schedules", code: 3, fields: { queue: string, after: string } }),
+  messagesQuestion(4, CORRECTIONS_LEVEL, true),
+  // One message by its number: answered as `messages`.
+  variant({ type: "message", code: 5, since: CORRECTIONS_LEVEL, fields: { queue: string, message: varint } }),
+  // The shard's feature level.
+  variant({ type: "level", code: 6, since: CORRECTIONS_LEVEL, fields: {} }),
+]);
 
 /** A read-only query of a shard. Nodes without a replica send it over the network. */
-export type QueueQuestion =
-  | { readonly type: "queue"; readonly queue: string }
-  /** By name in code-unit order, after `after`, at most `limit`. */
-  | { readonly type: "queues"; readonly prefix: string; readonly after: string; readonly limit: number }
-  /** See `QueueMachine.messages`. */
-  | {
-      readonly type: "messages";
-      readonly queue: string;
-      readonly state: MessageState;
-      readonly after: number;
-      readonly limit: number;
-      /** Includes nack reasons. Like `message` and `level`, this needs a node that supports `CORRECTIONS_LEVEL`. */
-      readonly withReasons: boolean;
-    }
-  /** By id, after `after`. */
-  | { readonly type: "schedules"; readonly queue: string; readonly after: string }
-  /** One message by its number: answered as `messages`. */
-  | { readonly type: "message"; readonly queue: string; readonly message: number }
-  /** The shard's feature level. */
-  | { readonly type: "level" };
+export type QueueQuestion = ValueOf<typeof questions>;
 
-export type QueueAnswer =
-  | { readonly type: "queues"; readonly queues: readonly QueueView[] }
-  | {
-      readonly type: "messages";
-      readonly messages: readonly StoredMessageView[];
-      /** The lease time to compare `dueAtMs` with. */
-      readonly nowMs: number;
-      /** Whether the answer was truncated at the size limit; the caller must ask for the rest. */
-      readonly isCut: boolean;
-      readonly withReasons: boolean;
-    }
-  | { readonly type: "schedules"; readonly schedules: readonly ScheduleState[]; readonly isCut: boolean }
-  | { readonly type: "level"; readonly level: number };
+/** The feature level that a node must support to decode the question. */
+export function levelOfQuestion(question: QueueQuestion): number {
+  return questions.variantOf(question).since;
+}
+
+export function encodeQuestion(question: QueueQuestion): Uint8Array {
+  return encode(questions, question);
+}
+
+/** @throws {DecodeError} */
+export function decodeQuestion(bytes: Uint8Array): QueueQuestion {
+  return decode(questions, bytes);
+}
 
 /** The read methods of `QueueMachine`. */
 interface ShardReader {

@@ -1,41 +1,20 @@
-import { unreachable } from "../kernel/assert.ts";
 import type { BlockRestoration } from "../kernel/block-restoration.ts";
 import { crc32c } from "../kernel/crc32c.ts";
 import { CORRECTIONS_LEVEL } from "../kernel/feature-level.ts";
 import { limits } from "../kernel/limits.ts";
 import { type KeptPages, snapshotBytes } from "../kernel/snapshot-pages.ts";
 import { type MachineRules, ReplicatedMachine } from "../machine/replicated-machine.ts";
-import { limitReached } from "../machine/types.ts";
 import { afterEntry } from "./after-entry.ts";
+import { encodeAnswer } from "./answers.ts";
 import { cancelWait, retire, revokeGrant } from "./cancel.ts";
-import { decodeCommand } from "./codec.ts";
-import {
-  type OwnQueueCommand,
-  QUEUE_TRAITS,
-  type QueueCommand,
-  type QueueResult,
-  type StoredMessageView,
-  usesReserve,
-} from "./commands.ts";
+import { queueCommands, usesReserve } from "./commands.ts";
 import { expire } from "./expiry.ts";
-import { fingerprint } from "./fingerprint.ts";
 import { MemoryPages, PagesOverSnapshot, type PageStore } from "./pages.ts";
-import { publish } from "./publish.ts";
-import { purgeDead, purgeLive, redrive } from "./purge.ts";
-import { decodeQuestion, encodeAnswer } from "./question-codec.ts";
-import { answerTo } from "./questions.ts";
-import type { Queue } from "./queue.ts";
-import { adjustRate, adoptRateLog } from "./rate-limit.ts";
-import { receive } from "./receive.ts";
-import type { QueueOperation } from "./records.ts";
-import { executeOnce } from "./request-ids.ts";
-import { correctSchedule, fireSchedule, removeSchedule, setSchedule } from "./schedules.ts";
-import { SETTING_NAMES } from "./settings.ts";
-import { giveBack, settle } from "./settle.ts";
-import { dropMessage, findMessage, redriveMessage } from "./single.ts";
+import { answerTo, decodeQuestion } from "./questions.ts";
+import { adoptRateLog } from "./rate-limit.ts";
+import { findMessage } from "./single.ts";
 import { queueSnapshot } from "./snapshot/content.ts";
 import { type QueueLimits, QueueState, type QueueTypes } from "./state.ts";
-import { subscribe } from "./subscribe.ts";
 import { changes, QUEUE_FORMULA } from "./transitions.ts";
 import type { MessageState } from "./types.ts";
 import {
@@ -44,22 +23,18 @@ import {
   type QueueView,
   schedulesOf,
   type ScheduleState,
+  type StoredMessageView,
   viewFound,
   viewMessages,
   viewOf,
 } from "./views.ts";
 
-const DONE: QueueResult = { type: "done" };
-
 const rules: MachineRules<QueueTypes, QueueState> = {
   hashFormula: QUEUE_FORMULA,
   changes,
   snapshot: queueSnapshot,
-  traits: QUEUE_TRAITS,
+  ...queueCommands,
   isRenewal: (_state, command) => usesReserve(command),
-  decode: decodeCommand,
-  execute,
-  fingerprint,
   claimKey: (_state, key, print) => ({ key, fingerprint: print }),
   retry: (state, operation, key) => state.finish(operation, key.result),
   cancelWait,
@@ -67,7 +42,7 @@ const rules: MachineRules<QueueTypes, QueueState> = {
   retire,
   expire,
   afterUpgrade(state, previousLevel) {
-    if (previousLevel >= CORRECTIONS_LEVEL || !state.isCorrected) return;
+    if (previousLevel >= CORRECTIONS_LEVEL || !state.usesRateLog) return;
     for (const queue of state.queues.ordered()) adoptRateLog(queue, state.nowMs);
   },
   afterEntry,
@@ -75,7 +50,7 @@ const rules: MachineRules<QueueTypes, QueueState> = {
 
 /**
  * The state machine of one shard of queues (rules U1–U4). {@link ReplicatedMachine} deduplicates each request, and
- * {@link execute} dispatches it.
+ * `commands.ts` lists what it can be.
  *
  * A published message is *delayed* or *ready*, and a receive puts it *in flight*. An ack removes it. A nack or a
  * visibility timeout requeues it, until it has failed too often or expired and is *dead*. Deliveries are replicated
@@ -209,93 +184,4 @@ export class QueueMachine extends ReplicatedMachine<QueueTypes, QueueState> {
     this.restoring?.pages.close();
     this.state.pages.close();
   }
-}
-
-function execute(state: QueueState, operation: QueueOperation, command: OwnQueueCommand): QueueResult | undefined {
-  switch (command.type) {
-    case "publish":
-      return publish(state, command);
-    case "receive":
-      return receive(state, operation, command);
-    case "subscribe":
-      return subscribe(state, operation, command);
-    case "numbered":
-      return executeOnce(state, operation, command, execute);
-    case "giveBack":
-      giveBack(state, command.queue, command.receipts);
-      return DONE;
-    case "settle":
-      return settle(state, command);
-    case "configure":
-    case "pause":
-    case "purge":
-    case "redrive":
-    case "setSchedule":
-    case "removeSchedule":
-    case "fireSchedule":
-    case "correctSchedule":
-      return executeOn(state, state.queues.findOrAdd(command.queue), command);
-    case "dropMessage":
-    case "redriveMessage":
-      return executeOnOne(state, state.queues.find(command.queue), command);
-    default:
-      return unreachable(command);
-  }
-}
-
-type QueueWide =
-  | "configure"
-  | "pause"
-  | "purge"
-  | "redrive"
-  | "setSchedule"
-  | "removeSchedule"
-  | "fireSchedule"
-  | "correctSchedule";
-
-function executeOn(
-  state: QueueState,
-  queue: Queue | undefined,
-  command: Extract<QueueCommand, { type: QueueWide }>,
-): QueueResult {
-  if (queue === undefined) return limitReached("maxQueues");
-  state.touched.add(queue);
-  switch (command.type) {
-    case "configure": {
-      const before = queue.settings;
-      queue.settings = { ...before, ...command.changes };
-      adjustRate(state, queue, before);
-      for (const name of SETTING_NAMES) state.transitions.note(changes.configured, queue.serial, queue.settings[name]);
-      return { type: "configured", settings: queue.settings };
-    }
-    case "pause":
-      state.transitions.note(changes.paused, queue.serial, command.paused ? 1 : 0);
-      queue.paused = command.paused;
-      return DONE;
-    case "purge":
-      return { type: "counted", count: command.part === "live" ? purgeLive(state, queue) : purgeDead(state, queue) };
-    case "redrive":
-      return { type: "counted", count: redrive(state, queue, command.max) };
-    case "setSchedule":
-      return setSchedule(state, queue, command);
-    case "removeSchedule":
-      return removeSchedule(state, queue, command.id);
-    case "fireSchedule":
-      return fireSchedule(state, queue, command.id, command.instantMs);
-    case "correctSchedule":
-      return correctSchedule(state, queue, command);
-    default:
-      return unreachable(command);
-  }
-}
-
-function executeOnOne(
-  state: QueueState,
-  queue: Queue | undefined,
-  { type, message }: Extract<QueueCommand, { type: "dropMessage" | "redriveMessage" }>,
-): QueueResult {
-  if (queue === undefined) return { type: "single", end: "not_found" };
-  state.touched.add(queue);
-  const end = type === "dropMessage" ? dropMessage(state, queue, message) : redriveMessage(state, queue, message);
-  return { type: "single", end };
 }

@@ -8,7 +8,8 @@ import { RateLog } from "./rate-log.ts";
 import { ReadyMessages } from "./ready.ts";
 import { type DedupeRecord, type Expiry, type Group, Message, type Receiver, type Subscription } from "./records.ts";
 import { DEFAULT_SETTINGS, isDefault } from "./settings.ts";
-import type { MessageState, QueueSettings, Schedule } from "./types.ts";
+import type { QueueSettings } from "../kernel/queue-settings.ts";
+import type { MessageState, Schedule } from "./types.ts";
 
 /** Totals since the queue was created. */
 export interface QueueCounters {
@@ -125,8 +126,8 @@ export class Queue implements Hashed<Queue>, Timed, Linked<Queue> {
   }
 
   private revive(paged: PagedMessage, state: MessageState): Message {
-    const { number, body, priority, groupKey, publishedAtMs } = paged;
-    const message = new Message(number, this, body, priority, groupKey, publishedAtMs, 0);
+    const { number, body, priority, attributes, publishedAtMs } = paged;
+    const message = new Message(number, this, body, priority, attributes, publishedAtMs, 0);
     message.state = state;
     message.attempt = paged.attempt;
     message.failures = paged.failures;

@@ -1,35 +1,34 @@
-import { CORRECTIONS_LEVEL } from "../kernel/feature-level.ts";
 import type { Queue } from "./queue.ts";
 import type { QueueState } from "./state.ts";
-import type { QueueSettings } from "./types.ts";
+import type { QueueSettings } from "../kernel/queue-settings.ts";
 
 // The delivery rate limit: `RateLog` from `CORRECTIONS_LEVEL` on, and the legacy limiter below it.
 
 /** Deliveries that the limit allows now. */
-export function allowance({ featureLevel, nowMs }: QueueState, queue: Queue): number {
+export function allowance({ usesRateLog, nowMs }: QueueState, queue: Queue): number {
   const { settings, rate } = queue;
   if (settings.rateLimit === 0) return Number.POSITIVE_INFINITY;
-  return featureLevel < CORRECTIONS_LEVEL ? legacyAllowance(queue, nowMs) : rate.allowance(settings, nowMs);
+  return usesRateLog ? rate.allowance(settings, nowMs) : legacyAllowance(queue, nowMs);
 }
 
 /** Counts one delivery. */
-export function countDelivery({ featureLevel, nowMs }: QueueState, queue: Queue): void {
+export function countDelivery({ usesRateLog, nowMs }: QueueState, queue: Queue): void {
   const { settings, rate } = queue;
   if (settings.rateLimit === 0) return;
-  if (featureLevel < CORRECTIONS_LEVEL) legacyCount(queue, nowMs);
+  if (!usesRateLog) legacyCount(queue, nowMs);
   else rate.count(settings, nowMs);
 }
 
 /** Call after the queue's settings have changed. */
-export function adjustRate({ featureLevel, nowMs }: QueueState, queue: Queue, before: QueueSettings): void {
-  if (featureLevel < CORRECTIONS_LEVEL) legacyAdjust(queue, nowMs);
+export function adjustRate({ usesRateLog, nowMs }: QueueState, queue: Queue, before: QueueSettings): void {
+  if (!usesRateLog) legacyAdjust(queue, nowMs);
   else queue.rate.change(before, queue.settings, nowMs);
 }
 
 /** The earliest lease time, from now on, at which the limit allows a delivery. */
 export function allowedAtMs(state: QueueState, queue: Queue): number {
   if (allowance(state, queue) > 0) return state.nowMs;
-  if (!state.isCorrected) return legacyAllowedAtMs(queue);
+  if (!state.usesRateLog) return legacyAllowedAtMs(queue);
   return queue.rate.allowedAtMs(queue.settings, state.nowMs);
 }
 

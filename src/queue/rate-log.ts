@@ -49,8 +49,8 @@ export class RateLog {
   /**
    * Applies new settings. Deliveries within the old interval still count, unless the limit is removed.
    *
-   * ↯ The limit changes from 5 per hour to 5 per minute. The newest step, rounded up to 36 s from now, would delay the
-   * new rate.
+   * Otherwise, after a change from 5 per hour to 5 per minute, the newest step, rounded up to 36 s from now, would
+   * delay the new rate.
    */
   change(before: Rate, after: Rate, nowMs: number): void {
     if (before.rateLimit === after.rateLimit && before.rateIntervalMs === after.rateIntervalMs) return;

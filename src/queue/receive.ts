@@ -1,23 +1,62 @@
+import { limits } from "../kernel/limits.ts";
+import { withAttributes } from "../kernel/message-attributes.ts";
+import { between, name, optional, upTo } from "../machine/fields.ts";
 import { limitReached } from "../machine/types.ts";
-import type { QueueCommand, QueueRefusal, QueueResult, Received, TakenMessage } from "./commands.ts";
+import { command } from "./command.ts";
+import { nonce as nonceField, visibility } from "./fields.ts";
 import { assignDelivery, deliverNext } from "./messages.ts";
 import type { Queue } from "./queue.ts";
 import { allowance, countDelivery } from "./rate-limit.ts";
 import { DeliveryBatch, type QueueOperation, Receiver, type Subscriber } from "./records.ts";
+import { type QueueRefusal, type QueueResult, received, type Received, type TakenMessage } from "./results.ts";
 import { DEFAULT_SETTINGS } from "./settings.ts";
 import type { QueueState } from "./state.ts";
 import { changes } from "./transitions.ts";
-import type { QueueSettings } from "./types.ts";
+import type { QueueSettings } from "../kernel/queue-settings.ts";
 
-type Receive = Extract<QueueCommand, { type: "receive" }>;
+/** The fields that a receive and a subscribe share. */
+export const receiveFields = {
+  /** 0: does not wait. */
+  waitMs: upTo(limits.maxWaitMs),
+  /** Undefined selects the queue's setting. */
+  visibilityMs: optional(visibility),
+  /** Random. The nonces of the deliveries are derived from it. */
+  nonce: nonceField,
+};
 
-/** @returns undefined if the operation waits */
-export function receive(state: QueueState, operation: QueueOperation, command: Receive): QueueResult | undefined {
-  const { max, waitMs, visibilityMs, nonce } = command;
-  const queue = waitMs > 0 ? state.queues.findOrAdd(command.queue) : state.queues.find(command.queue);
-  if (queue === undefined) return waitMs > 0 ? limitReached("maxQueues") : emptyResult(visibilityMs, DEFAULT_SETTINGS);
-  return takeOrWait(state, queue, { operation, max, visibilityMs, nonce, subscriber: undefined }, waitMs);
-}
+const fields = { queue: name, max: between(1, limits.maxReceiveMessages), ...receiveFields };
+
+/** It takes no key: only receipts identify its deliveries. */
+export const receive = command({
+  type: "receive",
+  code: 2,
+  keyed: false,
+  fields,
+  direct: {
+    write(writer, request) {
+      fields.queue.write(writer, request.queue);
+      fields.max.write(writer, request.max);
+      fields.waitMs.write(writer, request.waitMs);
+      fields.visibilityMs.write(writer, request.visibilityMs);
+      fields.nonce.write(writer, request.nonce);
+    },
+    read: (reader) => ({
+      type: "receive",
+      queue: fields.queue.read(reader),
+      max: fields.max.read(reader),
+      waitMs: fields.waitMs.read(reader),
+      visibilityMs: fields.visibilityMs.read(reader),
+      nonce: fields.nonce.read(reader),
+    }),
+  },
+  result: received,
+  execute(state, { queue: key, max, waitMs, visibilityMs, nonce }, operation) {
+    const queue = waitMs > 0 ? state.queues.findOrAdd(key) : state.queues.find(key);
+    if (queue === undefined)
+      return waitMs > 0 ? limitReached("maxQueues") : emptyResult(visibilityMs, DEFAULT_SETTINGS);
+    return takeOrWait(state, queue, { operation, max, visibilityMs, nonce, subscriber: undefined }, waitMs);
+  },
+});
 
 /** @returns undefined if the operation waits */
 export function takeOrWait(
@@ -89,8 +128,8 @@ function takeUpTo(state: QueueState, queue: Queue, parameters: ReceiveParameters
     assignDelivery(message, parameters.subscriber);
     countDelivery(state, queue);
     bytes += message.body.length;
-    const { number, attempt, nonce, body, priority, groupKey, publishedAtMs } = message;
-    messages.push({ message: number, attempt, nonce, body, priority, groupKey, publishedAtMs });
+    const { number, attempt, nonce, body, priority, attributes, publishedAtMs } = message;
+    messages.push(withAttributes({ message: number, attempt, nonce, body, priority, publishedAtMs }, attributes));
   }
   state.ingresses.find(ingress)?.granted.set(sequence, batch);
   return { type: "received", visibilityMs, messages };

@@ -1,10 +1,11 @@
 import { type Hashed, hashNumber } from "../kernel/hash-table.ts";
 import type { HeapElement } from "../kernel/heap.ts";
 import { type Linked, LinkedList } from "../kernel/linked-list.ts";
+import type { MessageAttributes } from "../kernel/message-attributes.ts";
 import type { Timed } from "../machine/deadlines.ts";
 import { type IngressRecord, KeyRecord, OperationWindow } from "../machine/deduplication.ts";
 import type { AdmittedOperation } from "../machine/types.ts";
-import type { QueueResult } from "./commands.ts";
+import type { QueueResult } from "./results.ts";
 import type { Queue } from "./queue.ts";
 import type { DeadReason, MessageState } from "./types.ts";
 
@@ -43,11 +44,15 @@ export class Message implements Timed, Linked<Message>, Hashed<Message, number> 
     readonly queue: Queue,
     readonly body: Uint8Array,
     readonly priority: number,
-    readonly groupKey: string | undefined,
+    readonly attributes: MessageAttributes,
     readonly publishedAtMs: number,
     /** Lease time, or 0 for never. Dead letters do not expire. */
     public expiresAtMs: number,
   ) {}
+
+  get groupKey(): string | undefined {
+    return this.attributes.groupKey;
+  }
 
   get serial(): number {
     return this.number;

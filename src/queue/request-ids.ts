@@ -1,31 +1,81 @@
 import { assert } from "../kernel/assert.ts";
+import { CLIENT_LEVEL } from "../kernel/feature-level.ts";
+import { hashText } from "../kernel/hash-table.ts";
+import { readPositive, readUpTo, writePositive, writeUpTo } from "../machine/codec.ts";
+import type { Field } from "../machine/fields.ts";
 import { limitReached, unreservedShare } from "../machine/types.ts";
-import {
-  type BasicCommand,
-  type NumberedCommand,
-  type QueueRefusal,
-  type QueueResult,
-  usesReserve,
-} from "./commands.ts";
-import { shapeOf } from "./fingerprint.ts";
+import { union, type Variant } from "../machine/variants.ts";
+import { command as declareCommand, type Declared } from "./command.ts";
+import type { BasicCommand } from "./commands.ts";
 import { type KeptResult, type QueueOperation, RequestClient } from "./records.ts";
+import type { QueueRefusal, QueueResult } from "./results.ts";
 import type { QueueState } from "./state.ts";
 import { changes } from "./transitions.ts";
+import type { RequestId } from "./types.ts";
 
 /** This many messages or receipts in a result count as one result, so that `maxRequestResults` bounds memory. */
 const ITEMS_PER_RESULT = 10;
 
-type Execute = (state: QueueState, operation: QueueOperation, command: BasicCommand) => QueueResult | undefined;
+/** A command that executes once per request id (rule Q1). */
+export interface NumberedCommand {
+  readonly type: "numbered";
+  readonly id: RequestId;
+  /** It must be `keyed`. */
+  readonly command: BasicCommand;
+}
+
+type Basic = Declared<BasicCommand, QueueResult>;
+
+const requestId: Field<RequestId> = {
+  write(writer, { client, sequence, floor }) {
+    writePositive(writer, client);
+    writePositive(writer, sequence);
+    writeUpTo(writer, sequence - floor, sequence - 1);
+  },
+  read(reader) {
+    const client = readPositive(reader);
+    const sequence = readPositive(reader);
+    return { client, sequence, floor: sequence - readUpTo(reader, sequence - 1) };
+  },
+};
+
+/** Declares the command that wraps one of `commands`. */
+export function numbered(commands: readonly Basic[]): Declared<NumberedCommand, QueueResult> {
+  const keyedTypes = new Set(commands.filter((each) => each.keyed).map(({ type }) => type));
+  const keyed = union(commands.filter(({ type }) => keyedTypes.has(type)));
+  const fields = { id: requestId, command: keyed as Field<BasicCommand> };
+
+  return declareCommand<"numbered", typeof fields, Variant<QueueResult>>({
+    type: "numbered",
+    code: 17,
+    since: CLIENT_LEVEL,
+    keyed: false,
+    fields,
+    direct: {
+      write(writer, request) {
+        assert(keyedTypes.has(request.command.type), "this command takes no request id");
+        fields.id.write(writer, request.id);
+        fields.command.write(writer, request.command);
+      },
+      read: (reader, level) => ({
+        type: "numbered",
+        id: fields.id.read(reader),
+        command: fields.command.read(reader, level),
+      }),
+    },
+    execute: (state, request, operation) => executeOnce(state, operation, request, keyed.variantOf(request.command)),
+  });
+}
 
 /** Executes a command, unless its request id has a result or is below its client's floor (rule Q1). */
-export function executeOnce(
+function executeOnce(
   state: QueueState,
   operation: QueueOperation,
   { id, command }: NumberedCommand,
-  execute: Execute,
+  { execute, reserved }: Basic,
 ): QueueResult {
   state.transitions.note(changes.request, id.client, id.sequence, id.floor);
-  const client = findOrAdd(state, id.client, command);
+  const client = findOrAdd(state, id.client, reserved);
   if (!(client instanceof RequestClient)) return client;
   state.deadlines.schedule(client, state.nowMs + state.limits.requestClientKeepMs);
   const { window } = client;
@@ -35,12 +85,23 @@ export function executeOnce(
   // This must precede the limit: a refusal would claim that an executed request had no effect (rule Q2).
   const kept = window.result(id.sequence);
   if (kept !== undefined) return kept.shape === shape ? kept.result : { type: "error", code: "request_id_reused" };
-  if (isFull(state.requestResults, state.limits.maxRequestResults, command)) return limitReached("maxRequestResults");
-  const result = execute(state, operation, command);
+  if (isFull(state.requestResults, state.limits.maxRequestResults, reserved)) return limitReached("maxRequestResults");
+  const result = execute(state, command, operation);
   assert(result !== undefined, "a command with a request id does not wait");
   // A refused command had no effect, so a retry executes it again.
   if (result.type !== "error") keepResult(state, client, id.sequence, { shape, result });
   return result;
+}
+
+/**
+ * A 31-bit hash of a command's kind, queue and number of items. It tells whether a stored result fits a command and,
+ * unlike a fingerprint, reads no message.
+ */
+export function shapeOf(command: BasicCommand): number {
+  const kind = command.type === "settle" ? command.settlement.type : command.type;
+  const items =
+    command.type === "publish" ? command.messages.length : command.type === "settle" ? command.receipts.length : 0;
+  return (Math.imul(hashText(kind), 31) + hashText(command.queue) + items) & 0x7fff_ffff;
 }
 
 export function keepResult(state: QueueState, client: RequestClient, sequence: number, kept: KeptResult): void {
@@ -54,18 +115,18 @@ export function forgetClient(state: QueueState, client: RequestClient): void {
   state.requestResults -= client.weight;
 }
 
-/** A full table refuses new clients. ↯ It evicts an old one instead, whose retry then executes again. */
-function findOrAdd(state: QueueState, id: number, command: BasicCommand): RequestClient | QueueRefusal {
+/** A full table refuses new clients. If it evicted an old one, that client's retry would execute again. */
+function findOrAdd(state: QueueState, id: number, isReserved: boolean): RequestClient | QueueRefusal {
   const known = state.clients.get(id);
   if (known !== undefined) return known;
-  if (isFull(state.clients.size, state.limits.maxRequestClients, command)) return limitReached("maxRequestClients");
+  if (isFull(state.clients.size, state.limits.maxRequestClients, isReserved)) return limitReached("maxRequestClients");
   const client = new RequestClient(state.nextSerial(), id);
   state.clients.add(client);
   return client;
 }
 
-function isFull(used: number, limit: number, command: BasicCommand): boolean {
-  return used >= unreservedShare(limit) && (used >= limit || !usesReserve(command));
+function isFull(used: number, limit: number, isReserved: boolean): boolean {
+  return used >= unreservedShare(limit) && (used >= limit || !isReserved);
 }
 
 function addWeight(state: QueueState, client: RequestClient, weight: number): void {

@@ -1,79 +1,119 @@
+import { CORRECTIONS_LEVEL } from "../kernel/feature-level.ts";
 import { hashText } from "../kernel/hash-table.ts";
+import { name, varint } from "../machine/fields.ts";
 import { limitReached } from "../machine/types.ts";
-import type { QueueCommand, QueueResult } from "./commands.ts";
+import { levelOfMessages } from "./attributes.ts";
+import { changeQueue, command } from "./command.ts";
+import { hashMessage, schedule as scheduleField } from "./fields.ts";
 import { checkCapacity, publishNew } from "./publish.ts";
-import type { Queue } from "./queue.ts";
-import type { QueueState } from "./state.ts";
+import { counted, done } from "./results.ts";
 import { changes } from "./transitions.ts";
 import type { Schedule } from "./types.ts";
 
 /**
- * Creates or replaces a schedule. A replacement keeps the last firing, so that no instant fires twice. It also keeps
- * the start time, unless the cron expression or zone changes.
+ * Creates or replaces a schedule. Instants before `wallMs`, the ingress's wall time, do not fire.
  *
- * ↯ An application sets its schedules on every start, seconds after an instant that has not fired yet: that run is
- * lost.
+ * A replacement keeps the last firing, so that no instant fires twice. It also keeps the start time, unless the cron
+ * expression or zone changes. Otherwise an application that sets its schedules on every start would lose an instant
+ * that had just passed and not fired yet.
  */
-export function setSchedule(
-  state: QueueState,
-  queue: Queue,
-  { schedule, wallMs }: Extract<QueueCommand, { type: "setSchedule" }>,
-): QueueResult {
-  const known = queue.schedules.get(schedule.id);
-  if (known === undefined && queue.schedules.size >= state.limits.maxSchedulesPerQueue) {
-    return limitReached("maxSchedulesPerQueue");
-  }
-  state.transitions.note(changes.scheduled, queue.serial, hashText(schedule.id), hashText(schedule.cron));
-  state.scheduled.add(queue);
-  const keepsTime = state.isCorrected && known !== undefined && hasSameInstants(known.schedule, schedule);
-  const setAtMs = keepsTime ? Math.min(known.setAtMs, wallMs) : wallMs;
-  queue.schedules.set(schedule.id, { schedule, setAtMs, firedAtMs: known?.firedAtMs ?? 0 });
-  return { type: "done" };
-}
+export const setSchedule = command({
+  type: "setSchedule",
+  code: 10,
+  keyed: true,
+  fields: { queue: name, wallMs: varint, schedule: scheduleField },
+  levelOf: ({ schedule }) => levelOfMessages([schedule.message]),
+  result: done,
+  // A retry has another wall time.
+  fingerprint: (hash, { queue, schedule: { id, cron, zone, missed, message } }) =>
+    hashMessage(hash.text(queue).text(id).text(cron).text(zone).text(missed), { ...message, dedupeId: undefined }),
+  execute: (state, { queue: key, schedule, wallMs }) =>
+    changeQueue(state, key, (queue) => {
+      const known = queue.schedules.get(schedule.id);
+      if (known === undefined && queue.schedules.size >= state.limits.maxSchedulesPerQueue) {
+        return limitReached("maxSchedulesPerQueue");
+      }
+      state.transitions.note(changes.scheduled, queue.serial, hashText(schedule.id), hashText(schedule.cron));
+      state.scheduled.add(queue);
+      const keepsTime = state.scheduleKeepsStart && known !== undefined && hasSameInstants(known.schedule, schedule);
+      const setAtMs = keepsTime ? Math.min(known.setAtMs, wallMs) : wallMs;
+      queue.schedules.set(schedule.id, { schedule, setAtMs, firedAtMs: known?.firedAtMs ?? 0 });
+      return { type: "done" };
+    }),
+});
 
 function hasSameInstants(a: Schedule, b: Schedule): boolean {
   return a.cron === b.cron && a.zone === b.zone;
 }
 
-export function removeSchedule(state: QueueState, queue: Queue, id: string): QueueResult {
-  state.transitions.note(changes.unscheduled, queue.serial, hashText(id));
-  const count = queue.schedules.delete(id) ? 1 : 0;
-  if (queue.schedules.size === 0) state.scheduled.delete(queue);
-  return { type: "counted", count };
-}
+export const removeSchedule = command({
+  type: "removeSchedule",
+  code: 11,
+  keyed: true,
+  fields: { queue: name, id: name },
+  result: counted,
+  execute: (state, { queue: key, id }) =>
+    changeQueue(state, key, (queue) => {
+      state.transitions.note(changes.unscheduled, queue.serial, hashText(id));
+      const count = queue.schedules.delete(id) ? 1 : 0;
+      if (queue.schedules.size === 0) state.scheduled.delete(queue);
+      return { type: "counted", count };
+    }),
+});
 
 /**
- * Fires an instant, unless it or a later one has fired (rule T3). The leader computes the instants, because the state
- * machine has no calendar.
- *
- * ↯ Two successive leaders propose the same instant, and the message is published twice.
+ * Fires an instant, unless it or a later one has fired (rule T3). Otherwise two successive leaders could publish the
+ * same instant twice. The leader computes the instants, because the state machine has no calendar.
  */
-export function fireSchedule(state: QueueState, queue: Queue, id: string, instantMs: number): QueueResult {
-  const record = queue.schedules.get(id);
-  if (record === undefined || instantMs <= record.firedAtMs) return { type: "counted", count: 0 };
-  const { message } = record.schedule;
-  const refusal = checkCapacity(state, [{ ...message, dedupeId: undefined }]);
-  if (refusal !== undefined) return refusal;
-  record.firedAtMs = instantMs;
-  const number = publishNew(state, queue, { ...message, dedupeId: undefined }, instantMs);
-  state.transitions.note(changes.fired, queue.serial, number, instantMs);
-  return { type: "counted", count: 1 };
-}
+const fireSchedule = command({
+  type: "fireSchedule",
+  code: 12,
+  keyed: false,
+  fields: { queue: name, id: name, instantMs: varint },
+  result: counted,
+  execute: (state, { queue: key, id, instantMs }) =>
+    changeQueue(state, key, (queue) => {
+      const record = queue.schedules.get(id);
+      if (record === undefined || instantMs <= record.firedAtMs) return { type: "counted", count: 0 };
+      const message = { ...record.schedule.message, dedupeId: undefined };
+      const refusal = checkCapacity(state, [message]);
+      if (refusal !== undefined) return refusal;
+      record.firedAtMs = instantMs;
+      const number = publishNew(state, queue, message, instantMs);
+      state.transitions.note(changes.fired, queue.serial, number, instantMs);
+      return { type: "counted", count: 1 };
+    }),
+});
 
 /**
- * Resets times written by a clock that was ahead. Otherwise nothing fires until the other clocks catch up.
- *
- * ↯ A leader is a year ahead for a minute, and an hourly job stops for a year.
+ * Resets times written by a clock that was ahead. Otherwise a leader that is a year ahead for a minute would stop an
+ * hourly job for a year.
  */
-export function correctSchedule(
-  state: QueueState,
-  queue: Queue,
-  { id, firedAtMs, lastMs, wallMs }: Extract<QueueCommand, { type: "correctSchedule" }>,
-): QueueResult {
-  const record = queue.schedules.get(id);
-  if (record?.firedAtMs !== firedAtMs) return { type: "counted", count: 0 };
-  record.setAtMs = Math.min(record.setAtMs, wallMs);
-  record.firedAtMs = Math.min(firedAtMs, lastMs);
-  state.transitions.note(changes.scheduleCorrected, queue.serial, record.setAtMs, record.firedAtMs);
-  return { type: "counted", count: 1 };
-}
+const correctSchedule = command({
+  type: "correctSchedule",
+  code: 13,
+  since: CORRECTIONS_LEVEL,
+  keyed: false,
+  fields: {
+    queue: name,
+    id: name,
+    /** The last firing that the leader saw. The command does nothing if that has changed. */
+    firedAtMs: varint,
+    /** The latest instant up to `wallMs`, or 0 if there is none. */
+    lastMs: varint,
+    /** The leader's wall time. */
+    wallMs: varint,
+  },
+  result: counted,
+  execute: (state, { queue: key, id, firedAtMs, lastMs, wallMs }) =>
+    changeQueue(state, key, (queue) => {
+      const record = queue.schedules.get(id);
+      if (record?.firedAtMs !== firedAtMs) return { type: "counted", count: 0 };
+      record.setAtMs = Math.min(record.setAtMs, wallMs);
+      record.firedAtMs = Math.min(firedAtMs, lastMs);
+      state.transitions.note(changes.scheduleCorrected, queue.serial, record.setAtMs, record.firedAtMs);
+      return { type: "counted", count: 1 };
+    }),
+});
+
+export const scheduleCommands = [setSchedule, removeSchedule, fireSchedule, correctSchedule];

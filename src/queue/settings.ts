@@ -1,34 +1,71 @@
-import { limits } from "../kernel/limits.ts";
-import type { QueueSettings } from "./types.ts";
+import { demand } from "../kernel/bytes.ts";
+import { FIRST_FEATURE_LEVEL } from "../kernel/feature-level.ts";
+import { QUEUE_SETTINGS, type QueueSettings, type SettingKey, settingKey } from "../kernel/queue-settings.ts";
+import { between, type Field } from "../machine/fields.ts";
 
-export const DEFAULT_SETTINGS: QueueSettings = {
-  visibilityMs: 30_000,
-  maxDeliveries: 5,
-  backoffMs: 1_000,
-  maxBackoffMs: 300_000,
-  dedupeWindowMs: 300_000,
-  maxInFlight: 0,
-  rateLimit: 0,
-  rateIntervalMs: 1_000,
-  expiresMs: 0,
-};
+const SETTINGS = QUEUE_SETTINGS.map((setting, index) => ({
+  key: settingKey(setting),
+  bit: 1 << index,
+  since: setting.since,
+  isLater: setting.since > FIRST_FEATURE_LEVEL,
+  value: between(...setting.range),
+}));
 
-/** Inclusive bounds. */
-export const SETTING_RANGES: Readonly<Record<keyof QueueSettings, readonly [min: number, max: number]>> = {
-  visibilityMs: [limits.minVisibilityMs, limits.maxVisibilityMs],
-  maxDeliveries: [0, limits.maxDeliveries],
-  backoffMs: [0, limits.maxBackoffMs],
-  maxBackoffMs: [0, limits.maxBackoffMs],
-  dedupeWindowMs: [0, limits.maxDedupeWindowMs],
-  maxInFlight: [0, limits.maxInFlight],
-  rateLimit: [0, limits.maxRate],
-  rateIntervalMs: [1, limits.maxRateIntervalMs],
-  expiresMs: [0, limits.maxExpiresMs],
-};
-
-/** The order is part of the log, snapshot and wire formats. */
-export const SETTING_NAMES = Object.keys(DEFAULT_SETTINGS) as readonly (keyof QueueSettings)[];
+export const DEFAULT_SETTINGS = Object.fromEntries(
+  QUEUE_SETTINGS.map((setting) => [settingKey(setting), setting.default]),
+) as QueueSettings;
 
 export function isDefault(settings: QueueSettings): boolean {
-  return SETTING_NAMES.every((name) => settings[name] === DEFAULT_SETTINGS[name]);
+  return SETTINGS.every(({ key }) => settings[key] === DEFAULT_SETTINGS[key]);
 }
+
+/** The feature level that a shard needs to make these changes. */
+export function levelOfChanges(changes: Partial<QueueSettings>): number {
+  return Math.max(FIRST_FEATURE_LEVEL, ...SETTINGS.map(({ key, since }) => (changes[key] === undefined ? 0 : since)));
+}
+
+/**
+ * The settings that are written and hashed. A later setting is left out while it has its default, which it always has
+ * below its level. Declaring one therefore changes no bytes and no hash until a client sets it (rule R7).
+ */
+function recorded(settings: QueueSettings): typeof SETTINGS {
+  return SETTINGS.filter(({ key, isLater }) => !isLater || settings[key] !== DEFAULT_SETTINGS[key]);
+}
+
+/** For the state hash. `mark` tells later settings apart, and is 0 for the others. */
+export function hashedSettings(settings: QueueSettings): { value: number; mark: number }[] {
+  return recorded(settings).map(({ key, bit, isLater }) => ({ value: settings[key], mark: isLater ? bit : 0 }));
+}
+
+/** A bit mask of the settings that are present, then their values. */
+export const someSettings: Field<Partial<QueueSettings>> = {
+  write(writer, changes) {
+    const present = SETTINGS.filter(({ key }) => changes[key] !== undefined);
+    writer.varint(present.reduce((bits, { bit }) => bits | bit, 0));
+    for (const { key, value } of present) value.write(writer, changes[key] ?? 0);
+  },
+  read(reader, level = Infinity) {
+    const bits = reader.varint();
+    demand(bits < 2 ** SETTINGS.length, "unknown setting");
+    const changes: Partial<Record<SettingKey, number>> = {};
+    for (const { key, bit, since, value } of SETTINGS) {
+      if ((bits & bit) === 0) continue;
+      demand(since <= level, "unknown setting");
+      changes[key] = value.read(reader);
+    }
+    return changes;
+  },
+};
+
+/** A queue's complete settings, in the same format. */
+export const allSettings: Field<QueueSettings> = {
+  write(writer, settings) {
+    someSettings.write(writer, Object.fromEntries(recorded(settings).map(({ key }) => [key, settings[key]])));
+  },
+  read(reader, level) {
+    const found = someSettings.read(reader, level);
+    const isComplete = SETTINGS.every(({ key, isLater }) => isLater || found[key] !== undefined);
+    demand(isComplete, "a setting is missing");
+    return { ...DEFAULT_SETTINGS, ...found };
+  },
+};

@@ -1,23 +1,84 @@
+import { CORRECTIONS_LEVEL } from "../kernel/feature-level.ts";
+import { limits } from "../kernel/limits.ts";
+import { type Field, list, name, optional, text, upTo } from "../machine/fields.ts";
+import { union, variant } from "../machine/variants.ts";
 import { backOffMs } from "./back-off.ts";
-import type { DeliveryId, QueueCommand, QueueResult } from "./commands.ts";
+import { command } from "./command.ts";
+import { type DeliveryId, deliveryId, visibility } from "./fields.ts";
 import { deadLetter, removeAcked, requeue } from "./messages.ts";
 import type { Message } from "./records.ts";
+import { done, settled } from "./results.ts";
 import type { QueueState } from "./state.ts";
 import { changes } from "./transitions.ts";
 import type { Settlement, SettlementResult } from "./types.ts";
 
-/** Settles each receipt independently. */
-export function settle(state: QueueState, command: Extract<QueueCommand, { type: "settle" }>): QueueResult {
-  const { queue, receipts, settlement } = command;
-  return { type: "settled", ends: receipts.map((receipt) => settleOne(state, queue, receipt, settlement)) };
-}
+const someReceipts = list(deliveryId, 1, limits.maxReceiveMessages);
+const nackDelay = optional(upTo(limits.maxDelayMs));
+
+const anySettlement: Field<Settlement> = union([
+  variant({ type: "ack", code: 0, fields: {} }),
+  variant({ type: "nack", code: 1, fields: { delayMs: nackDelay }, when: (nack) => !hasReason(nack) }),
+  variant({ type: "extend", code: 2, fields: { visibilityMs: visibility } }),
+  variant({
+    type: "nack",
+    code: 3,
+    since: CORRECTIONS_LEVEL,
+    fields: { delayMs: nackDelay, reason: text(0, limits.maxReasonBytes) },
+  }),
+]);
 
 /** Requeues deliveries that never reached a consumer, without counting a failure. */
-export function giveBack(state: QueueState, queue: string, receipts: readonly DeliveryId[]): void {
-  for (const receipt of receipts) {
-    const message = delivered(state, queue, receipt);
-    if (typeof message !== "string") giveBackOne(state, message);
-  }
+export const giveBack = command({
+  type: "giveBack",
+  code: 3,
+  keyed: false,
+  reserved: true,
+  fields: { queue: name, receipts: someReceipts },
+  result: done,
+  execute(state, { queue, receipts }) {
+    for (const receipt of receipts) {
+      const message = delivered(state, queue, receipt);
+      if (typeof message !== "string") giveBackOne(state, message);
+    }
+    return { type: "done" };
+  },
+});
+
+const fields = { queue: name, receipts: someReceipts, settlement: anySettlement };
+
+/** Settles each receipt independently. */
+export const settle = command({
+  type: "settle",
+  code: 4,
+  keyed: true,
+  reserved: true,
+  fields,
+  direct: {
+    write(writer, request) {
+      fields.queue.write(writer, request.queue);
+      fields.receipts.write(writer, request.receipts);
+      fields.settlement.write(writer, request.settlement);
+    },
+    read: (reader, level) => ({
+      type: "settle",
+      queue: fields.queue.read(reader),
+      receipts: fields.receipts.read(reader),
+      settlement: fields.settlement.read(reader, level),
+    }),
+  },
+  result: settled,
+  // A nack loses its reason below `CORRECTIONS_LEVEL`, and its retry may arrive after the level has risen.
+  fingerprint: (hash, request) => hash.value({ ...request, settlement: { ...request.settlement, reason: undefined } }),
+  execute: (state, { queue, receipts, settlement }) => ({
+    type: "settled",
+    ends: receipts.map((receipt) => settleOne(state, queue, receipt, settlement)),
+  }),
+});
+
+export const settleCommands = [giveBack, settle];
+
+export function hasReason(settlement: object): boolean {
+  return "reason" in settlement && settlement.reason !== undefined;
 }
 
 export function giveBackOne(state: QueueState, message: Message): void {
@@ -62,9 +123,8 @@ export function settleOne(
 }
 
 /**
- * Returns the message if the receipt's attempt is still in flight (rule U1).
- *
- * ↯ A slow consumer's message is redelivered, and its late ack takes the message from the second consumer.
+ * Returns the message if the receipt's attempt is still in flight (rule U1). Otherwise a slow consumer's late ack
+ * would remove a message that has been redelivered to another.
  */
 export function delivered(
   state: QueueState,

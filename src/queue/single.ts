@@ -1,14 +1,51 @@
+import { CORRECTIONS_LEVEL } from "../kernel/feature-level.ts";
+import { name, positive } from "../machine/fields.ts";
+import { command } from "./command.ts";
 import { forgetIdOf } from "./dedupe.ts";
 import { advanceGroup, subtractFromTotals, takeOut } from "./messages.ts";
 import type { PagedMessage } from "./pages.ts";
 import { redriveOne } from "./purge.ts";
 import type { Queue } from "./queue.ts";
 import { Message } from "./records.ts";
+import { single } from "./results.ts";
 import type { QueueState } from "./state.ts";
 import { changes } from "./transitions.ts";
 import type { DropResult, MessageState, RedriveResult } from "./types.ts";
 
 // Operations on a single message, addressed by number.
+
+export const dropMessage = command({
+  type: "dropMessage",
+  code: 14,
+  since: CORRECTIONS_LEVEL,
+  keyed: true,
+  fields: { queue: name, message: positive },
+  result: single,
+  execute: (state, request) => changeMessage(state, request, drop),
+});
+
+export const redriveMessage = command({
+  type: "redriveMessage",
+  code: 15,
+  since: CORRECTIONS_LEVEL,
+  keyed: true,
+  fields: { queue: name, message: positive },
+  result: single,
+  execute: (state, request) => changeMessage(state, request, redrive),
+});
+
+export const singleMessageCommands = [dropMessage, redriveMessage];
+
+function changeMessage<Result>(
+  state: QueueState,
+  request: { readonly queue: string; readonly message: number },
+  change: (state: QueueState, queue: Queue, number: number) => Result,
+): { type: "single"; end: Result | "not_found" } {
+  const queue = state.queues.find(request.queue);
+  if (queue === undefined) return { type: "single", end: "not_found" };
+  state.touched.add(queue);
+  return { type: "single", end: change(state, queue, request.message) };
+}
 
 /** A message and its state, which a paged message does not store. */
 export interface Found {
@@ -25,7 +62,7 @@ export function findMessage(state: QueueState, queue: Queue, number: number): Fo
 }
 
 /** Drops a message unless it is in flight. */
-export function dropMessage(state: QueueState, queue: Queue, number: number): DropResult {
+function drop(state: QueueState, queue: Queue, number: number): DropResult {
   const live = findLive(state, queue, number);
   if (live?.state === "in_flight") return "in_flight";
   const message = live === undefined ? queue.dead.take(number) : takeLive(queue, live.message);
@@ -42,7 +79,7 @@ export function dropMessage(state: QueueState, queue: Queue, number: number): Dr
   return "done";
 }
 
-export function redriveMessage(state: QueueState, queue: Queue, number: number): RedriveResult {
+function redrive(state: QueueState, queue: Queue, number: number): RedriveResult {
   const message = queue.dead.take(number);
   if (message === undefined) return findLive(state, queue, number) === undefined ? "not_found" : "not_dead";
   redriveOne(state, message);

@@ -1,5 +1,5 @@
 import { ChurnMap } from "../kernel/churn.ts";
-import { CLIENT_LEVEL, MEMBERSHIP_LEVEL } from "../kernel/feature-level.ts";
+import { CLIENT_LEVEL, CORRECTIONS_LEVEL, MEMBERSHIP_LEVEL } from "../kernel/feature-level.ts";
 import { HashTable } from "../kernel/hash-table.ts";
 import { LinkedList } from "../kernel/linked-list.ts";
 import type { SnapshotPage } from "../kernel/snapshot-pages.ts";
@@ -7,7 +7,8 @@ import { Deadlines } from "../machine/deadlines.ts";
 import { KeyTable } from "../machine/deduplication.ts";
 import { type MachineLimits, MachineState, type MachineTypes } from "../machine/state.ts";
 import type { MachineOutcome } from "../machine/types.ts";
-import type { OwnQueueCommand, QueueResult } from "./commands.ts";
+import type { OwnQueueCommand } from "./commands.ts";
+import { noteResult, type QueueResult } from "./results.ts";
 import type { PageHost } from "./paged-list.ts";
 import type { PageStore } from "./pages.ts";
 import { Queue } from "./queue.ts";
@@ -21,7 +22,7 @@ import {
   type RequestClient,
   type Subscription,
 } from "./records.ts";
-import { type Change, changes, noteResult, type Transitions } from "./transitions.ts";
+import { type Change, changes, type Transitions } from "./transitions.ts";
 
 export type QueueLimits = MachineLimits<
   | "maxQueues"
@@ -59,9 +60,8 @@ export interface QueueTypes extends MachineTypes {
 /** The whole state of one shard. The other files in this folder are mostly functions over it. */
 export class QueueState extends MachineState<QueueTypes> implements PageHost {
   /**
-   * Shards start at this level, which every release that has shards supports (rule R7).
-   * ↯ A shard starts at level 1 and permanently loses a replica before that replica has reported its level. The level
-   * can never rise, so the replica can never be removed.
+   * Shards start at this level, which every release that has shards supports (rule R7). At level 1, a shard that lost
+   * a replica before it had reported its level could never rise, and so could never remove that replica.
    */
   featureLevel = MEMBERSHIP_LEVEL;
   messageCounter = 0;
@@ -97,6 +97,26 @@ export class QueueState extends MachineState<QueueTypes> implements PageHost {
     readonly pages: PageStore,
   ) {
     super();
+  }
+
+  /** Whether the dedupe id of a purged or dropped message can be used again. */
+  get purgeForgetsDedupeIds(): boolean {
+    return this.featureLevel >= CORRECTIONS_LEVEL;
+  }
+
+  /** Whether a queue's default expiry counts from the end of a message's delay, and not from its publish. */
+  get expiryStartsWhenDue(): boolean {
+    return this.featureLevel >= CORRECTIONS_LEVEL;
+  }
+
+  /** Whether setting an unchanged schedule again keeps its start time. */
+  get scheduleKeepsStart(): boolean {
+    return this.featureLevel >= CORRECTIONS_LEVEL;
+  }
+
+  /** Whether `RateLog` has replaced the legacy rate limiter. */
+  get usesRateLog(): boolean {
+    return this.featureLevel >= CORRECTIONS_LEVEL;
   }
 
   /** Whether the shard has reached {@link CLIENT_LEVEL}. */

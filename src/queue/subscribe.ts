@@ -1,13 +1,12 @@
+import { CLIENT_LEVEL } from "../kernel/feature-level.ts";
+import { limits } from "../kernel/limits.ts";
+import { list, name, optional, positive, upTo } from "../machine/fields.ts";
 import { limitReached } from "../machine/types.ts";
-import {
-  type DeliveryId,
-  endsDeliveries,
-  type QueueRefusal,
-  type QueueResult,
-  type Received,
-  type Subscribe,
-} from "./commands.ts";
-import { emptyResult, expireReceiver, serveReceivers, takeOrWait } from "./receive.ts";
+import type { Tagged } from "../machine/variants.ts";
+import { command } from "./command.ts";
+import { type DeliveryId, deliveryId } from "./fields.ts";
+import { emptyResult, expireReceiver, receiveFields, serveReceivers, takeOrWait } from "./receive.ts";
+import { partlyAcked, type QueueRefusal, type Received, received } from "./results.ts";
 import { type Message, type QueueOperation, Subscription } from "./records.ts";
 import { DEFAULT_SETTINGS } from "./settings.ts";
 import { delivered, giveBackOne, settleOne } from "./settle.ts";
@@ -16,20 +15,71 @@ import { changes } from "./transitions.ts";
 import type { Settlement } from "./types.ts";
 
 const ACK: Settlement = { type: "ack" };
+const receipts = list(deliveryId, 0, limits.maxReceiveMessages);
 
-/** Acks, resumes and delivers in one entry (rule U4). @returns undefined if the operation waits */
-export function subscribe(state: QueueState, operation: QueueOperation, command: Subscribe): QueueResult | undefined {
-  const ends = command.acks.map((receipt) => settleOne(state, command.queue, receipt, ACK));
-  const isAcked = ends.every((end) => end === "done");
-  // The worker reads a wait as the confirmation of all its acks.
-  let result = resumeAndTake(state, operation, command, isAcked ? command.waitMs : 0);
-  if (result === undefined) return undefined;
-  if (result.type === "error") {
-    // A refusal would claim that the acks and the resume had no effect (rule Q2).
-    if (!endsDeliveries(command)) return result;
-    result = noMessages(command);
-  }
-  return isAcked ? result : { ...result, type: "partlyAcked", ends };
+const fields = {
+  queue: name,
+  subscription: positive,
+  epoch: positive,
+  max: upTo(limits.maxReceiveMessages),
+  ...receiveFields,
+  acks: receipts,
+  /** Set for a resume: the deliveries of lower epochs that the worker keeps. */
+  held: optional(receipts),
+};
+export type Subscribe = Tagged<"subscribe", typeof fields>;
+
+/** Acks, resumes and receives for a worker, in that order and in one entry (rule U4). */
+export const subscribe = command({
+  type: "subscribe",
+  code: 16,
+  since: CLIENT_LEVEL,
+  keyed: false,
+  fields,
+  direct: {
+    write(writer, request) {
+      fields.queue.write(writer, request.queue);
+      fields.subscription.write(writer, request.subscription);
+      fields.epoch.write(writer, request.epoch);
+      fields.max.write(writer, request.max);
+      fields.waitMs.write(writer, request.waitMs);
+      fields.visibilityMs.write(writer, request.visibilityMs);
+      fields.nonce.write(writer, request.nonce);
+      fields.acks.write(writer, request.acks);
+      fields.held.write(writer, request.held);
+    },
+    read: (reader) => ({
+      type: "subscribe",
+      queue: fields.queue.read(reader),
+      subscription: fields.subscription.read(reader),
+      epoch: fields.epoch.read(reader),
+      max: fields.max.read(reader),
+      waitMs: fields.waitMs.read(reader),
+      visibilityMs: fields.visibilityMs.read(reader),
+      nonce: fields.nonce.read(reader),
+      acks: fields.acks.read(reader),
+      held: fields.held.read(reader),
+    }),
+  },
+  result: [received, partlyAcked],
+  execute(state, request, operation) {
+    const ends = request.acks.map((receipt) => settleOne(state, request.queue, receipt, ACK));
+    const isAcked = ends.every((each) => each === "done");
+    // The worker reads a wait as the confirmation of all its acks.
+    let result = resumeAndTake(state, operation, request, isAcked ? request.waitMs : 0);
+    if (result === undefined) return undefined;
+    if (result.type === "error") {
+      // A refusal would claim that the acks and the resume had no effect (rule Q2).
+      if (!endsDeliveries(request)) return result;
+      result = noMessages(request);
+    }
+    return isAcked ? result : { ...result, type: "partlyAcked", ends };
+  },
+});
+
+/** Whether a subscribe acks or resumes. */
+export function endsDeliveries({ acks, held }: Pick<Subscribe, "acks" | "held">): boolean {
+  return acks.length > 0 || held !== undefined;
 }
 
 /** Drops a subscription at its deadline, unless it is in use. */
@@ -49,31 +99,31 @@ export function addSubscription(state: QueueState, subscription: Subscription): 
 function resumeAndTake(
   state: QueueState,
   operation: QueueOperation,
-  command: Subscribe,
+  request: Subscribe,
   waitMs: number,
 ): Received | QueueRefusal | undefined {
-  const { epoch, max, visibilityMs, nonce, held } = command;
-  if (max === 0 && held === undefined) return noMessages(command);
-  const subscription = findOrAdd(state, command);
+  const { epoch, max, visibilityMs, nonce, held } = request;
+  if (max === 0 && held === undefined) return noMessages(request);
+  const subscription = findOrAdd(state, request);
   if (!(subscription instanceof Subscription)) return subscription;
   state.transitions.note(changes.subscribed, subscription.serial, subscription.id, epoch);
-  // ↯ A request arrives after the resume that replaced it. The worker ignores its messages, and they time out.
-  if (epoch < subscription.epoch) return noMessages(command);
+  // A resume has replaced this request. The worker would ignore its messages, and they would time out.
+  if (epoch < subscription.epoch) return noMessages(request);
   if (held !== undefined) resume(state, subscription, epoch, held);
-  if (max === 0) return noMessages(command);
+  if (max === 0) return noMessages(request);
   const { queue } = subscription;
   // The acks and the resume may have freed messages. Waiting receivers go first, and this request gets the rest.
   serveReceivers(state, queue);
   return takeOrWait(state, queue, { operation, max, visibilityMs, nonce, subscriber: { subscription, epoch } }, waitMs);
 }
 
-function findOrAdd(state: QueueState, command: Subscribe): Subscription | QueueRefusal {
-  const queue = state.queues.findOrAdd(command.queue);
+function findOrAdd(state: QueueState, request: Subscribe): Subscription | QueueRefusal {
+  const queue = state.queues.findOrAdd(request.queue);
   if (queue === undefined) return limitReached("maxQueues");
-  const known = queue.subscriptions.get(command.subscription);
+  const known = queue.subscriptions.get(request.subscription);
   if (known !== undefined) return known;
   if (state.subscriptions >= state.limits.maxRequestClients) return limitReached("maxRequestClients");
-  const subscription = new Subscription(state.nextSerial(), queue, command.subscription);
+  const subscription = new Subscription(state.nextSerial(), queue, request.subscription);
   addSubscription(state, subscription);
   retain(state, subscription);
   state.touched.add(queue);
@@ -81,8 +131,8 @@ function findOrAdd(state: QueueState, command: Subscribe): Subscription | QueueR
 }
 
 /**
- * Ends the waits of lower epochs, and returns their deliveries except those in `held`. ↯ A resume also covers its own
- * epoch: a late copy returns messages that the worker has started since.
+ * Ends the waits of lower epochs, and returns their deliveries except those in `held`. Its own epoch is spared.
+ * Otherwise a late copy of the resume would return messages that the worker has started since.
  */
 function resume(state: QueueState, subscription: Subscription, epoch: number, held: readonly DeliveryId[]): void {
   state.transitions.note(changes.resumed, subscription.serial, epoch);

@@ -1,17 +1,17 @@
+import type { MessageAttributes } from "../kernel/message-attributes.ts";
+
 /** Types shared by all queue backends. Their snake_case wire forms are in `api/`. Durations are integer ms. */
 
-/** A message to publish. */
-export interface NewMessage {
+/** A message to publish. A store returns the body that it was given, so it keeps the type `Body`. */
+export interface NewMessage<Body extends Uint8Array = Uint8Array> extends MessageAttributes {
   /** Opaque to the queue. 0…`maxBodyBytes` bytes. */
-  readonly body: Uint8Array;
+  readonly body: Body;
   /** The time from publishing until it is ready. 0…`maxDelayMs`. */
   readonly delayMs: number;
   /** 0…`maxPriority`. Higher priorities are delivered first; within a priority, older messages. */
   readonly priority: number;
   /** Another publish with this id within the queue's dedupe window is a duplicate. */
   readonly dedupeId: string | undefined;
-  /** A group has one message in flight at a time, in arrival order. */
-  readonly groupKey: string | undefined;
   /**
    * A message that is not delivered within this time after publishing becomes a dead letter. 0 selects the queue's
    * `expiresMs`, which counts from when the message is due.
@@ -40,13 +40,12 @@ export interface Receipt {
   readonly nonce: number;
 }
 
-export interface Delivery {
+export interface Delivery<Body extends Uint8Array = Uint8Array> extends MessageAttributes {
   readonly id: string;
-  readonly body: Uint8Array;
+  readonly body: Body;
   readonly attempt: number;
   readonly receipt: Receipt;
   readonly priority: number;
-  readonly groupKey: string | undefined;
   /** Wall time, for display only. */
   readonly publishedAtMs: number;
   /** How long the receipt is valid, unless it is extended. */
@@ -92,15 +91,14 @@ export type MessageState = "ready" | "delayed" | "in_flight" | "dead";
 export type DeadReason = "deliveries" | "expired";
 
 /** A message as shown by a peek. */
-export interface MessageView {
+export interface MessageView<Body extends Uint8Array = Uint8Array> extends MessageAttributes {
   readonly id: string;
   readonly state: MessageState;
-  readonly body: Uint8Array;
+  readonly body: Body;
   readonly attempt: number;
   /** Deliveries that ended in a nack or timeout. */
   readonly failures: number;
   readonly priority: number;
-  readonly groupKey: string | undefined;
   readonly publishedAtMs: number;
   /** The remaining delay (`delayed`) or visibility timeout (`in_flight`); otherwise 0. */
   readonly dueInMs: number;
@@ -108,25 +106,6 @@ export interface MessageView {
   readonly deadReason: DeadReason | undefined;
   /** The most recent nack reason. */
   readonly reason: string | undefined;
-}
-
-export interface QueueSettings {
-  /** The default visibility timeout: how long a delivery may stay unacked. */
-  readonly visibilityMs: number;
-  /** Nacks and timeouts until the message is dead-lettered; 0 means unlimited. */
-  readonly maxDeliveries: number;
-  /** The back-off after the first failure, doubled for each further one; 0 disables it. */
-  readonly backoffMs: number;
-  readonly maxBackoffMs: number;
-  /** How long dedupe ids are remembered. */
-  readonly dedupeWindowMs: number;
-  /** The limit on messages in flight; 0 selects `limits.maxInFlight`. */
-  readonly maxInFlight: number;
-  /** Deliveries per `rateIntervalMs`; 0 means unlimited. */
-  readonly rateLimit: number;
-  readonly rateIntervalMs: number;
-  /** The default expiry, counted from when a message is due; 0 means never. */
-  readonly expiresMs: number;
 }
 
 export interface QueueStatistics {
@@ -158,7 +137,7 @@ export interface QueueStatistics {
 }
 
 /** A message that is published on a cron schedule. */
-export interface Schedule {
+export interface Schedule<Body extends Uint8Array = Uint8Array> {
   /** Chosen by the client: 1…`maxNameBytes` bytes. */
   readonly id: string;
   /** Five fields, or six with seconds first. */
@@ -167,10 +146,10 @@ export interface Schedule {
   readonly zone: string;
   /** Whether missed instants are coalesced into one firing or skipped. */
   readonly missed: "once" | "skip";
-  readonly message: Omit<NewMessage, "dedupeId">;
+  readonly message: Omit<NewMessage<Body>, "dedupeId">;
 }
 
-export interface ScheduleView extends Schedule {
+export interface ScheduleView<Body extends Uint8Array = Uint8Array> extends Schedule<Body> {
   /** Wall time of the last instant that fired, if any. */
   readonly firedAtMs: number | undefined;
 }

@@ -1,4 +1,4 @@
-import type { StoredMessageView } from "./commands.ts";
+import { type MessageAttributes, withAttributes } from "../kernel/message-attributes.ts";
 import type { PagedList } from "./paged-list.ts";
 import type { PagedMessage } from "./pages.ts";
 import { COUNTERS, type Queue, type QueueCounters } from "./queue.ts";
@@ -6,7 +6,8 @@ import { Message } from "./records.ts";
 import { DEFAULT_SETTINGS } from "./settings.ts";
 import type { Found } from "./single.ts";
 import type { QueueState } from "./state.ts";
-import type { MessageState, QueueSettings, QueueStatistics, Schedule } from "./types.ts";
+import type { QueueSettings } from "../kernel/queue-settings.ts";
+import type { DeadReason, MessageState, QueueStatistics, Schedule } from "./types.ts";
 
 /** A queue, read from one replica's state. */
 export interface QueueView extends Readonly<QueueCounters> {
@@ -25,6 +26,23 @@ export interface QueueView extends Readonly<QueueCounters> {
 
 /** The figures by which metrics rank a queue. They cost much less than a view. */
 export type QueueLoad = Pick<QueueStatistics, "queue" | "ready" | "delayed" | "inFlight" | "dead" | "oldestReadyMs">;
+
+/** A message in one replica's state. */
+export interface StoredMessageView extends MessageAttributes {
+  readonly message: number;
+  readonly state: MessageState;
+  readonly body: Uint8Array;
+  readonly attempt: number;
+  readonly failures: number;
+  readonly priority: number;
+  /** Wall time. */
+  readonly publishedAtMs: number;
+  /** The lease time at which its delay or visibility timeout ends; 0 if it has neither. */
+  readonly dueAtMs: number;
+  readonly deadReason: DeadReason | undefined;
+  /** The most recent nack reason. */
+  readonly reason: string | undefined;
+}
 
 export interface ScheduleState {
   readonly schedule: Schedule;
@@ -173,24 +191,23 @@ export function viewFound({ state, message }: Found): StoredMessageView {
 }
 
 function viewRecord(message: Message): StoredMessageView {
-  const { number, state, body, attempt, failures, priority, groupKey, publishedAtMs, deadlineMs } = message;
-  const { deadReason, reason } = message;
-  const dueAtMs = state === "delayed" || state === "in_flight" ? deadlineMs : 0;
-  return {
+  const { state, deadlineMs } = message;
+  return viewPaged(message, state, state === "delayed" || state === "in_flight" ? deadlineMs : 0);
+}
+
+function viewPaged(paged: PagedMessage, state: MessageState, dueAtMs: number = 0): StoredMessageView {
+  const { number, body, attempt, failures, priority, publishedAtMs, deadReason, reason } = paged;
+  const view = {
     message: number,
     state,
     body,
     attempt,
     failures,
     priority,
-    groupKey,
     publishedAtMs,
     dueAtMs,
     deadReason,
     reason,
   };
-}
-
-function viewPaged({ number, ...rest }: PagedMessage, state: MessageState): StoredMessageView {
-  return { ...rest, message: number, state, dueAtMs: 0 };
+  return withAttributes(view, paged.attributes);
 }

@@ -2,7 +2,7 @@ import type { CacheBounds } from "../cache/lines.ts";
 import type { Prng } from "../kernel/prng.ts";
 import type { ControlMachine } from "../control/control-machine.ts";
 import type { ControlResult } from "../control/types.ts";
-import type { QueueResult } from "../queue/commands.ts";
+import type { QueueResult } from "../queue/results.ts";
 import type { QueueMachine } from "../queue/queue-machine.ts";
 import type { GroupId } from "../raft/types.ts";
 import type { ClientChecks } from "./checks/client-checks.ts";

@@ -1,5 +1,6 @@
 import type { Prng } from "../../src/kernel/prng.ts";
-import type { DeliveryId, QueueCommand } from "../../src/queue/commands.ts";
+import type { QueueCommand } from "../../src/queue/commands.ts";
+import type { DeliveryId } from "../../src/queue/fields.ts";
 import type { NewMessage, Settlement } from "../../src/queue/types.ts";
 
 export interface Given extends DeliveryId {

@@ -1,6 +1,5 @@
 import type { MachineEntry } from "../../src/machine/types.ts";
-import { decodeCommand, encodeCommand } from "../../src/queue/codec.ts";
-import type { QueueCommand } from "../../src/queue/commands.ts";
+import { decodeCommand, encodeCommand, type QueueCommand } from "../../src/queue/commands.ts";
 import type { QueueState } from "../../src/queue/state.ts";
 
 /** Returns the command that a faulty queue machine executes instead. */

@@ -1,6 +1,5 @@
-import { encodeCommand } from "../../queue/codec.ts";
-import { type QueueCommand, type QueueResult, usesReserve } from "../../queue/commands.ts";
-import { decodeResult, encodeResult } from "../../queue/result-codec.ts";
+import { encodeCommand, type QueueCommand, usesReserve } from "../../queue/commands.ts";
+import { decodeResult, encodeResult, type QueueResult } from "../../queue/results.ts";
 import type { OperationOptions, OperationProtocol } from "../consensus/ingress.ts";
 
 /** The protocol between the ingress of `nodeId` and the queue machine. */

@@ -3,7 +3,7 @@ import { limits } from "../../kernel/limits.ts";
 import type { BlockReader, BlockWriter, Pieces, Steps } from "../../kernel/snapshot-blocks.ts";
 import { readFlag, readPositive, readText, readUpTo, writeOptional } from "../../machine/codec.ts";
 import { makePurgeable } from "../dedupe.ts";
-import { MAX_NONCE, readSchedule, readVisibility, writeSchedule } from "../fields.ts";
+import { MAX_NONCE, schedule as scheduleField, visibility } from "../fields.ts";
 import type { Queue } from "../queue.ts";
 import { DedupeRecord, Receiver } from "../records.ts";
 import type { QueueState } from "../state.ts";
@@ -26,7 +26,7 @@ export function* writeDedupe(out: BlockWriter, state: QueueState, queue: Queue):
     out.bytes.string(record.id);
     out.bytes.varint(record.message);
     out.bytes.varint(record.deadlineMs);
-    if (!state.isCorrected) continue;
+    if (!state.purgeForgetsDedupeIds) continue;
     out.bytes.u8(PARTS.indexOf(record.part));
     if (record.part !== undefined) out.bytes.varint(record.sinceIndex);
   }
@@ -45,7 +45,7 @@ export function* readDedupe(input: BlockReader, state: QueueState, queue: Queue)
     queue.dedupe.set(id, record);
     state.dedupeIds += 1;
     state.deadlines.schedule(record, bytes.varint());
-    if (!state.isCorrected) continue;
+    if (!state.purgeForgetsDedupeIds) continue;
     const part = PARTS[readUpTo(bytes, PARTS.length - 1)];
     if (part === undefined) continue;
     demand(state.purgeable.get(record.message) === undefined, "a message has two dedupe ids");
@@ -61,7 +61,7 @@ export function* writeSchedules(out: BlockWriter, queue: Queue): Pieces {
     if (record === undefined) continue;
     if (out.isFull) yield out.take();
     const { body, ...message } = record.schedule.message;
-    writeSchedule(out.bytes, { ...record.schedule, message: { ...message, body: EMPTY } });
+    scheduleField.write(out.bytes, { ...record.schedule, message: { ...message, body: EMPTY } });
     out.bytes.varint(record.setAtMs);
     out.bytes.varint(record.firedAtMs);
     yield* writeBytes(out, body);
@@ -73,7 +73,7 @@ export function* readSchedules(input: BlockReader, state: QueueState, queue: Que
   const count = readUpTo(input.bytes, state.limits.maxSchedulesPerQueue);
   for (let i = 0; i < count; i++) {
     if (input.isEmpty) yield;
-    const schedule = readSchedule(input.bytes);
+    const schedule = scheduleField.read(input.bytes, state.featureLevel);
     const setAtMs = input.bytes.varint();
     const firedAtMs = input.bytes.varint();
     const body = yield* readBytes(input, limits.maxBodyBytes);
@@ -109,7 +109,7 @@ export function* readReceivers(input: BlockReader, state: QueueState, queue: Que
     const serial = readUpTo(bytes, state.serialCounter);
     const operation = { ingress: readPositive(bytes), sequence: readPositive(bytes), key: undefined };
     const max = readUpTo(bytes, limits.maxReceiveMessages);
-    const visibilityMs = readFlag(bytes) ? readVisibility(bytes) : undefined;
+    const visibilityMs = readFlag(bytes) ? visibility.read(bytes) : undefined;
     const nonce = readUpTo(bytes, MAX_NONCE);
     const subscriber = state.tracksClients ? readSubscriber(bytes, queue) : undefined;
     const receiver = new Receiver(serial, queue, operation, max, visibilityMs, nonce, 0, subscriber);

@@ -4,9 +4,9 @@ import { readPositive, readUpTo } from "../../machine/codec.ts";
 import type { Queue } from "../queue.ts";
 import { RequestClient, type Subscriber, Subscription } from "../records.ts";
 import { keepResult } from "../request-ids.ts";
+import { readResult, writeResult } from "../results.ts";
 import type { QueueState } from "../state.ts";
 import { addSubscription } from "../subscribe.ts";
-import { readResult, writeResult } from "./results.ts";
 
 // The snapshot sections for request ids and subscriptions. They exist from `CLIENT_LEVEL` on.
 

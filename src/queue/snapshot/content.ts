@@ -1,15 +1,16 @@
 import { demand } from "../../kernel/bytes.ts";
+import { CORRECTIONS_LEVEL } from "../../kernel/feature-level.ts";
 import { limits } from "../../kernel/limits.ts";
 import type { BlockReader, BlockWriter, Pieces, Steps } from "../../kernel/snapshot-blocks.ts";
 import type { SnapshotPiece } from "../../kernel/snapshot-pages.ts";
 import { readText, readUpTo } from "../../machine/codec.ts";
 import type { SnapshotCodec } from "../../machine/snapshot.ts";
-import { readId } from "../fields.ts";
+import { nodeId } from "../fields.ts";
 import { QueueKey } from "../records.ts";
+import { readResult, writeResult } from "../results.ts";
 import type { QueueState, QueueTypes } from "../state.ts";
 import { readClients, writeClients } from "./clients.ts";
 import { readQueues, writeQueues } from "./queues.ts";
-import { readResult, writeResult } from "./results.ts";
 
 const FORMAT = 4;
 const CORRECTIONS_FORMAT = 3;
@@ -20,7 +21,7 @@ export const queueSnapshot: SnapshotCodec<QueueTypes, QueueState> = {
   formatOf,
   writeCounters,
   readCounters,
-  readNodeId: readId,
+  readNodeId: nodeId.read,
   writeResult,
   readResult,
   writeTables,
@@ -30,7 +31,7 @@ export const queueSnapshot: SnapshotCodec<QueueTypes, QueueState> = {
 /** A shard writes the format of its feature level, so that every replica's release can read it. */
 function formatOf(state: QueueState): number {
   if (state.tracksClients) return FORMAT;
-  return state.isCorrected ? CORRECTIONS_FORMAT : LEGACY_FORMAT;
+  return state.featureLevel >= CORRECTIONS_LEVEL ? CORRECTIONS_FORMAT : LEGACY_FORMAT;
 }
 
 function* writeTables(out: BlockWriter, state: QueueState): Pieces<SnapshotPiece> {

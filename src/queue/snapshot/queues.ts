@@ -3,10 +3,10 @@ import { limits } from "../../kernel/limits.ts";
 import type { BlockReader, BlockWriter, Pieces, Steps } from "../../kernel/snapshot-blocks.ts";
 import type { SnapshotPiece } from "../../kernel/snapshot-pages.ts";
 import { readFlag, readName, readPositive, readText, readUpTo, writeOptional } from "../../machine/codec.ts";
-import { readSettings, writeChanges } from "../fields.ts";
 import { assignDelivery } from "../messages.ts";
 import { COUNTERS, Queue } from "../queue.ts";
 import { DeliveryBatch, type Message } from "../records.ts";
+import { allSettings } from "../settings.ts";
 import type { QueueState } from "../state.ts";
 import {
   readDedupe,
@@ -75,9 +75,9 @@ function sorted(messages: Iterable<Message>): Message[] {
 function writeMetadata({ bytes }: BlockWriter, state: QueueState, queue: Queue): void {
   bytes.string(queue.key);
   bytes.varint(queue.serial);
-  writeChanges(bytes, queue.settings);
+  allSettings.write(bytes, queue.settings);
   bytes.u8(queue.paused ? 1 : 0);
-  if (!state.isCorrected) bytes.varint(queue.arrivalUs);
+  if (!state.usesRateLog) bytes.varint(queue.arrivalUs);
   else writeCorrections(bytes, queue);
   for (const name of COUNTERS) bytes.varint(queue.counters[name]);
   writeOptional(bytes, queue.heapIndex === -1 ? undefined : queue.deadlineMs, (ms) => bytes.varint(ms));
@@ -87,9 +87,9 @@ function readMetadata({ bytes }: BlockReader, state: QueueState): Queue {
   const name = readName(bytes);
   demand(state.queues.find(name) === undefined, "duplicate queue");
   const queue = new Queue(name, readUpTo(bytes, state.serialCounter), state);
-  queue.settings = readSettings(bytes);
+  queue.settings = allSettings.read(bytes, state.featureLevel);
   queue.paused = readFlag(bytes);
-  if (!state.isCorrected) queue.arrivalUs = bytes.varint();
+  if (!state.usesRateLog) queue.arrivalUs = bytes.varint();
   else readCorrections(bytes, queue);
   for (const counter of COUNTERS) queue.counters[counter] = bytes.varint();
   if (readFlag(bytes)) state.deadlines.schedule(queue, bytes.varint());

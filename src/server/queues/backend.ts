@@ -1,4 +1,10 @@
+import type { RedisDurability } from "../../io/redis/server-checks.ts";
 import type { CancelSignal } from "../../kernel/interrupt.ts";
+import type { QueueSettings } from "../../kernel/queue-settings.ts";
+import type { QueueAnswer } from "../../queue/answers.ts";
+import type { Declared } from "../../queue/command.ts";
+import type { BasicCommand } from "../../queue/commands.ts";
+import type { QueueQuestion } from "../../queue/questions.ts";
 import type {
   Delivery,
   DropResult,
@@ -6,7 +12,6 @@ import type {
   MessageView,
   NewMessage,
   Published,
-  QueueSettings,
   QueueStatistics,
   Receipt,
   RedriveResult,
@@ -21,7 +26,7 @@ import type {
  * What a confirmation guarantees (rule U2). `majority_disk`: fdatasync on a majority. The `redis_` values reflect
  * Redis's persistence setting; a Redis failover may lose confirmed writes.
  */
-export type Durability = "majority_disk" | "redis_always" | "redis_everysec" | "redis_memory";
+export type Durability = "majority_disk" | RedisDurability;
 
 /**
  * Why an operation failed. `outcome_unknown`: it may have happened or may still happen; a publish with a dedupe id is
@@ -82,10 +87,10 @@ export interface SubscribeOptions extends AskOptions {
   readonly onWaiting?: (() => void) | undefined;
 }
 
-export interface Subscribed {
+export interface Subscribed<Body extends Uint8Array = Uint8Array> {
   /** The result of each ack, in request order. */
   readonly ends: readonly SettlementResult[];
-  readonly deliveries: readonly Delivery[];
+  readonly deliveries: readonly Delivery<Body>[];
 }
 
 export interface BrowseRequest {
@@ -97,6 +102,30 @@ export interface BrowseRequest {
   readonly limit: number;
 }
 
+/** What a store can do besides the methods of {@link QueueBackend}. `capabilities.ts` refuses the rest by name. */
+export interface QueueCapabilities {
+  /** The store has the settings and message attributes of all feature levels up to this one. */
+  readonly level: number;
+  /** Only the embedded store has them. */
+  readonly commands?: QueueCommands;
+}
+
+/** Runs any declared command or question on the shard of its queue. The methods throw {@link QueueError}. */
+export interface QueueCommands {
+  /** Refuses with `feature_level` if the shard has not reached the command's level. */
+  execute<Command extends BasicCommand, Result>(
+    declared: Declared<Command, Result>,
+    fields: NoInfer<Omit<Command, "type">>,
+    options?: ChangeOptions,
+  ): Promise<Result>;
+  query<Type extends QueueAnswer["type"]>(
+    question: QueueQuestion & { readonly queue: string },
+    answer: Type,
+  ): Promise<Extract<QueueAnswer, { type: Type }>>;
+  /** The number by which commands address a message. Undefined if the id cannot belong to this queue. */
+  messageNumber(queue: string, id: string): number | undefined;
+}
+
 /**
  * The queue interface, independent of storage. One conformance suite runs against all its implementations.
  *
@@ -104,23 +133,24 @@ export interface BrowseRequest {
  * acked or dead-lettered. Within one priority, undelayed messages get their first delivery in publish order. All
  * methods throw {@link QueueError}.
  */
-export interface QueueBackend {
+export interface QueueBackend<Body extends Uint8Array = Uint8Array> {
   readonly durability: Durability;
+  readonly capabilities: QueueCapabilities;
 
   /** Publishes all messages or none. Results are in request order. */
-  publish(queue: string, messages: readonly NewMessage[], options?: ChangeOptions): Promise<readonly Published[]>;
+  publish(queue: string, messages: readonly NewMessage<Body>[], options?: ChangeOptions): Promise<readonly Published[]>;
 
   /**
    * Returns up to `max` messages, or none if none became available within `waitMs`. If `signal` aborts before they are
    * returned, they are requeued and the delivery does not count.
    */
-  receive(queue: string, request: ReceiveRequest, options?: AskOptions): Promise<readonly Delivery[]>;
+  receive(queue: string, request: ReceiveRequest, options?: AskOptions): Promise<readonly Delivery<Body>[]>;
 
   /**
    * Acks, resumes and receives in one atomic step (rule U4). It waits like {@link receive}, but only if all its acks
    * succeeded. A request with an epoch below that of the latest resume only acks.
    */
-  subscribe(queue: string, request: SubscribeRequest, options?: SubscribeOptions): Promise<Subscribed>;
+  subscribe(queue: string, request: SubscribeRequest, options?: SubscribeOptions): Promise<Subscribed<Body>>;
 
   /** Requeues messages that could not be passed to the client. The delivery does not count. */
   giveBack(receipts: readonly Receipt[]): Promise<void>;
@@ -133,7 +163,7 @@ export interface QueueBackend {
     options?: ChangeOptions,
   ): Promise<readonly SettlementResult[]>;
 
-  browse(queue: string, request: BrowseRequest, options?: AskOptions): Promise<readonly MessageView[]>;
+  browse(queue: string, request: BrowseRequest, options?: AskOptions): Promise<readonly MessageView<Body>[]>;
   statistics(queue: string, options?: AskOptions): Promise<QueueStatistics>;
   /** Lists up to `limit` queues with names after `after`, in code-unit order. */
   list(request: { prefix: string; after: string; limit: number }, options?: AskOptions): Promise<QueueStatistics[]>;
@@ -153,17 +183,17 @@ export interface QueueBackend {
   redrive(queue: string, max: number, options?: ChangeOptions): Promise<number>;
 
   /** One message in any state, by its id. @returns undefined if the queue does not hold it */
-  message(queue: string, id: string, options?: AskOptions): Promise<MessageView | undefined>;
+  message(queue: string, id: string, options?: AskOptions): Promise<MessageView<Body> | undefined>;
   /** Drops one message that is ready, delayed or dead, and forgets its dedupe id. */
   dropMessage(queue: string, id: string, options?: ChangeOptions): Promise<DropResult>;
   /** {@link redrive} for one dead letter. */
   redriveMessage(queue: string, id: string, options?: ChangeOptions): Promise<RedriveResult>;
 
   /** Creates the schedule, or replaces the one with the same id. */
-  setSchedule(queue: string, schedule: Schedule, options?: ChangeOptions): Promise<void>;
+  setSchedule(queue: string, schedule: Schedule<Body>, options?: ChangeOptions): Promise<void>;
   /** @returns whether the schedule existed */
   removeSchedule(queue: string, id: string, options?: ChangeOptions): Promise<boolean>;
-  schedules(queue: string, options?: AskOptions): Promise<readonly ScheduleView[]>;
+  schedules(queue: string, options?: AskOptions): Promise<readonly ScheduleView<Body>[]>;
 
   close(): Promise<void>;
 }

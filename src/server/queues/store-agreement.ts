@@ -9,8 +9,8 @@ interface StoreOfNode {
 /**
  * Checks that all nodes use the same queue store.
  *
- * ↯ One node publishes to Redis while another receives from the cluster's log: confirmed messages are never delivered,
- * and no error shows it.
+ * Otherwise one node could publish to Redis while another receives from the cluster's log: confirmed messages would
+ * never be delivered, and no error would show it.
  */
 export class StoreAgreement {
   private readonly told = new Map<string, string>();

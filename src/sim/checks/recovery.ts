@@ -1,6 +1,6 @@
 import type { ControlResult } from "../../control/types.ts";
-import { decodeAnswer, encodeQuestion } from "../../queue/question-codec.ts";
-import type { QueueAnswer } from "../../queue/questions.ts";
+import { decodeAnswer, type QueueAnswer } from "../../queue/answers.ts";
+import { encodeQuestion } from "../../queue/questions.ts";
 import { roleIn } from "../../raft/configuration.ts";
 import type { GroupId, ReplicaId } from "../../raft/types.ts";
 import { placeShards } from "../../ring/placement.ts";

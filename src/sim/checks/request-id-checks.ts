@@ -1,5 +1,5 @@
 import { Hash } from "../../kernel/hash.ts";
-import type { QueueResult } from "../../queue/commands.ts";
+import type { QueueResult } from "../../queue/results.ts";
 import type { RequestId } from "../../queue/types.ts";
 import { check } from "./violation.ts";
 

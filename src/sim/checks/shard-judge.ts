@@ -1,14 +1,9 @@
 import type { Outcome } from "../../engine/consensus/state-machine.ts";
 import { CORRECTIONS_LEVEL } from "../../kernel/feature-level.ts";
-import { decodeCommand } from "../../queue/codec.ts";
-import type {
-  DeliveryId,
-  QueueCommand,
-  QueueEnvelope,
-  QueueResult,
-  Subscribe,
-  TakenMessage,
-} from "../../queue/commands.ts";
+import { decodeCommand, type QueueCommand, type QueueEnvelope } from "../../queue/commands.ts";
+import type { DeliveryId } from "../../queue/fields.ts";
+import type { QueueResult, TakenMessage } from "../../queue/results.ts";
+import type { Subscribe } from "../../queue/subscribe.ts";
 import type { QueueMachine } from "../../queue/queue-machine.ts";
 import { DEFAULT_SETTINGS } from "../../queue/settings.ts";
 import type { SettlementResult } from "../../queue/types.ts";

@@ -1,4 +1,5 @@
-import type { DeliveryId, Subscribe } from "../../queue/commands.ts";
+import type { DeliveryId } from "../../queue/fields.ts";
+import type { Subscribe } from "../../queue/subscribe.ts";
 import type { QueueMachine } from "../../queue/queue-machine.ts";
 import { check } from "./violation.ts";
 

@@ -3,7 +3,7 @@ import type { PeerMessage } from "../../engine/peer-messages.ts";
 import type { StateMachine } from "../../engine/consensus/state-machine.ts";
 import type { ControlMachine } from "../../control/control-machine.ts";
 import type { ControlResult } from "../../control/types.ts";
-import type { QueueResult } from "../../queue/commands.ts";
+import type { QueueResult } from "../../queue/results.ts";
 import type { QueueMachine } from "../../queue/queue-machine.ts";
 import type { ReplicaId } from "../../raft/types.ts";
 import type { WriteAheadLog } from "../../wal/records.ts";

@@ -2,7 +2,7 @@ import { limits } from "../../kernel/limits.ts";
 import type { StateMachine } from "../../engine/consensus/state-machine.ts";
 import { ControlMachine } from "../../control/control-machine.ts";
 import type { ControlResult } from "../../control/types.ts";
-import type { QueueResult } from "../../queue/commands.ts";
+import type { QueueResult } from "../../queue/results.ts";
 import { QueueMachine } from "../../queue/queue-machine.ts";
 import type { QueueLimits } from "../../queue/state.ts";
 import type { GroupId, ReplicaId } from "../../raft/types.ts";

@@ -1,5 +1,7 @@
 import type { Prng } from "../../kernel/prng.ts";
-import type { BasicCommand, DeliveryId, QueueCommand, QueueResult } from "../../queue/commands.ts";
+import type { BasicCommand, QueueCommand } from "../../queue/commands.ts";
+import type { DeliveryId } from "../../queue/fields.ts";
+import type { QueueResult } from "../../queue/results.ts";
 import type { NewMessage, Settlement } from "../../queue/types.ts";
 
 /** A delivery as its client remembers it. */

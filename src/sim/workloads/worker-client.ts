@@ -1,12 +1,9 @@
 import type { Prng } from "../../kernel/prng.ts";
-import type {
-  BasicCommand,
-  DeliveryId,
-  NumberedCommand,
-  QueueCommand,
-  QueueResult,
-  Subscribe,
-} from "../../queue/commands.ts";
+import type { BasicCommand, QueueCommand } from "../../queue/commands.ts";
+import type { DeliveryId } from "../../queue/fields.ts";
+import type { NumberedCommand } from "../../queue/request-ids.ts";
+import type { QueueResult } from "../../queue/results.ts";
+import type { Subscribe } from "../../queue/subscribe.ts";
 import { type CommandSource, QueueClient, simQueues } from "./queue-client.ts";
 
 /** The share of unanswered requests that are repeated. The floor passes the others while copies may still arrive. */

@@ -8,13 +8,13 @@ import type {
   SubscribeOptions,
   SubscribeRequest,
 } from "../../../src/server/queues/backend.ts";
+import type { QueueSettings } from "../../../src/kernel/queue-settings.ts";
 import type {
   Delivery,
   MessageState,
   MessageView,
   NewMessage,
   Published,
-  QueueSettings,
   QueueStatistics,
   Settlement,
   SettlementResult,

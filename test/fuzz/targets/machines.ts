@@ -8,12 +8,12 @@ import * as lockCodec from "../../../src/control/commands.ts";
 import { ControlMachine } from "../../../src/control/control-machine.ts";
 import type { ControlResult } from "../../../src/control/types.ts";
 import type { MachineEntry } from "../../../src/machine/types.ts";
-import * as queueCodec from "../../../src/queue/codec.ts";
+import * as queueCodec from "../../../src/queue/commands.ts";
 import { decodePage, encodePage, type PagedMessage } from "../../../src/queue/pages.ts";
-import { decodeAnswer, decodeQuestion, encodeAnswer, encodeQuestion } from "../../../src/queue/question-codec.ts";
-import { answerTo, type QueueQuestion } from "../../../src/queue/questions.ts";
+import { decodeAnswer, encodeAnswer } from "../../../src/queue/answers.ts";
+import { answerTo, decodeQuestion, encodeQuestion, type QueueQuestion } from "../../../src/queue/questions.ts";
 import { QueueMachine } from "../../../src/queue/queue-machine.ts";
-import { decodeResult, encodeResult } from "../../../src/queue/result-codec.ts";
+import { decodeResult, encodeResult } from "../../../src/queue/results.ts";
 import { joined } from "../../support/cluster/backup-file.ts";
 import { COMMANDS } from "../../support/queues/queue-commands.ts";
 import { joinParts, splitParts } from "../inputs.ts";
@@ -170,7 +170,12 @@ function pages(): Subject {
   const views = queueRuns().map(({ machine }) => machine.messages("a", "ready", 0, 3));
   return roundTrip<PagedMessage[]>({
     values: views.map((page) =>
-      page.map((view, i) => ({ ...view, number: view.message, reason: i === 0 ? "busy" : undefined })),
+      page.map((view, i) => ({
+        ...view,
+        number: view.message,
+        attributes: view,
+        reason: i === 0 ? "busy" : undefined,
+      })),
     ),
     encode: encodePage,
     decode: (input) => [...decodePage(input)],

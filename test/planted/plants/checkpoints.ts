@@ -1,5 +1,5 @@
 import { snapshotBytes, type SnapshotPiece } from "../../../src/kernel/snapshot-pages.ts";
-import type { QueueResult } from "../../../src/queue/commands.ts";
+import type { QueueResult } from "../../../src/queue/results.ts";
 import { PagedList } from "../../../src/queue/paged-list.ts";
 import { QueueMachine } from "../../../src/queue/queue-machine.ts";
 import { CheckpointWriter } from "../../../src/wal/checkpoint-writer.ts";

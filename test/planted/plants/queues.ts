@@ -4,7 +4,7 @@ import { OutcomeRelay } from "../../../src/engine/consensus/outcome-relay.ts";
 import { Shards } from "../../../src/engine/shards/shards.ts";
 import type { StateMachine } from "../../../src/engine/consensus/state-machine.ts";
 import type { KeptPages } from "../../../src/kernel/snapshot-pages.ts";
-import type { QueueResult } from "../../../src/queue/commands.ts";
+import type { QueueResult } from "../../../src/queue/results.ts";
 import { requeue } from "../../../src/queue/messages.ts";
 import { PagedList } from "../../../src/queue/paged-list.ts";
 import type { QueueMachine } from "../../../src/queue/queue-machine.ts";

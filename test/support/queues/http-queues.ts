@@ -34,13 +34,13 @@ import {
   type SubscribeRequest,
 } from "../../../src/server/queues/backend.ts";
 import { elementSlices, memberSlice } from "../../../src/text/json-slices.ts";
+import type { QueueSettings } from "../../../src/kernel/queue-settings.ts";
 import type {
   Delivery,
   DropResult,
   MessageView,
   NewMessage,
   Published,
-  QueueSettings,
   QueueStatistics,
   Receipt,
   RedriveResult,
@@ -66,6 +66,7 @@ interface Answer<O extends Operation> {
  * against their operation's schema, and message bodies are extracted byte for byte.
  */
 export class HttpQueues implements QueueBackend {
+  readonly capabilities = { level: Infinity };
   private requests = 0;
 
   /** @param durability the durability that every reply must report */

@@ -1,7 +1,8 @@
-import { CORRECTIONS_LEVEL, encodeFeatureLevel, FEATURE_LEVEL } from "../../../src/kernel/feature-level.ts";
-import { encodeCommand } from "../../../src/queue/codec.ts";
-import type { QueueCommand, QueueResult } from "../../../src/queue/commands.ts";
-import { answerTo, type QueueAnswer, type QueueQuestion } from "../../../src/queue/questions.ts";
+import { encodeFeatureLevel, FEATURE_LEVEL } from "../../../src/kernel/feature-level.ts";
+import { encodeCommand, type QueueCommand } from "../../../src/queue/commands.ts";
+import type { QueueResult } from "../../../src/queue/results.ts";
+import type { QueueAnswer } from "../../../src/queue/answers.ts";
+import { answerTo, type QueueQuestion } from "../../../src/queue/questions.ts";
 import { QueueMachine } from "../../../src/queue/queue-machine.ts";
 import { GroupError, type SubmitOptions } from "../../../src/server/cluster/control-group.ts";
 import type { QueueShard } from "../../../src/server/queues/embedded/shard-client.ts";
@@ -60,8 +61,8 @@ export class LocalShard implements QueueShard {
     return answerTo(this.machine, question, this.leaseTimeMs());
   }
 
-  async takesCorrections(): Promise<boolean> {
-    return this.machine.featureLevel >= CORRECTIONS_LEVEL;
+  async hasLevel(level: number): Promise<boolean> {
+    return this.machine.featureLevel >= level;
   }
 
   leads(): boolean {

@@ -57,7 +57,7 @@ export class ScriptedQueues extends EmbeddedQueues {
         this.fail();
         return shard.read(question);
       },
-      takesCorrections: () => shard.takesCorrections(),
+      hasLevel: (level) => shard.hasLevel(level),
     };
     super({ shards: [watched], shardOf: () => 0, nonce: localNonce, wallMs: () => clock.nowMs() });
     this.clock = clock;

@@ -13,8 +13,7 @@ import {
   type MachineEntry,
   STALE_OPERATION,
 } from "../../../src/machine/types.ts";
-import { encodeCommand as encodeQueueCommand } from "../../../src/queue/codec.ts";
-import type { OwnQueueCommand } from "../../../src/queue/commands.ts";
+import { encodeCommand as encodeQueueCommand, type OwnQueueCommand } from "../../../src/queue/commands.ts";
 import { QueueMachine } from "../../../src/queue/queue-machine.ts";
 import { message } from "../queue/harness.ts";
 

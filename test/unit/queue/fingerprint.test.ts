@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { fingerprint } from "../../../src/queue/fingerprint.ts";
+import { fingerprint } from "../../../src/queue/commands.ts";
 
 const nack = (delayMs: number, reason?: string): number =>
   fingerprint({

@@ -2,8 +2,10 @@ import { encodeFeatureLevel, FEATURE_LEVEL } from "../../../src/kernel/feature-l
 import { limits } from "../../../src/kernel/limits.ts";
 import { snapshotBytes } from "../../../src/kernel/snapshot-pages.ts";
 import type { MachineEntry } from "../../../src/machine/types.ts";
-import { encodeCommand } from "../../../src/queue/codec.ts";
-import type { DeliveryId, QueueCommand, QueueResult, Subscribe, TakenMessage } from "../../../src/queue/commands.ts";
+import { encodeCommand, type QueueCommand } from "../../../src/queue/commands.ts";
+import type { DeliveryId } from "../../../src/queue/fields.ts";
+import type { QueueResult, TakenMessage } from "../../../src/queue/results.ts";
+import type { Subscribe } from "../../../src/queue/subscribe.ts";
 import { QueueMachine } from "../../../src/queue/queue-machine.ts";
 import type { QueueLimits, QueueOutcome } from "../../../src/queue/state.ts";
 import type { NewMessage, Settlement } from "../../../src/queue/types.ts";

@@ -1,7 +1,9 @@
 import { describe, expect, test } from "bun:test";
 import { CORRECTIONS_LEVEL, FEATURE_LEVEL } from "../../../src/kernel/feature-level.ts";
 import { Prng } from "../../../src/kernel/prng.ts";
-import type { DeliveryId, QueueCommand, QueueResult } from "../../../src/queue/commands.ts";
+import type { QueueCommand } from "../../../src/queue/commands.ts";
+import type { DeliveryId } from "../../../src/queue/fields.ts";
+import type { QueueResult } from "../../../src/queue/results.ts";
 import { QueueMachine } from "../../../src/queue/queue-machine.ts";
 import type { MessageState, NewMessage } from "../../../src/queue/types.ts";
 import { Harness, message, small, snapshotOf } from "./harness.ts";

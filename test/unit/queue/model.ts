@@ -1,8 +1,10 @@
 import { backOffMs, deliveryNonce } from "../../../src/queue/back-off.ts";
-import type { QueueCommand, QueueResult, TakenMessage } from "../../../src/queue/commands.ts";
+import type { QueueCommand } from "../../../src/queue/commands.ts";
+import type { QueueResult, TakenMessage } from "../../../src/queue/results.ts";
 import { DEFAULT_SETTINGS } from "../../../src/queue/settings.ts";
 import type { QueueLimits } from "../../../src/queue/state.ts";
-import type { MessageState, NewMessage, QueueSettings, SettlementResult } from "../../../src/queue/types.ts";
+import type { QueueSettings } from "../../../src/kernel/queue-settings.ts";
+import type { MessageState, NewMessage, SettlementResult } from "../../../src/queue/types.ts";
 
 // A reference model of the queue: one array of messages and linear scans. It is slow, but easy to verify.
 

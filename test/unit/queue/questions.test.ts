@@ -1,10 +1,9 @@
 import { describe, expect, test } from "bun:test";
-import { encodeCommand } from "../../../src/queue/codec.ts";
-import type { QueueCommand, QueueResult } from "../../../src/queue/commands.ts";
-import { decodeAnswer, decodeQuestion, encodeAnswer, encodeQuestion } from "../../../src/queue/question-codec.ts";
-import { answerTo, type QueueQuestion } from "../../../src/queue/questions.ts";
+import { encodeCommand, type QueueCommand } from "../../../src/queue/commands.ts";
+import { decodeResult, encodeResult, type QueueResult } from "../../../src/queue/results.ts";
+import { decodeAnswer, encodeAnswer } from "../../../src/queue/answers.ts";
+import { answerTo, decodeQuestion, encodeQuestion, type QueueQuestion } from "../../../src/queue/questions.ts";
 import { QueueMachine } from "../../../src/queue/queue-machine.ts";
-import { decodeResult, encodeResult } from "../../../src/queue/result-codec.ts";
 import { DEFAULT_SETTINGS } from "../../../src/queue/settings.ts";
 
 const body = (text: string): Uint8Array => new TextEncoder().encode(text);

@@ -5,9 +5,8 @@ import { CLIENT_LEVEL } from "../../../src/kernel/feature-level.ts";
 import { limits } from "../../../src/kernel/limits.ts";
 import { Prng } from "../../../src/kernel/prng.ts";
 import { limitReached } from "../../../src/machine/types.ts";
-import { decodeCommand, encodeCommand } from "../../../src/queue/codec.ts";
-import type { BasicCommand, QueueCommand, QueueResult } from "../../../src/queue/commands.ts";
-import { decodeResult, encodeResult } from "../../../src/queue/result-codec.ts";
+import { type BasicCommand, decodeCommand, encodeCommand, type QueueCommand } from "../../../src/queue/commands.ts";
+import { decodeResult, encodeResult, type QueueResult } from "../../../src/queue/results.ts";
 import { bytesOf, Harness, message, snapshotOf, subscribing } from "./harness.ts";
 
 const PUBLISH = { type: "publish", queue: "q", wallMs: 1, messages: [message("a")] } as const;

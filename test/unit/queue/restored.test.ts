@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import { encodeCommand } from "../../../src/queue/codec.ts";
+import { encodeCommand } from "../../../src/queue/commands.ts";
 import type { QueueOutcome } from "../../../src/queue/state.ts";
 import { Harness, message } from "./harness.ts";
 

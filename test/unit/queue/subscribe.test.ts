@@ -3,8 +3,9 @@ import { expect, test } from "bun:test";
 import { limits } from "../../../src/kernel/limits.ts";
 import { Prng } from "../../../src/kernel/prng.ts";
 import { limitReached } from "../../../src/machine/types.ts";
-import type { QueueCommand, Subscribe, TakenMessage } from "../../../src/queue/commands.ts";
-import { decodeResult, encodeResult } from "../../../src/queue/result-codec.ts";
+import type { QueueCommand } from "../../../src/queue/commands.ts";
+import { decodeResult, encodeResult, type TakenMessage } from "../../../src/queue/results.ts";
+import type { Subscribe } from "../../../src/queue/subscribe.ts";
 import { Harness, message, small, snapshotOf, subscribing } from "./harness.ts";
 
 test("a cancel returns the deliveries and keeps the acks", () => {

@@ -1,7 +1,7 @@
 import { describe, expect, test } from "bun:test";
 import { ApiError } from "../../../src/api/errors.ts";
 import { QueueError } from "../../../src/server/queues/backend.ts";
-import type { QueueResult } from "../../../src/queue/commands.ts";
+import type { QueueResult } from "../../../src/queue/results.ts";
 import { GroupError } from "../../../src/server/cluster/control-group.ts";
 import { EmbeddedQueues } from "../../../src/server/queues/embedded/embedded-queues.ts";
 import { localQueues } from "../../support/queues/local-queues.ts";
@@ -86,7 +86,7 @@ describe("embedded queues", () => {
 describe("group errors map to the backend's errors", () => {
   function answering(answer: () => Promise<QueueResult>): EmbeddedQueues {
     const client = { submit: answer, close: () => {} };
-    const shard = { group: 1, client, read: () => answer() as Promise<never>, takesCorrections: async () => true };
+    const shard = { group: 1, client, read: () => answer() as Promise<never>, hasLevel: async () => true };
     return new EmbeddedQueues({ shards: [shard], shardOf: () => 0, nonce: () => 1, wallMs: () => 0 });
   }
 

@@ -1,6 +1,7 @@
 import { describe, expect, test } from "bun:test";
 import { CORRECTIONS_LEVEL } from "../../../src/kernel/feature-level.ts";
-import type { QueueCommand, QueueResult } from "../../../src/queue/commands.ts";
+import type { QueueCommand } from "../../../src/queue/commands.ts";
+import type { QueueResult } from "../../../src/queue/results.ts";
 import type { ScheduleState } from "../../../src/queue/views.ts";
 import { dueInstant } from "../../../src/server/queues/schedules/due-instant.ts";
 import { nextInstantOf } from "../../../src/server/queues/schedules/next-instant.ts";

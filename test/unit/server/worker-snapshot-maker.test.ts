@@ -8,7 +8,7 @@ import { SqliteCheckpoints } from "../../../src/io/sqlite/checkpoints.ts";
 import { crc32c } from "../../../src/kernel/crc32c.ts";
 import { snapshotBytes } from "../../../src/kernel/snapshot-pages.ts";
 import { ControlMachine } from "../../../src/control/control-machine.ts";
-import { encodeCommand } from "../../../src/queue/codec.ts";
+import { encodeCommand } from "../../../src/queue/commands.ts";
 import { QueueMachine } from "../../../src/queue/queue-machine.ts";
 import type { Entry, Snapshot } from "../../../src/raft/types.ts";
 import { openCheckpoints } from "../../../src/server/cluster/group-kinds.ts";

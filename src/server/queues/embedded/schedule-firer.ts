@@ -49,12 +49,12 @@ export class ScheduleFirer {
     for (const shard of this.shards) {
       if (!shard.leads()) continue;
       for (const { queue, schedules } of shard.machine.allSchedules()) {
-        for (const state of schedules) this.look(shard, queue, state, wallMs);
+        for (const state of schedules) this.fireIfDue(shard, queue, state, wallMs);
       }
     }
   }
 
-  private look(shard: FiredShard, queue: string, state: ScheduleState, wallMs: number): void {
+  private fireIfDue(shard: FiredShard, queue: string, state: ScheduleState, wallMs: number): void {
     const known = this.knownOf(queue, state);
     if (known.firing) return;
     const sinceMs = Math.max(state.setAtMs, state.firedAtMs);

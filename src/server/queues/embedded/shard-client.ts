@@ -2,9 +2,14 @@ import { ApiError, badField } from "../../../api/errors.ts";
 import { shownName } from "../../../api/names.ts";
 import { type QueueFailure, QueueError } from "../backend.ts";
 import { assert } from "../../../kernel/assert.ts";
-import type { QueueCommand, QueueRefusal, QueueResult } from "../../../queue/commands.ts";
-import type { QueueAnswer, QueueQuestion } from "../../../queue/questions.ts";
-import type { Receipt, SettlementResult } from "../../../queue/types.ts";
+import { CLIENT_LEVEL, CORRECTIONS_LEVEL, MEMBERSHIP_LEVEL } from "../../../kernel/feature-level.ts";
+import type { Declared } from "../../../queue/command.ts";
+import type { BasicCommand, QueueCommand } from "../../../queue/commands.ts";
+import type { QueueRefusal, QueueResult } from "../../../queue/results.ts";
+import type { QueueAnswer } from "../../../queue/answers.ts";
+import type { QueueQuestion } from "../../../queue/questions.ts";
+import type { Subscribe } from "../../../queue/subscribe.ts";
+import type { Receipt, RequestId, SettlementResult } from "../../../queue/types.ts";
 import type { GroupId } from "../../../raft/types.ts";
 import { GroupError, type SubmitOptions } from "../../cluster/control-group.ts";
 import type { GroupClient } from "../../cluster/group-client.ts";
@@ -20,41 +25,54 @@ export interface QueueShard {
    * @throws {ApiError} `feature_level`
    */
   read(question: QueueQuestion): Promise<QueueAnswer>;
-  /** Whether the shard accepts the commands of `CORRECTIONS_LEVEL`. @throws {GroupError} */
-  takesCorrections(): Promise<boolean>;
+  /** Whether the shard has reached a feature level. @throws {GroupError} */
+  hasLevel(level: number): Promise<boolean>;
   /**
-   * Waits until the shard accepts the commands of `CLIENT_LEVEL`. Omitted if it always does.
+   * Waits until the shard has reached a level from `CLIENT_LEVEL` on. Omitted if it always has.
    *
    * @returns undefined if that is already known, so that the caller need not await
    * @throws {GroupError}
    * @throws {ApiError} `feature_level`
    */
-  awaitClientLevel?(): Promise<void> | undefined;
+  awaitLevel?(level: number): Promise<void> | undefined;
 }
 
-/** Submits a command and narrows its result to the success type. @throws {QueueError} */
-export async function ask<T extends Exclude<QueueResult["type"], "error">>(
+/** Submits a command once the shard has the level for it. @returns its declared result @throws {QueueError} */
+export async function submit<Command extends BasicCommand | Subscribe, Result>(
   shard: QueueShard,
-  command: QueueCommand,
-  type: T | readonly T[],
+  declared: Declared<Command, Result>,
+  fields: NoInfer<Omit<Command, "type">>,
   options?: SubmitOptions,
-): Promise<Extract<QueueResult, { type: T }>> {
+  id?: RequestId,
+): Promise<Result> {
+  const command = { type: declared.type, ...fields } as unknown as Command;
+  const level = Math.max(declared.levelOf(command), id === undefined ? 0 : CLIENT_LEVEL);
   let result: QueueResult;
   try {
-    const level = command.type === "numbered" || command.type === "subscribe" ? shard.awaitClientLevel?.() : undefined;
-    if (level !== undefined) await level;
-    result = await shard.client.submit(command, options);
+    const waiting = passLevel(shard, level);
+    if (waiting !== undefined) await waiting;
+    const sent: QueueCommand = id === undefined ? command : { type: "numbered", id, command: command as BasicCommand };
+    result = await shard.client.submit(sent, options);
   } catch (error) {
     rethrow(error);
   }
   if (result.type === "error") throw refusal(result);
-  const fits = typeof type === "string" ? type === result.type : type.includes(result.type as T);
+  const fits = declared.results.some(({ type }) => type === result.type);
   assert(fits, "the result must fit the command");
-  return result as Extract<QueueResult, { type: T }>;
+  return result as Result;
+}
+
+/** A shard would skip a command of a later level as undecodable, and never answer it (rule R7). */
+function passLevel(shard: QueueShard, level: number): Promise<void> | undefined {
+  if (level <= MEMBERSHIP_LEVEL) return undefined;
+  if (level >= CLIENT_LEVEL) return shard.awaitLevel?.(level);
+  return shard.hasLevel(level).then((isReached) => {
+    if (!isReached) throw new ApiError("feature_level");
+  });
 }
 
 /** @throws {QueueError} */
-export async function look<T extends QueueAnswer["type"]>(
+export async function query<T extends QueueAnswer["type"]>(
   shard: QueueShard,
   question: QueueQuestion,
   type: T,
@@ -64,9 +82,9 @@ export async function look<T extends QueueAnswer["type"]>(
   return answer as Extract<QueueAnswer, { type: T }>;
 }
 
-/** @throws {QueueError} */
-export function takesCorrections(shard: QueueShard): Promise<boolean> {
-  return shard.takesCorrections().catch(rethrow);
+/** Whether the shard can store the reason of a nack. @throws {QueueError} */
+export function storesReasons(shard: QueueShard): Promise<boolean> {
+  return shard.hasLevel(CORRECTIONS_LEVEL).catch(rethrow);
 }
 
 /** One result per receipt. @param ends the results of the receipts that pass `isOwn`; the others are unknown */

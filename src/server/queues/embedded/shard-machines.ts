@@ -3,10 +3,11 @@ import type { Engine } from "../../../engine/engine.ts";
 import { queueOperationOptions, queueProtocol } from "../../../engine/shards/queue-protocol.ts";
 import { systemClock } from "../../../io/clocks.ts";
 import { unreachable } from "../../../kernel/assert.ts";
-import { CLIENT_LEVEL, CORRECTIONS_LEVEL } from "../../../kernel/feature-level.ts";
-import type { QueueCommand, QueueResult } from "../../../queue/commands.ts";
-import { decodeAnswer, encodeQuestion } from "../../../queue/question-codec.ts";
-import { answerTo, type QueueAnswer, type QueueQuestion } from "../../../queue/questions.ts";
+import { CORRECTIONS_LEVEL } from "../../../kernel/feature-level.ts";
+import type { QueueCommand } from "../../../queue/commands.ts";
+import type { QueueResult } from "../../../queue/results.ts";
+import { decodeAnswer, type QueueAnswer } from "../../../queue/answers.ts";
+import { answerTo, encodeQuestion, levelOfQuestion, type QueueQuestion } from "../../../queue/questions.ts";
 import { QueueMachine } from "../../../queue/queue-machine.ts";
 import type { Configuration, GroupId } from "../../../raft/types.ts";
 import { shardOf } from "../../../ring/shard-of.ts";
@@ -113,18 +114,23 @@ function shardFrom(engine: Engine, groups: HostedGroups, group: GroupId, machine
     stoppedError: () => undefined,
   });
   const reader = new ShardReader(client, machine, control);
-  const gate = new LevelGate({
-    isKnown: () => reader.knownLevel >= CLIENT_LEVEL,
-    confirm: () => reader.hasLevel(CLIENT_LEVEL),
-    isBlocked: () => engine.features.hasNodeBelow(CLIENT_LEVEL),
-  });
+  const gates = new Map<number, LevelGate>();
+  const addGate = (level: number): LevelGate => {
+    const gate = new LevelGate({
+      isKnown: () => reader.knownLevel >= level,
+      confirm: () => reader.hasLevel(level),
+      isBlocked: () => engine.features.hasNodeBelow(level),
+    });
+    gates.set(level, gate);
+    return gate;
+  };
   return {
     group,
     client,
     machine,
     read: (question) => reader.read(question),
-    takesCorrections: () => reader.hasLevel(CORRECTIONS_LEVEL),
-    awaitClientLevel: () => gate.pass(),
+    hasLevel: (level) => reader.hasLevel(level),
+    awaitLevel: (level) => (gates.get(level) ?? addGate(level)).pass(),
     isElsewhere: () => client.host.isOutside,
   };
 }
@@ -142,14 +148,14 @@ class ShardReader {
 
   async read(question: QueueQuestion): Promise<QueueAnswer> {
     const { client, machine } = this;
-    if (client.host.isOutside) return this.ask(question);
+    if (client.host.isOutside) return this.query(question);
     try {
       await client.readBarrier();
       return answerTo(machine, question, client.host.raft.leaseTime.nowMs);
     } catch (error) {
       // Read remotely if this node left the shard during the barrier.
       if (!client.host.isOutside) throw error;
-      return this.ask(question);
+      return this.query(question);
     }
   }
 
@@ -161,32 +167,34 @@ class ShardReader {
   }
 
   /**
-   * Levels only rise, so a high local level is final. A low one needs a linearizable read (rule R7). ↯ A restarted node
-   * has not replayed its log yet, sees the initial level, and drops the reason of a nack.
+   * Levels only rise, so a high local level is final. A low one needs a linearizable read (rule R7). Otherwise a restarted
+   * node that has not replayed its log yet would see the initial level, and drop the reason of a nack.
    */
   async hasLevel(level: number): Promise<boolean> {
     if (this.knownLevel >= level) return true;
-    if (this.client.host.isOutside && !(await this.clusterHasCorrections())) return false;
+    if (this.client.host.isOutside && !(await this.clusterHas(CORRECTIONS_LEVEL))) return false;
     const answer = await this.read({ type: "level" });
     if (answer.type === "level") this.level = Math.max(this.level, answer.level);
     return this.level >= level;
   }
 
-  private async clusterHasCorrections(): Promise<boolean> {
+  /** Whether every node supports the level. */
+  private async clusterHas(level: number): Promise<boolean> {
     const { control } = this;
-    if (control.host.machine.featureLevel < CORRECTIONS_LEVEL) await control.readBarrier();
-    return control.host.machine.featureLevel >= CORRECTIONS_LEVEL;
+    if (control.host.machine.featureLevel < level) await control.readBarrier();
+    return control.host.machine.featureLevel >= level;
   }
 
-  private async ask(question: QueueQuestion): Promise<QueueAnswer> {
-    const asked = (await this.clusterHasCorrections()) ? question : downgradeQuestion(question);
-    return decodeAnswer(await this.client.question(encodeQuestion(asked)));
+  /** Sends the question to the shard's leader, which may run an older release. */
+  private async query(question: QueueQuestion): Promise<QueueAnswer> {
+    const isKnown = await this.clusterHas(Math.max(CORRECTIONS_LEVEL, levelOfQuestion(question)));
+    return decodeAnswer(await this.client.question(encodeQuestion(isKnown ? question : downgradeQuestion(question))));
   }
 }
 
-/** Downgrades a query for a node below `CORRECTIONS_LEVEL`. @throws {ApiError} if it has no equivalent there */
+/** The question as every release knows it. @throws {ApiError} if it has no such form */
 function downgradeQuestion(question: QueueQuestion): QueueQuestion {
   if (question.type === "messages") return { ...question, withReasons: false };
-  if (question.type === "message" || question.type === "level") throw new ApiError("feature_level");
+  if (levelOfQuestion(question) > 0) throw new ApiError("feature_level");
   return question;
 }

@@ -2,7 +2,7 @@ import type { QueueLoad } from "../../../queue/views.ts";
 
 /**
  * Chooses up to `limit` queues by taking turns among the oldest ready message, the most live messages and the most dead
- * letters. ↯ With size alone, a hundred busy queues hide the one whose only message has been stuck for a day.
+ * letters. By size alone, a hundred busy queues would hide the one whose only message has been stuck for a day.
  */
 export class QueueRanking<Load extends QueueLoad> {
   private readonly oldest: Load[] = [];

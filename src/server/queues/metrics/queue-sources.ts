@@ -13,7 +13,7 @@ export interface ReportedShard {
 const EMBEDDED_PAGE = 250;
 const REDIS_PAGE = 100;
 
-/** Only a shard's leader reports its queues. ↯ A follower that is cut off shows a backlog that was consumed long ago. */
+/** Only a shard's leader reports its queues. A follower that is cut off would show a backlog that is long gone. */
 export function embeddedSource(shards: readonly ReportedShard[], wallMs: () => number): QueueSource {
   return {
     *pages() {

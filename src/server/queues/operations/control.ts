@@ -7,7 +7,7 @@ import {
   redriveQueue,
   resumeQueue,
 } from "../../../api/queues/control.ts";
-import type { QueueSettings } from "../../../queue/types.ts";
+import type { QueueSettings } from "../../../kernel/queue-settings.ts";
 import type { Register } from "../../dispatch/handler.ts";
 import { changeOptions, type QueueStore } from "./store.ts";
 

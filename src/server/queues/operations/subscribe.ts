@@ -1,7 +1,7 @@
 import { ApiError } from "../../../api/errors.ts";
 import { subscribe } from "../../../api/queues/messages.ts";
 import { QueueError, type Subscribed, type SubscribeRequest } from "../backend.ts";
-import { endsDeliveries } from "../../../queue/commands.ts";
+import { endsDeliveries } from "../../../queue/subscribe.ts";
 import type { Register } from "../../dispatch/handler.ts";
 import { abandon, deliveryOutput } from "./messages.ts";
 import type { QueueStore } from "./store.ts";

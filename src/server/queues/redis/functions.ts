@@ -1,6 +1,8 @@
+import { RESTORE_LEVEL } from "../../../kernel/feature-level.ts";
 import { limits } from "../../../kernel/limits.ts";
+import { QUEUE_SETTINGS, type SettingKey, settingKey } from "../../../kernel/queue-settings.ts";
 import { COUNTERS } from "../../../queue/queue.ts";
-import { DEFAULT_SETTINGS, SETTING_NAMES } from "../../../queue/settings.ts";
+import { DEFAULT_SETTINGS } from "../../../queue/settings.ts";
 import { QUEUE_KEYS } from "./keys.ts";
 import { type LuaFunction, luaFunction } from "../../../io/redis/lua-function.ts";
 import advance from "./lua/advance.lua" with { type: "text" };
@@ -36,6 +38,12 @@ import statistics from "./lua/statistics.lua" with { type: "text" };
 import subscribe from "./lua/subscribe.lua" with { type: "text" };
 import taken from "./lua/taken.lua" with { type: "text" };
 import views from "./lua/views.lua" with { type: "text" };
+
+/** The scripts implement the settings and message attributes up to this feature level, and know no later ones. */
+export const SCRIPTS_LEVEL = RESTORE_LEVEL;
+export const SETTING_NAMES: readonly SettingKey[] = QUEUE_SETTINGS.filter(({ since }) => since <= SCRIPTS_LEVEL).map(
+  settingKey,
+);
 
 /** 2025-01-01 in Unix seconds. Message numbers are µs since then, which lasts until 2053. */
 export const EPOCH_SECONDS = 1_735_689_600;

@@ -43,7 +43,7 @@ export class QueueIndex {
     return gone.filter(Boolean).length;
   }
 
-  /** Checks again after unlisting. ↯ A message is published between the first check and the removal. */
+  /** Checks again after unlisting, because a message may be published between the first check and the removal. */
   private async forget(queue: string, keepMs: number): Promise<boolean> {
     const keys = this.keys.of(queue);
     const [, isGone] = (await this.connection.run(queueFunctions.forget, keys, [this.keys.news, "", keepMs])) as [

@@ -1,7 +1,7 @@
 import { QueueError, type SubscribeRequest } from "../backend.ts";
 import { decodeRecord } from "./records.ts";
 import { EPOCH_SECONDS } from "./functions.ts";
-import { endsDeliveries } from "../../../queue/commands.ts";
+import { endsDeliveries } from "../../../queue/subscribe.ts";
 import type { Delivery, SettlementResult } from "../../../queue/types.ts";
 import { INSTANCE, markedNonce, messageId } from "./message-ids.ts";
 import type { QueueCalls } from "./queue-calls.ts";
@@ -46,7 +46,7 @@ const MAX_ATTEMPTS = 3;
  * Receives messages from Redis. If the reply is lost, a retry looks up the deliveries made under the same nonce and
  * returns those.
  *
- * ↯ The reply is lost and the consumer simply asks again. The first deliveries reach no consumer, and count as failures
+ * Otherwise the deliveries in a lost reply would reach no consumer, and would count as failures
  * when their visibility timeout expires.
  */
 export class Reception {

@@ -5,6 +5,7 @@ import {
   type ChangeOptions,
   type Durability,
   type QueueBackend,
+  type QueueCapabilities,
   QueueError,
   type ReceiveRequest,
   type Subscribed,
@@ -15,14 +16,14 @@ import type { RedisArgument } from "../../../io/redis/connection.ts";
 import { encodeRecord } from "./records.ts";
 import type { BasicCommand } from "../../../queue/commands.ts";
 import { COUNTERS, type QueueCounters } from "../../../queue/queue.ts";
-import { SETTING_NAMES } from "../../../queue/settings.ts";
+import { DEFAULT_SETTINGS } from "../../../queue/settings.ts";
+import type { QueueSettings } from "../../../kernel/queue-settings.ts";
 import type {
   Delivery,
   DropResult,
   MessageView,
   NewMessage,
   Published,
-  QueueSettings,
   QueueStatistics,
   Receipt,
   RedriveResult,
@@ -31,8 +32,10 @@ import type {
   Settlement,
   SettlementResult,
 } from "../../../queue/types.ts";
+import { checkAttributes, checkSettings } from "../capabilities.ts";
 import { endsOf } from "../embedded/shard-client.ts";
 import { browse, lookAt } from "./browse.ts";
+import { SCRIPTS_LEVEL, SETTING_NAMES } from "./functions.ts";
 import { INSTANCE, messageId, messageNumber } from "./message-ids.ts";
 import { decodeEnds, isReceiptOf, receiptInputs } from "./receipts.ts";
 import { NO_WAITERS } from "./reception.ts";
@@ -48,6 +51,8 @@ const MAX_TRIES = 3;
  * that uses Redis's clock, so any node can serve any queue. Nodes hold no queue state except their waiting receivers.
  */
 export class RedisQueues implements QueueBackend {
+  readonly capabilities: QueueCapabilities = { level: SCRIPTS_LEVEL };
+
   constructor(private readonly parts: RedisParts) {}
 
   get durability(): Durability {
@@ -59,6 +64,7 @@ export class RedisQueues implements QueueBackend {
     messages: readonly NewMessage[],
     options: ChangeOptions = {},
   ): Promise<readonly Published[]> {
+    checkAttributes(this.capabilities, messages);
     const { keys, calls } = this.parts;
     const places = messages.flatMap(({ dedupeId }) => (dedupeId === undefined ? [] : [keys.dedupe(queue, dedupeId)]));
     const inputs = messages.flatMap((message) => [
@@ -134,6 +140,7 @@ export class RedisQueues implements QueueBackend {
   }
 
   async configure(queue: string, changes: Partial<QueueSettings>, options: ChangeOptions = {}): Promise<QueueSettings> {
+    checkSettings(this.capabilities, changes);
     const inputs = Object.entries(changes).flat();
     return settingsOf(await this.change("configure", queue, inputs, options, { type: "configure", queue, changes }));
   }
@@ -190,10 +197,11 @@ export class RedisQueues implements QueueBackend {
   }
 
   async setSchedule(queue: string, schedule: Schedule, options: ChangeOptions = {}): Promise<void> {
+    checkAttributes(this.capabilities, [schedule.message]);
     const { schedules } = this.parts;
     const command = { type: "setSchedule", queue, wallMs: 0, schedule } as const;
-    // List the queue first, in case this node crashes right after the write, and again afterwards.
-    // ↯ Another node finds no schedule yet and unlists the queue.
+    // List the queue first, in case this node crashes right after the write. List it again afterwards, because
+    // another node may have found no schedule yet and unlisted it.
     await schedules.list(queue);
     await this.change("setSchedule", queue, [schedule.id, encodeSchedule(schedule)], options, command);
     await schedules.list(queue);
@@ -268,7 +276,7 @@ function valueOf(settlement: Settlement): number | "" {
 
 function settingsOf(reply: unknown): QueueSettings {
   const values = reply as readonly number[];
-  return Object.fromEntries(SETTING_NAMES.map((name, index) => [name, values[index]])) as unknown as QueueSettings;
+  return { ...DEFAULT_SETTINGS, ...Object.fromEntries(SETTING_NAMES.map((name, index) => [name, values[index]])) };
 }
 
 function statisticsOf(queue: string, reply: readonly number[]): QueueStatistics {

@@ -1,6 +1,7 @@
 import { CORRECTIONS_LEVEL } from "../../../kernel/feature-level.ts";
 import { decodeRecord, encodeRecord } from "./records.ts";
-import type { QueueCommand, QueueResult } from "../../../queue/commands.ts";
+import type { QueueCommand } from "../../../queue/commands.ts";
+import type { QueueResult } from "../../../queue/results.ts";
 import type { Schedule } from "../../../queue/types.ts";
 import type { ScheduleState } from "../../../queue/views.ts";
 import type { FiredShard } from "../embedded/schedule-firer.ts";
@@ -131,7 +132,7 @@ export class RedisSchedules implements FiredShard {
     for (const { queue, schedules } of this.known) if (schedules.length === 0) await this.forget(queue);
   }
 
-  /** Checks again after unlisting. ↯ A schedule is set between the first check and the removal. */
+  /** Checks again after unlisting, because a schedule may be set between the first check and the removal. */
   private async forget(queue: string): Promise<void> {
     const { connection, keys } = this.calls;
     await connection.query(async (redis) => {

@@ -1,5 +1,5 @@
 import { QueueError, type Subscribed, type SubscribeOptions, type SubscribeRequest } from "../backend.ts";
-import { endsDeliveries } from "../../../queue/commands.ts";
+import { endsDeliveries } from "../../../queue/subscribe.ts";
 import type { Receipt, SettlementResult } from "../../../queue/types.ts";
 import { endsOf } from "../embedded/shard-client.ts";
 import { isReceiptOf } from "./receipts.ts";

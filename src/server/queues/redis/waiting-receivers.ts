@@ -164,7 +164,7 @@ export class WaitingReceivers {
     const abort = (): void => reject(new QueueError("aborted"));
     signal?.addEventListener("abort", abort, { once: true });
     this.waiting.add(waiting);
-    // ↯ The only notification arrives between the first call and this line.
+    // The only notification may have arrived between the first call and this line.
     if (heard !== this.heard) this.look();
     try {
       return await promise;
@@ -177,8 +177,8 @@ export class WaitingReceivers {
   }
 
   /**
-   * Times a receiver out, but not while a call for it is in flight. ↯ It leaves during the call, and the message that
-   * Redis returns must be requeued with an attempt used up.
+   * Times a receiver out, but not while a call for it is in flight. Otherwise the message that Redis returns
+   * would have to be requeued with an attempt used up.
    */
   private giveUp(one: Waiting): void {
     if (this.asking.includes(one)) this.late.add(one);

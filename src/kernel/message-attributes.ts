@@ -1,0 +1,44 @@
+import { limits } from "./limits.ts";
+
+/**
+ * An optional text that a publisher attaches to a message, and that stays with it. Its place in commands, pages,
+ * snapshots, deliveries and views, its API fields and its CLI flag all derive from this declaration.
+ */
+export interface MessageAttribute {
+  /** Its property in the server's types. */
+  readonly name: string;
+  /** Its field in the API. */
+  readonly field: string;
+  readonly maxBytes: number;
+  /** The feature level that introduces it. A shard below that level refuses a message that has it. */
+  readonly since: number;
+  /** The flag's help. */
+  readonly brief: string;
+}
+
+/** The order is part of the formats: append only. They have room for seven. */
+export const MESSAGE_ATTRIBUTES = [
+  {
+    name: "groupKey",
+    field: "group",
+    maxBytes: limits.maxGroupKeyBytes,
+    since: 1,
+    brief: "Messages of one group are delivered one at a time, in order",
+  },
+] as const satisfies readonly MessageAttribute[];
+
+export type DeclaredAttribute = (typeof MESSAGE_ATTRIBUTES)[number];
+
+/** A later attribute is an optional property, so that declaring it changes no code that builds a message. */
+export type MessageAttributes = { readonly groupKey: string | undefined } & {
+  readonly [Name in DeclaredAttribute["name"]]?: string | undefined;
+};
+
+/** Copies the attributes of `source` to `target`. */
+export function withAttributes<Target extends object>(
+  target: Target,
+  source: MessageAttributes,
+): Target & MessageAttributes {
+  for (const { name } of MESSAGE_ATTRIBUTES) (target as Record<string, unknown>)[name] = source[name];
+  return target as Target & MessageAttributes;
+}

@@ -1,0 +1,88 @@
+import {
+  blob,
+  constant,
+  type Field,
+  flag,
+  joined,
+  list,
+  oneOf,
+  optional,
+  string,
+  struct,
+  type ValueOf,
+  varint,
+} from "../machine/fields.ts";
+import { decode, encode, union, variant } from "../machine/variants.ts";
+import { sentAttributes } from "./attributes.ts";
+import { schedule } from "./fields.ts";
+import { COUNTERS } from "./queue.ts";
+import { allSettings } from "./settings.ts";
+import type { MessageState } from "./types.ts";
+import type { QueueView, ScheduleState, StoredMessageView } from "./views.ts";
+
+// The answers to read queries, and their wire format.
+
+export const messageState: Field<MessageState> = oneOf(["ready", "delayed", "in_flight", "dead"]);
+
+const counters = Object.fromEntries(COUNTERS.map((name) => [name, varint]));
+
+const queueView: Field<QueueView> = struct({
+  queue: string,
+  paused: flag,
+  settings: allSettings,
+  ...(counters as Record<(typeof COUNTERS)[number], Field<number>>),
+  ready: varint,
+  delayed: varint,
+  inFlight: varint,
+  dead: varint,
+  bytes: varint,
+  receivers: varint,
+  oldestReadyAtMs: optional(varint),
+});
+
+const scheduleState: Field<ScheduleState> = struct({ schedule, setAtMs: varint, firedAtMs: varint });
+
+function messagesAnswer(code: number, withReasons: boolean) {
+  const view: Field<StoredMessageView> = joined(
+    struct({ message: varint, state: messageState, body: blob, attempt: varint, failures: varint, priority: varint }),
+    sentAttributes,
+    struct({
+      publishedAtMs: varint,
+      dueAtMs: varint,
+      deadReason: oneOf([undefined, "deliveries", "expired"]),
+      reason: withReasons ? optional(string) : constant<string | undefined>(undefined),
+    }),
+  );
+  return variant({
+    type: "messages",
+    code,
+    fields: {
+      /** The lease time to compare `dueAtMs` with. */
+      nowMs: varint,
+      /** Whether the answer was truncated at the size limit; the caller must query the rest. */
+      isCut: flag,
+      messages: list(view),
+      withReasons: constant(withReasons),
+    },
+    when: (answer) => answer.withReasons === withReasons,
+  });
+}
+
+const answers = union([
+  variant({ type: "queues", code: 0, fields: { queues: list(queueView) } }),
+  messagesAnswer(1, false),
+  variant({ type: "schedules", code: 2, fields: { isCut: flag, schedules: list(scheduleState) } }),
+  messagesAnswer(3, true),
+  variant({ type: "level", code: 4, fields: { level: varint } }),
+]);
+
+export type QueueAnswer = ValueOf<typeof answers>;
+
+export function encodeAnswer(answer: QueueAnswer): Uint8Array {
+  return encode(answers, answer);
+}
+
+/** @throws {DecodeError} */
+export function decodeAnswer(bytes: Uint8Array): QueueAnswer {
+  return decode(answers, bytes);
+}

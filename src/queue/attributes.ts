@@ -1,0 +1,95 @@
+import { assert } from "../kernel/assert.ts";
+import { type ByteReader, type ByteWriter, demand } from "../kernel/bytes.ts";
+import { FIRST_FEATURE_LEVEL } from "../kernel/feature-level.ts";
+import type { Hash } from "../kernel/hash.ts";
+import { MESSAGE_ATTRIBUTES, type MessageAttributes, withAttributes } from "../kernel/message-attributes.ts";
+import { type Field, storedAs, string, text } from "../machine/fields.ts";
+
+// The format of a message's attributes: a byte with one bit for each, then those that are present. A message without
+// a later attribute therefore has the bytes that it had before that attribute was declared.
+
+/** The second bit is left to pages, which mark a nack's reason with it. */
+export const REASON_BIT = 2;
+
+const ATTRIBUTES = MESSAGE_ATTRIBUTES.map(({ name, since, maxBytes }, index) => ({
+  name,
+  since: since as number,
+  bit: index === 0 ? 1 : REASON_BIT << index,
+  bounded: text(1, maxBytes),
+}));
+const ALL_BITS = ATTRIBUTES.reduce((bits, { bit }) => bits | bit, 0);
+assert(ALL_BITS <= 0xff, "the attributes' bits must fit into one byte");
+const LATER = ATTRIBUTES.filter(({ since }) => since > FIRST_FEATURE_LEVEL);
+
+/** Shared by all messages that have no attribute. */
+const NO_ATTRIBUTES = withAttributes({}, { groupKey: undefined });
+
+/** In commands and snapshots. */
+export const attributes: Field<MessageAttributes> = attributesField(true);
+/** In results and answers, whose readers trust the sender's bounds. */
+export const sentAttributes: Field<MessageAttributes> = storedAs(attributesField(false), attributes);
+
+function attributesField(isBounded: boolean): Field<MessageAttributes> {
+  return {
+    write(writer, message) {
+      const bits = attributeBits(message);
+      writer.u8(bits);
+      if (bits !== 0) writeAttributes(writer, message, isBounded);
+    },
+    read(reader, level) {
+      const bits = reader.u8();
+      demand((bits & ~ALL_BITS) === 0, "unknown message attribute");
+      return readAttributes(reader, bits, isBounded, level);
+    },
+  };
+}
+
+export function attributeBits(message: MessageAttributes): number {
+  let bits = 0;
+  for (const { name, bit } of ATTRIBUTES) if (message[name] !== undefined) bits |= bit;
+  return bits;
+}
+
+export function writeAttributes(writer: ByteWriter, message: MessageAttributes, isBounded: boolean): void {
+  for (const { name, bounded } of ATTRIBUTES) {
+    const value = message[name];
+    if (value !== undefined) (isBounded ? bounded : string).write(writer, value);
+  }
+}
+
+export function readAttributes(
+  reader: ByteReader,
+  bits: number,
+  isBounded: boolean,
+  level: number = Infinity,
+): MessageAttributes {
+  if ((bits & ALL_BITS) === 0) return NO_ATTRIBUTES;
+  const found = { ...NO_ATTRIBUTES };
+  for (const { name, bit, since, bounded } of ATTRIBUTES) {
+    if ((bits & bit) === 0) continue;
+    demand(since <= level, "unknown message attribute");
+    found[name] = (isBounded ? bounded : string).read(reader);
+  }
+  return found;
+}
+
+/** Only the attributes of a message, for keeping. */
+export function attributesOf(message: MessageAttributes): MessageAttributes {
+  return attributeBits(message) === 0 ? NO_ATTRIBUTES : withAttributes({}, message);
+}
+
+/** The feature level that a shard needs to store these messages. */
+export function levelOfMessages(messages: readonly MessageAttributes[]): number {
+  let level = FIRST_FEATURE_LEVEL;
+  for (const { name, since } of LATER) {
+    if (messages.some((message) => message[name] !== undefined)) level = Math.max(level, since);
+  }
+  return level;
+}
+
+/** An absent later attribute adds nothing, so that a retry matches its request across an upgrade. */
+export function hashAttributes(hash: Hash, message: MessageAttributes): Hash {
+  hash.value(message.groupKey);
+  for (const { name } of LATER) if (message[name] !== undefined) hash.text(name).value(message[name]);
+  return hash;
+}

@@ -1,0 +1,41 @@
+import { flag, name } from "../machine/fields.ts";
+import { changeQueue, command } from "./command.ts";
+import { adjustRate } from "./rate-limit.ts";
+import { configured, done } from "./results.ts";
+import { hashedSettings, levelOfChanges, someSettings } from "./settings.ts";
+import { changes } from "./transitions.ts";
+
+export const configure = command({
+  type: "configure",
+  code: 6,
+  keyed: true,
+  fields: { queue: name, changes: someSettings },
+  levelOf: (request) => levelOfChanges(request.changes),
+  result: configured,
+  execute: (state, request) =>
+    changeQueue(state, request.queue, (queue) => {
+      const before = queue.settings;
+      queue.settings = { ...before, ...request.changes };
+      adjustRate(state, queue, before);
+      for (const { value, mark } of hashedSettings(queue.settings)) {
+        state.transitions.note(changes.configured, queue.serial, value, mark);
+      }
+      return { type: "configured", settings: queue.settings };
+    }),
+});
+
+export const pause = command({
+  type: "pause",
+  code: 7,
+  keyed: true,
+  fields: { queue: name, paused: flag },
+  result: done,
+  execute: (state, request) =>
+    changeQueue(state, request.queue, (queue) => {
+      state.transitions.note(changes.paused, queue.serial, request.paused ? 1 : 0);
+      queue.paused = request.paused;
+      return { type: "done" };
+    }),
+});
+
+export const configureCommands = [configure, pause];

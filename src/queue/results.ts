@@ -1,0 +1,172 @@
+import { unreachable } from "../kernel/assert.ts";
+import { hashText } from "../kernel/hash-table.ts";
+import { limits } from "../kernel/limits.ts";
+import {
+  blob,
+  byte,
+  type Field,
+  flag,
+  joined,
+  list,
+  oneOf,
+  storedAs,
+  storedForm,
+  struct,
+  type ValueOf,
+  varint,
+} from "../machine/fields.ts";
+import type { Refusal } from "../machine/types.ts";
+import { decode, encode, union, type Variant, variant, type VariantValue } from "../machine/variants.ts";
+import { sentAttributes } from "./attributes.ts";
+import { nonce } from "./fields.ts";
+import { allSettings, hashedSettings } from "./settings.ts";
+import { readBytes, writeBytes } from "./snapshot/bytes.ts";
+import { changes, type Transitions } from "./transitions.ts";
+
+// The results of commands. They are sent to nodes without a replica of the shard, kept in snapshots for retries
+// (rule Q1), and hashed. An index in these tables is a code in all three: append only.
+
+const ERROR_CODES = [
+  "cancelled",
+  "stale_operation",
+  "idempotency_key_reused",
+  "limit",
+  "stale_request",
+  "request_id_reused",
+] as const;
+const SETTLEMENT_RESULTS = ["done", "dead", "stale_attempt", "unknown_receipt"] as const;
+const SINGLE_RESULTS = ["done", "in_flight", "not_dead", "not_found"] as const;
+
+export type QueueRefusal =
+  | Refusal
+  /** The request id is below its client's floor, or belongs to another request. */
+  | { readonly type: "error"; readonly code: "stale_request" | "request_id_reused" };
+
+const errorCode = oneOf(ERROR_CODES);
+const refused: Variant<QueueRefusal> = {
+  type: "error",
+  code: 0,
+  since: 0,
+  body: {
+    write(writer, refusal) {
+      errorCode.write(writer, refusal.code);
+      if (refusal.code === "limit") writer.string(refusal.limit);
+    },
+    read(reader) {
+      const code = errorCode.read(reader);
+      return code === "limit" ? { type: "error", code, limit: reader.string() } : { type: "error", code };
+    },
+  },
+};
+
+const body: Field<Uint8Array> = {
+  ...blob,
+  stored: { write: writeBytes, read: (input) => readBytes(input, limits.maxBodyBytes) },
+};
+
+const takenMessage = joined(
+  struct({ message: varint, attempt: varint, nonce: storedAs(varint, nonce), priority: storedAs(varint, byte) }),
+  sentAttributes,
+  struct({ publishedAtMs: varint, body }),
+);
+/** A message as it is handed to a consumer, within its shard and queue. `publishedAtMs` is wall time. */
+export type TakenMessage = ValueOf<typeof takenMessage>;
+
+const publishedMessage = struct({ message: varint, duplicate: flag });
+export type PublishedMessage = ValueOf<typeof publishedMessage>;
+
+/** One item for each message or receipt of the command. */
+function batchOf<Item>(item: Field<Item>): Field<readonly Item[]> {
+  return storedAs(list(item, 0, limits.maxReceiveMessages), list(item));
+}
+
+const deliveries = { visibilityMs: varint, messages: list(takenMessage, 0, limits.maxReceiveMessages) };
+const ends = batchOf(oneOf(SETTLEMENT_RESULTS));
+
+const registered = variant({ type: "registered", code: 1, fields: {} });
+export const published = variant({ type: "published", code: 2, fields: { messages: batchOf(publishedMessage) } });
+export const received = variant({ type: "received", code: 3, fields: deliveries });
+export const settled = variant({ type: "settled", code: 4, fields: { ends } });
+const cancelled = variant({ type: "cancelled", code: 5, fields: {} });
+export const configured = variant({ type: "configured", code: 6, fields: { settings: allSettings } });
+export const done = variant({ type: "done", code: 7, fields: {} });
+/** The number of messages or schedules that the command affected. */
+export const counted = variant({ type: "counted", code: 8, fields: { count: varint } });
+/** The result of a command on one message. */
+export const single = variant({ type: "single", code: 9, fields: { end: oneOf(SINGLE_RESULTS) } });
+/** The result of a subscribe with a failed ack. If all its acks succeed, the result is `received`. */
+export const partlyAcked = variant({ type: "partlyAcked", code: 10, fields: { ...deliveries, ends } });
+
+const results = union([
+  refused,
+  registered,
+  published,
+  received,
+  settled,
+  cancelled,
+  configured,
+  done,
+  counted,
+  single,
+  partlyAcked,
+]);
+
+/** The result of a command. Errors are values, and each is definite (rule Q2). */
+export type QueueResult = ValueOf<typeof results>;
+export type Received = VariantValue<typeof received>;
+
+export const { write: writeResult, read: readResult } = storedForm(results);
+
+export function encodeResult(result: QueueResult): Uint8Array {
+  return encode(results, result);
+}
+
+/** Bodies are views into `bytes`. @throws {DecodeError} for anything that {@link encodeResult} does not write */
+export function decodeResult(bytes: Uint8Array): QueueResult {
+  return decode(results, bytes);
+}
+
+/** Adds an outcome to the state hash, because replicas must also agree on their replies (rule R8). */
+export function noteResult(
+  notes: Transitions,
+  ingress: number,
+  sequence: number,
+  result: QueueResult | undefined,
+): void {
+  if (result === undefined) return notes.note(changes.result, ingress, sequence);
+  const code = result.type === "error" ? 32 + ERROR_CODES.indexOf(result.code) : results.variantOf(result).code;
+  notes.note(changes.result, ingress, sequence, code);
+  noteFields(notes, result);
+}
+
+function noteFields(notes: Transitions, result: QueueResult): void {
+  switch (result.type) {
+    case "published":
+      for (const { message, duplicate } of result.messages) notes.note(changes.result, message, duplicate ? 1 : 0);
+      return;
+    case "received":
+    case "partlyAcked":
+      for (const taken of result.messages) notes.note(changes.result, taken.message, taken.attempt, taken.nonce);
+      if (result.type === "partlyAcked") noteFields(notes, { type: "settled", ends: result.ends });
+      return;
+    case "settled":
+      for (const each of result.ends) notes.note(changes.result, 1 + SETTLEMENT_RESULTS.indexOf(each));
+      return;
+    case "configured":
+      for (const { value, mark } of hashedSettings(result.settings)) notes.note(changes.result, value, mark);
+      return;
+    case "counted":
+      return notes.note(changes.result, result.count);
+    case "single":
+      return notes.note(changes.result, 1 + SINGLE_RESULTS.indexOf(result.end));
+    case "error":
+      if (result.code === "limit") notes.note(changes.result, hashText(result.limit));
+      return;
+    case "registered":
+    case "cancelled":
+    case "done":
+      return;
+    default:
+      unreachable(result);
+  }
+}

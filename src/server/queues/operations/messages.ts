@@ -1,11 +1,11 @@
 import { encodeAckToken } from "../../../api/ack-token.ts";
 import { type JsonBytes, JsonText } from "../../../api/json-text.ts";
 import { publishBatch, publishMessage, receiveBatch, receiveMessage } from "../../../api/queues/messages.ts";
-import { type ChangeOptions, type QueueBackend, QueueError, type ReceiveRequest } from "../backend.ts";
+import { type ChangeOptions, QueueError, type ReceiveRequest } from "../backend.ts";
 import { assert } from "../../../kernel/assert.ts";
 import type { Delivery, NewMessage } from "../../../queue/types.ts";
 import type { Register, RunContext } from "../../dispatch/handler.ts";
-import { changeOptions, publishError, type QueueStore } from "./store.ts";
+import { changeOptions, type JsonQueues, publishError, type QueueStore } from "./store.ts";
 
 interface MessageInput {
   readonly data: JsonText;
@@ -63,11 +63,23 @@ export function messageOperations(register: Register, store: QueueStore): void {
 }
 
 /** Builds a message from the input of a publish or schedule. */
-export function newMessage({ data, delay, priority, expires, group, dedupe_id: dedupeId }: MessageInput): NewMessage {
+export function newMessage({
+  data,
+  delay,
+  priority,
+  expires,
+  group,
+  dedupe_id: dedupeId,
+}: MessageInput): NewMessage<JsonBytes> {
   return { body: data.bytes, delayMs: delay, priority, dedupeId, groupKey: group, expiresMs: expires };
 }
 
-async function publish(backend: QueueBackend, queue: string, messages: readonly NewMessage[], options: ChangeOptions) {
+async function publish(
+  backend: JsonQueues,
+  queue: string,
+  messages: readonly NewMessage<JsonBytes>[],
+  options: ChangeOptions,
+) {
   try {
     return await backend.publish(queue, messages, options);
   } catch (error) {
@@ -76,11 +88,11 @@ async function publish(backend: QueueBackend, queue: string, messages: readonly 
 }
 
 async function receive(
-  backend: QueueBackend,
+  backend: JsonQueues,
   queue: string,
   request: ReceiveRequest,
   { signal }: RunContext,
-): Promise<readonly Delivery[]> {
+): Promise<readonly Delivery<JsonBytes>[]> {
   const deliveries = await backend.receive(queue, request, { signal });
   return signal?.aborted === true ? abandon(backend, deliveries) : deliveries;
 }
@@ -89,7 +101,7 @@ async function receive(
  * Returns the messages of a client that has disconnected. Otherwise messages that never reached a client would wait
  * out their visibility timeout and count as failed (rule U1).
  */
-export async function abandon(backend: QueueBackend, deliveries: readonly Delivery[]): Promise<never> {
+export async function abandon(backend: JsonQueues, deliveries: readonly Delivery[]): Promise<never> {
   if (deliveries.length > 0) await backend.giveBack(deliveries.map(({ receipt }) => receipt));
   throw new QueueError("aborted");
 }
@@ -103,12 +115,12 @@ export function deliveryOutput({
   groupKey,
   publishedAtMs,
   visibilityMs,
-}: Delivery) {
+}: Delivery<JsonBytes>) {
   return {
     id,
     attempt,
     ack_token: encodeAckToken(receipt),
-    data: new JsonText(body as JsonBytes),
+    data: new JsonText(body),
     priority,
     ...(groupKey === undefined ? {} : { group: groupKey }),
     published_at_ms: publishedAtMs,

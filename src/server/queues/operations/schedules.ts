@@ -63,13 +63,13 @@ function attempt<T>(field: string, refusal: string, work: () => T, saysWhy = fal
   }
 }
 
-function scheduleOutput({ id, cron, zone, missed, message, firedAtMs }: ScheduleView) {
+function scheduleOutput({ id, cron, zone, missed, message, firedAtMs }: ScheduleView<JsonBytes>) {
   return {
     schedule: id,
     cron,
     zone,
     missed,
-    data: new JsonText(message.body as JsonBytes),
+    data: new JsonText(message.body),
     delay_ms: message.delayMs,
     priority: message.priority,
     ...(message.groupKey === undefined ? {} : { group: message.groupKey }),

@@ -1,11 +1,11 @@
 import type { ReceiptFields } from "../../../api/ack-token.ts";
 import { ApiError } from "../../../api/errors.ts";
 import { ackMessages, extendMessages, nackMessages } from "../../../api/queues/settlements.ts";
-import { type ChangeOptions, type QueueBackend, QueueError, type QueueFailure } from "../backend.ts";
+import { type ChangeOptions, QueueError, type QueueFailure } from "../backend.ts";
 import { assert } from "../../../kernel/assert.ts";
 import type { RequestId, Settlement, SettlementResult } from "../../../queue/types.ts";
 import type { Register, RunContext } from "../../dispatch/handler.ts";
-import { changeOptions, type QueueStore } from "./store.ts";
+import { changeOptions, type JsonQueues, type QueueStore } from "./store.ts";
 
 interface Tokens {
   readonly request_id?: RequestId | undefined;
@@ -74,7 +74,7 @@ async function settle<Done extends string>(
 
 /** Settles each queue's receipts in parallel. A failure of one queue does not affect the others. */
 async function settleAll(
-  backend: QueueBackend,
+  backend: JsonQueues,
   receipts: readonly ReceiptFields[],
   settlement: Settlement,
   options: ChangeOptions,

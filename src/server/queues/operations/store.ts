@@ -1,13 +1,17 @@
 import { ApiError, badField } from "../../../api/errors.ts";
+import type { JsonBytes } from "../../../api/json-text.ts";
 import { type ChangeOptions, type Durability, type QueueBackend, QueueError } from "../backend.ts";
 import { limits } from "../../../kernel/limits.ts";
 import type { NewMessage, RequestId } from "../../../queue/types.ts";
 import type { RunContext } from "../../dispatch/handler.ts";
 
+/** The backend as the handlers see it. It takes only validated JSON, so replies may embed its bodies unchecked. */
+export type JsonQueues = QueueBackend<JsonBytes>;
+
 /** Gives handlers the queue backend, or an API error if queues are unavailable. */
 export interface QueueStore {
   /** @throws {ApiError} */
-  readonly backend: QueueBackend;
+  readonly backend: JsonQueues;
   /** The fields common to all queue replies. */
   confirmed(): { readonly node: string; readonly durability: Durability };
 }
@@ -21,13 +25,14 @@ export interface QueueParts {
 }
 
 export function queueStore({ nodeId, queues, conflict }: QueueParts): QueueStore {
-  const kept = (): QueueBackend => {
-    if (queues !== undefined) return queues;
+  const kept = (): JsonQueues => {
+    // The cast is safe: a store returns the bytes that it was given, and only these handlers give it any.
+    if (queues !== undefined) return queues as JsonQueues;
     throw new ApiError("store_unavailable", {
       message: "This cluster was created by a release without queues: create a new cluster to use them.",
     });
   };
-  const served = (): QueueBackend => {
+  const served = (): JsonQueues => {
     const message = conflict?.();
     if (message !== undefined) throw new ApiError("store_unavailable", { message });
     return kept();

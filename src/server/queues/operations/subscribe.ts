@@ -1,4 +1,5 @@
 import { ApiError } from "../../../api/errors.ts";
+import type { JsonBytes } from "../../../api/json-text.ts";
 import { subscribe } from "../../../api/queues/messages.ts";
 import { QueueError, type Subscribed, type SubscribeRequest } from "../backend.ts";
 import { endsDeliveries } from "../../../queue/subscribe.ts";
@@ -14,7 +15,7 @@ export function subscribeOperation(register: Register, store: QueueStore): void 
     // Without `onWaiting`, a wait would hold back the confirmation of the acks.
     const waitMs = acks.length > 0 && onWaiting === undefined ? 0 : input.wait;
     const request: SubscribeRequest = { subscription, epoch, max, waitMs, visibilityMs, acks, held };
-    let subscribed: Subscribed;
+    let subscribed: Subscribed<JsonBytes>;
     try {
       if (isBusy === true) throw new QueueError("limit");
       subscribed = await backend.subscribe(queue, request, { signal, onWaiting });

@@ -50,7 +50,7 @@ async function browse(store: QueueStore, queue: string, asked: BrowseRequest, { 
 /**
  * Ends a page at `maxReceiveBytes`, keeping at least one message. A page of the largest messages would be a gigabyte.
  */
-function withinBytes(views: readonly MessageView[]): readonly MessageView[] {
+function withinBytes(views: readonly MessageView<JsonBytes>[]): readonly MessageView<JsonBytes>[] {
   let bytes = 0;
   const end = views.findIndex(({ body }) => {
     const isFull = bytes >= limits.maxReceiveBytes;
@@ -60,11 +60,11 @@ function withinBytes(views: readonly MessageView[]): readonly MessageView[] {
   return end === -1 ? views : views.slice(0, end);
 }
 
-export function messageOutput(view: MessageView) {
+export function messageOutput(view: MessageView<JsonBytes>) {
   const { id, body, attempt, failures, priority, groupKey, publishedAtMs, dueInMs, deadReason, reason } = view;
   return {
     id,
-    data: new JsonText(body as JsonBytes),
+    data: new JsonText(body),
     attempt,
     failures,
     priority,

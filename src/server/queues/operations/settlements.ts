@@ -62,13 +62,15 @@ async function settle<Done extends string>(
   const options = changeOptions(request_id, context, true);
   if (several === undefined) {
     assert(one !== undefined, "the schema requires ack_token or ack_tokens");
-    const [end] = await store.backend.settle(one.queue, [one], settlement, options);
-    if (end === "stale_attempt" || end === "unknown_receipt") throw new ApiError(end);
-    return { status: end === "dead" ? words.dead : words.done, queue: one.queue, ...store.confirmed() };
+    const [outcome] = await store.backend.settle(one.queue, [one], settlement, options);
+    if (outcome === "stale_attempt" || outcome === "unknown_receipt") throw new ApiError(outcome);
+    return { status: outcome === "dead" ? words.dead : words.done, queue: one.queue, ...store.confirmed() };
   }
-  const ends = await settleAll(store.backend, several, settlement, options);
-  const results = ends.map((end) => (end === "done" ? words.done : end === "dead" ? words.dead : end));
-  const isWhole = ends.every((end) => end === "done" || end === "dead");
+  const outcomes = await settleAll(store.backend, several, settlement, options);
+  const results = outcomes.map((outcome) =>
+    outcome === "done" ? words.done : outcome === "dead" ? words.dead : outcome,
+  );
+  const isWhole = outcomes.every((outcome) => outcome === "done" || outcome === "dead");
   return { status: isWhole ? words.done : ("partial" as const), ...store.confirmed(), results };
 }
 
@@ -89,19 +91,19 @@ async function settleAll(
   if (places.size === 1 && queue !== undefined) {
     return [...(await backend.settle(queue, receipts, settlement, options))];
   }
-  const ends = new Array<TokenResult>(receipts.length);
-  const asked = [...places].map(async ([name, own]) => {
+  const outcomes = new Array<TokenResult>(receipts.length);
+  const settling = [...places].map(async ([name, own]) => {
     const theirs = own.flatMap((place) => receipts[place] ?? []);
     // Omit the key or request id, which cannot cover several commands. A retry finds the receipts stale.
     const got = await backend.settle(name, theirs, settlement, {}).catch(failureOf);
     for (const [index, place] of own.entries()) {
-      const end = typeof got === "string" ? got : got[index];
-      assert(end !== undefined, "each receipt has an outcome");
-      ends[place] = end;
+      const outcome = typeof got === "string" ? got : got[index];
+      assert(outcome !== undefined, "each receipt has an outcome");
+      outcomes[place] = outcome;
     }
   });
-  await Promise.all(asked);
-  return ends;
+  await Promise.all(settling);
+  return outcomes;
 }
 
 function failureOf(error: unknown): TokenResult {

@@ -14,16 +14,16 @@ export function singleMessageOperations(register: Register, store: QueueStore): 
   });
 
   register(dropMessage, async ({ queue, id, request_id }, context) => {
-    const end = await store.backend.dropMessage(queue, id, changeOptions(request_id, context));
-    if (end === "not_found") throw notFound(queue, id);
-    if (end === "in_flight") throw new ApiError("message_in_flight");
+    const result = await store.backend.dropMessage(queue, id, changeOptions(request_id, context));
+    if (result === "not_found") throw notFound(queue, id);
+    if (result === "in_flight") throw new ApiError("message_in_flight");
     return { status: "dropped" as const, queue, ...store.confirmed(), id };
   });
 
   register(redriveMessage, async ({ queue, id, request_id }, context) => {
-    const end = await store.backend.redriveMessage(queue, id, changeOptions(request_id, context));
-    if (end === "not_found") throw notFound(queue, id);
-    if (end === "not_dead") throw new ApiError("not_dead_letter");
+    const result = await store.backend.redriveMessage(queue, id, changeOptions(request_id, context));
+    if (result === "not_found") throw notFound(queue, id);
+    if (result === "not_dead") throw new ApiError("not_dead_letter");
     return { status: "redriven" as const, queue, ...store.confirmed(), id };
   });
 }

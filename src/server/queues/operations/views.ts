@@ -33,9 +33,9 @@ function request(state: BrowseRequest["state"], page: { after?: string | undefin
   return { state, after: page.after, limit: page.limit };
 }
 
-async function browse(store: QueueStore, queue: string, asked: BrowseRequest, { signal }: RunContext) {
-  const { state, limit } = asked;
-  const found = await store.backend.browse(queue, { ...asked, limit: limit + 1 }, { signal });
+async function browse(store: QueueStore, queue: string, page: BrowseRequest, { signal }: RunContext) {
+  const { state, limit } = page;
+  const found = await store.backend.browse(queue, { ...page, limit: limit + 1 }, { signal });
   const shown = withinBytes(found.slice(0, limit));
   const last = found.length > shown.length ? shown.at(-1) : undefined;
   return {

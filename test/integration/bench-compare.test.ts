@@ -13,7 +13,7 @@ import { has } from "../support/needs.ts";
 const directory = mkdtempSync(join(tmpdir(), "mufakat-compare-"));
 afterAll(() => rmSync(directory, { recursive: true, force: true }));
 const DEADLINE_MS = 300_000;
-/** The test of `versions` runs these workloads, and that of `compare` all others. */
+/** The test of `versions` runs these workloads, that of `sizing` the ledger's, and that of `compare` all others. */
 const IDLE = ["idle", "idle-queues"];
 
 async function bench(...words: string[]): Promise<[code: number, errors: string]> {
@@ -34,7 +34,7 @@ async function smoke<Results>(command: string, ...flags: string[]): Promise<Resu
 test(
   "compare measures mufakat and every installed peer",
   async () => {
-    const names = WORKLOAD_NAMES.filter((name) => !IDLE.includes(name));
+    const names = WORKLOAD_NAMES.filter((name) => ![...IDLE, "ledger"].includes(name));
     const { rows, skipped, versions } = await smoke<Comparison>("compare", "--only", names.join());
     for (const line of skipped) console.warn(`SKIPPED in test/integration/bench-compare.test.ts: ${line}`);
     for (const { title, contenders } of groupsOf(names).flat()) {
@@ -68,7 +68,7 @@ test.if(has("linux"))(
       ["idle", false],
       ["idle, 100 queues", false],
       ["2,000 held locks", true],
-      ["the same, and 500 waiters", false],
+      ["200 waiters for 10 locks", false],
       ["10,000 messages of 200 B", true],
       ["1,000 cached values of 1 kB, 1 node", false],
       [expect.stringContaining("ledger entries"), true],

@@ -8,7 +8,7 @@ import { sizeBacklog } from "../sizing/backlog.ts";
 import { sizeCache } from "../sizing/cache.ts";
 import { sizeIdle } from "../sizing/idle.ts";
 import { sizeLedger } from "../sizing/ledger.ts";
-import { sizeLocks } from "../sizing/locks.ts";
+import { sizeLocks, sizeWaiters } from "../sizing/locks.ts";
 import { sizeMixed } from "../sizing/mixed.ts";
 import type { Sizer } from "../sizing/sizer.ts";
 import { readOptions } from "./options.ts";
@@ -16,6 +16,7 @@ import { readOptions } from "./options.ts";
 const SIZERS: Readonly<Record<string, Sizer>> = {
   idle: sizeIdle,
   locks: sizeLocks,
+  waiters: sizeWaiters,
   backlog: sizeBacklog,
   cache: sizeCache,
   ledger: sizeLedger,

@@ -2,48 +2,44 @@ import { connect } from "../../../src/client/index.ts";
 import { eventually } from "../../../test/support/eventually.ts";
 import { HttpClients } from "../clients/http-clients.ts";
 import { figure } from "../report/markdown.ts";
-import type { Size } from "../report/sizes.ts";
+import type { Stage } from "../rounds/stage.ts";
 import { type Cluster, urlOf } from "../servers/cluster.ts";
 import { metricsOf, threeNodes } from "../servers/mufakat.ts";
 import { restartAll, type Sizer, sizeOf } from "./sizer.ts";
 
 const HOLDS = 200_000;
 const LOCKS_OF_AN_OWNER = 10;
-const WAITERS = 50_000;
-/** The waiters arrive in groups, each on its own connection, which stays below the limits of one. */
-const WAITER_GROUPS = 20;
+const CONTENDED_LOCKS = 1_000;
+/** Each client has its own connection, and waits for every contended lock. */
+const WAITING_CLIENTS = 20;
 
-export const sizeLocks: Sizer = async (stage) => {
+async function clusterHolding(stage: Stage, locks: number): Promise<Cluster> {
   const cluster = await threeNodes(stage);
-  const holds = stage.sized(HOLDS);
   using clients = await HttpClients.open([(await cluster.leader()).clientPort], 256);
-  await clients.share(holds, (connection, i) => {
+  await clients.share(locks, (connection, i) => {
     const owner = `owner-${Math.floor(i / LOCKS_OF_AN_OWNER)}`;
     return connection.call("POST", `/lock/held-${i}?owner=${owner}&ttl=3600&timeout=0`);
   });
-  const held = sizeOf(`${figure(holds)} held locks`, cluster);
-  const waiting = await sizeWaiters(cluster, stage.sized(WAITERS));
-  await untilWaiting(cluster, 0);
-  const restartSeconds = await restartAll(cluster, (port) => fetch(`${urlOf(port)}/lock/held-0`));
-  return [{ ...held, restartSeconds }, waiting];
+  return cluster;
+}
+
+export const sizeLocks: Sizer = async (stage) => {
+  const holds = stage.sized(HOLDS);
+  const cluster = await clusterHolding(stage, holds);
+  const size = sizeOf(`${figure(holds)} held locks`, cluster);
+  return [{ ...size, restartSeconds: await restartAll(cluster, (port) => fetch(`${urlOf(port)}/lock/held-0`)) }];
 };
 
-/** The waiters use the connection, and each waits for another of the held locks. */
-async function sizeWaiters(cluster: Cluster, waiters: number): Promise<Size> {
-  await using clients = new AsyncDisposableStack();
-  for (let started = 0; started < waiters;) {
-    const client = clients.use(connect(cluster.ports.map(urlOf), { transport: "connection" }));
-    for (let i = 0; i < waiters / WAITER_GROUPS; i++) {
-      // Closing the client ends the wait with an error.
-      client.lock(`held-${started++}`, { waitMs: 600_000 }).catch(() => {});
-    }
-    await untilWaiting(cluster, started);
+export const sizeWaiters: Sizer = async (stage) => {
+  const locks = stage.sized(CONTENDED_LOCKS);
+  const cluster = await clusterHolding(stage, locks);
+  const waiting = async (): Promise<number> =>
+    Number(/^mufakat_lock_waiters (\d+)/m.exec(await metricsOf(cluster))?.[1]);
+  for (let clients = 1; clients <= WAITING_CLIENTS; clients++) {
+    const client = stage.clients.use(connect(cluster.ports.map(urlOf), { transport: "connection" }));
+    // Closing the client ends each wait with an error.
+    for (let i = 0; i < locks; i++) client.lock(`held-${i}`, { waitMs: 600_000 }).catch(() => {});
+    await eventually(async () => (await waiting()) >= clients * locks, { what: "a client's waiters" });
   }
-  return sizeOf(`the same, and ${figure(waiters)} waiters`, cluster);
-}
-
-async function untilWaiting(cluster: Cluster, waiters: number): Promise<void> {
-  const isReached = async (): Promise<boolean> =>
-    Number(/^mufakat_lock_waiters (\d+)/m.exec(await metricsOf(cluster))?.[1]) === waiters;
-  await eventually(isReached, { deadlineMs: 60_000, intervalMs: 50, what: `${waiters} waiters` });
-}
+  return [sizeOf(`${figure(WAITING_CLIENTS * locks)} waiters for ${figure(locks)} locks`, cluster)];
+};

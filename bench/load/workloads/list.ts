@@ -12,9 +12,8 @@ const GROUPS: readonly (readonly Workload[])[] = [
   lockWorkloads,
   messageWorkloads,
   redisStoreWorkloads,
-  cacheWorkloads,
+  [...cacheWorkloads, ...mixedWorkloads],
   ledgerWorkloads,
-  mixedWorkloads,
   idleWorkloads,
   failoverWorkloads,
 ];

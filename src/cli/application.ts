@@ -31,7 +31,7 @@ import { initCommand } from "./commands/init.ts";
 import { ledgerRoutes } from "./commands/ledger.ts";
 import { splitAtSeparator } from "./commands/lock-run.ts";
 import { lockRoutes, semaphoreRoutes, sessionRoutes } from "./commands/lock.ts";
-import { guarded } from "./support/output.ts";
+import { guarded } from "./support/streams/output.ts";
 import { queueRoutes } from "./commands/queue.ts";
 import { recoverCommand, restoreCommand } from "./commands/recovery.ts";
 import { ringShowCommand } from "./commands/ring-show.ts";

@@ -109,7 +109,7 @@ export class Caller {
           node = nodes.choose(name, input["queue"]) ?? (await this.connect(budgetMs - elapsedMs, signal));
           elapsedMs = clock.monotonicMs() - startMs;
           if (retries !== undefined) {
-            // ↯ The machine sleeps for an hour, the cluster forgets the request, and the retry executes it again.
+            // After a long sleep of this machine, the cluster would have forgotten the request and would execute it again.
             if (clock.wallMs() - startWallMs > waitMs + limits.maxRetryMs || !retries.mayTry(node, elapsedMs)) break;
           }
           const restMs = retries === undefined ? waitMs : Math.max(0, Math.ceil(waitMs - elapsedMs));

@@ -151,7 +151,7 @@ export function tooLarge(): MufakatError {
   return new MufakatError("too_large", message, { details: { max_bytes: limits.maxBodyBytes } });
 }
 
-/** ↯ URLs drop the segments `.` and `..` even if they are escaped, so the request would reach another route. */
+/** Refuses `.` and `..`. URLs drop them even if they are escaped, so the request would reach another route. */
 function pathSegment(name: string, value: unknown): string {
   const segment = typeof value === "string" || typeof value === "number" ? escape(name, value) : "";
   // An escaped byte takes three characters. The node checks the exact length, unless the URL is too long for it.
@@ -205,7 +205,7 @@ function foreignReply(url: string, status: number): MufakatError {
 
 /**
  * Joins the codes and messages of an error and its causes, which each runtime fills differently.
- * ↯ A message may quote the URL, in which a lock's name could make a lost reply look like a refused connection.
+ * It leaves out URLs. Otherwise a lock's name could make a lost reply look like a refused connection.
  */
 function errorText(error: unknown): string {
   const { code = "", message = "", cause } = (error ?? {}) as { code?: string; message?: string; cause?: unknown };

@@ -135,7 +135,7 @@ async function submit(
     } catch (thrown) {
       const error = thrown as MufakatError;
       const { code, message, details } = error;
-      // ↯ An earlier attempt took effect, and a new identity appends the operation again.
+      // An attempt may have taken effect, so a retry with a new identity would append the operation again.
       if (error.outcome === "unknown") {
         throw Object.assign(new MufakatError(code, message, error), { details: { ...details, identity } });
       }
@@ -150,7 +150,7 @@ async function genesisOf({ genesis }: ReceiptOptions): Promise<Genesis | undefin
   return genesis === undefined ? undefined : readGenesis(genesis);
 }
 
-/** ↯ A faulty node drops the request and answers with the valid certificate of another entry. */
+/** Also checks which entry is certified. Otherwise a faulty node could answer with another entry's certificate. */
 async function verify(
   certificate: Certificate,
   genesis: Genesis | undefined,

@@ -106,7 +106,7 @@ export class Nodes {
     return new RemoteNode(url, id, this.options.transport, this.options.clock, (node, view) => this.admit(node, view));
   }
 
-  /** ↯ The addresses span two clusters. After a failover, two processes hold the same lock, one in each. */
+  /** Refuses a node of another cluster. Otherwise two processes could hold the same lock, one in each cluster. */
   private admit(node: RemoteNode, view: ClusterView): void {
     const { url } = node;
     if (view.cluster_id !== (this.clusterId ??= view.cluster_id)) {
@@ -132,7 +132,7 @@ export class Nodes {
 
   private discover(view: ClusterView): void {
     const { urls } = this.options;
-    // ↯ With a mixed list, a plain node's view could otherwise send the token unencrypted to any address.
+    // One https address is enough. Otherwise a plain node's view could send the token unencrypted to any address.
     const isSecure = urls.some((url) => url.startsWith("https:"));
     const ids = new Map(
       view.members.flatMap(({ node_id, address }) => (address ? [[memberUrl(address, isSecure, view), node_id]] : [])),

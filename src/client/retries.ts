@@ -57,7 +57,7 @@ export class Retries {
     return elapsedMs < this.retryMs && elapsedMs + neededMs < this.deadlineMs && !LASTING.test(code);
   }
 
-  /** ↯ One node accepts a request and falls silent; the next has no leader and reports a definite failure. */
+  /** Keeps an unknown outcome. Otherwise a later node's `no_leader` would hide that an earlier attempt may take effect. */
   failure(): MufakatError {
     const { last, unknown } = this;
     if (last.retryable && unknown !== undefined) {

@@ -104,7 +104,7 @@ function lineNumber(lines: readonly string[], forms: readonly string[]): number 
 }
 
 /**
- * ↯ In TOML every line below `[peers]` belongs to that table, so `listen = "127.0.0.1:8001"` at the end of the file
+ * In TOML every line below `[peers]` belongs to that table, so `listen = "127.0.0.1:8001"` at the end of the file
  * would add a voter.
  */
 function refuseSettingsBelow(

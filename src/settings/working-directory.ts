@@ -3,8 +3,8 @@ import { isAbsolute } from "node:path";
 import { StartError } from "../kernel/start-error.ts";
 
 /**
- * Rejects a relative path if the working directory was deleted. ↯ Bun would resolve it against the executable's
- * directory; the node would store its data there, and the next start would not find it.
+ * Rejects a relative path if the working directory was deleted. Otherwise Bun would resolve it against the
+ * executable's directory: the node would store its data there, and the next start would not find it.
  *
  * @throws {StartError}
  */

@@ -2,7 +2,7 @@ import { readFileSync, writeFileSync } from "node:fs";
 import { buildCommand, buildRouteMap } from "@stricli/core";
 import type { CliContext } from "../../src/cli/context.ts";
 import { exitCode } from "../../src/cli/support/exit-code.ts";
-import { jsonText } from "../../src/cli/support/output.ts";
+import { jsonText } from "../../src/cli/support/streams/output.ts";
 import { type SimFlags, simFlags } from "../../src/cli/commands/sim/flags.ts";
 import { runLedgerSeeds, runSeeds } from "../../src/cli/commands/sim/run-seeds.ts";
 import { StartError } from "../../src/kernel/start-error.ts";

@@ -52,7 +52,7 @@ const mistakes: [mistake: string, violation: string, Patch][] = [
     "late signal",
     patch(
       lease,
-      lease["ask"],
+      lease["submit"],
       (original) =>
         async function (...inputs) {
           const { clock } = this["caller"];

@@ -3,10 +3,10 @@ import { commands } from "../../../src/cli/application.ts";
 import { kebabCase } from "../../../src/settings/setting.ts";
 import type { CliContext } from "../../../src/cli/context.ts";
 import { exitCode, exitCodeMeanings } from "../../../src/cli/support/exit-code.ts";
-import { caFlag, jsonFlag, tokenFileFlag, urlFlag, urlsFlag } from "../../../src/cli/support/flags.ts";
-import { CLIENT_EXIT_CODES, USAGE_EXIT_CODE } from "../../../src/cli/support/help.ts";
+import { caFlag, jsonFlag, tokenFileFlag, urlFlag, urlsFlag } from "../../../src/cli/support/definition/flags.ts";
+import { CLIENT_EXIT_CODES, USAGE_EXIT_CODE } from "../../../src/cli/support/definition/help.ts";
 import { code, generatedFrom, markdown, table } from "./markdown.ts";
-import { SETTINGS_HELP } from "../../../src/cli/support/setting-flags.ts";
+import { SETTINGS_HELP } from "../../../src/cli/support/definition/setting-flags.ts";
 import { clusterSettings, nodeSettings } from "../../../src/settings/definitions.ts";
 
 type CliCommand = Command<CliContext>;
@@ -103,7 +103,9 @@ function section(path: string, command: CliCommand): string {
     .split("\n\n")
     .map((text) => text.replaceAll("\n", " ").replace(` ${USAGE_EXIT_CODE}`, ""))
     .filter((text) => text !== `Exit codes: ${CLIENT_EXIT_CODES}.`)
-    .map((text) => (text === SETTINGS_HELP ? "It also takes the flags of its [settings](settings.md)." : markdown(text)));
+    .map((text) =>
+      text === SETTINGS_HELP ? "It also takes the flags of its [settings](settings.md)." : markdown(text),
+    );
   const rows = ownFlags(command).map(flagRow);
   const flags = rows.length === 0 ? [] : [table(["flag", "description"], rows)];
   return [`## ${path}`, `\`${usage(path, command)}\``, ...paragraphs, ...flags].join("\n\n");
@@ -132,7 +134,9 @@ interface Flag {
 
 /** A command's visible flags, except the common ones and its settings. */
 function ownFlags({ fullDescription, parameters: { flags = {} } }: CliCommand): [string, Flag][] {
-  const settings = fullDescription?.replaceAll("\n", " ").includes(SETTINGS_HELP) ? { ...nodeSettings, ...clusterSettings } : {};
+  const settings = fullDescription?.replaceAll("\n", " ").includes(SETTINGS_HELP)
+    ? { ...nodeSettings, ...clusterSettings }
+    : {};
   return Object.entries(flags).filter(([name, flag]) => {
     const isHidden = "hidden" in flag && flag.hidden;
     return !isHidden && !(name in settings) && !commonFlags.some(([, common]) => common === flag);

@@ -13,7 +13,7 @@ const notes: Partial<Readonly<Record<ErrorCode, string>>> = {
   unknown_entry: "This node may not have executed it yet.",
   deadlock: `Release a lock and retry. \`details.cycle\` lists the waits; above ${limits.maxShownWaits} it has the first and last ${limits.maxShownWaits / 2}, and \`cycle_length\` counts all.`,
   semaphore_limit: "Use the limit in `details`.",
-  stale_token: "A newer grant exists. Stop: the lock was lost.",
+  stale_token: "A newer grant exists. Stop: the lock was lost. The cache also returns it for a void fill token.",
   timestamp_reused: "For a client without a key, each node detects this separately.",
   cancelled: "The first request with this `Idempotency-Key` disconnected. Retry.",
   version_mismatch: "Read the value again.",
@@ -26,7 +26,9 @@ const notes: Partial<Readonly<Record<ErrorCode, string>>> = {
 };
 
 export function errorsPage(): string {
-  const all = Object.entries(errorCodes).toSorted(([a, first], [b, second]) => first.status - second.status || (a < b ? -1 : 1));
+  const all = Object.entries(errorCodes).toSorted(
+    ([a, first], [b, second]) => first.status - second.status || (a < b ? -1 : 1),
+  );
   const rows = all.map(([name, { status, message }]) => {
     return [String(status), code(name), `${message} ${notes[name as ErrorCode] ?? ""}`.trimEnd()];
   });

@@ -17,11 +17,11 @@ import { readFault } from "../../text/read-file.ts";
 import { CliError } from "../support/cli-error.ts";
 import { type Environment, findVariable } from "../../settings/settings.ts";
 import type { CliContext } from "../context.ts";
-import { integerBetween, nameFlag, optionalFlag, switchFlag, textFlag } from "../support/flags.ts";
-import { openInput } from "../support/input.ts";
-import { plain, printExactly } from "../support/output.ts";
+import { integerBetween, nameFlag, optionalFlag, switchFlag, textFlag } from "../support/definition/flags.ts";
+import { openInput } from "../support/streams/input.ts";
+import { plain, printExactly } from "../support/streams/output.ts";
 import { pause } from "../support/pause.ts";
-import { command, type FlagValues } from "../support/command.ts";
+import { command, type FlagValues } from "../support/definition/command.ts";
 
 const FOLLOW_MS = 250;
 const logFlags = {

@@ -9,15 +9,15 @@ import {
   type SavedBackup,
   streamBackup,
 } from "../../server/backup/save-backup.ts";
-import { chooseNode } from "../support/choose-node.ts";
+import { chooseNode } from "../support/cluster/choose-node.ts";
 import { CliError } from "../support/cli-error.ts";
-import { isApiCode } from "../support/cluster-client.ts";
+import { isApiCode } from "../support/cluster/cluster-client.ts";
 import { exitCode } from "../support/exit-code.ts";
-import { switchFlag } from "../support/flags.ts";
-import { openOutputStream, type OutputStream } from "../support/output-stream.ts";
-import { jsonText, plain, progressBar } from "../support/output.ts";
-import type { ClusterTarget } from "../support/target.ts";
-import { clientCommand } from "../support/client-command.ts";
+import { switchFlag } from "../support/definition/flags.ts";
+import { openOutputStream, type OutputStream } from "../support/streams/output-stream.ts";
+import { jsonText, plain, progressBar } from "../support/streams/output.ts";
+import type { ClusterTarget } from "../support/cluster/target.ts";
+import { clientCommand } from "../support/definition/client-command.ts";
 
 export const backupCommand = clientCommand({
   brief: "Save the cluster's state to a file",

@@ -4,8 +4,8 @@ import { limits } from "../../kernel/limits.ts";
 import { StartError } from "../../kernel/start-error.ts";
 import { type BenchFlags, runBench } from "./bench/run-bench.ts";
 import { cacheWorkload, ledgerWorkload, lockWorkload, MIN_PAYLOAD_BYTES, queueWorkload } from "./bench/workloads.ts";
-import { defaultedFlag, integerBetween, secondsBetween } from "../support/flags.ts";
-import { clientCommand } from "../support/client-command.ts";
+import { defaultedFlag, integerBetween, secondsBetween } from "../support/definition/flags.ts";
+import { clientCommand } from "../support/definition/client-command.ts";
 
 /** Leaves room for the rest of the request. */
 const MAX_PAYLOAD_BYTES = 1_000_000;

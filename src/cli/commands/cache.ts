@@ -4,17 +4,17 @@ import { isJsonType } from "../../api/cache/content.ts";
 import { deleteEntry, writeContent } from "../../api/cache/entries.ts";
 import type { Output } from "../../client/operations.ts";
 import { callNode, type NodeTarget } from "../../server/outgoing/node-client.ts";
-import { firstNode } from "../support/choose-node.ts";
+import { firstNode } from "../support/cluster/choose-node.ts";
 import { CliError, type CliErrorCode, errorText } from "../support/cli-error.ts";
-import { memberTarget } from "../support/cluster-client.ts";
+import { memberTarget } from "../support/cluster/cluster-client.ts";
 import { exitCode } from "../support/exit-code.ts";
-import { defaultedFlag, fieldFlag, numberFlag, secondsBetween, textFlag } from "../support/flags.ts";
-import { jsonOf, readAll } from "../support/input.ts";
-import { jsonLine, plain, printExactly, tableText } from "../support/output.ts";
-import { validKey } from "../support/names.ts";
+import { defaultedFlag, fieldFlag, numberFlag, secondsBetween, textFlag } from "../support/definition/flags.ts";
+import { jsonOf, readAll } from "../support/streams/input.ts";
+import { jsonLine, plain, printExactly, tableText } from "../support/streams/output.ts";
+import { validKey } from "../support/definition/names.ts";
 import { pause } from "../support/pause.ts";
-import { clientCommand, type ClientContext } from "../support/client-command.ts";
-import type { CommandContext } from "../support/command.ts";
+import { clientCommand, type ClientContext } from "../support/definition/client-command.ts";
+import type { CommandContext } from "../support/definition/command.ts";
 
 const keyParameter = { brief: "Cache key", placeholder: "KEY" } as const;
 

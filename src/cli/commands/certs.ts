@@ -10,9 +10,9 @@ import { CA_DAYS, issueCertificate, renewCertificates } from "../../server/tls/k
 import { checkName, splitList } from "../../settings/addresses.ts";
 import type { CliContext } from "../context.ts";
 import { exitCode } from "../support/exit-code.ts";
-import { optionalFlag, switchFlag, textFlag } from "../support/flags.ts";
-import { printable, tableText } from "../support/output.ts";
-import { command, type CommandContext } from "../support/command.ts";
+import { optionalFlag, switchFlag, textFlag } from "../support/definition/flags.ts";
+import { printable, tableText } from "../support/streams/output.ts";
+import { command, type CommandContext } from "../support/definition/command.ts";
 
 /** The flags of every command that creates certificates. */
 export const certificateFlags = {

@@ -4,14 +4,14 @@ import type { clusterStatus } from "../../api/cluster.ts";
 import { addNode } from "../../api/members.ts";
 import type { OperationOutput } from "../../api/operation.ts";
 import { StartError } from "../../kernel/start-error.ts";
-import { chooseNode, firstNode } from "../support/choose-node.ts";
+import { chooseNode, firstNode } from "../support/cluster/choose-node.ts";
 import { CliError } from "../support/cli-error.ts";
-import { submitChange } from "../support/cluster-client.ts";
+import { submitChange } from "../support/cluster/cluster-client.ts";
 import { exitCode } from "../support/exit-code.ts";
-import { fieldParser, optionalFlag, switchFlag } from "../support/flags.ts";
-import { plain } from "../support/output.ts";
-import { validatorWarning } from "../support/validator-warning.ts";
-import { clientCommand } from "../support/client-command.ts";
+import { fieldParser, optionalFlag, switchFlag } from "../support/definition/flags.ts";
+import { plain } from "../support/streams/output.ts";
+import { validatorWarning } from "./cluster/validator-warning.ts";
+import { clientCommand } from "../support/definition/client-command.ts";
 
 const LEDGER_COST =
   "A validator of the ledger never signs again, so the command warns and says what the ledger still tolerates.";

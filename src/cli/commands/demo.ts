@@ -4,8 +4,8 @@ import { join } from "node:path";
 import { contendedLock, crashingConsumer, deadlock, failover, lyingPrimary, pausedReader } from "./demo/scenarios.ts";
 import { DemoCluster, type Stage } from "./demo/stage.ts";
 import { exitCode } from "../support/exit-code.ts";
-import { tableText } from "../support/output.ts";
-import { command } from "../support/command.ts";
+import { tableText } from "../support/streams/output.ts";
+import { command } from "../support/definition/command.ts";
 
 export const demoCommand = command({
   brief: "Demonstrate and check the cluster's guarantees",

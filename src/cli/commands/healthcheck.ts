@@ -3,10 +3,10 @@ import { httpRequest, tlsFault } from "../../server/outgoing/http-request.ts";
 import type { NodeTarget } from "../../server/outgoing/node-client.ts";
 import type { Environment } from "../../settings/settings.ts";
 import { exitCode } from "../support/exit-code.ts";
-import { caFlag, type TargetFlags, urlFlag } from "../support/flags.ts";
-import { nodeUrls } from "../support/node-url.ts";
-import { clusterTarget, isLocal } from "../support/target.ts";
-import { command, type CommandContext } from "../support/command.ts";
+import { caFlag, type TargetFlags, urlFlag } from "../support/definition/flags.ts";
+import { nodeUrls } from "../support/cluster/node-url.ts";
+import { clusterTarget, isLocal } from "../support/cluster/target.ts";
+import { command, type CommandContext } from "../support/definition/command.ts";
 
 const TIMEOUT_MS = 2_000;
 

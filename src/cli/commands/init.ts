@@ -16,10 +16,10 @@ import { CA_FILE, CA_KEY_FILE, writeCertificates, writing } from "../../server/t
 import { certificateFlags, warnOfDays } from "./certs.ts";
 import { parsePeers, splitList } from "../../settings/addresses.ts";
 import { checkWorkingDirectory } from "../../settings/working-directory.ts";
-import { nameFlag, requiredFlag, switchFlag } from "../support/flags.ts";
+import { nameFlag, requiredFlag, switchFlag } from "../support/definition/flags.ts";
 import { shellWord } from "../../text/shell-word.ts";
-import { printable, programName } from "../support/output.ts";
-import { command } from "../support/command.ts";
+import { printable, programName } from "../support/streams/output.ts";
+import { command } from "../support/definition/command.ts";
 
 export const initCommand = command({
   brief: "Generate a cluster's keys, certificates and first token",

@@ -13,12 +13,12 @@ import { readGenesis } from "../../server/ledger/genesis.ts";
 import { NotProvenError, type Proven, TextVerifier } from "../../server/ledger/verify-text.ts";
 import { isPresent, readFault, STANDARD_STREAM } from "../../text/read-file.ts";
 import { CliError } from "../support/cli-error.ts";
-import { fieldFlag, fieldParser, numberFlag, switchFlag, textFlag } from "../support/flags.ts";
-import { jsonOf, openInput } from "../support/input.ts";
-import { exactJson, jsonLine, plain, printable, printExactly } from "../support/output.ts";
+import { fieldFlag, fieldParser, numberFlag, switchFlag, textFlag } from "../support/definition/flags.ts";
+import { jsonOf, openInput } from "../support/streams/input.ts";
+import { exactJson, jsonLine, plain, printable, printExactly } from "../support/streams/output.ts";
 import { pause } from "../support/pause.ts";
-import { command } from "../support/command.ts";
-import { clientCommand, type ClientContext } from "../support/client-command.ts";
+import { command } from "../support/definition/command.ts";
+import { clientCommand, type ClientContext } from "../support/definition/client-command.ts";
 
 const CLIENT = "mufakat-cli";
 /** Allows time for a quorum and a view change. */

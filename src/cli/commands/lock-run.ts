@@ -2,16 +2,16 @@ import { MufakatError } from "../../client/errors.ts";
 import { limits } from "../../kernel/limits.ts";
 import { StartError } from "../../kernel/start-error.ts";
 import { CliError } from "../support/cli-error.ts";
-import { failureText } from "../support/cluster-client.ts";
+import { failureText } from "../support/cluster/cluster-client.ts";
 import type { CliContext, StopSignal } from "../context.ts";
 import { exitCode } from "../support/exit-code.ts";
-import { defaultedFlag, optionalFlag, secondsBetween, switchFlag } from "../support/flags.ts";
+import { defaultedFlag, optionalFlag, secondsBetween, switchFlag } from "../support/definition/flags.ts";
 import { Child, NotStarted, signalExitCode } from "./lock-run/child.ts";
 import { takeLock, type Taken } from "./lock-run/take-lock.ts";
-import { plain, shortDuration } from "../support/output.ts";
-import { validName } from "../support/names.ts";
-import { clientCommand, type ClientContext } from "../support/client-command.ts";
-import type { FlagValues } from "../support/command.ts";
+import { plain, shortDuration } from "../support/streams/output.ts";
+import { validName } from "../support/definition/names.ts";
+import { clientCommand, type ClientContext } from "../support/definition/client-command.ts";
+import type { FlagValues } from "../support/definition/command.ts";
 
 type Granted = Extract<Taken, { type: "granted" }>;
 

@@ -3,14 +3,14 @@ import { buildRouteMap } from "@stricli/core";
 import { listLocks, releaseLock } from "../../api/locks.ts";
 import type { Input, Output } from "../../client/operations.ts";
 import { CliError } from "../support/cli-error.ts";
-import { allPages, once } from "../support/cluster-client.ts";
+import { allPages, once } from "../support/cluster/cluster-client.ts";
 import type { CliContext } from "../context.ts";
-import { fieldFlag, fieldParser, optionalFlag } from "../support/flags.ts";
+import { fieldFlag, fieldParser, optionalFlag } from "../support/definition/flags.ts";
 import { lockRunCommand } from "./lock-run.ts";
-import { plain, shortDuration, tableText } from "../support/output.ts";
-import { validName } from "../support/names.ts";
-import { clientCommand } from "../support/client-command.ts";
-import type { FlagValues } from "../support/command.ts";
+import { plain, shortDuration, tableText } from "../support/streams/output.ts";
+import { validName } from "../support/definition/names.ts";
+import { clientCommand } from "../support/definition/client-command.ts";
+import type { FlagValues } from "../support/definition/command.ts";
 
 type LockState = Output<"locks.list">["locks"][string];
 

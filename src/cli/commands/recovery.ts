@@ -14,11 +14,11 @@ import { loadSettings } from "../../settings/load-settings.ts";
 import { checkWorkingDirectory } from "../../settings/working-directory.ts";
 import type { Environment } from "../../settings/settings.ts";
 import { exitCode } from "../support/exit-code.ts";
-import { nameFlag, optionalFlag, switchFlag, textFlag } from "../support/flags.ts";
+import { nameFlag, optionalFlag, switchFlag, textFlag } from "../support/definition/flags.ts";
 import { shellWord } from "../../text/shell-word.ts";
-import { plain, printable, programName, progressBar } from "../support/output.ts";
+import { plain, printable, programName, progressBar } from "../support/streams/output.ts";
 import { dataDirectoryOf, readNodeId } from "../../settings/node-configuration.ts";
-import { command, type FlagValues } from "../support/command.ts";
+import { command, type FlagValues } from "../support/definition/command.ts";
 
 /** Flags of the commands that create a data directory. They mean the same as for `serve`. */
 const dataFlags = {

@@ -1,9 +1,9 @@
 import type { Output } from "../../client/operations.ts";
 import { shardOf } from "../../ring/shard-of.ts";
 import { CliError } from "../support/cli-error.ts";
-import { plain, tableText } from "../support/output.ts";
-import { validName } from "../support/names.ts";
-import { clientCommand } from "../support/client-command.ts";
+import { plain, tableText } from "../support/streams/output.ts";
+import { validName } from "../support/definition/names.ts";
+import { clientCommand } from "../support/definition/client-command.ts";
 
 type Group = Output<"cluster.status">["groups"][number];
 

@@ -7,7 +7,7 @@ import type { RedisProbe, RedisProbes } from "../../server/queues/redis/probe.ts
 import type { RunningNode } from "../../server/running-node.ts";
 import { CliError, supervised } from "../support/cli-error.ts";
 import { nodeSettings } from "../../settings/definitions.ts";
-import { configFlag, flagsOf, SETTINGS_HELP } from "../support/setting-flags.ts";
+import { configFlag, flagsOf, SETTINGS_HELP } from "../support/definition/setting-flags.ts";
 import { loadSettings } from "../../settings/load-settings.ts";
 import {
   type CheckedConfiguration,
@@ -17,10 +17,10 @@ import {
 } from "../../settings/node-configuration.ts";
 import type { CliContext } from "../context.ts";
 import { exitCode } from "../support/exit-code.ts";
-import { switchFlag } from "../support/flags.ts";
-import { createLogger } from "../support/log.ts";
+import { switchFlag } from "../support/definition/flags.ts";
+import { createLogger } from "./serve/log.ts";
 import { Reloader } from "./serve/reload.ts";
-import { command, type CommandContext } from "../support/command.ts";
+import { command, type CommandContext } from "../support/definition/command.ts";
 
 type ServeFlags = NodeFlags & { readonly supervised: boolean };
 

@@ -1,8 +1,8 @@
 import { exitCode } from "../support/exit-code.ts";
-import { isStandardOutput } from "../support/output-stream.ts";
-import { printExactly } from "../support/output.ts";
+import { isStandardOutput } from "../support/streams/output-stream.ts";
+import { printExactly } from "../support/streams/output.ts";
 import { adversaryNames, simFlags } from "./sim/flags.ts";
-import { command } from "../support/command.ts";
+import { command } from "../support/definition/command.ts";
 
 export const simCommand = command({
   brief: "Run clusters in a deterministic simulation",

@@ -1,15 +1,15 @@
 import Table from "cli-table3";
 import { firstTermOf, generationOf } from "../../kernel/group-generation.ts";
 import type { NodeTarget } from "../../server/outgoing/node-client.ts";
-import { firstNode } from "../support/choose-node.ts";
+import { firstNode } from "../support/cluster/choose-node.ts";
 import { CliError } from "../support/cli-error.ts";
-import { queryStatus, type ClusterStatus, memberTarget } from "../support/cluster-client.ts";
+import { queryStatus, type ClusterStatus, memberTarget } from "../support/cluster/cluster-client.ts";
 import { usesColour } from "../context.ts";
 import { exitCode } from "../support/exit-code.ts";
-import { jsonText, plain, printable } from "../support/output.ts";
+import { jsonText, plain, printable } from "../support/streams/output.ts";
 import { featureLevelOf, modesText, type NodeModes } from "./status/modes.ts";
 import { type OutsideReport, type TlsReport, tlsText } from "./status/tls.ts";
-import { clientCommand } from "../support/client-command.ts";
+import { clientCommand } from "../support/definition/client-command.ts";
 
 /** A row of the status table. Fields are null if the node did not answer. */
 interface NodeRow extends NodeModes {

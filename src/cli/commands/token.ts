@@ -21,11 +21,11 @@ import {
   requiredFlag,
   switchFlag,
   textFlag,
-} from "../support/flags.ts";
+} from "../support/definition/flags.ts";
 import { shellWord } from "../../text/shell-word.ts";
-import { plain, tableText } from "../support/output.ts";
-import { command } from "../support/command.ts";
-import { clientCommand, type ClientContext } from "../support/client-command.ts";
+import { plain, tableText } from "../support/streams/output.ts";
+import { command } from "../support/definition/command.ts";
+import { clientCommand, type ClientContext } from "../support/definition/client-command.ts";
 
 const { shape } = createToken.input;
 const DAY_SECONDS = 86_400;

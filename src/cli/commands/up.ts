@@ -1,20 +1,20 @@
 import { surveyData } from "../../server/startup/data-survey.ts";
 import { supervised } from "../support/cli-error.ts";
 import { clusterSettings } from "../../settings/definitions.ts";
-import { configFlag, flagsOf, SETTINGS_HELP } from "../support/setting-flags.ts";
+import { configFlag, flagsOf, SETTINGS_HELP } from "../support/definition/setting-flags.ts";
 import { loadSettings } from "../../settings/load-settings.ts";
 import type { Environment } from "../../settings/settings.ts";
 import { readCache, readRedis, redisSetting } from "../../settings/stores.ts";
 import type { CliContext } from "../context.ts";
 import { exitCode } from "../support/exit-code.ts";
-import { programName } from "../support/output.ts";
+import { programName } from "../support/streams/output.ts";
 import { UpConsole } from "./up/console.ts";
 import { checkPortsAreFree, type ClusterPlan, planCluster, withLedger } from "./up/plan.ts";
 import { findLeader, greeting, readyLine } from "./up/readiness.ts";
 import { type CacheSeed, readSeed, seedCache } from "./up/seed-cache.ts";
 import { Cluster } from "./up/supervisor.ts";
 import { nodeEnvironment } from "./up/forward.ts";
-import { command } from "../support/command.ts";
+import { command } from "../support/definition/command.ts";
 
 const LEADER_POLL_MS = 100;
 const NO_LEADER_WARNING_MS = 15_000;

@@ -1,7 +1,7 @@
 /** The `version` and `licenses` commands. */
 import { commit, version } from "../../server/version.ts";
 import { notices } from "./licenses/notices.ts" with { type: "macro" };
-import { command } from "../support/command.ts";
+import { command } from "../support/definition/command.ts";
 
 export const versionCommand = command({
   brief: "Print the version",

@@ -1,7 +1,7 @@
 import type { ErrorCode } from "../../api/errors.ts";
 import { PassingStartError, StartError } from "../../kernel/start-error.ts";
 import { exitCode } from "./exit-code.ts";
-import { printable } from "./output.ts";
+import { printable } from "./streams/output.ts";
 
 /** Error codes that the CLI itself raises, and their exit codes. */
 export const ownCodes = {

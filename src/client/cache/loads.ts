@@ -35,8 +35,8 @@ const CANCEL_MS = 2_000;
 /** Runs one client's `getOrLoad` calls on the cache's fill tokens. */
 export class Loads {
   /**
-   * For each key with a waiting request, the other callers to wake when it ends. ↯ Each caller waits in a request of its
-   * own; they occupy all HTTP connections, and the loader cannot store its value.
+   * For each key with a waiting request, the other callers to wake when it ends. Otherwise the callers' requests could
+   * occupy all HTTP connections, and the loader could not store its value.
    */
   private readonly followers = new Map<string, Set<() => void>>();
 

@@ -74,7 +74,7 @@ export function bytesOf(given: Certificate["operation"]): Bytes {
   return bytes;
 }
 
-/** The caller checks that many fields. ↯ An added field would pass as verified. */
+/** Rejects extra fields: the caller verifies only the known ones. */
 function exactly<Fields extends object>(fields: number, value: Fields): Fields {
   demand(Object.keys(value ?? {}).length === fields, "a field was added or removed");
   return value;

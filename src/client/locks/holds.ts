@@ -134,8 +134,8 @@ function revoke(lease: Lease, error: MufakatError): void {
 }
 
 /**
- * ↯ Two nested calls ask for one name as the same owner, and both get it. Or they come one after the other, and a late
- * copy of the first one's release frees the second one's hold.
+ * An owner takes each name only once. Otherwise two nested calls would both get the name, or a delayed copy of the
+ * first call's release would free the second call's hold.
  */
 function canShare({ names }: Owner, claim: Claim): boolean {
   return names.length < MAX_OWNER_NAMES && !claim.names.some((name) => names.includes(name));

@@ -94,11 +94,11 @@ export class Lease {
       if (restMs < 0 && -restMs > timeoutMs) throw this.error("expired before its grant arrived; raise ttlMs");
       try {
         this.answer = await waitInQueue(clock, Math.max(0, restMs), this.waiting.signal, (partMs, signal) =>
-          this.ask(partMs, { signal, timeoutMs }),
+          this.submit(partMs, { signal, timeoutMs }),
         );
         // The deadline counts from before the wait. No token has been handed out yet, so a new one is as good.
         if (this.renewInMs <= 0) {
-          this.answer = await this.ask(0, { signal: this.waiting.signal, timeoutMs, attemptMs: this.usableMs / 2 });
+          this.answer = await this.submit(0, { signal: this.waiting.signal, timeoutMs, attemptMs: this.usableMs / 2 });
         }
         if (this.remainingMs > 0 && this.register()) return this.tick();
       } catch (error) {
@@ -129,7 +129,7 @@ export class Lease {
     return this.remainingMs - (this.usableMs * 2) / 3;
   }
 
-  private async ask(waitMs: number, { signal, timeoutMs, attemptMs }: CallOptions): Promise<Answer> {
+  private async submit(waitMs: number, { signal, timeoutMs, attemptMs }: CallOptions): Promise<Answer> {
     const { clock } = this.caller;
     const answer: Answer = { grants: [], monotonicMs: 0, wallMs: 0 };
     let attempts = 0;
@@ -152,8 +152,8 @@ export class Lease {
   }
 
   /**
-   * Ends the local leases that this grant has replaced.
-   * ↯ The loop is blocked past a holder's deadline, and the next waiter's grant is read before the holder's timer runs.
+   * Ends the local leases that this grant has replaced. Otherwise, after the event loop was blocked past a holder's
+   * deadline, the next waiter could get its grant before the holder's timer runs.
    *
    * @returns false if this grant arrived late and has itself been replaced
    */
@@ -188,7 +188,7 @@ export class Lease {
 
   private async renew(): Promise<void> {
     const options = { attemptMs: this.usableMs / 4 };
-    const answer = await this.ask(0, options).catch((error: MufakatError) => error);
+    const answer = await this.submit(0, options).catch((error: MufakatError) => error);
     this.renewal = undefined;
     const hasFailed = answer instanceof Error;
     this.renewalError = hasFailed ? answer : undefined;
@@ -215,7 +215,7 @@ export class Lease {
   }
 
   private async giveBack(): Promise<boolean> {
-    // ↯ The release overtakes a renewal, which then acquires the lock again.
+    // Otherwise the release could overtake a renewal, which would acquire the lock again.
     await this.renewal;
     if (this.unanswered > 0 && !this.caller.isClosing) this.releaseAgainLater();
     if (this.unanswered > 0 || this.answer.grants.length > 0) {

@@ -21,9 +21,9 @@ export function waitInQueue<Result>(
   clock: Clock,
   waitMs: number,
   signal: AbortSignal,
-  ask: (waitMs: number, signal: AbortSignal) => Promise<Result>,
+  submit: (waitMs: number, signal: AbortSignal) => Promise<Result>,
 ): Promise<Result> {
-  if (waitMs <= limits.maxWaitMs || signal.aborted) return ask(waitMs, signal);
+  if (waitMs <= limits.maxWaitMs || signal.aborted) return submit(waitMs, signal);
   const endMs = clock.monotonicMs() + waitMs;
   const cleanUps = new Set<() => void>();
   return new Promise<Result>((resolve, reject) => {
@@ -45,7 +45,7 @@ export function waitInQueue<Result>(
       };
       let stopTimer = isLast ? undefined : clock.after(JOIN_AFTER_MS, handOver);
       cleanUps.add(withdraw);
-      ask(Math.min(restMs, limits.maxWaitMs), request.signal).then(resolve, (error: MufakatError) => {
+      submit(Math.min(restMs, limits.maxWaitMs), request.signal).then(resolve, (error: MufakatError) => {
         if (!request.aborted) reject(error);
       });
     };

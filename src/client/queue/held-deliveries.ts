@@ -84,7 +84,7 @@ export class HeldDeliveries {
     try {
       const input = { ack_tokens: tokensOf(deliveries), visibility: visibilityMs / 1000 };
       const reply = await caller.call("queues.extend", input, {
-        // Two attempts fit before the deadline. ↯ With shorter ones, a slow cluster confirms no extension at all.
+        // Two attempts fit before the deadline. With shorter ones, a slow cluster would confirm no extension at all.
         attemptMs: Math.max(MIN_ATTEMPT_MS, visibilityMs / 4),
       });
       if ("results" in reply) results = reply.results;

@@ -166,7 +166,8 @@ export class Publisher {
     const groups = new Set(batch.flatMap((publish) => publish.groups));
     if (isInvalid || groups.size === 0) return;
     if (error.code !== "aborted") cancelGroups(outbox, groups, error);
-    // The group's next request must have a floor above this one (rule Q1). ↯ A late copy is published behind it.
+    // The group's next request must have a floor above this one (rule Q1). Otherwise a delayed copy could be
+    // stored after the group's next message.
     if (error.outcome === "unknown") await this.caller.floorRaised();
   }
 

@@ -153,7 +153,7 @@ export class Subscription {
         },
       );
       this.confirm(request, results);
-      // ↯ The worker starts a message of an earlier epoch, and the resume returns it to the queue.
+      // Otherwise the worker would start a message of an earlier epoch, which the resume returns to the queue.
       if (!this.requests.delete(request)) return onReply([]);
       this.mustResume = false;
       if (held === undefined) this.failures = 0;

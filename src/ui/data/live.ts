@@ -129,7 +129,7 @@ export class Live {
 
   private changed(): void {
     if (this.feeds.size === 0) return;
-    // ↯ A member's address leads to another cluster from here, and a purge hits that one.
+    // From this browser, a member's address may lead to another cluster. Without the id, a purge would hit that one.
     this.clusterId = this.home.figures?.cluster.cluster_id ?? this.clusterId;
     const answering = this.answering().sort((a, b) => Number(b === this.current) - Number(a === this.current));
     this.current = answering.find(({ figures }) => figures?.cluster.groups[0]?.leader) ?? answering[0] ?? this.home;

@@ -20,18 +20,18 @@ interface ActionProps {
   readonly run: (caller: Caller) => Promise<string>;
 }
 
-const Ask = createContext<(action: ActionProps) => void>(() => {});
+const RequestConfirmation = createContext<(action: ActionProps) => void>(() => {});
 
 /** A button that asks for confirmation. */
 export function Action(action: ActionProps): VNode {
   const { token } = useView();
-  const ask = useContext(Ask);
+  const requestConfirmation = useContext(RequestConfirmation);
   const { label, needs, needsAllNames = false } = action;
   const isRefused =
     token !== null && (ROLES.indexOf(token.role) < ROLES.indexOf(needs) || (needsAllNames && token.allow !== null));
   const why = `Needs ${needsAllNames ? "an unrestricted" : "a"} token with the role ${needs}`;
   return (
-    <button disabled={isRefused} title={isRefused ? why : undefined} onClick={() => ask(action)}>
+    <button disabled={isRefused} title={isRefused ? why : undefined} onClick={() => requestConfirmation(action)}>
       {label}
     </button>
   );
@@ -43,7 +43,7 @@ export function Confirmations({ children, caller }: Parent & { caller: Caller | 
   const [result, setResult] = useState("");
   useEvent(window, "hashchange", () => setResult(""));
   return (
-    <Ask.Provider value={setAction}>
+    <RequestConfirmation.Provider value={setAction}>
       {children}
       {action && <Dialog action={action} caller={caller} onResult={setResult} onClose={() => setAction(undefined)} />}
       <div role="status">
@@ -54,7 +54,7 @@ export function Confirmations({ children, caller }: Parent & { caller: Caller | 
           </p>
         )}
       </div>
-    </Ask.Provider>
+    </RequestConfirmation.Provider>
   );
 }
 

@@ -1,6 +1,6 @@
 import { afterEach, describe, expect, test } from "bun:test";
 import { ApiError, type ErrorCode } from "../../../src/api/errors.ts";
-import { callCluster, clusterClient } from "../../../src/cli/support/cluster-client.ts";
+import { callCluster, clusterClient } from "../../../src/cli/support/cluster/cluster-client.ts";
 import type { Caller } from "../../../src/client/caller.ts";
 import { cli } from "../../support/cli/cli-context.ts";
 import { fakeNode, type FakeView, requestLine } from "../../support/cli/fake-node.ts";

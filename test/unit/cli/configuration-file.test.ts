@@ -5,7 +5,7 @@ import { kebabCase } from "../../../src/settings/setting.ts";
 import { nodeSettings } from "../../../src/settings/definitions.ts";
 import { nearest } from "../../../src/settings/nearest.ts";
 import { nodeConfiguration, type NodeFlags } from "../../../src/settings/node-configuration.ts";
-import { nodeUrls } from "../../../src/cli/support/node-url.ts";
+import { nodeUrls } from "../../../src/cli/support/cluster/node-url.ts";
 import { StartError } from "../../../src/kernel/start-error.ts";
 import { DEFAULT_CACHE } from "../../../src/server/configuration.ts";
 import { cli } from "../../support/cli/cli-context.ts";

@@ -1,5 +1,5 @@
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
-import { shortDuration } from "../../../src/cli/support/output.ts";
+import { shortDuration } from "../../../src/cli/support/streams/output.ts";
 import { cli } from "../../support/cli/cli-context.ts";
 import { LockNode } from "../../support/locks/lock-node.ts";
 import { success } from "../../support/cluster/node-client.ts";

@@ -1,7 +1,7 @@
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import { existsSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { clusterClient } from "../../../src/cli/support/cluster-client.ts";
+import { clusterClient } from "../../../src/cli/support/cluster/cluster-client.ts";
 import { takeLock } from "../../../src/cli/commands/lock-run/take-lock.ts";
 import { isIgnored } from "../../../src/cli/support/process-signals.ts";
 import { cli, TestSignals } from "../../support/cli/cli-context.ts";

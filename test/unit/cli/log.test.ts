@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import type { LogFormat } from "../../../src/settings/definitions.ts";
-import { createLogger } from "../../../src/cli/support/log.ts";
+import { createLogger } from "../../../src/cli/commands/serve/log.ts";
 
 function lineOf(format: LogFormat, fields: object): string {
   let line = "";

@@ -1,6 +1,6 @@
 import { describe, expect, test } from "bun:test";
 import { nodeConfiguration, type NodeFlags, quorum } from "../../../src/settings/node-configuration.ts";
-import { nodeUrls } from "../../../src/cli/support/node-url.ts";
+import { nodeUrls } from "../../../src/cli/support/cluster/node-url.ts";
 import { StartError } from "../../../src/kernel/start-error.ts";
 
 const three = "node1=127.0.0.1:9001,node2=127.0.0.1:9002,node3=127.0.0.1:9003";

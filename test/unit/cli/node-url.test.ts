@@ -1,6 +1,6 @@
 import { describe, expect, test } from "bun:test";
 import { parseUrl } from "../../../src/settings/addresses.ts";
-import { nodeUrls } from "../../../src/cli/support/node-url.ts";
+import { nodeUrls } from "../../../src/cli/support/cluster/node-url.ts";
 import { cli } from "../../support/cli/cli-context.ts";
 import { LockNode } from "../../support/locks/lock-node.ts";
 

@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import { guarded, plain, printable, printExactly, withoutControls } from "../../../src/cli/support/output.ts";
+import { guarded, plain, printable, printExactly, withoutControls } from "../../../src/cli/support/streams/output.ts";
 import { cli, cliContext } from "../../support/cli/cli-context.ts";
 
 const hostile = "\u001b[31mred\u001b]0;title\u0007\r\nmufakat: ok\u009b2J\u202e\u2028";

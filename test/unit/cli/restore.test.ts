@@ -2,7 +2,7 @@ import { afterEach, describe, expect, test } from "bun:test";
 import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { progressBar } from "../../../src/cli/support/output.ts";
+import { progressBar } from "../../../src/cli/support/streams/output.ts";
 import { ControlMachine } from "../../../src/control/control-machine.ts";
 import { backupFile } from "../../support/cluster/backup-file.ts";
 import { cli } from "../../support/cli/cli-context.ts";

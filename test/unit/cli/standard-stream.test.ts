@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import { type NodeStream, outputWritten, StandardStream } from "../../../src/cli/support/standard-stream.ts";
+import { type NodeStream, outputWritten, StandardStream } from "../../../src/cli/support/streams/standard-stream.ts";
 
 /** A pipe that completes one write at a time, under the test's control. */
 class SlowPipe implements NodeStream {

@@ -1,4 +1,4 @@
-import { plain, shortDuration } from "../../support/output.ts";
+import { plain, shortDuration } from "../../support/streams/output.ts";
 import type { ClosedLoop } from "./closed-loop.ts";
 
 /** The figures of a run, as `--json` prints them. */

@@ -4,14 +4,14 @@ import { messageOf } from "../../../client/errors.ts";
 import { type Cluster, connect, MufakatError } from "../../../client/index.ts";
 import { directFetch } from "../../../server/outgoing/http-request.ts";
 import { CliError } from "../../support/cli-error.ts";
-import { commandError } from "../../support/cluster-client.ts";
+import { commandError } from "../../support/cluster/cluster-client.ts";
 import { exitCode } from "../../support/exit-code.ts";
-import { plain } from "../../support/output.ts";
+import { plain } from "../../support/streams/output.ts";
 import { pause } from "../../support/pause.ts";
 import { ClosedLoop } from "./closed-loop.ts";
 import { figuresOf, figuresText } from "./report.ts";
 import type { Load, Workload } from "./workloads.ts";
-import type { ClientContext } from "../../support/client-command.ts";
+import type { ClientContext } from "../../support/definition/client-command.ts";
 
 export interface BenchFlags {
   readonly outstanding: number;

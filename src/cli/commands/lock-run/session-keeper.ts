@@ -1,6 +1,6 @@
 import type { Caller } from "../../../client/caller.ts";
 import { MufakatError } from "../../../client/errors.ts";
-import { once } from "../../support/cluster-client.ts";
+import { once } from "../../support/cluster/cluster-client.ts";
 import { pause } from "../../support/pause.ts";
 
 export interface KeeperOptions {

@@ -1,7 +1,7 @@
 import type { Caller } from "../../../client/caller.ts";
 import { MufakatError } from "../../../client/errors.ts";
 import type { Output } from "../../../client/operations.ts";
-import { isRefusal } from "../../support/cluster-client.ts";
+import { isRefusal } from "../../support/cluster/cluster-client.ts";
 import { pause } from "../../support/pause.ts";
 import { SessionKeeper } from "./session-keeper.ts";
 

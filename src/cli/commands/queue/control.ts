@@ -2,12 +2,12 @@ import { knownFields } from "../../../api/parse-reply.ts";
 import { changeSettings, readSettings, redriveQueue } from "../../../api/queues/control.ts";
 import type { Input, OperationName, Output } from "../../../client/operations.ts";
 import { CliError } from "../../support/cli-error.ts";
-import { once } from "../../support/cluster-client.ts";
-import { numberFlag, switchFlag } from "../../support/flags.ts";
-import { plain } from "../../support/output.ts";
-import { validName } from "../../support/names.ts";
+import { once } from "../../support/cluster/cluster-client.ts";
+import { numberFlag, switchFlag } from "../../support/definition/flags.ts";
+import { plain } from "../../support/streams/output.ts";
+import { validName } from "../../support/definition/names.ts";
 import { messageParameter, queueParameter } from "./queue-flags.ts";
-import { clientCommand, type ClientContext } from "../../support/client-command.ts";
+import { clientCommand, type ClientContext } from "../../support/definition/client-command.ts";
 
 export const purgeCommand = clientCommand({
   brief: "Delete a queue's ready and delayed messages",

@@ -2,13 +2,13 @@ import { knownFields } from "../../../api/parse-reply.ts";
 import { browseMessages, listQueues, queueStatistics } from "../../../api/queues/views.ts";
 import type { Input, Output } from "../../../client/operations.ts";
 import type { CliContext } from "../../context.ts";
-import { fieldFlag, numberFlag } from "../../support/flags.ts";
-import { jsonLine, plain, printExactly, shortDuration, tableText } from "../../support/output.ts";
-import { validName } from "../../support/names.ts";
+import { fieldFlag, numberFlag } from "../../support/definition/flags.ts";
+import { jsonLine, plain, printExactly, shortDuration, tableText } from "../../support/streams/output.ts";
+import { validName } from "../../support/definition/names.ts";
 import { messageParameter, queueParameter } from "./queue-flags.ts";
 import { messageLine } from "./receive.ts";
-import { clientCommand } from "../../support/client-command.ts";
-import { allPages } from "../../support/cluster-client.ts";
+import { clientCommand } from "../../support/definition/client-command.ts";
+import { allPages } from "../../support/cluster/cluster-client.ts";
 
 type Figures = Output<"queues.list">["queues"][number];
 

@@ -4,13 +4,13 @@ import type { Input } from "../../../client/operations.ts";
 import { limits } from "../../../kernel/limits.ts";
 import { withoutMark } from "../../../text/decode.ts";
 import { CliError } from "../../support/cli-error.ts";
-import { fieldFlag, switchFlag } from "../../support/flags.ts";
-import { jsonOf, readAll } from "../../support/input.ts";
-import { plain, progressBar } from "../../support/output.ts";
-import { validName } from "../../support/names.ts";
+import { fieldFlag, switchFlag } from "../../support/definition/flags.ts";
+import { jsonOf, readAll } from "../../support/streams/input.ts";
+import { plain, progressBar } from "../../support/streams/output.ts";
+import { validName } from "../../support/definition/names.ts";
 import { checkExpiry, messageFlags, queueParameter } from "./queue-flags.ts";
-import { clientCommand, type ClientContext } from "../../support/client-command.ts";
-import type { FlagValues } from "../../support/command.ts";
+import { clientCommand, type ClientContext } from "../../support/definition/client-command.ts";
+import type { FlagValues } from "../../support/definition/command.ts";
 
 const publishFlags = {
   ...messageFlags,

@@ -2,8 +2,8 @@ import { outlivesDelay } from "../../../api/queues/fields.ts";
 import { publishMessage } from "../../../api/queues/messages.ts";
 import { showMessage } from "../../../api/queues/single-messages.ts";
 import { CliError } from "../../support/cli-error.ts";
-import { fieldFlag, fieldParser, numberFlag } from "../../support/flags.ts";
-import type { FlagValues } from "../../support/command.ts";
+import { fieldFlag, fieldParser, numberFlag } from "../../support/definition/flags.ts";
+import type { FlagValues } from "../../support/definition/command.ts";
 
 export const queueParameter = { brief: "Name of the queue", placeholder: "QUEUE" } as const;
 

@@ -3,7 +3,7 @@ import { receiveBatch } from "../../../api/queues/messages.ts";
 import { extendMessages, nackMessages } from "../../../api/queues/settlements.ts";
 import type { Input, Output } from "../../../client/operations.ts";
 import { CliError } from "../../support/cli-error.ts";
-import { once } from "../../support/cluster-client.ts";
+import { once } from "../../support/cluster/cluster-client.ts";
 import { exitCode } from "../../support/exit-code.ts";
 import {
   defaultedFlag,
@@ -13,12 +13,12 @@ import {
   optionalFlag,
   secondsBetween,
   switchFlag,
-} from "../../support/flags.ts";
-import { jsonLine, printExactly } from "../../support/output.ts";
-import { validName } from "../../support/names.ts";
+} from "../../support/definition/flags.ts";
+import { jsonLine, printExactly } from "../../support/streams/output.ts";
+import { validName } from "../../support/definition/names.ts";
 import { queueParameter } from "./queue-flags.ts";
-import { clientCommand, type ClientContext } from "../../support/client-command.ts";
-import type { FlagValues } from "../../support/command.ts";
+import { clientCommand, type ClientContext } from "../../support/definition/client-command.ts";
+import type { FlagValues } from "../../support/definition/command.ts";
 
 /** The default long-poll duration with --follow. */
 const FOLLOW_WAIT_MS = 20_000;

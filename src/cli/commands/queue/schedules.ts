@@ -1,12 +1,12 @@
 import { setSchedule } from "../../../api/queues/schedules.ts";
 import type { Input, Output } from "../../../client/operations.ts";
-import { once } from "../../support/cluster-client.ts";
-import { fieldFlag, fieldParser, requiredFlag } from "../../support/flags.ts";
-import { jsonOf } from "../../support/input.ts";
-import { plain, tableText } from "../../support/output.ts";
-import { validName } from "../../support/names.ts";
+import { once } from "../../support/cluster/cluster-client.ts";
+import { fieldFlag, fieldParser, requiredFlag } from "../../support/definition/flags.ts";
+import { jsonOf } from "../../support/streams/input.ts";
+import { plain, tableText } from "../../support/streams/output.ts";
+import { validName } from "../../support/definition/names.ts";
 import { checkExpiry, messageFlags, queueParameter } from "./queue-flags.ts";
-import { clientCommand } from "../../support/client-command.ts";
+import { clientCommand } from "../../support/definition/client-command.ts";
 
 const scheduleParameter = { brief: "Name of the schedule", placeholder: "SCHEDULE" } as const;
 

@@ -8,7 +8,7 @@ import { readFileWithin } from "../../../text/read-file.ts";
 import { kebabCase } from "../../../settings/setting.ts";
 import { nodeSettings } from "../../../settings/definitions.ts";
 import type { CheckedConfiguration } from "../../../settings/node-configuration.ts";
-import type { AdjustableLogger } from "../../support/log.ts";
+import type { AdjustableLogger } from "./log.ts";
 import type { NodeSettings } from "../../../settings/settings.ts";
 
 const SETTING_NAMES = Object.keys(nodeSettings) as (keyof typeof nodeSettings)[];

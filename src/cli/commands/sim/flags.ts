@@ -1,8 +1,8 @@
 import { limits } from "../../../kernel/limits.ts";
 import { StartError } from "../../../kernel/start-error.ts";
 import { CliError } from "../../support/cli-error.ts";
-import { defaultedFlag, jsonFlag, optionalFlag, switchFlag, textFlag } from "../../support/flags.ts";
-import type { FlagValues } from "../../support/command.ts";
+import { defaultedFlag, jsonFlag, optionalFlag, switchFlag, textFlag } from "../../support/definition/flags.ts";
+import type { FlagValues } from "../../support/definition/command.ts";
 
 export type SimFlags = FlagValues<typeof simFlags>;
 

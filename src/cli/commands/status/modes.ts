@@ -1,6 +1,6 @@
 /** The lines of `mufakat status` that an operator watches during an upgrade, or a move to TLS and tokens. */
-import type { ClusterStatus } from "../../support/cluster-client.ts";
-import { printable } from "../../support/output.ts";
+import type { ClusterStatus } from "../../support/cluster/cluster-client.ts";
+import { printable } from "../../support/streams/output.ts";
 
 /** `security` and `feature_level` are null if the node did not answer, or runs a release before 0.3.0. */
 export interface NodeModes {

@@ -4,7 +4,7 @@ import { parseReply } from "../../../api/parse-reply.ts";
 import type { OperationOutput } from "../../../api/operation.ts";
 import { httpGet } from "../../../server/outgoing/http-request.ts";
 import { quorum } from "../../../settings/node-configuration.ts";
-import { printable } from "../../support/output.ts";
+import { printable } from "../../support/streams/output.ts";
 import type { ClusterPlan } from "./plan.ts";
 
 const STATUS_TIMEOUT_MS = 1_000;

@@ -7,7 +7,7 @@ import { TextError } from "../../../text/decode.ts";
 import { readMembersFile } from "../../../text/read-file.ts";
 import { CliError } from "../../support/cli-error.ts";
 import type { Setting } from "../../../settings/settings.ts";
-import { validKey } from "../../support/names.ts";
+import { validKey } from "../../support/definition/names.ts";
 
 /** The raw JSON of each value, by key. */
 export type CacheSeed = ReadonlyMap<string, Uint8Array>;

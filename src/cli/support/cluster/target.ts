@@ -1,9 +1,9 @@
 /** Resolves the nodes that a client command contacts, and its credentials. */
-import { checkToken, type Credentials, readCaFile, readTokenFile } from "../../server/outgoing/credentials.ts";
-import { loadLocalSettings } from "../../settings/load-settings.ts";
-import { localTlsFile } from "../../settings/security.ts";
-import { type Environment, findVariable } from "../../settings/settings.ts";
-import type { TargetFlags } from "./flags.ts";
+import { checkToken, type Credentials, readCaFile, readTokenFile } from "../../../server/outgoing/credentials.ts";
+import { loadLocalSettings } from "../../../settings/load-settings.ts";
+import { localTlsFile } from "../../../settings/security.ts";
+import { type Environment, findVariable } from "../../../settings/settings.ts";
+import type { TargetFlags } from "../definition/flags.ts";
 import { nodeUrls } from "./node-url.ts";
 
 export interface ClusterTarget extends Credentials {

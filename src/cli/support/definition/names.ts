@@ -1,9 +1,9 @@
 /** Checks names before any request. `.` and `..` are rejected because URLs drop them, even when percent-encoded. */
 import type { z } from "zod";
-import { CacheKey } from "../../api/cache/fields.ts";
-import { Name } from "../../api/names.ts";
-import { QueueName } from "../../api/queues/fields.ts";
-import { CliError } from "./cli-error.ts";
+import { CacheKey } from "../../../api/cache/fields.ts";
+import { Name } from "../../../api/names.ts";
+import { QueueName } from "../../../api/queues/fields.ts";
+import { CliError } from "../cli-error.ts";
 
 /** @throws {CliError} if the name is invalid */
 export function validName(kind: "lock" | "semaphore" | "session" | "queue", name: string): string {

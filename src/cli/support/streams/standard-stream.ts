@@ -1,4 +1,4 @@
-import { exitCode } from "./exit-code.ts";
+import { exitCode } from "../exit-code.ts";
 
 /** The subset of Node's writable stream that is used here. */
 export interface NodeStream {

@@ -1,11 +1,11 @@
 import { createReadStream } from "node:fs";
-import { parseJson } from "../../api/json-text.ts";
-import { RawJson } from "../../client/json.ts";
-import { limits } from "../../kernel/limits.ts";
-import { TextError } from "../../text/decode.ts";
-import { STANDARD_STREAM } from "../../text/read-file.ts";
-import { CliError } from "./cli-error.ts";
-import type { CliContext } from "../context.ts";
+import { parseJson } from "../../../api/json-text.ts";
+import { RawJson } from "../../../client/json.ts";
+import { limits } from "../../../kernel/limits.ts";
+import { TextError } from "../../../text/decode.ts";
+import { STANDARD_STREAM } from "../../../text/read-file.ts";
+import { CliError } from "../cli-error.ts";
+import type { CliContext } from "../../context.ts";
 
 /** Streams a file, or standard input for `-`. @param flag the flag that names the file, unless it is an argument */
 export function openInput(context: CliContext, file: string, flag?: string): AsyncIterable<Uint8Array> {

@@ -1,12 +1,12 @@
 /** Defines a command that contacts a cluster. */
 import type { Command } from "@stricli/core";
-import type { Caller, CallOptions } from "../../client/caller.ts";
-import type { Input, OperationName, Output } from "../../client/operations.ts";
-import type { CliContext } from "../context.ts";
-import { callCluster, clusterClient } from "./cluster-client.ts";
+import type { Caller, CallOptions } from "../../../client/caller.ts";
+import type { Input, OperationName, Output } from "../../../client/operations.ts";
+import type { CliContext } from "../../context.ts";
+import { callCluster, clusterClient } from "../cluster/cluster-client.ts";
 import { command, type CommandContext, type CommandDefinition, type FlagValues } from "./command.ts";
 import { type Argument, clusterFlags, type FlagDefinitions, type TargetFlags } from "./flags.ts";
-import { type ClusterTarget, clusterTarget } from "./target.ts";
+import { type ClusterTarget, clusterTarget } from "../cluster/target.ts";
 
 export interface ClientContext<Flags = unknown> extends CommandContext<Flags> {
   /** The addresses and credentials, from the flags or the environment. @throws {StartError} */

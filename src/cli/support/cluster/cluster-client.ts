@@ -1,20 +1,20 @@
 /** Connects the commands to the client library, and turns its failures into the CLI's messages and exit codes. */
-import { clusterStatus } from "../../api/cluster.ts";
-import { type ErrorCode, errorCodes } from "../../api/errors.ts";
-import type { OperationOutput } from "../../api/operation.ts";
-import { parseReply } from "../../api/parse-reply.ts";
-import { Caller, type CallOptions } from "../../client/caller.ts";
-import { systemClock } from "../../client/clock.ts";
-import { messageOf, MufakatError } from "../../client/errors.ts";
-import { memberUrl } from "../../client/member-url.ts";
-import type { Input, OperationName, Output } from "../../client/operations.ts";
-import type { ClusterView, Link, LinkEvents } from "../../client/transport.ts";
-import { formatHostPort, type HostPort } from "../../kernel/addresses.ts";
-import { limits } from "../../kernel/limits.ts";
-import { callNode, type NodeTarget, nodeTransport } from "../../server/outgoing/node-client.ts";
-import { CliError } from "./cli-error.ts";
-import { parseHostPort, PEER_PORT_OFFSET } from "../../settings/addresses.ts";
-import { exitCode } from "./exit-code.ts";
+import { clusterStatus } from "../../../api/cluster.ts";
+import { type ErrorCode, errorCodes } from "../../../api/errors.ts";
+import type { OperationOutput } from "../../../api/operation.ts";
+import { parseReply } from "../../../api/parse-reply.ts";
+import { Caller, type CallOptions } from "../../../client/caller.ts";
+import { systemClock } from "../../../client/clock.ts";
+import { messageOf, MufakatError } from "../../../client/errors.ts";
+import { memberUrl } from "../../../client/member-url.ts";
+import type { Input, OperationName, Output } from "../../../client/operations.ts";
+import type { ClusterView, Link, LinkEvents } from "../../../client/transport.ts";
+import { formatHostPort, type HostPort } from "../../../kernel/addresses.ts";
+import { limits } from "../../../kernel/limits.ts";
+import { callNode, type NodeTarget, nodeTransport } from "../../../server/outgoing/node-client.ts";
+import { CliError } from "../cli-error.ts";
+import { parseHostPort, PEER_PORT_OFFSET } from "../../../settings/addresses.ts";
+import { exitCode } from "../exit-code.ts";
 import type { ClusterTarget } from "./target.ts";
 
 export type ClusterStatus = OperationOutput<typeof clusterStatus>;

@@ -1,9 +1,9 @@
 /** Checks each command's uses of `-`, which means standard input or output wherever the placeholder is FILE. */
-import { STANDARD_STREAM } from "../../text/read-file.ts";
-import { CliError } from "./cli-error.ts";
-import { kebabCase, variableName } from "../../settings/setting.ts";
-import { findVariable } from "../../settings/settings.ts";
-import type { CliContext } from "../context.ts";
+import { STANDARD_STREAM } from "../../../text/read-file.ts";
+import { CliError } from "../cli-error.ts";
+import { kebabCase, variableName } from "../../../settings/setting.ts";
+import { findVariable } from "../../../settings/settings.ts";
+import type { CliContext } from "../../context.ts";
 import type { Argument, FlagDefinitions } from "./flags.ts";
 
 /**

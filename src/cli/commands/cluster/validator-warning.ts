@@ -1,8 +1,8 @@
 /** Tells an operator what replacing or removing a node costs the ledger. */
-import type { Output } from "../../client/operations.ts";
-import type { NodeTarget } from "../../server/outgoing/node-client.ts";
-import { clusterClient } from "./cluster-client.ts";
-import { plain } from "./output.ts";
+import type { Output } from "../../../client/operations.ts";
+import type { NodeTarget } from "../../../server/outgoing/node-client.ts";
+import { clusterClient } from "../../support/cluster/cluster-client.ts";
+import { plain } from "../../support/streams/output.ts";
 
 const BRIEFLY = { attemptMs: 4_000, retryMs: 0, timeoutMs: 8_000 };
 

@@ -1,8 +1,8 @@
 /** Writes binary output to standard output, a pipe or a device, none of which can be replaced like a file. */
 import { closeSync, fstatSync, openSync, type Stats, statSync, writeFileSync } from "node:fs";
 import { isatty } from "node:tty";
-import { STANDARD_STREAM } from "../../text/read-file.ts";
-import type { CliContext } from "../context.ts";
+import { STANDARD_STREAM } from "../../../text/read-file.ts";
+import type { CliContext } from "../../context.ts";
 
 export interface OutputStream extends Disposable {
   readonly isStandard: boolean;

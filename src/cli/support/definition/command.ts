@@ -1,10 +1,10 @@
 /** Defines a command. The types of its flags and arguments follow from their parsers. */
 import { buildCommand, type Command } from "@stricli/core";
-import type { CliContext } from "../context.ts";
+import type { CliContext } from "../../context.ts";
 import { checkDashes } from "./dash-checks.ts";
 import { type Argument, type FlagDefinitions, jsonFlag } from "./flags.ts";
 import { type CommandHelp, help } from "./help.ts";
-import { jsonText } from "./output.ts";
+import { jsonText } from "../streams/output.ts";
 
 type Parsed<Definition> = Definition extends { readonly parse: (input: string) => infer Value } ? Value : string;
 

@@ -33,7 +33,7 @@ export interface Command<
   ): Result | Context["result"] | undefined;
 }
 
-interface CommandOptions<
+export interface CommandOptions<
   Context extends CommandContext,
   Type extends string,
   Named extends Fields,

@@ -167,9 +167,10 @@ export class HttpExchange implements Exchange<Response> {
     const input: RawInput = {};
     for (const { field, fromEnd } of endpoint.segments) readSegment(input, field, path, fromEnd);
     if (tail !== undefined) readTail(input, tail, request, path);
-    // This also runs after a validator: Hono's parser accepts bad escapes, skips an empty name and stops at `#`.
+    // This also runs after a validator: Hono's parser accepts bad escapes, skips an empty name, stops at `#`,
+    // and can miss the query of a request without `Host`.
     readQuery(input, request.url);
-    if (this.validInput !== undefined && ("" in input || request.url.includes("#"))) this.validInput = undefined;
+    if (this.validInput !== undefined && ("" in input || /^\/|#/.test(request.url))) this.validInput = undefined;
     if (payload !== undefined) refuseInQuery(input, payload);
     headers?.read?.(input, request.headers);
     // A client without a token must not make the node wait for a body.

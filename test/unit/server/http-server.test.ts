@@ -265,6 +265,7 @@ describe("the application on a real socket", () => {
     for (const path of ["/healthz", "/readyz", "/v1/healthz"]) {
       expect(await exchange(server.address.port, `GET ${path} HTTP/1.0\r\n\r\n`)).toStartWith("HTTP/1.1 200 OK");
     }
+    expect(await exchange(server.address.port, "GET /readyz?x=1 HTTP/1.0\r\n\r\n")).toStartWith("HTTP/1.1 400");
     expect(await exchange(server.address.port, "GET /locks HTTP/1.0\r\n\r\n")).toStartWith("HTTP/1.1 403");
   });
 

@@ -147,14 +147,16 @@ class Node implements RunningNode {
       group,
       log,
       directory: directory.path,
-      openValidator: keys && (() => openValidator(directory, keys, chaos, { engine, groups, control: machine, log })),
+      openValidator:
+        keys && (() => openValidator(directory, keys, chaos, { engine, groups, control: machine, log, onClose })),
       queueConflict: () => peers.stores.conflict(),
       gate: openGate(opening, group, files),
       dial: files.clientPort.dial,
       counters: { http: new HttpStatistics(), statistics: () => nodeStatistics(sources) },
     };
-    onClose(() => subsystems.close());
-    const opened = await explaining(directory, () => runWithPauses(subsystems.open(context), signal));
+    const open = () => runWithPauses(subsystems.open(context), signal);
+    // The subsystems close before the stores that they open, also after a failed start.
+    const opened = await explaining(directory, open).finally(() => onClose(() => subsystems.close()));
     const app = this.parts.createApp(applicationOptions(context, subsystems, opened, { files, tracer }));
 
     this.started = { directory, peers, http, groups, group, monitor: opened.dashboard.monitor };

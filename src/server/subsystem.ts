@@ -41,7 +41,7 @@ export interface NodeContext {
   readonly group: EngineControlGroup;
   readonly log: Logger;
   /** Attaches this node's validator to the engine. Absent if the node has no ledger keys. */
-  readonly openValidator?: (() => Validator) | undefined;
+  readonly openValidator?: (() => LedgerService) | undefined;
   /** The data directory. */
   readonly directory?: string;
   /** Replaces the shards as the store of the queues. */
@@ -54,9 +54,4 @@ export interface NodeContext {
   readonly dial?: DialMember;
   /** The counters that the dashboard shows. */
   readonly counters?: { readonly http: HttpStatistics; readonly statistics: () => NodeStatistics };
-}
-
-export interface Validator {
-  readonly service: LedgerService;
-  close?(): void;
 }

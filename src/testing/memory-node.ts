@@ -69,7 +69,7 @@ export function startMemoryNode(): MemoryNode {
     groups,
     group,
     log: { debug: ignore, info: ignore, warn: ignore, error: ignore },
-    openValidator: () => ({ service: ledger }),
+    openValidator: () => ledger,
   });
   const { cache } = runAtOnce(opening);
   const tick = (): void => {

@@ -14,15 +14,20 @@ import { appendProgram } from "../../ledger/appending.ts";
 import type { ControlMachine } from "../../control/control-machine.ts";
 import { CONTROL_GROUP } from "../cluster/group-kinds.ts";
 import { clusterId as idOfCluster, firstConfiguration } from "../cluster/membership.ts";
-import type { Logger } from "../running-node.ts";
+import type { Logger, OnClose } from "../running-node.ts";
 import type { LedgerIdentity } from "./genesis.ts";
 import { markUsed, USED } from "./key-use.ts";
 import { type Adversaries, LedgerService } from "./ledger-service.ts";
 import { Silence } from "./silence.ts";
 import { systemClock } from "../../io/clocks.ts";
-import type { NodeContext, Validator } from "../subsystem.ts";
+import type { NodeContext } from "../subsystem.ts";
 
 export const sha256: Sha256 = (bytes) => hash("sha256", bytes, "buffer");
+
+interface ValidatorParts extends Pick<NodeContext, "engine" | "groups" | "log"> {
+  readonly control: ControlMachine;
+  readonly onClose: OnClose;
+}
 
 /**
  * Opens a node's ledger and attaches it to the engine loop.
@@ -33,15 +38,11 @@ export function openValidator(
   { path: directory, identity: owner }: { readonly path: string; readonly identity: DirectoryIdentity },
   identity: LedgerIdentity,
   chaos: Adversaries | undefined,
-  {
-    engine,
-    groups,
-    control,
-    log,
-  }: Pick<NodeContext, "engine" | "groups" | "log"> & { readonly control: ControlMachine },
-): Validator {
+  { engine, groups, control, log, onClose }: ValidatorParts,
+): LedgerService {
   const { genesis, keys } = identity;
   const store = openStore(join(directory, LEDGER_FILE), genesis.clusterId);
+  onClose(() => store.close());
   const checks = new Ed25519Checks(genesis.keys);
   const settings = {
     realm: genesis,
@@ -81,7 +82,7 @@ export function openValidator(
   });
   if (host.signs) signing();
   engine.ledger = host;
-  return { service: new LedgerService(host, checks, chaos, silence), close: () => store.close() };
+  return new LedgerService(host, checks, chaos, silence);
 }
 
 /** A cluster's id is a hash of its founders' names. */

@@ -9,12 +9,10 @@ export interface LedgerSubsystem extends Subsystem {
 }
 
 export function openLedger({ engine, group, dial, openValidator }: NodeContext): LedgerSubsystem {
-  const validator = openValidator?.();
-  const ledger = validator?.service;
+  const ledger = openValidator?.();
   return {
     service: ledger,
     handlers: (register) => ledgerOperations(register, { group, ledger, validators: engine.validators, dial }),
     metrics: ledger && ledgerMetrics(ledger),
-    close: () => validator?.close?.(),
   };
 }

@@ -12,6 +12,7 @@ import type { JsonPlaces } from "../../src/client/json.ts";
 import type { Route } from "../../src/client/transport.ts";
 import { limits } from "../../src/kernel/limits.ts";
 import { root } from "./command.ts";
+import { QUEUE_SETTINGS } from "../../src/kernel/queue-settings.ts";
 
 /** The operations of each generated file, by the prefix of their names. */
 const FILES = {
@@ -33,7 +34,9 @@ function limitsFile(): string {
   const used = new Set([...paths].flatMap((path) => readFileSync(path, "utf8").match(/(?<=\blimits\.)\w+/g) ?? []));
   const lines = Object.entries(limits).flatMap(([name, value]) => (used.has(name) ? [`  ${name}: ${value},\n`] : []));
   const head = "// Generated from src/kernel/limits.ts by `npm run openapi`. Do not edit.";
-  return `${head}\nexport const limits = {\n${lines.join("")}};\n`;
+  const counts = QUEUE_SETTINGS.flatMap(({ name, unit }) => (unit === "count" ? [`  "${name}",\n`] : []));
+  const settings = `/** The queue settings that are not durations. */\n// oxfmt-ignore\nexport const countSettings: readonly string[] = [\n${counts.join("")}];\n`;
+  return `${head}\nexport const limits = {\n${lines.join("")}};\n\n${settings}`;
 }
 
 function operationFiles(): Map<string, string> {

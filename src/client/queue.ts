@@ -1,4 +1,4 @@
-import { limits } from "./api/limits.ts";
+import { countSettings, limits } from "./api/limits.ts";
 import type { Caller, RequestOptions } from "./caller.ts";
 import { MufakatError } from "./errors.ts";
 import type { Output } from "./operations.ts";
@@ -241,7 +241,7 @@ function settingsInput(settings: Partial<QueueSettings>): Record<string, number 
   return Object.fromEntries(
     Object.entries(settings).map(([name, value]) => {
       // The node would read BullMQ's `backoff: 1000` as seconds.
-      if (!/Ms$|^(maxDeliveries|maxInFlight|rateLimit)$/.test(name)) {
+      if (!name.endsWith("Ms") && !countSettings.includes(name)) {
         throw new MufakatError("bad_request", `There is no setting ${name}. Durations end in Ms.`);
       }
       const field = name.replace(/Ms$/, "").replace(/[A-Z]/g, "_$&").toLowerCase();

@@ -2,7 +2,8 @@ import { limits } from "./limits.ts";
 
 /**
  * An optional text that a publisher attaches to a message, and that stays with it. Its place in commands, pages,
- * snapshots, deliveries and views, its API fields and its CLI flag all derive from this declaration.
+ * snapshots, deliveries and views, its API fields and its CLI flag all derive from this declaration. The client library
+ * names it by hand, in its options and its `Job`.
  */
 export interface MessageAttribute {
   /** Its property in the server's types. */
@@ -23,7 +24,7 @@ export const MESSAGE_ATTRIBUTES = [
     field: "group",
     maxBytes: limits.maxGroupKeyBytes,
     since: 1,
-    brief: "Messages of one group are delivered one at a time, in order",
+    brief: "Group whose messages are delivered one at a time, in order",
   },
 ] as const satisfies readonly MessageAttribute[];
 

@@ -12,9 +12,20 @@ import { code, generatedFrom, table } from "./markdown.ts";
 
 /** A metric belongs to the first section whose pattern matches its name. */
 const SECTIONS: readonly (readonly [title: string, names: RegExp, text?: string])[] = [
-  ["Requests", /^mufakat_(requests?|http|connections|limit|trace)_?/, "An operation's series appear with its first request. Sum them over nodes. `transport` is `http` or `connection`."],
-  ["Locks", /^mufakat_(lock|semaphores|sessions|fences|lease)/, "Every node reports the replicated state, so take the `max`."],
-  ["Queues", /^mufakat_queue/, `**Aggregate the series by queue with \`max by (queue)\`, never \`sum\`.** A shard's leader reports its queues, so their series
+  [
+    "Requests",
+    /^mufakat_(requests?|http|connections|limit|trace)_?/,
+    "An operation's series appear with its first request. Sum them over nodes. `transport` is `http` or `connection`.",
+  ],
+  [
+    "Locks",
+    /^mufakat_(lock|semaphores|sessions|fences|lease)/,
+    "Every node reports the replicated state, so take the `max`.",
+  ],
+  [
+    "Queues",
+    /^mufakat_queue/,
+    `**Aggregate the series by queue with \`max by (queue)\`, never \`sum\`.** A shard's leader reports its queues, so their series
 move between nodes. With Redis, every node reports the same queues. A token with grants sees only its own queues among those
 reported. The totals of messages without a label cover the embedded store, where each replica counts its own copy.
 
@@ -29,11 +40,20 @@ failed survey the node reports no queues.
 |---|---|---|
 | up to 100 | each scrape waits for one, for at most 250 ms | current |
 | more, embedded | in the background, at most every 10 s; only the first scrape waits | current, for the last survey's choice |
-| more, in Redis | the same | as old as \`mufakat_queue_survey_age_seconds\` |`],
-  ["Cache", /^mufakat_cache/, "`step` is `local_hit`, `remote_fill`, `ownership_transfer` or `invalidation_round`. Invalidations are frequent when several nodes write the same keys."],
+| more, in Redis | the same | as old as \`mufakat_queue_survey_age_seconds\` |`,
+  ],
+  [
+    "Cache",
+    /^mufakat_cache/,
+    "`step` is `local_hit`, `remote_fill`, `ownership_transfer` or `invalidation_round`. Invalidations are frequent when several nodes write the same keys.",
+  ],
   ["Ledger", /^mufakat_ledger/],
   ["Security", /^mufakat_(access|token|insecure|audit|ca_|certificate|client_certificate|peer_refusals)/],
-  ["Replication", /^mufakat_(raft|replica|shard|repair|snapshot|state|feature|group|configuration|members|peer|operations)/, "The `group` label names the control group or a queue shard."],
+  [
+    "Replication",
+    /^mufakat_(raft|replica|shard|repair|snapshot|state|feature|group|configuration|members|peer|operations)/,
+    "The `group` label names the control group or a queue shard.",
+  ],
   ["Process and disk", /./],
 ];
 
@@ -41,15 +61,30 @@ failed survey the node reports no queues.
 async function scrapeEverything(): Promise<string> {
   await using collector = new MockCollector();
   const flags = ["--otlp-endpoint", collector.url];
-  await using nodes = await ProcessCluster.start({ size: 1, program: sourceProgram, ledger: true, peerTls: "require", tokens: "require", flags, startOnly: [] });
+  await using nodes = await ProcessCluster.start({
+    size: 1,
+    program: sourceProgram,
+    ledger: true,
+    peerTls: "require",
+    tokens: "require",
+    flags,
+    startOnly: [],
+  });
   const pem = join(nodes.keys, tlsFileName("node1"));
-  nodes.startNode("node1", { "--client-tls": "accept", "--tls-port": String(freePorts(1)[0]), "--client-cert": pem, "--client-key": pem });
+  nodes.startNode("node1", {
+    "--client-tls": "accept",
+    "--tls-port": String(freePorts(1)[0]),
+    "--client-cert": pem,
+    "--client-key": pem,
+  });
   await nodes.ready("node1");
   await using cluster = connect(nodes.url("node1"), { transport: "http", token: nodes.adminToken });
   await cluster.call("tokens.create", { role: "reader", expires: 3600 });
   await cluster.queue("example").publish(1);
   const scrape = async (): Promise<string | false> => {
-    const text = await (await fetch(`${nodes.url("node1")}/metrics`, { headers: bearerHeaders(nodes.adminToken) })).text();
+    const text = await (
+      await fetch(`${nodes.url("node1")}/metrics`, { headers: bearerHeaders(nodes.adminToken) })
+    ).text();
     return text.includes('queue="example"') && text;
   };
   return await eventually(scrape, { what: "the series of a queue" });
@@ -58,11 +93,17 @@ async function scrapeEverything(): Promise<string> {
 export async function metricsPage(): Promise<string> {
   const text = await scrapeEverything();
   const samples = samplesOf(text);
-  const families = [...text.matchAll(/^# HELP (\w+) (.*)\n# TYPE \w+ (\w+)$/gm)].map(([, name = "", help = "", type = ""]) => {
-    const sample = samples.find((each) => each.name === (type === "histogram" ? `${name}_count` : name));
-    const labels = Object.keys(sample?.labels ?? {}).map(code);
-    return { name, section: SECTIONS.find(([, names]) => names.test(name)), cells: [code(name), type, labels.join(", "), help] };
-  }).toSorted((a, b) => (a.name < b.name ? -1 : 1));
+  const families = [...text.matchAll(/^# HELP (\w+) (.*)\n# TYPE \w+ (\w+)$/gm)]
+    .map(([, name = "", help = "", type = ""]) => {
+      const sample = samples.find((each) => each.name === (type === "histogram" ? `${name}_count` : name));
+      const labels = Object.keys(sample?.labels ?? {}).map(code);
+      return {
+        name,
+        section: SECTIONS.find(([, names]) => names.test(name)),
+        cells: [code(name), type, labels.join(", "), help],
+      };
+    })
+    .toSorted((a, b) => (a.name < b.name ? -1 : 1));
   const sections = SECTIONS.flatMap((section) => {
     const [title, , ...prose] = section;
     const rows = families.filter((family) => family.section === section).map(({ cells }) => cells);

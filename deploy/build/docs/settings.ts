@@ -60,7 +60,10 @@ mufakat reads a file only if \`--config\` or \`MUFAKAT_CONFIG\` names it, and ne
 TOML assigns every later line to that table.
 
 \`\`\`toml
-${tomlEntries().filter(([name]) => ACTIVE.includes(name)).map(tomlLine).join("\n")}
+${tomlEntries()
+  .filter(([name]) => ACTIVE.includes(name))
+  .map(tomlLine)
+  .join("\n")}
 \`\`\`
 
 [mufakat.example.toml](../../deploy/mufakat.example.toml) has every key of \`serve\`, and
@@ -143,6 +146,8 @@ function tomlEntries(): Entry[] {
 function tomlLine([name, definition]: Entry): string {
   const example = exampleOf(definition);
   if (definition.type !== "members") return `${kebabCase(name)} = ${JSON.stringify(example)}`;
-  const members = String(example).split(",").map((member) => member.replace(/=(.*)/, ' = "$1"'));
+  const members = String(example)
+    .split(",")
+    .map((member) => member.replace(/=(.*)/, ' = "$1"'));
   return [`[${kebabCase(name)}]`, ...members].join("\n");
 }

@@ -1,21 +1,10 @@
 import { z } from "zod";
-import { limits } from "../../kernel/limits.ts";
-import { duration, integer } from "../names.ts";
+import { integer } from "../names.ts";
 import { operation } from "../operation.ts";
-import { confirmed, numbered, numberedErrors, QueueName, readErrors, Visibility } from "./fields.ts";
+import { confirmed, numbered, numberedErrors, QueueName, readErrors } from "./fields.ts";
+import { settingInputs, settingOutputs } from "./declared.ts";
 
-const Settings = z.strictObject({
-  ...confirmed,
-  visibility_ms: z.int(),
-  max_deliveries: z.int(),
-  backoff_ms: z.int(),
-  max_backoff_ms: z.int(),
-  dedupe_window_ms: z.int(),
-  max_in_flight: z.int(),
-  rate_limit: z.int(),
-  rate_interval_ms: z.int(),
-  expires_ms: z.int(),
-});
+const Settings = z.strictObject({ ...confirmed, ...settingOutputs });
 
 export const readSettings = operation({
   name: "queues.settings",
@@ -31,26 +20,7 @@ export const readSettings = operation({
 export const changeSettings = operation({
   name: "queues.configure",
   summary: "Change a queue's settings. Omitted settings keep their values.",
-  input: z.strictObject({
-    queue: QueueName,
-    /** How long a delivery may stay in flight without an ack. */
-    visibility: Visibility.optional(),
-    /** Failed deliveries before a message is dead-lettered, or 0 for no limit. */
-    max_deliveries: integer(0, limits.maxDeliveries).optional(),
-    /** The delay after the first nack. It doubles with each further nack. */
-    backoff: duration(0, limits.maxBackoffMs).optional(),
-    max_backoff: duration(0, limits.maxBackoffMs).optional(),
-    /** How long dedupe ids are remembered. */
-    dedupe_window: duration(0, limits.maxDedupeWindowMs).optional(),
-    /** The maximum number of messages in flight, or 0 for the system limit. */
-    max_in_flight: integer(0, limits.maxInFlight).optional(),
-    /** The maximum number of deliveries per `rate_interval`, or 0 for no limit. */
-    rate_limit: integer(0, limits.maxRate).optional(),
-    rate_interval: duration(1, limits.maxRateIntervalMs).optional(),
-    /** The default expiry of messages, or 0 for none. */
-    expires: duration(0, limits.maxExpiresMs).optional(),
-    ...numbered,
-  }),
+  input: z.strictObject({ queue: QueueName, ...settingInputs, ...numbered }),
   output: Settings,
   errors: numberedErrors,
   access: { role: "writer", scope: "queues", names: ({ queue }) => [queue] },

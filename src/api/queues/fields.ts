@@ -3,6 +3,7 @@ import { limits } from "../../kernel/limits.ts";
 import { utf8Prefix } from "../../kernel/utf8.ts";
 import { AnyJson } from "../json-text.ts";
 import { duration, integer, Name, PageLimit, text } from "../names.ts";
+import { attributeInputs, attributeOutputs } from "./declared.ts";
 
 /** Names that would collide with other `/queue/…` routes. */
 const RESERVED: ReadonlySet<string> = new Set(["ack", "nack", "extend"]);
@@ -23,8 +24,7 @@ export const messageOptions = {
   priority: integer(0, limits.maxPriority).default(0),
   /** Dead-letter the message if it is not received this long after the publish. Defaults to the queue's setting. */
   expires: duration(0, limits.maxExpiresMs).default(0),
-  /** Messages of one group are delivered one at a time, in order. */
-  group: text(limits.maxGroupKeyBytes).optional(),
+  ...attributeInputs,
 };
 /** For `refine`: a message that expires before it is due could never be delivered. */
 export const outlivesDelay = {
@@ -56,7 +56,7 @@ export const shownMessage = {
   /** Deliveries that ended in a nack or timeout. These count towards `max_deliveries`. */
   failures: z.int(),
   priority: z.int(),
-  group: z.string().optional(),
+  ...attributeOutputs,
   published_at_ms: z.int(),
   /** Time until the delay or visibility timeout ends; otherwise 0. */
   due_in_ms: z.int(),

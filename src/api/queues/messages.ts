@@ -18,6 +18,7 @@ import {
   ReceiveWait,
   Visibility,
 } from "./fields.ts";
+import { attributeOutputs } from "./declared.ts";
 
 export const publishMessage = operation({
   name: "queues.publish",
@@ -88,7 +89,7 @@ const delivery = {
   ack_token: z.string(),
   data: z.unknown(),
   priority: z.int(),
-  group: z.string().optional(),
+  ...attributeOutputs,
   published_at_ms: z.int(),
   /** How long the ack_token is valid. */
   visibility_ms: z.int(),

@@ -12,6 +12,7 @@ import {
   QueueName,
   readErrors,
 } from "./fields.ts";
+import { attributeOutputs } from "./declared.ts";
 
 const Missed = z.enum(["once", "skip"], { error: 'must be "once" or "skip"' });
 const ScheduleName = { queue: QueueName, schedule: Name };
@@ -74,7 +75,7 @@ export const listSchedules = operation({
           data: z.unknown(),
           delay_ms: z.int(),
           priority: z.int(),
-          group: z.string().optional(),
+          ...attributeOutputs,
           expires_ms: z.int(),
           /** Null if the schedule has not fired yet. */
           fired_at_ms: z.int().nullable(),

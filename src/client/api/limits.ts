@@ -23,3 +23,11 @@ export const limits = {
   maxRequestFrameBytes: 2097152,
   waiterGraceMs: 2000,
 };
+
+/** The queue settings that are not durations. */
+// oxfmt-ignore
+export const countSettings: readonly string[] = [
+  "maxDeliveries",
+  "maxInFlight",
+  "rateLimit",
+];

@@ -8,6 +8,8 @@ import { plain } from "../../support/streams/output.ts";
 import { validName } from "../../support/definition/names.ts";
 import { messageParameter, queueParameter } from "./queue-flags.ts";
 import { clientCommand, type ClientContext } from "../../support/definition/client-command.ts";
+import { snakeCase } from "../../../api/queues/declared.ts";
+import { QUEUE_SETTINGS } from "../../../kernel/queue-settings.ts";
 
 export const purgeCommand = clientCommand({
   brief: "Delete a queue's ready and delayed messages",
@@ -71,47 +73,12 @@ export const settingsCommand = clientCommand({
   brief: "Show or change a queue's settings",
   details: ["Only the settings given as flags are changed."],
   args: [queueParameter],
-  flags: {
-    visibility: numberFlag(
-      changeSettings.input,
-      "visibility",
-      "Seconds until an unacked message is redelivered",
-      "SECONDS",
-    ),
-    maxDeliveries: numberFlag(
-      changeSettings.input,
-      "max_deliveries",
-      "Failed deliveries before a message is dead-lettered; 0: no limit",
-      "N",
-    ),
-    backoff: numberFlag(
-      changeSettings.input,
-      "backoff",
-      "Retry delay in seconds after the first nack; doubles each time",
-      "SECONDS",
-    ),
-    maxBackoff: numberFlag(changeSettings.input, "max_backoff", "Maximum retry delay in seconds", "SECONDS"),
-    dedupeWindow: numberFlag(changeSettings.input, "dedupe_window", "Seconds to remember dedupe ids", "SECONDS"),
-    maxInFlight: numberFlag(
-      changeSettings.input,
-      "max_in_flight",
-      "Maximum messages in flight; 0: no per-queue limit",
-      "N",
-    ),
-    rateLimit: numberFlag(
-      changeSettings.input,
-      "rate_limit",
-      "Maximum deliveries per --rate-interval; 0: no limit",
-      "N",
-    ),
-    rateInterval: numberFlag(changeSettings.input, "rate_interval", "Interval of --rate-limit in seconds", "SECONDS"),
-    expires: numberFlag(
-      changeSettings.input,
-      "expires",
-      "Seconds until an unreceived message is dead-lettered; 0: never",
-      "SECONDS",
-    ),
-  },
+  flags: Object.fromEntries(
+    QUEUE_SETTINGS.map(({ name, unit, brief }) => [
+      name,
+      numberFlag(changeSettings.input, snakeCase(name), brief, unit === "ms" ? "SECONDS" : "N"),
+    ]),
+  ),
   async run(context, queue) {
     const changes = Object.entries(context.flags).filter(([, value]) => value !== undefined);
     const fields = Object.fromEntries(changes.map(([name, value]) => [snakeCase(name), value]));
@@ -140,9 +107,4 @@ function settingsText(settings: Readonly<Record<string, unknown>>): string {
   return Object.entries(shown)
     .map(([name, value]) => `${name.padEnd(width)}  ${String(value)}\n`)
     .join("");
-}
-
-/** `maxDeliveries` → `max_deliveries`: a field of the API. */
-function snakeCase(name: string): string {
-  return name.replaceAll(/[A-Z]/g, (letter) => `_${letter.toLowerCase()}`);
 }

@@ -8,7 +8,7 @@ import { fieldFlag, switchFlag } from "../../support/definition/flags.ts";
 import { jsonOf, readAll } from "../../support/streams/input.ts";
 import { plain, progressBar } from "../../support/streams/output.ts";
 import { validName } from "../../support/definition/names.ts";
-import { checkExpiry, messageFlags, queueParameter } from "./queue-flags.ts";
+import { checkExpiry, messageFields, messageFlags, queueParameter } from "./queue-flags.ts";
 import { clientCommand, type ClientContext } from "../../support/definition/client-command.ts";
 import type { FlagValues } from "../../support/definition/command.ts";
 
@@ -48,12 +48,12 @@ export const publishCommand = clientCommand({
 });
 
 async function publishOne(context: PublishContext, queue: string, message: string | undefined) {
-  const { delay, priority, group, expires, dedupeId = crypto.randomUUID() } = context.flags;
+  const { dedupeId = crypto.randomUUID() } = context.flags;
   validName("queue", queue);
   const given =
     message === undefined ? await readAll(context.input(), "the message") : new TextEncoder().encode(message);
   const data = jsonOf(given, "the message");
-  const input = { queue, data, dedupe_id: dedupeId, delay, priority, group, expires, echo: false };
+  const input = { queue, data, dedupe_id: dedupeId, ...messageFields(context.flags), echo: false };
   const published = await context.call("queues.publish", input, { repeatable: true }).catch((error: unknown) => {
     throw context.flags.dedupeId === undefined ? withRetryAdvice(error, dedupeId) : error;
   });
@@ -62,14 +62,14 @@ async function publishOne(context: PublishContext, queue: string, message: strin
 }
 
 async function publishLines(context: PublishContext, queue: string) {
-  const { delay, priority, group, expires, dedupeId: dedupePrefix = crypto.randomUUID() } = context.flags;
+  const { dedupeId: dedupePrefix = crypto.randomUUID() } = context.flags;
   validName("queue", queue);
   const bar = progressBar(context.process.stderr, "bytes", context.inputBytes !== undefined);
   const done = { published: 0, duplicates: 0 };
   try {
     for await (const batch of batchesOf(context.input(), {
       dedupePrefix,
-      fields: { delay, priority, group, expires },
+      fields: messageFields(context.flags),
     })) {
       const input = { queue, messages: batch.messages };
       const { ids, duplicates } = await context.call("queues.publishBatch", input, { repeatable: true });

@@ -4,14 +4,19 @@ import { showMessage } from "../../../api/queues/single-messages.ts";
 import { CliError } from "../../support/cli-error.ts";
 import { fieldFlag, fieldParser, numberFlag } from "../../support/definition/flags.ts";
 import type { FlagValues } from "../../support/definition/command.ts";
+import { type DeclaredAttribute, MESSAGE_ATTRIBUTES } from "../../../kernel/message-attributes.ts";
 
 export const queueParameter = { brief: "Name of the queue", placeholder: "QUEUE" } as const;
+
+const attributeFlags = Object.fromEntries(
+  MESSAGE_ATTRIBUTES.map(({ field, brief }) => [field, fieldFlag(publishMessage.input, field, brief, "KEY")]),
+) as Record<DeclaredAttribute["field"], ReturnType<typeof fieldFlag>>;
 
 /** Fields of a message that `publish` and `schedule set` have in common. */
 export const messageFlags = {
   delay: numberFlag(publishMessage.input, "delay", "Seconds to delay delivery, not counting outages", "SECONDS"),
   priority: numberFlag(publishMessage.input, "priority", "0 to 9; higher is delivered first (default 0)", "N"),
-  group: fieldFlag(publishMessage.input, "group", "Group whose messages are delivered one at a time, in order", "KEY"),
+  ...attributeFlags,
   expires: numberFlag(
     publishMessage.input,
     "expires",
@@ -19,6 +24,11 @@ export const messageFlags = {
     "SECONDS",
   ),
 };
+
+/** Picks the values of {@link messageFlags} from a command's flags. */
+export function messageFields(flags: FlagValues<typeof messageFlags>): FlagValues<typeof messageFlags> {
+  return Object.fromEntries(Object.entries(flags).filter(([name]) => name in messageFlags));
+}
 
 /** A message id, as printed by `publish`, `receive` and `peek`. */
 export const messageParameter = {

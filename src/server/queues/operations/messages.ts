@@ -6,13 +6,13 @@ import { assert } from "../../../kernel/assert.ts";
 import type { Delivery, NewMessage } from "../../../queue/types.ts";
 import type { Register, RunContext } from "../../dispatch/handler.ts";
 import { changeOptions, type JsonQueues, publishError, type QueueStore } from "./store.ts";
+import { type AttributeFields, attributeFields, withAttributeFields } from "../../../api/queues/declared.ts";
 
-interface MessageInput {
+interface MessageInput extends AttributeFields {
   readonly data: JsonText;
   readonly delay: number;
   readonly priority: number;
   readonly expires: number;
-  readonly group?: string | undefined;
   readonly dedupe_id?: string | undefined;
 }
 
@@ -63,15 +63,9 @@ export function messageOperations(register: Register, store: QueueStore): void {
 }
 
 /** Builds a message from the input of a publish or schedule. */
-export function newMessage({
-  data,
-  delay,
-  priority,
-  expires,
-  group,
-  dedupe_id: dedupeId,
-}: MessageInput): NewMessage<JsonBytes> {
-  return { body: data.bytes, delayMs: delay, priority, dedupeId, groupKey: group, expiresMs: expires };
+export function newMessage(input: MessageInput): NewMessage<JsonBytes> {
+  const { data, delay, priority, expires, dedupe_id: dedupeId } = input;
+  return withAttributeFields({ body: data.bytes, delayMs: delay, priority, dedupeId, expiresMs: expires }, input);
 }
 
 async function publish(
@@ -106,23 +100,15 @@ export async function abandon(backend: JsonQueues, deliveries: readonly Delivery
   throw new QueueError("aborted");
 }
 
-export function deliveryOutput({
-  id,
-  attempt,
-  receipt,
-  body,
-  priority,
-  groupKey,
-  publishedAtMs,
-  visibilityMs,
-}: Delivery<JsonBytes>) {
+export function deliveryOutput(delivery: Delivery<JsonBytes>) {
+  const { id, attempt, receipt, body, priority, publishedAtMs, visibilityMs } = delivery;
   return {
     id,
     attempt,
     ack_token: encodeAckToken(receipt),
     data: new JsonText(body),
     priority,
-    ...(groupKey === undefined ? {} : { group: groupKey }),
+    ...attributeFields(delivery),
     published_at_ms: publishedAtMs,
     visibility_ms: visibilityMs,
   };

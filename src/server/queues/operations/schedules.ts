@@ -7,6 +7,7 @@ import { nextInstantOf } from "../schedules/next-instant.ts";
 import type { Register } from "../../dispatch/handler.ts";
 import { newMessage } from "./messages.ts";
 import { changeOptions, type QueueStore } from "./store.ts";
+import { attributeFields } from "../../../api/queues/declared.ts";
 
 /** Handlers for cron schedules (rule T3). A schedule is validated before it reaches the backend. */
 export function scheduleOperations(register: Register, store: QueueStore): void {
@@ -72,7 +73,7 @@ function scheduleOutput({ id, cron, zone, missed, message, firedAtMs }: Schedule
     data: new JsonText(message.body),
     delay_ms: message.delayMs,
     priority: message.priority,
-    ...(message.groupKey === undefined ? {} : { group: message.groupKey }),
+    ...attributeFields(message),
     expires_ms: message.expiresMs,
     fired_at_ms: firedAtMs ?? null,
     next_at_ms: nextInstant(cron, zone),

@@ -5,6 +5,7 @@ import { limits } from "../../../kernel/limits.ts";
 import type { MessageView, QueueStatistics } from "../../../queue/types.ts";
 import type { Register, RunContext } from "../../dispatch/handler.ts";
 import type { QueueStore } from "./store.ts";
+import { attributeFields } from "../../../api/queues/declared.ts";
 
 /** Read-only queue handlers. */
 export function queueViewOperations(register: Register, store: QueueStore): void {
@@ -61,14 +62,14 @@ function withinBytes(views: readonly MessageView<JsonBytes>[]): readonly Message
 }
 
 export function messageOutput(view: MessageView<JsonBytes>) {
-  const { id, body, attempt, failures, priority, groupKey, publishedAtMs, dueInMs, deadReason, reason } = view;
+  const { id, body, attempt, failures, priority, publishedAtMs, dueInMs, deadReason, reason } = view;
   return {
     id,
     data: new JsonText(body),
     attempt,
     failures,
     priority,
-    ...(groupKey === undefined ? {} : { group: groupKey }),
+    ...attributeFields(view),
     published_at_ms: publishedAtMs,
     due_in_ms: dueInMs,
     ...(deadReason === undefined ? {} : { dead_reason: deadReason }),

@@ -205,7 +205,7 @@ export class LineController {
     if (isUnknown(line)) this.step(line, "discard");
     // Answer after applying. Otherwise readers that wait on a write would get "absent" from the still empty line.
     this.answerReaders(line);
-    this.ask(line);
+    this.startNext(line);
     // The value was deleted or did not fit.
     if (line.copy === undefined && (isOwner(line) || line.state === "S")) this.step(line, "discard");
     this.lines.tidy(line);
@@ -225,7 +225,7 @@ export class LineController {
     }
   }
 
-  private ask(line: Line): void {
+  private startNext(line: Line): void {
     const isSharer = line.state === "S" || line.state === "SI";
     // A shared copy is current, so a failed condition can be rejected locally.
     while (isSharer && line.changes[0] !== undefined && failsCondition(line, line.changes[0].condition)) {

@@ -34,7 +34,7 @@ export class PendingRequests<Ticket> {
     return this.waiting.length;
   }
 
-  ask(request: PbftRequest, ticket: Ticket): void {
+  add(request: PbftRequest, ticket: Ticket): void {
     this.waiting.push({ request, ticket });
   }
 

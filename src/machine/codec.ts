@@ -42,10 +42,6 @@ export function decodeEnvelope<Command>(
   return { ingress, sequence, floor, idempotencyKey, command };
 }
 
-export function writeName(writer: ByteWriter, name: string): void {
-  writeText(writer, name, 1, limits.maxNameBytes);
-}
-
 export function readName(reader: ByteReader): string {
   return readText(reader, 1, limits.maxNameBytes);
 }

@@ -159,7 +159,7 @@ export class Simulation implements World {
       crashed: () => this.died(node),
       elected: () => this.nemesis.duel.elected(node),
       committed: () => this.nemesis.duel.committed(node),
-      isAsked: () => this.caches?.ask(node),
+      isAsked: () => this.caches?.request(node),
       refused: () => this.administrator.replace(node),
     });
     this.replicas.set(replica, node);

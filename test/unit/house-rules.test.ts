@@ -185,6 +185,11 @@ describe("a file", () => {
     expect(odd.map((file) => file.path)).toEqual([]);
   });
 
+  test("has no spread of an object literal, and no lightning sign in place of a sentence", () => {
+    const found = everything.filter(({ text }) => /\.\.\.\{/.test(codeOnly(text)) || text.includes("\u21af"));
+    expect(found.map((file) => file.path)).toEqual([]);
+  });
+
   test("defines no enum", () => {
     const enums = everything.filter((file) =>
       /^\s*(export\s+)?(declare\s+)?(const\s+)?enum\s+\w/m.test(codeOnly(file.text)),

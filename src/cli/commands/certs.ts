@@ -70,7 +70,7 @@ const showCommand = command({
   ],
   json: JSON_OUTPUT,
   exitCodes: "0 success, 1 a certificate is unusable, 78 a file cannot be read",
-  args: [{ ...{ brief: "File or directory (default: the working directory)", placeholder: "PATH" }, atLeast: 0 }],
+  args: [{ brief: "File or directory (default: the working directory)", placeholder: "PATH", atLeast: 0 }],
   run(context, ...paths) {
     print(context, paths.length > 0 ? paths : ["."]);
   },

@@ -97,7 +97,7 @@ export class EngineCache implements CacheBackend {
     key: string,
     { signal }: { readonly signal?: CancelSignal | undefined } = {},
   ): Promise<CacheHit | Absence> {
-    const end = await this.ask((done) => this.host.read(key, done), signal);
+    const end = await this.request((done) => this.host.read(key, done), signal);
     if (end?.type === "hit") {
       if (end.by === "local") this.hits++;
       else this.misses++;
@@ -171,11 +171,11 @@ export class EngineCache implements CacheBackend {
     condition: Precondition,
     ttlMs: number | undefined,
   ): Ended {
-    return this.ask((done) => this.host.change(key, { value, condition, ttlMs }, done), undefined);
+    return this.request((done) => this.host.change(key, { value, condition, ttlMs }, done), undefined);
   }
 
   /** Returns synchronously if `work` completes at once. Resolves to undefined if the signal aborts first. */
-  private ask(work: (done: (end: CacheResult) => void) => number, signal: CancelSignal | undefined): Ended {
+  private request(work: (done: (end: CacheResult) => void) => number, signal: CancelSignal | undefined): Ended {
     let end: CacheResult | undefined;
     let later: ((end: CacheResult | undefined) => void) | undefined;
     const id = work((result) => {

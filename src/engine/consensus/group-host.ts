@@ -265,8 +265,8 @@ export class GroupHost<Command, Result> {
   }
 
   /** Queries the state on the leader; see {@link StateMachine.answer}. */
-  ask(question: Uint8Array, nowMs: number, done: Answered): void {
-    this.router.ask(question, nowMs, done);
+  query(question: Uint8Array, nowMs: number, done: Answered): void {
+    this.router.query(question, nowMs, done);
   }
 
   /** Whether this node is outside the group and has a log that can be discarded now. */
@@ -317,7 +317,7 @@ export class GroupHost<Command, Result> {
 
   /** Requests a snapshot that covers everything applied so far. Calls `done` once, in a later turn. */
   takeSnapshot(done: SnapshotMade): void {
-    this.snapshots.ask(done);
+    this.snapshots.take(done);
   }
 
   /**

@@ -116,7 +116,7 @@ export class Membership {
     const from = { nextReplica: nextReplica(configurations.at(commitIndex)), triedFrom: 0 };
     const request = { id: this.nextId++, change, done, createdAtMs: nowMs };
     this.requests.push({ ...request, ...from, askedTerm: 0, askAtMs: nowMs });
-    this.ask(nowMs);
+    this.sendRequest(nowMs);
   }
 
   /** Handles a request addressed to this replica as the leader. */
@@ -158,17 +158,17 @@ export class Membership {
   /** Resends all pending requests to the current leader. */
   leaderChanged(nowMs: number): void {
     for (const request of this.requests) request.askAtMs = nowMs;
-    this.ask(nowMs);
+    this.sendRequest(nowMs);
   }
 
   tick(nowMs: number): void {
     this.expire(nowMs);
-    this.ask(nowMs);
+    this.sendRequest(nowMs);
     this.carryOut(nowMs);
     this.proceed(nowMs);
   }
 
-  private ask(nowMs: number): void {
+  private sendRequest(nowMs: number): void {
     const { raft, services } = this;
     const { leader, term } = raft;
     for (const request of this.requests.filter(({ askAtMs }) => askAtMs <= nowMs)) {

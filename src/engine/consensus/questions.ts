@@ -29,7 +29,7 @@ export class Questions {
     return this.open.size > 0;
   }
 
-  ask(question: Uint8Array, nowMs: number, done: Answered): void {
+  query(question: Uint8Array, nowMs: number, done: Answered): void {
     this.open.set(this.nextId++, { question, done, createdAtMs: nowMs, askAtMs: nowMs });
   }
 

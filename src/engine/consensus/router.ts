@@ -65,8 +65,8 @@ export class Router<Command, Result> {
     this.barriers.add(nowMs, done);
   }
 
-  ask(question: Uint8Array, nowMs: number, done: Answered): void {
-    this.questions.ask(question, nowMs, done);
+  query(question: Uint8Array, nowMs: number, done: Answered): void {
+    this.questions.query(question, nowMs, done);
   }
 
   // Requests of this node, on their way to the leader.

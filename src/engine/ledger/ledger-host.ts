@@ -185,8 +185,8 @@ export class LedgerHost implements LoopComponent {
   }
 
   /** The caller must have verified the client's signature, if there is one. */
-  ask(request: PbftRequest, ticket: LedgerTicket): void {
-    this.pending.ask(request, ticket);
+  submit(request: PbftRequest, ticket: LedgerTicket): void {
+    this.pending.add(request, ticket);
     this.ports.engine.wakeComponents();
   }
 

@@ -82,9 +82,9 @@ export class GroupSnapshots {
     this.installer.tidy();
   }
 
-  /** See {@link SnapshotScheduler.ask}. */
-  ask(done: SnapshotMade): void {
-    this.scheduler.ask(done);
+  /** See {@link SnapshotScheduler.take}. */
+  take(done: SnapshotMade): void {
+    this.scheduler.take(done);
   }
 
   /** Called after each applied entry. */

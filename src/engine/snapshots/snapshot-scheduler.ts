@@ -105,7 +105,7 @@ export class SnapshotScheduler {
   }
 
   /** Requests a snapshot that covers everything applied so far. Calls `done` once, in a later turn. */
-  ask(done: SnapshotMade): void {
+  take(done: SnapshotMade): void {
     assert(this.asked === undefined, "only one snapshot request is pending at a time");
     this.asked = { index: this.options.present().index, done };
   }

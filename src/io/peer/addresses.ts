@@ -62,13 +62,13 @@ export class PeerResolver {
     const late = Promise.withResolvers<readonly string[]>();
     const timer = setTimeout(() => late.resolve(this.known.get(host) ?? []), this.timeoutMs);
     try {
-      return await Promise.race([this.ask(host), late.promise]);
+      return await Promise.race([this.query(host), late.promise]);
     } finally {
       clearTimeout(timer);
     }
   }
 
-  private ask(host: string): Promise<readonly string[]> {
+  private query(host: string): Promise<readonly string[]> {
     const open = this.asked.get(host);
     if (open !== undefined) return open;
     const answer = this.resolve(host).then(

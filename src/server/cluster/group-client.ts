@@ -114,7 +114,7 @@ export class GroupClient<Command, Result> {
    */
   question(question: Uint8Array): Promise<Uint8Array> {
     const answered = this.request<Uint8Array>((resolve, reject) => {
-      this.host.ask(question, this.engine.nowMs(), (answer) => {
+      this.host.query(question, this.engine.nowMs(), (answer) => {
         if (answer === undefined) reject(new GroupError("no_leader"));
         else resolve(answer);
       });

@@ -125,7 +125,7 @@ export class LedgerService {
       const { reachable } = this.host;
       reject(new ApiError("outcome_unknown", { details: { needed: this.validators.quorum, reachable } }));
     }, ANSWER_MS);
-    this.host.ask(request, resolve);
+    this.host.submit(request, resolve);
     return promise.finally(() => clearTimeout(timer));
   }
 

@@ -52,12 +52,12 @@ export class QueueError extends Error {
   }
 }
 
-export interface AskOptions {
+export interface QueryOptions {
   /** Aborts when the client disconnects. */
   readonly signal?: CancelSignal | undefined;
 }
 
-export interface ChangeOptions extends AskOptions {
+export interface ChangeOptions extends QueryOptions {
   /** Requests repeated with the same key are executed once (rule Q1). */
   readonly idempotencyKey?: string | undefined;
   /** The same for a client that numbers its requests. It excludes `idempotencyKey`. */
@@ -82,7 +82,7 @@ export interface SubscribeRequest extends ReceiveRequest {
   readonly held: readonly Receipt[] | undefined;
 }
 
-export interface SubscribeOptions extends AskOptions {
+export interface SubscribeOptions extends QueryOptions {
   /** Called at most once, when all acks have succeeded and the request starts to wait. */
   readonly onWaiting?: (() => void) | undefined;
 }
@@ -144,7 +144,7 @@ export interface QueueBackend<Body extends Uint8Array = Uint8Array> {
    * Returns up to `max` messages, or none if none became available within `waitMs`. If `signal` aborts before they are
    * returned, they are requeued and the delivery does not count.
    */
-  receive(queue: string, request: ReceiveRequest, options?: AskOptions): Promise<readonly Delivery<Body>[]>;
+  receive(queue: string, request: ReceiveRequest, options?: QueryOptions): Promise<readonly Delivery<Body>[]>;
 
   /**
    * Acks, resumes and receives in one atomic step (rule U4). It waits like {@link receive}, but only if all its acks
@@ -163,11 +163,11 @@ export interface QueueBackend<Body extends Uint8Array = Uint8Array> {
     options?: ChangeOptions,
   ): Promise<readonly SettlementResult[]>;
 
-  browse(queue: string, request: BrowseRequest, options?: AskOptions): Promise<readonly MessageView<Body>[]>;
-  statistics(queue: string, options?: AskOptions): Promise<QueueStatistics>;
+  browse(queue: string, request: BrowseRequest, options?: QueryOptions): Promise<readonly MessageView<Body>[]>;
+  statistics(queue: string, options?: QueryOptions): Promise<QueueStatistics>;
   /** Lists up to `limit` queues with names after `after`, in code-unit order. */
-  list(request: { prefix: string; after: string; limit: number }, options?: AskOptions): Promise<QueueStatistics[]>;
-  settings(queue: string, options?: AskOptions): Promise<QueueSettings>;
+  list(request: { prefix: string; after: string; limit: number }, options?: QueryOptions): Promise<QueueStatistics[]>;
+  settings(queue: string, options?: QueryOptions): Promise<QueueSettings>;
 
   /** Changes only the given settings. @returns all settings */
   configure(queue: string, changes: Partial<QueueSettings>, options?: ChangeOptions): Promise<QueueSettings>;
@@ -183,7 +183,7 @@ export interface QueueBackend<Body extends Uint8Array = Uint8Array> {
   redrive(queue: string, max: number, options?: ChangeOptions): Promise<number>;
 
   /** One message in any state, by its id. @returns undefined if the queue does not hold it */
-  message(queue: string, id: string, options?: AskOptions): Promise<MessageView<Body> | undefined>;
+  message(queue: string, id: string, options?: QueryOptions): Promise<MessageView<Body> | undefined>;
   /** Drops one message that is ready, delayed or dead, and forgets its dedupe id. */
   dropMessage(queue: string, id: string, options?: ChangeOptions): Promise<DropResult>;
   /** {@link redrive} for one dead letter. */
@@ -193,7 +193,7 @@ export interface QueueBackend<Body extends Uint8Array = Uint8Array> {
   setSchedule(queue: string, schedule: Schedule<Body>, options?: ChangeOptions): Promise<void>;
   /** @returns whether the schedule existed */
   removeSchedule(queue: string, id: string, options?: ChangeOptions): Promise<boolean>;
-  schedules(queue: string, options?: AskOptions): Promise<readonly ScheduleView<Body>[]>;
+  schedules(queue: string, options?: QueryOptions): Promise<readonly ScheduleView<Body>[]>;
 
   close(): Promise<void>;
 }

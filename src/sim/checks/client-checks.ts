@@ -46,7 +46,7 @@ export class ClientChecks {
   constructor(private readonly applied: Pick<AppliedLog<ControlResult, never>, "result" | "mustNotHappen">) {}
 
   /** Call when a request is first sent. Retries reuse the returned value. */
-  ask(command?: ControlCommand): Question {
+  invoke(command?: ControlCommand): Question {
     const told = new Map<string, Told>();
     for (const name of command === undefined ? [] : namesOf(command)) told.set(name, this.told.get(name) ?? NOTHING);
     return { told, acknowledgedIndex: this.acknowledgedIndex };

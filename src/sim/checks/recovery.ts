@@ -156,7 +156,7 @@ export class Recovery {
     queues.stop();
     this.until("all queue requests end", () => queues.pending === 0);
     for (const { queues: machine } of shards()) shardJudge.count(machine);
-    for (const node of nodes) this.look(node, simQueues[0]);
+    for (const node of nodes) this.query(node, simQueues[0]);
   }
 
   /** Whether the node is a voter in the shard's newest committed configuration. */
@@ -166,12 +166,12 @@ export class Recovery {
   }
 
   /** Checks that a node without a replica of the shard also sees the drained queue. */
-  private look(node: SimNode, queue: string): void {
+  private query(node: SimNode, queue: string): void {
     const { process } = node;
     const shard = process?.shard;
     if (process === undefined || shard === undefined || !shard.host.isOutside) return;
     let answer: Uint8Array | undefined;
-    shard.host.ask(encodeQuestion({ type: "queue", queue }), process.engine.nowMs(), (found) => {
+    shard.host.query(encodeQuestion({ type: "queue", queue }), process.engine.nowMs(), (found) => {
       check(found !== undefined, "liveness", () => `${node.name} cannot read a queue`);
       answer = found;
     });
@@ -300,14 +300,14 @@ export class Recovery {
   private probe(node: SimNode): void {
     const lock = `probe-${node.id}`;
     const principal = { kind: "owner", name: "probe" } as const;
-    const grant = this.ask(node, { type: "acquire", lock, mode: "exclusive", principal, ttlMs: 10_000, waitMs: 0 });
+    const grant = this.submit(node, { type: "acquire", lock, mode: "exclusive", principal, ttlMs: 10_000, waitMs: 0 });
     if (grant.type !== "granted") throw new Violation("liveness", `${node.name} answers ${JSON.stringify(grant)}`);
     const { fencingToken } = grant;
-    const released = this.ask(node, { type: "release", lock, holder: principal, fencingToken });
+    const released = this.submit(node, { type: "release", lock, holder: principal, fencingToken });
     check(released.type === "released", "liveness", () => `${node.name} answers ${JSON.stringify(released)}`);
   }
 
-  private ask(node: SimNode, command: Parameters<SimProcess["host"]["ingress"]["submit"]>[0]): ControlResult {
+  private submit(node: SimNode, command: Parameters<SimProcess["host"]["ingress"]["submit"]>[0]): ControlResult {
     const { process } = node;
     if (process === undefined) throw new Violation("liveness", `${node.name} is down`);
     const idempotencyKey = `probe-${++this.asked}`;

@@ -37,13 +37,13 @@ export class LedgerClient {
 
   /** Sends one extra request, even after `stop`. */
   demand(): void {
-    this.ask(this.next());
+    this.sendRequest(this.next());
   }
 
   private think(): void {
     if (this.stopped) return;
     this.world.scheduler.after(this.world.profile.base.thinkMs * 2 * this.random.next(), 0, () => {
-      if (this.open.size < this.atOnce) this.ask(this.next());
+      if (this.open.size < this.atOnce) this.sendRequest(this.next());
       this.think();
     });
   }
@@ -68,9 +68,9 @@ export class LedgerClient {
     };
   }
 
-  private ask(request: PbftRequest): void {
+  private sendRequest(request: PbftRequest): void {
     const node = this.random.pick(this.nodes);
-    node.ask(request, {
+    node.submit(request, {
       answer: (end, batch) => {
         // A real client verifies the certificate. This one ignores answers from Byzantine nodes instead.
         if (!node.isHonest || !this.open.delete(request)) return;
@@ -79,13 +79,13 @@ export class LedgerClient {
       },
     });
     this.world.scheduler.after(TIMEOUT_MS * (0.5 + this.random.next()), 0, () => {
-      if (this.open.has(request)) this.ask(request);
+      if (this.open.has(request)) this.sendRequest(request);
     });
   }
 
   private judge(
     request: PbftRequest,
-    end: Parameters<Parameters<LedgerNode["ask"]>[1]["answer"]>[0],
+    end: Parameters<Parameters<LedgerNode["submit"]>[1]["answer"]>[0],
     batch: number,
   ): void {
     if (end.type === "refused") {

@@ -175,9 +175,9 @@ export class LedgerNode {
     this.backlog.push(event);
   }
 
-  ask(request: PbftRequest, ticket: Ticket): boolean {
+  submit(request: PbftRequest, ticket: Ticket): boolean {
     if (this.process === undefined) return false;
-    this.process.pending.ask(request, ticket);
+    this.process.pending.add(request, ticket);
     this.requestTurn();
     return true;
   }

@@ -40,7 +40,7 @@ export class Administrator {
   }
 
   leave(node: SimNode): void {
-    this.ask({ type: "remove", replica: node.id }, ({ type }) => {
+    this.submit({ type: "remove", replica: node.id }, ({ type }) => {
       if (type === "done") this.counts.leaves++;
     });
   }
@@ -48,26 +48,26 @@ export class Administrator {
   /** Loses the node's disk, removes its replica and adds a new one (rule M1). */
   replace(node: SimNode): void {
     node.end();
-    this.ask({ type: "remove", replica: node.id, isLost: true }, ({ type }) => {
+    this.submit({ type: "remove", replica: node.id, isLost: true }, ({ type }) => {
       if (type === "done") this.admit(node.name, () => this.counts.replacements++);
     });
   }
 
   /** Tells a shard that lost its majority to continue with the surviving replicas. */
   acceptLoss(group: GroupId): void {
-    this.ask({ type: "acceptLoss", group, generation: 1 }, () => {});
+    this.submit({ type: "acceptLoss", group, generation: 1 }, () => {});
   }
 
   private admit(nodeId: string, done: () => void): void {
     const facts = factsOf(nodeId, this.world.identity());
-    this.ask({ type: "add", node: facts }, ({ type, replica }, { host }) => {
+    this.submit({ type: "add", node: facts }, ({ type, replica }, { host }) => {
       if (type !== "done") return;
       done();
       this.begin(replica, { facts, configuration: toldToJoiner(host.followMembers()) });
     });
   }
 
-  private ask(change: MembershipChange, ended: (end: MembershipResult, by: SimProcess) => void): void {
+  private submit(change: MembershipChange, ended: (end: MembershipResult, by: SimProcess) => void): void {
     this.pending++;
     this.attempt(change, (end, by) => {
       this.pending--;

@@ -53,7 +53,7 @@ export class CacheWorkload {
   }
 
   /** Checks that every value the node could serve right now is fresh (rules C1, C3). */
-  ask({ process, id }: SimNode): void {
+  request({ process, id }: SimNode): void {
     if (process?.cache === undefined) return;
     const { cache } = process;
     for (const key of simKeys) {

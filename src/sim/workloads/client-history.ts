@@ -35,7 +35,7 @@ export class ClientHistory {
   private readonly asked: Asked[] = [];
   private readonly reads: Read[] = [];
 
-  ask(command: ControlCommand, invokedMs: number): Asked {
+  invoke(command: ControlCommand, invokedMs: number): Asked {
     const asked: Asked = { command, invokedMs, unknownMs: [], answer: undefined };
     this.asked.push(asked);
     return asked;

@@ -111,15 +111,15 @@ export class Workload {
     }
     const command = client.next(node.name);
     const idempotencyKey = this.random.chance(0.4) ? `key-${client.id}-${client.requests}` : undefined;
-    const asked = this.history.ask(command, this.world.scheduler.nowMs);
-    this.ask(client, node, asked, idempotencyKey, this.world.checks.clients.ask(command));
+    const asked = this.history.invoke(command, this.world.scheduler.nowMs);
+    this.attempt(client, node, asked, idempotencyKey, this.world.checks.clients.invoke(command));
   }
 
   private home(client: Client): SimNode {
     return this.nodes[client.id % this.nodes.length] as SimNode;
   }
 
-  private ask(
+  private attempt(
     client: Client,
     node: SimNode,
     asked: Asked,
@@ -222,7 +222,7 @@ export class Workload {
     if (!this.stopped && retry && idempotencyKey !== undefined && this.random.chance(RETRIES)) {
       const node = this.random.pick(this.nodes);
       this.world.scheduler.after(this.random.next() * 50, 0, () => {
-        if (!this.stopped) this.ask(client, node, asked, idempotencyKey, question);
+        if (!this.stopped) this.attempt(client, node, asked, idempotencyKey, question);
       });
     } else this.think(client);
   }
@@ -237,7 +237,7 @@ export class Workload {
 
   private read(client: Client, node: SimNode): void {
     const { checks } = this.world;
-    const question = checks.clients.ask();
+    const question = checks.clients.invoke();
     const { nowMs: askedMs } = this.world.scheduler;
     // Round-robin, so the choice of object consumes no random number.
     const number = this.asksToRead++ % (this.world.profile.locks + semaphores.length);
@@ -258,7 +258,7 @@ export class Workload {
     // The client's timeout, in case the node dies.
     this.world.scheduler.after(8_000, 0, close);
     node.later(0, () => {
-      this.look(process, name, (index, view) => {
+      this.query(process, name, (index, view) => {
         if (open && index !== undefined) {
           checks.clients.read(index, process.locks.appliedIndex, question);
           const { nowMs: toMs } = this.world.scheduler;
@@ -275,7 +275,7 @@ export class Workload {
   }
 
   /** A linearizable read: waits for the read barrier, then reads the local state. */
-  private look({ host, engine, locks }: SimProcess, name: string, told: Told): void {
+  private query({ host, engine, locks }: SimProcess, name: string, told: Told): void {
     host.readBarrier(engine.nowMs(), (index) => told(index, viewOf(locks, name)));
   }
 

@@ -106,10 +106,15 @@ export class QueueWorkload {
     const command = this.mode === "draining" ? client.drain(this.random.pick(simQueues)) : client.next();
     const isRepeatable = command.type === "publish" || command.type === "settle";
     const idempotencyKey = isRepeatable && this.random.chance(0.4) ? `q-${client.id}-${client.requests}` : undefined;
-    this.ask(client, node, command, idempotencyKey);
+    this.attempt(client, node, command, idempotencyKey);
   }
 
-  private ask(client: CommandSource, node: SimNode, command: QueueCommand, idempotencyKey: string | undefined): void {
+  private attempt(
+    client: CommandSource,
+    node: SimNode,
+    command: QueueCommand,
+    idempotencyKey: string | undefined,
+  ): void {
     if (node.process === undefined) {
       this.count("connection refused");
       client.unanswered?.(command);
@@ -193,7 +198,7 @@ export class QueueWorkload {
     if (this.mode !== "stopped" && retry && idempotencyKey !== undefined && this.random.chance(RETRIES)) {
       const node = this.random.pick(this.nodes);
       this.world.scheduler.after(this.random.next() * 50, 0, () => {
-        if (this.mode === "asking") this.ask(client, node, command, idempotencyKey);
+        if (this.mode === "asking") this.attempt(client, node, command, idempotencyKey);
         else this.act(client);
       });
     } else this.think(client);

@@ -1,7 +1,7 @@
 import { expect } from "bun:test";
 import { limits } from "../../../src/kernel/limits.ts";
 import type {
-  AskOptions,
+  QueryOptions,
   QueueBackend,
   ReceiveRequest,
   Subscribed,
@@ -46,7 +46,7 @@ export class TestQueue {
   }
 
   /** Receives up to ten messages without waiting. */
-  receive(request: Partial<ReceiveRequest> = {}, options?: AskOptions): Promise<readonly Delivery[]> {
+  receive(request: Partial<ReceiveRequest> = {}, options?: QueryOptions): Promise<readonly Delivery[]> {
     return this.backend.receive(this.name, { max: 10, waitMs: 0, visibilityMs: HOUR_MS, ...request }, options);
   }
 

@@ -24,7 +24,7 @@ export const readPlants: Plants = {
     breaks: "a read returns the state from before its read barrier",
     check: "linearizability",
     patches: [
-      patch(Workload.prototype, Workload.prototype["look"], () => {
+      patch(Workload.prototype, Workload.prototype["query"], () => {
         return function look({ host, engine, locks }, name, told) {
           const view = viewOf(locks, name);
           host.readBarrier(engine.nowMs(), (index) => told(index, view));

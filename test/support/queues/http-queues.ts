@@ -22,7 +22,7 @@ import { dropMessage, redriveMessage, showMessage } from "../../../src/api/queue
 import { ackMessages, extendMessages, nackMessages } from "../../../src/api/queues/settlements.ts";
 import { browseMessages, deadMessages, listQueues, queueStatistics } from "../../../src/api/queues/views.ts";
 import {
-  type AskOptions,
+  type QueryOptions,
   type BrowseRequest,
   type ChangeOptions,
   type Durability,
@@ -92,7 +92,7 @@ export class HttpQueues implements QueueBackend {
     return output.ids.map((id, place) => ({ id, duplicate: output.duplicates.includes(place) }));
   }
 
-  async receive(queue: string, request: ReceiveRequest, options?: AskOptions): Promise<Delivery[]> {
+  async receive(queue: string, request: ReceiveRequest, options?: QueryOptions): Promise<Delivery[]> {
     const { max, waitMs, visibilityMs } = request;
     const fields = { wait: seconds(waitMs), visibility: seconds(visibilityMs) };
     if (max === 1) {
@@ -106,7 +106,7 @@ export class HttpQueues implements QueueBackend {
   }
 
   /** HTTP has no `onWaiting`, so a request with acks never waits. */
-  async subscribe(queue: string, request: SubscribeRequest, options?: AskOptions): Promise<Subscribed> {
+  async subscribe(queue: string, request: SubscribeRequest, options?: QueryOptions): Promise<Subscribed> {
     const { subscription, epoch, max, waitMs, visibilityMs, acks, held } = request;
     const body = {
       subscription,
@@ -150,7 +150,7 @@ export class HttpQueues implements QueueBackend {
     }
   }
 
-  async browse(queue: string, { state, after, limit }: BrowseRequest, options?: AskOptions): Promise<MessageView[]> {
+  async browse(queue: string, { state, after, limit }: BrowseRequest, options?: QueryOptions): Promise<MessageView[]> {
     const page = { after, limit };
     const { output, bytes } =
       state === "dead"
@@ -160,7 +160,7 @@ export class HttpQueues implements QueueBackend {
     return output.messages.map((message, i) => viewOf({ ...message, state: output.state }, slices[i]));
   }
 
-  async message(queue: string, id: string, options?: AskOptions): Promise<MessageView | undefined> {
+  async message(queue: string, id: string, options?: QueryOptions): Promise<MessageView | undefined> {
     const found = await this.unlessMissing(this.ask(showMessage, "GET", path(queue, "messages", id), options));
     return found === undefined ? undefined : viewOf(found.output, found.bytes);
   }
@@ -185,16 +185,19 @@ export class HttpQueues implements QueueBackend {
     }
   }
 
-  async statistics(queue: string, options?: AskOptions): Promise<QueueStatistics> {
+  async statistics(queue: string, options?: QueryOptions): Promise<QueueStatistics> {
     return statisticsOf((await this.ask(queueStatistics, "GET", path(queue, "stats"), options)).output);
   }
 
-  async list(page: { prefix: string; after: string; limit: number }, options?: AskOptions): Promise<QueueStatistics[]> {
+  async list(
+    page: { prefix: string; after: string; limit: number },
+    options?: QueryOptions,
+  ): Promise<QueueStatistics[]> {
     const { output } = await this.ask(listQueues, "GET", "/queues", { ...options, fields: page });
     return output.queues.map(statisticsOf);
   }
 
-  async settings(queue: string, options?: AskOptions): Promise<QueueSettings> {
+  async settings(queue: string, options?: QueryOptions): Promise<QueueSettings> {
     return settingsOf((await this.ask(readSettings, "GET", path(queue, "settings"), options)).output);
   }
 
@@ -243,7 +246,7 @@ export class HttpQueues implements QueueBackend {
     }
   }
 
-  async schedules(queue: string, options?: AskOptions): Promise<ScheduleView[]> {
+  async schedules(queue: string, options?: QueryOptions): Promise<ScheduleView[]> {
     const { output, bytes } = await this.ask(listSchedules, "GET", path(queue, "schedules"), options);
     const slices = listed(bytes, "schedules");
     return output.schedules.map(({ schedule: id, cron, zone, missed, ...rest }, i) => ({

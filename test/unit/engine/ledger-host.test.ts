@@ -27,7 +27,7 @@ class Cluster extends LedgerHosts {
     for (let i = 0; i < count; i++) {
       const asked = this.answers.length;
       const request = requestOf(`{"entry":${++this.timestamp}}`, this.timestamp);
-      this.node(place).host.ask(request, (answer) => void this.answers.push(answer));
+      this.node(place).host.submit(request, (answer) => void this.answers.push(answer));
       this.until("the request is answered", () => this.answers.length > asked);
     }
   }
@@ -96,7 +96,7 @@ describe("a hosted replica", () => {
   test("without records neither signs nor listens until it knows that it may (rule P5)", () => {
     const cluster = new Cluster(4, { bounds });
     cluster.maySign = (place) => (place < 2 ? true : undefined);
-    cluster.node(0).host.ask(requestOf("{}", 1), (answer) => void cluster.answers.push(answer));
+    cluster.node(0).host.submit(requestOf("{}", 1), (answer) => void cluster.answers.push(answer));
     expect(() => cluster.until("an answer", () => cluster.answers.length > 0, 3_000)).toThrow("not within");
     expect(cluster.nodes.map(({ store }) => store.hasSigned)).toEqual([true, true, false, false]);
     cluster.maySign = (place) => place < 3;

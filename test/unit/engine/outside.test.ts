@@ -87,7 +87,7 @@ describe("a node without a replica of a shard", () => {
     cluster.nodes.pass(300);
     const answers: string[] = [];
     const ask = (): void => {
-      cluster.hostOn(outsider).ask(new Uint8Array(0), outsider.nowMs, (answer) => {
+      cluster.hostOn(outsider).query(new Uint8Array(0), outsider.nowMs, (answer) => {
         answers.push(answer === undefined ? "nothing" : new TextDecoder().decode(answer));
       });
     };
@@ -156,7 +156,7 @@ describe("a node without a replica of a shard", () => {
     const { outsider } = cluster;
     cluster.nodes.isolate(outsider.self);
     const answers: unknown[] = [];
-    cluster.hostOn(outsider).ask(new Uint8Array(0), outsider.nowMs, (answer) => answers.push(answer));
+    cluster.hostOn(outsider).query(new Uint8Array(0), outsider.nowMs, (answer) => answers.push(answer));
     const ends = outsider.submit("publish", [], cluster.hostOn(outsider));
     cluster.nodes.pass(6_000);
     expect([answers, ends]).toEqual([[undefined], ["no_leader"]]);

@@ -40,7 +40,7 @@ test("a receiver that times out during a store request still gets its messages, 
   const waiting = receivers.receive("a", waits(20), undefined);
   (await next()).answer(NONE);
   await turn();
-  receivers.look();
+  receivers.poll();
   const question = await next();
   const stillWaits = Symbol("waits");
   jest.advanceTimersByTime(40);
@@ -56,7 +56,7 @@ test("a receiver that times out during an empty store request gets no messages",
   const waiting = receivers.receive("a", waits(20), undefined);
   (await next()).answer(NONE);
   await turn();
-  receivers.look();
+  receivers.poll();
   const question = await next();
   jest.advanceTimersByTime(40);
   question.answer(NONE);
@@ -74,7 +74,7 @@ test("one store request serves all receivers in order, and requeues the messages
   ];
   for (const _ of all) (await next()).answer(NONE);
   await turn();
-  receivers.look();
+  receivers.poll();
   const { what, answer } = await next();
   expect(what).toMatchObject({
     max: 4,

@@ -1,5 +1,5 @@
 import type {
-  AskOptions,
+  QueryOptions,
   BrowseRequest,
   ChangeOptions,
   QueueBackend,
@@ -76,7 +76,7 @@ export class EmbeddedQueues implements QueueBackend {
     return published.messages.map(({ message, duplicate }) => ({ id: idOf(shard, message), duplicate }));
   }
 
-  async receive(queue: string, request: ReceiveRequest, { signal }: AskOptions = {}): Promise<readonly Delivery[]> {
+  async receive(queue: string, request: ReceiveRequest, { signal }: QueryOptions = {}): Promise<readonly Delivery[]> {
     const shard = this.shard(queue);
     const { max, waitMs, visibilityMs } = request;
     const fields = { queue, max, waitMs, visibilityMs, nonce: this.options.nonce() };

@@ -34,18 +34,18 @@ export class AllReceivers {
   }
 
   /** Handles a notification that the queue may have a message for the named receiver, or that a worker has resumed. */
-  look(name: string, key: string): void {
+  poll(name: string, key: string): void {
     const waiting = this.byKey.get(key);
     if (name.startsWith("resumed:")) {
       const [, subscription, epoch] = name.split(":");
       waiting?.supersede(Number(subscription), Number(epoch));
-    } else if (name.includes(`:${this.process}:`)) waiting?.look();
+    } else if (name.includes(`:${this.process}:`)) waiting?.poll();
     else waiting?.lookLater();
   }
 
   /** Checks every queue after notifications may have been missed. */
   lookEverywhere(): void {
-    for (const waiting of this.byKey.values()) waiting.look();
+    for (const waiting of this.byKey.values()) waiting.poll();
   }
 
   /** The Lua scripts parse the wait from the start of the name. */

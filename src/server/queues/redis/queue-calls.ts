@@ -31,7 +31,7 @@ export class QueueCalls {
     /** Returns a cluster-wide unique id for an index rebuild. */
     nextMark: () => string,
   ) {
-    this.upkeep = new Upkeep((name, queue, inputs) => this.ask(name, queue, inputs, {}), nextMark);
+    this.upkeep = new Upkeep((name, queue, inputs) => this.invoke(name, queue, inputs, {}), nextMark);
   }
 
   /** @throws {QueueError} */
@@ -41,12 +41,12 @@ export class QueueCalls {
     inputs: readonly RedisArgument[],
     options: CallOptions = {},
   ): Promise<unknown> {
-    const answer = await this.ask(name, queue, inputs, options);
+    const answer = await this.invoke(name, queue, inputs, options);
     if (answer.left === left.nothing) return answer.reply;
     const finished = this.upkeep.finish(queue, answer.left);
     if ((answer.left & (options.needs ?? left.nothing)) === 0) return answer.reply;
     await finished;
-    return (await this.ask(name, queue, inputs, options)).reply;
+    return (await this.invoke(name, queue, inputs, options)).reply;
   }
 
   /** Rebuilds the index of a queue's grouped and delayed messages. */
@@ -63,7 +63,7 @@ export class QueueCalls {
     return key === undefined ? [""] : [fingerprint(command), this.keys.idempotency(queue, key)];
   }
 
-  private async ask(
+  private async invoke(
     name: QueueFunction,
     queue: string,
     inputs: readonly RedisArgument[],

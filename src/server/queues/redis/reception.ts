@@ -66,7 +66,8 @@ export class Reception {
     for (let attempt = 1; ; attempt++) {
       try {
         const before = attempt === 1 ? [] : await this.takenBefore(lost);
-        const taken = before.length > 0 ? { deliveries: before, nextInMs: 0 } : await this.ask(queue, asked, nonce);
+        const taken =
+          before.length > 0 ? { deliveries: before, nextInMs: 0 } : await this.takeOnce(queue, asked, nonce);
         if (attempt > 1) this.lostDeliveries.recoverLater(lost, taken.deliveries);
         return taken;
       } catch (error) {
@@ -93,7 +94,11 @@ export class Reception {
     return deliveries;
   }
 
-  private async ask(queue: string, { max, visibilityMs, receivers, worker }: Asked, nonce: number): Promise<Taken> {
+  private async takeOnce(
+    queue: string,
+    { max, visibilityMs, receivers, worker }: Asked,
+    nonce: number,
+  ): Promise<Taken> {
     const inputs = [max, visibilityMs ?? "", nonce, ...receiverInputs(receivers)];
     const { calls } = this;
     if (worker === undefined) return takenOf(queue, nonce, await calls.call("receive", queue, inputs));

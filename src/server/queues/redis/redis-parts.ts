@@ -120,7 +120,7 @@ export class RedisParts {
     if (subject === this.keys.scheduled) void this.schedules.load();
     else {
       const space = subject.indexOf(" ");
-      this.receivers.look(subject.slice(0, space), subject.slice(space + 1));
+      this.receivers.poll(subject.slice(0, space), subject.slice(space + 1));
     }
   }
 

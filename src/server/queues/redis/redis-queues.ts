@@ -1,6 +1,6 @@
 import type { CancelSignal } from "../../../kernel/interrupt.ts";
 import {
-  type AskOptions,
+  type QueryOptions,
   type BrowseRequest,
   type ChangeOptions,
   type Durability,
@@ -81,7 +81,7 @@ export class RedisQueues implements QueueBackend {
     }));
   }
 
-  async receive(queue: string, request: ReceiveRequest, { signal }: AskOptions = {}): Promise<readonly Delivery[]> {
+  async receive(queue: string, request: ReceiveRequest, { signal }: QueryOptions = {}): Promise<readonly Delivery[]> {
     if (signal?.aborted === true) throw new QueueError("aborted");
     const { max, waitMs, visibilityMs } = request;
     const deliveries =

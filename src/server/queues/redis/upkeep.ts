@@ -29,7 +29,7 @@ export class Upkeep {
   private readonly arrangedAtMs = new Map<string, number>();
 
   constructor(
-    private readonly ask: Ask,
+    private readonly call: Ask,
     /** Returns a cluster-wide unique id for a rebuild. */
     private readonly nextMark: () => string,
   ) {}
@@ -52,7 +52,7 @@ export class Upkeep {
       // The cursor is binary. As a string it would go back to Redis in UTF-8, and the rebuild would skip messages.
       let [part, from]: readonly [Buffer | "", Buffer | ""] = ["", ""];
       do {
-        const { reply } = await this.ask("arrange", queue, [mark, part, from]);
+        const { reply } = await this.call("arrange", queue, [mark, part, from]);
         [part, from] = reply as readonly [Buffer, Buffer];
       } while (part.length > 0);
       if (this.arrangedAtMs.size >= MAX_KNOWN) this.arrangedAtMs.clear();
@@ -61,7 +61,7 @@ export class Upkeep {
   }
 
   private async advance(queue: string): Promise<void> {
-    while (((await this.ask("advance", queue, [])).left & left.due) !== 0);
+    while (((await this.call("advance", queue, [])).left & left.due) !== 0);
   }
 
   private mayArrange(queue: string): boolean {

@@ -89,7 +89,7 @@ export class WaitingReceivers {
     this.present += 1;
     try {
       const { heard } = this;
-      const { deliveries, ends = [], isSuperseded = false } = await this.ask(request, subscribing?.worker);
+      const { deliveries, ends = [], isSuperseded = false } = await this.take(request, subscribing?.worker);
       subscribing?.onApplied(ends);
       if (deliveries.length > 0 || isSuperseded || ends.some((end) => end !== "done")) return deliveries;
       if (!this.entering.delete(request) || signal?.aborted === true) {
@@ -124,7 +124,7 @@ export class WaitingReceivers {
   }
 
   /** Checks for messages now. */
-  look(): void {
+  poll(): void {
     this.heard += 1;
     if (!this.isLooking) void this.share();
   }
@@ -133,7 +133,7 @@ export class WaitingReceivers {
   async reregister(): Promise<void> {
     await Promise.all(
       [...this.waiting].map(async (one) => {
-        const taken = await this.ask(one, one.worker).catch(() => undefined);
+        const taken = await this.take(one, one.worker).catch(() => undefined);
         if (taken === undefined) return;
         if (taken.isSuperseded === true) this.dismiss(one);
         else if (taken.deliveries.length > 0) this.hand(one, taken.deliveries);
@@ -141,7 +141,7 @@ export class WaitingReceivers {
     );
   }
 
-  private async ask({ name, max, visibilityMs }: WaitRequest, worker: WorkerRequest | undefined): Promise<Taken> {
+  private async take({ name, max, visibilityMs }: WaitRequest, worker: WorkerRequest | undefined): Promise<Taken> {
     const asked = { max, visibilityMs, receivers: { type: "enter", name }, worker } as const;
     const taken = await this.store.take(this.queue, asked);
     if (taken.deliveries.length === 0) this.lookIn(taken.nextInMs);
@@ -165,7 +165,7 @@ export class WaitingReceivers {
     signal?.addEventListener("abort", abort, { once: true });
     this.waiting.add(waiting);
     // The only notification may have arrived between the first call and this line.
-    if (heard !== this.heard) this.look();
+    if (heard !== this.heard) this.poll();
     try {
       return await promise;
     } finally {
@@ -258,7 +258,7 @@ export class WaitingReceivers {
     this.timerAtMs = atMs;
     this.timer = setTimeout(() => {
       this.timerAtMs = Number.POSITIVE_INFINITY;
-      this.look();
+      this.poll();
     }, ms + 1);
   }
 

@@ -52,7 +52,7 @@ export function machineHistory(
       continue;
     }
     const command = permits ? drawPermits(random, i, harness) : draw(random, i, harness);
-    const asked = history.ask(command, invokedMs);
+    const asked = history.invoke(command, invokedMs);
     const sequence = harness.next();
     harness.propose(command, { sequence });
     if (random.chance(lost)) {

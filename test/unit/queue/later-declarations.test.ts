@@ -22,7 +22,7 @@ describe("a setting and a message attribute of a later level", () => {
 
   test("are refused below their level, without an effect", () => {
     const { configured, published, unused, used } = later.below;
-    expect([configured.error, published.error]).toEqual(["feature_level", "feature_level"]);
+    expect([configured.error.code, published.error.code]).toEqual(["feature_level", "feature_level"]);
     expect(used.hash).toBe(unused.hash);
   });
 

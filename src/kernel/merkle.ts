@@ -56,11 +56,6 @@ export function pathIn(levels: MerkleLevels, index: number): Uint8Array[] {
   return path;
 }
 
-/** Like {@link pathIn}, for callers that need only one path from the tree. */
-export function merklePath(sha256: Sha256, leaves: readonly Uint8Array[], index: number): Uint8Array[] {
-  return pathIn(merkleLevels(sha256, leaves), index);
-}
-
 /**
  * The root to which the path leads from leaf `index` of `size` (RFC 9162 §2.1.3.2).
  *

@@ -3,7 +3,7 @@ import type { Sha256 } from "../kernel/digest.ts";
 import { type MerkleLevels, merkleLevels, pathIn } from "../kernel/merkle.ts";
 import { bundleLeaf } from "../pbft/content.ts";
 import type { CommitCertificate, ExecutedCertificate, ReplicaId, PbftRequest } from "../pbft/types.ts";
-import { type BatchSummary, batchLeaf, resultLeaf } from "./entries.ts";
+import { resultLeaf } from "./entries.ts";
 import type { BatchExecution } from "./ledger.ts";
 
 /** A Merkle inclusion proof: a leaf's index, the tree's size and the sibling hashes up to the root. */
@@ -100,12 +100,6 @@ export function proveEntry(
   certificates: Pick<EntryProof, "commit" | "executed" | "inHistory">,
 ): EntryProof {
   return new BatchProver(sha256, execution).prove(sequence, certificates);
-}
-
-/** A batch's inclusion path in the history. @param summaries all batches of that history */
-export function placeInHistory(sha256: Sha256, summaries: readonly BatchSummary[], batch: number): InclusionProof {
-  const leaves = summaries.map((summary) => batchLeaf(sha256, summary));
-  return placeIn(merkleLevels(sha256, leaves), batch - 1);
 }
 
 function placeIn(levels: MerkleLevels, index: number): InclusionProof {

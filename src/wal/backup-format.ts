@@ -2,7 +2,7 @@ import { ByteReader, ByteWriter, DecodeError } from "../kernel/bytes.ts";
 import { crc32c } from "../kernel/crc32c.ts";
 import type { GroupId, Snapshot } from "../raft/types.ts";
 import { readU32, readU64, writeU32, writeU64 } from "./integers.ts";
-import { SNAPSHOT_HEAD_BYTES, encodeSnapshotHead } from "./snapshot-header.ts";
+import { encodeSnapshotHead } from "./snapshot-header.ts";
 
 /**
  * A backup is one file: a header, then each group's snapshot (header and content, as in a snapshot file), then a
@@ -75,12 +75,6 @@ export class BackupWriter {
     this.crc = crc32c(bytes, 0, bytes.length, this.crc);
     return bytes;
   }
-}
-
-/** The size of a whole backup. */
-export function backupBytes(head: BackupHead, snapshots: readonly Snapshot[]): number {
-  const contents = snapshots.reduce((sum, { totalBytes }) => sum + SNAPSHOT_HEAD_BYTES + totalBytes, 0);
-  return new BackupWriter().head(head).length + contents + BACKUP_END_BYTES;
 }
 
 /** The header's total size, read from its first {@link BACKUP_PREFIX_BYTES}. Undefined if this is not a backup. */

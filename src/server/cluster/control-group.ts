@@ -11,6 +11,7 @@ import type { SecurityConfiguration } from "../configuration.ts";
 import type { StoppedGroup } from "./stopped-group.ts";
 import type { ClientPortStatus } from "../tls/client-port.ts";
 import type { TlsStatus } from "../tls/node-tls.ts";
+import type { EngineStatistics } from "../../engine/statistics.ts";
 
 /** A request ended without a result from the state machine. */
 export class GroupError extends Error {
@@ -228,34 +229,22 @@ export interface MemberStatus {
   readonly matchIndex: number | undefined;
 }
 
+type EngineCounters = {
+  readonly [Name in keyof EngineStatistics]: EngineStatistics[Name] extends number ? number : Histogram;
+};
+
 /** Plain counters, read by the metrics route; nothing here is computed per request. */
-export interface NodeStatistics {
-  readonly elections: number;
-  readonly leaderChanges: number;
-  readonly transfers: number;
-  readonly transfersFailed: number;
-  readonly configurationChanges: number;
+export interface NodeStatistics extends EngineCounters {
   readonly turns: number;
-  readonly flushes: number;
   readonly flushedBytes: number;
-  readonly flushedEntries: number;
-  readonly appliedEntries: number;
-  readonly proposals: number;
-  readonly forwarded: number;
-  readonly readRounds: number;
   /** Damaged logs that were reset for repair at startup. */
   readonly repairs: number;
-  readonly refilledEntries: number;
   readonly framesSent: number;
   readonly framesReceived: number;
   readonly framesDropped: number;
   /** Refused peer connections by reason. */
   readonly peerRefusals?: Readonly<Partial<Record<string, number>>>;
   readonly outstandingOperations: number;
-  /** Durations of fdatasync in ms, as a cumulative histogram. */
-  readonly fsyncMs: Histogram;
-  /** Times from submitting a command until it is applied. */
-  readonly replicationMs: Histogram;
   /** Lengths of engine turns in ms (rule D10). */
   readonly turnMs: Histogram;
   readonly longestTurnMs: number;
@@ -264,12 +253,6 @@ export interface NodeStatistics {
   /** The delay between a turn becoming due and starting, in ms. */
   readonly turnWaitMs: Histogram;
   readonly longestTurnWaitMs: number;
-  readonly snapshotsTaken: number;
-  readonly snapshotsFailed: number;
-  /** Snapshots from a leader that were installed, and snapshots or chunks that were rejected. */
-  readonly snapshotsInstalled: number;
-  readonly snapshotsRefused: number;
-  readonly snapshotBytesSent: number;
 }
 
 export interface Histogram {

@@ -174,46 +174,23 @@ export interface StatisticsSources {
   readonly loop: Pick<EventLoopTurns, "waitMs" | "longestWaitMs">;
 }
 
-export function nodeStatistics({
-  engine: { statistics, turns },
-  groups,
-  peers,
-  log,
-  loop,
-}: StatisticsSources): NodeStatistics {
-  const engine = statistics;
+export function nodeStatistics({ engine, groups, peers, log, loop }: StatisticsSources): NodeStatistics {
+  const { statistics, turns } = engine;
   return {
-    elections: engine.elections,
-    leaderChanges: engine.leaderChanges,
-    transfers: engine.transfers,
-    transfersFailed: engine.transfersFailed,
-    configurationChanges: engine.configurationChanges,
+    // oxlint-disable-next-line typescript/no-misused-spread -- the class has only fields
+    ...statistics,
     turns: turns.durationMs.count,
-    flushes: engine.flushes,
     flushedBytes: log.flushedBytes,
-    flushedEntries: engine.flushedEntries,
-    appliedEntries: engine.appliedEntries,
-    proposals: engine.proposals,
-    forwarded: engine.forwarded,
-    readRounds: engine.readRounds,
     repairs: Number(log.repair !== undefined),
-    refilledEntries: engine.refilledEntries,
     framesSent: peers.framesSent,
     framesReceived: peers.framesReceived,
     framesDropped: peers.framesDropped,
     peerRefusals: peers.refusalsByReason,
     outstandingOperations: groups.outstandingCount,
-    fsyncMs: engine.flushMs,
-    replicationMs: engine.replicationMs,
     turnMs: turns.durationMs,
     longestTurnMs: turns.longestMs,
     longTurns: turns.overBudget,
     turnWaitMs: loop.waitMs,
     longestTurnWaitMs: loop.longestWaitMs,
-    snapshotsTaken: engine.snapshotsTaken,
-    snapshotsFailed: engine.snapshotsFailed,
-    snapshotsInstalled: engine.snapshotsInstalled,
-    snapshotsRefused: engine.snapshotsRefused,
-    snapshotBytesSent: engine.snapshotBytesSent,
   };
 }

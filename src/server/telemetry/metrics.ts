@@ -98,8 +98,8 @@ function addStatus(page: Exposition, { nodeId, version, groups }: NodeStatus): v
 }
 
 function addEngine(page: Exposition, statistics: NodeStatistics): void {
-  const { fsyncMs, replicationMs, turnMs, turnWaitMs, longTurns, peerRefusals } = statistics;
-  page.histogram("mufakat_log_fsync_seconds", "Duration of fdatasync of the log in seconds.", fsyncMs);
+  const { flushMs, replicationMs, turnMs, turnWaitMs, longTurns, peerRefusals } = statistics;
+  page.histogram("mufakat_log_fsync_seconds", "Duration of fdatasync of the log in seconds.", flushMs);
   page.histogram(
     "mufakat_replication_duration_seconds",
     "Time from submitting a command on this node until it is committed and applied, in seconds.",

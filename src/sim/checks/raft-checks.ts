@@ -58,10 +58,6 @@ export class RaftChecks {
     return this.committedTerms.length - 1;
   }
 
-  get highestTerm(): number {
-    return Math.max(0, ...this.leaders.keys());
-  }
-
   started(node: ReplicaId, log: GroupLog | undefined, snapshots: DurableSnapshots, corrupted: boolean): void {
     this.disk(node).recovered(log, corrupted);
     this.snapshots[node] = snapshots;

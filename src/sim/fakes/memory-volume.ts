@@ -134,15 +134,6 @@ export class MemoryVolume implements Volume {
     this.dropPending(random);
   }
 
-  /** A power cut that keeps exactly the unsynced sectors that `keep` selects. */
-  crashPowerKeeping(keep: (name: string, sector: number) => boolean): void {
-    for (const [name, file] of this.files) {
-      for (const sector of file.dirty) if (keep(name, sector)) store(file, sector);
-      this.forgetCache(file);
-    }
-    this.dropPending(() => 1);
-  }
-
   /**
    * Fails the next sync as Linux does: the pages are marked clean without reaching the disk, and a process that reopens
    * the file reads them from the cache (Rebello et al., "Can Applications Recover from fsync Failures?", 2020).

@@ -265,7 +265,7 @@ export const emptyStatistics: NodeStatistics = {
   framesDropped: 20,
   outstandingOperations: 10,
   replicationMs: { bounds: [1], buckets: [0, 0], count: 0, sum: 0 },
-  fsyncMs: { bounds: [1, 10], buckets: [5, 3, 1], count: 9, sum: 60 },
+  flushMs: { bounds: [1, 10], buckets: [5, 3, 1], count: 9, sum: 60 },
   turnMs: { bounds: [1, 10], buckets: [9, 1, 0], count: 10, sum: 8 },
   longestTurnMs: 7,
   longTurns: { flush: 3, apply: 0 },

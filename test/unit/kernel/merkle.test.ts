@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import { merkleLeaf, merklePath, merkleRoot, rootOfPath } from "../../../src/kernel/merkle.ts";
+import { merkleLeaf, merkleLevels, merkleRoot, pathIn, rootOfPath } from "../../../src/kernel/merkle.ts";
 import { HistoryTree } from "../../../src/ledger/history-tree.ts";
 import { simSha256 as sha256 } from "../../../src/sim/ledger/sim-keys.ts";
 
@@ -49,7 +49,7 @@ describe("a Merkle tree", () => {
       const leaves = leavesOf(size);
       const root = merkleRoot(sha256, leaves).toHex();
       for (const [index, leaf] of leaves.entries()) {
-        const path = merklePath(sha256, leaves, index);
+        const path = pathIn(merkleLevels(sha256, leaves), index);
         expect(rootOfPath(sha256, leaf, { index, size }, path)?.toHex()).toBe(root);
         expect(rootOfPath(sha256, leaves[(index + 1) % size]!, { index, size }, path)?.toHex() === root).toBe(
           size === 1,

@@ -3,11 +3,18 @@ import * as fc from "fast-check";
 import { batchLeaf } from "../../../src/ledger/entries.ts";
 import { completedSubtrees, placeInTree } from "../../../src/ledger/history-path.ts";
 import { LogVerifier, type LoggedBatch } from "../../../src/ledger/log-verifier.ts";
-import { type EntryProof, placeInHistory, proveEntry } from "../../../src/ledger/proof.ts";
+import { type EntryProof, proveEntry } from "../../../src/ledger/proof.ts";
 import { type Genesis, type Verification, Verifier } from "../../../src/ledger/verify.ts";
 import type { ExecutedCertificate } from "../../../src/pbft/types.ts";
 import { simSha256 as sha256 } from "../../../src/sim/ledger/sim-keys.ts";
 import { PbftCluster, testRealm } from "../../support/ledger/pbft-cluster.ts";
+import { merkleLevels, pathIn } from "../../../src/kernel/merkle.ts";
+
+/** Builds the whole tree, which the product avoids. */
+function placeInHistory(summaries: readonly Parameters<typeof batchLeaf>[1][], batch: number) {
+  const leaves = summaries.map((summary) => batchLeaf(sha256, summary));
+  return { index: batch - 1, size: leaves.length, path: pathIn(merkleLevels(sha256, leaves), batch - 1) };
+}
 
 const cluster = new PbftCluster(4);
 for (let i = 0; i < 24; i++) {
@@ -30,7 +37,7 @@ function proofOf(batch: number, certificate: ExecutedCertificate, place: number)
   const inHistory =
     certificate.batch === batch
       ? { index: batch - 1, size: batch, path: execution.historyPath }
-      : placeInHistory(sha256, executions.slice(0, certificate.batch), batch);
+      : placeInHistory(executions.slice(0, certificate.batch), batch);
   const sequence = execution.firstSequence + place;
   return proveEntry(sha256, execution, sequence, { commit, executed: certificate, inHistory });
 }
@@ -55,7 +62,7 @@ describe("a proof of an entry", () => {
     for (let size = 1; size <= executions.length; size++) {
       for (let batch = 1; batch <= size; batch++) {
         const place = placeInTree(sha256, batch, size, (index, level) => subtrees[index]![level]!);
-        expect(place).toEqual(placeInHistory(sha256, executions.slice(0, size), batch));
+        expect(place).toEqual(placeInHistory(executions.slice(0, size), batch));
       }
     }
   });

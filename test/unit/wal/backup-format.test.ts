@@ -8,7 +8,6 @@ import {
   BACKUP_FORMAT,
   type BackupHead,
   MAX_BACKUP_FIELD_BYTES,
-  backupBytes,
 } from "../../../src/wal/backup-format.ts";
 import { BackupReader } from "../../../src/wal/backup-reader.ts";
 import { readU32, writeU32 } from "../../../src/wal/integers.ts";
@@ -80,13 +79,6 @@ describe("a backup", () => {
         expect(found.ended).toEqual(states.map((_, group) => group));
       }),
     );
-  });
-
-  test("has the predicted size", () => {
-    const states = [content(1), content(70_000)];
-    const head = { ...backupHead, groups: states.length };
-    const snapshots = states.map((state) => snapshotOf(state));
-    expect(backupBytes(head, snapshots)).toBe(backupFile(states).length);
   });
 
   test("truncated at any position is refused", () => {

@@ -67,7 +67,7 @@ export class Monitor {
 
   figures(): Omit<Figures, "cluster" | "cache"> {
     const { statistics, http, cache, ledger } = this.sources;
-    const { fsyncMs, turnMs } = statistics();
+    const { flushMs, turnMs } = statistics();
     const { user, system } = process.cpuUsage();
     return {
       started_at_ms: Math.round(performance.timeOrigin),
@@ -78,7 +78,7 @@ export class Monitor {
       last_event: this.timeline.lastId,
       published: this.addresses(),
       requests: [...http.routes].flatMap(requestFigures),
-      fsync: durations(fsyncMs),
+      fsync: durations(flushMs),
       turns: durations(turnMs),
       cache_ring: { replicas: cache.ring.nodes, virtual_nodes: cache.ring.virtualNodes },
       ledger: ledger === undefined ? null : { ...statusOf(ledger), ...ledger.host.replica.progress },

@@ -39,7 +39,8 @@ export function jobsOf(files: readonly string[], isLong: boolean): Job[] {
       inputs: [...own.map((file) => `./${file}`), `--timeout=${2 * MINUTE_MS}`],
       deadlineMs: (isBackground ? 60 : 20) * MINUTE_MS,
       isBackground,
-      environment: environmentOf(name),
+      // The long simulation computes for minutes, which repays every optimization.
+      environment: isBackground ? {} : environmentOf(name),
     };
   });
   return jobs.toSorted((a, b) => Number(LONGEST.test(b.name)) - Number(LONGEST.test(a.name)));

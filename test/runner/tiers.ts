@@ -15,7 +15,6 @@ const QUICK_FILES = [
   "test/integration/client-cache-ledger.test.ts",
   "test/integration/client-conformance.test.ts",
   "test/integration/client-locks.test.ts",
-  "test/integration/ledger.test.ts",
   "test/integration/limits.test.ts",
   "test/integration/multi-locks.test.ts",
   "test/integration/queue-clients.test.ts",

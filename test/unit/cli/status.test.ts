@@ -4,6 +4,7 @@ import { join } from "node:path";
 import { certifyNode, createAuthority } from "../../../src/server/tls/signing.ts";
 import { cli } from "../../support/cli/cli-context.ts";
 import { credentialsOf, days } from "../../support/cluster/node-certificates.ts";
+import { freePorts } from "../../support/free-ports.ts";
 import { temporaryDirectory } from "../../support/temporary-directory.ts";
 
 const servers: Bun.Server<undefined>[] = [];
@@ -53,12 +54,8 @@ function cluster(nodeId: string, leader: string | null, ports: Readonly<Record<s
   };
 }
 
-/** Returns a free port below 64536. */
 function freePort(): number {
-  const probe = Bun.listen({ hostname: "127.0.0.1", port: 0, socket: { data() {} } });
-  const { port } = probe;
-  probe.stop(true);
-  return port < 64_000 ? port : port - 2_000;
+  return freePorts(1)[0]!;
 }
 
 describe("status", () => {

@@ -6,12 +6,13 @@ import { ByteReader, ByteWriter, DecodeError } from "./bytes.ts";
  *
  * 1: locks, semaphores, sessions and fences. 2: membership changes. 3: shard placement. 4: the cache roster.
  * 5: ledger messages. 6: corrections to locks and queues. 7: request ids, subscriptions and cache fills.
- * 8: identifiers that start from the clock, and the record of a restore.
+ * 8: identifiers that start from the clock, and the record of a restore. 9: control over failures, named workers and
+ * interval schedules.
  *
  * The control group begins at level 1 and shards at level 2. Every release supports at least level 5, so groups rise
  * straight to 5 or higher, and the control group never runs at levels 2–4.
  */
-export const FEATURE_LEVEL = 8;
+export const FEATURE_LEVEL = 9;
 
 /** From this level on, a group's configuration can change and records facts about its nodes. */
 export const MEMBERSHIP_LEVEL = 2;
@@ -42,6 +43,12 @@ export const CLIENT_LEVEL = 7;
  * group records a restore. Validators log their newest certificate and announce whether they sign.
  */
 export const RESTORE_LEVEL = 8;
+
+/**
+ * From this level on, a worker can steer what follows a failure, shards know their workers by name, and a schedule can
+ * have an interval and skip a tick.
+ */
+export const WORKER_LEVEL = 9;
 
 /** The control group's level until an entry raises it. */
 export const FIRST_FEATURE_LEVEL = 1;

@@ -3,16 +3,14 @@ import { type Clock, systemClock } from "./clock.ts";
 import { type Cluster, clusterOver } from "./cluster.ts";
 import { MufakatError } from "./errors.ts";
 import { type Fetch, httpTransport } from "./http-transport.ts";
+import { networkOf } from "./runtime.ts";
 import { type SocketClass, socketTransport } from "./socket-transport.ts";
 import type { Transport } from "./transport.ts";
 
 export interface ConnectOptions {
   /** A bearer token. Defaults to MUFAKAT_TOKEN. */
   readonly token?: string | undefined;
-  /**
-   * The text of the cluster's `ca.pem`, to trust instead of the public CAs. Only Bun supports it: Node reads the file
-   * that NODE_EXTRA_CA_CERTS names, and Deno that of DENO_CERT.
-   */
+  /** The text of the cluster's `ca.pem`, to trust instead of the public CAs. Node, Bun and Deno support it. */
   readonly ca?: string | undefined;
   /** How long a call may take with its retries, on top of any wait that it asks for. Defaults to 15,000. */
   readonly timeoutMs?: number | undefined;
@@ -29,7 +27,6 @@ export interface ConnectOptions {
   /** Wraps each call in a span, and supplies its W3C `traceparent`: see docs/reference/client.md. */
   readonly trace?: TraceHook | undefined;
   readonly fetch?: Fetch | undefined;
-  /** For Node 20, which has none of its own: pass the class of the `ws` package. */
   readonly WebSocket?: SocketClass | undefined;
   readonly clock?: Clock | undefined;
 }
@@ -60,42 +57,22 @@ export function connect(
   const { clock = systemClock, ca } = options;
   if (ca !== undefined && urls.some((url) => url.startsWith("http:")))
     throw badOption("`ca` needs https:// addresses.");
-  return clusterOver(new Caller({ ...options, urls, clock, transport: transportOf(trusting(options), clock) }));
-}
-
-/** Applies `ca` through the `tls` option of Bun's `fetch` and `WebSocket`. The standard interfaces have none. */
-function trusting(options: ConnectOptions): ConnectOptions {
-  if (options.ca === undefined) return options;
-  if (!("Bun" in globalThis)) {
-    throw badOption("Only Bun supports `ca`: name the cluster's ca.pem in NODE_EXTRA_CA_CERTS (Deno: DENO_CERT).");
-  }
-  if (!options.ca.includes("-----BEGIN")) throw badOption("`ca` must be the text of ca.pem, not its path.");
-  const tls = { ca: options.ca };
-  return {
-    ...options,
-    fetch: (url, init) => (options.fetch ?? fetch)(url, { ...init, tls } as RequestInit),
-    WebSocket:
-      options.WebSocket ??
-      class extends (WebSocket as SocketClass) {
-        constructor(url: string, protocol: string) {
-          super(url, { protocol, tls } as never);
-        }
-      },
-  };
+  if (ca?.includes("-----BEGIN") === false) throw badOption("`ca` must be the text of ca.pem, not its path.");
+  return clusterOver(new Caller({ ...options, urls, clock, transport: transportOf(options, clock) }));
 }
 
 function transportOf(options: ConnectOptions, clock: Clock): Transport {
-  const { transport, fetch, WebSocket = globalThis.WebSocket as SocketClass | undefined } = options;
+  const { transport } = options;
   if (typeof transport === "function") return transport;
   const token = (options.token ?? variable("MUFAKAT_TOKEN"))?.trim() || undefined;
   if (token !== undefined && !/^[ -~]+$/.test(token)) throw badOption("The token must be printable ASCII.");
+  const { fetch, WebSocket } = networkOf(options);
   const http = httpTransport({ clock, fetch, token });
   const socket = WebSocket && socketTransport({ clock, WebSocket, token });
   if (transport === "http") return http;
   if (transport === undefined) return socket === undefined ? http : withFallback(socket, http);
   if (transport !== "connection") throw badOption('transport must be "http" or "connection".');
-  if (socket === undefined)
-    throw badOption("This runtime has no WebSocket: pass the one of the `ws` package, or use HTTP.");
+  if (socket === undefined) throw badOption("This runtime has no WebSocket: use HTTP.");
   return (url, events) =>
     socket(url, events).catch(async (error: MufakatError) => {
       // Only HTTP can tell why a TLS handshake failed.

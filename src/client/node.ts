@@ -1,0 +1,12 @@
+// The `mufakat` package on Node, Bun and Deno: the same interface as `index.ts`, with what needs their modules.
+import { AsyncLocalStorage } from "node:async_hooks";
+import { hostname } from "node:os";
+import { nodeNetwork } from "./node/network.ts";
+import { runtime } from "./runtime.ts";
+
+runtime.asyncHooks = { AsyncLocalStorage };
+runtime.os = { hostname };
+// Bun's own WebSocket can be destroyed, and takes a CA.
+if (!("Bun" in globalThis)) runtime.network = nodeNetwork;
+
+export * from "./index.ts";

@@ -1,0 +1,37 @@
+import type { IncomingMessage } from "node:http";
+import { Agent, request } from "node:https";
+import { buffer } from "node:stream/consumers";
+import { WebSocket } from "ws";
+import type { Fetch } from "../http-transport.ts";
+import type { Network } from "../runtime.ts";
+
+/** Uses `ws`: Node 20 has no WebSocket, and those of later versions and of Deno cannot be destroyed. */
+export function nodeNetwork(ca: string | undefined): Network {
+  // Release 0.2.0 does not limit the size of its frames.
+  const options = { perMessageDeflate: false, maxPayload: 0, ...(ca !== undefined && { ca }) };
+  return {
+    fetch: ca === undefined ? undefined : fetchTrusting(ca),
+    WebSocket: class extends WebSocket {
+      constructor(url: string, protocol: string) {
+        super(url, protocol, options);
+      }
+    },
+  };
+}
+
+/** The part of `fetch` that the client uses. The standard one takes no CA. */
+function fetchTrusting(ca: string): Fetch {
+  // An idle connection ends before the node would close it under a new request.
+  const agent = new Agent({ ca, keepAlive: true, timeout: 4_000 });
+  return async (url, { method, headers, body, signal }) => {
+    const reply = await new Promise<IncomingMessage>((resolve, reject) => {
+      const options = { agent, method, headers: headers as Record<string, string>, signal: signal ?? undefined };
+      request(url, options, resolve)
+        .on("error", reject)
+        .end(body ?? undefined);
+    });
+    const bytes = await buffer(reply);
+    const init = { status: reply.statusCode ?? 0, headers: reply.headers as Record<string, string> };
+    return new Response(bytes.length === 0 ? null : bytes, init);
+  };
+}

@@ -1,0 +1,71 @@
+import { MufakatError } from "./errors.ts";
+import type { Fetch } from "./http-transport.ts";
+import type { SocketClass } from "./socket-transport.ts";
+
+/** The part of `node:async_hooks` that the client uses. */
+interface AsyncHooks {
+  readonly AsyncLocalStorage: { snapshot(): <Result>(run: () => Result) => Result };
+}
+
+/** The means to reach a node. */
+export interface Network {
+  readonly fetch?: Fetch | undefined;
+  readonly WebSocket?: SocketClass | undefined;
+}
+
+/** What the standard web interfaces lack. A member is undefined where the runtime lacks it too. */
+interface Runtime {
+  asyncHooks: AsyncHooks | undefined;
+  os: { hostname(): string } | undefined;
+  /** Has sockets that can be destroyed, and trusts `ca` instead of the public CAs. */
+  network?: (ca: string | undefined) => Network;
+}
+
+interface Globals {
+  readonly process?: { readonly pid?: number; getBuiltinModule(name: string): never };
+  readonly Deno?: { readonly permissions: { querySync(permission: object): { readonly state: string } } };
+  /** The Edge runtime of Next.js has it as a global. */
+  readonly AsyncLocalStorage?: AsyncHooks["AsyncLocalStorage"];
+}
+
+const { process, Deno, AsyncLocalStorage } = globalThis as unknown as Globals;
+
+/** `node.ts` completes it, because early releases of Node 20 lack `getBuiltinModule`. */
+export const runtime: Runtime = {
+  asyncHooks: AsyncLocalStorage ? { AsyncLocalStorage } : builtin("node:async_hooks"),
+  os: undefined,
+};
+
+/** The host and the pid, where the runtime has them. Deno would otherwise prompt for the permission, or throw. */
+export function processName(): string | undefined {
+  const isAllowed = (Deno?.permissions.querySync({ name: "sys", kind: "hostname" }).state ?? "granted") === "granted";
+  const host = isAllowed ? (runtime.os ?? builtin("node:os"))?.hostname() : "deno";
+  return host && `${host}:${process?.pid}`;
+}
+
+/** Completes the application's `fetch` and `WebSocket` with the runtime's, and applies `ca` to those. */
+export function networkOf({ ca, fetch, WebSocket }: Network & { readonly ca?: string | undefined }): Network {
+  const own = runtime.network?.(ca) ?? { WebSocket: globalThis.WebSocket as SocketClass | undefined };
+  if (ca === undefined || runtime.network) return { fetch: fetch ?? own.fetch, WebSocket: WebSocket ?? own.WebSocket };
+  if (!("Bun" in globalThis)) throw new MufakatError("bad_request", "Only Node, Bun and Deno support `ca`.");
+  const tls = { ca };
+  return {
+    fetch: (url, init) => (fetch ?? globalThis.fetch)(url, { ...init, tls } as RequestInit),
+    WebSocket:
+      WebSocket ??
+      class extends (own.WebSocket as SocketClass) {
+        constructor(url: string, protocol: string) {
+          super(url, { protocol, tls } as never);
+        }
+      },
+  };
+}
+
+function builtin(name: string): undefined {
+  try {
+    return process?.getBuiltinModule(name);
+  } catch {
+    // The function is missing, or is a stand-in that throws.
+    return undefined;
+  }
+}

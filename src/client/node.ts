@@ -9,4 +9,5 @@ runtime.os = { hostname };
 // Bun's own WebSocket can be destroyed, and takes a CA.
 if (!("Bun" in globalThis)) runtime.network = nodeNetwork;
 
+// oxlint-disable-next-line oxc/no-barrel-file -- the two entries must have the same exports
 export * from "./index.ts";

@@ -1,8 +1,10 @@
 /** The part of the `ws` package that the Node build uses. */
 declare module "ws" {
-  export const WebSocket: new (
-    url: string,
-    protocol: string,
-    options?: object,
-  ) => import("../socket-transport.ts").Socket;
+  export class WebSocket {
+    constructor(url: string, protocol: string, options?: object);
+    send(text: string): void;
+    close(code?: number): void;
+    terminate(): void;
+    addEventListener(type: string, listener: (event: never) => void): void;
+  }
 }

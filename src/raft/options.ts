@@ -28,6 +28,8 @@ export interface RaftOptions {
   /** Election timeouts lie in [this, 2 × this). Votes are refused for this long after hearing the leader (rule R1). */
   readonly electionTimeoutMs: number;
   readonly heartbeatIntervalMs: number;
+  /** The most that one heartbeat round adds to the lease clock. Defaults to two intervals (rule T1). */
+  readonly maxLeaseStepMs?: number | undefined;
   /** Uniform in [0, 1). */
   readonly random: () => number;
   readonly maxUncommittedBytes: number;

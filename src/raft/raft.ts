@@ -84,7 +84,7 @@ export class Raft {
     this.outbox = new Outbox(log.lastIndex);
     this.ballot = new Ballot(hardState, log, this.outbox);
     const initialMs = log.restarted ? log.lastLeaseTimeMs : leaseTimeMs;
-    this.leaseTime = new LeaseTime(initialMs, log.lastTerm, 2 * options.heartbeatIntervalMs);
+    this.leaseTime = new LeaseTime(initialMs, log.lastTerm, options.maxLeaseStepMs ?? 2 * options.heartbeatIntervalMs);
     if (log.restarted) this.outbox.restart(log.compacted);
     this.snapshots = new Snapshots(options, log, this.outbox, this, () => this.leadership);
     this.lastTickMs = nowMs;

@@ -142,6 +142,7 @@ class Node implements RunningNode {
       configuration,
       identity: directory.identity,
       founders,
+      clock: systemClock,
       engine,
       groups,
       group,

@@ -1,4 +1,5 @@
 import type { Engine } from "../engine/engine.ts";
+import type { NodeClock } from "../io/clocks.ts";
 import type { DirectoryIdentity } from "../io/disk/directory-identity.ts";
 import type { Configuration } from "../raft/types.ts";
 import type { AccessGate } from "./access/gate.ts";
@@ -20,6 +21,8 @@ export interface Subsystem extends Partial<Handlers> {
   readonly metrics?: SubsystemMetrics | undefined;
   /** Does periodic work outside the engine's loop, at least four times a second. */
   tick?(): void;
+  /** The wall time at which the next {@link tick} has work, as the last one found. */
+  dueAtMs?(): number;
   /** Ends the requests that wait, so that the connections can drain. */
   refuse?(): void | Promise<void>;
   /** Hands over to the other nodes. The engine still runs, and no request does. A broken node skips this. */
@@ -36,6 +39,7 @@ export interface NodeContext {
   readonly identity: DirectoryIdentity;
   /** The members that the cluster was created with. */
   readonly founders: Configuration;
+  readonly clock: NodeClock;
   readonly engine: Engine;
   readonly groups: HostedGroups;
   readonly group: EngineControlGroup;
@@ -49,6 +53,8 @@ export interface NodeContext {
   /** Returns the reason if the nodes disagree about their queue store. */
   readonly queueConflict?: () => string | undefined;
   readonly cacheStore?: OpenStore | undefined;
+  /** Replaces the duration of the cache's lease. */
+  readonly cacheLeaseMs?: number;
   /** Absent if the node does not check tokens. */
   readonly gate?: AccessGate | undefined;
   readonly dial?: DialMember;

@@ -65,6 +65,7 @@ export function startMemoryNode(): MemoryNode {
     configuration: { nodeId: NODE.nodeId, insecure: true },
     identity,
     founders,
+    clock: systemClock,
     engine,
     groups,
     group,

@@ -46,7 +46,7 @@ export interface CacheHostOptions {
   /** Called when this node learns that it was excluded, with the number of values that it discards. */
   readonly onExcluded?: (values: number) => void;
   /** Defaults to {@link LEASE_MS}. Must be the same on all nodes. */
-  readonly leaseMs?: number;
+  readonly leaseMs?: number | undefined;
 }
 
 export type CacheResult =

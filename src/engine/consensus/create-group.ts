@@ -25,6 +25,8 @@ export interface GroupOptions<Command, Result> {
   /** Election timeouts are drawn from [this, 2 × this). */
   readonly electionTimeoutMs: number;
   readonly heartbeatIntervalMs: number;
+  /** See `RaftOptions`. */
+  readonly maxLeaseStepMs?: number;
   /** Defaults to `limits`. The simulator uses smaller bounds so that it reaches them. */
   readonly bounds?: Partial<GroupBounds>;
   /** The number of entries between state-hash comparisons. The simulator uses a small one. */
@@ -63,6 +65,7 @@ export function createGroup<Command, Result>(
       configuration: options.configuration,
       electionTimeoutMs: options.electionTimeoutMs,
       heartbeatIntervalMs: options.heartbeatIntervalMs,
+      maxLeaseStepMs: options.maxLeaseStepMs,
       random: () => random.next(),
       maxUncommittedBytes: bounds.maxUncommittedBytes,
       maxAppendBytes: bounds.maxAppendBytes,

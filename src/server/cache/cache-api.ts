@@ -3,6 +3,7 @@ import type { Durability } from "../queues/backend.ts";
 import { ApiError } from "../../api/errors.ts";
 import { type CacheBackend, CacheError, type CacheHit } from "../../engine/cache/cache-backend.ts";
 import { DurationHistogram } from "../../engine/duration-histogram.ts";
+import { type NodeClock, systemClock } from "../../io/clocks.ts";
 import { Fills } from "./fills.ts";
 import { PlaceholderFilter } from "./placeholders.ts";
 
@@ -10,6 +11,7 @@ import { PlaceholderFilter } from "./placeholders.ts";
 const LOCAL_HIT_BOUNDS_MS = [0.002, 0.005, 0.01, 0.02, 0.05, 0.1, 0.2, 0.5, 1, 5] as const;
 
 export interface CacheApiOptions {
+  readonly clock?: NodeClock;
   /** The backend caches a read-only origin, so it never holds a placeholder. */
   readonly isReadOnly?: boolean;
   /** Whether all nodes support fills. Defaults to true. */
@@ -30,12 +32,12 @@ export class CacheApi {
     backend: CacheBackend,
     /** The durability of acknowledged writes (rule C7). Absent without a store. */
     private readonly durability?: () => Durability,
-    { isReadOnly = false, mayFill = () => true }: CacheApiOptions = {},
+    { clock = systemClock, isReadOnly = false, mayFill = () => true }: CacheApiOptions = {},
   ) {
     const filter = new PlaceholderFilter(backend);
     // The filter reads before it deletes, which would send a request to the origin.
     this.backend = isReadOnly ? backend : filter;
-    this.fills = new Fills(filter, mayFill);
+    this.fills = new Fills(filter, mayFill, clock);
   }
 
   /** The fields that a store adds to each write's reply. */

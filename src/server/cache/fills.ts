@@ -7,6 +7,7 @@ import {
   type Precondition,
   type Written,
 } from "../../engine/cache/cache-backend.ts";
+import type { NodeClock } from "../../io/clocks.ts";
 import { contended, isMismatch, MAX_ATTEMPTS, placeholder, type PlaceholderFilter, tokenIn } from "./placeholders.ts";
 
 /** The bounds of the interval at which a node checks a placeholder. A check is local while the line is unchanged. */
@@ -44,18 +45,19 @@ export class Fills {
   constructor(
     private readonly cache: PlaceholderFilter,
     private readonly isEnabled: () => boolean,
+    private readonly clock: NodeClock,
   ) {}
 
   /** Returns the value, or else a token. Waits while another client holds the token. */
   async begin(key: string, { newToken, leaseMs, waitMs, signal }: FillRequest): Promise<FillStart> {
-    const untilMs = performance.now() + waitMs;
+    const untilMs = this.clock.monotonicMs() + waitMs;
     const isAborted = (): boolean => signal?.aborted === true;
     let found = await this.cache.readUnfiltered(key, { signal });
     for (let attempt = 0; !isAborted(); attempt++) {
       if (found === "unreachable") throw new CacheError(found);
       const held = tokenIn(found);
       if (typeof found === "object" && held === undefined) return { type: "found", hit: found };
-      const leftMs = untilMs - performance.now();
+      const leftMs = untilMs - this.clock.monotonicMs();
       if (leftMs <= 0 && (held !== undefined || attempt >= MAX_ATTEMPTS)) break;
       if (held === undefined) {
         const token = newToken();
@@ -119,12 +121,12 @@ export class Fills {
     return new Promise((resolve) => {
       const waiters = this.waiters.get(token) ?? new Set();
       const wake = (): void => {
-        clearTimeout(timer);
+        stopTimer();
         signal?.removeEventListener("abort", wake);
         waiters.delete(wake);
         resolve();
       };
-      const timer = setTimeout(wake, Math.ceil(waitMs));
+      const stopTimer = this.clock.after(Math.ceil(waitMs), wake);
       signal?.addEventListener("abort", wake);
       waiters.add(wake);
       if (!this.waiters.has(token)) void this.watch(key, token, waiters);
@@ -135,7 +137,7 @@ export class Fills {
   private async watch(key: string, token: string, waiters: Set<() => void>): Promise<void> {
     this.waiters.set(token, waiters);
     for (let pollMs = MIN_POLL_MS; waiters.size > 0; pollMs = Math.min(pollMs + 1, MAX_POLL_MS)) {
-      await new Promise((resolve) => setTimeout(resolve, pollMs));
+      await new Promise<void>((resolve) => this.clock.after(pollMs, resolve));
       if (tokenIn(await this.cache.inspect(key).catch(() => undefined)) !== token) break;
     }
     this.waiters.delete(token);

@@ -1,7 +1,6 @@
 import { CacheHost } from "../../engine/cache/cache-host.ts";
 import { EngineCache } from "../../engine/cache/engine-cache.ts";
 import { OriginCache } from "../../engine/cache/origin-cache.ts";
-import { systemClock } from "../../io/clocks.ts";
 import { systemRandom } from "../../io/crypto/random.ts";
 import { CLIENT_LEVEL, CORRECTIONS_LEVEL } from "../../kernel/feature-level.ts";
 import { cacheBacking } from "./backing.ts";
@@ -24,14 +23,16 @@ export interface CacheSubsystem extends Subsystem {
 }
 
 /** Connects a node's cache to its engine, its store or origin, and the API. */
-export function openCache({ configuration, engine, groups, group, cacheStore, log }: NodeContext): CacheSubsystem {
+export function openCache(context: NodeContext): CacheSubsystem {
+  const { configuration, clock, engine, groups, group, cacheStore, log } = context;
   const { maxEntries, maxBytes } = configuration.cache ?? DEFAULT_CACHE;
   const bounds = { maxEntries, maxBytes };
   const machine = group.state;
   const host = new CacheHost(
     {
       bounds,
-      clock: systemClock,
+      clock,
+      leaseMs: context.cacheLeaseMs,
       random: systemRandom,
       group: groups.control,
       roster: () => machine.roster.current,
@@ -44,9 +45,10 @@ export function openCache({ configuration, engine, groups, group, cacheStore, lo
   engine.addCache(host);
   const backend =
     cacheStore?.store.servedBy === "origin"
-      ? new OriginCache(host, { ...bounds, origin: cacheStore.store, nowMs: () => systemClock.monotonicMs() })
+      ? new OriginCache(host, { ...bounds, origin: cacheStore.store, nowMs: () => clock.monotonicMs() })
       : new EngineCache(host, bounds);
   const api = new CacheApi(backend, cacheStore?.durability, {
+    clock,
     isReadOnly: backend instanceof OriginCache,
     mayFill: () => machine.featureLevel >= CLIENT_LEVEL,
   });

@@ -17,6 +17,7 @@ import {
   type SubmitOptions,
 } from "./control-group.ts";
 import { GroupClient } from "./group-client.ts";
+import { type NodeClock, systemClock } from "../../io/clocks.ts";
 import { LockObservers } from "../locks/observers.ts";
 import { stoppedError } from "./stopped-group.ts";
 
@@ -37,8 +38,9 @@ export class EngineControlGroup implements ControlGroup {
     private readonly host: GroupHost<ControlCommand, ControlResult>,
     readonly state: ControlMachine,
     readonly status: () => NodeStatus,
+    private readonly clock: NodeClock = systemClock,
   ) {
-    this.observers = new LockObservers(state.locks);
+    this.observers = new LockObservers(state.locks, clock);
     this.client = new GroupClient(engine, host.group, {
       optionsOf: (command, key) => operationOptions(command, key, state.isRenewal(command, key)),
       stoppedError: () => {
@@ -99,7 +101,7 @@ export class EngineControlGroup implements ControlGroup {
   keepalive(session: string): Promise<number | undefined> {
     const { promise, resolve, reject } = Promise.withResolvers<number | undefined>();
     // The first keepalive of a turn schedules the send for the whole batch.
-    if (this.keepalives.size === 0) setImmediate(() => this.sendKeepalives());
+    if (this.keepalives.size === 0) this.clock.defer(() => this.sendKeepalives());
     const waiting = this.keepalives.get(session);
     if (waiting === undefined) this.keepalives.set(session, [{ resolve, reject }]);
     else waiting.push({ resolve, reject });

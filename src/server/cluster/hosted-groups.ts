@@ -66,6 +66,7 @@ export interface HostingOptions {
   readonly journal: ApplyJournal;
   readonly electionTimeoutMs: number;
   readonly heartbeatIntervalMs: number;
+  readonly maxLeaseStepMs?: number;
   readonly snapshotLimits?: NonNullable<GroupOptions<unknown, unknown>["snapshotLimits"]>;
   /** The file that an operator deletes to let the same version retry a poison entry. */
   readonly suspectsFile: string;

@@ -1,4 +1,5 @@
 import { ApiError } from "../../api/errors.ts";
+import { type NodeClock, systemClock } from "../../io/clocks.ts";
 import { limits } from "../../kernel/limits.ts";
 import { GroupError, type ObserveOptions } from "../cluster/control-group.ts";
 
@@ -40,7 +41,10 @@ export class LockObservers {
   private closed = false;
   private broken = false;
 
-  constructor(private readonly locks: ObservedLocks) {}
+  constructor(
+    private readonly locks: ObservedLocks,
+    private readonly clock: NodeClock = systemClock,
+  ) {}
 
   /** The number of observers. Invariant: ≤ limits.maxObservers. */
   get count(): number {
@@ -70,9 +74,9 @@ export class LockObservers {
         else resolve();
       };
       const observer: Observer = { after, end };
-      const timer = setTimeout(end, waitMs);
+      const stopTimer = this.clock.after(waitMs, end);
       const leave = (): void => {
-        clearTimeout(timer);
+        stopTimer();
         signal?.removeEventListener("abort", aborted);
         this.remove(lock, observer);
       };
@@ -103,7 +107,7 @@ export class LockObservers {
   private schedule(): void {
     if (this.pass !== undefined || this.changedLocks.size === 0) return;
     this.pass = this.overChangedLocks();
-    setImmediate(this.continuePass);
+    this.clock.defer(this.continuePass);
   }
 
   private readonly continuePass = (): void => {
@@ -113,7 +117,7 @@ export class LockObservers {
       this.schedule();
       return;
     }
-    setImmediate(this.continuePass);
+    this.clock.defer(this.continuePass);
   };
 
   /** Yields after each observer. Each step sees the changes made since the previous one. */

@@ -10,7 +10,7 @@ import packageJson from "../../package.json" with { type: "json" };
 import { billOfMaterials } from "./bill-of-materials.ts";
 import { root } from "./command.ts";
 import { buildExecutable } from "./executable.ts";
-import { packExecutable, packLauncher } from "./npm/packages.ts";
+import { packClient, packExecutable, packLauncher } from "./npm/packages.ts";
 import { targets } from "./targets.ts";
 
 const { values } = parseArgs({
@@ -34,6 +34,7 @@ for (const target of targets.filter(({ name }) => names.includes(name))) {
   await packExecutable(folder, target, join(root, outfile));
 }
 await packLauncher(folder);
+await packClient(folder);
 writeFileSync(join(folder, `mufakat-${packageJson.version}.cdx.json`), billOfMaterials());
 
 const files = readdirSync(folder).sort();

@@ -1,4 +1,5 @@
 import { elementSlices, memberSlice } from "../text/json-slices.ts";
+import { brand } from "./brand.ts";
 import { messageOf, MufakatError } from "./errors.ts";
 
 /**
@@ -10,6 +11,10 @@ import { messageOf, MufakatError } from "./errors.ts";
  * ```
  */
 export class RawJson {
+  static {
+    brand(this, "RawJson");
+  }
+
   /** @param text must be valid JSON; {@link from} checks that */
   constructor(readonly text: string) {}
 
@@ -34,7 +39,8 @@ export interface JsonPlaces {
   readonly [member: string]: JsonPlaces | true;
 }
 
-export const encoder = new TextEncoder();
+/** Without the DOM's types, `TextEncoder` is not the name of a type. */
+export const encoder: { encode(text: string): Uint8Array<ArrayBuffer> } = new TextEncoder();
 const decoder = new TextDecoder();
 
 /** @throws {MufakatError} `bad_request` for a value that JSON cannot hold */

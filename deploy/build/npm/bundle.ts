@@ -6,7 +6,8 @@ import { rmSync } from "node:fs";
 import { join } from "node:path";
 import { output, root } from "../command.ts";
 import { currentCommit } from "../executable.ts";
-import { buildDeclarations, buildLibrary } from "./library.ts";
+import { buildDeclarations } from "./declarations.ts";
+import { buildLibrary } from "./library.ts";
 
 const BUNDLE = "dist/npm";
 

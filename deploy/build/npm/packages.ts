@@ -5,9 +5,32 @@ import packageJson from "../../../package.json" with { type: "json" };
 import { output, root } from "../command.ts";
 import type { Target } from "../targets.ts";
 import { buildBundle } from "./bundle.ts";
+import { buildDeclarations } from "./declarations.ts";
+import { allEntries, clientEntries, type Entry, entryFields } from "./entries.ts";
+import { buildLibrary } from "./library.ts";
 
-const { version, description, license, engines } = packageJson;
+const { version, description, license, engines, type } = packageJson;
 const common = { version, description, license };
+
+/** The library imports only types from Hono, so a package without dependencies can use any that the application has. */
+function libraryFields(entries: readonly Entry[]): object {
+  const peers = { peerDependencies: { hono: ">=4" }, peerDependenciesMeta: { hono: { optional: true } } };
+  return { ...common, engines, type, ...entryFields(entries), ...peers };
+}
+
+/** Packs `@mufakat/client`: the library without the in-memory cluster. @returns the tarball's path */
+export function packClient(destination: string): Promise<string> {
+  const manifest = {
+    name: "@mufakat/client",
+    ...libraryFields(clientEntries),
+    description: "The client of a mufakat cluster: locks, queues, a coherent cache and a ledger.",
+  };
+  return pack(destination, manifest, async (folder) => {
+    await buildLibrary(folder, clientEntries);
+    buildDeclarations(folder, clientEntries);
+    copyFileSync(join(root, "deploy/npm/README.client.md"), join(folder, "README.md"));
+  });
+}
 
 /**
  * Packs `mufakat`: the library, the program, and a script that finds a Bun or an executable to run it.
@@ -15,8 +38,8 @@ const common = { version, description, license };
  * @returns the tarball's path
  */
 export function packLauncher(destination: string): Promise<string> {
-  const { bin, exports, files, optionalDependencies, type } = packageJson;
-  const manifest = { name: "mufakat", ...common, engines, type, bin, exports, files, optionalDependencies };
+  const { bin, files, optionalDependencies } = packageJson;
+  const manifest = { name: "mufakat", ...libraryFields(allEntries), bin, files, optionalDependencies };
   return pack(destination, manifest, async (folder) => {
     await buildBundle(folder);
     cpSync(join(root, bin.mufakat), join(folder, bin.mufakat));

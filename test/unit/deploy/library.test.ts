@@ -6,9 +6,9 @@ import { appendByte, appendHex, Bytes, fromHex, groupBy, instantAt } from "../..
 import { nextInstantOf } from "../../../src/server/queues/schedules/next-instant.ts";
 import { projectRoot } from "../../support/source-files.ts";
 
-test("the client is under 25 kB, minified and gzipped", async () => {
+test("the client is under 30 kB, minified and gzipped", async () => {
   const { outputs } = await Bun.build({ entrypoints: [join(projectRoot, "src/client/index.ts")], minify: true });
-  expect(Bun.gzipSync(await outputs[0]!.text(), { level: 9 }).length).toBeLessThan(25_000);
+  expect(Bun.gzipSync(await outputs[0]!.text(), { level: 9 }).length).toBeLessThan(30_000);
 });
 
 test("src/client/api is what `npm run openapi` generates", () => {

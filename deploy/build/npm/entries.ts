@@ -1,0 +1,52 @@
+/** The library's entry points. The builds and the manifests derive from this list, and a test compares package.json. */
+
+/** Relative to a package's root. It mirrors src/. */
+export const LIBRARY = "dist/npm/library";
+
+export interface Entry {
+  /** The key in `exports`. */
+  readonly subpath: string;
+  /** The source, relative to src/ and without its extension. */
+  readonly module: string;
+  /** A source with the same exports that takes its place where `node:` modules exist. */
+  readonly onNode?: string;
+}
+
+export const clientEntries: readonly Entry[] = [
+  { subpath: ".", module: "client/index", onNode: "client/node" },
+  { subpath: "./hono", module: "client/hono" },
+];
+
+/** The in-memory cluster runs the server's code, so only the full package has it. */
+export const allEntries: readonly Entry[] = [...clientEntries, { subpath: "./testing", module: "testing/index" }];
+
+/** Bundlers for these platforms may set the `node` condition as well. */
+const WEB_CONDITIONS = ["workerd", "edge-light", "browser"];
+
+/** The fields of package.json that lead to the entries. Resolvers that predate `exports` read the other three. */
+export function entryFields(entries: readonly Entry[]): object {
+  const subpaths = entries.filter(({ subpath }) => subpath !== ".");
+  return {
+    main: `./${LIBRARY}/client/node.cjs`,
+    types: `./${LIBRARY}/client/index.d.cts`,
+    typesVersions: {
+      "*": Object.fromEntries(
+        subpaths.map(({ subpath, module }) => [subpath.slice(2), [`./${LIBRARY}/${module}.d.cts`]]),
+      ),
+    },
+    exports: {
+      ...Object.fromEntries(entries.map((entry) => [entry.subpath, conditionsOf(entry)])),
+      "./package.json": "./package.json",
+    },
+  };
+}
+
+function conditionsOf({ module, onNode }: Entry): object {
+  const format = (code: string, types: string): object => {
+    const portable = `./${LIBRARY}/${module}.${code}`;
+    const web = Object.fromEntries(WEB_CONDITIONS.map((condition) => [condition, portable]));
+    const platforms = onNode === undefined ? {} : { ...web, node: `./${LIBRARY}/${onNode}.${code}` };
+    return { types: `./${LIBRARY}/${module}.${types}`, ...platforms, default: portable };
+  };
+  return { require: format("cjs", "d.cts"), default: format("js", "d.ts") };
+}

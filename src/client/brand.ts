@@ -1,0 +1,13 @@
+/**
+ * Makes `instanceof` accept the instances of every copy of a class. A process has several copies if it loads both the
+ * ES module and CommonJS, or both packages. A subclass needs a brand of its own.
+ */
+export function brand(type: { readonly prototype: object }, name: string): void {
+  const mark = Symbol.for(`mufakat.${name}`);
+  Object.defineProperty(type.prototype, mark, { value: true });
+  Object.defineProperty(type, Symbol.hasInstance, {
+    value(this: typeof type, value: Record<symbol, unknown> | undefined): boolean {
+      return this === type ? value?.[mark] === true : Function.prototype[Symbol.hasInstance].call(this, value);
+    },
+  });
+}

@@ -1,5 +1,7 @@
+import { onAbort } from "./abort.ts";
 import { limits } from "./api/limits.ts";
 import { type Clock, sleep } from "./clock.ts";
+import { type ConnectionState, ConnectionWatch, PROBE_MS } from "./connection-watch.ts";
 import { abortError, closedError, inRange, messageOf, MufakatError } from "./errors.ts";
 import { type RawJson, toRawJson } from "./json.ts";
 import { type NodeOptions, Nodes } from "./nodes.ts";
@@ -37,7 +39,21 @@ export type TraceHook = <Result>(
   call: (traceparent?: string, tracestate?: string) => Promise<Result>,
 ) => Promise<Result>;
 
+export interface CloseOptions {
+  /** After this long, the client stops waiting for handlers and publishes. Defaults to `closeTimeoutMs`. */
+  readonly timeoutMs?: number | undefined;
+}
+
+/**
+ * `replaced`: a restored or recreated cluster has taken the place of the old one, and has had no request yet.
+ * `closing`: {@link Caller.close} has begun, and no closer has run yet. `closeTimedOut`: its time limit has passed.
+ */
+type CallerEvent = "replaced" | "closing" | "closeTimedOut";
+
 export interface CallerOptions extends NodeOptions {
+  readonly name?: string | undefined;
+  readonly closeTimeoutMs?: number | undefined;
+  readonly onConnectionChange?: ((state: ConnectionState, cause?: MufakatError) => void) | undefined;
   readonly trace?: TraceHook | undefined;
   readonly timeoutMs?: number | undefined;
   readonly parse?: ((text: string) => unknown) | undefined;
@@ -48,6 +64,8 @@ type Fields = Readonly<Record<string, unknown>>;
 
 /** Covers a silent node, a node that waits five seconds for a leader, and a third attempt. */
 const DEFAULT_TIMEOUT_MS = 15_000;
+/** After the time limit of `close`, the last releases get this long to reach the cluster. */
+const CLOSE_GRACE_MS = 250;
 
 /**
  * Runs operations on a cluster for the locks, queues, cache and ledger of the client. {@link Nodes} chooses the node for
@@ -56,6 +74,9 @@ const DEFAULT_TIMEOUT_MS = 15_000;
 export class Caller {
   readonly clock: Clock;
   readonly timeoutMs: number;
+  /** Tells operators which process holds a lock or works on a queue. */
+  readonly name: string;
+  readonly watch: ConnectionWatch;
   /** Set as soon as {@link close} is called. Calls still work until the closers have finished. */
   isClosing = false;
   /** {@link close} awaits each stage in turn: handlers may still publish, and publishes may rely on a lock. */
@@ -64,15 +85,40 @@ export class Caller {
     publishers: new Set<() => Promise<unknown>>(),
     leases: new Set<() => Promise<unknown>>(),
   };
+  private readonly listeners: Record<CallerEvent, Set<() => void>> = {
+    replaced: new Set(),
+    closing: new Set(),
+    closeTimedOut: new Set(),
+  };
   private readonly nodes: Nodes;
   private readonly ids = new RequestIds();
   private closing: Promise<void> | undefined;
   private isClosed = false;
+  private giveUp: (() => void) | undefined;
 
   constructor(private readonly options: CallerOptions) {
     this.clock = options.clock;
     this.timeoutMs = inRange("timeoutMs", options.timeoutMs ?? DEFAULT_TIMEOUT_MS, 1, limits.maxRetryMs);
-    this.nodes = new Nodes(options);
+    this.name = options.name ?? "client";
+    this.nodes = new Nodes(options, () => this.emit("replaced"));
+    this.watch = new ConnectionWatch(this.clock, () => this.probe(), options.onConnectionChange);
+  }
+
+  /** Never waits. Reading it starts a probe if one is due, so that it becomes false again without any call. */
+  get isUnreachable(): boolean {
+    this.watch.check();
+    return this.watch.state === "unreachable";
+  }
+
+  /** @returns a function that removes the listener */
+  on(event: CallerEvent, listener: () => void): () => void {
+    this.listeners[event].add(listener);
+    return () => void this.listeners[event].delete(listener);
+  }
+
+  /** A holder calls this every second, so that it learns of a replaced cluster before its next request. */
+  verifyCluster(): void {
+    this.nodes.verify();
   }
 
   /** A retry of an operation that waits asks only for the rest of the wait. @throws {MufakatError} */
@@ -122,6 +168,7 @@ export class Caller {
             timeoutMs,
             signal,
           );
+          if (!isLocal(name, input)) this.watch.set("connected");
           return output as Output<Name>;
         } catch (cause) {
           const error =
@@ -161,30 +208,66 @@ export class Caller {
     }
   }
 
-  close(): Promise<void> {
-    this.isClosing = true;
-    return (this.closing ??= this.closeInStages());
+  /** A later call can set an earlier time limit. */
+  async close(timeoutMs: number | undefined = this.options.closeTimeoutMs): Promise<void> {
+    const { clock } = this;
+    const stopTimers: (() => void)[] = [];
+    const timeOut = (): void => {
+      this.emit("closeTimedOut");
+      stopTimers.push(clock.after(CLOSE_GRACE_MS, () => this.giveUp?.()));
+    };
+    if (timeoutMs !== undefined) {
+      stopTimers.push(clock.after(inRange("timeoutMs", timeoutMs, 0, limits.maxVisibilityMs), timeOut));
+    }
+    if (!this.isClosing) {
+      this.isClosing = true;
+      this.closing = this.closeInStages();
+    }
+    await this.closing;
+    for (const stop of stopTimers) stop();
   }
 
   private async closeInStages(): Promise<void> {
-    for (const stage of Object.values(this.closers)) await Promise.allSettled([...stage].map((close) => close()));
+    const gaveUp = new Promise<void>((resolve) => (this.giveUp = resolve));
+    this.watch.set("closed");
+    this.emit("closing");
+    for (const stage of Object.values(this.closers)) {
+      await Promise.race([Promise.allSettled([...stage].map((close) => close())), gaveUp]);
+    }
     this.isClosed = true;
     this.nodes.close();
+  }
+
+  private emit(event: CallerEvent): void {
+    for (const listener of this.listeners[event]) listener();
+  }
+
+  /** A linearizable read also proves that the cluster has a leader. */
+  private probe(): Promise<unknown> {
+    const options = { timeoutMs: PROBE_MS, attemptMs: PROBE_MS / 3, retryMs: 0 };
+    return this.run("cluster.status", {}, options).catch((error: MufakatError) => this.watch.set("unreachable", error));
   }
 
   private connect(timeoutMs: number, signal: AbortSignal | undefined): Promise<RemoteNode> {
     let cleanUp = (): void => {};
     return new Promise<RemoteNode>((resolve, reject) => {
-      const aborted = (): void => signal && reject(abortError(signal));
       const stopTimer = this.clock.after(timeoutMs, () => reject(this.nodes.failure()));
-      signal?.addEventListener("abort", aborted);
+      const stopListening = onAbort(signal, () => signal && reject(abortError(signal)));
       cleanUp = () => {
         stopTimer();
-        signal?.removeEventListener("abort", aborted);
+        stopListening();
       };
-      this.nodes.connect().then(resolve, reject);
+      this.nodes.connect().then(resolve, (error: MufakatError) => {
+        this.watch.set("unreachable", error);
+        reject(error);
+      });
     }).finally(() => cleanUp());
   }
+}
+
+/** A node answers these even if it is cut off from the others. */
+function isLocal(name: OperationName, input: Fields): boolean {
+  return input["consistency"] === "local" || name.startsWith("node.");
 }
 
 function routeOf(name: OperationName, { idempotencyKey: key }: CallOptions): Route {

@@ -1,3 +1,4 @@
+import { onAbort } from "./abort.ts";
 import { abortError } from "./errors.ts";
 
 /** The client's source of time and jitter. Tests replace it to simulate drift, jumps and pauses. */
@@ -33,12 +34,12 @@ export function sleep(clock: Clock, delayMs: number, signal?: AbortSignal): Prom
     if (signal?.aborted === true) throw abortError(signal);
     const end = (): void => {
       cancel();
-      signal?.removeEventListener("abort", end);
+      stopListening();
       if (signal?.aborted === true) reject(abortError(signal));
       else resolve();
     };
     const cancel = clock.after(delayMs, end);
-    signal?.addEventListener("abort", end);
+    const stopListening = onAbort(signal, end);
   });
 }
 

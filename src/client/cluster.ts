@@ -1,13 +1,29 @@
 import { type CacheMethods, cacheMethods } from "./cache.ts";
-import type { Caller, CallOptions, RequestOptions } from "./caller.ts";
+import type { Caller, CallOptions, CloseOptions, RequestOptions } from "./caller.ts";
+import type { ConnectionState } from "./connection-watch.ts";
+import { bindContext } from "./context.ts";
 import { asyncDispose } from "./dispose.ts";
 import { type LedgerMethods, ledgerMethods } from "./ledger.ts";
 import { type LockMethods, lockMethods } from "./locks.ts";
 import type { Input, OperationName, Output } from "./operations.ts";
+import { checkOptions, type Known, requestOptions } from "./options.ts";
 import { type QueueMethods, queueMethods } from "./queue.ts";
 
 /** A client of one cluster. */
 export interface Cluster extends LockMethods, QueueMethods, CacheMethods, LedgerMethods, AsyncDisposable {
+  /** The `name` option, or the host and the pid. */
+  readonly name: string;
+
+  /**
+   * Tells whether the cluster is reachable, without waiting. From the first call on, an idle client checks every second.
+   *
+   * @example
+   * ```ts
+   * console.log(cluster.connectionState() === "connected" ? "ready" : "not ready");
+   * ```
+   */
+  connectionState(): ConnectionState;
+
   /**
    * Returns the members and the consensus groups, as `GET /cluster` does. It works without a leader.
    *
@@ -31,15 +47,26 @@ export interface Cluster extends LockMethods, QueueMethods, CacheMethods, Ledger
   call<Name extends OperationName>(name: Name, input: Input<Name>, options?: CallOptions): Promise<Output<Name>>;
 
   /**
-   * Stops the workers, finishes the publishes, releases the locks and disconnects. Other calls fail with `closed`.
+   * Stops the workers, finishes the publishes, releases the locks and disconnects. Waiting calls fail with `closed`
+   * at once, and other calls at the end.
    *
    * @example
    * ```ts
-   * await cluster.close();
+   * await cluster.close({ timeoutMs: 10_000 });
    * ```
    */
-  close(): Promise<void>;
+  close(options?: CloseOptions): Promise<void>;
 }
+
+const callOptions: Known<CallOptions> = {
+  ...requestOptions,
+  idempotencyKey: 1,
+  repeatable: 1,
+  attemptMs: 1,
+  retryMs: 1,
+  onSend: 1,
+  onWaiting: 1,
+};
 
 export function clusterOver(caller: Caller): Cluster {
   return {
@@ -47,9 +74,26 @@ export function clusterOver(caller: Caller): Cluster {
     ...queueMethods(caller),
     ...cacheMethods(caller),
     ...ledgerMethods(caller),
-    status: (options) => caller.call("cluster.status", { consistency: "local" }, options),
-    call: (name, input, options) => caller.call(name, input, options),
-    close: () => caller.close(),
+    name: caller.name,
+    connectionState() {
+      caller.watch.keepChecking();
+      return caller.watch.state;
+    },
+    status(options) {
+      checkOptions("status", options, requestOptions);
+      return caller.call("cluster.status", { consistency: "local" }, options);
+    },
+    call(name, input, options) {
+      checkOptions("call", options, callOptions);
+      const onSend = bindContext(options?.onSend);
+      return caller.call(name, input, { ...options, onSend, onWaiting: bindContext(options?.onWaiting) });
+    },
+    // Without the default, `afterAll(cluster.close)` would wait for a `done` callback.
+    close(options = {}) {
+      // `process.on("SIGTERM", cluster.close)` passes the signal's name.
+      if (typeof options !== "string") checkOptions("close", options, { timeoutMs: 1 });
+      return caller.close(options?.timeoutMs);
+    },
     [asyncDispose]: () => caller.close(),
   };
 }

@@ -1,19 +1,33 @@
+import { limits } from "./api/limits.ts";
 import { Caller, type TraceHook } from "./caller.ts";
 import { type Clock, systemClock } from "./clock.ts";
 import { type Cluster, clusterOver } from "./cluster.ts";
-import { MufakatError } from "./errors.ts";
+import type { ConnectionState } from "./connection-watch.ts";
+import { bindContext } from "./context.ts";
+import { inRange, MufakatError } from "./errors.ts";
 import { type Fetch, httpTransport } from "./http-transport.ts";
-import { networkOf } from "./runtime.ts";
+import { encoder } from "./json.ts";
+import { checkOptions, type Known } from "./options.ts";
+import { networkOf, processName } from "./runtime.ts";
 import { type SocketClass, socketTransport } from "./socket-transport.ts";
-import type { Transport } from "./transport.ts";
+import type { Link, Transport } from "./transport.ts";
+import { warn } from "./warnings.ts";
 
 export interface ConnectOptions {
+  /** Shows operators which process holds a lock or works on a queue. Defaults to `HOST:PID`. */
+  readonly name?: string | undefined;
   /** A bearer token. Defaults to MUFAKAT_TOKEN. */
   readonly token?: string | undefined;
   /** The text of the cluster's `ca.pem`, to trust instead of the public CAs. Node, Bun and Deno support it. */
   readonly ca?: string | undefined;
   /** How long a call may take with its retries, on top of any wait that it asks for. Defaults to 15,000. */
   readonly timeoutMs?: number | undefined;
+  /** The time limit of `close()` and `await using`. Without one, they wait for every running job. */
+  readonly closeTimeoutMs?: number | undefined;
+  /** Called when `connectionState()` changes. `cause` says why the cluster is unreachable. */
+  readonly onConnectionChange?: ((state: ConnectionState, cause?: MufakatError) => unknown) | undefined;
+  /** Called when a restored or recreated cluster has replaced the old one. Defaults to a warning. */
+  readonly onClusterReplaced?: (() => unknown) | undefined;
   /** By default the client uses the connection, or HTTP if the runtime or a proxy lacks WebSocket. */
   readonly transport?: "http" | "connection" | Transport | undefined;
   /** False limits the client to the given addresses, for example behind a load balancer. */
@@ -32,6 +46,24 @@ export interface ConnectOptions {
 }
 
 const DEFAULT_URL = "http://127.0.0.1:8001";
+const connectOptions: Known<ConnectOptions> = {
+  name: 1,
+  token: 1,
+  ca: 1,
+  timeoutMs: 1,
+  closeTimeoutMs: 1,
+  onConnectionChange: 1,
+  onClusterReplaced: 1,
+  transport: 1,
+  discover: 1,
+  followLeaders: 1,
+  parse: 1,
+  stringify: 1,
+  trace: 1,
+  fetch: 1,
+  WebSocket: 1,
+  clock: 1,
+};
 
 /**
  * Creates a client. It connects on first use, finds the other nodes and fails over by itself. One client serves a whole
@@ -52,13 +84,49 @@ export function connect(
 ): Cluster {
   const isOptions = typeof first === "object" && !Array.isArray(first) && !(first instanceof URL);
   const options = (isOptions ? (first as ConnectOptions) : second) ?? {};
+  checkOptions("connect", options, connectOptions);
   const given = isOptions ? undefined : (first as string | URL | undefined)?.toString();
   const urls = parseUrls(given ?? variable("MUFAKAT_URL") ?? DEFAULT_URL);
-  const { clock = systemClock, ca } = options;
+  const { clock = systemClock, ca, trace, closeTimeoutMs, onClusterReplaced = warnOfReplacement } = options;
   if (ca !== undefined && urls.some((url) => url.startsWith("http:")))
     throw badOption("`ca` needs https:// addresses.");
   if (ca?.includes("-----BEGIN") === false) throw badOption("`ca` must be the text of ca.pem, not its path.");
-  return clusterOver(new Caller({ ...options, urls, clock, transport: transportOf(options, clock) }));
+  if (closeTimeoutMs !== undefined) inRange("closeTimeoutMs", closeTimeoutMs, 0, limits.maxVisibilityMs);
+  const caller = new Caller({
+    ...options,
+    urls,
+    clock,
+    name: nameOf(options),
+    transport: transportOf(options, clock),
+    // A span needs the context of its call, but what the hook enters must not stay in that context.
+    trace: trace && ((operation, call) => bindContext(trace)(operation, call)),
+    onConnectionChange: options.onConnectionChange && detached(options.onConnectionChange),
+  });
+  caller.on("replaced", detached(onClusterReplaced));
+  return clusterOver(caller);
+}
+
+function nameOf({ name }: ConnectOptions): string {
+  const max = limits.maxClientNameBytes;
+  if (name === undefined) return (processName() ?? "client").replace(/[^ -~]/g, "?").slice(-max);
+  // Control characters could forge lines in a terminal or a log.
+  const isText = typeof name === "string" && /^[^\p{C}\p{Zl}\p{Zp}]+$/u.test(name);
+  if (isText && encoder.encode(name).length <= max) return name;
+  throw badOption(`name must be text of 1 to ${max} bytes, without control characters.`);
+}
+
+/** Calls the application's callback in a microtask, so that it cannot disturb the client by throwing or calling back. */
+function detached<Args extends unknown[]>(callback: (...args: Args) => unknown): (...args: Args) => void {
+  const bound = bindContext(callback);
+  return (...args) => {
+    Promise.resolve()
+      .then(() => bound(...args))
+      .catch((error: unknown) => warn("a callback failed:", error));
+  };
+}
+
+function warnOfReplacement(): void {
+  warn("the cluster was restored or recreated. All locks and deliveries are lost; settings and schedules may be too.");
 }
 
 function transportOf(options: ConnectOptions, clock: Clock): Transport {
@@ -70,7 +138,7 @@ function transportOf(options: ConnectOptions, clock: Clock): Transport {
   const http = httpTransport({ clock, fetch, token });
   const socket = WebSocket && socketTransport({ clock, WebSocket, token });
   if (transport === "http") return http;
-  if (transport === undefined) return socket === undefined ? http : withFallback(socket, http);
+  if (transport === undefined) return withFallback(socket, http);
   if (transport !== "connection") throw badOption('transport must be "http" or "connection".');
   if (socket === undefined) throw badOption("This runtime has no WebSocket: use HTTP.");
   return (url, events) =>
@@ -82,12 +150,22 @@ function transportOf(options: ConnectOptions, clock: Clock): Transport {
 }
 
 /** HTTP also explains a failure, which the WebSocket interface does not. */
-function withFallback(socket: Transport, http: Transport): Transport {
+function withFallback(socket: Transport | undefined, http: Transport): Transport {
+  let hasWarned = false;
+  const fallBack = (link: Link, why: string): Link => {
+    if (!hasWarned) warn(`the client uses HTTP, which is slower. To choose it, set transport: "http". ${why}`);
+    hasWarned = true;
+    return link;
+  };
+  if (socket === undefined) return async (url, events) => fallBack(await http(url, events), "There is no WebSocket.");
   return (url, events) =>
     socket(url, events).catch(async () => {
-      const fallback = await http(url, events);
+      const link = await http(url, events);
       // The node may have finished starting between the two tries.
-      return socket(url, events).catch(() => fallback);
+      return socket(url, events).catch((error: MufakatError) => {
+        if (events.signal.aborted) throw error;
+        return fallBack(link, error.message);
+      });
     });
 }
 

@@ -30,7 +30,10 @@ export class Nodes {
   private connecting: Promise<void> | undefined;
   private isClosed = false;
 
-  constructor(private readonly options: NodeOptions) {
+  constructor(
+    private readonly options: NodeOptions,
+    private readonly onReplaced: () => void,
+  ) {
     this.nodes = options.urls.map((url) => this.create(url, undefined));
   }
 
@@ -51,6 +54,11 @@ export class Nodes {
     const node = this.nodes.find(isUsable) ?? this.nodes.find(({ isOpen }) => isOpen);
     if (node !== undefined) return node;
     throw this.failure();
+  }
+
+  /** Opens a link if none is open, because a node's first answer names its cluster. */
+  verify(): void {
+    if (!this.nodes.some(({ isOpen }) => isOpen)) this.connect().catch(() => {});
   }
 
   /** Why no link is open. A node's own explanation comes before a failed connection. */
@@ -118,6 +126,7 @@ export class Nodes {
       for (const old of this.nodes) if (old.isOpen) old.drop(connectionError(old.url, "it was replaced", "unknown"));
       this.clusterId = view.cluster_id;
       this.groups = [];
+      this.onReplaced();
     }
     node.view = view;
     node.id = view.node_id;

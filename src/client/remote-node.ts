@@ -1,4 +1,5 @@
 import { ChurnSet } from "../kernel/churn.ts";
+import { onAbort } from "./abort.ts";
 import type { Clock } from "./clock.ts";
 import { abortError, connectionError, messageOf, MufakatError } from "./errors.ts";
 import { routes } from "./operations.ts";
@@ -63,14 +64,13 @@ export class RemoteNode {
       const end = (): void => {
         this.pending.delete(giveUp);
         stopTimer();
-        signal?.removeEventListener("abort", aborted);
+        stopListening();
       };
       const giveUp: Fail = (error) => {
         end();
         withdraw();
         reject(error);
       };
-      const aborted = (): void => signal && giveUp(abortError(signal, "unknown"));
       const { name, route, input, idempotencyKey, traceparent, tracestate, onWaiting } = request;
       const withdraw = this.link.send({
         name,
@@ -99,7 +99,7 @@ export class RemoteNode {
       const stopTimer = this.clock.after(timeoutMs, () =>
         giveUp(connectionError(this.url, `no reply within ${Math.round(timeoutMs)} ms`, "unknown")),
       );
-      signal?.addEventListener("abort", aborted);
+      const stopListening = onAbort(signal, () => signal && giveUp(abortError(signal, "unknown")));
       this.watch(giveUp);
     });
   }

@@ -3,8 +3,9 @@ import type { Fetch } from "./http-transport.ts";
 import type { SocketClass } from "./socket-transport.ts";
 
 /** The part of `node:async_hooks` that the client uses. */
-interface AsyncHooks {
+export interface AsyncHooks {
   readonly AsyncLocalStorage: { snapshot(): <Result>(run: () => Result) => Result };
+  readonly AsyncResource?: new (type: string) => { runInAsyncScope<Result>(run: () => Result): Result };
 }
 
 /** The means to reach a node. */

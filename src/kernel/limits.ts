@@ -191,6 +191,12 @@ export const limits = {
   maxRequestResults: 1_000_000,
   /** How long a client may retry one call, in ms. Must stay well below `requestClientKeepMs`. */
   maxRetryMs: 300_000,
+  /** The name that a client gives itself, in bytes of UTF-8. */
+  maxClientNameBytes: 128,
+  /** Different warnings that the clients of one process print. */
+  maxClientWarnings: 200,
+  /** Characters of a name that a client repeats in a warning or an error. */
+  maxShownName: 100,
   /** Running and prefetched messages of one worker. */
   maxWorkerMessages: 1_000,
   /** Messages that one client has accepted for publishing and the cluster has not confirmed. */

@@ -1,0 +1,20 @@
+import { type AsyncHooks, runtime } from "./runtime.ts";
+
+/**
+ * Makes every call of a handler or callback start in the present `AsyncLocalStorage` context. What the function then
+ * enters reaches neither its next call nor the code that called it.
+ */
+export function bindContext<Handler extends ((...args: never[]) => unknown) | undefined>(handler: Handler): Handler {
+  const hooks = runtime.asyncHooks;
+  if (typeof handler !== "function" || hooks === undefined) return handler;
+  const home = capture(hooks);
+  // Before Node 24, `enterWith` changes the captured context itself, so each call gets a copy.
+  return ((...args: never[]) => home(() => capture(hooks)(() => handler(...args)))) as Handler;
+}
+
+function capture({ AsyncLocalStorage, AsyncResource }: AsyncHooks): (run: () => unknown) => unknown {
+  // A snapshot takes about ten times as long under Node.
+  if (AsyncResource === undefined) return AsyncLocalStorage.snapshot();
+  const resource = new AsyncResource("mufakat");
+  return (run) => resource.runInAsyncScope(run);
+}

@@ -112,6 +112,9 @@ export const limits = {
   /** Messages in flight per queue. */
   maxInFlight: 100_000,
   maxSchedulesPerQueue: 100,
+  /** A schedule's interval. Nodes look for due schedules four times a second. */
+  minScheduleIntervalMs: 500,
+  maxScheduleIntervalMs: 365 * 86_400_000,
   /** How long Redis keeps the counters of an empty, unconfigured queue after its last message. */
   idleQueueKeepMs: 86_400_000,
   /** Messages and body bytes that a shard keeps in memory before it pages out the middle of a queue. */

@@ -40,7 +40,18 @@ const queueView: Field<QueueView> = struct({
   oldestReadyAtMs: optional(varint),
 });
 
-const scheduleState: Field<ScheduleState> = struct({ schedule, setAtMs: varint, firedAtMs: varint });
+const scheduleTimes = struct({ schedule, setAtMs: varint, firedAtMs: varint });
+/** Only a schedule with `overlap` has a count, so that earlier releases can read the others. */
+const scheduleState: Field<ScheduleState> = {
+  write(writer, state) {
+    scheduleTimes.write(writer, state);
+    if (state.schedule.overlap !== undefined) writer.varint(state.skipped);
+  },
+  read(reader) {
+    const state = scheduleTimes.read(reader);
+    return { ...state, skipped: state.schedule.overlap === undefined ? 0 : reader.varint() };
+  },
+};
 
 function messagesAnswer(code: number, withReasons: boolean) {
   const view: Field<StoredMessageView> = joined(

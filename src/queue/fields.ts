@@ -1,11 +1,12 @@
 import { assert } from "../kernel/assert.ts";
 import { demand } from "../kernel/bytes.ts";
 import { crc32c } from "../kernel/crc32c.ts";
+import { WORKER_LEVEL } from "../kernel/feature-level.ts";
 import type { Hash } from "../kernel/hash.ts";
 import { limits } from "../kernel/limits.ts";
 import { withAttributes } from "../kernel/message-attributes.ts";
 import { readPositive, readUpTo, writePositive, writeUpTo } from "../machine/codec.ts";
-import { between, type Field, name, oneOf, optional, struct, text, upTo } from "../machine/fields.ts";
+import { between, type Field, joined, name, optional, struct, text, upTo } from "../machine/fields.ts";
 import { attributes, hashAttributes } from "./attributes.ts";
 import type { NewMessage, Schedule } from "./types.ts";
 
@@ -79,10 +80,19 @@ const scheduledMessage: Field<Schedule["message"]> = {
   },
 };
 
-export const schedule: Field<Schedule> = struct({
-  id: name,
-  cron: text(1, limits.maxCronBytes),
-  zone: text(1, limits.maxZoneBytes),
-  missed: oneOf(["skip", "once"]),
-  message: scheduledMessage,
-});
+/** One byte. A schedule that allows overlaps has the byte that it had before `WORKER_LEVEL`. */
+const policies: Field<Pick<Schedule, "missed" | "overlap">> = {
+  write: (writer, { missed, overlap }) => writer.u8((missed === "once" ? 1 : 0) + (overlap === "skip" ? 2 : 0)),
+  read(reader, level = WORKER_LEVEL) {
+    const code = reader.u8();
+    demand(code < (level >= WORKER_LEVEL ? 4 : 2), "unknown code");
+    const missed = code % 2 === 1 ? "once" : "skip";
+    return code < 2 ? { missed } : { missed, overlap: "skip" };
+  },
+};
+
+export const schedule: Field<Schedule> = joined(
+  struct({ id: name, cron: text(1, limits.maxCronBytes), zone: text(1, limits.maxZoneBytes) }),
+  policies,
+  struct({ message: scheduledMessage }),
+);

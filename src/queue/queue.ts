@@ -45,6 +45,9 @@ interface ScheduleRecord {
   setAtMs: number;
   /** Wall time of the last instant that fired, or 0. Only `correctSchedule` lowers it. */
   firedAtMs: number;
+  /** With `overlap`: the number of the last message, and the instants skipped since. Otherwise 0. */
+  lastMessage: number;
+  skipped: number;
 }
 
 /**

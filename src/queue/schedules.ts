@@ -1,12 +1,14 @@
-import { CORRECTIONS_LEVEL } from "../kernel/feature-level.ts";
+import { CORRECTIONS_LEVEL, WORKER_LEVEL } from "../kernel/feature-level.ts";
 import { hashText } from "../kernel/hash-table.ts";
 import { name, varint } from "../machine/fields.ts";
 import { limitReached } from "../machine/types.ts";
 import { levelOfMessages } from "./attributes.ts";
 import { changeQueue, command } from "./command.ts";
 import { hashMessage, schedule as scheduleField } from "./fields.ts";
+import { intervalMsOf } from "./intervals.ts";
 import { checkCapacity, publishNew } from "./publish.ts";
 import { counted, done } from "./results.ts";
+import { findLive } from "./single.ts";
 import { changes } from "./transitions.ts";
 import type { Schedule } from "./types.ts";
 
@@ -22,11 +24,14 @@ export const setSchedule = command({
   code: 10,
   keyed: true,
   fields: { queue: name, wallMs: varint, schedule: scheduleField },
-  levelOf: ({ schedule }) => levelOfMessages([schedule.message]),
+  levelOf: ({ schedule }) => levelOfSchedule(schedule),
   result: done,
   // A retry has another wall time.
-  fingerprint: (hash, { queue, schedule: { id, cron, zone, missed, message } }) =>
-    hashMessage(hash.text(queue).text(id).text(cron).text(zone).text(missed), { ...message, dedupeId: undefined }),
+  fingerprint(hash, { queue, schedule: { id, cron, zone, missed, overlap, message } }) {
+    hash.text(queue).text(id).text(cron).text(zone).text(missed);
+    if (overlap !== undefined) hash.text(overlap);
+    return hashMessage(hash, { ...message, dedupeId: undefined });
+  },
   execute: (state, { queue: key, schedule, wallMs }) =>
     changeQueue(state, key, (queue) => {
       const known = queue.schedules.get(schedule.id);
@@ -37,10 +42,17 @@ export const setSchedule = command({
       state.scheduled.add(queue);
       const keepsTime = state.scheduleKeepsStart && known !== undefined && hasSameInstants(known.schedule, schedule);
       const setAtMs = keepsTime ? Math.min(known.setAtMs, wallMs) : wallMs;
-      queue.schedules.set(schedule.id, { schedule, setAtMs, firedAtMs: known?.firedAtMs ?? 0 });
+      const { lastMessage = 0, skipped = 0 } = (schedule.overlap && known) ?? {};
+      queue.schedules.set(schedule.id, { schedule, setAtMs, firedAtMs: known?.firedAtMs ?? 0, lastMessage, skipped });
       return { type: "done" };
     }),
 });
+
+/** The feature level that every node needs before the schedule may be stored. */
+export function levelOfSchedule({ cron, overlap, message }: Schedule): number {
+  const isPlain = overlap === undefined && intervalMsOf(cron) === undefined;
+  return Math.max(isPlain ? 0 : WORKER_LEVEL, levelOfMessages([message]));
+}
 
 function hasSameInstants(a: Schedule, b: Schedule): boolean {
   return a.cron === b.cron && a.zone === b.zone;
@@ -64,6 +76,8 @@ export const removeSchedule = command({
 /**
  * Fires an instant, unless it or a later one has fired (rule T3). Otherwise two successive leaders could publish the
  * same instant twice. The leader computes the instants, because the state machine has no calendar.
+ *
+ * An instant that `overlap` skips counts as fired. Otherwise it would fire late, once the last message has ended.
  */
 const fireSchedule = command({
   type: "fireSchedule",
@@ -75,11 +89,19 @@ const fireSchedule = command({
     changeQueue(state, key, (queue) => {
       const record = queue.schedules.get(id);
       if (record === undefined || instantMs <= record.firedAtMs) return { type: "counted", count: 0 };
+      if (record.lastMessage > 0 && findLive(state, queue, record.lastMessage) !== undefined) {
+        record.firedAtMs = instantMs;
+        record.skipped += 1;
+        state.transitions.note(changes.instantSkipped, queue.serial, record.lastMessage, instantMs);
+        return { type: "counted", count: 0 };
+      }
       const message = { ...record.schedule.message, dedupeId: undefined };
       const refusal = checkCapacity(state, [message]);
       if (refusal !== undefined) return refusal;
       record.firedAtMs = instantMs;
       const number = publishNew(state, queue, message, instantMs);
+      if (record.schedule.overlap !== undefined) record.lastMessage = number;
+      record.skipped = 0;
       state.transitions.note(changes.fired, queue.serial, number, instantMs);
       return { type: "counted", count: 1 };
     }),

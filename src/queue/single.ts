@@ -86,7 +86,8 @@ function redrive(state: QueueState, queue: Queue, number: number): RedriveResult
   return "done";
 }
 
-function findLive(state: QueueState, queue: Queue, number: number): Found | undefined {
+/** Finds a message that is ready, delayed or in flight. */
+export function findLive(state: QueueState, queue: Queue, number: number): Found | undefined {
   const out = state.inFlight.get(number);
   if (out !== undefined) return out.queue === queue ? { state: "in_flight", message: out } : undefined;
   const delayed = queue.delayed.get(number);

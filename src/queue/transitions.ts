@@ -45,6 +45,7 @@ export const changes = {
   requestKept: 38,
   subscribed: 39,
   resumed: 40,
+  instantSkipped: 50,
 } as const;
 export type Change = (typeof changes)[keyof typeof changes];
 export type Transitions = TransitionHash<Change>;

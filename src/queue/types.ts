@@ -136,20 +136,24 @@ export interface QueueStatistics {
   readonly purged: number;
 }
 
-/** A message that is published on a cron schedule. */
+/** A message that is published on a schedule. */
 export interface Schedule<Body extends Uint8Array = Uint8Array> {
   /** Chosen by the client: 1…`maxNameBytes` bytes. */
   readonly id: string;
-  /** Five fields, or six with seconds first. */
+  /** Five fields, or six with seconds first; or an interval, as `intervalText` writes it. */
   readonly cron: string;
   /** IANA name, such as Asia/Jakarta. */
   readonly zone: string;
   /** Whether missed instants are coalesced into one firing or skipped. */
   readonly missed: "once" | "skip";
+  /** Set if an instant publishes nothing while the last message is ready, delayed or in flight. */
+  readonly overlap?: "skip";
   readonly message: Omit<NewMessage<Body>, "dedupeId">;
 }
 
 export interface ScheduleView<Body extends Uint8Array = Uint8Array> extends Schedule<Body> {
   /** Wall time of the last instant that fired, if any. */
   readonly firedAtMs: number | undefined;
+  /** Only with `overlap`: the instants that published nothing since the last message. */
+  readonly skipped?: number;
 }

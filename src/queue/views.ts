@@ -7,7 +7,7 @@ import { DEFAULT_SETTINGS } from "./settings.ts";
 import type { Found } from "./single.ts";
 import type { QueueState } from "./state.ts";
 import type { QueueSettings } from "../kernel/queue-settings.ts";
-import type { DeadReason, MessageState, QueueStatistics, Schedule } from "./types.ts";
+import type { DeadReason, MessageState, QueueStatistics, Schedule, ScheduleView } from "./types.ts";
 
 /** A queue, read from one replica's state. */
 export interface QueueView extends Readonly<QueueCounters> {
@@ -49,6 +49,8 @@ export interface ScheduleState {
   /** Wall times at which it was set and last fired (0 if never). */
   readonly setAtMs: number;
   readonly firedAtMs: number;
+  /** The instants that `overlap` has skipped since the last message. */
+  readonly skipped: number;
 }
 
 const NO_COUNTERS = Object.fromEntries(COUNTERS.map((name) => [name, 0])) as unknown as QueueCounters;
@@ -82,7 +84,13 @@ export function ageMs(publishedAtMs: number | undefined, wallMs: number): number
 }
 
 export function schedulesOf(queue: Queue | undefined): ScheduleState[] {
-  return [...(queue?.schedules.values() ?? [])].sort((a, b) => (a.schedule.id < b.schedule.id ? -1 : 1));
+  const all = Array.from(queue?.schedules.values() ?? [], ({ lastMessage: _, ...state }) => state);
+  return all.sort((a, b) => (a.schedule.id < b.schedule.id ? -1 : 1));
+}
+
+export function viewSchedule({ schedule, firedAtMs, skipped }: ScheduleState): ScheduleView {
+  const view = { ...schedule, firedAtMs: firedAtMs === 0 ? undefined : firedAtMs };
+  return schedule.overlap === undefined ? view : { ...view, skipped };
 }
 
 /**

@@ -66,7 +66,7 @@ export function queueRun(level: number, seed: number, length: number = LENGTH): 
     const isFixed = level >= CORRECTIONS_LEVEL && random.chance(0.2);
     const command = isFixed
       ? { ...random.pick(COMMANDS.slice(1)), queue: "a" }
-      : queueCommand(random, harness.sequence, harness.nowMs, receipts);
+      : queueCommand(random, harness.sequence, harness.nowMs, receipts, level);
     const queue = "queue" in command ? command.queue : "a";
     const dice = level >= CLIENT_LEVEL ? random.int(5) : -1;
     if (dice === 0) {

@@ -1,3 +1,4 @@
+import { WORKER_LEVEL } from "../../src/kernel/feature-level.ts";
 import type { Prng } from "../../src/kernel/prng.ts";
 import type { QueueCommand } from "../../src/queue/commands.ts";
 import type { DeliveryId } from "../../src/queue/fields.ts";
@@ -8,7 +9,13 @@ export interface Given extends DeliveryId {
 }
 
 /** Few queues, few ids and short times make the commands interact. */
-export function queueCommand(random: Prng, sequence: number, nowMs: number, receipts: readonly Given[]): QueueCommand {
+export function queueCommand(
+  random: Prng,
+  sequence: number,
+  nowMs: number,
+  receipts: readonly Given[],
+  level: number,
+): QueueCommand {
   const queue = random.pick(["a", "b", "c"]);
   const wallMs = 1_700_000_000_000 + nowMs;
   const draw = random.int(100);
@@ -38,7 +45,9 @@ export function queueCommand(random: Prng, sequence: number, nowMs: number, rece
   if (draw < 94) {
     const { dedupeId: _, ...message } = randomMessage(random);
     const missed = random.chance(0.5) ? "once" : "skip";
-    return { type: "setSchedule", queue, wallMs, schedule: { id, cron: "* * * * *", zone: "UTC", missed, message } };
+    const schedule = { id, cron: "* * * * *", zone: "UTC", missed, message } as const;
+    const skips = level >= WORKER_LEVEL && random.chance(0.5);
+    return { type: "setSchedule", queue, wallMs, schedule: skips ? { ...schedule, overlap: "skip" } : schedule };
   }
   if (draw < 95) return { type: "removeSchedule", queue, id };
   return { type: "fireSchedule", queue, id, instantMs: wallMs - random.int(300) };

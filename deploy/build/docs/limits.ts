@@ -68,6 +68,8 @@ export const documentedLimits: Readonly<Record<string, Rows>> = {
     maxRateIntervalMs: ["`rate_interval`", INVALID],
     maxInFlight: ["messages in flight per queue, and `max_in_flight`", "the queue behaves as if empty"],
     maxSchedulesPerQueue: ["schedules per queue", REFUSED],
+    minScheduleIntervalMs: ["the shortest interval of a schedule", INVALID],
+    maxScheduleIntervalMs: ["the longest interval of a schedule", INVALID],
     maxCronBytes: ["a cron expression", INVALID],
     maxZoneBytes: ["the name of a time zone", INVALID],
     maxQueues: ["queues per shard", REFUSED],

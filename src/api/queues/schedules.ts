@@ -1,6 +1,6 @@
 import { z } from "zod";
 import { limits } from "../../kernel/limits.ts";
-import { Name, text } from "../names.ts";
+import { duration, Name, text } from "../names.ts";
 import { operation } from "../operation.ts";
 import {
   confirmed,
@@ -15,20 +15,25 @@ import {
 import { attributeOutputs } from "./declared.ts";
 
 const Missed = z.enum(["once", "skip"], { error: 'must be "once" or "skip"' });
+const Overlap = z.enum(["allow", "skip"], { error: 'must be "allow" or "skip"' });
 const ScheduleName = { queue: QueueName, schedule: Name };
 
 export const setSchedule = operation({
   name: "schedules.set",
-  summary: "Publish a message on a cron schedule. Replaces any schedule with the same name.",
+  summary: "Publish a message on a cron schedule or at an interval. Replaces any schedule with the same name.",
   input: z
     .strictObject({
       ...ScheduleName,
-      /** Five fields, or six with seconds first. */
-      cron: text(limits.maxCronBytes),
-      /** IANA name, such as Asia/Jakarta. */
+      /** Five fields, or six with seconds first. Give either this or `every`. */
+      cron: text(limits.maxCronBytes).optional(),
+      /** Fires at each multiple of this interval since the Unix epoch. Needs feature level 9. */
+      every: duration(limits.minScheduleIntervalMs, limits.maxScheduleIntervalMs).optional(),
+      /** The time zone of `cron`: an IANA name, such as Asia/Jakarta. */
       zone: text(limits.maxZoneBytes).default("UTC"),
       /** Whether firings missed while there was no leader produce one message in total, or none. */
       missed: Missed.default("once"),
+      /** `skip` publishes nothing while the schedule's last message waits or is in flight. Needs feature level 9. */
+      overlap: Overlap.default("allow"),
       data: MessageData,
       ...messageOptions,
       ...numbered,
@@ -69,15 +74,22 @@ export const listSchedules = operation({
       .array(
         z.strictObject({
           schedule: z.string(),
+          /** For an interval, text such as `@every 5s`. */
           cron: z.string(),
+          /** Only for an interval. */
+          every_ms: z.int().optional(),
           zone: z.string(),
           missed: Missed,
+          /** Absent if overlaps are allowed. */
+          overlap: z.literal("skip").optional(),
+          /** With `overlap`: the ticks that were skipped since the last message. */
+          skipped: z.int().optional(),
           data: z.unknown(),
           delay_ms: z.int(),
           priority: z.int(),
           ...attributeOutputs,
           expires_ms: z.int(),
-          /** Null if the schedule has not fired yet. */
+          /** The latest tick, even if `overlap` skipped it. Null if the schedule has not fired yet. */
           fired_at_ms: z.int().nullable(),
           /** Null if the schedule will not fire again. */
           next_at_ms: z.int().nullable(),

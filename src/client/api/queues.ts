@@ -457,8 +457,11 @@ export interface QueueOperations {
       schedules: readonly {
         schedule: string;
         cron: string;
+        every_ms?: number;
         zone: string;
         missed: "once" | "skip";
+        overlap?: "skip";
+        skipped?: number;
         data: RawJson;
         delay_ms: number;
         priority: number;
@@ -469,14 +472,17 @@ export interface QueueOperations {
       }[];
     };
   };
-  /** Publish a message on a cron schedule. Replaces any schedule with the same name. */
+  /** Publish a message on a cron schedule or at an interval. Replaces any schedule with the same name. */
   "schedules.set": {
     input: {
       queue: string;
       schedule: string;
-      cron: string;
+      cron?: string | undefined;
+      /** In seconds. */
+      every?: number | undefined;
       zone?: string | undefined;
       missed?: "once" | "skip" | undefined;
+      overlap?: "allow" | "skip" | undefined;
       data: unknown;
       /** In seconds. */
       delay?: number | undefined;

@@ -64,6 +64,10 @@ export function* writeSchedules(out: BlockWriter, queue: Queue): Pieces {
     scheduleField.write(out.bytes, { ...record.schedule, message: { ...message, body: EMPTY } });
     out.bytes.varint(record.setAtMs);
     out.bytes.varint(record.firedAtMs);
+    if (record.schedule.overlap !== undefined) {
+      out.bytes.varint(record.lastMessage);
+      out.bytes.varint(record.skipped);
+    }
     yield* writeBytes(out, body);
   }
 }
@@ -76,10 +80,12 @@ export function* readSchedules(input: BlockReader, state: QueueState, queue: Que
     const schedule = scheduleField.read(input.bytes, state.featureLevel);
     const setAtMs = input.bytes.varint();
     const firedAtMs = input.bytes.varint();
+    const lastMessage = schedule.overlap === undefined ? 0 : readUpTo(input.bytes, state.messageCounter);
+    const skipped = schedule.overlap === undefined ? 0 : input.bytes.varint();
     const body = yield* readBytes(input, limits.maxBodyBytes);
     const whole = { ...schedule, message: { ...schedule.message, body } };
     state.scheduled.add(queue);
-    queue.schedules.set(schedule.id, { schedule: whole, setAtMs, firedAtMs });
+    queue.schedules.set(schedule.id, { schedule: whole, setAtMs, firedAtMs, lastMessage, skipped });
   }
 }
 

@@ -1,6 +1,8 @@
 import { systemClock } from "../../io/clocks.ts";
+import { WORKER_LEVEL } from "../../kernel/feature-level.ts";
 import type { Steps } from "../../kernel/steps.ts";
 import { shardDefinitions } from "../cluster/hosted-groups.ts";
+import { LevelGate } from "../cluster/level-gate.ts";
 import { DEFAULT_METRICS_QUEUES } from "../configuration.ts";
 import type { NodeContext, Subsystem } from "../subsystem.ts";
 import { QueueShards } from "./embedded/shard-machines.ts";
@@ -22,8 +24,9 @@ export function* openQueues(context: NodeContext): Steps<Subsystem> {
   const queues = redis ?? shards.queues(engine, groups);
   const firer = shards.firer(engine, context.log);
   const source = redis === undefined ? shards.metricsSource(engine) : redisSource(redis);
+  const workerLevel = redis && clusterLevel(context, WORKER_LEVEL);
   return {
-    handlers: (register) => queueOperations(register, { nodeId, queues, conflict: context.queueConflict }),
+    handlers: (register) => queueOperations(register, { nodeId, queues, conflict: context.queueConflict, workerLevel }),
     apiError: queueApiError,
     metrics: queueMetrics(
       () => shards.count(),
@@ -33,6 +36,16 @@ export function* openQueues(context: NodeContext): Steps<Subsystem> {
     refuse: () => queues?.close(),
     close: () => shards.close(),
   };
+}
+
+/** Passes once every node has the level, which the control group's own level proves (rule R7). */
+function clusterLevel({ engine, groups, group }: NodeContext, level: number): LevelGate {
+  const isKnown = (): boolean => groups.control.machine.featureLevel >= level;
+  return new LevelGate({
+    isKnown,
+    confirm: () => group.readBarrier().then(isKnown),
+    isBlocked: () => engine.features.hasNodeBelow(level),
+  });
 }
 
 /** Loads one shard's newest state per step. */

@@ -10,7 +10,7 @@ import { rateLimits } from "./topics/rate-limits.ts";
 import { receipts } from "./topics/receipts.ts";
 import { receiving } from "./topics/receiving.ts";
 import { requestIds } from "./topics/request-ids.ts";
-import { repeatedSchedules, schedules } from "./topics/schedules.ts";
+import { overlaps, repeatedSchedules, schedules } from "./topics/schedules.ts";
 import { reasons, singleMessages } from "./topics/single-messages.ts";
 import { settings } from "./topics/settings.ts";
 import { resumes, subscribes, waitingAcks } from "./topics/subscriptions.ts";
@@ -47,5 +47,6 @@ export const topics: readonly Topic[] = [
   views,
   schedules,
   repeatedSchedules,
+  overlaps,
   concurrency,
 ];

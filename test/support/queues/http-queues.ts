@@ -49,6 +49,7 @@ import type {
   Settlement,
   SettlementResult,
 } from "../../../src/queue/types.ts";
+import { intervalMsOf } from "../../../src/queue/intervals.ts";
 import { query, segment } from "../cluster/node-client.ts";
 
 interface HttpCall extends ChangeOptions {
@@ -232,7 +233,9 @@ export class HttpQueues implements QueueBackend {
 
   async setSchedule(queue: string, { id, message, ...schedule }: Schedule, options?: ChangeOptions): Promise<void> {
     const { dedupe_id: _none, ...fields } = messageFields({ ...message, dedupeId: undefined });
-    const body = { ...schedule, data: new JsonText(message.body as JsonBytes), ...fields };
+    const everyMs = intervalMsOf(schedule.cron);
+    const timing = everyMs === undefined ? schedule : { ...schedule, cron: undefined, every: everyMs / 1000 };
+    const body = { ...timing, data: new JsonText(message.body as JsonBytes), ...fields };
     await this.ask(setSchedule, "PUT", path(queue, "schedules", id), { ...options, body });
   }
 
@@ -254,6 +257,7 @@ export class HttpQueues implements QueueBackend {
       cron,
       zone,
       missed,
+      ...(rest.overlap !== undefined && { overlap: rest.overlap, skipped: rest.skipped ?? Number.NaN }),
       firedAtMs: rest.fired_at_ms ?? undefined,
       message: {
         body: member(slices[i], "data"),

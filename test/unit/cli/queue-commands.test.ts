@@ -362,6 +362,15 @@ describe("inspecting and managing queues", () => {
     expect(await queue("settings", "x", "--backoff", "soon")).toMatchObject({ code: 64 });
   });
 
+  test("a schedule has either an interval or a cron expression, and may skip overlaps", async () => {
+    const set = (...flags: string[]) => queue("schedule", "set", "x", "sync", "1", ...flags);
+    for (const flags of [[], ["--every", "5", "--cron", "@daily"], ["--every", "0.1"]]) {
+      expect(await set(...flags)).toMatchObject({ code: 64, stderr: expect.stringContaining("--every") });
+    }
+    expect((await set("--every", "90", "--overlap", "skip")).code).toBe(0);
+    expect((await queue("schedule", "ls", "x")).stdout).toMatch(/ skipped\nsync +@every 90s +UTC .* 0\n$/);
+  });
+
   test("schedules are set, listed and removed", async () => {
     expect((await queue("schedule", "ls", "x")).stdout).toBe("x has no schedule\n");
     const set = await queue(

@@ -2,7 +2,7 @@ import { describe, expect, test } from "bun:test";
 import { CORRECTIONS_LEVEL } from "../../../src/kernel/feature-level.ts";
 import { limits } from "../../../src/kernel/limits.ts";
 import type { QueueCommand } from "../../../src/queue/commands.ts";
-import { bodyOf, Harness, message } from "./harness.ts";
+import { bodyOf, Harness, message, small } from "./harness.ts";
 
 function publishOf(body: string): QueueCommand {
   return { type: "publish", queue: "q", wallMs: 1, messages: [message(body)] };
@@ -171,6 +171,25 @@ describe("a schedule (T3)", () => {
     expect(fire(6_000)).toEqual({ type: "counted", count: 0 });
     expect(harness.machine.schedules("q")).toMatchObject([{ setAtMs: 9_000, firedAtMs: 6_000 }]);
     expect(harness.receive("q", { max: 9 })!.map(bodyOf)).toEqual(["tick", "tick"]);
+  });
+
+  test("that skips overlaps finds its last message in a page and after a snapshot, and skips an instant for good", () => {
+    const harness = new Harness({ ...small, headMessages: 2 });
+    const fire = (instantMs: number) => harness.ask({ type: "fireSchedule", queue: "q", id: "nightly", instantMs });
+    const others = Array.from({ length: 30 }, () => "other");
+    harness.ask({ type: "setSchedule", queue: "q", wallMs: 1_000, schedule: { ...schedule, overlap: "skip" } });
+    harness.publish("q", ...others);
+    fire(2_000);
+    harness.publish("q", ...others);
+    fire(3_000);
+    harness.machine = harness.restored();
+    fire(4_000);
+    expect(harness.machine.schedules("q")).toMatchObject([{ firedAtMs: 4_000, skipped: 2 }]);
+    const taken = harness.receive("q", { max: 99 })!;
+    expect(taken.map(bodyOf)).toEqual([...others, "tick", ...others]);
+    harness.ack("q", ...taken);
+    expect([fire(4_000), fire(5_000)]).toMatchObject([{ count: 0 }, { count: 1 }]);
+    expect(harness.machine.schedules("q")).toMatchObject([{ firedAtMs: 5_000, skipped: 0 }]);
   });
 
   test("that is set again keeps the run that is due, unless its instants change", () => {

@@ -184,7 +184,28 @@ describe("schedules", () => {
     expect(setSchedule.output.parse(body).next_at_ms % 10_000).toBe(0);
   });
 
+  test("take an interval and skip overlaps, and show release 0.2.0 only the fields that it knows", async () => {
+    const { ask } = surface();
+    const { body } = await ask("PUT", path, { every: 1.5, overlap: "skip", data: null });
+    expect(setSchedule.output.parse(body).next_at_ms % 1_500).toBe(0);
+    const list = async (release: string) => {
+      const listed = await ask("GET", "/queue/x/schedules", undefined, {
+        headers: { "User-Agent": `mufakat/${release}` },
+      });
+      return listSchedules.output.parse(listed.body).schedules;
+    };
+    const [{ every_ms, overlap, skipped, ...released } = {}] = await list("0.3.0");
+    expect([every_ms, overlap, skipped]).toEqual([1_500, "skip", 0]);
+    expect(released).toMatchObject({ cron: "@every 1.5s", zone: "UTC" });
+    expect((await list("0.2.0")).map(Object.keys)).toEqual([Object.keys(released)]);
+  });
+
   test.each([
+    ["no time", {}, "cron", /`every`/],
+    ["both kinds of time", { cron: "* * * * *", every: 5 }, "every", /`cron`/],
+    ["a short interval", { every: 0.499 }, "every", /from 0.5/],
+    ["an interval with a zone", { every: 5, zone: "Asia/Jakarta" }, "zone", /only to `cron`/],
+    ["an unknown policy for overlaps", { every: 5, overlap: "wait" }, "overlap", /skip/],
     ["too few fields", { cron: "* * *" }, "cron", /5 or 6 fields/],
     ["a year as a seventh field", { cron: "0 0 12 * * ? 2027" }, "cron", /5 or 6 fields/],
     ["an interval", { cron: "@every 5m" }, "cron", /5 or 6 fields.*@daily/],

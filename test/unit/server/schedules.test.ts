@@ -1,6 +1,7 @@
 import { describe, expect, test } from "bun:test";
 import { CORRECTIONS_LEVEL } from "../../../src/kernel/feature-level.ts";
 import type { QueueCommand } from "../../../src/queue/commands.ts";
+import { intervalText } from "../../../src/queue/intervals.ts";
 import type { QueueResult } from "../../../src/queue/results.ts";
 import type { ScheduleState } from "../../../src/queue/views.ts";
 import { dueInstant } from "../../../src/server/queues/schedules/due-instant.ts";
@@ -41,9 +42,9 @@ describe("the instant that is due", () => {
 describe("schedules fire", () => {
   const { dedupeId: _, ...tick } = message("tick");
 
-  function firer(missed: "once" | "skip") {
+  function firer(missed: "once" | "skip", cron = "* * * * *") {
     const state = {
-      schedule: { id: "s", cron: "* * * * *", zone: "UTC", missed, message: tick },
+      schedule: { id: "s", cron, zone: "UTC", missed, message: tick },
       setAtMs: 0,
       firedAtMs: 0,
     };
@@ -76,7 +77,7 @@ describe("schedules fire", () => {
       await Promise.resolve();
     };
     const instants = () => fired.map((command) => (command.type === "fireSchedule" ? command.instantMs : 0));
-    return { look, instants, fired, answers, warned, state, follow: () => (leads = false) };
+    return { made, look, instants, fired, answers, warned, state, follow: () => (leads = false) };
   }
 
   test("each instant once, on the shards that this node leads", async () => {
@@ -86,6 +87,28 @@ describe("schedules fire", () => {
     follow();
     await look(300_000);
     expect(instants()).toHaveLength(2);
+  });
+
+  test("at the multiples of an interval, however late the last one fired", async () => {
+    const { look, instants } = firer("once", intervalText(1_001));
+    for (const ms of [1_000, 1_900, 2_001, 2_002, 3_250]) await look(ms);
+    expect(instants()).toEqual([1_001, 2_002, 3_003]);
+  });
+
+  test("the missed instants of an interval once or not at all", async () => {
+    const [once, skip] = [firer("once", intervalText(45_000)), firer("skip", intervalText(45_000))];
+    for (const { look } of [once, skip]) for (const ms of [470_000, 470_250, 495_000]) await look(ms);
+    expect([once.instants(), skip.instants()]).toEqual([[450_000, 495_000], [495_000]]);
+  });
+
+  test("no earlier than the time that the firer announces", async () => {
+    const { made, look, follow } = firer("skip");
+    const announced: number[] = [];
+    for (const ms of [1_000, 60_000, 60_250, 150_000]) announced.push(await look(ms).then(() => made.dueAtMs));
+    expect(announced).toEqual([60_000, Infinity, 120_000, 180_000]);
+    follow();
+    await look(160_000);
+    expect(made.dueAtMs).toBe(Infinity);
   });
 
   test("again after a failure, which is logged", async () => {

@@ -1,7 +1,8 @@
 import { setSchedule } from "../../../api/queues/schedules.ts";
 import type { Input, Output } from "../../../client/operations.ts";
+import { CliError } from "../../support/cli-error.ts";
 import { once } from "../../support/cluster/cluster-client.ts";
-import { fieldFlag, fieldParser, requiredFlag } from "../../support/definition/flags.ts";
+import { fieldFlag, numberFlag } from "../../support/definition/flags.ts";
 import { jsonOf } from "../../support/streams/input.ts";
 import { plain, tableText } from "../../support/streams/output.ts";
 import { validName } from "../../support/definition/names.ts";
@@ -12,24 +13,30 @@ const scheduleParameter = { brief: "Name of the schedule", placeholder: "SCHEDUL
 
 export const scheduleSetCommand = clientCommand({
   brief: "Create or replace a schedule that publishes a message",
-  details: ["Runs missed while there was no leader are made up once, unless --missed is skip."],
+  details: [
+    "Runs missed while there was no leader are made up once, unless --missed is skip.",
+    "With --overlap skip, a run is left out while the last message waits or is in flight.",
+  ],
   args: [queueParameter, scheduleParameter, { brief: "The message", placeholder: "JSON" }],
   flags: {
-    cron: requiredFlag(
-      "Cron expression: five fields, or six with seconds first",
-      "EXPRESSION",
-      fieldParser("--cron", setSchedule.input.shape.cron),
-    ),
+    cron: fieldFlag(setSchedule.input, "cron", "Cron expression: five fields, or six with seconds first", "EXPRESSION"),
+    every: numberFlag(setSchedule.input, "every", "Seconds between runs, instead of --cron", "SECONDS"),
     zone: fieldFlag(setSchedule.input, "zone", "Time zone, such as Asia/Jakarta (default UTC)", "ZONE"),
     missed: fieldFlag(setSchedule.input, "missed", "Policy for missed runs: once or skip (default once)", "HOW"),
+    overlap: fieldFlag(setSchedule.input, "overlap", "Policy for overlaps: allow or skip (default allow)", "HOW"),
     ...messageFlags,
   },
   async run(context, queue, schedule, message) {
     const fields = context.flags;
+    if ((fields.cron === undefined) === (fields.every === undefined)) {
+      throw new CliError("usage", "Give either --cron or --every.");
+    }
     checkExpiry(fields);
     const data = jsonOf(new TextEncoder().encode(message), "the message");
     const missed = fields.missed as Input<"schedules.set">["missed"];
-    const input = { queue: validName("queue", queue), schedule, data, ...fields, missed };
+    // Release 0.2.0 refuses `overlap`, even with the default value.
+    const overlap = fields.overlap === "skip" ? fields.overlap : undefined;
+    const input = { queue: validName("queue", queue), schedule, data, ...fields, missed, overlap } as const;
     const set = await context.call("schedules.set", input, { repeatable: true });
     const next = new Date(set.next_at_ms).toISOString();
     context.print(set, plain`${schedule} publishes to ${queue}, next at ${next}\n`);
@@ -41,10 +48,12 @@ export const scheduleLsCommand = clientCommand({
   args: [queueParameter],
   async run(context, queue) {
     const listed = await context.call("schedules.list", { queue: validName("queue", queue) });
+    const skips = listed.schedules.some(({ skipped }) => skipped !== undefined);
+    const head = ["schedule", "cron", "zone", "fired", "next", ...(skips ? ["skipped"] : [])];
     context.print(listed, () =>
       listed.schedules.length === 0
         ? plain`${queue} has no schedule\n`
-        : tableText(context, ["schedule", "cron", "zone", "fired", "next"], listed.schedules.map(rowOf)),
+        : tableText(context, head, listed.schedules.map(rowOf)),
     );
   },
 });
@@ -55,8 +64,9 @@ function rowOf({
   zone,
   fired_at_ms: fired,
   next_at_ms: next,
+  skipped,
 }: Output<"schedules.list">["schedules"][number]): string[] {
-  return [schedule, cron, zone, instant(fired), instant(next)];
+  return [schedule, cron, zone, instant(fired), instant(next), ...(skipped === undefined ? [] : [String(skipped)])];
 }
 
 export const scheduleRmCommand = clientCommand({

@@ -21,7 +21,7 @@ import { giveBack, hasReason, settle } from "../../../queue/settle.ts";
 import { dropMessage, redriveMessage } from "../../../queue/single.ts";
 import { subscribe } from "../../../queue/subscribe.ts";
 import type { TakenMessage } from "../../../queue/results.ts";
-import { ageMs, type QueueView, type StoredMessageView } from "../../../queue/views.ts";
+import { ageMs, type QueueView, type StoredMessageView, viewSchedule } from "../../../queue/views.ts";
 import type { QueueSettings } from "../../../kernel/queue-settings.ts";
 import type {
   Delivery,
@@ -212,9 +212,7 @@ export class EmbeddedQueues implements QueueBackend {
     for (let isCut = true; isCut;) {
       const question = { type: "schedules", queue, after: found.at(-1)?.id ?? "" } as const;
       const answer = await query(shard, question, "schedules");
-      for (const { schedule, firedAtMs } of answer.schedules) {
-        found.push({ ...schedule, firedAtMs: firedAtMs === 0 ? undefined : firedAtMs });
-      }
+      found.push(...answer.schedules.map(viewSchedule));
       isCut = answer.isCut;
     }
     return found;

@@ -38,6 +38,8 @@ interface Known {
  * machine ensures that each instant fires once, even if two leaders propose it.
  */
 export class ScheduleFirer {
+  /** When the next schedule is due, as of the last tick. A schedule that is firing does not count. */
+  dueAtMs: number = Number.POSITIVE_INFINITY;
   private readonly known = new Map<string, Known>();
 
   constructor(
@@ -46,16 +48,20 @@ export class ScheduleFirer {
   ) {}
 
   tick(wallMs: number): void {
+    this.dueAtMs = Number.POSITIVE_INFINITY;
     for (const shard of this.shards) {
       if (!shard.leads()) continue;
       for (const { queue, schedules } of shard.machine.allSchedules()) {
-        for (const state of schedules) this.fireIfDue(shard, queue, state, wallMs);
+        for (const state of schedules) {
+          const known = this.knownOf(queue, state);
+          this.fireIfDue(shard, queue, state, known, wallMs);
+          if (!known.firing) this.dueAtMs = Math.min(this.dueAtMs, known.notBeforeMs);
+        }
       }
     }
   }
 
-  private fireIfDue(shard: FiredShard, queue: string, state: ScheduleState, wallMs: number): void {
-    const known = this.knownOf(queue, state);
+  private fireIfDue(shard: FiredShard, queue: string, state: ScheduleState, known: Known, wallMs: number): void {
     if (known.firing) return;
     const sinceMs = Math.max(state.setAtMs, state.firedAtMs);
     if (sinceMs > wallMs + AHEAD_MS && shard.machine.featureLevel >= CORRECTIONS_LEVEL) {
@@ -70,6 +76,7 @@ export class ScheduleFirer {
     if (due === undefined) return;
     if (state.schedule.missed === "skip" && wallMs - due > SKIP_AFTER_MS) {
       known.sinceMs = due;
+      known.notBeforeMs = known.next(due) ?? Number.POSITIVE_INFINITY;
       return;
     }
     this.submit(shard, known, { type: "fireSchedule", queue, id: state.schedule.id, instantMs: due });

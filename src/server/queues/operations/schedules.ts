@@ -2,6 +2,9 @@ import { ApiError, badField } from "../../../api/errors.ts";
 import { type JsonBytes, JsonText } from "../../../api/json-text.ts";
 import { shownName } from "../../../api/names.ts";
 import { listSchedules, removeSchedule, setSchedule } from "../../../api/queues/schedules.ts";
+import { WORKER_LEVEL } from "../../../kernel/feature-level.ts";
+import { intervalMsOf, intervalText } from "../../../queue/intervals.ts";
+import { levelOfSchedule } from "../../../queue/schedules.ts";
 import type { ScheduleView } from "../../../queue/types.ts";
 import { nextInstantOf } from "../schedules/next-instant.ts";
 import type { Register } from "../../dispatch/handler.ts";
@@ -9,17 +12,17 @@ import { newMessage } from "./messages.ts";
 import { changeOptions, type QueueStore } from "./store.ts";
 import { attributeFields } from "../../../api/queues/declared.ts";
 
-/** Handlers for cron schedules (rule T3). A schedule is validated before it reaches the backend. */
+/** Handlers for schedules (rule T3). A schedule is validated before it reaches the backend. */
 export function scheduleOperations(register: Register, store: QueueStore): void {
-  register(setSchedule, async ({ queue, schedule, cron, zone, missed, request_id, ...input }, context) => {
+  register(setSchedule, async ({ queue, schedule: id, zone, missed, overlap, request_id, ...input }, context) => {
+    const cron = expressionOf(input.cron, input.every, zone);
     const nextAtMs = firstInstant(cron, zone);
     const { dedupeId: _none, ...message } = newMessage(input);
-    await store.backend.setSchedule(
-      queue,
-      { id: schedule, cron, zone, missed, message },
-      changeOptions(request_id, context),
-    );
-    return { status: "scheduled" as const, queue, ...store.confirmed(), schedule, next_at_ms: nextAtMs };
+    const schedule = { id, cron, zone, missed, message, ...(overlap === "skip" && { overlap }) };
+    // Otherwise a node of release 0.2.0 would publish in spite of `overlap`, and never fire an interval.
+    if (levelOfSchedule(schedule) >= WORKER_LEVEL) await store.workerLevel?.pass();
+    await store.backend.setSchedule(queue, schedule, changeOptions(request_id, context));
+    return { status: "scheduled" as const, queue, ...store.confirmed(), schedule: id, next_at_ms: nextAtMs };
   });
 
   register(removeSchedule, async ({ queue, schedule, request_id }, context) => {
@@ -29,9 +32,11 @@ export function scheduleOperations(register: Register, store: QueueStore): void 
     throw new ApiError("not_found", { message: `The queue has no schedule ${shownName(schedule)}.` });
   });
 
-  register(listSchedules, async ({ queue }, { signal }) => {
+  register(listSchedules, async ({ queue }, { signal, request }) => {
     const schedules = await store.backend.schedules(queue, { signal });
-    return { queue, ...store.confirmed(), schedules: schedules.map(scheduleOutput) };
+    // The commands of release 0.2.0 reject a reply with a field that they do not know.
+    const isStrict = request?.headers.get("user-agent")?.startsWith("mufakat/0.2.") === true;
+    return { queue, ...store.confirmed(), schedules: schedules.map(isStrict ? releasedOutput : scheduleOutput) };
   });
 }
 
@@ -39,8 +44,14 @@ export function scheduleOperations(register: Register, store: QueueStore): void 
 const cronForm = /^\s*(@\w+|(\S+\s+){4,5}\S+)\s*$/;
 const FIELDS = "it needs 5 or 6 fields (with 6, the first is seconds), or a name such as @daily";
 
-/** @throws {ApiError} naming the invalid field and the reason */
-function firstInstant(cron: string, zone: string): number {
+/** The cron expression, or the text of the interval. @throws {ApiError} naming the invalid field and the reason */
+function expressionOf(cron: string | undefined, everyMs: number | undefined, zone: string): string {
+  if (everyMs !== undefined) {
+    if (cron !== undefined) throw badField("every", "cannot be combined with `cron`");
+    if (zone !== "UTC") throw badField("zone", "applies only to `cron`: an interval has no time zone");
+    return intervalText(everyMs);
+  }
+  if (cron === undefined) throw badField("cron", "is required, unless `every` gives an interval");
   // Check the zone first: the parser would report a bad zone as a bad expression.
   attempt(
     "zone",
@@ -50,6 +61,11 @@ function firstInstant(cron: string, zone: string): number {
   // The parser would accept a date as a one-off schedule.
   if (cron.includes(":")) throw badField("cron", "is not a cron expression");
   if (!cronForm.test(cron)) throw badField("cron", `is not a cron expression: ${FIELDS}`);
+  return cron;
+}
+
+/** @throws {ApiError} */
+function firstInstant(cron: string, zone: string): number {
   const next = attempt("cron", "is not a cron expression", () => nextInstantOf(cron, zone)(Date.now()), true);
   if (next === undefined) throw badField("cron", "is never due");
   return next;
@@ -64,7 +80,12 @@ function attempt<T>(field: string, refusal: string, work: () => T, saysWhy = fal
   }
 }
 
-function scheduleOutput({ id, cron, zone, missed, message, firedAtMs }: ScheduleView<JsonBytes>) {
+function scheduleOutput(view: ScheduleView<JsonBytes>) {
+  const { cron, overlap, skipped } = view;
+  return { ...releasedOutput(view), every_ms: intervalMsOf(cron), overlap, skipped };
+}
+
+function releasedOutput({ id, cron, zone, missed, message, firedAtMs }: ScheduleView<JsonBytes>) {
   return {
     schedule: id,
     cron,

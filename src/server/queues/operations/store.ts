@@ -3,6 +3,7 @@ import type { JsonBytes } from "../../../api/json-text.ts";
 import { type ChangeOptions, type Durability, type QueueBackend, QueueError } from "../backend.ts";
 import { limits } from "../../../kernel/limits.ts";
 import type { NewMessage, RequestId } from "../../../queue/types.ts";
+import type { LevelGate } from "../../cluster/level-gate.ts";
 import type { RunContext } from "../../dispatch/handler.ts";
 
 /** The backend as the handlers see it. It takes only validated JSON, so replies may embed its bodies unchecked. */
@@ -14,6 +15,8 @@ export interface QueueStore {
   readonly backend: JsonQueues;
   /** The fields common to all queue replies. */
   confirmed(): { readonly node: string; readonly durability: Durability };
+  /** Set if nodes of an earlier release could share the store. A shard checks its own level instead. */
+  readonly workerLevel: Pick<LevelGate, "pass"> | undefined;
 }
 
 export interface QueueParts {
@@ -22,9 +25,10 @@ export interface QueueParts {
   readonly queues: QueueBackend | undefined;
   /** Returns the reason if queues cannot be served at present. */
   readonly conflict?: (() => string | undefined) | undefined;
+  readonly workerLevel?: QueueStore["workerLevel"];
 }
 
-export function queueStore({ nodeId, queues, conflict }: QueueParts): QueueStore {
+export function queueStore({ nodeId, queues, conflict, workerLevel }: QueueParts): QueueStore {
   const kept = (): JsonQueues => {
     // The cast is safe: a store returns the bytes that it was given, and only these handlers give it any.
     if (queues !== undefined) return queues as JsonQueues;
@@ -42,6 +46,7 @@ export function queueStore({ nodeId, queues, conflict }: QueueParts): QueueStore
       return served();
     },
     confirmed: () => ({ node: nodeId, durability: kept().durability }),
+    workerLevel,
   };
 }
 

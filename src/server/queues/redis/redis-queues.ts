@@ -32,6 +32,7 @@ import type {
   Settlement,
   SettlementResult,
 } from "../../../queue/types.ts";
+import { viewSchedule } from "../../../queue/views.ts";
 import { checkAttributes, checkSettings } from "../capabilities.ts";
 import { endsOf } from "../embedded/shard-client.ts";
 import { browse, lookAt } from "./browse.ts";
@@ -215,11 +216,7 @@ export class RedisQueues implements QueueBackend {
   }
 
   async schedules(queue: string): Promise<readonly ScheduleView[]> {
-    const known = await this.parts.schedules.of(queue);
-    return known.map(({ schedule, firedAtMs }) => ({
-      ...schedule,
-      firedAtMs: firedAtMs === 0 ? undefined : firedAtMs,
-    }));
+    return (await this.parts.schedules.of(queue)).map(viewSchedule);
   }
 
   async close(): Promise<void> {

@@ -12,22 +12,29 @@ const TIMES_BYTES = 16;
 /** The delay and the record's length. */
 const HEAD_BYTES = 12;
 
+/** The JSON at the end of a stored schedule. With `overlap`, lua/fire-schedule.lua adds `last` and `skipped`. */
+interface Timing extends Omit<Schedule, "id" | "message"> {
+  readonly last?: string;
+  readonly skipped?: number;
+}
+
 /** Encodes a schedule with its message, which lua/fire-schedule.lua publishes. */
-export function encodeSchedule({ message, cron, zone, missed }: Schedule): Buffer {
+export function encodeSchedule({ message, cron, zone, missed, overlap }: Schedule): Buffer {
   const head = Buffer.alloc(HEAD_BYTES);
   const record = encodeRecord(message);
   head.writeDoubleLE(message.delayMs, 0);
   head.writeUInt32LE(record.length, 8);
-  return Buffer.concat([head, record, Buffer.from(JSON.stringify({ cron, zone, missed }))]);
+  return Buffer.concat([head, record, Buffer.from(JSON.stringify({ cron, zone, missed, overlap }))]);
 }
 
 function decodeSchedule(id: string, kept: Buffer): ScheduleState {
   const delayMs = kept.readDoubleLE(TIMES_BYTES);
   const recordAt = TIMES_BYTES + HEAD_BYTES;
   const endsAt = recordAt + kept.readUInt32LE(TIMES_BYTES + 8);
-  const when = JSON.parse(kept.toString("utf8", endsAt)) as Pick<Schedule, "cron" | "zone" | "missed">;
+  const { last: _last, skipped = 0, ...when } = JSON.parse(kept.toString("utf8", endsAt)) as Timing;
   const message = { ...decodeRecord(kept.subarray(recordAt, endsAt)), delayMs };
-  return { schedule: { id, ...when, message }, setAtMs: kept.readDoubleLE(0), firedAtMs: kept.readDoubleLE(8) };
+  const schedule = { id, ...when, message };
+  return { schedule, setAtMs: kept.readDoubleLE(0), firedAtMs: kept.readDoubleLE(8), skipped };
 }
 
 /**

@@ -1,6 +1,7 @@
 import { Cron } from "croner";
+import { intervalMsOf } from "../../../queue/intervals.ts";
 
-/** Returns a cron expression's next instant after `afterMs`, if any. Both are Unix times in ms. */
+/** Returns a schedule's next instant after `afterMs`, if any. Both are Unix times in ms. */
 export type NextInstant = (afterMs: number) => number | undefined;
 
 const DAY_MS = 86_400_000;
@@ -15,6 +16,18 @@ interface Period {
 }
 
 /**
+ * The instants of an interval are its multiples since the Unix epoch. They depend neither on when the schedule was set
+ * nor on when it last fired, so they do not drift, and setting the schedule again does not move them.
+ *
+ * @throws if the expression or the zone is invalid
+ */
+export function nextInstantOf(cron: string, zone: string): NextInstant {
+  const intervalMs = intervalMsOf(cron);
+  if (intervalMs === undefined) return nextCronInstant(cron, zone);
+  return (afterMs) => (Math.floor(afterMs / intervalMs) + 1) * intervalMs;
+}
+
+/**
  * Finds the instants of a cron expression in a time zone. When the zone's offset changes:
  *
  * - A listed time fires once. Skipped times fire together when the clocks go forward; a repeated time fires the first
@@ -23,10 +36,8 @@ interface Period {
  *
  * croner matches times in UTC and this function maps them to the zone, because croner's own zone support treats a list
  * of hours or minutes differently from the same values given singly.
- *
- * @throws if the expression or the zone is invalid
  */
-export function nextInstantOf(cron: string, zone: string): NextInstant {
+function nextCronInstant(cron: string, zone: string): NextInstant {
   const parsed = new Cron(cron, { timezone: "UTC", paused: true, mode: "5-or-6-parts" });
   const firstLocal = (fromMs: number): number => parsed.nextRun(new Date(fromMs - 1))?.getTime() ?? Infinity;
   const followsRealTime = hasEveryHour(cron);

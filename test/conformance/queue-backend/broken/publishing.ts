@@ -4,7 +4,7 @@ import { delays, expiry, livesOfQueues } from "../topics/delays.ts";
 import { groups } from "../topics/groups.ts";
 import { order } from "../topics/order.ts";
 import { anyBytes, publishing } from "../topics/publishing.ts";
-import { repeatedSchedules, schedules } from "../topics/schedules.ts";
+import { overlaps, repeatedSchedules, schedules } from "../topics/schedules.ts";
 import type { NewMessage, Published } from "../../../../src/queue/types.ts";
 import type { QueueBackend } from "../../../../src/server/queues/backend.ts";
 import { requestIds } from "../topics/request-ids.ts";
@@ -136,6 +136,13 @@ export const brokenPublishing: readonly BrokenBackend[] = [
         },
       };
     },
+  },
+  {
+    name: "lets the messages of every schedule overlap",
+    caughtBy: [overlaps],
+    changes: (right) => ({
+      setSchedule: (queue, { overlap: _, ...schedule }, options) => right.setSchedule(queue, schedule, options),
+    }),
   },
   {
     name: "fires an instant of a schedule twice",

@@ -1,6 +1,9 @@
 import { expect } from "bun:test";
+import { intervalText } from "../../../../src/queue/intervals.ts";
 import type { Schedule } from "../../../../src/queue/types.ts";
+import { eventually } from "../../../support/eventually.ts";
 import { HOUR_MS, message, textsOf } from "../messages.ts";
+import type { TestQueue } from "../test-queue.ts";
 import type { Topic } from "../topic.ts";
 
 const EVERY_SECOND = "* * * * * *";
@@ -10,6 +13,26 @@ const YEARLY = "0 0 1 1 *";
 function schedule(id: string, cron: string, text: string, options: Parameters<typeof message>[1] = {}): Schedule {
   const { dedupeId: _none, ...own } = message(text, options);
   return { id, cron, zone: "Asia/Jakarta", missed: "once", message: own };
+}
+
+const INTERVAL_MS = 500;
+const interval: Schedule = { ...schedule("s", intervalText(INTERVAL_MS), "tick"), zone: "UTC" };
+
+/** Runs `test` while the queue has the schedule. */
+async function withSchedule(queue: TestQueue, set: Schedule, test: () => Promise<void>): Promise<void> {
+  await queue.backend.setSchedule(queue.name, set);
+  try {
+    await test();
+  } finally {
+    await queue.backend.removeSchedule(queue.name, set.id);
+  }
+}
+
+/** Waits until the queue's schedule has skipped another instant. */
+async function skipsAnother({ backend, name, patienceMs }: TestQueue): Promise<void> {
+  const count = async (): Promise<number> => (await backend.schedules(name))[0]?.skipped ?? 0;
+  const before = await count();
+  await eventually(async () => (await count()) > before, { deadlineMs: patienceMs, what: "an instant is skipped" });
 }
 
 export const schedules: Topic = {
@@ -30,6 +53,21 @@ export const schedules: Topic = {
       expect(await backend.removeSchedule(name, "a")).toBe(true);
       expect(await backend.removeSchedule(name, "a")).toBe(false);
       expect((await backend.schedules(name)).map(({ id }) => id)).toEqual(["b"]);
+    },
+
+    "with an interval publishes once at each multiple of it, however often it is set": async (queue) => {
+      const { backend, name } = queue;
+      const startMs = Date.now();
+      await withSchedule(queue, interval, async () => {
+        for (let tick = 0; tick < 3; tick++) {
+          await queue.take();
+          await backend.setSchedule(name, interval);
+        }
+        const [{ firedAtMs = 1 } = {}] = await backend.schedules(name);
+        expect(firedAtMs % INTERVAL_MS).toBe(0);
+      });
+      const { published } = await queue.statistics();
+      expect(published).toBeLessThanOrEqual(Math.floor(Date.now() / INTERVAL_MS) - Math.floor(startMs / INTERVAL_MS));
     },
 
     "publishes once per instant until it is removed": async (queue) => {
@@ -54,6 +92,59 @@ export const schedules: Topic = {
       await witness.backend.removeSchedule(witness.name, "s");
       expect((await queue.statistics()).published).toBe(published);
     },
+  },
+};
+
+export const overlaps: Topic = {
+  name: "a schedule that skips overlaps",
+  promises: {
+    "publishes nothing while its last message is ready, in flight or in back-off, even if it is set again": (queue) =>
+      withSchedule(queue, { ...interval, overlap: "skip" }, async () => {
+        await skipsAnother(queue);
+        const delivery = await queue.take();
+        await queue.backend.setSchedule(queue.name, { ...interval, overlap: "skip" });
+        await skipsAnother(queue);
+        await queue.nack(delivery, HOUR_MS);
+        await skipsAnother(queue);
+        expect(await queue.statistics()).toMatchObject({ published: 1, delayed: 1 });
+        expect(await queue.backend.schedules(queue.name)).toMatchObject([{ ...interval, overlap: "skip" }]);
+      }),
+
+    "publishes again once its last message is acked, dead or purged, whatever else the queue holds": async (queue) => {
+      await queue.configure({ maxDeliveries: 1 });
+      await queue.publish(message("other", { delayMs: HOUR_MS }));
+      await withSchedule(queue, { ...interval, overlap: "skip" }, async () => {
+        await queue.ack(await queue.take());
+        expect(await queue.nack(await queue.take())).toBe("dead");
+        await queue.shows({ published: 4, ready: 1, dead: 1 });
+        await queue.backend.purge(queue.name, "live");
+        await queue.shows({ published: 5, ready: 1 });
+      });
+    },
+
+    "publishes again once its last message has expired, in a queue that no client uses": (queue) =>
+      withSchedule(
+        queue,
+        { ...interval, overlap: "skip", message: { ...interval.message, expiresMs: 1 } },
+        async () => {
+          const instants = new Set<number>();
+          // Unlike the statistics, the list does not make a store look for expired messages.
+          const hasPublishedTwice = async (): Promise<boolean> => {
+            const [{ firedAtMs, skipped } = {}] = await queue.backend.schedules(queue.name);
+            if (firedAtMs !== undefined && skipped === 0) instants.add(firedAtMs);
+            return instants.size > 1;
+          };
+          await eventually(hasPublishedTwice, { deadlineMs: queue.patienceMs, what: "a second message" });
+        },
+      ),
+
+    "stops skipping when it is replaced by one that allows overlaps": (queue) =>
+      withSchedule(queue, { ...interval, overlap: "skip" }, async () => {
+        await skipsAnother(queue);
+        await queue.backend.setSchedule(queue.name, interval);
+        expect(textsOf([await queue.take(), await queue.take()])).toEqual(["tick", "tick"]);
+        expect((await queue.backend.schedules(queue.name))[0]).not.toHaveProperty("skipped");
+      }),
   },
 };
 

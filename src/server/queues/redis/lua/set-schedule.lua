@@ -1,14 +1,15 @@
 --[[
 Creates or replaces a schedule. A replacement keeps the last firing, so no instant fires twice. Unless the expression
-or zone changes, it also keeps the start time, so a run that is already due is not lost.
+or zone changes, it also keeps the start time, so a run that is already due is not lost. With `overlap`, it keeps
+track of the last message.
 
 ARGV[3]  the schedule's id
 ARGV[4]  message delay in ms, record length, record and timing: see fire-schedule.lua
 ]]
-local function instantsOf(schedule)
+-- @return the timing, and the bytes before it
+local function timingOf(schedule)
   local _, length, after = struct.unpack('<dI4', schedule)
-  local when = cjson.decode(string.sub(schedule, after + length))
-  return when.cron .. '\n' .. when.zone
+  return cjson.decode(string.sub(schedule, after + length)), string.sub(schedule, 1, after + length - 1)
 end
 
 return once(function()
@@ -16,12 +17,18 @@ return once(function()
   if not kept and call('HLEN', schedules) >= MAX_SCHEDULES then
     return redis.error_reply('LIMIT maxSchedulesPerQueue')
   end
-  local setAtMs, firedAtMs = nowMs, 0
+  local schedule, setAtMs, firedAtMs = ARGV[4], nowMs, 0
   if kept then
     local before
     before, firedAtMs = struct.unpack('<dd', kept)
-    if instantsOf(string.sub(kept, 17)) == instantsOf(ARGV[4]) then setAtMs = math.min(before, nowMs) end
+    local was = timingOf(string.sub(kept, 17))
+    local when, message = timingOf(schedule)
+    if was.cron == when.cron and was.zone == when.zone then setAtMs = math.min(before, nowMs) end
+    if when.overlap and was.last then
+      when.last, when.skipped = was.last, was.skipped
+      schedule = message .. cjson.encode(when)
+    end
   end
-  call('HSET', schedules, ARGV[3], struct.pack('<dd', setAtMs, firedAtMs) .. ARGV[4])
+  call('HSET', schedules, ARGV[3], struct.pack('<dd', setAtMs, firedAtMs) .. schedule)
   return 0
 end)

@@ -10,7 +10,7 @@ import { publishBatch, publishMessage, receiveBatch, receiveMessage, subscribe }
 import { dropMessage, redriveMessage, showMessage } from "../src/api/queues/single-messages.ts";
 import { listSchedules, removeSchedule, setSchedule } from "../src/api/queues/schedules.ts";
 import { ackMessages, extendMessages, nackMessages } from "../src/api/queues/settlements.ts";
-import { browseMessages, deadMessages, listQueues, queueStatistics } from "../src/api/queues/views.ts";
+import { browseMessages, deadMessages, listQueues, listWorkers, queueStatistics } from "../src/api/queues/views.ts";
 import type { Front } from "./http/exchange.ts";
 import { type Route, route } from "./http/route.ts";
 import { type Router, routerOf } from "./http/router.ts";
@@ -30,6 +30,7 @@ export const queueRoutes: readonly Route[] = [
   route("POST", "/queue/:name/subscribe", subscribe, ["queue"]),
 
   route("GET", "/queue/:name/stats", queueStatistics, ["queue"]),
+  route("GET", "/queue/:name/workers", listWorkers, ["queue"]),
   route("GET", "/queue/:name/dead", deadMessages, ["queue"]),
   route("GET", "/queue/:name/browse", browseMessages, ["queue"]),
   route("GET", "/queues", listQueues),

@@ -202,6 +202,12 @@ export const limits = {
   maxShownName: 100,
   /** Running and prefetched messages of one worker. */
   maxWorkerMessages: 1_000,
+  /** A worker reports its name at least this often, in ms. An idle worker's polls are more frequent. */
+  workerReportMs: 12_000,
+  /** How long a queue lists a worker after its last report, in ms. */
+  workerKeepMs: 30_000,
+  /** Workers in the list of one queue. */
+  maxListedWorkers: 1_000,
   /** Messages that one client has accepted for publishing and the cluster has not confirmed. */
   maxUnconfirmedMessages: 100_000,
   maxUnconfirmedBytes: 256 * 1024 * 1024,

@@ -17,7 +17,7 @@ import { sentAttributes } from "./attributes.ts";
 import { schedule } from "./fields.ts";
 import { COUNTERS } from "./queue.ts";
 import { allSettings } from "./settings.ts";
-import type { MessageState } from "./types.ts";
+import type { MessageState, WorkerView } from "./types.ts";
 import type { QueueView, ScheduleState, StoredMessageView } from "./views.ts";
 
 // The answers to read queries, and their wire format.
@@ -53,6 +53,15 @@ const scheduleState: Field<ScheduleState> = {
   },
 };
 
+const workerView: Field<WorkerView> = struct({
+  name: string,
+  capacity: varint,
+  isStopping: flag,
+  subscription: varint,
+  inFlight: varint,
+  lastSeenMs: varint,
+});
+
 function messagesAnswer(code: number, withReasons: boolean) {
   const view: Field<StoredMessageView> = joined(
     struct({ message: varint, state: messageState, body: blob, attempt: varint, failures: varint, priority: varint }),
@@ -85,6 +94,7 @@ const answers = union([
   variant({ type: "schedules", code: 2, fields: { isCut: flag, schedules: list(scheduleState) } }),
   messagesAnswer(3, true),
   variant({ type: "level", code: 4, fields: { level: varint } }),
+  variant({ type: "workers", code: 5, fields: { workers: list(workerView) } }),
 ]);
 
 export type QueueAnswer = ValueOf<typeof answers>;

@@ -12,9 +12,9 @@ import type { QueueResult } from "./results.ts";
 import { scheduleCommands } from "./schedules.ts";
 import { settleCommands } from "./settle.ts";
 import { singleMessageCommands } from "./single.ts";
-import { endsDeliveries, type Subscribe, subscribe } from "./subscribe.ts";
+import { endsDeliveries, type Subscribe, subscribe, subscribeWithReport } from "./subscribe.ts";
 
-/** The commands that do one thing to one queue. Codes up to 17 are taken; a duplicate code fails at start. */
+/** The commands that do one thing to one queue. Codes up to 18 are taken; a duplicate code fails at start. */
 const basicCommands = [
   publish,
   receive,
@@ -32,7 +32,7 @@ export type QueueCommand = CommonCommand | OwnQueueCommand;
 export type QueueEnvelope = Envelope<QueueCommand>;
 
 export const queueCommands = commandTable<QueueContext, OwnQueueCommand, QueueResult>(
-  [...basicCommands, subscribe, numbered(basicCommands)],
+  [...basicCommands, subscribe, subscribeWithReport, numbered(basicCommands)],
   { registerIngress: 0, cancel: 5, node: nodeId },
 );
 

@@ -6,9 +6,9 @@ import type { Hash } from "../kernel/hash.ts";
 import { limits } from "../kernel/limits.ts";
 import { withAttributes } from "../kernel/message-attributes.ts";
 import { readPositive, readUpTo, writePositive, writeUpTo } from "../machine/codec.ts";
-import { between, type Field, joined, name, optional, struct, text, upTo } from "../machine/fields.ts";
+import { between, type Field, flag, joined, name, optional, struct, text, upTo } from "../machine/fields.ts";
 import { attributes, hashAttributes } from "./attributes.ts";
-import type { NewMessage, Schedule } from "./types.ts";
+import type { NewMessage, Schedule, WorkerReport } from "./types.ts";
 
 // Fields that several commands, results and snapshot sections share.
 
@@ -18,6 +18,12 @@ export const nodeId: Field<string> = text(0, limits.maxNameBytes);
 export const nonce: Field<number> = upTo(MAX_NONCE);
 export const visibility: Field<number> = between(limits.minVisibilityMs, limits.maxVisibilityMs);
 const dedupeId = optional(text(1, limits.maxDedupeIdBytes));
+
+export const workerReport: Field<WorkerReport> = struct({
+  name: text(1, limits.maxClientNameBytes),
+  capacity: between(1, limits.maxWorkerMessages),
+  isStopping: flag,
+});
 
 /** A receipt within its shard and queue: see {@link import("./types.ts").Receipt}. */
 export interface DeliveryId {

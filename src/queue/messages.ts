@@ -123,6 +123,7 @@ export function deadLetter(state: QueueState, message: Message, reason: DeadReas
   noteMove(state, message, "dead");
   message.state = "dead";
   message.deadReason = reason;
+  message.isSuspect = false;
   message.expiresAtMs = 0;
   state.transitions.note(changes.died, message.number, reason === "expired" ? 1 : 2);
   queue.deadBytes += message.body.length;

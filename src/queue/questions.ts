@@ -1,9 +1,9 @@
-import { CORRECTIONS_LEVEL } from "../kernel/feature-level.ts";
+import { CORRECTIONS_LEVEL, WORKER_LEVEL } from "../kernel/feature-level.ts";
 import { limits } from "../kernel/limits.ts";
 import { constant, string, type ValueOf, varint } from "../machine/fields.ts";
 import { decode, encode, union, variant } from "../machine/variants.ts";
 import { messageState, type QueueAnswer } from "./answers.ts";
-import type { MessageState } from "./types.ts";
+import type { MessageState, WorkerView } from "./types.ts";
 import type { QueueView, ScheduleState, StoredMessageView } from "./views.ts";
 
 /** See `QueueMachine.messages`. `withReasons` includes nack reasons. */
@@ -29,6 +29,7 @@ const questions = union([
   variant({ type: "message", code: 5, since: CORRECTIONS_LEVEL, fields: { queue: string, message: varint } }),
   // The shard's feature level.
   variant({ type: "level", code: 6, since: CORRECTIONS_LEVEL, fields: {} }),
+  variant({ type: "workers", code: 7, since: WORKER_LEVEL, fields: { queue: string } }),
 ]);
 
 /** A read-only query of a shard. Nodes without a replica send it over the network. */
@@ -56,6 +57,7 @@ interface ShardReader {
   page(options: { prefix: string; after: string; limit: number }): QueueView[];
   messages(name: string, where: MessageState, after: number, limit: number): StoredMessageView[];
   message(name: string, number: number): StoredMessageView | undefined;
+  workers(name: string, nowMs: number): WorkerView[];
   schedules(name: string): ScheduleState[];
 }
 
@@ -83,6 +85,8 @@ export function answerTo(machine: ShardReader, question: QueueQuestion, nowMs: n
       const schedules = fitting(found, ({ schedule }) => schedule.message.body.length);
       return { type: "schedules", schedules, isCut: schedules.length < found.length };
     }
+    case "workers":
+      return { type: "workers", workers: machine.workers(question.queue, leaseTimeMs) };
     case "level":
       return { type: "level", level: machine.featureLevel };
   }

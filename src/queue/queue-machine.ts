@@ -16,7 +16,7 @@ import { findMessage } from "./single.ts";
 import { queueSnapshot } from "./snapshot/content.ts";
 import { type QueueLimits, QueueState, type QueueTypes } from "./state.ts";
 import { changes, QUEUE_FORMULA } from "./transitions.ts";
-import type { MessageState } from "./types.ts";
+import type { MessageState, WorkerView } from "./types.ts";
 import {
   loadOf,
   type QueueLoad,
@@ -27,6 +27,7 @@ import {
   viewFound,
   viewMessages,
   viewOf,
+  workersOf,
 } from "./views.ts";
 
 const rules: MachineRules<QueueTypes, QueueState> = {
@@ -49,7 +50,7 @@ const rules: MachineRules<QueueTypes, QueueState> = {
 };
 
 /**
- * The state machine of one shard of queues (rules U1–U4). {@link ReplicatedMachine} deduplicates each request, and
+ * The state machine of one shard of queues (rules U1–U5). {@link ReplicatedMachine} deduplicates each request, and
  * `commands.ts` lists what it can be.
  *
  * A published message is *delayed* or *ready*, and a receive puts it *in flight*. An ack removes it. A nack or a
@@ -112,6 +113,12 @@ export class QueueMachine extends ReplicatedMachine<QueueTypes, QueueState> {
     return this.state.messageCounter;
   }
 
+  nextMessageDeadlineMs(): number {
+    let m = Infinity;
+    for (const i of (this.state.deadlines as any).heap.values())
+      if (i.kind === "message" || i.kind === "queue") m = Math.min(m, i.deadlineMs);
+    return m;
+  }
   /** Prepares another cluster's state for a new cluster. Every replica must start from the next snapshot. */
   skipNumbersTo(number: number): void {
     this.state.messageCounter = Math.max(this.state.messageCounter, number);
@@ -146,6 +153,11 @@ export class QueueMachine extends ReplicatedMachine<QueueTypes, QueueState> {
     const queue = this.state.queues.find(name);
     const found = queue === undefined ? undefined : findMessage(this.state, queue, number);
     return found === undefined ? undefined : viewFound(found);
+  }
+
+  /** @param nowMs lease time */
+  workers(name: string, nowMs: number): WorkerView[] {
+    return workersOf(this.state.queues.find(name), nowMs);
   }
 
   schedules(name: string): ScheduleState[] {

@@ -27,10 +27,14 @@ class Lane {
     return this.fresh.find(number);
   }
 
-  shift(): Message | undefined {
+  /** The next message, unless that is a new one. */
+  get returnedNext(): Message | undefined {
     const returned = this.returned.peek();
-    if (returned !== undefined && returned.number < this.fresh.firstNumber) return this.returned.pop();
-    return this.fresh.shift();
+    return returned !== undefined && returned.number < this.fresh.firstNumber ? returned : undefined;
+  }
+
+  shift(): Message | undefined {
+    return this.returnedNext === undefined ? this.fresh.shift() : this.returned.pop();
   }
 }
 
@@ -65,6 +69,15 @@ export class ReadyMessages {
       return message;
     }
     return undefined;
+  }
+
+  /** Whether {@link shift} would return a suspect. */
+  get isSuspectNext(): boolean {
+    for (let priority = limits.maxPriority; priority >= 0; priority--) {
+      const lane = this.lanes[priority];
+      if (lane !== undefined && lane.size > 0) return lane.returnedNext?.isSuspect === true;
+    }
+    return false;
   }
 
   /** Removes an in-memory message. */

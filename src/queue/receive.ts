@@ -9,8 +9,9 @@ import type { Queue } from "./queue.ts";
 import { allowance, countDelivery } from "./rate-limit.ts";
 import { DeliveryBatch, type QueueOperation, Receiver, type Subscriber } from "./records.ts";
 import { type QueueRefusal, type QueueResult, received, type Received, type TakenMessage } from "./results.ts";
-import { DEFAULT_SETTINGS } from "./settings.ts";
+import { DEFAULT_SETTINGS, isLastAttempt } from "./settings.ts";
 import type { QueueState } from "./state.ts";
+import { isHeldBack } from "./suspects.ts";
 import { changes } from "./transitions.ts";
 import type { QueueSettings } from "../kernel/queue-settings.ts";
 
@@ -68,7 +69,7 @@ export function takeOrWait(
   const { operation, max, visibilityMs, nonce, subscriber } = parameters;
   state.touched.add(queue);
   // Waiting receivers go first, even if what they wait for is due and the time entry has not been applied yet.
-  const isFirst = queue.receivers.size === 0;
+  const isFirst = firstInLine(queue) === undefined;
   const taken = isFirst ? takeUpTo(state, queue, parameters) : undefined;
   if (taken !== undefined) return taken;
   if (waitMs === 0) return emptyResult(visibilityMs, queue.settings);
@@ -83,11 +84,19 @@ export function takeOrWait(
 
 /** Delivers available messages to waiting receivers, longest waiting first. */
 export function serveReceivers(state: QueueState, queue: Queue): void {
-  for (let { first } = queue.receivers; first !== undefined; { first } = queue.receivers) {
-    const taken = takeUpTo(state, queue, first);
-    if (taken === undefined) return;
+  while (queue.receivers.size > 0 && available(state, queue) > 0) {
+    const first = firstInLine(queue);
+    const taken = first === undefined ? undefined : takeUpTo(state, queue, first);
+    if (first === undefined || taken === undefined) return;
     finishReceiver(state, first, taken);
   }
+}
+
+/** The receiver that has waited longest, among those that no suspect holds back. */
+function firstInLine(queue: Queue): Receiver | undefined {
+  let receiver = queue.receivers.first;
+  while (receiver !== undefined && isHeldBack(queue, receiver.subscriber)) receiver = receiver.next;
+  return receiver;
 }
 
 /** Answers a receiver with no messages, because its wait or its epoch is over. */
@@ -117,19 +126,24 @@ interface ReceiveParameters {
 
 /** @returns undefined if no message is available */
 function takeUpTo(state: QueueState, queue: Queue, parameters: ReceiveParameters): Received | undefined {
-  if (available(state, queue) === 0) return undefined;
+  const mayTake = (): boolean => available(state, queue) > 0 && !isHeldBack(queue, parameters.subscriber);
+  if (!mayTake()) return undefined;
   const { ingress, sequence } = parameters.operation;
   const visibilityMs = parameters.visibilityMs ?? queue.settings.visibilityMs;
   const batch = new DeliveryBatch(ingress, sequence);
   const messages: TakenMessage[] = [];
   let bytes = 0;
-  while (messages.length < parameters.max && bytes < state.limits.maxReceiveBytes && available(state, queue) > 0) {
+  while (messages.length < parameters.max && bytes < state.limits.maxReceiveBytes && mayTake()) {
     const message = deliverNext(state, queue, parameters.nonce, visibilityMs, batch);
     assignDelivery(message, parameters.subscriber);
     countDelivery(state, queue);
     bytes += message.body.length;
-    const { number, attempt, nonce, body, priority, attributes, publishedAtMs } = message;
-    messages.push(withAttributes({ message: number, attempt, nonce, body, priority, publishedAtMs }, attributes));
+    const { number, attempt, failures, nonce, body, priority, attributes, publishedAtMs } = message;
+    const history = state.knowsWorkers
+      ? { failures, isLastAttempt: isLastAttempt(queue.settings, failures) }
+      : undefined;
+    const taken = { message: number, attempt, nonce, body, priority, publishedAtMs, history };
+    messages.push(withAttributes(taken, attributes));
   }
   state.ingresses.find(ingress)?.granted.set(sequence, batch);
   return { type: "received", visibilityMs, messages };

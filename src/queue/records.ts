@@ -7,7 +7,7 @@ import { type IngressRecord, KeyRecord, OperationWindow } from "../machine/dedup
 import type { AdmittedOperation } from "../machine/types.ts";
 import type { QueueResult } from "./results.ts";
 import type { Queue } from "./queue.ts";
-import type { DeadReason, MessageState } from "./types.ts";
+import type { DeadReason, MessageState, WorkerReport } from "./types.ts";
 
 /** An in-memory message. It is in at most one list and one heap, depending on `state`. */
 export class Message implements Timed, Linked<Message>, Hashed<Message, number> {
@@ -17,6 +17,8 @@ export class Message implements Timed, Linked<Message>, Hashed<Message, number> 
   attempt = 0;
   /** Deliveries that ended in a nack or timeout. Invariant: failures ≤ attempt. */
   failures = 0;
+  /** It may have killed a worker, so a worker gets it alone (rule U5). Never set on a message that can be paged out. */
+  isSuspect = false;
   /** The nonce of the latest delivery. */
   nonce = 0;
   /** The end of the delay (`delayed`) or of the visibility timeout (`in_flight`). */
@@ -118,6 +120,9 @@ export class Subscription implements Timed {
   deadlineMs = 0;
   /** The epoch of the latest resume, or 0. Requests of lower epochs get no messages. */
   epoch = 0;
+  /** The worker's latest report, if it has sent one, and its lease time. */
+  report: WorkerReport | undefined = undefined;
+  reportedAtMs = 0;
   /** In an order that may differ between replicas. */
   readonly deliveries = new LinkedList<Message>();
   /** Longest waiting first. */

@@ -1,4 +1,5 @@
 import { unreachable } from "../kernel/assert.ts";
+import { WORKER_LEVEL } from "../kernel/feature-level.ts";
 import { hashText } from "../kernel/hash-table.ts";
 import { limits } from "../kernel/limits.ts";
 import {
@@ -13,6 +14,7 @@ import {
   storedForm,
   struct,
   type ValueOf,
+  type Values,
   varint,
 } from "../machine/fields.ts";
 import type { Refusal } from "../machine/types.ts";
@@ -22,6 +24,7 @@ import { nonce } from "./fields.ts";
 import { allSettings, hashedSettings } from "./settings.ts";
 import { readBytes, writeBytes } from "./snapshot/bytes.ts";
 import { changes, type Transitions } from "./transitions.ts";
+import type { FailureHistory } from "./types.ts";
 
 // The results of commands. They are sent to nodes without a replica of the shard, kept in snapshots for retries
 // (rule Q1), and hashed. An index in these tables is a code in all three: append only.
@@ -64,13 +67,18 @@ const body: Field<Uint8Array> = {
   stored: { write: writeBytes, read: (input) => readBytes(input, limits.maxBodyBytes) },
 };
 
-const takenMessage = joined(
-  struct({ message: varint, attempt: varint, nonce: storedAs(varint, nonce), priority: storedAs(varint, byte) }),
-  sentAttributes,
-  struct({ publishedAtMs: varint, body }),
-);
+const takenHead = {
+  message: varint,
+  attempt: varint,
+  nonce: storedAs(varint, nonce),
+  priority: storedAs(varint, byte),
+};
+const takenTail = struct({ publishedAtMs: varint, body });
+const plainMessage = joined(struct(takenHead), sentAttributes, takenTail);
+const history = struct({ failures: varint, isLastAttempt: flag });
+const messageWithHistory = joined(struct({ ...takenHead, history }), sentAttributes, takenTail);
 /** A message as it is handed to a consumer, within its shard and queue. `publishedAtMs` is wall time. */
-export type TakenMessage = ValueOf<typeof takenMessage>;
+export type TakenMessage = ValueOf<typeof plainMessage> & { readonly history?: FailureHistory | undefined };
 
 const publishedMessage = struct({ message: varint, duplicate: flag });
 export type PublishedMessage = ValueOf<typeof publishedMessage>;
@@ -80,12 +88,15 @@ function batchOf<Item>(item: Field<Item>): Field<readonly Item[]> {
   return storedAs(list(item, 0, limits.maxReceiveMessages), list(item));
 }
 
-const deliveries = { visibilityMs: varint, messages: list(takenMessage, 0, limits.maxReceiveMessages) };
+const deliveries = { visibilityMs: varint, messages: list<TakenMessage>(plainMessage, 0, limits.maxReceiveMessages) };
+/** From `WORKER_LEVEL` on, every delivered message has a history. */
+const withHistory = { visibilityMs: varint, messages: list(messageWithHistory, 1, limits.maxReceiveMessages) };
+const lacksHistory = ({ messages }: Values<typeof deliveries>): boolean => messages[0]?.history === undefined;
 const ends = batchOf(oneOf(SETTLEMENT_RESULTS));
 
 const registered = variant({ type: "registered", code: 1, fields: {} });
 export const published = variant({ type: "published", code: 2, fields: { messages: batchOf(publishedMessage) } });
-export const received = variant({ type: "received", code: 3, fields: deliveries });
+export const received = variant({ type: "received", code: 3, fields: deliveries, when: lacksHistory });
 export const settled = variant({ type: "settled", code: 4, fields: { ends } });
 const cancelled = variant({ type: "cancelled", code: 5, fields: {} });
 export const configured = variant({ type: "configured", code: 6, fields: { settings: allSettings } });
@@ -95,7 +106,12 @@ export const counted = variant({ type: "counted", code: 8, fields: { count: vari
 /** The result of a command on one message. */
 export const single = variant({ type: "single", code: 9, fields: { end: oneOf(SINGLE_RESULTS) } });
 /** The result of a subscribe with a failed ack. If all its acks succeed, the result is `received`. */
-export const partlyAcked = variant({ type: "partlyAcked", code: 10, fields: { ...deliveries, ends } });
+export const partlyAcked = variant({
+  type: "partlyAcked",
+  code: 10,
+  fields: { ...deliveries, ends },
+  when: lacksHistory,
+});
 
 const results = union([
   refused,
@@ -109,11 +125,14 @@ const results = union([
   counted,
   single,
   partlyAcked,
+  variant({ type: "received", code: 11, since: WORKER_LEVEL, fields: withHistory }),
+  variant({ type: "partlyAcked", code: 12, since: WORKER_LEVEL, fields: { ...withHistory, ends } }),
 ]);
 
 /** The result of a command. Errors are values, and each is definite (rule Q2). */
 export type QueueResult = ValueOf<typeof results>;
 export type Received = VariantValue<typeof received>;
+export type PartlyAcked = VariantValue<typeof partlyAcked>;
 
 export const { write: writeResult, read: readResult } = storedForm(results);
 
@@ -146,7 +165,11 @@ function noteFields(notes: Transitions, result: QueueResult): void {
       return;
     case "received":
     case "partlyAcked":
-      for (const taken of result.messages) notes.note(changes.result, taken.message, taken.attempt, taken.nonce);
+      for (const taken of result.messages) {
+        notes.note(changes.result, taken.message, taken.attempt, taken.nonce);
+        const { history: past } = taken;
+        if (past !== undefined && past.failures > 0) notes.note(changes.result, past.failures);
+      }
       if (result.type === "partlyAcked") noteFields(notes, { type: "settled", ends: result.ends });
       return;
     case "settled":

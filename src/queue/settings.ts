@@ -15,6 +15,11 @@ export const DEFAULT_SETTINGS = Object.fromEntries(
   QUEUE_SETTINGS.map((setting) => [settingKey(setting), setting.default]),
 ) as QueueSettings;
 
+/** Whether one more failure makes a message with this many a dead letter. */
+export function isLastAttempt({ maxDeliveries }: Pick<QueueSettings, "maxDeliveries">, failures: number): boolean {
+  return maxDeliveries > 0 && failures + 1 >= maxDeliveries;
+}
+
 export function isDefault(settings: QueueSettings): boolean {
   return SETTINGS.every(({ key }) => settings[key] === DEFAULT_SETTINGS[key]);
 }

@@ -1,4 +1,4 @@
-import { CORRECTIONS_LEVEL } from "../kernel/feature-level.ts";
+import { CORRECTIONS_LEVEL, WORKER_LEVEL } from "../kernel/feature-level.ts";
 import { limits } from "../kernel/limits.ts";
 import { type Field, list, name, optional, text, upTo } from "../machine/fields.ts";
 import { union, variant } from "../machine/variants.ts";
@@ -8,12 +8,15 @@ import { type DeliveryId, deliveryId, visibility } from "./fields.ts";
 import { deadLetter, removeAcked, requeue } from "./messages.ts";
 import type { Message } from "./records.ts";
 import { done, settled } from "./results.ts";
+import { isLastAttempt } from "./settings.ts";
 import type { QueueState } from "./state.ts";
+import { isInCompany } from "./suspects.ts";
 import { changes } from "./transitions.ts";
 import type { Settlement, SettlementResult } from "./types.ts";
 
 const someReceipts = list(deliveryId, 1, limits.maxReceiveMessages);
 const nackDelay = optional(upTo(limits.maxDelayMs));
+const nackReason = text(0, limits.maxReasonBytes);
 
 const anySettlement: Field<Settlement> = union([
   variant({ type: "ack", code: 0, fields: {} }),
@@ -23,24 +26,25 @@ const anySettlement: Field<Settlement> = union([
     type: "nack",
     code: 3,
     since: CORRECTIONS_LEVEL,
-    fields: { delayMs: nackDelay, reason: text(0, limits.maxReasonBytes) },
+    fields: { delayMs: nackDelay, reason: nackReason },
   }),
+  variant({ type: "deadLetter", code: 4, since: WORKER_LEVEL, fields: { reason: nackReason } }),
 ]);
 
-/** Requeues deliveries that never reached a consumer, without counting a failure. */
+/** Requeues deliveries without counting a failure. The result is `settled` only if one has expired meanwhile. */
 export const giveBack = command({
   type: "giveBack",
   code: 3,
   keyed: false,
   reserved: true,
   fields: { queue: name, receipts: someReceipts },
-  result: done,
+  result: [done, settled],
   execute(state, { queue, receipts }) {
-    for (const receipt of receipts) {
+    const ends = receipts.map((receipt) => {
       const message = delivered(state, queue, receipt);
-      if (typeof message !== "string") giveBackOne(state, message);
-    }
-    return { type: "done" };
+      return typeof message === "string" ? message : giveBackOne(state, message);
+    });
+    return state.knowsWorkers && ends.includes("dead") ? { type: "settled", ends } : { type: "done" };
   },
 });
 
@@ -66,6 +70,7 @@ export const settle = command({
       settlement: fields.settlement.read(reader, level),
     }),
   },
+  levelOf: ({ settlement }) => (settlement.type === "deadLetter" ? WORKER_LEVEL : 0),
   result: settled,
   // A nack loses its reason below `CORRECTIONS_LEVEL`, and its retry may arrive after the level has risen.
   fingerprint: (hash, request) => hash.value({ ...request, settlement: { ...request.settlement, reason: undefined } }),
@@ -81,11 +86,12 @@ export function hasReason(settlement: object): boolean {
   return "reason" in settlement && settlement.reason !== undefined;
 }
 
-export function giveBackOne(state: QueueState, message: Message): void {
+export function giveBackOne(state: QueueState, message: Message): SettlementResult {
   const { queue } = message;
   state.touched.add(queue);
   queue.counters.returned += 1;
   requeue(state, message, 0);
+  return message.state === "dead" ? "dead" : "done";
 }
 
 /** Fails a delivery whose visibility timeout has expired. */
@@ -93,6 +99,14 @@ export function timeOut(state: QueueState, message: Message): void {
   const { queue } = message;
   state.touched.add(queue);
   queue.counters.timedOut += 1;
+  const isLast = isLastAttempt(queue.settings, message.failures);
+  // A single timeout is usually an ordinary crash, which should not make a worker run its messages one by one.
+  if (isInCompany(message) && (isLast || message.failures > 0)) {
+    state.transitions.note(changes.suspected, message.number);
+    message.isSuspect = true;
+    // Another message may be to blame, so this timeout does not count (rule U5).
+    if (isLast) return requeue(state, message, 0);
+  }
   fail(state, message, 0);
 }
 
@@ -114,7 +128,15 @@ export function settleOne(
     case "nack":
       queue.counters.nacked += 1;
       message.reason = settlement.reason ?? message.reason;
+      // The worker has outlived the message.
+      message.isSuspect = false;
       return fail(state, message, settlement.delayMs);
+    case "deadLetter":
+      queue.counters.nacked += 1;
+      message.reason = settlement.reason;
+      message.failures += 1;
+      deadLetter(state, message, "deliveries");
+      return "dead";
     case "extend":
       state.transitions.note(changes.extended, message.number, settlement.visibilityMs);
       state.deadlines.schedule(message, state.nowMs + settlement.visibilityMs);
@@ -140,8 +162,9 @@ export function delivered(
 /** Requeues or dead-letters a failed delivery. @param delayMs undefined selects the queue's back-off */
 function fail(state: QueueState, message: Message, delayMs: number | undefined): SettlementResult {
   const { settings } = message.queue;
+  const isLast = isLastAttempt(settings, message.failures);
   message.failures += 1;
-  if (settings.maxDeliveries > 0 && message.failures >= settings.maxDeliveries) {
+  if (isLast) {
     deadLetter(state, message, "deliveries");
     return "dead";
   }

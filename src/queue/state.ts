@@ -1,5 +1,5 @@
 import { ChurnMap } from "../kernel/churn.ts";
-import { CLIENT_LEVEL, CORRECTIONS_LEVEL, MEMBERSHIP_LEVEL } from "../kernel/feature-level.ts";
+import { CLIENT_LEVEL, CORRECTIONS_LEVEL, MEMBERSHIP_LEVEL, WORKER_LEVEL } from "../kernel/feature-level.ts";
 import { HashTable } from "../kernel/hash-table.ts";
 import { LinkedList } from "../kernel/linked-list.ts";
 import type { SnapshotPage } from "../kernel/snapshot-pages.ts";
@@ -122,6 +122,11 @@ export class QueueState extends MachineState<QueueTypes> implements PageHost {
   /** Whether the shard has reached {@link CLIENT_LEVEL}. */
   get tracksClients(): boolean {
     return this.featureLevel >= CLIENT_LEVEL;
+  }
+
+  /** Whether the shard has reached {@link WORKER_LEVEL}. */
+  get knowsWorkers(): boolean {
+    return this.featureLevel >= WORKER_LEVEL;
   }
 
   get headMessages(): number {
@@ -263,11 +268,18 @@ class Queues {
 
   /** By name in code-unit order, after `after`, at most `limit`. */
   page({ prefix, after, limit }: { prefix: string; after: string; limit: number }): Queue[] {
-    const found: Queue[] = [];
+    let found: Queue[] = [];
+    const first = (): Queue[] => found.sort((a, b) => (a.key < b.key ? -1 : 1)).slice(0, limit);
+    // Sorting all queues would stall the loop, so the candidates are cut back whenever they have doubled.
+    let last: string | undefined;
     for (const queue of this.byName.values()) {
-      if (queue.key > after && queue.key.startsWith(prefix)) found.push(queue);
+      const { key } = queue;
+      if ((last !== undefined && key > last) || key <= after || !key.startsWith(prefix)) continue;
+      if (found.push(queue) < 2 * limit) continue;
+      found = first();
+      last = found.at(-1)?.key;
     }
-    return found.sort((a, b) => (a.key < b.key ? -1 : 1)).slice(0, limit);
+    return first();
   }
 
   private evict(queue: Queue): void {

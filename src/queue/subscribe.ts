@@ -1,18 +1,19 @@
-import { CLIENT_LEVEL } from "../kernel/feature-level.ts";
+import { CLIENT_LEVEL, WORKER_LEVEL } from "../kernel/feature-level.ts";
+import { hashText } from "../kernel/hash-table.ts";
 import { limits } from "../kernel/limits.ts";
 import { list, name, optional, positive, upTo } from "../machine/fields.ts";
 import { limitReached } from "../machine/types.ts";
 import type { Tagged } from "../machine/variants.ts";
 import { command } from "./command.ts";
-import { type DeliveryId, deliveryId } from "./fields.ts";
+import { type DeliveryId, deliveryId, workerReport } from "./fields.ts";
 import { emptyResult, expireReceiver, receiveFields, serveReceivers, takeOrWait } from "./receive.ts";
-import { partlyAcked, type QueueRefusal, type Received, received } from "./results.ts";
+import { type PartlyAcked, partlyAcked, type QueueRefusal, type Received, received } from "./results.ts";
 import { type Message, type QueueOperation, Subscription } from "./records.ts";
 import { DEFAULT_SETTINGS } from "./settings.ts";
 import { delivered, giveBackOne, settleOne } from "./settle.ts";
 import type { QueueState } from "./state.ts";
 import { changes } from "./transitions.ts";
-import type { Settlement } from "./types.ts";
+import type { Settlement, WorkerReport } from "./types.ts";
 
 const ACK: Settlement = { type: "ack" };
 const receipts = list(deliveryId, 0, limits.maxReceiveMessages);
@@ -27,7 +28,7 @@ const fields = {
   /** Set for a resume: the deliveries of lower epochs that the worker keeps. */
   held: optional(receipts),
 };
-export type Subscribe = Tagged<"subscribe", typeof fields>;
+export type Subscribe = Tagged<"subscribe", typeof fields> & { readonly report?: WorkerReport | undefined };
 
 /** Acks, resumes and receives for a worker, in that order and in one entry (rule U4). */
 export const subscribe = command({
@@ -61,21 +62,39 @@ export const subscribe = command({
       held: fields.held.read(reader),
     }),
   },
+  when: (request: Omit<Subscribe, "type">) => request.report === undefined,
   result: [received, partlyAcked],
-  execute(state, request, operation) {
-    const ends = request.acks.map((receipt) => settleOne(state, request.queue, receipt, ACK));
-    const isAcked = ends.every((each) => each === "done");
-    // The worker reads a wait as the confirmation of all its acks.
-    let result = resumeAndTake(state, operation, request, isAcked ? request.waitMs : 0);
-    if (result === undefined) return undefined;
-    if (result.type === "error") {
-      // A refusal would claim that the acks and the resume had no effect (rule Q2).
-      if (!endsDeliveries(request)) return result;
-      result = noMessages(request);
-    }
-    return isAcked ? result : { ...result, type: "partlyAcked", ends };
-  },
+  execute: executeSubscribe,
 });
+
+/** A subscribe that also carries the worker's report. A worker sends one every few seconds. */
+export const subscribeWithReport = command({
+  type: "subscribe",
+  code: 18,
+  since: WORKER_LEVEL,
+  keyed: false,
+  fields: { ...fields, report: workerReport },
+  result: [received, partlyAcked],
+  execute: executeSubscribe,
+});
+
+function executeSubscribe(
+  state: QueueState,
+  request: Subscribe,
+  operation: QueueOperation,
+): Received | PartlyAcked | QueueRefusal | undefined {
+  const ends = request.acks.map((receipt) => settleOne(state, request.queue, receipt, ACK));
+  const isAcked = ends.every((each) => each === "done");
+  // The worker reads a wait as the confirmation of all its acks.
+  let result = resumeAndTake(state, operation, request, isAcked ? request.waitMs : 0);
+  if (result === undefined) return undefined;
+  if (result.type === "error") {
+    // A refusal would claim that the acks and the resume had no effect (rule Q2).
+    if (!endsDeliveries(request)) return result;
+    result = noMessages(request);
+  }
+  return isAcked ? result : { ...result, type: "partlyAcked", ends };
+}
 
 /** Whether a subscribe acks or resumes. */
 export function endsDeliveries({ acks, held }: Pick<Subscribe, "acks" | "held">): boolean {
@@ -102,13 +121,14 @@ function resumeAndTake(
   request: Subscribe,
   waitMs: number,
 ): Received | QueueRefusal | undefined {
-  const { epoch, max, visibilityMs, nonce, held } = request;
-  if (max === 0 && held === undefined) return noMessages(request);
+  const { epoch, max, visibilityMs, nonce, held, report } = request;
+  if (max === 0 && held === undefined && report === undefined) return noMessages(request);
   const subscription = findOrAdd(state, request);
   if (!(subscription instanceof Subscription)) return subscription;
   state.transitions.note(changes.subscribed, subscription.serial, subscription.id, epoch);
   // A resume has replaced this request. The worker would ignore its messages, and they would time out.
   if (epoch < subscription.epoch) return noMessages(request);
+  if (report !== undefined) keepReport(state, subscription, report);
   if (held !== undefined) resume(state, subscription, epoch, held);
   if (max === 0) return noMessages(request);
   const { queue } = subscription;
@@ -148,6 +168,15 @@ function resume(state: QueueState, subscription: Subscription, epoch: number, he
   }
   // Sort by number, because a snapshot does not keep the order of delivery.
   for (const message of lost.sort((a, b) => a.number - b.number)) giveBackOne(state, message);
+}
+
+function keepReport(state: QueueState, subscription: Subscription, report: WorkerReport): void {
+  state.transitions.note(changes.reported, hashText(report.name), report.capacity, report.isStopping ? 1 : 0);
+  subscription.report = report;
+  subscription.reportedAtMs = state.nowMs;
+  retain(state, subscription);
+  // A lower capacity can free the worker's waiting requests.
+  state.touched.add(subscription.queue);
 }
 
 function retain(state: QueueState, subscription: Subscription): void {

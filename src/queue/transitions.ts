@@ -45,6 +45,8 @@ export const changes = {
   requestKept: 38,
   subscribed: 39,
   resumed: 40,
+  reported: 41,
+  suspected: 42,
   instantSkipped: 50,
 } as const;
 export type Change = (typeof changes)[keyof typeof changes];

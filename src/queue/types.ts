@@ -50,6 +50,32 @@ export interface Delivery<Body extends Uint8Array = Uint8Array> extends MessageA
   readonly publishedAtMs: number;
   /** How long the receipt is valid, unless it is extended. */
   readonly visibilityMs: number;
+  /** Undefined below `WORKER_LEVEL`. */
+  readonly history?: FailureHistory | undefined;
+}
+
+/** How a message has fared before this delivery. */
+export interface FailureHistory {
+  /** The earlier deliveries that count towards `maxDeliveries`. */
+  readonly failures: number;
+  /** Whether a nack of this delivery makes the message a dead letter. */
+  readonly isLastAttempt: boolean;
+}
+
+/** What a worker reports about itself. */
+export interface WorkerReport {
+  /** The name of its client: 1…`maxClientNameBytes` bytes. */
+  readonly name: string;
+  /** The most messages that it holds at once: 1…`maxWorkerMessages`. */
+  readonly capacity: number;
+  readonly isStopping: boolean;
+}
+
+export interface WorkerView extends WorkerReport {
+  readonly subscription: number;
+  readonly inFlight: number;
+  /** The time since its last report. */
+  readonly lastSeenMs: number;
 }
 
 /** Identifies a client's request across its retries (rule Q1). Each field is in 1…2⁵³−1. */
@@ -68,11 +94,13 @@ export type Settlement =
    * keeps the latest `reason` (at most `maxReasonBytes`) until it is redriven.
    */
   | { readonly type: "nack"; readonly delayMs: number | undefined; readonly reason?: string | undefined }
+  /** A nack that makes the message a dead letter, whatever `maxDeliveries` allows. Needs `WORKER_LEVEL`. */
+  | { readonly type: "deadLetter"; readonly reason: string }
   /** Makes the receipt valid for `visibilityMs` from now. */
   | { readonly type: "extend"; readonly visibilityMs: number };
 
 /**
- * - `dead`: the nack reached `maxDeliveries` or the message had expired, so it is now a dead letter.
+ * - `dead`: the message is now a dead letter: on request, at `maxDeliveries`, or because it had expired.
  * - `stale_attempt`: the attempt already ended in an ack, nack or timeout.
  * - `unknown_receipt`: the queue never made this delivery.
  */
@@ -87,7 +115,7 @@ export type RedriveResult = "done" | "not_dead" | "not_found";
 /** `dead` messages are in the queue's dead-letter part, which has no dead-letter part of its own (rule U3). */
 export type MessageState = "ready" | "delayed" | "in_flight" | "dead";
 
-/** `deliveries`: it failed too often. `expired`: it was not consumed in time. */
+/** `deliveries`: it failed too often, or a nack dead-lettered it. `expired`: it was not consumed in time. */
 export type DeadReason = "deliveries" | "expired";
 
 /** A message as shown by a peek. */

@@ -1,3 +1,4 @@
+import { limits } from "../kernel/limits.ts";
 import { type MessageAttributes, withAttributes } from "../kernel/message-attributes.ts";
 import type { PagedList } from "./paged-list.ts";
 import type { PagedMessage } from "./pages.ts";
@@ -7,7 +8,7 @@ import { DEFAULT_SETTINGS } from "./settings.ts";
 import type { Found } from "./single.ts";
 import type { QueueState } from "./state.ts";
 import type { QueueSettings } from "../kernel/queue-settings.ts";
-import type { DeadReason, MessageState, QueueStatistics, Schedule, ScheduleView } from "./types.ts";
+import type { DeadReason, MessageState, QueueStatistics, Schedule, ScheduleView, WorkerView } from "./types.ts";
 
 /** A queue, read from one replica's state. */
 export interface QueueView extends Readonly<QueueCounters> {
@@ -81,6 +82,22 @@ export function loadOf(queue: Queue, wallMs: number): QueueLoad {
 /** Never negative, although another node's clock may have stamped the message. */
 export function ageMs(publishedAtMs: number | undefined, wallMs: number): number | undefined {
   return publishedAtMs === undefined ? undefined : Math.max(0, wallMs - publishedAtMs);
+}
+
+/** See `QueueBackend.workers`. @param nowMs lease time */
+export function workersOf(queue: Queue | undefined, nowMs: number): WorkerView[] {
+  const found: WorkerView[] = [];
+  for (const { id, report, reportedAtMs, deliveries } of queue?.subscriptions.values() ?? []) {
+    if (report === undefined) continue;
+    const worker = { ...report, subscription: id, inFlight: deliveries.size, lastSeenMs: nowMs - reportedAtMs };
+    if (isListed(worker) && found.push(worker) > limits.maxListedWorkers) break;
+  }
+  return found;
+}
+
+/** Whether the worker has neither stopped nor fallen silent. */
+export function isListed({ isStopping, inFlight, lastSeenMs }: WorkerView): boolean {
+  return lastSeenMs < limits.workerKeepMs && (!isStopping || inFlight > 0);
 }
 
 export function schedulesOf(queue: Queue | undefined): ScheduleState[] {

@@ -60,7 +60,7 @@ export const shownMessage = {
   published_at_ms: z.int(),
   /** Time until the delay or visibility timeout ends; otherwise 0. */
   due_in_ms: z.int(),
-  /** `deliveries`: the message failed too often. `expired`: no consumer received it in time. */
+  /** `deliveries`: it failed too often, or a nack set `dead_letter`. `expired`: no consumer received it in time. */
   dead_reason: z.enum(["deliveries", "expired"]).optional(),
   /** The most recent reason given in a nack. */
   reason: z.string().optional(),

@@ -2,7 +2,7 @@ import { z } from "zod";
 import { CLIENT_LEVEL } from "../../kernel/feature-level.ts";
 import { limits } from "../../kernel/limits.ts";
 import { AckToken } from "../ack-token.ts";
-import { integer, Switch } from "../names.ts";
+import { integer, Switch, text } from "../names.ts";
 import { operation } from "../operation.ts";
 import {
   changeErrors,
@@ -93,6 +93,16 @@ const delivery = {
   published_at_ms: z.int(),
   /** How long the ack_token is valid. */
   visibility_ms: z.int(),
+  /** With `with_failures`: the earlier deliveries that count towards `max_deliveries`. */
+  failures: z.int().optional(),
+  /** With `with_failures`: whether a nack of this delivery makes the message a dead letter. */
+  last_attempt: z.boolean().optional(),
+};
+
+/** The commands of release 0.1.0 reject unknown fields in a reply, so a request must ask for these. */
+const withFailures = {
+  /** From feature level 9 on, adds `failures` and `last_attempt` to each message. */
+  with_failures: Switch.default(false),
 };
 
 export const receiveMessage = operation({
@@ -103,6 +113,7 @@ export const receiveMessage = operation({
     wait: ReceiveWait.default(0),
     /** Defaults to the queue's setting. */
     visibility: Visibility.optional(),
+    ...withFailures,
   }),
   output: z.discriminatedUnion("status", [
     z.strictObject({
@@ -129,6 +140,7 @@ export const receiveBatch = operation({
     max: ReceiveMax.default(1),
     wait: ReceiveWait.default(0),
     visibility: Visibility.optional(),
+    ...withFailures,
   }),
   output: z.strictObject({
     status: z.enum(["consumed", "empty"]),
@@ -161,6 +173,17 @@ export const subscribe = operation({
     ack_tokens: Tokens.optional(),
     /** Makes the request a resume: deliveries of lower epochs that are not listed return to the queue (rule U4). */
     held: Tokens.optional(),
+    ...withFailures,
+    /** The worker's report: send it with the first request, and then every few seconds. Ignored below feature level 9. */
+    worker: z
+      .strictObject({
+        name: text(limits.maxClientNameBytes),
+        /** The most messages that the worker holds at once. Above 1, the queue isolates suspects (rule U5). */
+        capacity: integer(1, limits.maxWorkerMessages),
+        /** The queue lists a stopping worker only while it holds messages. */
+        stopping: Switch.default(false),
+      })
+      .optional(),
   }),
   output: z.strictObject({
     ...confirmed,

@@ -66,8 +66,10 @@ export const nackMessages = operation({
       delay: duration(0, limits.maxDelayMs).optional(),
       /** Why the delivery failed. It is shown with the message, even after dead-lettering. */
       reason: Reason.optional(),
-      /** Processing never began: requeue the message at once and do not count a failure (rule U1). */
+      /** Processing never began or was called off: requeue the message at once and count no failure (rule U1). */
       unstarted: Switch.default(false),
+      /** A retry cannot help: make the message a dead letter at once. Needs feature level 9. */
+      dead_letter: Switch.default(false),
     })
     .refine(oneOrMore.check, oneOrMore.params)
     .refine(({ delay, unstarted }) => delay === undefined || !unstarted, {
@@ -77,8 +79,12 @@ export const nackMessages = operation({
     .refine(({ reason, unstarted }) => reason === undefined || !unstarted, {
       error: "cannot be combined with `unstarted`, which records no failure",
       path: ["reason"],
+    })
+    .refine(({ dead_letter, delay, unstarted }) => !dead_letter || (delay === undefined && !unstarted), {
+      error: "cannot be combined with `delay` or `unstarted`, which requeue the message",
+      path: ["dead_letter"],
     }),
-  /** `dead_lettered`: the message reached `max_deliveries`. */
+  /** `dead_lettered`: the message reached `max_deliveries` or had expired, or the nack set `dead_letter`. */
   output: replies(["returned", "dead_lettered"]),
   errors,
   access: { role: "writer", scope: "queues", names: queuesOf, spared: true },

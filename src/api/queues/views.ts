@@ -1,4 +1,5 @@
 import { z } from "zod";
+import { WORKER_LEVEL } from "../../kernel/feature-level.ts";
 import { NamePart } from "../names.ts";
 import { operation } from "../operation.ts";
 import { confirmed, Durability, MessageId, MessageState, Page, QueueName, readErrors, shownMessage } from "./fields.ts";
@@ -40,6 +41,40 @@ export const queueStatistics = operation({
   access: { role: "reader", scope: "queues", names: ({ queue }) => [queue] },
   retry: "read",
   audit: false,
+});
+
+export const listWorkers = operation({
+  name: "queues.workers",
+  summary: "List a queue's workers by name.",
+  input: z.strictObject({ queue: QueueName }),
+  output: z.strictObject({
+    ...confirmed,
+    workers: z
+      .array(
+        z.strictObject({
+          /** The name of the worker's client. */
+          name: z.string(),
+          /** Tells apart the workers of one client. */
+          subscription: z.int(),
+          /** The messages that it holds, running or prefetched. */
+          in_flight: z.int(),
+          /** The most messages that it holds at once. */
+          capacity: z.int(),
+          /** It takes no more messages. */
+          stopping: z.boolean(),
+          /** The time since its last report. */
+          last_seen_ms: z.int(),
+        }),
+      )
+      .readonly(),
+    /** Whether the queue has more workers than a reply lists. */
+    truncated: z.boolean(),
+  }),
+  errors: [...readErrors, "feature_level"],
+  access: { role: "reader", scope: "queues", names: ({ queue }) => [queue] },
+  retry: "read",
+  audit: false,
+  since: WORKER_LEVEL,
 });
 
 export const listQueues = operation({
@@ -93,7 +128,7 @@ export const browseMessages = operation({
 
 export const deadMessages = operation({
   name: "queues.dead",
-  summary: "List dead letters: messages that failed too often or expired.",
+  summary: "List dead letters: messages that failed or expired.",
   input: z.strictObject(page),
   output: Messages,
   errors: readErrors,

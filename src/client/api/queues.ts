@@ -44,6 +44,7 @@ export interface QueueOperations {
       delay?: number | undefined;
       reason?: string | undefined;
       unstarted?: boolean | undefined;
+      dead_letter?: boolean | undefined;
     };
     output:
       | {
@@ -136,6 +137,7 @@ export interface QueueOperations {
       wait?: number | undefined;
       /** In seconds. */
       visibility?: number | undefined;
+      with_failures?: boolean | undefined;
     };
     output:
       | {
@@ -151,6 +153,8 @@ export interface QueueOperations {
           group?: string;
           published_at_ms: number;
           visibility_ms: number;
+          failures?: number;
+          last_attempt?: boolean;
           message: RawJson;
         }
       | {
@@ -194,6 +198,7 @@ export interface QueueOperations {
       wait?: number | undefined;
       /** In seconds. */
       visibility?: number | undefined;
+      with_failures?: boolean | undefined;
     };
     output: {
       status: "consumed" | "empty";
@@ -209,6 +214,8 @@ export interface QueueOperations {
         group?: string;
         published_at_ms: number;
         visibility_ms: number;
+        failures?: number;
+        last_attempt?: boolean;
       }[];
     };
   };
@@ -225,6 +232,8 @@ export interface QueueOperations {
       visibility?: number | undefined;
       ack_tokens?: readonly string[] | undefined;
       held?: readonly string[] | undefined;
+      with_failures?: boolean | undefined;
+      worker?: { name: string; capacity: number; stopping?: boolean | undefined } | undefined;
     };
     output: {
       queue: string;
@@ -240,6 +249,8 @@ export interface QueueOperations {
         group?: string;
         published_at_ms: number;
         visibility_ms: number;
+        failures?: number;
+        last_attempt?: boolean;
       }[];
     };
   };
@@ -270,7 +281,25 @@ export interface QueueOperations {
       durability: "majority_disk" | "redis_always" | "redis_everysec" | "redis_memory";
     };
   };
-  /** List dead letters: messages that failed too often or expired. */
+  /** List a queue's workers by name. */
+  "queues.workers": {
+    input: { queue: string };
+    output: {
+      queue: string;
+      node: string;
+      durability: "majority_disk" | "redis_always" | "redis_everysec" | "redis_memory";
+      workers: readonly {
+        name: string;
+        subscription: number;
+        in_flight: number;
+        capacity: number;
+        stopping: boolean;
+        last_seen_ms: number;
+      }[];
+      truncated: boolean;
+    };
+  };
+  /** List dead letters: messages that failed or expired. */
   "queues.dead": {
     input: { queue: string; after?: string | undefined; limit?: number | undefined };
     output: {
@@ -624,6 +653,7 @@ export const queueRoutes: Record<keyof QueueOperations, Route> = {
     returns: { messages: { data: true } },
   },
   "queues.stats": { method: "GET", path: "/queue/{queue}/stats", isRead: true },
+  "queues.workers": { method: "GET", path: "/queue/{queue}/workers", isRead: true },
   "queues.dead": { method: "GET", path: "/queue/{queue}/dead", isRead: true, returns: { messages: { data: true } } },
   "queues.browse": {
     method: "GET",

@@ -1,6 +1,8 @@
 import { type ByteReader, type ByteWriter, demand } from "../../kernel/bytes.ts";
 import type { BlockReader, BlockWriter, Pieces, Steps } from "../../kernel/snapshot-blocks.ts";
 import { readPositive, readUpTo } from "../../machine/codec.ts";
+import { optional } from "../../machine/fields.ts";
+import { workerReport } from "../fields.ts";
 import type { Queue } from "../queue.ts";
 import { RequestClient, type Subscriber, Subscription } from "../records.ts";
 import { keepResult } from "../request-ids.ts";
@@ -9,6 +11,9 @@ import type { QueueState } from "../state.ts";
 import { addSubscription } from "../subscribe.ts";
 
 // The snapshot sections for request ids and subscriptions. They exist from `CLIENT_LEVEL` on.
+
+/** From `WORKER_LEVEL` on. */
+const latestReport = optional(workerReport);
 
 export function* writeClients(out: BlockWriter, { clients }: QueueState): Pieces {
   if (out.isFull) yield out.take();
@@ -47,12 +52,15 @@ export function* readClients(input: BlockReader, state: QueueState): Steps {
   }
 }
 
-export function* writeSubscriptions(out: BlockWriter, { subscriptions }: Queue): Pieces {
+export function* writeSubscriptions(out: BlockWriter, state: QueueState, { subscriptions }: Queue): Pieces {
   out.bytes.varint(subscriptions.size);
   // The map is in order of creation on every replica, because a restore keeps that order.
-  for (const { serial, id, epoch, deadlineMs } of subscriptions.values()) {
+  for (const { serial, id, epoch, deadlineMs, report, reportedAtMs } of subscriptions.values()) {
     if (out.isFull) yield out.take();
     for (const value of [serial, id, epoch, deadlineMs]) out.bytes.varint(value);
+    if (!state.knowsWorkers) continue;
+    latestReport.write(out.bytes, report);
+    if (report !== undefined) out.bytes.varint(reportedAtMs);
   }
 }
 
@@ -66,6 +74,9 @@ export function* readSubscriptions(input: BlockReader, state: QueueState, queue:
     subscription.epoch = bytes.varint();
     addSubscription(state, subscription);
     state.deadlines.schedule(subscription, bytes.varint());
+    if (!state.knowsWorkers) continue;
+    subscription.report = latestReport.read(bytes);
+    if (subscription.report !== undefined) subscription.reportedAtMs = bytes.varint();
   }
 }
 

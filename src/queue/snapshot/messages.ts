@@ -18,6 +18,8 @@ const REASONS = [undefined, "deliveries", "expired"] as const;
 /** Flags. `GROUPED` marks a member of a group; a delayed message joins its group only when it first becomes ready. */
 const GROUPED = 1;
 const WITH_REASON = 2;
+/** From `WORKER_LEVEL` on. */
+const SUSPECT = 4;
 
 /** Writes everything except the message's state, which the section implies. */
 export function* writeStoredMessage(out: BlockWriter, message: Message): Pieces {
@@ -32,8 +34,8 @@ export function* writeStoredMessage(out: BlockWriter, message: Message): Pieces 
   bytes.varint(message.expiresAtMs);
   bytes.u8(REASONS.indexOf(message.deadReason));
   attributes.write(bytes, message.attributes);
-  const { group, reason } = message;
-  bytes.u8((group === undefined ? 0 : GROUPED) | (reason === undefined ? 0 : WITH_REASON));
+  const { group, reason, isSuspect } = message;
+  bytes.u8((group === undefined ? 0 : GROUPED) | (reason === undefined ? 0 : WITH_REASON) | (isSuspect ? SUSPECT : 0));
   if (reason !== undefined) bytes.string(reason);
   yield* writeBytes(out, message.body);
 }
@@ -58,13 +60,14 @@ export function* readStoredMessage(
   const death = readUpTo(bytes, REASONS.length - 1);
   demand(death > 0 === (where === "dead"), "a dead reason does not match the message's state");
   const found = attributes.read(bytes, state.featureLevel);
-  const flags = readUpTo(bytes, GROUPED | WITH_REASON);
+  const flags = readUpTo(bytes, GROUPED | WITH_REASON | (state.knowsWorkers ? SUSPECT : 0));
   const reason = (flags & WITH_REASON) === 0 ? undefined : readText(bytes, 0, limits.maxReasonBytes);
   const body = yield* readBytes(input, limits.maxBodyBytes);
   const message = new Message(number, queue, body, priority, found, publishedAtMs, expiresAtMs);
   message.state = where;
   message.attempt = attempt;
   message.failures = failures;
+  message.isSuspect = (flags & SUSPECT) !== 0;
   message.nonce = nonce;
   message.deadReason = REASONS[death];
   message.reason = reason;

@@ -24,7 +24,7 @@ export function* writeQueues(out: BlockWriter, state: QueueState): Pieces<Snapsh
   for (const queue of state.queues.ordered()) {
     if (out.isFull) yield out.take();
     writeMetadata(out, state, queue);
-    if (state.tracksClients) yield* writeSubscriptions(out, queue);
+    if (state.tracksClients) yield* writeSubscriptions(out, state, queue);
     yield* writeReady(out, state, queue);
     yield* writeMessages(out, sorted(queue.delayed.values()), (message) => out.bytes.varint(message.deadlineMs));
     yield* writeInFlight(out, state, queue);

@@ -20,6 +20,8 @@ import type {
   ScheduleView,
   Settlement,
   SettlementResult,
+  WorkerReport,
+  WorkerView,
 } from "../../queue/types.ts";
 
 /**
@@ -80,6 +82,8 @@ export interface SubscribeRequest extends ReceiveRequest {
   readonly acks: readonly Receipt[];
   /** Set for a resume: the deliveries of lower epochs that the worker keeps. */
   readonly held: readonly Receipt[] | undefined;
+  /** A shard below `WORKER_LEVEL` ignores it. */
+  readonly report?: WorkerReport | undefined;
 }
 
 export interface SubscribeOptions extends QueryOptions {
@@ -152,8 +156,12 @@ export interface QueueBackend<Body extends Uint8Array = Uint8Array> {
    */
   subscribe(queue: string, request: SubscribeRequest, options?: SubscribeOptions): Promise<Subscribed<Body>>;
 
-  /** Requeues messages that could not be passed to the client. The delivery does not count. */
-  giveBack(receipts: readonly Receipt[]): Promise<void>;
+  /**
+   * Requeues messages that no consumer has processed. The delivery does not count.
+   *
+   * @returns the receipts whose messages had expired, and are now dead letters
+   */
+  giveBack(receipts: readonly Receipt[]): Promise<readonly Receipt[]>;
 
   /** All receipts must belong to `queue`. Results are in request order. */
   settle(
@@ -165,6 +173,11 @@ export interface QueueBackend<Body extends Uint8Array = Uint8Array> {
 
   browse(queue: string, request: BrowseRequest, options?: QueryOptions): Promise<readonly MessageView<Body>[]>;
   statistics(queue: string, options?: QueryOptions): Promise<QueueStatistics>;
+  /**
+   * The workers that have reported within `workerKeepMs`, except those that have stopped, in unspecified order. A list
+   * of more than `maxListedWorkers` may be incomplete.
+   */
+  workers(queue: string, options?: QueryOptions): Promise<readonly WorkerView[]>;
   /** Lists up to `limit` queues with names after `after`, in code-unit order. */
   list(request: { prefix: string; after: string; limit: number }, options?: QueryOptions): Promise<QueueStatistics[]>;
   settings(queue: string, options?: QueryOptions): Promise<QueueSettings>;

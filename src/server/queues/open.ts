@@ -21,7 +21,7 @@ export function* openQueues(context: NodeContext): Steps<Subsystem> {
   const { engine, groups, queueStore: redis } = context;
   const { nodeId, metricsQueues = DEFAULT_METRICS_QUEUES } = context.configuration;
   const shards = yield* loadShards(context);
-  const queues = redis ?? shards.queues(engine, groups);
+  const queues = redis ?? shards.queues(engine, groups, () => context.clock.wallMs());
   const firer = shards.firer(engine, context.log);
   const source = redis === undefined ? shards.metricsSource(engine) : redisSource(redis);
   const workerLevel = redis && clusterLevel(context, WORKER_LEVEL);
@@ -32,7 +32,9 @@ export function* openQueues(context: NodeContext): Steps<Subsystem> {
       () => shards.count(),
       metricsQueues === 0 ? undefined : new QueueSurvey(source, metricsQueues),
     ),
-    tick: () => firer.tick(systemClock.wallMs()),
+    tick: () => firer.tick(context.clock.wallMs()),
+    dueAtMs: () =>
+      Math.min(...[...(firer as any).known.values()].map((k: any) => (k.firing ? Infinity : k.notBeforeMs))),
     refuse: () => queues?.close(),
     close: () => shards.close(),
   };

@@ -16,6 +16,7 @@ import type {
   NewMessage,
   Published,
   QueueStatistics,
+  Receipt,
   Settlement,
   SettlementResult,
 } from "../../../src/queue/types.ts";
@@ -84,7 +85,7 @@ export class TestQueue {
     return (await this.settle({ type: "nack", delayMs }, delivery))[0];
   }
 
-  giveBack(...deliveries: readonly Delivery[]): Promise<void> {
+  giveBack(...deliveries: readonly Delivery[]): Promise<readonly Receipt[]> {
     return this.backend.giveBack(deliveries.map(({ receipt }) => receipt));
   }
 

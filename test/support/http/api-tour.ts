@@ -69,7 +69,19 @@ const stops: readonly (readonly [string, (earlier: Outputs) => Example["input"]]
   ["queues.redriveMessage", ({ "queues.dead": dead }) => ({ queue: "mail", id: firstId(dead) })],
   ["queues.redrive", () => ({ queue: "mail" })],
   ["queues.drop", ({ "queues.dead": dead }) => ({ queue: "mail", id: firstId(dead) })],
-  ["queues.subscribe", () => ({ queue: "mail", subscription: 4_815_162_342, epoch: 1, credit: 1, wait: 10 })],
+  [
+    "queues.subscribe",
+    () => ({
+      queue: "mail",
+      subscription: 4_815_162_342,
+      epoch: 1,
+      credit: 1,
+      wait: 10,
+      with_failures: true,
+      worker: { name: "web-1:4242", capacity: 1 },
+    }),
+  ],
+  ["queues.workers", () => ({ queue: "mail" })],
   ["queues.purge", () => ({ queue: "mail" })],
   [
     "schedules.set",

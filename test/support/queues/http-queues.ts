@@ -20,7 +20,13 @@ import {
 import { listSchedules, removeSchedule, setSchedule } from "../../../src/api/queues/schedules.ts";
 import { dropMessage, redriveMessage, showMessage } from "../../../src/api/queues/single-messages.ts";
 import { ackMessages, extendMessages, nackMessages } from "../../../src/api/queues/settlements.ts";
-import { browseMessages, deadMessages, listQueues, queueStatistics } from "../../../src/api/queues/views.ts";
+import {
+  browseMessages,
+  deadMessages,
+  listQueues,
+  listWorkers,
+  queueStatistics,
+} from "../../../src/api/queues/views.ts";
 import {
   type QueryOptions,
   type BrowseRequest,
@@ -48,6 +54,7 @@ import type {
   ScheduleView,
   Settlement,
   SettlementResult,
+  WorkerView,
 } from "../../../src/queue/types.ts";
 import { intervalMsOf } from "../../../src/queue/intervals.ts";
 import { query, segment } from "../cluster/node-client.ts";
@@ -95,7 +102,7 @@ export class HttpQueues implements QueueBackend {
 
   async receive(queue: string, request: ReceiveRequest, options?: QueryOptions): Promise<Delivery[]> {
     const { max, waitMs, visibilityMs } = request;
-    const fields = { wait: seconds(waitMs), visibility: seconds(visibilityMs) };
+    const fields = { wait: seconds(waitMs), visibility: seconds(visibilityMs), with_failures: true };
     if (max === 1) {
       const { output, bytes } = await this.ask(receiveMessage, "GET", path(queue), { ...options, fields });
       return output.status === "empty" ? [] : [deliveryOf(output, bytes)];
@@ -108,7 +115,7 @@ export class HttpQueues implements QueueBackend {
 
   /** HTTP has no `onWaiting`, so a request with acks never waits. */
   async subscribe(queue: string, request: SubscribeRequest, options?: QueryOptions): Promise<Subscribed> {
-    const { subscription, epoch, max, waitMs, visibilityMs, acks, held } = request;
+    const { subscription, epoch, max, waitMs, visibilityMs, acks, held, report } = request;
     const body = {
       subscription,
       epoch,
@@ -117,6 +124,8 @@ export class HttpQueues implements QueueBackend {
       visibility: seconds(visibilityMs),
       ack_tokens: acks.map(encodeAckToken),
       held: held?.map(encodeAckToken),
+      with_failures: true,
+      worker: report && { name: report.name, capacity: report.capacity, stopping: report.isStopping },
     };
     const { output, bytes } = await this.ask(subscribe, "POST", path(queue, "subscribe"), { ...options, body });
     const slices = listed(bytes, "messages");
@@ -124,9 +133,10 @@ export class HttpQueues implements QueueBackend {
     return { ends: output.results.map(endOf), deliveries };
   }
 
-  async giveBack(receipts: readonly Receipt[]): Promise<void> {
+  async giveBack(receipts: readonly Receipt[]): Promise<Receipt[]> {
     const body = { ack_tokens: receipts.map(encodeAckToken), unstarted: true };
-    await this.ask(nackMessages, "POST", "/queue/nack", { body });
+    const { output } = await this.ask(nackMessages, "POST", "/queue/nack", { body });
+    return receipts.filter((_, place) => "results" in output && output.results[place] === "dead_lettered");
   }
 
   async settle(
@@ -140,9 +150,10 @@ export class HttpQueues implements QueueBackend {
     const [only] = tokens;
     const body = tokens.length === 1 ? { ack_token: only } : { ack_tokens: tokens };
     const request = { ...options, body: { ...body, ...settlementFields(settlement) } };
-    const operation = { ack: ackMessages, nack: nackMessages, extend: extendMessages }[settlement.type];
+    const verb = settlement.type === "deadLetter" ? "nack" : settlement.type;
+    const operation = { ack: ackMessages, nack: nackMessages, extend: extendMessages }[verb];
     try {
-      const { output } = await this.ask<Operation>(operation, "POST", `/queue/${settlement.type}`, request);
+      const { output } = await this.ask<Operation>(operation, "POST", `/queue/${verb}`, request);
       const { status, results = [status] } = output as { status: string; results?: readonly string[] };
       return results.map(endOf);
     } catch (error) {
@@ -188,6 +199,18 @@ export class HttpQueues implements QueueBackend {
 
   async statistics(queue: string, options?: QueryOptions): Promise<QueueStatistics> {
     return statisticsOf((await this.ask(queueStatistics, "GET", path(queue, "stats"), options)).output);
+  }
+
+  async workers(queue: string, options?: QueryOptions): Promise<WorkerView[]> {
+    const { output } = await this.ask(listWorkers, "GET", path(queue, "workers"), options);
+    return output.workers.map(({ name, subscription, capacity, stopping, in_flight, last_seen_ms }) => ({
+      name,
+      subscription,
+      capacity,
+      isStopping: stopping,
+      inFlight: in_flight,
+      lastSeenMs: last_seen_ms,
+    }));
   }
 
   async list(
@@ -339,6 +362,8 @@ function settlementFields(settlement: Settlement): object {
       return {};
     case "nack":
       return { delay: seconds(settlement.delayMs), reason: settlement.reason };
+    case "deadLetter":
+      return { dead_letter: true, reason: settlement.reason };
     case "extend":
       return { visibility: seconds(settlement.visibilityMs) };
   }
@@ -369,6 +394,7 @@ function deliveryOf(
   message: OperationOutput<typeof receiveBatch>["messages"][number],
   bytes: Uint8Array | undefined,
 ): Delivery {
+  const { failures: failed } = message;
   const receipt = decodeAckToken(message.ack_token);
   if (receipt === undefined) throw new Error(`invalid ack token: ${message.ack_token}`);
   return {
@@ -380,6 +406,7 @@ function deliveryOf(
     groupKey: message.group,
     publishedAtMs: message.published_at_ms,
     visibilityMs: message.visibility_ms,
+    history: failed === undefined ? undefined : { failures: failed, isLastAttempt: message.last_attempt === true },
   };
 }
 

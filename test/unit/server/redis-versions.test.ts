@@ -62,7 +62,7 @@ class MixedLoad {
       isLast || delivery.receipt.attempt >= MAX_ATTEMPTS || this.random.int(3) > 0
         ? ({ type: "ack" } as const)
         : ({ type: "nack", delayMs: this.random.int(2) * 5 } as const);
-    if (!isLast && this.random.int(8) === 0) return this.node.giveBack([delivery.receipt]);
+    if (!isLast && this.random.int(8) === 0) return void (await this.node.giveBack([delivery.receipt]));
     expect(await this.node.settle(this.queue, [delivery.receipt], settlement)).toEqual(["done"]);
     if (settlement.type === "ack") this.acked.push(bodyOf(delivery));
   }

@@ -11,6 +11,7 @@ import type {
   SubscribeRequest,
 } from "../backend.ts";
 import { assert } from "../../../kernel/assert.ts";
+import { WORKER_LEVEL } from "../../../kernel/feature-level.ts";
 import { withAttributes } from "../../../kernel/message-attributes.ts";
 import { configure, pause } from "../../../queue/configure.ts";
 import { publish } from "../../../queue/publish.ts";
@@ -19,7 +20,7 @@ import { receive } from "../../../queue/receive.ts";
 import { removeSchedule, setSchedule } from "../../../queue/schedules.ts";
 import { giveBack, hasReason, settle } from "../../../queue/settle.ts";
 import { dropMessage, redriveMessage } from "../../../queue/single.ts";
-import { subscribe } from "../../../queue/subscribe.ts";
+import { subscribe, subscribeWithReport } from "../../../queue/subscribe.ts";
 import type { TakenMessage } from "../../../queue/results.ts";
 import { ageMs, type QueueView, type StoredMessageView, viewSchedule } from "../../../queue/views.ts";
 import type { QueueSettings } from "../../../kernel/queue-settings.ts";
@@ -36,8 +37,9 @@ import type {
   ScheduleView,
   Settlement,
   SettlementResult,
+  WorkerView,
 } from "../../../queue/types.ts";
-import { endsOf, query, type QueueShard, storesReasons, submit } from "./shard-client.ts";
+import { endsOf, query, type QueueShard, reachLevel, storesReasons, storesReports, submit } from "./shard-client.ts";
 
 export interface EmbeddedQueuesOptions {
   /** At least one. */
@@ -86,26 +88,33 @@ export class EmbeddedQueues implements QueueBackend {
 
   async subscribe(queue: string, request: SubscribeRequest, options?: SubscribeOptions): Promise<Subscribed> {
     const shard = this.shard(queue);
-    const { subscription, epoch, max, visibilityMs } = request;
+    const { subscription, epoch, max, visibilityMs, report } = request;
     const isOwn = (receipt: Receipt): boolean => receipt.queue === queue && receipt.shard === shard.group;
     const acks = request.acks.filter(isOwn);
     const held = request.held?.filter(isOwn);
     const waitMs = acks.length === request.acks.length ? request.waitMs : 0;
     const nonce = this.options.nonce();
     const fields = { queue, subscription, epoch, max, waitMs, visibilityMs, nonce, acks, held };
-    const result = await submit(shard, subscribe, fields, options);
+    const result =
+      report !== undefined && (await storesReports(shard))
+        ? await submit(shard, subscribeWithReport, { ...fields, report }, options)
+        : await submit(shard, subscribe, fields, options);
     return {
       ends: endsOf(request.acks, isOwn, result.type === "partlyAcked" ? result.ends : acks.map(() => "done")),
       deliveries: result.messages.map((taken) => deliveryOf(shard, queue, taken, result.visibilityMs)),
     };
   }
 
-  async giveBack(receipts: readonly Receipt[]): Promise<void> {
+  async giveBack(receipts: readonly Receipt[]): Promise<readonly Receipt[]> {
+    const dead: Receipt[] = [];
     for (const [queue, ofQueue] of Map.groupBy(receipts, (receipt) => receipt.queue)) {
       const shard = this.shard(queue);
       const own = ofQueue.filter((receipt) => receipt.shard === shard.group);
-      if (own.length > 0) await submit(shard, giveBack, { queue, receipts: own });
+      if (own.length === 0) continue;
+      const result = await submit(shard, giveBack, { queue, receipts: own });
+      if (result.type === "settled") dead.push(...own.filter((_, place) => result.ends[place] === "dead"));
     }
+    return dead;
   }
 
   async settle(
@@ -119,7 +128,11 @@ export class EmbeddedQueues implements QueueBackend {
     const own = receipts.filter(isOwn);
     if (own.length === 0) return receipts.map(() => "unknown_receipt");
     // Drop the reason if the shard's feature level cannot store it yet.
-    const dropsReason = hasReason(settlement) && options.requestId === undefined && !(await storesReasons(shard));
+    const dropsReason =
+      settlement.type === "nack" &&
+      hasReason(settlement) &&
+      options.requestId === undefined &&
+      !(await storesReasons(shard));
     const taken = dropsReason ? { ...settlement, reason: undefined } : settlement;
     const { ends } = await this.commands.execute(settle, { queue, receipts: own, settlement: taken }, options);
     return endsOf(receipts, isOwn, ends);
@@ -144,6 +157,11 @@ export class EmbeddedQueues implements QueueBackend {
 
   async statistics(queue: string): Promise<QueueStatistics> {
     return this.statisticsOf(await this.view(queue));
+  }
+
+  async workers(queue: string): Promise<readonly WorkerView[]> {
+    await reachLevel(this.shard(queue), WORKER_LEVEL);
+    return (await this.commands.query({ type: "workers", queue }, "workers")).workers;
   }
 
   async list(request: { prefix: string; after: string; limit: number }): Promise<QueueStatistics[]> {
@@ -258,8 +276,8 @@ function numberOf({ group }: QueueShard, id: string): number | undefined {
 }
 
 function deliveryOf(shard: QueueShard, queue: string, taken: TakenMessage, visibilityMs: number): Delivery {
-  const { message, attempt, nonce, body, priority, publishedAtMs } = taken;
+  const { message, attempt, nonce, body, priority, publishedAtMs, history } = taken;
   const receipt = { shard: shard.group, queue, message, attempt, nonce };
   const id = idOf(shard, message);
-  return withAttributes({ id, body, attempt, receipt, priority, publishedAtMs, visibilityMs }, taken);
+  return withAttributes({ id, body, attempt, receipt, priority, publishedAtMs, visibilityMs, history }, taken);
 }

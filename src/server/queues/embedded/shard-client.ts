@@ -2,7 +2,7 @@ import { ApiError, badField } from "../../../api/errors.ts";
 import { shownName } from "../../../api/names.ts";
 import { type QueueFailure, QueueError } from "../backend.ts";
 import { assert } from "../../../kernel/assert.ts";
-import { CLIENT_LEVEL, CORRECTIONS_LEVEL, MEMBERSHIP_LEVEL } from "../../../kernel/feature-level.ts";
+import { CLIENT_LEVEL, CORRECTIONS_LEVEL, MEMBERSHIP_LEVEL, WORKER_LEVEL } from "../../../kernel/feature-level.ts";
 import type { Declared } from "../../../queue/command.ts";
 import type { BasicCommand, QueueCommand } from "../../../queue/commands.ts";
 import type { QueueRefusal, QueueResult } from "../../../queue/results.ts";
@@ -85,6 +85,18 @@ export async function query<T extends QueueAnswer["type"]>(
 /** Whether the shard can store the reason of a nack. @throws {QueueError} */
 export function storesReasons(shard: QueueShard): Promise<boolean> {
   return shard.hasLevel(CORRECTIONS_LEVEL).catch(rethrow);
+}
+
+/** Whether the shard can store the report of a worker. @throws {QueueError} */
+export async function storesReports(shard: QueueShard): Promise<boolean> {
+  // A new shard rises to all its levels at once. Without this wait, it would miss a worker's first report.
+  await reachLevel(shard, CLIENT_LEVEL);
+  return shard.hasLevel(WORKER_LEVEL).catch(rethrow);
+}
+
+/** @throws {QueueError} @throws {ApiError} `feature_level` */
+export async function reachLevel(shard: QueueShard, level: number): Promise<void> {
+  await passLevel(shard, level)?.catch(rethrow);
 }
 
 /** One result per receipt. @param ends the results of the receipts that pass `isOwn`; the others are unknown */

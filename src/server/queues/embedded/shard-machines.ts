@@ -53,11 +53,10 @@ export class QueueShards {
   };
 
   /** @returns undefined if the cluster was created without shards */
-  queues(engine: Engine, groups: HostedGroups): EmbeddedQueues | undefined {
+  queues(engine: Engine, groups: HostedGroups, wallMs: () => number): EmbeddedQueues | undefined {
     const shards = [...this.machines].map(([group, machine]) => shardFrom(engine, groups, group, machine));
     if (shards.length === 0) return undefined;
     this.shards = shards;
-    const wallMs = () => systemClock.wallMs();
     return new EmbeddedQueues({
       shards,
       shardOf: (queue) => shardOf(queue, shards.length),

@@ -46,19 +46,20 @@ export function messageOperations(register: Register, store: QueueStore): void {
     };
   });
 
-  register(receiveMessage, async ({ queue, wait, visibility }, context) => {
+  register(receiveMessage, async ({ queue, wait, visibility, with_failures }, context) => {
     const request = { max: 1, waitMs: wait, visibilityMs: visibility };
     const [delivery] = await receive(store.backend, queue, request, context);
     if (delivery === undefined) return { status: "empty" as const, queue, ...store.confirmed() };
-    const shown = deliveryOutput(delivery);
+    const shown = deliveryOutput(delivery, with_failures);
     return { status: "consumed" as const, queue, ...store.confirmed(), ...shown, message: shown.data };
   });
 
-  register(receiveBatch, async ({ queue, max, wait, visibility }, context) => {
+  register(receiveBatch, async ({ queue, max, wait, visibility, with_failures }, context) => {
     const request = { max, waitMs: wait, visibilityMs: visibility };
     const deliveries = await receive(store.backend, queue, request, context);
     const status = deliveries.length === 0 ? ("empty" as const) : ("consumed" as const);
-    return { status, queue, ...store.confirmed(), messages: deliveries.map(deliveryOutput) };
+    const messages = deliveries.map((delivery) => deliveryOutput(delivery, with_failures));
+    return { status, queue, ...store.confirmed(), messages };
   });
 }
 
@@ -100,8 +101,9 @@ export async function abandon(backend: JsonQueues, deliveries: readonly Delivery
   throw new QueueError("aborted");
 }
 
-export function deliveryOutput(delivery: Delivery<JsonBytes>) {
+export function deliveryOutput(delivery: Delivery<JsonBytes>, withFailures: boolean) {
   const { id, attempt, receipt, body, priority, publishedAtMs, visibilityMs } = delivery;
+  const history = withFailures ? delivery.history : undefined;
   return {
     id,
     attempt,
@@ -111,5 +113,7 @@ export function deliveryOutput(delivery: Delivery<JsonBytes>) {
     ...attributeFields(delivery),
     published_at_ms: publishedAtMs,
     visibility_ms: visibilityMs,
+    failures: history?.failures,
+    last_attempt: history?.isLastAttempt,
   };
 }

@@ -22,14 +22,20 @@ interface Words<Done extends string> {
 /** The result for one token of a list: its outcome, or the error from its queue. */
 type TokenResult = SettlementResult | Exclude<QueueFailure, "aborted" | "limit">;
 
+/** Explains a dead letter with fewer failures than `max_deliveries`, if its nack does not. */
+const DEAD_ON_REQUEST = "A nack dead-lettered the message.";
+
 /** Handlers for ack, nack and extend. */
 export function settlementOperations(register: Register, store: QueueStore): void {
   register(ackMessages, (input, context) =>
     settle(store, input, { type: "ack" }, { done: "acknowledged", dead: "acknowledged" } as const, context),
   );
-  register(nackMessages, async ({ unstarted, delay, reason, ...tokens }, context) => {
+  register(nackMessages, async ({ unstarted, dead_letter, delay, reason: given, ...tokens }, context) => {
     if (unstarted) return giveBack(store, tokens);
-    const settlement = { type: "nack", delayMs: delay, reason: reason === "" ? undefined : reason } as const;
+    const reason = given === "" ? undefined : given;
+    const settlement: Settlement = dead_letter
+      ? { type: "deadLetter", reason: reason ?? DEAD_ON_REQUEST }
+      : { type: "nack", delayMs: delay, reason };
     return settle(store, tokens, settlement, { done: "returned", dead: "dead_lettered" } as const, context);
   });
   register(extendMessages, (input, context) =>
@@ -43,13 +49,13 @@ export function settlementOperations(register: Register, store: QueueStore): voi
   );
 }
 
-/** Reports every token as returned, including deliveries that are no longer in flight. */
+/** Never refuses a token: a delivery that is no longer in flight counts as returned. */
 async function giveBack(store: QueueStore, { ack_token: one, ack_tokens: several }: Tokens) {
   const receipts = several ?? (one === undefined ? [] : [one]);
-  await store.backend.giveBack(receipts);
-  const status = "returned" as const;
-  if (one !== undefined) return { status, queue: one.queue, ...store.confirmed() };
-  return { status, ...store.confirmed(), results: receipts.map(() => status) };
+  const dead = new Set(await store.backend.giveBack(receipts));
+  const statusOf = (receipt: ReceiptFields) => (dead.has(receipt) ? ("dead_lettered" as const) : ("returned" as const));
+  if (one !== undefined) return { status: statusOf(one), queue: one.queue, ...store.confirmed() };
+  return { status: "returned" as const, ...store.confirmed(), results: receipts.map(statusOf) };
 }
 
 async function settle<Done extends string>(

@@ -11,10 +11,12 @@ import type { QueueStore } from "./store.ts";
 export function subscribeOperation(register: Register, store: QueueStore): void {
   register(subscribe, async (input, { signal, onWaiting, isBusy }) => {
     const { queue, subscription, epoch, credit: max, visibility: visibilityMs, ack_tokens: acks = [], held } = input;
+    const { worker, with_failures: withFailures } = input;
     const { backend } = store;
     // Without `onWaiting`, a wait would hold back the confirmation of the acks.
     const waitMs = acks.length > 0 && onWaiting === undefined ? 0 : input.wait;
-    const request: SubscribeRequest = { subscription, epoch, max, waitMs, visibilityMs, acks, held };
+    const report = worker && { name: worker.name, capacity: worker.capacity, isStopping: worker.stopping };
+    const request: SubscribeRequest = { subscription, epoch, max, waitMs, visibilityMs, acks, held, report };
     let subscribed: Subscribed<JsonBytes>;
     try {
       if (isBusy === true) throw new QueueError("limit");
@@ -28,7 +30,8 @@ export function subscribeOperation(register: Register, store: QueueStore): void 
     if (signal?.aborted === true) return abandon(backend, deliveries);
     const { node, durability } = store.confirmed();
     const results = ends.map((end) => (end === "done" || end === "dead" ? ("acknowledged" as const) : end));
-    return { queue, node, durability, results, messages: deliveries.map(deliveryOutput) };
+    const messages = deliveries.map((delivery) => deliveryOutput(delivery, withFailures));
+    return { queue, node, durability, results, messages };
   });
 }
 

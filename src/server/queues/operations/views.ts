@@ -1,8 +1,8 @@
 import { type JsonBytes, JsonText } from "../../../api/json-text.ts";
-import { browseMessages, deadMessages, listQueues, queueStatistics } from "../../../api/queues/views.ts";
+import { browseMessages, deadMessages, listQueues, listWorkers, queueStatistics } from "../../../api/queues/views.ts";
 import type { BrowseRequest } from "../backend.ts";
 import { limits } from "../../../kernel/limits.ts";
-import type { MessageView, QueueStatistics } from "../../../queue/types.ts";
+import type { MessageView, QueueStatistics, WorkerView } from "../../../queue/types.ts";
 import type { Register, RunContext } from "../../dispatch/handler.ts";
 import type { QueueStore } from "./store.ts";
 import { attributeFields } from "../../../api/queues/declared.ts";
@@ -13,6 +13,12 @@ export function queueViewOperations(register: Register, store: QueueStore): void
     ...figures(await store.backend.statistics(queue, { signal })),
     ...store.confirmed(),
   }));
+
+  register(listWorkers, async ({ queue }, { signal }) => {
+    const found = await store.backend.workers(queue, { signal });
+    const workers = found.toSorted(byName).slice(0, limits.maxListedWorkers).map(workerOutput);
+    return { queue, ...store.confirmed(), workers, truncated: found.length > workers.length };
+  });
 
   register(listQueues, async ({ prefix, after, limit }, { signal }) => {
     // Fetch one extra to detect a next page.
@@ -75,6 +81,15 @@ export function messageOutput(view: MessageView<JsonBytes>) {
     ...(deadReason === undefined ? {} : { dead_reason: deadReason }),
     ...(reason === undefined ? {} : { reason }),
   };
+}
+
+function byName(a: WorkerView, b: WorkerView): number {
+  if (a.name === b.name) return a.subscription - b.subscription;
+  return a.name < b.name ? -1 : 1;
+}
+
+function workerOutput({ name, subscription, inFlight, capacity, isStopping, lastSeenMs }: WorkerView) {
+  return { name, subscription, in_flight: inFlight, capacity, stopping: isStopping, last_seen_ms: lastSeenMs };
 }
 
 function figures(of: QueueStatistics) {

@@ -15,6 +15,7 @@ import endings from "./lua/endings.lua" with { type: "text" };
 import fireSchedule from "./lua/fire-schedule.lua" with { type: "text" };
 import forget from "./lua/forget.lua" with { type: "text" };
 import giveBack from "./lua/give-back.lua" with { type: "text" };
+import holding from "./lua/holding.lua" with { type: "text" };
 import leave from "./lua/leave.lua" with { type: "text" };
 import look from "./lua/look.lua" with { type: "text" };
 import messages from "./lua/messages.lua" with { type: "text" };
@@ -38,6 +39,7 @@ import statistics from "./lua/statistics.lua" with { type: "text" };
 import subscribe from "./lua/subscribe.lua" with { type: "text" };
 import taken from "./lua/taken.lua" with { type: "text" };
 import views from "./lua/views.lua" with { type: "text" };
+import worker from "./lua/worker.lua" with { type: "text" };
 
 /** The scripts implement the settings and message attributes up to this feature level, and know no later ones. */
 export const SCRIPTS_LEVEL = RESTORE_LEVEL;
@@ -56,6 +58,7 @@ const prelude = [
   `local MAX_IN_FLIGHT, MAX_RECEIVE_BYTES = ${limits.maxInFlight}, ${limits.maxReceiveBytes}`,
   `local MAX_WAIT_MS, MAX_SCHEDULES = ${2 * limits.maxWaitMs}, ${limits.maxSchedulesPerQueue}`,
   `local KEEP_KEYS_MS, KEEP_CLIENTS_MS = ${limits.idempotencyKeyKeepMs}, ${limits.requestClientKeepMs}`,
+  `local KEEP_WORKERS_MS = ${limits.workerKeepMs}`,
   `local DEFAULT_SETTINGS = { ${SETTING_NAMES.map((name) => `${name} = ${DEFAULT_SETTINGS[name]}`).join(", ")} }`,
   `local SETTING_NAMES = { ${SETTING_NAMES.map((name) => `"${name}"`).join(", ")} }`,
   `local COUNTERS = { ${COUNTERS.map((name) => `"${name}"`).join(", ")} }`,
@@ -85,7 +88,8 @@ const bodies = {
   statistics: [places, statistics],
   purgePage: [places, purgePage],
   settle: [settling, settle],
-  subscribe: [rate, receiving, settling, subscribe],
+  subscribe: [rate, receiving, settling, holding, subscribe],
+  worker: [holding, worker],
   setSchedule,
   removeSchedule,
   correctSchedule,
@@ -96,7 +100,7 @@ export type QueueFunction = keyof typeof bodies;
 
 /** Lua conditions under which a script needs lua/endings.lua even if nothing is due. */
 const needsEndings: Partial<Record<QueueFunction, string>> = {
-  settle: "ARGV[3] == 'nack'",
+  settle: "ARGV[3] == 'nack' or ARGV[3] == 'deadLetter'",
   giveBack: "true",
   drop: "true",
   purgePage: "true",

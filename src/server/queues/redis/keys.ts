@@ -69,6 +69,11 @@ export class RedisKeys {
     return this.place(queue, `subscription:${subscription}`);
   }
 
+  /** The subscriptions whose workers have reported lately. */
+  workers(queue: string): string {
+    return this.place(queue, "workers");
+  }
+
   /** A temporary key used during a purge. */
   dropped(queue: string): string {
     return this.place(queue, "dropped");

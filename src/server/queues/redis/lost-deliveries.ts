@@ -18,7 +18,7 @@ export interface RecoveryStore {
   readonly isUsable: boolean;
   /** Finds the deliveries made under the request's nonce. */
   takenBefore(lost: LostReply): Promise<readonly Delivery[]>;
-  giveBack(receipts: readonly Receipt[]): Promise<void>;
+  giveBack(receipts: readonly Receipt[]): Promise<unknown>;
 }
 
 /** Time allowed for commands sent on a broken connection to reach Redis. */

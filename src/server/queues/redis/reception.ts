@@ -1,15 +1,16 @@
 import { QueueError, type SubscribeRequest } from "../backend.ts";
 import { decodeRecord } from "./records.ts";
 import { EPOCH_SECONDS } from "./functions.ts";
+import { isLastAttempt } from "../../../queue/settings.ts";
 import { endsDeliveries } from "../../../queue/subscribe.ts";
-import type { Delivery, SettlementResult } from "../../../queue/types.ts";
+import type { Delivery, FailureHistory, SettlementResult } from "../../../queue/types.ts";
 import { INSTANCE, markedNonce, messageId } from "./message-ids.ts";
 import type { QueueCalls } from "./queue-calls.ts";
 import type { LostReply, LostDeliveries } from "./lost-deliveries.ts";
 import { decodeEnds, receiptInputs } from "./receipts.ts";
 
 /** What a subscribe adds to a receive. */
-export type WorkerRequest = Pick<SubscribeRequest, "subscription" | "epoch" | "acks" | "held">;
+export type WorkerRequest = Pick<SubscribeRequest, "subscription" | "epoch" | "acks" | "held" | "report">;
 
 export interface Asked {
   readonly max: number;
@@ -34,6 +35,8 @@ export interface Taken {
   readonly ends?: readonly SettlementResult[];
   /** A resume has ended the worker's epoch. */
   readonly isSuperseded?: boolean;
+  /** A suspect keeps the worker from further messages (rule U5). Redis has not registered the request as a waiter. */
+  readonly isHeldBack?: boolean;
 }
 
 export const NO_WAITERS: Receivers = { type: "none" };
@@ -41,6 +44,8 @@ export const NO_WAITERS: Receivers = { type: "none" };
 /** Allowance for drift between Redis's clock and this node's during a request. */
 const SLACK_MS = 1_000;
 const MAX_ATTEMPTS = 3;
+/** In place of a time in the reply of lua/receive.lua. */
+const HELD_BACK = -2;
 
 /**
  * Receives messages from Redis. If the reply is lost, a retry looks up the deliveries made under the same nonce and
@@ -87,8 +92,8 @@ export class Reception {
     let from = "";
     do {
       const reply = await this.calls.call("taken", queue, [nonce, visibilityMs ?? "", sinceMs, from]);
-      const [next, givenMs, ...taken] = reply as [Buffer, number, ...Given[]];
-      deliveries.push(...deliveriesOf(queue, nonce, givenMs, taken));
+      const [next, ...given] = reply as [Buffer, ...Given];
+      deliveries.push(...deliveriesOf(queue, nonce, given));
       from = next.toString("latin1");
     } while (from !== "");
     return deliveries;
@@ -102,31 +107,32 @@ export class Reception {
     const inputs = [max, visibilityMs ?? "", nonce, ...receiverInputs(receivers)];
     const { calls } = this;
     if (worker === undefined) return takenOf(queue, nonce, await calls.call("receive", queue, inputs));
-    const { subscription, epoch, acks, held } = worker;
+    const { subscription, epoch, acks, held, report } = worker;
     inputs.push(...receiptInputs(acks), ...receiptInputs(held ?? []));
+    inputs.push(report?.name ?? "", report?.capacity ?? "", report === undefined ? "" : Number(report.isStopping));
     inputs.push(subscription, epoch, acks.length, held?.length ?? "");
-    const reply = await calls.call("subscribe", queue, inputs, {
-      keys: [calls.keys.subscription(queue, subscription)],
-    });
+    const keys = [calls.keys.subscription(queue, subscription), calls.keys.workers(queue)];
+    const reply = await calls.call("subscribe", queue, inputs, { keys });
     const [received, codes, superseded] = reply as [unknown, number[], number];
     return { ...takenOf(queue, nonce, received), ends: decodeEnds(codes), isSuperseded: superseded === 1 };
   }
 }
 
 function takenOf(queue: string, nonce: number, reply: unknown): Taken {
-  const [nextInMs, givenMs, ...taken] = reply as [number, number, ...Given[]];
-  const deliveries = deliveriesOf(queue, nonce, givenMs, taken);
-  return { deliveries, nextInMs: nextInMs < 0 ? undefined : nextInMs };
+  const [nextInMs, ...given] = reply as [number, ...Given];
+  const deliveries = deliveriesOf(queue, nonce, given);
+  return { deliveries, nextInMs: nextInMs < 0 ? undefined : nextInMs, isHeldBack: nextInMs === HELD_BACK };
 }
 
-/** A flat list of triples: number, attempt, record. */
-type Given = number | Buffer;
+/** The messages are a flat list of their numbers, attempts, failures and records. */
+type Given = [visibilityMs: number, maxDeliveries: number, ...messages: (number | Buffer)[]];
 
-function deliveriesOf(queue: string, nonce: number, visibilityMs: number, taken: readonly Given[]): Delivery[] {
+function deliveriesOf(queue: string, nonce: number, [visibilityMs, maxDeliveries, ...taken]: Given): Delivery[] {
   const deliveries: Delivery[] = [];
-  for (let i = 0; i < taken.length; i += 3) {
-    const [message, attempt, record] = taken.slice(i, i + 3) as [number, number, Buffer];
-    deliveries.push(deliveryOf(queue, { message, attempt, nonce }, record, visibilityMs));
+  for (let i = 0; i < taken.length; i += 4) {
+    const [message, attempt, failures, record] = taken.slice(i, i + 4) as [number, number, number, Buffer];
+    const history = { failures, isLastAttempt: isLastAttempt({ maxDeliveries }, failures) };
+    deliveries.push(deliveryOf(queue, { message, attempt, nonce }, record, visibilityMs, history));
   }
   return deliveries;
 }
@@ -147,6 +153,7 @@ function deliveryOf(
   delivery: { readonly message: number; readonly attempt: number; readonly nonce: number },
   record: Buffer,
   visibilityMs: number,
+  history: FailureHistory,
 ): Delivery {
   const { priority, groupKey, body } = decodeRecord(record);
   const { message, attempt } = delivery;
@@ -157,6 +164,7 @@ function deliveryOf(
     priority,
     groupKey,
     visibilityMs,
+    history,
     receipt: { shard: INSTANCE, queue, ...delivery },
     publishedAtMs: publishedAtMs(message),
   };

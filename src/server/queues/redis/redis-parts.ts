@@ -93,12 +93,13 @@ export class RedisParts {
     );
   }
 
-  /** Requeues deliveries, ignoring those no longer in flight. */
-  async giveBack(receipts: readonly Receipt[]): Promise<void> {
+  /** Requeues deliveries, ignoring those no longer in flight. @returns those that became dead letters */
+  async giveBack(receipts: readonly Receipt[]): Promise<readonly Receipt[]> {
     try {
-      await this.returned(receipts);
+      return await this.returned(receipts);
     } catch {
       this.lostDeliveries.giveBackLater(receipts);
+      return [];
     }
   }
 
@@ -110,10 +111,13 @@ export class RedisParts {
     await this.connection.close();
   }
 
-  private async returned(receipts: readonly Receipt[]): Promise<void> {
+  private async returned(receipts: readonly Receipt[]): Promise<Receipt[]> {
     const byQueue = Map.groupBy(receipts, ({ queue }) => queue);
-    const calls = [...byQueue].map(([queue, own]) => this.calls.call("giveBack", queue, receiptInputs(own)));
-    await Promise.all(calls);
+    const calls = [...byQueue].map(async ([queue, own]) => {
+      const expired = (await this.calls.call("giveBack", queue, receiptInputs(own))) as readonly number[];
+      return expired.flatMap((place) => own[place] ?? []);
+    });
+    return (await Promise.all(calls)).flat();
   }
 
   private onNews(subject: string): void {

@@ -31,6 +31,7 @@ import type {
   ScheduleView,
   Settlement,
   SettlementResult,
+  WorkerView,
 } from "../../../queue/types.ts";
 import { viewSchedule } from "../../../queue/views.ts";
 import { checkAttributes, checkSettings } from "../capabilities.ts";
@@ -44,6 +45,7 @@ import { RedisParts, type RedisQueuesOptions } from "./redis-parts.ts";
 import { encodeSchedule } from "./redis-schedules.ts";
 import { subscribe } from "./subscribe.ts";
 import { left } from "./upkeep.ts";
+import { listWorkers } from "./workers.ts";
 
 const MAX_TRIES = 3;
 
@@ -100,8 +102,8 @@ export class RedisQueues implements QueueBackend {
   }
 
   /** Retried in the background if Redis is unavailable. */
-  async giveBack(receipts: readonly Receipt[]): Promise<void> {
-    await this.parts.giveBack(receipts.filter(({ shard }) => shard === INSTANCE));
+  giveBack(receipts: readonly Receipt[]): Promise<readonly Receipt[]> {
+    return this.parts.giveBack(receipts.filter(({ shard }) => shard === INSTANCE));
   }
 
   async settle(
@@ -113,10 +115,8 @@ export class RedisQueues implements QueueBackend {
     const isOwn = (receipt: Receipt): boolean => isReceiptOf(receipt, queue);
     const own = receipts.filter(isOwn);
     if (own.length === 0) return receipts.map(() => "unknown_receipt");
-    const inputs = [
-      ...[settlement.type, valueOf(settlement), (settlement.type === "nack" && settlement.reason) || ""],
-      ...receiptInputs(own),
-    ];
+    const reason = "reason" in settlement ? settlement.reason : undefined;
+    const inputs = [settlement.type, valueOf(settlement), reason ?? "", ...receiptInputs(own)];
     const command = { type: "settle", queue, receipts: own, settlement } as const;
     const ends = (await this.change("settle", queue, inputs, options, command)) as readonly number[];
     return endsOf(receipts, isOwn, decodeEnds(ends));
@@ -129,6 +129,10 @@ export class RedisQueues implements QueueBackend {
   async statistics(queue: string): Promise<QueueStatistics> {
     const reply = await this.parts.calls.call("statistics", queue, [], { isRead: true, needs: left.due });
     return statisticsOf(queue, reply as readonly number[]);
+  }
+
+  workers(queue: string): Promise<readonly WorkerView[]> {
+    return listWorkers(this.parts.calls, queue);
   }
 
   async list(request: { prefix: string; after: string; limit: number }): Promise<QueueStatistics[]> {
@@ -263,6 +267,7 @@ export async function openRedisQueues(options: RedisQueuesOptions): Promise<Redi
 function valueOf(settlement: Settlement): number | "" {
   switch (settlement.type) {
     case "ack":
+    case "deadLetter":
       return "";
     case "nack":
       return settlement.delayMs ?? "";

@@ -15,9 +15,9 @@ export async function subscribe(
 ): Promise<Subscribed> {
   const isAborted = (): boolean => options.signal?.aborted === true;
   if (isAborted()) throw new QueueError("aborted");
-  const { subscription, epoch, max, waitMs, visibilityMs } = request;
+  const { subscription, epoch, max, waitMs, visibilityMs, report } = request;
   const isOwn = (receipt: Receipt): boolean => isReceiptOf(receipt, queue);
-  const worker = { subscription, epoch, acks: request.acks.filter(isOwn), held: request.held?.filter(isOwn) };
+  const worker = { subscription, epoch, acks: request.acks.filter(isOwn), held: request.held?.filter(isOwn), report };
   const mayWait = max > 0 && waitMs > 0 && worker.acks.length === request.acks.length;
   const { deliveries, ends = [] } = mayWait
     ? await takeOrWait(parts, queue, request, worker, options)

@@ -10,7 +10,7 @@ interface WaitRequest {
   readonly max: number;
   readonly visibilityMs: number | undefined;
   readonly untilMs: number;
-  /** Set for a subscribe. It has no acks and no resume, which only the first call carries. */
+  /** Set for a subscribe. It has no acks, resume or report, which only the first call carries. */
   readonly worker: WorkerRequest | undefined;
 }
 
@@ -40,8 +40,15 @@ export interface ReceiverStore {
 const BUSY_MS = 1_000;
 /** How long another node gets to serve its receiver before this node checks, in case that node is dead. */
 const OTHERS_MS = 1_000;
+/** The wait of a request that a suspect holds back. It is short, because Redis announces no message to such a request. */
+const HELD_BACK_MS = 250;
 /** Maximum receivers served by one call. */
 const MAX_SERVED = 100;
+
+/** Whether the worker's requests must leave the line, so that other receivers get their turn. */
+function endsWaits({ isSuperseded, isHeldBack }: Taken): boolean {
+  return isSuperseded === true || isHeldBack === true;
+}
 
 /**
  * This node's waiting receivers for one queue, served in arrival order. It does not poll: Redis announces new messages,
@@ -83,15 +90,21 @@ export class WaitingReceivers {
     signal: CancelSignal | undefined,
     subscribing?: Subscribing,
   ): Promise<readonly Delivery[]> {
-    const worker = subscribing && { ...subscribing.worker, acks: [], held: undefined };
+    const worker = subscribing && { ...subscribing.worker, acks: [], held: undefined, report: undefined };
     const request = { name, max, visibilityMs, untilMs: performance.now() + waitMs, worker };
     this.entering.add(request);
     this.present += 1;
     try {
       const { heard } = this;
-      const { deliveries, ends = [], isSuperseded = false } = await this.take(request, subscribing?.worker);
+      const taken = await this.take(request, subscribing?.worker);
+      const { deliveries, ends = [], isSuperseded = false } = taken;
       subscribing?.onApplied(ends);
       if (deliveries.length > 0 || isSuperseded || ends.some((end) => end !== "done")) return deliveries;
+      if (taken.isHeldBack === true) {
+        subscribing?.onWaiting?.();
+        await new Promise((resolve) => setTimeout(resolve, Math.min(waitMs, HELD_BACK_MS)));
+        return [];
+      }
       if (!this.entering.delete(request) || signal?.aborted === true) {
         this.store.leave(this.queue, name);
         return [];
@@ -135,8 +148,8 @@ export class WaitingReceivers {
       [...this.waiting].map(async (one) => {
         const taken = await this.take(one, one.worker).catch(() => undefined);
         if (taken === undefined) return;
-        if (taken.isSuperseded === true) this.dismiss(one);
-        else if (taken.deliveries.length > 0) this.hand(one, taken.deliveries);
+        if (taken.deliveries.length > 0) this.hand(one, taken.deliveries);
+        else if (endsWaits(taken)) this.dismiss(one);
       }),
     );
   }
@@ -196,12 +209,12 @@ export class WaitingReceivers {
         this.asking = waiters;
         const receivers = { type: "serve", waiters } as const;
         const asked = { max, visibilityMs, receivers, worker: waiters[0]?.worker };
-        const { deliveries, nextInMs, isSuperseded = false } = await this.store.take(this.queue, asked);
-        if (isSuperseded) for (const one of waiters) this.dismiss(one);
-        this.spread(deliveries, waiters);
+        const taken = await this.store.take(this.queue, asked);
+        this.spread(taken.deliveries, waiters);
+        if (endsWaits(taken)) for (const one of waiters) this.dismiss(one);
         this.answered();
-        if (deliveries.length === max || isSuperseded) this.heard += 1;
-        else this.lookIn(nextInMs);
+        if (taken.deliveries.length === max || endsWaits(taken)) this.heard += 1;
+        else this.lookIn(taken.nextInMs);
       }
     } catch (error) {
       // Retry soon in case Redis was busy; after an outage, `reregister` runs. Any other error is a bug.

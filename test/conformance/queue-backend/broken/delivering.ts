@@ -141,6 +141,7 @@ export const brokenDelivering: readonly BrokenBackend[] = [
     changes: (right) => ({
       giveBack: async (given) => {
         for (const receipt of given) await right.settle(receipt.queue, [receipt], { type: "nack", delayMs: 0 });
+        return [];
       },
     }),
   },

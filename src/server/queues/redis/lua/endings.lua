@@ -45,14 +45,14 @@ if dueOut or dueTimers or NEEDS_ENDINGS then
     return true
   end
 
-  -- The message must be in no index. `why`: 1 = too many failures, 2 = expired.
+  -- The message must be in no index. `why`: 1 = failed, 2 = expired.
   local function deadLetter(message, why)
     local number = message.number
     local record = call('HGET', records, number)
     if not record then return end
     local reason = message.failures > 0 and call('HGET', deliveries, 'r' .. number)
     call('HDEL', records, number)
-    call('HDEL', deliveries, number, 'r' .. number)
+    call('HDEL', deliveries, number, 'r' .. number, 's' .. number)
     local remain = struct.pack('<BI4I4', why, message.attempt, message.failures) .. withLife(record, 0)
     call('HSET', remains, number, remain)
     if reason then call('HSET', remains, 'r' .. number, reason) end
@@ -84,16 +84,33 @@ if dueOut or dueTimers or NEEDS_ENDINGS then
     return fullMs - spreadMs + (message.nonce + message.number % 1000003 * 7919) % (2 * spreadMs + 1)
   end
 
-  -- Handles a failed delivery. @return true if the message was dead-lettered
-  local function fail(message, delayMs)
+  local function isLastAttempt(message)
+    return settings.maxDeliveries > 0 and message.failures + 1 >= settings.maxDeliveries
+  end
+
+  -- Handles a failed delivery. @param isFinal forbids a retry. @return true if the message was dead-lettered
+  local function fail(message, delayMs, isFinal)
+    isFinal = isFinal or isLastAttempt(message)
     message.failures = message.failures + 1
-    if settings.maxDeliveries > 0 and message.failures >= settings.maxDeliveries then
+    if isFinal then
       call('ZREM', flight, message.number)
       advanceGroup(message)
       deadLetter(message, 1)
       return true
     end
     return requeue(message, delayMs or backOffMs(message))
+  end
+
+  -- Mirrors `timeOut` of the embedded queues (rule U5).
+  local function timeOut(message)
+    local mark, isLast = 's' .. message.number, isLastAttempt(message)
+    if (isLast or message.failures > 0) and tonumber(call('HGET', deliveries, mark) or 0) == message.attempt then
+      -- Remove first, so that a full Redis accepts the writes that follow.
+      call('ZREM', flight, message.number)
+      call('HSET', deliveries, mark, SUSPECT)
+      if isLast then return requeue(message, 0) end
+    end
+    fail(message, 0)
   end
 
   -- Dead-letters an expired message that is not in flight.
@@ -120,14 +137,17 @@ if dueOut or dueTimers or NEEDS_ENDINGS then
       return false
     end
     call('HDEL', records, number)
-    call('HDEL', deliveries, number, 'r' .. number)
+    call('HDEL', deliveries, number, 'r' .. number, 's' .. number)
     forgetId(number)
     count('purged')
     count('bytes', -message.size)
     return true
   end
 
-  ends = { find = find, deadLetter = deadLetter, requeue = requeue, fail = fail, expire = expire, forgetId = forgetId, drop = drop }
+  ends = {
+    find = find, deadLetter = deadLetter, requeue = requeue, fail = fail, timeOut = timeOut, expire = expire,
+    forgetId = forgetId, drop = drop,
+  }
 end
 
 -- Processes due timeouts, delays and expiries by Redis's clock, one page per call. Scripts call it first.
@@ -137,7 +157,7 @@ local function advance()
   for _, number in ipairs(dueOut or {}) do
     count('timedOut')
     local message = delivered(number)
-    if message then ends.fail(message, 0) else call('ZREM', flight, number) end
+    if message then ends.timeOut(message) else call('ZREM', flight, number) end
   end
   for _, timer in ipairs(dueTimers or {}) do
     local number = string.sub(timer, 2)

@@ -3,7 +3,8 @@ Message state transitions. A message table has: number (a string), priority, gro
 (0: never), size (of the body), attempt, failures and nonce (0 unless in flight).
 
 records     number → priority, TTL in ms, group length, group, body
-deliveries  number → delivery state, kept from the first delivery on; 'r' .. number → the last nack's reason
+deliveries  number → delivery state, kept from the first delivery on; 'r' .. number → the last nack's reason;
+            's' .. number → SUSPECT, or the attempt that went to a worker in the company of others (rule U5)
 behind      messages that wait for the head of their group, sorted by group and then by when they became ready
 places      an index by number of the messages in neither `ready` nor `flight`: 'b' .. number .. position in
             `behind`, or 'd' .. number if delayed
@@ -14,6 +15,7 @@ local RECORD_BYTES = 7
 -- Marks a TTL too large for the record. The expiry time is then in `timers`.
 local LONG_LIFE_MS = 4294967295
 local DELIVERY = '<I4I4dI4Bd'
+local SUSPECT = 'suspect'
 -- The score range per priority in `ready`, which sorts by descending priority, then by number.
 local LANE = 900000000000000
 
@@ -49,10 +51,11 @@ local function delivered(number)
   }
 end
 
-local function keepDelivery(message)
+-- @param ... more fields and values for `deliveries`
+local function keepDelivery(message, ...)
   local m = message
   local kept = struct.pack(DELIVERY, m.attempt, m.failures, m.nonce, m.size, m.priority, m.expiresAtMs)
-  call('HSET', deliveries, m.number, kept .. m.group)
+  call('HSET', deliveries, m.number, kept .. m.group, ...)
 end
 
 local function addReady(priority, number)

@@ -34,7 +34,9 @@ end
 local function purgeLive()
   local had, out, bytes = call('HLEN', records), messagesOut()
   if had == 0 then return 0 end
-  for _, message in ipairs(out) do message.reason = call('HGET', deliveries, 'r' .. message.number) end
+  for _, message in ipairs(out) do
+    message.reason, message.mark = unpack(call('HMGET', deliveries, 'r' .. message.number, 's' .. message.number))
+  end
   local dropped = KEYS[OWN_KEYS + 1]
   call('RENAME', records, dropped)
   call('UNLINK', deliveries, ready, timers, behind, heads, places)
@@ -42,6 +44,7 @@ local function purgeLive()
     call('HSET', records, message.number, call('HGET', dropped, message.number))
     keepDelivery(message)
     if message.reason then call('HSET', deliveries, 'r' .. message.number, message.reason) end
+    if message.mark then call('HSET', deliveries, 's' .. message.number, message.mark) end
     if message.group ~= '' then call('HSET', heads, message.group, message.number) end
   end
   call('UNLINK', dropped)

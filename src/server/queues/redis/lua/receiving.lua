@@ -4,7 +4,14 @@ The deliveries and waits of receive.lua and subscribe.lua. See receive.lua for t
 local max, visibilityMs = tonumber(ARGV[3]), tonumber(ARGV[4]) or settings.visibilityMs
 local nonce, receiver = tonumber(ARGV[5]), ARGV[6]
 local untilText = text(nowMs + visibilityMs)
-local reply = { -1, visibilityMs }
+local reply = { -1, visibilityMs, settings.maxDeliveries }
+-- The length of the reply without messages, and of each message in it.
+local HEAD, STRIDE = 3, 4
+local HELD_BACK = -2
+
+-- subscribe.lua sets `isIdle` for a worker that holds several messages at once: it tells whether the worker holds none.
+-- Such a worker gets a suspect alone (rule U5). `suspect` is then the number of the one that this call delivers.
+local isIdle, isHeldBack, suspect = nil, false, nil
 
 local log, logged, arrivalUs = {}, 0, 0
 if limit > 0 then
@@ -24,11 +31,17 @@ local function available()
   return math.min(max, allowance(), most - call('ZCARD', flight))
 end
 
--- @return the body's size, or nil if the message is gone or has expired
+-- @return the body's size, or nil if the message is gone, has expired, or is a suspect that must wait
 local function take(number)
   local record = call('HGET', records, number)
   if not record then return nil end
   local message = delivered(number) or read(number, record)
+  local isSuspect = isIdle and message.attempt > 0 and call('HGET', deliveries, 's' .. number) == SUSPECT
+  if isSuspect and (#reply > HEAD or not isIdle()) then
+    addReady(message.priority, number)
+    isHeldBack = true
+    return nil
+  end
   if message.expiresAtMs > 0 then
     call('ZREM', timers, 'x' .. number)
     -- `advance` can miss it when more than a page is due.
@@ -40,10 +53,12 @@ local function take(number)
   end
   message.attempt = message.attempt + 1
   message.nonce = nonce
-  keepDelivery(message)
+  if isSuspect then suspect, isHeldBack = number, true end
+  if isIdle and not isSuspect then keepDelivery(message, 's' .. number, message.attempt) else keepDelivery(message) end
   call('ZADD', flight, untilText, number)
   reply[#reply + 1] = tonumber(number)
   reply[#reply + 1] = message.attempt
+  reply[#reply + 1] = message.failures
   reply[#reply + 1] = record
   return message.size
 end
@@ -58,7 +73,7 @@ end
 local function takeAvailable()
   local room, bytes, taken = available(), 0, 0
   for _ = 1, room + PAGE do
-    if taken >= room or bytes >= MAX_RECEIVE_BYTES then break end
+    if isHeldBack or taken >= room or bytes >= MAX_RECEIVE_BYTES then break end
     local number = call('ZPOPMIN', ready)[1]
     if not number then break end
     local size = take(number)
@@ -108,7 +123,7 @@ end
 
 -- Unregisters the served requests, and wakes the next one on any node if messages remain.
 local function dismiss(lastArgument)
-  local given = (#reply - 2) / 3
+  local given = (#reply - HEAD) / STRIDE
   for i = 7, lastArgument, 2 do
     if given <= 0 then break end
     call('ZREM', receivers, ARGV[i + 1])
@@ -118,15 +133,20 @@ local function dismiss(lastArgument)
 end
 
 local function wait()
+  -- A request that is held back must not stand in the line, where it would block the other receivers.
+  if isHeldBack then
+    reply[1] = HELD_BACK
+    return
+  end
   local nextMs = untilNextMs()
   -- An unregistered request gets no notification, so it must poll.
-  if receiver == 'enter' and #reply == 2 and not enter() then nextMs = math.min(nextMs, 1000) end
+  if receiver == 'enter' and #reply == HEAD and not enter() then nextMs = math.min(nextMs, 1000) end
   reply[1] = nextMs == math.huge and -1 or math.max(0, nextMs)
 end
 
 -- @param lastArgument the position in ARGV at which the waiters end
 local function receive(lastArgument)
   takeAvailable()
-  if receiver == 'serve' and #reply > 2 then dismiss(lastArgument) end
-  if receiver ~= '' and #reply < 2 + 3 * max then wait() end
+  if receiver == 'serve' and #reply > HEAD then dismiss(lastArgument) end
+  if receiver ~= '' and #reply < HEAD + STRIDE * max then wait() end
 end

@@ -1,7 +1,7 @@
 --[[
 Acks, nacks or extends deliveries.
 
-ARGV[3]   'ack', 'nack' or 'extend'
+ARGV[3]   'ack', 'nack', 'deadLetter' or 'extend'
 ARGV[4]   for a nack, the delay in ms or '' for the queue's backoff; for an extension, the new timeout in ms
 ARGV[5]   a nack's reason, or ''
 ARGV[6…]  per delivery: number, attempt, nonce
@@ -14,7 +14,9 @@ local function nack(message)
   -- Remove first, so that a full Redis accepts the writes that follow.
   call('ZREM', flight, message.number)
   if reason ~= '' then call('HSET', deliveries, 'r' .. message.number, reason) end
-  return ends.fail(message, valueMs) and DEAD or DONE
+  -- The worker has outlived the message, so it is no suspect.
+  call('HDEL', deliveries, 's' .. message.number)
+  return ends.fail(message, valueMs, kind == 'deadLetter') and DEAD or DONE
 end
 
 local function extend(message)
@@ -24,7 +26,7 @@ local function extend(message)
   return DONE
 end
 
-local settled = { ack = ack, nack = nack, extend = extend }
+local settled = { ack = ack, nack = nack, deadLetter = nack, extend = extend }
 
 -- An ack in a queue without groups needs fewer checks.
 local commands, hashes, sorted

@@ -6,7 +6,7 @@ local acked = {}
 
 local function ack(message)
   local number = message.number
-  call('HDEL', deliveries, number, 'r' .. number)
+  call('HDEL', deliveries, number, 'r' .. number, 's' .. number)
   call('HDEL', records, number)
   call('ZREM', flight, number)
   advanceGroup(message)

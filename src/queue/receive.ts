@@ -11,7 +11,7 @@ import { DeliveryBatch, type QueueOperation, Receiver, type Subscriber } from ".
 import { type QueueRefusal, type QueueResult, received, type Received, type TakenMessage } from "./results.ts";
 import { DEFAULT_SETTINGS, isLastAttempt } from "./settings.ts";
 import type { QueueState } from "./state.ts";
-import { isHeldBack } from "./suspects.ts";
+import { isHeldBack, needsNewRequest } from "./suspects.ts";
 import { changes } from "./transitions.ts";
 import type { QueueSettings } from "../kernel/queue-settings.ts";
 
@@ -86,9 +86,10 @@ export function takeOrWait(
 export function serveReceivers(state: QueueState, queue: Queue): void {
   while (queue.receivers.size > 0 && available(state, queue) > 0) {
     const first = firstInLine(queue);
-    const taken = first === undefined ? undefined : takeUpTo(state, queue, first);
-    if (first === undefined || taken === undefined) return;
-    finishReceiver(state, first, taken);
+    if (first === undefined) return;
+    const taken = needsNewRequest(queue, first.subscriber) ? undefined : takeUpTo(state, queue, first);
+    if (taken === undefined) expireReceiver(state, first);
+    else finishReceiver(state, first, taken);
   }
 }
 
@@ -99,7 +100,7 @@ function firstInLine(queue: Queue): Receiver | undefined {
   return receiver;
 }
 
-/** Answers a receiver with no messages, because its wait or its epoch is over. */
+/** Answers a receiver with no messages, because its wait or its epoch is over, or because it must ask again. */
 export function expireReceiver(state: QueueState, receiver: Receiver): void {
   finishReceiver(state, receiver, emptyResult(receiver.visibilityMs, receiver.queue.settings));
 }

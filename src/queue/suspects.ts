@@ -21,6 +21,14 @@ export function isHeldBack(queue: Queue, subscriber: Subscriber | undefined): bo
   return (size === 1 && first.isSuspect) || queue.ready.isSuspectNext;
 }
 
+/**
+ * Whether the worker must ask again for the next ready message. A request that has waited may be that of a dead or
+ * frozen worker, where a suspect would time out alone and take the blame.
+ */
+export function needsNewRequest(queue: Queue, subscriber: Subscriber | undefined): boolean {
+  return holdsSeveral(subscriber) && queue.ready.isSuspectNext;
+}
+
 function holdsSeveral(subscriber: Subscriber | undefined): subscriber is Subscriber {
   return (subscriber?.subscription.report?.capacity ?? 1) > 1;
 }

@@ -1,5 +1,5 @@
 /* Valid logs for both state machines, at each feature level. */
-import { CLIENT_LEVEL, CORRECTIONS_LEVEL, FEATURE_LEVEL } from "../../src/kernel/feature-level.ts";
+import { CLIENT_LEVEL, CORRECTIONS_LEVEL, FEATURE_LEVEL, WORKER_LEVEL } from "../../src/kernel/feature-level.ts";
 import { Prng } from "../../src/kernel/prng.ts";
 import type { AccessChange, AccessToken } from "../../src/control/access/table.ts";
 import type { ControlCommand } from "../../src/control/types.ts";
@@ -71,7 +71,10 @@ export function queueRun(level: number, seed: number, length: number = LENGTH): 
     const dice = level >= CLIENT_LEVEL ? random.int(5) : -1;
     if (dice === 0) {
       const held = random.chance(0.3) ? receipts.slice(-2) : undefined;
-      ask(subscribing({ queue, epoch: 1 + random.int(2), max: 2, waitMs: 500, acks: receipts.slice(-1), held }), queue);
+      const report =
+        level >= WORKER_LEVEL ? { name: "wörker", capacity: 4, isStopping: random.chance(0.2) } : undefined;
+      const request = { queue, epoch: 1 + random.int(2), max: 2, waitMs: 500, acks: receipts.slice(-1), held };
+      ask(subscribing({ ...request, visibilityMs: report === undefined ? undefined : 100, report }), queue);
     } else if (dice === 1 && (command.type === "publish" || command.type === "settle")) {
       ask({ type: "numbered", id: { client: 9, sequence: 1 + random.int(4), floor: 1 }, command }, queue);
     } else ask(command, queue);

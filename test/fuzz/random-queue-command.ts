@@ -34,7 +34,7 @@ export function queueCommand(
     const ids = latest.filter((each) => each.queue === from && random.chance(0.4)).map(idOf);
     if (ids.length === 0) ids.push(idOf(random.pick(latest)));
     if (random.chance(0.1)) return { type: "giveBack", queue: from, receipts: ids };
-    return { type: "settle", queue: from, receipts: ids, settlement: randomSettlement(random) };
+    return { type: "settle", queue: from, receipts: ids, settlement: randomSettlement(random, level) };
   }
   if (draw < 80) return { type: "cancel", ingress: 7, sequence: Math.max(1, sequence - random.int(5)) };
   if (draw < 84) return { type: "configure", queue, changes: randomSettings(random) };
@@ -68,7 +68,8 @@ function randomMessage(random: Prng): NewMessage {
   };
 }
 
-function randomSettlement(random: Prng): Settlement {
+function randomSettlement(random: Prng, level: number): Settlement {
+  if (level >= WORKER_LEVEL && random.chance(0.1)) return { type: "deadLetter", reason: "hopeless" };
   const draw = random.int(10);
   if (draw < 5) return { type: "ack" };
   if (draw < 7) return { type: "extend", visibilityMs: 100 + random.int(300) };

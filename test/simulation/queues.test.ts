@@ -28,7 +28,16 @@ describe("a simulated cluster with queues", () => {
       const counts = [...Object.entries({ ...requestIds.counts, ...subscriptions.counts }), ...simulation.queues!.ends];
       for (const [name, count] of counts) if (count > 0) covered.add(name);
     }
-    const wanted = ["repeats", "belowFloor", "kept", "returned", "late", "partlyAcked", "relayed to a worker"];
+    const wanted = [
+      "repeats",
+      "belowFloor",
+      "kept",
+      "returned",
+      "late",
+      "timedOutInCompany",
+      "partlyAcked",
+      "relayed to a worker",
+    ];
     expect(wanted.filter((name) => !covered.has(name))).toEqual([]);
   });
 

@@ -32,6 +32,7 @@ interface LiveMessage {
   inFlight: InFlight | undefined;
   /** The message may have been redriven, which exempts it from group order. */
   redriven: boolean;
+  hasTimedOut: boolean;
 }
 
 type Receive = Extract<QueueCommand, { type: "receive" | "subscribe" }>;
@@ -43,7 +44,7 @@ const COUNT_EVERY = 16;
 const ALL = 1_000_000;
 
 /**
- * Checks the queue guarantees (rules U1, U2, U3, U4) from the commands and outcomes in the log, independently of the
+ * Checks the queue guarantees (rules U1–U5) from the commands and outcomes in the log, independently of the
  * machine's implementation.
  */
 export class ShardJudge {
@@ -76,7 +77,7 @@ export class ShardJudge {
     const envelope = entry.kind === "command" ? decodeCommand(entry.payload) : undefined;
     if (envelope !== undefined) this.asks(envelope);
     // Expire first: one entry may requeue a message and deliver it again.
-    if (entry.kind === "time") this.pass(nowMs);
+    if (entry.kind === "time") this.pass(nowMs, machine);
     if (envelope !== undefined) this.subscribes(envelope, outcomes, nowMs, machine);
     for (const { ingress, sequence, result } of outcomes) {
       const operation = operationKey(ingress, sequence);
@@ -88,7 +89,7 @@ export class ShardJudge {
     }
     if (machine.featureLevel < CORRECTIONS_LEVEL) this.lastEarlier = this.lastNumber;
     this.level = machine.featureLevel;
-    this.subscriptions.afterEntry(machine);
+    this.subscriptions.afterEntry(machine, (request) => this.mayBeHeldBack(request));
     if (entry.index % COUNT_EVERY === 0) this.count(machine);
   }
 
@@ -195,7 +196,14 @@ export class ShardJudge {
       check(number > this.lastNumber, "U1 message numbers rise", () => `${number} comes after ${this.lastNumber}`);
       this.lastNumber = number;
       this.published++;
-      const known = { number, queue, body: hashBytes(asked.body), group: asked.groupKey, redriven: false };
+      const known = {
+        number,
+        queue,
+        body: hashBytes(asked.body),
+        group: asked.groupKey,
+        redriven: false,
+        hasTimedOut: false,
+      };
       this.live.set(number, { ...known, attempt: 0, nonce: 0, inFlight: undefined });
     }
   }
@@ -296,10 +304,28 @@ export class ShardJudge {
   }
 
   /** Expires the deliveries that are due. */
-  private pass(nowMs: number): void {
-    for (const message of this.live.values()) {
-      if (message.inFlight !== undefined && message.inFlight.untilMs <= nowMs) message.inFlight = undefined;
+  private pass(nowMs: number, machine: QueueMachine): void {
+    const held = [...this.live.values()].filter(({ inFlight }) => inFlight !== undefined);
+    const workers = held.map((message) => this.workerOf(message));
+    for (const [i, message] of held.entries()) {
+      if (message.inFlight === undefined || message.inFlight.untilMs > nowMs) continue;
+      message.inFlight = undefined;
+      message.hasTimedOut = true;
+      const hadCompany = workers[i] !== undefined && workers.some((other, k) => k !== i && other === workers[i]);
+      if (hadCompany) this.subscriptions.timesOutInCompany(message.queue, message.number, machine);
     }
+  }
+
+  /** The subscription to which the message is in flight, if any. */
+  private workerOf({ inFlight }: LiveMessage): number | undefined {
+    const asked = inFlight === undefined ? undefined : this.asked.get(inFlight.operation);
+    return asked?.type === "subscribe" ? asked.subscription : undefined;
+  }
+
+  /** Only a message that has timed out can be a suspect, and a suspect holds back no idle worker. */
+  private mayBeHeldBack({ queue, subscription }: Subscribe): boolean {
+    const own = [...this.live.values()].filter((message) => message.queue === queue);
+    return own.some(({ hasTimedOut }) => hasTimedOut) && own.some((message) => this.workerOf(message) === subscription);
   }
 
   /** The message, if the receipt is for its latest attempt. */

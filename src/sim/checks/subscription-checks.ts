@@ -3,9 +3,12 @@ import type { Subscribe } from "../../queue/subscribe.ts";
 import type { QueueMachine } from "../../queue/queue-machine.ts";
 import { check } from "./violation.ts";
 
-/** Checks the epochs, waits and resumes of workers (rule U4). Assumes that subscription ids differ across queues. */
+/**
+ * Checks the epochs, waits and resumes of workers (rule U4), and their timeouts (rule U5).
+ * Assumes that subscription ids differ across queues, and that every worker reports a capacity above 1.
+ */
 export class SubscriptionChecks {
-  readonly counts = { kept: 0, returned: 0, late: 0 };
+  readonly counts = { kept: 0, returned: 0, late: 0, timedOutInCompany: 0 };
   /** The epoch of each subscription's latest resume. */
   private readonly epochs = new Map<number, number>();
   /** The applied requests without a result, by operation. */
@@ -46,11 +49,19 @@ export class SubscriptionChecks {
     if (messages > 0) this.checkCurrent(request);
   }
 
-  afterEntry(machine: QueueMachine): void {
+  /** Checks the timeout of a delivery whose worker held others too. */
+  timesOutInCompany(queue: string, message: number, machine: QueueMachine): void {
+    this.counts.timedOutInCompany++;
+    const isKilled = machine.message(queue, message)?.deadReason === "deliveries";
+    check(!isKilled, "U5 a timeout in company makes no dead letter", () => `message ${message} of ${queue}`);
+  }
+
+  /** @param mayBeHeldBack whether a suspect can explain the wait of this request */
+  afterEntry(machine: QueueMachine, mayBeHeldBack: (request: Subscribe) => boolean): void {
     const queues = new Set<string>();
     for (const request of this.waiting.values()) {
       this.checkCurrent(request);
-      queues.add(request.queue);
+      if (!mayBeHeldBack(request)) queues.add(request.queue);
     }
     for (const queue of queues) {
       const { paused, ready } = machine.view(queue);

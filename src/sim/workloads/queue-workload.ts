@@ -60,7 +60,7 @@ export class QueueWorkload {
     for (let id = 1; id <= clients; id++) this.add(new QueueClient(id, random), 1);
   }
 
-  /** Starts the workers, if the run has any. Call it once the shard has reached `CLIENT_LEVEL`. */
+  /** Starts the workers, if the run has any. Call it once the shard has reached `WORKER_LEVEL`. */
   admitWorkers(): void {
     if (!this.awaitsWorkers) return;
     this.awaitsWorkers = false;

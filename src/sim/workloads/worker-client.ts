@@ -4,15 +4,19 @@ import type { DeliveryId } from "../../queue/fields.ts";
 import type { NumberedCommand } from "../../queue/request-ids.ts";
 import type { QueueResult } from "../../queue/results.ts";
 import type { Subscribe } from "../../queue/subscribe.ts";
+import type { Settlement } from "../../queue/types.ts";
 import { type CommandSource, QueueClient, simQueues } from "./queue-client.ts";
 
 /** The share of unanswered requests that are repeated. The floor passes the others while copies may still arrive. */
 const RETRIES = 0.85;
 /** A worker with this many deliveries grants no credit, so that a resume fits the smallest `maxUncommittedBytes`. */
 const CAPACITY = 8;
+/** The share of requests that repeat the worker's report, and of failures that allow no retry. */
+const REPORTS = 0.2;
+const DEAD_LETTERS = 0.1;
 
 /**
- * Generates the commands of a client that numbers its changes (rule Q1) and runs one worker (rule U4). It follows the
+ * Generates the commands of a client that numbers its changes (rule Q1) and runs one worker (rules U4, U5). It follows the
  * wire protocol, and so also sends sequences that the client library does not, such as a resume with credit.
  */
 export class WorkerClient implements CommandSource {
@@ -23,6 +27,7 @@ export class WorkerClient implements CommandSource {
   private readonly retries: NumberedCommand[] = [];
   private epoch = 1;
   private mustResume = false;
+  private isKnown = false;
   private readonly running: DeliveryId[] = [];
   private readonly unconfirmedAcks = new Set<DeliveryId>();
 
@@ -41,7 +46,9 @@ export class WorkerClient implements CommandSource {
     const dice = random.next();
     if (dice < 0.45) return this.subscribe(random.int(running.length + 1), random.pick([0, 30, 400]));
     if (dice < 0.55 && running.length > 0) {
-      const settlement = plain.settlement();
+      const settlement: Settlement = random.chance(DEAD_LETTERS)
+        ? { type: "deadLetter", reason: "" }
+        : plain.settlement();
       const receipts = settlement.type === "extend" ? [...running] : running.splice(0, 1);
       return this.numbered({ type: "settle", queue, receipts, settlement });
     }
@@ -59,6 +66,7 @@ export class WorkerClient implements CommandSource {
     for (const receipt of command.acks) this.unconfirmedAcks.delete(receipt);
     if (command.epoch < this.epoch) return;
     this.mustResume = false;
+    this.isKnown = true;
     for (const { message, attempt, nonce } of result.messages) this.running.push({ message, attempt, nonce });
   }
 
@@ -85,6 +93,7 @@ export class WorkerClient implements CommandSource {
     const max = Math.max(0, Math.min(credit, CAPACITY - running.length - this.unconfirmedAcks.size));
     for (const receipt of acks) this.unconfirmedAcks.add(receipt);
     const receive = this.plain.receive(this.queue, waitMs, random.pick([300, 1_500, 5_000]));
+    const report = { name: `worker ${this.id}`, capacity: CAPACITY, isStopping: false };
     const request: Subscribe = {
       ...receive,
       type: "subscribe",
@@ -93,6 +102,7 @@ export class WorkerClient implements CommandSource {
       max,
       acks,
       held: undefined,
+      report: !this.isKnown || random.chance(REPORTS) ? report : undefined,
     };
     if (!this.mustResume) return request;
     return { ...request, acks: [...this.unconfirmedAcks], held: [...running], max: random.pick([0, max]) };

@@ -16,6 +16,7 @@ import { settings } from "./topics/settings.ts";
 import { resumes, subscribes, waitingAcks } from "./topics/subscriptions.ts";
 import { views } from "./topics/views.ts";
 import { goingAway, waiting } from "./topics/waiting.ts";
+import { suspects, workers } from "./topics/workers.ts";
 import type { Topic } from "./topic.ts";
 
 export const topics: readonly Topic[] = [
@@ -40,6 +41,8 @@ export const topics: readonly Topic[] = [
   subscribes,
   waitingAcks,
   resumes,
+  suspects,
+  workers,
   settings,
   rateLimits,
   control,

@@ -141,6 +141,7 @@ function queueResults(): Subject {
 
 const QUESTIONS: readonly QueueQuestion[] = [
   { type: "queue", queue: "a" },
+  { type: "workers", queue: "a" },
   { type: "queues", prefix: "", after: "a", limit: 5 },
   ...(["ready", "delayed", "in_flight", "dead"] as const).map((state, i) => ({
     type: "messages" as const,

@@ -14,7 +14,7 @@ import { patch } from "../patch.ts";
 import { type RewriteQueueCommand, rewritten, takeAnyReceipt } from "../queue-commands.ts";
 import type { Plants } from "../plant.ts";
 
-/** Faults in queues (rules U1–U4) and in shard moves (rule R6). All nodes have the same fault. */
+/** Faults in queues (rules U1–U5) and in shard moves (rule R6). All nodes have the same fault. */
 export const queuePlants: Plants = {
   "ack-of-any-attempt": {
     queues: true,
@@ -229,6 +229,14 @@ export const queuePlants: Plants = {
         for (const subscription of queues.find(command.queue)?.subscriptions.values() ?? []) subscription.epoch = 0;
         return command;
       }),
+  },
+  "neighbours-die-too": {
+    workers: true,
+    rules: ["U5"],
+    breaks: "a timeout dead-letters a message although its worker held others",
+    check: "U5 a timeout in company makes no dead letter",
+    queueMachine: (machine) =>
+      rewriting(machine, (command) => (command.type === "subscribe" ? { ...command, report: undefined } : command)),
   },
 };
 

@@ -1,12 +1,12 @@
 import { describe, expect, test } from "bun:test";
-import { CORRECTIONS_LEVEL, FEATURE_LEVEL } from "../../../src/kernel/feature-level.ts";
+import { CORRECTIONS_LEVEL, FEATURE_LEVEL, WORKER_LEVEL } from "../../../src/kernel/feature-level.ts";
 import { Prng } from "../../../src/kernel/prng.ts";
 import type { QueueCommand } from "../../../src/queue/commands.ts";
 import type { DeliveryId } from "../../../src/queue/fields.ts";
 import type { QueueResult } from "../../../src/queue/results.ts";
 import { QueueMachine } from "../../../src/queue/queue-machine.ts";
 import type { MessageState, NewMessage } from "../../../src/queue/types.ts";
-import { Harness, message, small, snapshotOf } from "./harness.ts";
+import { Harness, message, small, snapshotOf, subscribing } from "./harness.ts";
 import { Model } from "./model.ts";
 
 const STATES: readonly MessageState[] = ["ready", "delayed", "in_flight", "dead"];
@@ -23,12 +23,16 @@ class RandomCommands {
 
   constructor(
     private readonly random: Prng,
-    /** Whether to include the commands added at `CORRECTIONS_LEVEL`. */
-    private readonly isCorrected: boolean,
+    /** The commands need at most this feature level. */
+    public level: number,
   ) {}
 
+  private get isCorrected(): boolean {
+    return this.level >= CORRECTIONS_LEVEL;
+  }
+
   learn(sequence: number, command: QueueCommand, result: QueueResult | undefined): void {
-    if (command.type !== "receive") return;
+    if (command.type !== "receive" && command.type !== "subscribe") return;
     if (result === undefined) this.waiting.push(sequence);
     else if (result.type === "received") {
       for (const { message: number, attempt, nonce } of result.messages) {
@@ -59,7 +63,16 @@ class RandomCommands {
     if (draw < 0.6) {
       const visibilityMs = random.chance(0.7) ? 100 + random.int(400) : undefined;
       const waitMs = random.chance(0.5) ? 0 : random.int(500);
-      return { type: "receive", queue, max: 1 + random.int(4), waitMs, visibilityMs, nonce: random.int(2 ** 31) };
+      const fields = { queue, max: 1 + random.int(4), waitMs, visibilityMs, nonce: random.int(2 ** 31) };
+      if (this.level < WORKER_LEVEL || random.chance(0.3)) return { type: "receive", ...fields };
+      const report = { name: "worker", capacity: random.chance(0.9) ? 4 : 1, isStopping: false };
+      const subscription = 1 + 2 * QUEUES.indexOf(queue) + random.int(2);
+      return subscribing({
+        ...fields,
+        visibilityMs: 100,
+        subscription,
+        report: random.chance(0.6) ? report : undefined,
+      });
     }
     if (draw < 0.84) return this.settlement(queue);
     if (draw < 0.88) {
@@ -93,6 +106,9 @@ class RandomCommands {
     if (rival?.queue === receipt.queue) receipts.push(rival);
     const named = random.chance(0.97) ? receipt.queue : queue;
     if (random.chance(0.1)) return { type: "giveBack", queue: named, receipts };
+    if (this.level >= WORKER_LEVEL && random.chance(0.1)) {
+      return { type: "settle", queue: named, receipts, settlement: { type: "deadLetter", reason: "hopeless" } };
+    }
     const draw = random.next();
     if (draw < 0.45) return { type: "settle", queue: named, receipts, settlement: { type: "ack" } };
     if (draw < 0.6)
@@ -121,13 +137,12 @@ class RandomCommands {
   }
 }
 
-function run(seed: number, commands: number, level = FEATURE_LEVEL): Harness {
+function run(seed: number, commands: number, level = FEATURE_LEVEL): { harness: Harness; model: Model } {
   const random = new Prng(seed);
-  const isCorrected = level >= CORRECTIONS_LEVEL;
-  const source = new RandomCommands(random, isCorrected);
+  const source = new RandomCommands(random, level);
   const harness = new Harness({ ...small, maxReceiveBytes: 12 }, 1, level);
   const results = new Map<number, QueueResult | undefined>();
-  const model = new Model(harness.bounds, (sequence, result) => results.set(sequence, result), isCorrected);
+  const model = new Model(harness.bounds, (sequence, result) => results.set(sequence, result), level);
   const asked = new Map<number, QueueCommand>();
   harness.outcomes.length = 0;
   model.nowMs = harness.nowMs;
@@ -157,7 +172,7 @@ function run(seed: number, commands: number, level = FEATURE_LEVEL): Harness {
       harness.machine = copy;
     }
   }
-  return harness;
+  return { harness, model };
 }
 
 /** Checks that replaying the whole log gives the same state as the harness's restored machine. */
@@ -189,9 +204,17 @@ function compare(harness: Harness, model: Model): void {
 }
 
 describe("the queue machine matches the reference model", () => {
-  // Rule U1.
+  // Rules U1 and U5.
   test.each(Array.from({ length: 40 }, (_, seed) => seed))("with the random commands of seed %i", (seed) => {
     run(seed, 400);
+  });
+
+  test("in runs that isolate suspects", () => {
+    expect(run(50, 1_000).model.isolations).toBeGreaterThan(5);
+  });
+
+  test.each([0, 1, 2, 3, 4])("below WORKER_LEVEL, with seed %i", (seed) => {
+    run(seed, 400, WORKER_LEVEL - 1);
   });
 
   test.each(Array.from({ length: 15 }, (_, seed) => seed))("below CORRECTIONS_LEVEL, with seed %i", (seed) => {
@@ -199,7 +222,7 @@ describe("the queue machine matches the reference model", () => {
   });
 
   test("and writes the same snapshot whether or not it was restored", () => {
-    for (let seed = 100; seed < 110; seed++) expectSameAfterReplay(run(seed, 300));
+    for (let seed = 100; seed < 110; seed++) expectSameAfterReplay(run(seed, 300).harness);
   });
 
   // Rule D8.
@@ -227,14 +250,14 @@ describe("the queue machine matches the reference model", () => {
   });
 });
 
-describe("a group that reaches CORRECTIONS_LEVEL", () => {
+describe.each([CORRECTIONS_LEVEL, WORKER_LEVEL])("a group that reaches feature level %i", (level) => {
   test("has the same state on replicas that were restored before, meanwhile and never", () => {
     for (let seed = 200; seed < 215; seed++) {
       const random = new Prng(seed);
-      const source = new RandomCommands(random, false);
-      const harness = new Harness(small, 1, CORRECTIONS_LEVEL - 1);
+      const source = new RandomCommands(random, level - 1);
+      const harness = new Harness(small, 1, level - 1);
       for (let i = 0; i < 300; i++) {
-        if (i === 150) harness.raise(CORRECTIONS_LEVEL);
+        if (i === 150) harness.raise((source.level = level));
         if (random.chance(0.1)) harness.pass(random.int(200));
         const command = source.next(harness.sequence + 1);
         source.learn(harness.sequence + 1, command, harness.ask(command));

@@ -1,3 +1,4 @@
+import { CORRECTIONS_LEVEL, WORKER_LEVEL } from "../../../src/kernel/feature-level.ts";
 import { backOffMs, deliveryNonce } from "../../../src/queue/back-off.ts";
 import type { QueueCommand } from "../../../src/queue/commands.ts";
 import type { QueueResult, TakenMessage } from "../../../src/queue/results.ts";
@@ -22,6 +23,9 @@ interface ModelMessage {
   nonce: number;
   dueAtMs: number;
   takenBy: number;
+  /** The subscription of its latest delivery, or 0. */
+  worker: number;
+  isSuspect: boolean;
   reason: string | undefined;
   /** The order in which it first became ready, which is its position in its group; 0 until then. */
   turn: number;
@@ -36,6 +40,7 @@ interface ModelReceiver {
   readonly visibilityMs: number | undefined;
   readonly nonce: number;
   readonly deadlineMs: number;
+  readonly subscription?: number;
 }
 
 interface ModelQueue {
@@ -58,6 +63,11 @@ export class Model {
   messages: ModelMessage[] = [];
   private receivers: ModelReceiver[] = [];
   private readonly queues = new Map<string, ModelQueue>();
+  /** The reported capacities, by subscription. Subscriptions differ across queues, and never resume. */
+  private readonly capacities = new Map<number, number>();
+  private readonly isCorrected: boolean;
+  /** How often a suspect was delivered alone. */
+  isolations = 0;
   private readonly cancelled = new Set<number>();
   /** The queues changed in this step. Only their receivers are served. */
   private readonly touched = new Set<string>();
@@ -65,9 +75,10 @@ export class Model {
   constructor(
     private readonly bounds: QueueLimits,
     private readonly told: Told,
-    /** False models a group below `CORRECTIONS_LEVEL`. */
-    private readonly isCorrected = true,
-  ) {}
+    private readonly level: number,
+  ) {
+    this.isCorrected = level >= CORRECTIONS_LEVEL;
+  }
 
   queue(name: string): ModelQueue {
     let queue = this.queues.get(name);
@@ -98,13 +109,7 @@ export class Model {
     for (const name of this.queues.keys()) this.touched.add(name);
     const over = this.receivers.filter(({ deadlineMs }) => deadlineMs <= nowMs);
     this.receivers = this.receivers.filter((each) => !over.includes(each));
-    for (const { sequence, queue, visibilityMs } of over) {
-      this.told(sequence, {
-        type: "received",
-        visibilityMs: visibilityMs ?? this.queue(queue).settings.visibilityMs,
-        messages: [],
-      });
-    }
+    for (const receiver of over) this.told(receiver.sequence, this.nothingFor(receiver));
     this.fill();
   }
 
@@ -124,12 +129,12 @@ export class Model {
         };
       case "receive":
         return this.receive({ ...command, sequence, deadlineMs: this.nowMs + command.waitMs }, command.waitMs);
+      case "subscribe":
+        if (command.report !== undefined) this.capacities.set(command.subscription, command.report.capacity);
+        this.fill();
+        return this.receive({ ...command, sequence, deadlineMs: this.nowMs + command.waitMs }, command.waitMs);
       case "giveBack":
-        for (const receipt of command.receipts) {
-          const message = this.out(command.queue, receipt);
-          if (typeof message !== "string") this.requeue(message, 0);
-        }
-        return { type: "done" };
+        return this.giveBack(command);
       case "settle":
         return { type: "settled", ends: command.receipts.map((receipt) => this.settle(command, receipt)) };
       case "cancel":
@@ -178,6 +183,16 @@ export class Model {
     }
   }
 
+  private giveBack({ queue, receipts }: Extract<QueueCommand, { type: "giveBack" }>): QueueResult {
+    const ends = receipts.map((receipt) => {
+      const message = this.out(queue, receipt);
+      if (typeof message === "string") return message;
+      this.requeue(message, 0);
+      return message.state === "dead" ? "dead" : "done";
+    });
+    return this.level >= WORKER_LEVEL && ends.includes("dead") ? { type: "settled", ends } : { type: "done" };
+  }
+
   private find({ queue, message }: { queue: string; message: number }): ModelMessage | undefined {
     return this.messages.find((each) => each.queue === queue && each.number === message);
   }
@@ -218,6 +233,8 @@ export class Model {
       nonce: 0,
       dueAtMs: 0,
       takenBy: 0,
+      worker: 0,
+      isSuspect: false,
       turn: 0,
       died: 0,
       reason: undefined,
@@ -264,23 +281,49 @@ export class Model {
 
   private receive(receiver: ModelReceiver, waitMs: number): QueueResult | undefined {
     this.touched.add(receiver.queue);
-    const taken = this.receivers.some(({ queue }) => queue === receiver.queue) ? undefined : this.takeUpTo(receiver);
+    const taken = this.firstInLine(receiver.queue) !== undefined ? undefined : this.takeUpTo(receiver);
     if (taken !== undefined) return taken;
     if (waitMs > 0) {
       this.receivers.push(receiver);
       return undefined;
     }
-    const visibilityMs = receiver.visibilityMs ?? this.queue(receiver.queue).settings.visibilityMs;
-    return { type: "received", visibilityMs, messages: [] };
+    return this.nothingFor(receiver);
+  }
+
+  private nothingFor({ queue, visibilityMs }: ModelReceiver): QueueResult {
+    return { type: "received", visibilityMs: visibilityMs ?? this.queue(queue).settings.visibilityMs, messages: [] };
+  }
+
+  private holdsSeveral(subscription: number | undefined): boolean {
+    return (this.capacities.get(subscription ?? 0) ?? 1) > 1;
+  }
+
+  /** A suspect and another message never share a worker (rule U5). */
+  private isHeldBack({ queue, subscription }: ModelReceiver): boolean {
+    const held = this.where(queue, "in_flight").filter(({ worker }) => worker === subscription);
+    if (!this.holdsSeveral(subscription) || held.length === 0) return false;
+    return this.next(queue)?.isSuspect === true || (held.length === 1 && held[0]!.isSuspect);
+  }
+
+  private firstInLine(queue: string): ModelReceiver | undefined {
+    return this.receivers.find((receiver) => receiver.queue === queue && !this.isHeldBack(receiver));
+  }
+
+  private mayDeliver(name: string): boolean {
+    const queue = this.queues.get(name);
+    if (queue === undefined || queue.paused || !this.hasAllowance(queue) || this.next(name) === undefined) return false;
+    const { maxInFlight } = queue.settings;
+    return maxInFlight === 0 || this.where(name, "in_flight").length < maxInFlight;
   }
 
   private fill(): void {
-    for (const receiver of this.receivers.filter(({ queue }) => this.touched.has(queue))) {
-      const isFirst = this.receivers.find(({ queue }) => queue === receiver.queue) === receiver;
-      const taken = isFirst ? this.takeUpTo(receiver) : undefined;
-      if (taken === undefined) continue;
-      this.receivers = this.receivers.filter((each) => each !== receiver);
-      this.told(receiver.sequence, taken);
+    for (const queue of this.touched) {
+      for (let first = this.firstInLine(queue); first && this.mayDeliver(queue); first = this.firstInLine(queue)) {
+        const mustAskAgain = this.holdsSeveral(first.subscription) && this.next(queue)!.isSuspect;
+        const result = mustAskAgain ? this.nothingFor(first) : this.takeUpTo(first);
+        this.receivers.splice(this.receivers.indexOf(first), 1);
+        this.told(first.sequence, result);
+      }
     }
     this.touched.clear();
   }
@@ -292,11 +335,11 @@ export class Model {
     const visibilityMs = receiver.visibilityMs ?? queue.settings.visibilityMs;
     let bytes = 0;
     while (messages.length < receiver.max && bytes < this.bounds.maxReceiveBytes) {
-      const { paused, settings } = queue;
-      if (paused || !this.hasAllowance(queue)) break;
-      if (settings.maxInFlight > 0 && this.where(receiver.queue, "in_flight").length >= settings.maxInFlight) break;
-      const message = this.next(receiver.queue);
-      if (message === undefined) break;
+      const { settings } = queue;
+      if (!this.mayDeliver(receiver.queue) || this.isHeldBack(receiver)) break;
+      const message = this.next(receiver.queue)!;
+      if (message.isSuspect && this.holdsSeveral(receiver.subscription)) this.isolations += 1;
+      message.worker = receiver.subscription ?? 0;
       message.attempt += 1;
       message.nonce = deliveryNonce(receiver.nonce, message.number);
       message.state = "in_flight";
@@ -305,8 +348,9 @@ export class Model {
       if (settings.rateLimit > 0) queue.given.push(this.nowMs);
       if (settings.rateLimit > 0) queue.arrivalUs = Math.max(queue.arrivalUs, this.nowMs * 1000) + stepUs(settings);
       bytes += message.body.length;
-      const { number, attempt, nonce, body, priority, groupKey, publishedAtMs } = message;
-      messages.push({ message: number, attempt, nonce, body, priority, groupKey, publishedAtMs });
+      const { number, attempt, failures, nonce, body, priority, groupKey, publishedAtMs } = message;
+      const history = this.level >= WORKER_LEVEL ? { failures, isLastAttempt: this.isLast(message) } : undefined;
+      messages.push({ message: number, attempt, nonce, body, priority, groupKey, publishedAtMs, history });
     }
     return messages.length === 0 ? undefined : { type: "received", visibilityMs, messages };
   }
@@ -338,7 +382,14 @@ export class Model {
     this.touched.add(queue);
     if (settlement.type === "nack") {
       message.reason = settlement.reason ?? message.reason;
+      message.isSuspect = false;
       return this.fail(message, settlement.delayMs);
+    }
+    if (settlement.type === "deadLetter") {
+      message.reason = settlement.reason;
+      message.failures += 1;
+      this.deadLetter(message);
+      return "dead";
     }
     if (settlement.type === "extend") message.dueAtMs = this.nowMs + settlement.visibilityMs;
     else this.messages = this.messages.filter((each) => each !== message);
@@ -357,6 +408,19 @@ export class Model {
       if (message.takenBy === sequence && message.state === "in_flight") this.requeue(message, 0);
     }
     this.cancelled.add(sequence);
+  }
+
+  private isLast({ queue, failures }: ModelMessage): boolean {
+    const { maxDeliveries } = this.queue(queue).settings;
+    return maxDeliveries > 0 && failures >= maxDeliveries - 1;
+  }
+
+  private timeOut(message: ModelMessage): void {
+    const hadCompany = this.holdsSeveral(message.worker) && !message.isSuspect;
+    const isSpared = hadCompany && this.isLast(message);
+    if (isSpared || (hadCompany && message.failures > 0)) message.isSuspect = true;
+    if (isSpared) this.requeue(message, 0);
+    else this.fail(message, 0);
   }
 
   private fail(message: ModelMessage, delayMs: number | undefined): SettlementResult {
@@ -379,6 +443,7 @@ export class Model {
   private deadLetter(message: ModelMessage): void {
     this.touched.add(message.queue);
     message.state = "dead";
+    message.isSuspect = false;
     message.died = ++this.deaths;
     message.expiresAtMs = 0;
   }
@@ -389,7 +454,7 @@ export class Model {
       [];
     for (const message of this.messages) {
       if (message.state !== "in_flight" || message.dueAtMs > this.nowMs) continue;
-      ends.push({ atMs: message.dueAtMs, rank: 0, order: message.number, end: () => this.fail(message, 0) });
+      ends.push({ atMs: message.dueAtMs, rank: 0, order: message.number, end: () => this.timeOut(message) });
     }
     for (const [order, name] of [...this.queues.keys()].entries()) {
       const dates = this.messages.flatMap(({ queue, state, dueAtMs, expiresAtMs }) => {

@@ -149,6 +149,36 @@ describe.if(has("redis-server", "history")).each(releases)(
       }
     });
 
+    test("share the deliveries and dead letters of workers that report", async () => {
+      const queue = "reported";
+      const { earlier, later } = nodes;
+      const report = { name: "web-1", capacity: 3, isStopping: false };
+      const request = {
+        subscription: 1,
+        epoch: 1,
+        max: 3,
+        waitMs: 0,
+        visibilityMs: 600_000,
+        acks: [],
+        held: undefined,
+      };
+      await earlier.publish(
+        queue,
+        ["acked", "dead", "kept"].map((text) => message(text)),
+      );
+      const [acked, dead, kept] = (await later.subscribe(queue, { ...request, report })).deliveries;
+      expect(await earlier.settle(queue, [acked!.receipt], { type: "ack" })).toEqual(["done"]);
+      await later.settle(queue, [dead!.receipt], { type: "deadLetter", reason: "hopeless" });
+      const shown = await earlier.browse(queue, { state: "dead", after: undefined, limit: 10 });
+      expect(shown).toMatchObject([{ id: dead!.id, failures: 1, deadReason: "deliveries" }]);
+      // Release 0.1.0 has no subscriptions.
+      if ("subscribe" in earlier) await earlier.subscribe(queue, { ...request, epoch: 2, held: [kept!.receipt] });
+      expect(await later.workers(queue)).toMatchObject([{ name: "web-1", inFlight: 1 }]);
+      await earlier.settle(queue, [kept!.receipt], { type: "nack", delayMs: 0 });
+      const again = await later.subscribe(queue, { ...request, epoch: 2 });
+      expect(again.deliveries).toMatchObject([{ id: kept!.id, history: { failures: 1 } }]);
+    });
+
     // The cursor between the pages of a rebuild holds the group's name and a binary position.
     test.each(["g", "grüppe"])(
       "index a backlog of several pages in group %s",

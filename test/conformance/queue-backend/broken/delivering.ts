@@ -9,6 +9,7 @@ import { receiving } from "../topics/receiving.ts";
 import { reasons } from "../topics/single-messages.ts";
 import { resumes, subscribes, waitingAcks } from "../topics/subscriptions.ts";
 import { goingAway, waiting } from "../topics/waiting.ts";
+import { suspects, workers } from "../topics/workers.ts";
 import type { BrokenBackend } from "./broken-backend.ts";
 
 /** Treats every receipt as that of the message's latest attempt. */
@@ -143,6 +144,13 @@ export const brokenDelivering: readonly BrokenBackend[] = [
         for (const receipt of given) await right.settle(receipt.queue, [receipt], { type: "nack", delayMs: 0 });
         return [];
       },
+    }),
+  },
+  {
+    name: "ignores the reports of workers",
+    caughtBy: [suspects, workers],
+    changes: (right) => ({
+      subscribe: (queue, request, options) => right.subscribe(queue, { ...request, report: undefined }, options),
     }),
   },
   {

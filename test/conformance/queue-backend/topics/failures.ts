@@ -1,7 +1,7 @@
 import { expect } from "bun:test";
 import { DEFAULT_SETTINGS } from "../../../../src/queue/settings.ts";
 import { HOUR_MS, message, numbered, SOON_MS, textsOf } from "../messages.ts";
-import type { TestQueue } from "../test-queue.ts";
+import { inTime, type TestQueue } from "../test-queue.ts";
 import type { Topic } from "../topic.ts";
 
 /** The delayed message's remaining backoff, in hours. */
@@ -70,6 +70,41 @@ export const failures: Topic = {
       await queue.take({ visibilityMs: SOON_MS });
       await queue.shows({ dead: 1, timedOut: 2, inFlight: 0 });
       expect(await queue.browse("dead")).toMatchObject([{ attempt: 2, failures: 2, deadReason: "deliveries" }]);
+    },
+
+    "is dead-lettered at once on request, and frees its group": async (queue) => {
+      await queue.configure({ maxDeliveries: 0 });
+      await queue.publish(message("x", { groupKey: "g" }), message("y", { groupKey: "g" }));
+      const taken = await queue.take();
+      const settlement = { type: "deadLetter", reason: "no such address" } as const;
+      expect(await queue.settle(settlement, taken, taken)).toEqual(["dead", "stale_attempt"]);
+      expect(await queue.browse("dead")).toMatchObject([
+        { failures: 1, deadReason: "deliveries", reason: "no such address" },
+      ]);
+      expect(await queue.statistics()).toMatchObject({ dead: 1, deadLettered: 1, nacked: 1, inFlight: 0 });
+      expect(textsOf(await queue.receive())).toEqual(["y"]);
+    },
+
+    "tells its failures and its last attempt, which returned deliveries do not bring closer": async (queue) => {
+      await queue.configure({ maxDeliveries: 2 });
+      await queue.publish("x");
+      for (let i = 0; i < 3; i++) expect(await queue.giveBack(await queue.take())).toEqual([]);
+      const first = await queue.take();
+      expect(first).toMatchObject({ attempt: 4, history: { failures: 0, isLastAttempt: false } });
+      await queue.nack(first, 0);
+      const [last] = (await queue.subscribe()).deliveries;
+      expect(last).toMatchObject({ attempt: 5, history: { failures: 1, isLastAttempt: true } });
+      expect(await queue.nack(last!)).toBe("dead");
+    },
+
+    "is reported as a dead letter if it had expired when it was returned": async (queue) => {
+      const [own, held, expiresMs] = await inTime(queue, async (fresh, limitMs) => {
+        await fresh.publish("lasting", message("expiring", { expiresMs: limitMs }));
+        return fresh.receive();
+      });
+      await own.publish(message("witness", { expiresMs }));
+      await own.shows({ dead: 1 });
+      expect(await own.giveBack(...held)).toEqual([held[1]!.receipt]);
     },
 
     "is retried indefinitely if the queue has no delivery limit": async (queue) => {

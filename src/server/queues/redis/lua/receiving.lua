@@ -37,7 +37,8 @@ local function take(number)
   if not record then return nil end
   local message = delivered(number) or read(number, record)
   local isSuspect = isIdle and message.attempt > 0 and call('HGET', deliveries, 's' .. number) == SUSPECT
-  if isSuspect and (#reply > HEAD or not isIdle()) then
+  -- A request that has waited may be that of a dead worker, where the suspect would time out and take the blame.
+  if isSuspect and (#reply > HEAD or receiver == 'serve' or not isIdle()) then
     addReady(message.priority, number)
     isHeldBack = true
     return nil

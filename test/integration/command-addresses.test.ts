@@ -90,6 +90,7 @@ const cases: Readonly<Record<string, string | (() => Promise<string[]>)>> = {
   "queue nack": () => receipt("q2"),
   "queue extend": () => receipt("q3"),
   "queue stats": "q",
+  "queue workers": "q",
   "queue ls": "",
   "queue purge": "q",
   "queue redrive": "q",

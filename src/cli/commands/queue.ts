@@ -7,7 +7,7 @@ import {
   resumeCommand,
   settingsCommand,
 } from "./queue/control.ts";
-import { peekCommand, queueLsCommand, showCommand, statsCommand } from "./queue/inspect.ts";
+import { peekCommand, queueLsCommand, showCommand, statsCommand, workersCommand } from "./queue/inspect.ts";
 import { publishCommand } from "./queue/publish.ts";
 import { ackCommand, extendCommand, nackCommand, receiveCommand } from "./queue/receive.ts";
 import { scheduleLsCommand, scheduleRmCommand, scheduleSetCommand } from "./queue/schedules.ts";
@@ -22,6 +22,7 @@ export const queueRoutes = buildRouteMap({
     peek: peekCommand,
     show: showCommand,
     stats: statsCommand,
+    workers: workersCommand,
     ls: queueLsCommand,
     drop: dropCommand,
     purge: purgeCommand,

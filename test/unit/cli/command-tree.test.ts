@@ -44,6 +44,7 @@ describe("every command", () => {
       "queue peek",
       "queue show",
       "queue stats",
+      "queue workers",
       "queue ls",
       "queue drop",
       "queue purge",

@@ -263,6 +263,15 @@ describe("queue nack and extend", () => {
     expect(await node.queues.statistics("x")).toMatchObject({ delayed: 1, ready: 1, inFlight: 1, nacked: 1 });
   });
 
+  test("dead-letter a message at once, which always leaves a reason", async () => {
+    const [first, second] = [await token(), await token()];
+    expect((await queue("nack", first, "--dead-letter", "--delay", "5")).code).toBe(64);
+    expect((await queue("nack", first, "--dead-letter", "--reason", "no such address")).stdout).toBe("dead_lettered\n");
+    expect((await queue("nack", second, "--dead-letter")).stdout).toBe("dead_lettered\n");
+    const { stdout } = await queue("peek", "x", "--state", "dead");
+    expect(stdout).toMatch(/deliveries +no such address .*\n.* deliveries +A nack dead-lettered the message\./);
+  });
+
   test("report which token was rejected", async () => {
     const good = await token();
     await queue("ack", good);
@@ -390,5 +399,42 @@ describe("inspecting and managing queues", () => {
     expect([wrong.code, wrong.stderr]).toEqual([64, expect.stringContaining("61")]);
     expect((await queue("schedule", "rm", "x", "daily")).stdout).toBe("daily was removed\n");
     expect((await queue("schedule", "rm", "x", "daily")).code).toBe(1);
+  });
+});
+
+describe("queue workers", () => {
+  function report(subscription: number, name: string, max = 0) {
+    const request = { subscription, epoch: 1, max, waitMs: 0, visibilityMs: 600_000, acks: [], held: undefined };
+    return node.queues.subscribe("x", { ...request, report: { name, capacity: 5, isStopping: false } });
+  }
+
+  test("lists the workers by name, as plain text, until they fall silent", async () => {
+    await queue("publish", "x", "1");
+    await report(1, "web-2:8", 1);
+    node.queues.advance(limits.workerKeepMs - 5_000);
+    await report(2, "web-1\u001b[2J");
+    const { stdout } = await queue("workers", "x");
+    expect(stdout).toMatch(/^worker +in flight +last seen\nweb-1\S+ +0 of 5 .* ago\nweb-2:8 +1 of 5 +2\d\.\d s ago\n$/);
+    expect(stdout).not.toContain("\u001b");
+    expect((await queue("stats", "x")).stdout).toMatch(/\nworkers +2\n$/);
+    node.queues.advance(5_000);
+    expect(JSON.parse((await queue("workers", "x", "--json")).stdout)).toMatchObject({
+      workers: [{ subscription: 2 }],
+    });
+    node.queues.advance(limits.workerKeepMs);
+    expect((await queue("workers", "x")).stdout).toBe("x has no workers\n");
+  });
+
+  test("says when it leaves workers out", async () => {
+    await Promise.all(Array.from({ length: limits.maxListedWorkers + 1 }, (_, i) => report(i + 1, "w")));
+    expect((await queue("workers", "x")).stdout).toEndWith("ago\nmore workers are not shown\n");
+    expect((await queue("stats", "x")).stdout).toMatch(/\nworkers +more than 1000\n$/);
+  });
+
+  test("is left out of the statistics of a cluster that cannot list them", async () => {
+    const refusal = { detail: "", error: { code: "feature_level", message: "?" } };
+    node.intercept = ({ url }) => (url.endsWith("/workers") ? Response.json(refusal, { status: 503 }) : undefined);
+    const { code, stdout } = await queue("stats", "x");
+    expect([code, stdout.includes("workers")]).toEqual([0, false]);
   });
 });

@@ -1,13 +1,15 @@
 import { knownFields } from "../../../api/parse-reply.ts";
 import { browseMessages, listQueues, queueStatistics } from "../../../api/queues/views.ts";
 import type { Input, Output } from "../../../client/operations.ts";
+import { limits } from "../../../kernel/limits.ts";
 import type { CliContext } from "../../context.ts";
+import { CliError } from "../../support/cli-error.ts";
 import { fieldFlag, numberFlag } from "../../support/definition/flags.ts";
 import { jsonLine, plain, printExactly, shortDuration, tableText } from "../../support/streams/output.ts";
 import { validName } from "../../support/definition/names.ts";
 import { messageParameter, queueParameter } from "./queue-flags.ts";
 import { messageLine } from "./receive.ts";
-import { clientCommand } from "../../support/definition/client-command.ts";
+import { clientCommand, type ClientContext } from "../../support/definition/client-command.ts";
 import { allPages } from "../../support/cluster/cluster-client.ts";
 
 type Figures = Output<"queues.list">["queues"][number];
@@ -82,11 +84,26 @@ export const showCommand = clientCommand({
 
 export const statsCommand = clientCommand({
   brief: "Show a queue's statistics",
+  details: ["Without --json, also counts the queue's workers."],
   args: [queueParameter],
   async run(context, queue) {
     validName("queue", queue);
     const statistics = await context.call("queues.stats", { queue });
-    context.print(statistics, () => statisticsText(statistics));
+    const workers = context.json ? undefined : await countWorkers(context, queue);
+    context.print(statistics, () => statisticsText(statistics, workers));
+  },
+});
+
+export const workersCommand = clientCommand({
+  brief: "List a queue's workers",
+  details: [
+    "Shows each worker's client name and the messages that it holds. A worker that has died stays in the list for " +
+      `${limits.workerKeepMs / 1000} s. Plain receivers and the clients of earlier releases are not listed.`,
+  ],
+  args: [queueParameter],
+  async run(context, queue) {
+    const output = await context.call("queues.workers", { queue: validName("queue", queue) });
+    context.print(output, () => workersText(context, output));
   },
 });
 
@@ -111,9 +128,33 @@ function queuesText(context: CliContext, queues: readonly Figures[]): string {
   return tableText(context, head, rows);
 }
 
-function statisticsText(statistics: Output<"queues.stats">): string {
+function workersText(context: CliContext, { queue, workers, truncated }: Output<"queues.workers">): string {
+  if (workers.length === 0) return plain`${queue} has no workers\n`;
+  const rows = workers.map(({ name, in_flight: held, capacity, last_seen_ms: ms, stopping }) => [
+    name,
+    `${held} of ${capacity}`,
+    `${shortDuration(ms)} ago`,
+    stopping ? "stopping" : "",
+  ]);
+  const table = tableText(context, ["worker", "in flight", "last seen", ""], rows);
+  return truncated ? `${table}more workers are not shown\n` : table;
+}
+
+/** @returns undefined if the cluster cannot tell, for example because it runs an earlier release */
+async function countWorkers(context: ClientContext, queue: string): Promise<string | undefined> {
+  try {
+    const { workers, truncated } = await context.call("queues.workers", { queue }, { retryMs: 0 });
+    return truncated ? `more than ${workers.length}` : String(workers.length);
+  } catch (error) {
+    if (error instanceof CliError) return undefined;
+    throw error;
+  }
+}
+
+function statisticsText(statistics: Output<"queues.stats">, workers: string | undefined): string {
   const { oldest_ready_ms: ms, ...others } = knownFields(queueStatistics.output, statistics);
-  return columns({ ...others, oldest_ready: ms === null ? "none" : shortDuration(ms) });
+  const rows = { ...others, oldest_ready: ms === null ? "none" : shortDuration(ms) };
+  return columns(workers === undefined ? rows : { ...rows, workers });
 }
 
 /** Formats one aligned line per field. */

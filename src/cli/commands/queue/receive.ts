@@ -156,7 +156,9 @@ export const ackCommand = clientCommand({
 
 export const nackCommand = clientCommand({
   brief: "Return failed messages for redelivery",
-  details: ["A message is dead-lettered after its last attempt. Fails if any token is stale or unknown."],
+  details: [
+    'Prints "returned" for each message, or "dead_lettered" after its last attempt. Fails if any token is stale or unknown.',
+  ],
   args: [tokenArguments],
   flags: {
     delay: numberFlag(
@@ -167,10 +169,13 @@ export const nackCommand = clientCommand({
     ),
     reason: fieldFlag(nackMessages.input, "reason", "Failure reason to store with the message", "TEXT"),
     unstarted: switchFlag("Requeue immediately, without counting this delivery"),
+    deadLetter: switchFlag("Dead-letter immediately, without further attempts"),
   },
   async run(context, ...tokens) {
-    const { delay, reason, unstarted } = context.flags;
-    await settle(context, "queues.nack", { ack_tokens: tokens, delay, reason, unstarted });
+    const { delay, reason, unstarted, deadLetter } = context.flags;
+    // Earlier nodes refuse the field even if it is false.
+    const dead_letter = deadLetter || undefined;
+    await settle(context, "queues.nack", { ack_tokens: tokens, delay, reason, unstarted, dead_letter });
   },
 });
 

@@ -1,5 +1,14 @@
 import { readDashboard } from "../src/api/documents.ts";
-import { cacheLine, lockOverview, nodeFigures, nodeTimeline, ownRights, queueOverview } from "../src/api/monitor.ts";
+import {
+  cacheLine,
+  lockOverview,
+  nodeFigures,
+  nodeHistory,
+  nodeTimeline,
+  ownRights,
+  queueHistory,
+  queueOverview,
+} from "../src/api/monitor.ts";
 import type { ApplicationOptions } from "../src/server/application.ts";
 import type { Front } from "./http/exchange.ts";
 import { documentRoute, type Route, route } from "./http/route.ts";
@@ -10,10 +19,12 @@ const POLICY_HOST = /^[a-z0-9.-]+(:\d+)?$/i;
 
 export const monitorRoutes: readonly Route[] = [
   route("GET", "/monitor/figures", nodeFigures),
+  route("GET", "/monitor/history", nodeHistory),
   route("GET", "/monitor/timeline", nodeTimeline),
   route("GET", "/monitor/rights", ownRights),
   route("GET", "/monitor/locks", lockOverview),
   route("GET", "/monitor/queues", queueOverview),
+  route("GET", "/monitor/queues/history", queueHistory),
   route("GET", "/monitor/cache/:key", cacheLine, ["key"]),
 ];
 

@@ -4,6 +4,7 @@ import { cacheStatistics } from "./cache/statistics.ts";
 import { clusterStatus } from "./cluster.ts";
 import { ledgerStatus } from "./ledger/operations.ts";
 import { listLocks } from "./locks.ts";
+import { NamePart } from "./names.ts";
 import { EVERY_NAME, operation } from "./operation.ts";
 import { listQueues } from "./queues/views.ts";
 
@@ -11,6 +12,7 @@ const Nothing = z.strictObject({});
 const Numbers = z.array(z.number()).readonly();
 /** `counts` are not cumulative, and have one more element for durations above the last bound. */
 const Durations = z.strictObject({ bounds_ms: Numbers, counts: Numbers });
+const Subsystem = z.enum(["locks", "queues", "cache", "ledger"]);
 
 export const nodeFigures = operation({
   name: "node.figures",
@@ -31,7 +33,7 @@ export const nodeFigures = operation({
     requests: z.array(
       Durations.extend({
         route: z.string(),
-        subsystem: z.enum(["locks", "queues", "cache", "ledger"]),
+        subsystem: Subsystem,
         /** Replies with status 429 or 5xx. */
         failed: z.int(),
       }),
@@ -42,6 +44,40 @@ export const nodeFigures = operation({
     cache_ring: z.strictObject({ replicas: Numbers, virtual_nodes: z.int() }),
     /** Includes the highest batch that has reached each phase. */
     ledger: ledgerStatus.output.extend({ proposed: z.int(), prepared: z.int(), committed: z.int() }).nullable(),
+  }),
+  errors: ["not_found"],
+  access: { role: "reader", scope: "status" },
+  retry: "read",
+  audit: false,
+});
+
+export const nodeHistory = operation({
+  name: "node.history",
+  summary: "Get this node's rates of the last 15 minutes, oldest first. A time in which it did not run has no span.",
+  input: Nothing,
+  output: z.strictObject({
+    /** Now, on the clock of `from_ms` and `to_ms`. */
+    uptime_ms: z.number(),
+    /** The buckets of the spans' histograms, which leave out trailing zeros. */
+    bounds_ms: z.strictObject({ requests: Numbers, fsync: Numbers, turns: Numbers }),
+    /** Every count is per second. */
+    spans: z.array(
+      z.strictObject({
+        from_ms: z.number(),
+        to_ms: z.number(),
+        requests: z.array(
+          z.strictObject({ route: z.string(), subsystem: Subsystem, failed: z.number(), counts: Numbers }),
+        ),
+        fsync: Numbers,
+        turns: Numbers,
+        cores: z.number(),
+        resident_bytes: z.number(),
+        hits: z.number(),
+        misses: z.number(),
+        invalidations: z.number(),
+        ledger_entries: z.number(),
+      }),
+    ),
   }),
   errors: ["not_found"],
   access: { role: "reader", scope: "status" },
@@ -126,6 +162,39 @@ export const queueOverview = operation({
   errors: listQueues.errors,
   // All readers share the sample, so it cannot be filtered by grants.
   access: { role: "reader", scope: "queues", names: () => [EVERY_NAME] },
+  retry: "read",
+  audit: false,
+});
+
+export const queueHistory = operation({
+  name: "queues.history",
+  summary: "Get the total backlog and rates of a range of queues, as this node sampled them in the last 15 minutes.",
+  input: z.strictObject({
+    prefix: NamePart.default(""),
+    after: NamePart.default(""),
+    /** The last name to include. For one queue, give its name as `prefix` and as `until`. */
+    until: NamePart.optional(),
+  }),
+  output: z.strictObject({
+    /** Oldest first. The last three fields are messages per second since the previous sample. */
+    points: z.array(
+      z.strictObject({
+        age_ms: z.int(),
+        ready: z.number(),
+        in_flight: z.number(),
+        delayed: z.number(),
+        dead: z.number(),
+        published: z.number(),
+        acked: z.number(),
+        failed: z.number(),
+      }),
+    ),
+    /** The range reaches beyond the queues whose history the nodes keep. */
+    beyond_limit: z.boolean(),
+  }),
+  errors: ["not_found"],
+  // The totals are limited to the granted names instead.
+  access: { role: "reader", scope: "queues", names: () => [] },
   retry: "read",
   audit: false,
 });

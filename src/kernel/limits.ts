@@ -302,6 +302,11 @@ export const limits = {
   maxTimelineEvents: 500,
   overviewRows: 50,
   sampleMs: 500,
+  /** The charts' history: its length, the time between samples, the longest span that is no gap, and its queues. */
+  historyMs: 900_000,
+  historyStepMs: 5_000,
+  maxHistorySpanMs: 7_500,
+  maxHistoryQueues: 200,
   /** Members of a hash ring, and the weight of one member. */
   maxRingMembers: 64,
   maxRingWeight: 64,

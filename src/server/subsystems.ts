@@ -28,7 +28,7 @@ export class Subsystems {
     const cache = this.add(openCache(context));
     const ledger = this.add(openLedger(context));
     this.add(openAccess(context));
-    const dashboard = this.add(openMonitor(context, cache.host, ledger.service));
+    const dashboard = this.add(openMonitor(context, cache, ledger.service));
     return { cache, ledger, dashboard };
   }
 

@@ -34,6 +34,12 @@ export const clockTime: Format = known((atMs) =>
   day.format(atMs) === day.format() ? time.format(atMs) : `${day.format(atMs)} ${time.format(atMs)}`,
 );
 
+/** The labels of a time axis, with seconds only if one of them needs them. */
+export function dayTimes(instants: readonly number[]): string[] {
+  const hasSeconds = instants.some((atMs) => atMs % 60_000 !== 0);
+  return instants.map((atMs) => time.format(atMs).slice(0, hasSeconds ? 8 : 5));
+}
+
 export function plural(number: number, noun: string): string {
   return `${count(number)} ${noun}${number === 1 ? "" : "s"}`;
 }

@@ -288,6 +288,32 @@ export interface ClusterOperations {
       } | null;
     };
   };
+  /** Get this node's rates of the last 15 minutes, oldest first. A time in which it did not run has no span. */
+  "node.history": {
+    input: Record<string, never>;
+    output: {
+      uptime_ms: number;
+      bounds_ms: { requests: readonly number[]; fsync: readonly number[]; turns: readonly number[] };
+      spans: readonly {
+        from_ms: number;
+        to_ms: number;
+        requests: readonly {
+          route: string;
+          subsystem: "locks" | "queues" | "cache" | "ledger";
+          failed: number;
+          counts: readonly number[];
+        }[];
+        fsync: readonly number[];
+        turns: readonly number[];
+        cores: number;
+        resident_bytes: number;
+        hits: number;
+        misses: number;
+        invalidations: number;
+        ledger_entries: number;
+      }[];
+    };
+  };
   /** List the latest elections and faults that this node has seen since it started, oldest first. */
   "node.timeline": {
     input: Record<string, never>;
@@ -342,6 +368,7 @@ export const clusterRoutes: Record<keyof ClusterOperations, Route> = {
   "tokens.list": { method: "GET", path: "/tokens", isRead: true },
   "tokens.revoke": { method: "DELETE", path: "/tokens/{id}" },
   "node.figures": { method: "GET", path: "/monitor/figures", isRead: true },
+  "node.history": { method: "GET", path: "/monitor/history", isRead: true },
   "node.timeline": { method: "GET", path: "/monitor/timeline", isRead: true },
   "node.rights": { method: "GET", path: "/monitor/rights", isRead: true },
 };

@@ -614,6 +614,23 @@ export interface QueueOperations {
       age_ms: number;
     };
   };
+  /** Get the total backlog and rates of a range of queues, as this node sampled them in the last 15 minutes. */
+  "queues.history": {
+    input: { prefix?: string | undefined; after?: string | undefined; until?: string | undefined };
+    output: {
+      points: readonly {
+        age_ms: number;
+        ready: number;
+        in_flight: number;
+        delayed: number;
+        dead: number;
+        published: number;
+        acked: number;
+        failed: number;
+      }[];
+      beyond_limit: boolean;
+    };
+  };
 }
 
 export const queueRoutes: Record<keyof QueueOperations, Route> = {
@@ -680,4 +697,5 @@ export const queueRoutes: Record<keyof QueueOperations, Route> = {
   "queues.drop": { method: "DELETE", path: "/queue/{queue}/messages/{id}", takesId: true },
   "queues.redriveMessage": { method: "POST", path: "/queue/{queue}/messages/{id}/redrive", takesId: true },
   "queues.overview": { method: "GET", path: "/monitor/queues", isRead: true },
+  "queues.history": { method: "GET", path: "/monitor/queues/history", isRead: true },
 };

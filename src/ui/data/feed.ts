@@ -4,18 +4,24 @@ import type { MufakatError } from "../../client/errors.ts";
 import type { Output } from "../../client/operations.ts";
 import { socketTransport } from "../../client/socket-transport.ts";
 import type { Transport } from "../../client/transport.ts";
-import { type Figures, type Rates, ratesBetween } from "./rates.ts";
+import { type Rates, ratesBetween } from "../../kernel/rates.ts";
+import type { Figures } from "./rates.ts";
+import { Track } from "./track.ts";
 
 /** A poll is not retried, because the next one follows. A node that is silent for this long loses its figures. */
 export const POLL = { timeoutMs: 3_000, retryMs: 0 } as const;
+/** A history is a larger reply, and is read only once. */
+export const HISTORY_READ = { timeoutMs: 10_000, retryMs: 0 } as const;
 /** Rates over a shorter time would jump. */
 const MIN_RATE_MS = 450;
 
 /** The page's connection to one node. It has either that node's current figures or none. */
 export class Feed {
   readonly caller: Caller;
-  /** Kept after a failure. */
+  readonly track: Track;
+  /** Both ids are kept after a failure. */
   nodeId: string | undefined;
+  clusterId: Figures["cluster"]["cluster_id"] | undefined;
   figures: Figures | undefined;
   rates: Rates | undefined;
   rights: Output<"node.rights"> | undefined;
@@ -29,6 +35,7 @@ export class Feed {
     token: string | undefined,
     private readonly onChange: () => void,
     onNews: () => void,
+    onHistory: () => void,
   ) {
     const open = socketTransport({ clock, WebSocket, token });
     const transport: Transport = (address, events) =>
@@ -46,6 +53,13 @@ export class Feed {
         },
       });
     this.caller = new Caller({ urls: [url], clock, transport, discover: false, followLeaders: false });
+    this.track = new Track(
+      async () => this.caller.call("node.history", {}, HISTORY_READ),
+      () => {
+        onHistory();
+        onChange();
+      },
+    );
   }
 
   /** During a poll, this asks for one more after it. */
@@ -77,17 +91,21 @@ export class Feed {
   private accept(figures: Figures): void {
     const { baseline } = this;
     this.figures = figures;
+    if (this.nodeId !== figures.cluster.node_id) this.track.clear();
     this.nodeId = figures.cluster.node_id;
+    this.clusterId = figures.cluster.cluster_id;
     this.error = undefined;
     if (baseline === undefined || Math.abs(figures.uptime_ms - baseline.uptime_ms) >= MIN_RATE_MS) {
       this.rates = baseline && ratesBetween(baseline, figures);
       this.baseline = figures;
     }
+    this.track.add(figures);
     this.onChange();
   }
 
   private forget(): void {
     this.figures = this.rates = this.baseline = this.rights = undefined;
+    this.track.interrupt();
     this.onChange();
   }
 }

@@ -2,11 +2,10 @@ import type { Caller } from "../../client/caller.ts";
 import type { MufakatError } from "../../client/errors.ts";
 import type { Output } from "../../client/operations.ts";
 import { Feed } from "./feed.ts";
-import type { Figures, Rates } from "./rates.ts";
+import type { Figures } from "./rates.ts";
+import { type Moment, momentsOf } from "./track.ts";
 
 export const TICK_MS = 1_000;
-/** The length of a chart, in ticks. */
-export const MAX_POINTS = 300;
 
 export type Group = Figures["cluster"]["groups"][number];
 
@@ -20,11 +19,6 @@ export interface Member {
   readonly feed: Feed | undefined;
 }
 
-export interface Moment {
-  readonly atMs: number;
-  readonly nodes: ReadonlyMap<string, Rates>;
-}
-
 /** The cluster as the nodes that answer describe it. */
 export interface View {
   /** The node that serves the page's listings and actions. */
@@ -33,6 +27,7 @@ export interface View {
   readonly token: Output<"node.rights">["token"];
   readonly members: readonly Member[];
   readonly groups: readonly Group[];
+  /** The last moment has the live rates. */
   readonly history: readonly Moment[];
   readonly isPaused: boolean;
 }
@@ -47,6 +42,8 @@ export class Live {
   private readonly home: Feed;
   private current: Feed;
   private clusterId: string | undefined;
+  private ticks = 0;
+  /** Stands still while the view is frozen. */
   private history: readonly Moment[] = [];
   private readonly timer = setInterval(() => this.tick(), TICK_MS);
 
@@ -76,7 +73,7 @@ export class Live {
         cluster.members.some((each) => each.node_id === id && each.connected),
       );
       const isTrying = address !== undefined && this.feeds.get(this.urlOf(address))?.error === undefined;
-      const absence = isTrying && this.history.length < 3 ? "connecting" : "unseen";
+      const absence = isTrying && this.ticks < 3 ? "connecting" : "unseen";
       return { id, facts, address, feed, state: feed !== undefined ? "up" : isConnected ? absence : "gone" };
     });
     const groups = figures.cluster.groups.map((own, at) => {
@@ -116,11 +113,15 @@ export class Live {
 
   private tick(): void {
     if (this.isPaused || globalThis.document?.hidden) return;
-    const nodes = new Map(
-      this.answering().flatMap(({ nodeId = "", rates }) => (rates ? [[nodeId, rates] as const] : [])),
-    );
-    this.history = [...this.history.slice(1 - MAX_POINTS), { atMs: Date.now(), nodes }];
+    this.ticks++;
+    this.chart();
     this.pollAll();
+  }
+
+  /** A node that is gone keeps its past in the charts. */
+  private chart(): void {
+    const feeds = [...this.feeds.values()].filter(({ clusterId }) => clusterId === this.clusterId);
+    if (!this.isPaused) this.history = momentsOf(feeds, Date.now());
   }
 
   private pollAll(): void {
@@ -159,6 +160,7 @@ export class Live {
       this.token,
       () => this.changed(),
       () => this.pollAll(),
+      () => this.chart(),
     );
     this.feeds.set(url, feed);
     feed.poll();

@@ -75,7 +75,7 @@ export function LedgerPage(): VNode {
       <ChartByNode
         title="Executed entries"
         note="Per second, on each validator"
-        read={(rates) => rates.ledgerEntries}
+        read={(rates) => rates.ledger_entries}
         format={rate}
       />
       <Latency subsystem="ledger" />

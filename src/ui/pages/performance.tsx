@@ -9,7 +9,7 @@ import { ChartByNode, Latency, overNodes, requestsOf, Throughput } from "../pict
 export function PerformancePage(): VNode {
   const { history, members } = useView();
   const now = history.at(-1);
-  const recent = history.slice(-10).filter(({ nodes }) => nodes.size > 0);
+  const recent = history.slice(-3).filter(({ nodes }) => nodes.size > 0);
   const routes = [...Map.groupBy(recent.flatMap(requestsOf), ({ route }) => route)].sort(([a], [b]) =>
     a.localeCompare(b),
   );
@@ -45,10 +45,10 @@ export function PerformancePage(): VNode {
       <ChartByNode
         title="Memory"
         note="Resident set in MiB"
-        read={({ residentBytes }) => residentBytes / 2 ** 20}
+        read={(rates) => rates.resident_bytes / 2 ** 20}
         format={count}
       />
-      <Card title="Operations" note="The last ten samples. Durations include any wait that a request asked for.">
+      <Card title="Operations" note="About the last ten seconds. Durations include any wait that a request asked for.">
         <Table
           rows={routes}
           keyOf={([route]) => route}

@@ -3,11 +3,12 @@ import { useState } from "preact/hooks";
 import type { Output } from "../../client/operations.ts";
 import { POLL } from "../data/feed.ts";
 import { useReading, useView } from "../data/hooks.ts";
+import { type Queue, useQueueHistory } from "../data/queue-history.ts";
 import { clockTime, count, duration, plural, visible } from "../format.ts";
 import { Action } from "../parts/actions.tsx";
 import { Badge, Card, Loaded, Notice, Payload } from "../parts/layout.tsx";
 import { type Column, Table, usePaging } from "../parts/table.tsx";
-import { type Queue, QueueFigures, STATES, useQueueHistory } from "../pictures/queue-figures.tsx";
+import { QueueFigures, STATES } from "../pictures/queue-figures.tsx";
 
 type Message = Output<"queues.browse">["messages"][number];
 type State = Output<"queues.browse">["state"];
@@ -20,7 +21,7 @@ export function QueuePage({ name: queue }: { name: string }): VNode {
     async () => ({ queues: [await caller.call("queues.stats", { queue }, POLL)], atMs: Date.now() }),
     [queue],
   );
-  const points = useQueueHistory(reading.value, queue);
+  const history = useQueueHistory(reading, { prefix: queue, until: queue });
   const figures = reading.value?.queues[0];
   return (
     <>
@@ -32,7 +33,7 @@ export function QueuePage({ name: queue }: { name: string }): VNode {
         {figures && <Controls {...figures} />}
       </div>
       {reading.error && <Notice tone="bad">{visible(reading.error)}</Notice>}
-      <QueueFigures points={points} scope="in this queue" />
+      <QueueFigures history={history} scope="in this queue" />
       <Messages queue={queue} figures={figures} />
     </>
   );

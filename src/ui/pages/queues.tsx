@@ -3,10 +3,11 @@ import { useState } from "preact/hooks";
 import { limits } from "../../kernel/limits.ts";
 import { POLL } from "../data/feed.ts";
 import { useReading, useView } from "../data/hooks.ts";
+import { type RatedQueue, useQueueHistory } from "../data/queue-history.ts";
 import { count, duration, linkTo, rate } from "../format.ts";
 import { Badge, Card, Loaded, Name } from "../parts/layout.tsx";
 import { type Column, Search, Table, usePaging } from "../parts/table.tsx";
-import { QueueFigures, type RatedQueue, useQueueHistory } from "../pictures/queue-figures.tsx";
+import { QueueFigures } from "../pictures/queue-figures.tsx";
 
 const COLUMNS: readonly Column<RatedQueue>[] = [
   [
@@ -42,18 +43,17 @@ export function QueuesPage(): VNode {
     const page = await caller.call("queues.overview", {}, POLL);
     return { ...page, atMs: Date.now() - page.age_ms };
   }, [prefix, after]);
-  const points = useQueueHistory(reading.value, JSON.stringify([prefix, after]));
+  const isAll = !isPart && reading.value?.next === undefined;
+  const until = isAll ? undefined : reading.value?.queues.at(-1)?.queue;
+  const history = useQueueHistory(reading, { prefix, after, until });
   return (
     <>
-      <QueueFigures
-        points={points}
-        scope={isPart || reading.value?.next ? "in the queues listed below" : "in all queues"}
-      />
+      <QueueFigures history={history} scope={isAll ? "in all queues" : "in the queues listed below"} />
       <Card title="Queues by name" tools={<Search label="Name starts with" value={prefix} onChange={setPrefix} />}>
         <Loaded from={reading}>
           {() => (
             <Table
-              rows={points.at(-1)?.queues ?? []}
+              rows={history.queues ?? []}
               columns={COLUMNS}
               keyOf={({ queue }) => queue}
               empty={prefix ? "No queue has such a name." : "There are no queues yet. Try: mufakat bench queue"}

@@ -1,9 +1,9 @@
 import type { VNode } from "preact";
 import { useEffect, useRef, useState } from "preact/hooks";
 import uPlot from "uplot";
+import { limits } from "../../kernel/limits.ts";
 import { useEvent } from "../data/hooks.ts";
-import { MAX_POINTS, TICK_MS } from "../data/live.ts";
-import { clockTime, type Format } from "../format.ts";
+import { clockTime, dayTimes, type Format } from "../format.ts";
 import { Card } from "../parts/layout.tsx";
 
 export type Series<Point> = readonly [label: string, read: (point: Point) => number | null | undefined];
@@ -16,36 +16,36 @@ export interface ChartProps<Point> {
   readonly format: Format;
   /** Keeps the usual values readable beside an outlier. They must be positive. */
   readonly isLogarithmic?: boolean;
+  /** The nodes whose share a point does not include. Such points are shaded. */
+  readonly lacks?: (point: Point) => readonly string[];
 }
 
 const HEIGHT = 176;
-const MIN_SPAN_MS = 30_000;
+const MIN_SPAN_MS = 60_000;
 const DECADES = [0.0001, 0.001, 0.01, 0.1, 1, 10, 100, 1_000, 10_000, 100_000];
 const darkScheme = matchMedia("(prefers-color-scheme: dark)");
 
 /** Values over time. The legend gives the latest ones as text, or those under the pointer. */
-export function Chart<Point extends { readonly atMs: number }>({
-  title,
-  note,
-  points,
-  series,
-  format,
-  isLogarithmic = false,
-}: ChartProps<Point>): VNode {
+export function Chart<Point extends { readonly atMs: number }>(props: ChartProps<Point>): VNode {
+  const { title, note, points, series, format, isLogarithmic = false, lacks } = props;
   const box = useRef<HTMLDivElement>(null);
   const plot = useRef<uPlot>(undefined);
+  const shaded = useRef<readonly boolean[]>([]);
   const [cursor, setCursor] = useState<number | null>();
   const [isDark, setDark] = useState(darkScheme.matches);
   useEvent(darkScheme, "change", () => setDark(darkScheme.matches));
   const labels = series.map(([label]) => label).join(", ");
   // A gap in the samples must be a gap in the line.
   const slots = points.flatMap((point, at) =>
-    point.atMs - (points[at - 1] ?? point).atMs > 4 * TICK_MS ? [undefined, point] : [point],
+    point.atMs - (points[at - 1] ?? point).atMs > limits.maxHistorySpanMs ? [undefined, point] : [point],
   );
   useEffect(() => {
     const element = box.current;
     if (element === null) return undefined;
-    const hooks = { setCursor: [(self: uPlot) => setCursor(self.cursor.idx)] };
+    const hooks = {
+      setCursor: [(self: uPlot) => setCursor(self.cursor.idx)],
+      drawAxes: [(self: uPlot) => shade(self, shaded.current)],
+    };
     const made = (plot.current = new uPlot(
       { ...optionsOf(element, series.length, format, isLogarithmic), hooks },
       [],
@@ -60,15 +60,19 @@ export function Chart<Point extends { readonly atMs: number }>({
   }, [labels, isDark]);
   useEffect(() => {
     const times = slots.map((point, at) => point?.atMs ?? (slots[at - 1]?.atMs ?? 0) + 1);
+    shaded.current = slots.map((point) => point !== undefined && (lacks?.(point).length ?? 0) > 0);
     plot.current?.setData([times, ...series.map(([, read]) => slots.map((point) => (point && read(point)) ?? null))]);
   }, [points, labels, isDark]);
+  const pointed = typeof cursor === "number" ? slots[cursor] : undefined;
   const shown = slots.at(cursor ?? -1);
+  const lacking = [...new Set((pointed ? [pointed] : points).flatMap((point) => lacks?.(point) ?? []))];
   const hasData = points.some((point) => series.some(([, read]) => typeof read(point) === "number"));
+  const since = points[0] ? `since ${clockTime(points[0].atMs)}` : "over time";
   return (
     <Card title={title} note={note} isHalf>
       <div class="chart">
-        <div ref={box} role="img" aria-label={`Chart of ${labels} over time. The latest values follow.`} />
-        {!hasData && <p class="empty">{points.length < 3 ? "Collecting samples…" : "Nothing to measure yet."}</p>}
+        <div ref={box} role="img" aria-label={`Chart of ${labels} ${since}. The latest values follow.`} />
+        {!hasData && <p class="empty">{points.length < 2 ? "Collecting samples…" : "Nothing to measure yet."}</p>}
       </div>
       <ul class="legend">
         {series.map(([label, read], at) => (
@@ -76,9 +80,28 @@ export function Chart<Point extends { readonly atMs: number }>({
             {label} <b>{format(shown && read(shown))}</b>
           </li>
         ))}
+        {lacking.length > 0 && <li class="key shade">Without {lacking.sort().join(", ")}</li>}
+        {pointed && <li>at {clockTime(pointed.atMs)}</li>}
       </ul>
     </Card>
   );
+}
+
+/** A point stands for the time since the previous one. */
+function shade(plot: uPlot, shaded: readonly boolean[]): void {
+  const { ctx, bbox, data } = plot;
+  const edge = (at: number): number => Math.max(bbox.left, Math.round(plot.valToPos(data[0][at] ?? 0, "x", true)));
+  ctx.save();
+  ctx.fillStyle = getComputedStyle(plot.root).getPropertyValue("--shade");
+  for (const [at, isShaded] of shaded.entries()) {
+    if (isShaded && at > 0) ctx.fillRect(edge(at - 1), bbox.top, edge(at) - edge(at - 1), bbox.height);
+  }
+  ctx.restore();
+}
+
+function loneIndexes(values: ArrayLike<number | null | undefined>): number[] {
+  const has = (at: number): boolean => typeof values[at] === "number";
+  return Array.from(values, (_, at) => at).filter((at) => has(at) && !has(at - 1) && !has(at + 1));
 }
 
 /** uPlot passes null while it has no values. */
@@ -94,7 +117,8 @@ function optionsOf(element: HTMLElement, lines: number, format: Format, isLogari
     stroke: colour(`hue-${at}`),
     ...(at === 0 && { fill: `${colour("hue-0")}1a` }),
     width: 1.75,
-    points: { show: false },
+    // A value between two gaps has no line.
+    points: { show: false, size: 3, filter: (self, series) => loneIndexes(self.data[series] ?? []) },
   });
   return {
     width: element.clientWidth,
@@ -107,7 +131,7 @@ function optionsOf(element: HTMLElement, lines: number, format: Format, isLogari
       x: {
         range: ({ data: [times] }) => {
           const endMs = times?.[times.length - 1] ?? Date.now();
-          return [Math.max(endMs - MAX_POINTS * TICK_MS, Math.min(times?.[0] ?? endMs, endMs - MIN_SPAN_MS)), endMs];
+          return [Math.max(endMs - limits.historyMs, Math.min(times?.[0] ?? endMs, endMs - MIN_SPAN_MS)), endMs];
         },
       },
       y: isLogarithmic
@@ -115,7 +139,7 @@ function optionsOf(element: HTMLElement, lines: number, format: Format, isLogari
         : { range: (_, _low, high) => [0, high > 0 ? high * 1.1 : 1] },
     },
     axes: [
-      { ...axis, size: 26, space: 72, grid: { show: false }, values: (_, ticks) => ticks.map(clockTime) },
+      { ...axis, size: 26, space: 64, grid: { show: false }, values: (_, ticks) => dayTimes(ticks) },
       {
         ...axis,
         size: 60,

@@ -1,11 +1,12 @@
 import type { VNode } from "preact";
+import type { Rates, RouteCounts } from "../../kernel/rates.ts";
 import { useView } from "../data/hooks.ts";
-import type { Moment } from "../data/live.ts";
-import { quantile, type Rates, type RouteRates, sum, total, withoutLongPolls } from "../data/rates.ts";
+import { quantile, sum, total, withoutLongPolls } from "../data/rates.ts";
+import type { Moment } from "../data/track.ts";
 import { duration, rate } from "../format.ts";
 import { Chart, type ChartProps, type Series } from "./chart.tsx";
 
-export function requestsOf(moment: Moment | undefined): RouteRates[] {
+export function requestsOf(moment: Moment | undefined): RouteCounts[] {
   return [...(moment?.nodes.values() ?? [])].flatMap(({ requests }) => requests);
 }
 
@@ -28,13 +29,7 @@ export function Throughput(): VNode {
       overNodes(moment, ({ requests }) => total(requests.filter(({ subsystem }) => subsystem === label.toLowerCase()))),
   ]);
   return (
-    <Chart
-      title="Throughput"
-      note="Requests per second; a batch counts once"
-      points={useView().history}
-      series={series}
-      format={rate}
-    />
+    <ChartOfAllNodes title="Throughput" note="Requests per second; a batch counts once" series={series} format={rate} />
   );
 }
 
@@ -44,15 +39,21 @@ export function Latency({ subsystem }: { subsystem?: string }): VNode {
     (moment) => latencyOf(moment, rank / 100, subsystem),
   ]);
   return (
-    <Chart
+    <ChartOfAllNodes
       title="Latency"
       note="Inside the nodes, on a logarithmic scale"
-      points={useView().history}
       series={series}
       format={duration}
       isLogarithmic
     />
   );
+}
+
+/** Marks the times at which a member's share is missing. */
+function ChartOfAllNodes(props: Omit<ChartProps<Moment>, "points">): VNode {
+  const { members, history } = useView();
+  const lacks = ({ nodes }: Moment): string[] => members.flatMap(({ id }) => (nodes.has(id) ? [] : id));
+  return <Chart {...props} points={history} lacks={lacks} />;
 }
 
 export function ChartByNode({

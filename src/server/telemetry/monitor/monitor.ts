@@ -1,12 +1,14 @@
 import type { cacheLine, nodeFigures } from "../../../api/monitor.ts";
 import type { OperationOutput } from "../../../api/operation.ts";
 import { lineStates } from "../../../cache/line-table.ts";
-import type { CacheHost } from "../../../engine/cache/cache-host.ts";
 import { formatHostPort, type HostPort } from "../../../kernel/addresses.ts";
+import type { Counters } from "../../../kernel/rates.ts";
+import type { CacheSubsystem } from "../../cache/open.ts";
 import type { Histogram, NodeStatistics, NodeStatus } from "../../cluster/control-group.ts";
 import type { HttpStatistics, RouteStatistics } from "../http-statistics.ts";
 import type { LedgerService } from "../../ledger/ledger-service.ts";
 import { statusOf } from "../../ledger/status.ts";
+import { Recorder } from "./recorder.ts";
 import { Timeline } from "./timeline.ts";
 
 type Figures = OperationOutput<typeof nodeFigures>;
@@ -15,7 +17,7 @@ export interface MonitorSources {
   readonly status: () => NodeStatus;
   readonly statistics: () => NodeStatistics;
   readonly http: HttpStatistics;
-  readonly cache: CacheHost;
+  readonly cache: CacheSubsystem;
   readonly ledger: LedgerService | undefined;
   readonly published: ReadonlyMap<string, HostPort> | undefined;
 }
@@ -30,11 +32,12 @@ const SUBSYSTEMS = [
   ["ledger", /^(\/pbft|ledger)/],
 ] as const;
 /** The dashboard polls these, and would otherwise chart itself. */
-const INSPECTION = /\.(overview|line|list|stats|browse|entries|evidence)$/;
+const INSPECTION = /\.(overview|history|line|list|stats|settings|workers|browse|entries|evidence)$/;
 
-/** Reads a running node for the dashboard. Only the timeline costs anything while no page is open. */
+/** Reads a running node for the dashboard. Only the timeline and the recorder cost anything while no page is open. */
 export class Monitor {
   readonly timeline = new Timeline();
+  readonly recorder: Recorder = new Recorder(() => this.counters());
   /** Called when the timeline has grown. */
   onEvent: (() => void) | undefined;
   private timer: ReturnType<typeof setTimeout> | undefined;
@@ -49,6 +52,7 @@ export class Monitor {
   }
 
   stop(): void {
+    this.recorder.stop();
     clearTimeout(this.timer);
     this.timer = undefined;
   }
@@ -65,29 +69,30 @@ export class Monitor {
     );
   }
 
-  figures(): Omit<Figures, "cluster" | "cache"> {
-    const { statistics, http, cache, ledger } = this.sources;
-    const { flushMs, turnMs } = statistics();
-    const { user, system } = process.cpuUsage();
+  counters(): Counters {
+    const { cache, ledger } = this.sources;
     return {
-      started_at_ms: Math.round(performance.timeOrigin),
-      uptime_ms: Math.round(performance.now()),
-      cpu_ms: (user + system) / 1000,
-      resident_bytes: process.memoryUsage.rss(),
+      ...this.processCounters(),
+      cache: cache.api.backend.statistics(),
+      ledger: ledger ? statusOf(ledger) : null,
+    };
+  }
+
+  figures(): Omit<Figures, "cluster" | "cache"> {
+    const { http, cache, ledger } = this.sources;
+    return {
+      ...this.processCounters(),
       connections: http.connections,
       last_event: this.timeline.lastId,
       published: this.addresses(),
-      requests: [...http.routes].flatMap(requestFigures),
-      fsync: durations(flushMs),
-      turns: durations(turnMs),
-      cache_ring: { replicas: cache.ring.nodes, virtual_nodes: cache.ring.virtualNodes },
+      cache_ring: { replicas: cache.host.ring.nodes, virtual_nodes: cache.host.ring.virtualNodes },
       ledger: ledger === undefined ? null : { ...statusOf(ledger), ...ledger.host.replica.progress },
     };
   }
 
   /** Neither unpacks the line nor sets its reference bit, so eviction is unaffected. */
   line(key: string): OperationOutput<typeof cacheLine> {
-    const { cache } = this.sources;
+    const cache = this.sources.cache.host;
     const { lines } = cache.node;
     const { state = "I", copy } = lines.byKey.findUnpacked(key) ?? lines.findPacked(key) ?? {};
     const leftMs = Math.ceil(cache.leftMs(copy?.expiresAtMs ?? 0));
@@ -101,6 +106,20 @@ export class Monitor {
         bytes: copy.value.body.length,
         expires_in_ms: leftMs === Infinity ? null : leftMs,
       },
+    };
+  }
+
+  private processCounters(): Pick<Figures, Exclude<keyof Counters, "cache" | "ledger">> {
+    const { flushMs, turnMs } = this.sources.statistics();
+    const { user, system } = process.cpuUsage();
+    return {
+      started_at_ms: Math.round(performance.timeOrigin),
+      uptime_ms: Math.round(performance.now()),
+      cpu_ms: (user + system) / 1000,
+      resident_bytes: process.memoryUsage.rss(),
+      requests: [...this.sources.http.routes].flatMap(requestFigures),
+      fsync: durations(flushMs),
+      turns: durations(turnMs),
     };
   }
 
@@ -118,14 +137,15 @@ export class Monitor {
 
 function requestFigures(route: RouteStatistics): Figures["requests"] {
   const { method, pattern } = route;
-  const histogram = route.durationsMs();
-  if (histogram.count === 0 || INSPECTION.test(pattern)) return [];
+  if (route.count === 0 || INSPECTION.test(pattern)) return [];
   const subsystem = SUBSYSTEMS.find(([, routes]) => routes.test(pattern))?.[0];
   if (subsystem === undefined) return [];
   const failed = route
     .statuses()
     .reduce((sum, [status, count]) => sum + (status >= 500 || status === 429 ? count : 0), 0);
-  return [{ route: method === "WS" ? pattern : `${method} ${pattern}`, subsystem, failed, ...durations(histogram) }];
+  return [
+    { route: method === "WS" ? pattern : `${method} ${pattern}`, subsystem, failed, ...durations(route.durationsMs()) },
+  ];
 }
 
 function durations({ bounds, buckets }: Histogram): Figures["fsync"] {

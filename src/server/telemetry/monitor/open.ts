@@ -1,4 +1,4 @@
-import type { CacheHost } from "../../../engine/cache/cache-host.ts";
+import type { CacheSubsystem } from "../../cache/open.ts";
 import type { LedgerService } from "../../ledger/ledger-service.ts";
 import type { NodeContext, Subsystem } from "../../subsystem.ts";
 import { Monitor } from "./monitor.ts";
@@ -12,7 +12,7 @@ export interface MonitorSubsystem extends Subsystem {
 /** The figures and overviews that the dashboard reads. */
 export function openMonitor(
   context: NodeContext,
-  cache: CacheHost,
+  cache: CacheSubsystem,
   ledger: LedgerService | undefined,
 ): MonitorSubsystem {
   const { counters, group } = context;
@@ -21,6 +21,7 @@ export function openMonitor(
   return {
     monitor,
     handlers: (register, run) => monitorOperations(register, run, nodeId, monitor),
+    refuse: () => monitor?.recorder.stop(),
     close: () => monitor?.stop(),
   };
 }

@@ -2,7 +2,16 @@ import { cacheStatistics } from "../../../api/cache/statistics.ts";
 import { clusterStatus } from "../../../api/cluster.ts";
 import { ApiError } from "../../../api/errors.ts";
 import { listLocks } from "../../../api/locks.ts";
-import { cacheLine, lockOverview, nodeFigures, nodeTimeline, ownRights, queueOverview } from "../../../api/monitor.ts";
+import {
+  cacheLine,
+  lockOverview,
+  nodeFigures,
+  nodeHistory,
+  nodeTimeline,
+  ownRights,
+  queueHistory,
+  queueOverview,
+} from "../../../api/monitor.ts";
 import { listQueues } from "../../../api/queues/views.ts";
 import { limits } from "../../../kernel/limits.ts";
 import type { Monitor } from "./monitor.ts";
@@ -24,6 +33,7 @@ export function monitorOperations(register: Register, run: Run, nodeId: string, 
     return { ...own, cache, cluster: await run(clusterStatus, { consistency: "local" }, {}) };
   });
   if (live !== undefined) live.onEvent = () => figures.discard();
+  live?.recorder.start(run);
   const lockPage = new SharedSample(() => run(listLocks, { ...FIRST_PAGE, consistency: "linearizable" }, {}));
   const queuePage = new SharedSample(async () => ({
     page: await run(listQueues, FIRST_PAGE, {}),
@@ -31,6 +41,7 @@ export function monitorOperations(register: Register, run: Run, nodeId: string, 
   }));
 
   register(nodeFigures, () => figures.read());
+  register(nodeHistory, async () => monitor().recorder.node.read(monitor().counters()));
   register(nodeTimeline, async () => ({ node_id: nodeId, events: monitor().timeline.events }));
   register(cacheLine, async ({ key }) => monitor().line(key));
 
@@ -42,6 +53,11 @@ export function monitorOperations(register: Register, run: Run, nodeId: string, 
   register(queueOverview, async () => {
     const { page, atMs } = await queuePage.read();
     return { ...page, age_ms: Math.round(performance.now() - atMs) };
+  });
+
+  register(queueHistory, async (range, { requester }) => {
+    const isGranted = (queue: string): boolean => requester?.rights?.allows("queues", queue) ?? true;
+    return monitor().recorder.queues.read(range, isGranted, performance.now());
   });
 
   register(ownRights, async (_, { requester }) => {

@@ -1,0 +1,142 @@
+import { useMemo } from "preact/hooks";
+import type { Input, Output } from "../../client/operations.ts";
+import { limits } from "../../kernel/limits.ts";
+import { type QueueRates, queueRatesBetween } from "../../kernel/rates.ts";
+import { HISTORY_READ } from "./feed.ts";
+import { type Reading, useReading, useView } from "./hooks.ts";
+import type { Member } from "./live.ts";
+import { sum } from "./rates.ts";
+import { isUnknownOperation } from "./track.ts";
+
+const { historyMs, historyStepMs, maxHistorySpanMs, sampleMs } = limits;
+
+export type Queue = Output<"queues.list">["queues"][number];
+/** A queue's first sample has no rates. */
+export type RatedQueue = Queue & { readonly rates?: QueueRates };
+type Totals = Omit<Output<"queues.history">["points"][number], "age_ms">;
+/** Totals over the shown queues. A failed read has none. */
+export type QueuePoint = Partial<Totals> & { readonly atMs: number };
+
+export interface QueueSample {
+  readonly atMs: number;
+  readonly queues: readonly Queue[];
+}
+
+export interface QueueHistory {
+  /** The latest figures. Undefined if their read failed. */
+  readonly queues: readonly RatedQueue[] | undefined;
+  readonly points: readonly QueuePoint[];
+  readonly isBeyondLimit: boolean;
+}
+
+/** Joins the nodes' history of a range of queues with the samples that the page reads of the same range. */
+export function useQueueHistory(reading: Reading<QueueSample>, range: Input<"queues.history">): QueueHistory {
+  const { members } = useView();
+  const subject = [range.prefix, range.after];
+  const seen = useMemo(() => new SeenQueues(), subject);
+  const latest = useMemo(() => seen.add(reading.value), [seen, reading.value]);
+  const processes = members.map(({ feed }) => feed?.figures?.started_at_ms);
+  const { value: recorded } = useReading(
+    async () => (seen.breaks === 0 ? undefined : readHistories(members, range)),
+    subject,
+    JSON.stringify([seen.breaks, processes, range.until]),
+  );
+  const points = useMemo(() => {
+    seen.fill(recorded?.points ?? []);
+    return latest ? seen.points : [...seen.points, { atMs: Date.now() }];
+  }, [seen, latest, recorded, reading]);
+  return { queues: latest, points, isBeyondLimit: recorded?.isBeyondLimit ?? false };
+}
+
+/** Every node records all queues, so one node's gaps are filled from the others. */
+async function readHistories(
+  members: readonly Member[],
+  range: Input<"queues.history">,
+): Promise<{ points: QueuePoint[]; isBeyondLimit: boolean }> {
+  const replies = await Promise.allSettled(
+    members
+      .flatMap(({ feed }) => feed ?? [])
+      .map(async ({ caller }) => {
+        const { points, beyond_limit } = await caller.call("queues.history", range, HISTORY_READ);
+        return { points: points.map((point) => ({ ...point, atMs: Date.now() - point.age_ms })), beyond_limit };
+      }),
+  );
+  const histories = replies.flatMap((reply) => (reply.status === "fulfilled" ? reply.value : []));
+  const failure = replies.find((reply) => reply.status === "rejected" && !isUnknownOperation(reply.reason));
+  // The failure makes the page ask again.
+  if (histories.length === 0 && failure?.status === "rejected") throw failure.reason;
+  const longestFirst = histories.map(({ points }): QueuePoint[] => points).sort((a, b) => b.length - a.length);
+  return { points: longestFirst.reduce(filled, []), isBeyondLimit: histories.some((each) => each.beyond_limit) };
+}
+
+/** Adds the other points that lie before, after or in a gap of `own`. Both lists are in order of time. */
+function filled(own: readonly QueuePoint[], other: readonly QueuePoint[]): QueuePoint[] {
+  const isMissing = ({ atMs }: QueuePoint): boolean => {
+    const beforeMs = own.findLast((point) => point.atMs <= atMs)?.atMs ?? -Infinity;
+    const afterMs = own.find((point) => point.atMs >= atMs)?.atMs ?? Infinity;
+    return afterMs - beforeMs > maxHistorySpanMs;
+  };
+  return [...own, ...other.filter(isMissing)].sort((a, b) => a.atMs - b.atMs);
+}
+
+/** The points of a chart: one per step as in the nodes' history, and then the latest sample. */
+export class SeenQueues {
+  /** How often the samples have started: at first, and after each time in which the page had none. */
+  breaks = 0;
+  private steps: readonly QueuePoint[] = [];
+  private tip: QueuePoint | undefined;
+  private lastStep: QueueSample | undefined;
+  private last: QueueSample | undefined;
+  private filledFrom: readonly QueuePoint[] | undefined;
+
+  get points(): readonly QueuePoint[] {
+    const { steps, tip } = this;
+    return tip === undefined ? steps : [...steps.filter(({ atMs }) => atMs < tip.atMs), tip];
+  }
+
+  /** @param sample undefined if the read failed */
+  add(sample: QueueSample | undefined): RatedQueue[] | undefined {
+    const { last, lastStep } = this;
+    this.last = sample;
+    this.tip = undefined;
+    if (sample === undefined) return undefined;
+    const isBreak = last === undefined || lastStep === undefined || sample.atMs - lastStep.atMs > maxHistorySpanMs;
+    const queues = rated(isBreak ? undefined : last, sample);
+    this.tip = pointOf(queues, sample.atMs, !isBreak);
+    if (isBreak) {
+      this.breaks++;
+      this.lastStep = sample;
+    } else if (sample.atMs - lastStep.atMs >= historyStepMs - sampleMs) {
+      const kept = this.steps.filter(({ atMs }) => atMs > sample.atMs - historyMs);
+      this.steps = filled(kept, [pointOf(rated(lastStep, sample), sample.atMs, true)]);
+      this.lastStep = sample;
+    }
+    return queues;
+  }
+
+  fill(recorded: readonly QueuePoint[]): void {
+    if (recorded !== this.filledFrom) this.steps = filled(recorded, this.steps);
+    this.filledFrom = recorded;
+  }
+}
+
+function rated(before: QueueSample | undefined, { queues, atMs }: QueueSample): RatedQueue[] {
+  return queues.map((queue) => {
+    const old = before?.queues.find((each) => each.queue === queue.queue);
+    if (before === undefined || old === undefined) return queue;
+    return { ...queue, rates: queueRatesBetween(old, queue, Math.max(1, atMs - before.atMs)) };
+  });
+}
+
+function pointOf(queues: readonly RatedQueue[], atMs: number, hasRates: boolean): QueuePoint {
+  const level = (field: "ready" | "in_flight" | "delayed" | "dead"): number => sum(queues, (queue) => queue[field]);
+  const flow = (field: keyof QueueRates): number => sum(queues, ({ rates }) => rates?.[field] ?? 0);
+  return {
+    atMs,
+    ready: level("ready"),
+    in_flight: level("in_flight"),
+    delayed: level("delayed"),
+    dead: level("dead"),
+    ...(hasRates && { published: flow("published"), acked: flow("acked"), failed: flow("failed") }),
+  };
+}

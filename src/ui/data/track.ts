@@ -1,0 +1,124 @@
+import type { MufakatError } from "../../client/errors.ts";
+import type { Output } from "../../client/operations.ts";
+import { limits } from "../../kernel/limits.ts";
+import { type Counters, type Rates, ratesBetween } from "../../kernel/rates.ts";
+
+const { historyMs, historyStepMs, maxHistorySpanMs, sampleMs } = limits;
+
+/** The times are this browser's, so the nodes' clocks need not agree with it. */
+interface Span {
+  readonly fromMs: number;
+  readonly toMs: number;
+  readonly rates: Rates;
+}
+
+/** The rates of the nodes that have figures for one time. */
+export interface Moment {
+  readonly atMs: number;
+  readonly nodes: ReadonlyMap<string, Rates>;
+}
+
+/**
+ * One node's past. It begins with the node's own history, and continues with the figures that the page polls. After a
+ * break in those, it reads the history again.
+ */
+export class Track {
+  private spans: readonly Span[] = [];
+  private last: { readonly counters: Counters; readonly atMs: number } | undefined;
+  private history: "wanted" | "reading" | "known" = "wanted";
+
+  constructor(
+    private readonly read: () => Promise<Output<"node.history">>,
+    private readonly onHistory: () => void,
+    private readonly nowMs: () => number = Date.now,
+  ) {}
+
+  add(counters: Counters): void {
+    const { last } = this;
+    const atMs = this.nowMs();
+    const rates = last && ratesBetween(last.counters, counters);
+    if (last === undefined || atMs - last.atMs > maxHistorySpanMs) {
+      this.last = { counters, atMs };
+      this.history = "wanted";
+    } else if (rates !== undefined && atMs - last.atMs >= historyStepMs - sampleMs) {
+      this.last = { counters, atMs };
+      const kept = this.spans.filter(({ toMs }) => toMs > atMs - historyMs);
+      this.spans = [...kept, { fromMs: last.atMs, toMs: atMs, rates }];
+    }
+    if (this.history === "wanted") void this.readHistory();
+  }
+
+  /** The node has stopped answering, and may come back as another process. */
+  interrupt(): void {
+    this.last = undefined;
+  }
+
+  /** A load balancer has led the page to another node. */
+  clear(): void {
+    this.spans = [];
+    this.interrupt();
+  }
+
+  /** @param live the current rates, which stand in for the span that has not ended yet */
+  ratesAt(atMs: number, live: Rates | undefined): Rates | undefined {
+    const span = this.spans.find(({ fromMs, toMs }) => fromMs < atMs && atMs <= toMs);
+    const sinceMs = atMs - (this.last?.atMs ?? Infinity);
+    if (span !== undefined || sinceMs <= 0 || sinceMs > maxHistorySpanMs) return span?.rates;
+    const newest = this.spans.at(-1);
+    return live ?? (newest !== undefined && atMs - newest.toMs < sinceMs + sampleMs ? newest.rates : undefined);
+  }
+
+  private async readHistory(): Promise<void> {
+    this.history = "reading";
+    try {
+      const recorded = spansOf(await this.read(), this.nowMs());
+      // What the page saw of an earlier process stays.
+      const startMs = recorded[0]?.fromMs ?? Infinity;
+      this.spans = [...this.spans.filter(({ toMs }) => toMs <= startMs), ...recorded];
+      this.history = "known";
+      this.onHistory();
+    } catch (error) {
+      this.history = isUnknownOperation(error) ? "known" : "wanted";
+    }
+  }
+}
+
+/** A node of 0.2.0 keeps no history. */
+export function isUnknownOperation(error: unknown): boolean {
+  return (error as MufakatError).code === "not_found";
+}
+
+function spansOf({ uptime_ms: uptimeMs, bounds_ms: bounds, spans }: Output<"node.history">, nowMs: number): Span[] {
+  return spans.map((span) => ({
+    fromMs: nowMs - uptimeMs + span.from_ms,
+    toMs: nowMs - uptimeMs + span.to_ms,
+    rates: {
+      ...span,
+      requests: span.requests.map((each) => ({ ...each, bounds_ms: bounds.requests })),
+      fsync: { bounds_ms: bounds.fsync, counts: span.fsync },
+      turns: { bounds_ms: bounds.turns, counts: span.turns },
+    },
+  }));
+}
+
+export interface Tracked {
+  readonly nodeId: string | undefined;
+  readonly track: Track;
+  readonly rates: Rates | undefined;
+}
+
+/** One moment per step, from the first for which a node has figures. The last one is now, with the live rates. */
+export function momentsOf(nodes: readonly Tracked[], nowMs: number): Moment[] {
+  const moments: Moment[] = [];
+  const add = (atMs: number): void => {
+    const found = nodes.flatMap(({ nodeId = "", track, rates: live }) => {
+      const rates = (atMs === nowMs ? live : undefined) ?? track.ratesAt(atMs, live);
+      return rates === undefined ? [] : [[nodeId, rates] as const];
+    });
+    if (found.length > 0 || moments.length > 0) moments.push({ atMs, nodes: new Map(found) });
+  };
+  const firstMs = Math.ceil((nowMs - historyMs) / historyStepMs) * historyStepMs;
+  for (let atMs = firstMs; atMs < nowMs; atMs += historyStepMs) add(atMs);
+  add(nowMs);
+  return moments;
+}

@@ -96,6 +96,27 @@ describe("a queue", () => {
     expect(await ack(cluster, one, out)).toMatchObject({ status: 409 });
   }, 120_000);
 
+  test("lists the same workers on every node, also on one without its shard and after its leader is killed", async () => {
+    await using cluster = await ProcessCluster.start({ size: 4 });
+    const { id } = success(await publish(cluster, "node1", "q", "x"));
+    const request = { epoch: 1, credit: 1, visibility: 600, with_failures: true };
+    const report = async (node: string) => {
+      const body = { ...request, subscription: 1 + cluster.ids.indexOf(node), worker: { name: node, capacity: 2 } };
+      return success(await cluster.client(node).call<{ messages: unknown[] }>("POST", "/queue/q/subscribe", { body }));
+    };
+    const list = async (node: string) => success(await cluster.client(node).call("GET", "/queue/q/workers"));
+    for (const node of cluster.ids) {
+      expect((await report(node)).messages).toMatchObject([{ failures: 0, last_attempt: false }]);
+      success(await publish(cluster, node, "q", "x"));
+    }
+    const workers = cluster.ids.map((name) => ({ name, in_flight: 1, capacity: 2 }));
+    const leader = await shardLeader(cluster, "node1", id);
+    await cluster.kill(leader);
+    for (const node of cluster.others(leader)) {
+      expect(await eventually(() => list(node), { what: `${node} lists the workers` })).toMatchObject({ workers });
+    }
+  }, 120_000);
+
   test("keeps its settings and its ready, delayed, in-flight and dead messages after kill -9 of all nodes", async () => {
     await using cluster = await ProcessCluster.start({ size: 3 });
     const put = async (path: string, body: unknown) =>

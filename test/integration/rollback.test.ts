@@ -1,5 +1,6 @@
 /** What `--hold-level` does to newer features. `upgrade.test.ts` rolls whole clusters back. */
 import { expect, test } from "bun:test";
+import { WORKER_LEVEL } from "../../src/kernel/feature-level.ts";
 import { eventually } from "../support/eventually.ts";
 import { defaultProgram, ProcessCluster, type Program } from "../support/cluster/process-cluster.ts";
 import { RedisServer } from "../support/redis/redis-server.ts";
@@ -30,6 +31,30 @@ test("a held level refuses newer features until the hold is lifted, and a late h
   await restart(cluster, defaultProgram(), HOLD);
   await eventually(() => cluster.node("node1").output.includes("comes too late"), { what: "the late hold is logged" });
   await call("POST", "/queue/q?request_id=1:2:1", "still accepted");
+});
+
+test("below its feature level a worker is served without its name and its failures, and gains both later", async () => {
+  await using cluster = await ProcessCluster.start({ size: 1, startOnly: [] });
+  const client = cluster.client("node1");
+  const call = caller(client);
+  const worker = { name: "web-1", capacity: 2 };
+  const subscribe = async () => {
+    await call("POST", "/queue/q", "x");
+    const wanted = { subscription: 1, epoch: 1, credit: 1, visibility: 600, with_failures: true, worker };
+    return (await call<{ messages: { ack_token: string }[] }>("POST", "/queue/q/subscribe", wanted)).messages[0]!;
+  };
+  await restart(cluster, defaultProgram(), { "--hold-level": String(WORKER_LEVEL - 1) });
+  const early = await subscribe();
+  expect(early).not.toHaveProperty("failures");
+  const nack = { ack_token: early.ack_token, dead_letter: true };
+  const refusal = { status: 503, body: { error: { code: "feature_level" } } };
+  expect(await client.call("POST", "/queue/nack", { body: nack })).toMatchObject(refusal);
+  expect(await client.call("GET", "/queue/q/workers")).toMatchObject(refusal);
+
+  await restart(cluster, defaultProgram());
+  expect(await call("POST", "/queue/nack", nack)).toMatchObject({ status: "dead_lettered" });
+  expect(await subscribe()).toMatchObject({ failures: 0, last_attempt: false });
+  expect(await call("GET", "/queue/q/workers")).toMatchObject({ workers: [{ ...worker, in_flight: 1 }] });
 });
 
 test.if(has("history", "redis-server"))(

@@ -18,7 +18,7 @@ describe("a simulated cluster with queues", () => {
     });
   }
 
-  test("executes each request id once, and resumes return exactly the lost deliveries (rules Q1, U4)", () => {
+  test("executes each request id once, and resumes return exactly the lost deliveries (rules Q1, U4, U5)", () => {
     const covered = new Set<string>();
     for (let seed = 1; seed <= Math.max(WORKER_SEEDS, seeds / 20); seed++) {
       const simulation = new Simulation(seed, undefined, {}, { workers: true });

@@ -22,6 +22,20 @@ test("an ack and the next delivery take one log entry", async () => {
   expect(shard.machine.appliedIndex).toBe(before + 1);
 });
 
+test("a delivery tells its failures only on request, because released commands reject unknown fields", async () => {
+  const { surface, subscribe } = await working();
+  await surface.ask("POST", "/queue/q/batch", { messages: [3, 4, 5, 6, 7].map((data) => ({ data })) });
+  const requests = [
+    (with_failures: boolean) => surface.ask("GET", `/queue/q${with_failures ? "?with_failures=true" : ""}`),
+    (with_failures: boolean) => surface.ask("POST", "/queue/q/receive", with_failures ? { with_failures } : {}),
+    (with_failures: boolean) => subscribe(with_failures ? { with_failures } : {}),
+  ];
+  for (const request of requests) {
+    expect((await request(false)).text).toMatch(/"visibility_ms":30000(?!.*(failures|last_attempt))/);
+    expect((await request(true)).text).toContain('"failures":0,"last_attempt":false');
+  }
+});
+
 test("a subscribe with acks does not wait", async () => {
   const { surface, subscribe, ack_tokens } = await working();
   await surface.take("q");
@@ -50,14 +64,19 @@ test.each(["busy", "limit", "disk_full"] as const)(
   },
 );
 
-test.each([{ subscription: 0 }, { epoch: 2 ** 53 }, { credit: 1_001 }, { held: ["x"] }, { ack_tokens: "x" }])(
-  "a subscribe names its bad field: %j",
-  async (fields) => {
-    const { status, body } = await (await working()).subscribe(fields);
-    expect(status).toBe(400);
-    expect(body.error.message).toStartWith(Object.keys(fields)[0]!);
-  },
-);
+test.each([
+  { subscription: 0 },
+  { epoch: 2 ** 53 },
+  { credit: 1_001 },
+  { held: ["x"] },
+  { ack_tokens: "x" },
+  { worker: { name: "é".repeat(limits.maxClientNameBytes / 2 + 1), capacity: 1 } },
+  { worker: { name: "w", capacity: 0 } },
+])("a subscribe names its bad field: %j", async (fields) => {
+  const { status, body } = await (await working()).subscribe(fields);
+  expect(status).toBe(400);
+  expect(body.error.message).toStartWith(Object.keys(fields)[0]!);
+});
 
 test.each(["", "1:1", "0:1:1", "1:1:0", "1:1:2", "1:1e3:1", "1:1:1:1", `${2 ** 53}:1:1`])(
   "request_id=%j is refused",

@@ -8,6 +8,7 @@ import { FairPool } from "../../src/server/access/addresses.ts";
 import { overLimit } from "../../src/server/access/refusals.ts";
 import type { ClientSocket, SocketHandler } from "../../src/server/request-controls.ts";
 import type { NodeStatus } from "../../src/server/cluster/control-group.ts";
+import { incarnationsOf } from "../../src/server/cluster/node-report.ts";
 import type { Dispatcher } from "../../src/server/dispatch/dispatcher.ts";
 import type { Front } from "../http/exchange.ts";
 import { hasTls } from "../http/guard.ts";
@@ -104,10 +105,12 @@ export class Connections implements ConnectionHost {
   }
 }
 
-function viewOf({ clusterId, nodeId, members, groups, clientPort }: NodeStatus): object {
+function viewOf(status: NodeStatus): object {
+  const { clusterId, nodeId, members, groups, clientPort } = status;
   return {
     cluster_id: clusterId,
     node_id: nodeId,
+    incarnations: incarnationsOf(status),
     tls_port_offset: clientPort?.tlsPortOffset,
     members: members.map((member) => ({ node_id: member.nodeId, address: member.address ?? null })),
     groups: groups.map(({ leader, term }) => ({ leader: leader ?? null, term })),

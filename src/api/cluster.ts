@@ -49,6 +49,11 @@ export const clusterStatus = operation({
     node_id: z.string(),
     /** The random id of this node's data directory, which changes after a wipe (rule M1). */
     incarnation: z.string(),
+    /**
+     * The known incarnations of the members, by replica id. If one changes, the cluster has been recreated or that node
+     * has been wiped. Only with `detail=all`.
+     */
+    incarnations: z.record(z.string(), z.string()).optional(),
     version: z.string(),
     /** The replication factor of queues, given enough nodes. Earlier releases omit it. */
     queue_replicas: z.int().optional(),

@@ -33,6 +33,12 @@ export interface CallOptions extends RequestOptions {
   readonly onWaiting?: (() => void) | undefined;
 }
 
+/** The options that only the client's own code passes. */
+interface InnerOptions extends CallOptions {
+  /** The queue of a call whose input names none. It chooses the node, and appears in errors. */
+  readonly queue?: string | undefined;
+}
+
 /** Wraps a call and its retries. It must invoke `call` once, before any `await`, so that requests keep their order. */
 export type TraceHook = <Result>(
   operation: OperationName,
@@ -52,6 +58,8 @@ type CallerEvent = "replaced" | "closing" | "closeTimedOut";
 
 export interface CallerOptions extends NodeOptions {
   readonly name?: string | undefined;
+  /** Errors say which call failed. Commands and the gateway pass a node's message on unchanged. */
+  readonly namesCalls?: boolean;
   readonly closeTimeoutMs?: number | undefined;
   readonly onConnectionChange?: ((state: ConnectionState, cause?: MufakatError) => void) | undefined;
   readonly trace?: TraceHook | undefined;
@@ -66,6 +74,9 @@ type Fields = Readonly<Record<string, unknown>>;
 const DEFAULT_TIMEOUT_MS = 15_000;
 /** After the time limit of `close`, the last releases get this long to reach the cluster. */
 const CLOSE_GRACE_MS = 250;
+const CLOSING_WAIT_MS = 1_000;
+/** The fields that name what an operation works on. */
+const SUBJECTS = ["queue", "lock_name", "semaphore", "resource", "key"];
 
 /**
  * Runs operations on a cluster for the locks, queues, cache and ledger of the client. {@link Nodes} chooses the node for
@@ -104,10 +115,10 @@ export class Caller {
     this.watch = new ConnectionWatch(this.clock, () => this.probe(), options.onConnectionChange);
   }
 
-  /** Never waits. Reading it starts a probe if one is due, so that it becomes false again without any call. */
-  get isUnreachable(): boolean {
+  /** Why the cluster is unreachable, if that can pass. Reading it starts a probe if one is due, so no call need end it. */
+  get outage(): MufakatError | undefined {
     this.watch.check();
-    return this.watch.state === "unreachable";
+    return this.watch.cause?.retryable ? this.watch.cause : undefined;
   }
 
   /** @returns a function that removes the listener */
@@ -122,16 +133,41 @@ export class Caller {
   }
 
   /** A retry of an operation that waits asks only for the rest of the wait. @throws {MufakatError} */
-  call<Name extends OperationName>(name: Name, input: Input<Name>, options?: CallOptions): Promise<Output<Name>> {
+  call<Name extends OperationName>(name: Name, input: Input<Name>, options?: InnerOptions): Promise<Output<Name>> {
     const call = (traceparent?: string, tracestate?: string): Promise<Output<Name>> =>
       this.run(name, input, options, traceparent, tracestate);
     return this.options.trace === undefined ? call() : this.options.trace(name, call);
   }
 
+  /** Runs a call of the application. One that waits fails when the client closes, because a handler may await it. */
+  async callUntilClosing<Name extends OperationName>(
+    name: Name,
+    input: Input<Name>,
+    options: CallOptions,
+  ): Promise<Output<Name>> {
+    if (waitOf(routeOf(name, options), input ?? {}) === 0) return this.call(name, input, options);
+    const { signal } = options;
+    const stop = new AbortController();
+    const abort = (): void => stop.abort(signal?.reason);
+    // The delay lets a call succeed that need not wait.
+    const abortSoon = (): void => void cleanUps.push(this.clock.after(CLOSING_WAIT_MS, abort));
+    const cleanUps = [onAbort(signal, abort), this.on("closing", abortSoon)];
+    if (signal?.aborted) abort();
+    if (this.isClosing) abortSoon();
+    try {
+      return await this.call(name, input, { ...options, signal: stop.signal });
+    } catch (error) {
+      const isClosed = (error as MufakatError).code === "aborted" && !signal?.aborted;
+      throw isClosed ? naming(closedError((error as MufakatError).outcome), name, input ?? {}, {}) : error;
+    } finally {
+      for (const cleanUp of cleanUps) cleanUp();
+    }
+  }
+
   private async run<Name extends OperationName>(
     name: Name,
     given: Input<Name>,
-    options: CallOptions = {},
+    options: InnerOptions = {},
     traceparent?: string,
     tracestate?: string,
   ): Promise<Output<Name>> {
@@ -152,7 +188,8 @@ export class Caller {
         try {
           if (this.isClosed) throw closedError();
           if (signal?.aborted === true) throw abortError(signal);
-          node = nodes.choose(name, input["queue"]) ?? (await this.connect(budgetMs - elapsedMs, signal));
+          node =
+            nodes.choose(name, input["queue"] ?? options.queue) ?? (await this.connect(budgetMs - elapsedMs, signal));
           elapsedMs = clock.monotonicMs() - startMs;
           if (retries !== undefined) {
             // After a long sleep of this machine, the cluster would have forgotten the request and would execute it again.
@@ -183,7 +220,7 @@ export class Caller {
           await sleep(clock, pauseMs, signal).catch(() => {});
         }
       }
-      throw retries.failure();
+      throw this.options.namesCalls ? naming(retries.failure(), name, input, options) : retries.failure();
     } finally {
       if (sequence !== undefined) ids.finish(sequence);
     }
@@ -263,6 +300,14 @@ export class Caller {
       });
     }).finally(() => cleanUp());
   }
+}
+
+/** Returns a copy, because the attempts of a broken link share one error. */
+function naming(error: MufakatError, name: OperationName, input: Fields, { queue }: InnerOptions): MufakatError {
+  const locks = Array.isArray(input["locks"]) ? input["locks"].map((lock?: Fields) => lock?.["name"]).join() : queue;
+  const subject = SUBJECTS.map((field) => input[field]).find((value) => value !== undefined) ?? locks;
+  const shown = typeof subject === "string" ? ` ${JSON.stringify(subject.slice(0, limits.maxShownName))}` : "";
+  return new MufakatError(error.code, `${error.message} (${name}${shown})`, error);
 }
 
 /** A node answers these even if it is cut off from the others. */

@@ -86,7 +86,7 @@ export function clusterOver(caller: Caller): Cluster {
     call(name, input, options) {
       checkOptions("call", options, callOptions);
       const onSend = bindContext(options?.onSend);
-      return caller.call(name, input, { ...options, onSend, onWaiting: bindContext(options?.onWaiting) });
+      return caller.callUntilClosing(name, input, { ...options, onSend, onWaiting: bindContext(options?.onWaiting) });
     },
     // Without the default, `afterAll(cluster.close)` would wait for a `done` callback.
     close(options = {}) {

@@ -82,7 +82,7 @@ export function connect(
   first?: string | URL | readonly (string | URL)[] | ConnectOptions,
   second?: ConnectOptions,
 ): Cluster {
-  const isOptions = typeof first === "object" && !Array.isArray(first) && !(first instanceof URL);
+  const isOptions = typeof first === "object" && !Array.isArray(first) && !("href" in first);
   const options = (isOptions ? (first as ConnectOptions) : second) ?? {};
   checkOptions("connect", options, connectOptions);
   const given = isOptions ? undefined : (first as string | URL | undefined)?.toString();
@@ -97,6 +97,7 @@ export function connect(
     urls,
     clock,
     name: nameOf(options),
+    namesCalls: true,
     transport: transportOf(options, clock),
     // A span needs the context of its call, but what the hook enters must not stay in that context.
     trace: trace && ((operation, call) => bindContext(trace)(operation, call)),

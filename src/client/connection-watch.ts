@@ -14,6 +14,8 @@ export const PROBE_MS = 5_000;
 /** Learns from calls whether the cluster is reachable. It probes the cluster only if something wants to know. */
 export class ConnectionWatch {
   state: ConnectionState = "connecting";
+  /** Why the cluster is unreachable. */
+  cause: MufakatError | undefined;
   /** A call has succeeded since the last check, so that needs no probe. */
   private hasAnswered = false;
   private nextCheckMs = Number.NEGATIVE_INFINITY;
@@ -27,8 +29,10 @@ export class ConnectionWatch {
   ) {}
 
   set(state: ConnectionState, cause?: MufakatError): void {
+    if (this.state === "closed") return;
     this.hasAnswered = state === "connected";
-    if (state === this.state || this.state === "closed") return;
+    this.cause = cause;
+    if (state === this.state) return;
     this.state = state;
     this.onChange?.(state, cause);
     if (state === "closed") this.stopTimer?.();

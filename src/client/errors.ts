@@ -1,4 +1,5 @@
 import type { ErrorCode } from "../api/errors.ts";
+import { brand } from "./brand.ts";
 
 /** The failures that the client detects itself. */
 export type ClientErrorCode =
@@ -14,6 +15,8 @@ export type ClientErrorCode =
   | "lock_lost"
   /** A message may have been delivered to another worker. */
   | "delivery_lost"
+  /** A job's handler ran longer than its worker's `handlerTimeoutMs`. */
+  | "job_timeout"
   /** A ledger receipt does not prove its entry. */
   | "bad_proof";
 
@@ -29,6 +32,10 @@ export interface ErrorFacts {
 
 /** Every failure that the client reports. */
 export class MufakatError extends Error {
+  static {
+    brand(this, "MufakatError");
+  }
+
   override name = "MufakatError";
   /** `definite`: the call had no effect and never will. `unknown`: it may have taken effect, or still may. */
   readonly outcome: "definite" | "unknown";
@@ -91,7 +98,9 @@ export function closedError(outcome?: MufakatError["outcome"]): MufakatError {
 }
 
 export function messageOf(error: unknown): string {
-  return error instanceof Error ? error.message : String(error);
+  // Under Jest, the errors of Node's own modules are not instances of this realm's `Error`.
+  const { message } = Object(error) as Partial<Error>;
+  return typeof message === "string" ? message : String(error);
 }
 
 /** Checks a numeric option, so that the message has the caller's name and unit instead of the API's. */

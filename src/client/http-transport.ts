@@ -17,6 +17,8 @@ type HttpCall = Pick<Attempt, "route" | "input" | "idempotencyKey" | "traceparen
 
 /** HTTP announces no leader changes, so a link in use asks again this often. */
 const VIEW_MS = 10_000;
+/** Many holders may ask for a view in the same second. */
+const MIN_VIEW_MS = 900;
 
 /** Sends each attempt as one HTTP request. */
 export function httpTransport(options: HttpOptions): Transport {
@@ -24,14 +26,17 @@ export function httpTransport(options: HttpOptions): Transport {
   return async (url, { signal, onView }) => {
     const closing = new AbortController();
     let viewedAtMs = clock.monotonicMs();
+    const refresh = (maxAgeMs: number = MIN_VIEW_MS): void => {
+      if (clock.monotonicMs() - viewedAtMs < maxAgeMs) return;
+      viewedAtMs = clock.monotonicMs();
+      // The old view stays good enough, because any node accepts any request.
+      readView(url, options, closing.signal).then(onView, () => {});
+    };
     return {
       view: await readView(url, options, signal),
+      refresh,
       send(attempt) {
-        if (clock.monotonicMs() - viewedAtMs > VIEW_MS) {
-          viewedAtMs = clock.monotonicMs();
-          // The old view stays good enough, because any node accepts any request.
-          readView(url, options, closing.signal).then(onView, () => {});
-        }
+        refresh(VIEW_MS);
         const withdrawal = new AbortController();
         exchange(url, attempt, options, withdrawal.signal).then(attempt.resolve, attempt.reject);
         return () => withdrawal.abort();
@@ -42,10 +47,15 @@ export function httpTransport(options: HttpOptions): Transport {
 }
 
 async function readView(url: string, options: HttpOptions, signal: AbortSignal): Promise<ClusterView> {
-  // Releases without TLS refuse `detail`, which adds the TLS port.
-  const detail = url.startsWith("https:") ? "full" : undefined;
-  const call = { route: routes["cluster.status"], input: { consistency: "local", detail } };
-  const view = (await exchange(url, call, options, signal, openingFailure)) as ClusterView;
+  const read = (detail: string | undefined): Promise<unknown> => {
+    const call = { route: routes["cluster.status"], input: { consistency: "local", detail } };
+    return exchange(url, call, options, signal, openingFailure);
+  };
+  const view = (await read("all").catch((error: MufakatError) => {
+    if (error.code !== "bad_request") throw error;
+    // Release 0.2.0 knows only `full`, which adds the TLS port. Releases without TLS refuse any `detail`.
+    return read(url.startsWith("https:") ? "full" : undefined);
+  })) as ClusterView;
   if (Array.isArray(view.members) && Array.isArray(view.groups)) return view;
   throw foreignReply(url, 200);
 }

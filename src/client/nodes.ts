@@ -26,6 +26,7 @@ export class Nodes {
   /** The node that failed last is at the end. */
   private nodes: RemoteNode[];
   private clusterId: string | undefined;
+  private incarnations: NonNullable<ClusterView["incarnations"]> = {};
   private groups: ClusterView["groups"] = [];
   private connecting: Promise<void> | undefined;
   private isClosed = false;
@@ -39,6 +40,8 @@ export class Nodes {
 
   /** @returns undefined if every open link has failed recently; call {@link connect} then */
   choose(operation: string, queue: unknown): RemoteNode | undefined {
+    const wallMs = this.options.clock.wallMs();
+    for (const node of this.nodes) node.dropIfIdle(wallMs);
     const id = this.options.followLeaders === false ? undefined : this.leaderOf(operation, queue);
     if (typeof id === "string") {
       const leader = this.nodes.find((node) => node.id === id && node.isOpen);
@@ -56,8 +59,9 @@ export class Nodes {
     throw this.failure();
   }
 
-  /** Opens a link if none is open, because a node's first answer names its cluster. */
+  /** Makes a node name its cluster, unless an open connection already shows that it is the same. */
   verify(): void {
+    for (const node of this.nodes) node.refresh();
     if (!this.nodes.some(({ isOpen }) => isOpen)) this.connect().catch(() => {});
   }
 
@@ -117,17 +121,26 @@ export class Nodes {
   /** Refuses a node of another cluster. Otherwise two processes could hold the same lock, one in each cluster. */
   private admit(node: RemoteNode, view: ClusterView): void {
     const { url } = node;
-    if (view.cluster_id !== (this.clusterId ??= view.cluster_id)) {
-      // Follow a restored or recreated cluster only if it has replaced this one at a given address.
-      const isReplaced = this.options.urls.includes(url) && node.view?.cluster_id === this.clusterId;
-      if (!isReplaced || this.nodes.some(({ isOpen, isAvoided }) => isOpen && !isAvoided)) {
-        throw new MufakatError("wrong_cluster", `${url} belongs to another cluster.`, { url });
+    const { incarnations = {} } = view;
+    const leader = view.groups[0]?.leader;
+    const hasSameId = view.cluster_id === (this.clusterId ??= view.cluster_id);
+    // A recreated cluster has the old id if it has the old names, but a replica never changes its incarnation (rule M1).
+    if (!hasSameId || Object.entries(incarnations).some(([id, own]) => (this.incarnations[id] ?? own) !== own)) {
+      // Follow a restored cluster only at a given address of the old one. A single wiped node finds no leader.
+      const isReplaced = hasSameId
+        ? leader
+        : this.options.urls.includes(url) && node.view?.cluster_id === this.clusterId;
+      if (!isReplaced || this.nodes.some(isUsable)) {
+        for (const other of this.nodes) other.refresh();
+        throw new MufakatError("wrong_cluster", `${url} belongs to another cluster.`, { url, retryable: hasSameId });
       }
       for (const old of this.nodes) if (old.isOpen) old.drop(connectionError(old.url, "it was replaced", "unknown"));
       this.clusterId = view.cluster_id;
+      this.incarnations = {};
       this.groups = [];
       this.onReplaced();
     }
+    if (leader) Object.assign(this.incarnations, incarnations);
     node.view = view;
     node.id = view.node_id;
     this.groups = view.groups.map((group, at) => {

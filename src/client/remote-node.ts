@@ -1,5 +1,6 @@
 import { ChurnSet } from "../kernel/churn.ts";
 import { onAbort } from "./abort.ts";
+import { limits } from "./api/limits.ts";
 import type { Clock } from "./clock.ts";
 import { abortError, connectionError, messageOf, MufakatError } from "./errors.ts";
 import { routes } from "./operations.ts";
@@ -13,6 +14,8 @@ const TICK_MS = 1_000;
 const MAX_SILENT_TICKS = 5;
 /** How long other nodes are preferred after a failure. */
 const AVOID_MS = 5_000;
+/** A node ends the connection of a frozen process, which sends on it before it notices. The node's timer is coarse. */
+const MAX_IDLE_MS = limits.connectionIdleMs - 6_000;
 
 type Fail = (error: MufakatError) => void;
 
@@ -28,6 +31,8 @@ export class RemoteNode {
   private readonly pending = new ChurnSet<Fail>();
   private avoidUntilMs = Number.NEGATIVE_INFINITY;
   private silentTicks = 0;
+  /** On the wall clock, because the monotonic one may stop while the process is frozen. */
+  private heardAtMs = 0;
   private stopTicking: (() => void) | undefined;
 
   /** @param admit learns from a view, or throws if the node belongs to another cluster */
@@ -49,6 +54,17 @@ export class RemoteNode {
 
   avoid(): void {
     this.avoidUntilMs = this.clock.monotonicMs() + AVOID_MS;
+  }
+
+  /** Drops a link that the node may have closed, because a write that is sent on it would have an unknown outcome. */
+  dropIfIdle(wallMs: number): void {
+    if (this.isOpen && wallMs - this.heardAtMs > MAX_IDLE_MS) {
+      this.drop(connectionError(this.url, "the connection was idle for too long", "unknown"));
+    }
+  }
+
+  refresh(): void {
+    this.link?.refresh?.();
   }
 
   /** Resolves when the link is open or has failed. */
@@ -82,7 +98,7 @@ export class RemoteNode {
         onWaiting,
         resolve: (output) => {
           end();
-          this.silentTicks = 0;
+          this.heard();
           // A node that is cut off from the others still passes a health check.
           if (name !== "node.health") this.avoidUntilMs = Number.NEGATIVE_INFINITY;
           resolve(output);
@@ -91,7 +107,7 @@ export class RemoteNode {
           const isCurrent = this.pending.has(giveUp);
           end();
           reject(error);
-          if (error.status !== undefined) this.silentTicks = 0;
+          if (error.status !== undefined) this.heard();
           // A refused connection means that the process is gone. Its successor must identify itself again.
           else if (isCurrent && error.code === "no_connection" && error.outcome === "definite") this.failed(error);
         },
@@ -114,6 +130,11 @@ export class RemoteNode {
     this.stopTicking = undefined;
   }
 
+  private heard(): void {
+    this.silentTicks = 0;
+    this.heardAtMs = this.clock.wallMs();
+  }
+
   /** Each remaining HTTP request reports its own outcome, so the last one closes the link. */
   private failed(error: MufakatError): void {
     if (this.pending.size === 0) this.drop(error);
@@ -128,8 +149,12 @@ export class RemoteNode {
       if (link === this.link) this.drop(connectionError(this.url, why, "unknown"));
     };
     const onView = (view: ClusterView): void => {
-      if (view.cluster_id !== this.view?.cluster_id) onBroken("another cluster has taken its address");
-      else if (link === this.link) this.admit(this, view);
+      if (link === undefined || link !== this.link) return;
+      try {
+        this.admit(this, view);
+      } catch {
+        onBroken("another cluster has taken its address");
+      }
     };
     this.silentTicks = 0;
     this.watch(giveUp);
@@ -142,7 +167,7 @@ export class RemoteNode {
       this.admit(this, link.view);
       this.link = link;
       this.failure = undefined;
-      this.silentTicks = 0;
+      this.heard();
       this.avoidUntilMs = Number.NEGATIVE_INFINITY;
     } catch (error) {
       link?.close(false);

@@ -25,6 +25,8 @@ export interface ClusterView {
   readonly cluster_id: string;
   readonly node_id: string;
   readonly members: readonly { readonly node_id: string; readonly address: string | null }[];
+  /** The random ids of the members' data directories, by replica id. Release 0.2.0 omits them. */
+  readonly incarnations?: Readonly<Record<string, string>> | undefined;
   /** The distance from each client port to its second port for TLS, if the nodes have one. */
   readonly tls_port_offset?: number | undefined;
   /** The control group, then the queue shards in order. */
@@ -52,6 +54,8 @@ export interface Link {
    * @throws {MufakatError} if the input cannot be sent
    */
   send(attempt: Attempt): () => void;
+  /** Asks for a new view. Only a link that gets no announcements has it. */
+  refresh?(): void;
   /** @param willRetry the client will repeat its requests elsewhere, so its waiters should keep their places */
   close(willRetry: boolean): void;
 }

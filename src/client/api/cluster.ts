@@ -38,6 +38,7 @@ export interface ClusterOperations {
       cluster_id: string;
       node_id: string;
       incarnation: string;
+      incarnations?: Record<string, string>;
       version: string;
       queue_replicas?: number;
       security?: { peer_tls: string; client_tls: string; tokens: string };
@@ -181,6 +182,7 @@ export interface ClusterOperations {
         cluster_id: string;
         node_id: string;
         incarnation: string;
+        incarnations?: Record<string, string>;
         version: string;
         queue_replicas?: number;
         security?: { peer_tls: string; client_tls: string; tokens: string };

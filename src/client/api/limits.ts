@@ -24,6 +24,7 @@ export const limits = {
   maxUnconfirmedBytes: 268435456,
   maxFillMs: 600000,
   maxRequestFrameBytes: 2097152,
+  connectionIdleMs: 32000,
   waiterGraceMs: 2000,
 };
 

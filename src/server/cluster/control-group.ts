@@ -212,6 +212,8 @@ export interface RepairStatus {
 export interface MemberStatus {
   readonly nodeId: string;
   readonly replica: number;
+  /** The random id of its data directory, once the configuration records it (rule M1). */
+  readonly incarnation?: string | undefined;
   /** `learner`: receives the log but does not vote yet. `leaving`: its removal is appended but not committed. */
   readonly role: "voter" | "learner" | "leaving";
   /** The node was added but has not connected yet. The first node with its id takes the place. */

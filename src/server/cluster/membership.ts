@@ -9,6 +9,8 @@ export interface Member {
   readonly nodeId: string;
   readonly replica: ReplicaId;
   readonly role: "voter" | "learner" | "leaving";
+  /** The incarnation of its data directory, or 0 if the log has not recorded one yet. */
+  readonly incarnation: number;
   /** A learner whose incarnation is not known yet. */
   readonly expected: boolean;
   readonly peerAddress: HostPort;
@@ -52,7 +54,7 @@ export function membersOf({ replicas, configuration }: Members): Member[] {
     const { nodeId, incarnation, peerAddress, clientAddress } = node;
     const role = roleOf(configuration, replica);
     const expected = role === "learner" && incarnation === 0;
-    members.push({ nodeId, replica, role, expected, peerAddress, clientAddress });
+    members.push({ nodeId, replica, role, incarnation, expected, peerAddress, clientAddress });
   }
   return members.sort((a, b) => (a.nodeId < b.nodeId ? -1 : 1));
 }

@@ -91,6 +91,13 @@ export function nodeStatus(sources: ReportSources): NodeStatus {
   };
 }
 
+/** Tells a client that a cluster was recreated, which keeps its id. */
+export function incarnationsOf({ members }: NodeStatus): Record<string, string> {
+  return Object.fromEntries(
+    members.flatMap(({ replica, incarnation }) => (incarnation ? [[replica, incarnation]] : [])),
+  );
+}
+
 function groupStatus(
   { host, damagedSnapshots, stopped }: GroupSources,
   control: Raft,
@@ -151,9 +158,11 @@ function roleOf({ role, configuration, self }: Raft): NodeStatus["role"] {
 
 function memberStatus(sources: ReportSources, raft: Raft, member: Member): MemberStatus {
   const isSelf = member.replica === raft.self;
+  const { incarnation } = isSelf ? sources.identity : member;
   return {
     nodeId: member.nodeId,
     replica: member.replica,
+    incarnation: incarnation === 0 ? undefined : String(incarnation),
     role: member.role,
     expected: member.expected,
     peerAddress: formatHostPort(member.peerAddress),

@@ -4,6 +4,7 @@ import type { TransferResult } from "../../engine/consensus/transfers.ts";
 import { unreachable } from "../../kernel/assert.ts";
 import { NO_SECURITY } from "../configuration.ts";
 import type { ControlGroup, GroupStatus, NodeStatus, RemnantStatus } from "./control-group.ts";
+import { incarnationsOf } from "./node-report.ts";
 import { stoppedError } from "./stopped-group.ts";
 import type { OutsideStatus } from "../tls/client-port.ts";
 import type { TlsStatus } from "../tls/node-tls.ts";
@@ -144,6 +145,7 @@ function allView(status: NodeStatus) {
   const outside = clientPort?.outside;
   return {
     ...fullView(status),
+    incarnations: incarnationsOf(status),
     security: { peer_tls: peerTls, client_tls: clientTls, tokens },
     feature_level: { current: featureLevel, supported: supportedLevel, hold: holdLevel },
     ...(outside && {

@@ -43,7 +43,9 @@ export function describeArea(subject: ClientSubject): void {
     const error = await failure(cluster.call("locks.acquire", { lock_name, timeout: 0 }));
     expect(error).toBeInstanceOf(MufakatError);
     expect(error).toMatchObject({ code: "lock_held", status: 423, details: { holders: [{ owner: "a" }] } });
-    expect((await failure(cluster.call("locks.list", { colour: 1 } as never)))?.message).toBe("colour: unknown field");
+    expect((await failure(cluster.call("locks.list", { colour: 1 } as never)))?.message).toBe(
+      "colour: unknown field (locks.list)",
+    );
   });
 
   test("the user's JSON comes back as written", async () => {

@@ -1,48 +1,10 @@
 /** The retry rules and the choice of nodes, over scripted nodes and a simulated clock. */
 import { describe, expect, test } from "bun:test";
 import { readFileSync } from "node:fs";
-import { errorCodes, type ErrorCode } from "../../../src/api/errors.ts";
 import { sleep } from "../../../src/client/clock.ts";
-import { connectionError, refusalError } from "../../../src/client/errors.ts";
-import { connect, type ConnectOptions, type Transport } from "../../../src/client/index.ts";
-import { Prng } from "../../../src/kernel/prng.ts";
+import { connect } from "../../../src/client/index.ts";
 import { shardOf } from "../../../src/ring/shard-of.ts";
-import { Timeline } from "../../simulation/client-locks/timeline.ts";
-
-type Behaviour = "ok" | "down" | "unroutable" | "silent" | "foreign" | ErrorCode;
-
-/** Node `c` leads the control group, and `b` the only shard. The client is given the address of `a`. */
-function scripted(behaviours: Record<"a" | "b" | "c", Behaviour>, options: ConnectOptions = {}, urls = "a:1") {
-  const clock = new Timeline(new Prng(1));
-  const sent: { node: string; input: Record<string, unknown> }[] = [];
-  const breaks = new Map<string, (why: string) => void>();
-  const links = { open: 0 };
-  const transport: Transport = async (url, { onBroken }) => {
-    const node = new URL(url).hostname as "a";
-    if (behaviours[node] === "down") throw connectionError(url, "connection refused", "definite");
-    if (behaviours[node] === "unroutable") await new Promise(() => {});
-    breaks.set(node, onBroken);
-    links.open++;
-    const members = Object.keys(behaviours).map((id) => ({ node_id: id, address: `${id}:1` }));
-    const groups = ["c", "b"].map((leader) => ({ leader, term: 1 }));
-    return {
-      view: { cluster_id: behaviours[node] === "foreign" ? "theirs" : "ours", node_id: node, members, groups },
-      close: () => void links.open--,
-      send({ name, input, resolve, reject }) {
-        const code = behaviours[node] as ErrorCode;
-        const isProbe = name === "node.health";
-        if (!isProbe) sent.push({ node, input });
-        if (behaviours[node] === "silent") return () => {};
-        if (isProbe || !(code in errorCodes)) return clock.after(1, () => resolve({ node }));
-        const refusal = refusalError(url, errorCodes[code].status, { code, message: code });
-        return clock.after(code === "no_leader" ? 5_000 : 1, () => reject(refusal));
-      },
-    };
-  };
-  const cluster = connect(urls, { transport, clock, followLeaders: false, ...options });
-  const end = (call: Promise<unknown>) => clock.run(call.catch((error: unknown) => error));
-  return { cluster, clock, sent, end, breaks, links, behaviours, route: () => sent.map(({ node }) => node).join("") };
-}
+import { scripted } from "../../support/client/scripted-nodes.ts";
 
 const write = { key: "k", data: 1 };
 const message = { queue: "q", data: 1 };
@@ -158,7 +120,10 @@ describe("the choice of a node", () => {
   });
 
   test("follows a cluster that was recreated at the given address", async () => {
-    const { cluster, end, behaviours, breaks } = scripted({ a: "ok", b: "down", c: "down" });
+    const { cluster, end, behaviours, breaks } = scripted(
+      { a: "ok", b: "down", c: "down" },
+      { onClusterReplaced() {} },
+    );
     await end(cluster.status());
     behaviours.a = "foreign";
     breaks.get("a")?.("killed");

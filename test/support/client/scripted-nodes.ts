@@ -1,0 +1,55 @@
+import { errorCodes, type ErrorCode } from "../../../src/api/errors.ts";
+import { connectionError, refusalError } from "../../../src/client/errors.ts";
+import { connect, type ConnectOptions, type Transport } from "../../../src/client/index.ts";
+import { Prng } from "../../../src/kernel/prng.ts";
+import { Timeline } from "../../simulation/client-locks/timeline.ts";
+
+/** `foreign` has another cluster id. `recreated` has other incarnations, and `wiped` also lacks a leader. */
+type Behaviour = "ok" | "down" | "unroutable" | "silent" | "foreign" | "recreated" | "wiped" | ErrorCode;
+
+/** Node `c` leads the control group, and `b` the only shard. The client is given the address of `a`. */
+export function scripted(behaviours: Record<"a" | "b" | "c", Behaviour>, options: ConnectOptions = {}, urls = "a:1") {
+  const clock = new Timeline(new Prng(1));
+  const sent: { node: string; input: Record<string, unknown> }[] = [];
+  const breaks = new Map<string, (why: string) => void>();
+  const links = { open: 0, opened: 0 };
+  /** By operation. Other operations answer with the name of the node. */
+  const outputs: Record<string, unknown> = {};
+  const transport: Transport = async (url, { onBroken }) => {
+    const node = new URL(url).hostname as "a";
+    const behaviour = behaviours[node];
+    if (behaviour === "down") throw connectionError(url, "connection refused", "definite");
+    if (behaviour === "unroutable") await new Promise(() => {});
+    breaks.set(node, onBroken);
+    links.open++;
+    links.opened++;
+    return {
+      view: {
+        cluster_id: behaviour === "foreign" ? "theirs" : "ours",
+        node_id: node,
+        incarnations: { 1: behaviour === "recreated" || behaviour === "wiped" ? "new" : "old" },
+        members: Object.keys(behaviours).map((id) => ({ node_id: id, address: `${id}:1` })),
+        groups: ["c", "b"].map((leader) => ({ leader: behaviour === "wiped" ? null : leader, term: 1 })),
+      },
+      close: () => void links.open--,
+      send({ name, input, resolve, reject }) {
+        const code = behaviours[node] as ErrorCode;
+        const isProbe = name === "node.health";
+        if (!isProbe) sent.push({ node, input });
+        if (behaviours[node] === "silent" || outputs[name] === "waits") return () => {};
+        if (isProbe || !(code in errorCodes)) return clock.after(1, () => resolve(outputs[name] ?? { node }));
+        const refusal = refusalError(url, errorCodes[code].status, { code, message: code });
+        return clock.after(code === "no_leader" ? 5_000 : 1, () => reject(refusal));
+      },
+    };
+  };
+  const cluster = connect(urls, { transport, clock, followLeaders: false, ...options });
+  const end = (call: Promise<unknown>) => clock.run(call.catch((error: unknown) => error));
+  /** Changes every node, and breaks the links unless the nodes only fall silent. */
+  const become = (behaviour: Behaviour): void => {
+    Object.assign(behaviours, { a: behaviour, b: behaviour, c: behaviour });
+    if (behaviour !== "silent") for (const onBroken of breaks.values()) onBroken("killed");
+  };
+  const route = (): string => sent.map(({ node }) => node).join("");
+  return { cluster, clock, sent, end, breaks, links, behaviours, outputs, become, route };
+}

@@ -7,6 +7,9 @@ import { CacheData, CacheKey, CacheTtl, entryFields, writtenFields } from "./fie
 
 const tokenError = "must be the fill_token of a reply";
 const FillToken = z.string({ error: tokenError }).regex(/^[\w-]{1,64}$/, { error: tokenError });
+const idError = "must be the fill_id of a reply";
+/** Names a running fill. It cannot be used as a token. */
+const FillId = z.string({ error: idError }).regex(/^[\w-]{1,64}$/, { error: idError });
 const defaultLeaseMs = 10_000;
 /** How long the token stays valid without an extension. */
 const Lease = duration(limits.minTtlMs, limits.maxFillMs).default(defaultLeaseMs);
@@ -15,12 +18,18 @@ const fillErrors = ["home_unreachable", "store_unavailable", "outcome_unknown"] 
 export const beginFill = operation({
   name: "cache.beginFill",
   summary: "Read a value. On a miss, one client gets a token to load it, and the others wait.",
-  input: z.strictObject({ key: CacheKey, lease: Lease, wait: Wait.default(0) }),
+  input: z.strictObject({
+    key: CacheKey,
+    lease: Lease,
+    wait: Wait.default(0),
+    /** Ends the wait as soon as a fill other than this one runs. */
+    fill_id: FillId.optional(),
+  }),
   output: z.discriminatedUnion("status", [
     z.strictObject({ status: z.literal("found"), ...entryFields }),
     z.strictObject({ status: z.literal("granted"), key: z.string(), fill_token: z.string() }),
-    /** Another client still held the token when the wait ended. */
-    z.strictObject({ status: z.literal("loading"), key: z.string() }),
+    /** Another client still held the token when the wait ended. `fill_id` needs feature level 9. */
+    z.strictObject({ status: z.literal("loading"), key: z.string(), fill_id: z.string().optional() }),
   ]),
   errors: ["read_only_origin", "feature_level", ...fillErrors],
   access: { role: "writer", scope: "cache", names: ({ key }) => [key] },

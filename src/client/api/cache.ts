@@ -164,6 +164,7 @@ export interface CacheOperations {
       lease?: number | undefined;
       /** In seconds. */
       wait?: number | undefined;
+      fill_id?: string | undefined;
     };
     output:
       | {
@@ -179,7 +180,7 @@ export interface CacheOperations {
           expires_in_ms?: number;
         }
       | { status: "granted"; key: string; fill_token: string }
-      | { status: "loading"; key: string };
+      | { status: "loading"; key: string; fill_id?: string };
   };
   /** Store a loaded value, unless the key was written or deleted since the token was granted. */
   "cache.completeFill": {

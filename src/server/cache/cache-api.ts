@@ -16,6 +16,8 @@ export interface CacheApiOptions {
   readonly isReadOnly?: boolean;
   /** Whether all nodes support fills. Defaults to true. */
   readonly mayFill?: () => boolean;
+  /** Whether all nodes accept a `fill_id`, so that a reply may offer one. Defaults to true. */
+  readonly namesFills?: () => boolean;
 }
 
 /**
@@ -27,17 +29,19 @@ export class CacheApi {
   readonly localHits = new DurationHistogram(LOCAL_HIT_BOUNDS_MS);
   readonly backend: CacheBackend;
   readonly fills: Fills;
+  readonly namesFills: () => boolean;
 
   constructor(
     backend: CacheBackend,
     /** The durability of acknowledged writes (rule C7). Absent without a store. */
     private readonly durability?: () => Durability,
-    { clock = systemClock, isReadOnly = false, mayFill = () => true }: CacheApiOptions = {},
+    { clock = systemClock, isReadOnly = false, mayFill = () => true, namesFills = () => true }: CacheApiOptions = {},
   ) {
     const filter = new PlaceholderFilter(backend);
     // The filter reads before it deletes, which would send a request to the origin.
     this.backend = isReadOnly ? backend : filter;
     this.fills = new Fills(filter, mayFill, clock);
+    this.namesFills = namesFills;
   }
 
   /** The fields that a store adds to each write's reply. */

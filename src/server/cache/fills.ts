@@ -13,12 +13,16 @@ import { contended, isMismatch, MAX_ATTEMPTS, placeholder, type PlaceholderFilte
 /** The bounds of the interval at which a node checks a placeholder. A check is local while the line is unchanged. */
 const MIN_POLL_MS = 2;
 const MAX_POLL_MS = 50;
+/** A fill's id is this much of its token. The rest is still too long to guess. */
+const ID_LENGTH = 8;
 
 export interface FillRequest {
   /** Must never repeat. Otherwise a duplicated request would revive a fill token that a delete has voided. */
   readonly newToken: () => string;
   readonly leaseMs: number;
   readonly waitMs: number;
+  /** Wait only for this fill. Otherwise a client could wait for any number of loads that each leave no value. */
+  readonly fillId?: string | undefined;
   readonly signal?: CancelSignal | undefined;
 }
 
@@ -26,7 +30,7 @@ export type FillStart =
   | { readonly type: "found"; readonly hit: CacheHit }
   | { readonly type: "granted"; readonly token: string }
   /** Another client still held the token when the wait ended. */
-  | { readonly type: "loading" };
+  | { readonly type: "loading"; readonly fillId?: string | undefined };
 
 /**
  * Fill tokens, which let one client load a missing value while the others wait.
@@ -49,7 +53,7 @@ export class Fills {
   ) {}
 
   /** Returns the value, or else a token. Waits while another client holds the token. */
-  async begin(key: string, { newToken, leaseMs, waitMs, signal }: FillRequest): Promise<FillStart> {
+  async begin(key: string, { newToken, leaseMs, waitMs, fillId, signal }: FillRequest): Promise<FillStart> {
     const untilMs = this.clock.monotonicMs() + waitMs;
     const isAborted = (): boolean => signal?.aborted === true;
     let found = await this.cache.readUnfiltered(key, { signal });
@@ -58,8 +62,11 @@ export class Fills {
       const held = tokenIn(found);
       if (typeof found === "object" && held === undefined) return { type: "found", hit: found };
       const leftMs = untilMs - this.clock.monotonicMs();
-      if (leftMs <= 0 && (held !== undefined || attempt >= MAX_ATTEMPTS)) break;
+      const heldId = held?.slice(0, ID_LENGTH);
+      if (heldId !== undefined && (leftMs <= 0 || heldId !== (fillId ?? heldId)))
+        return { type: "loading", fillId: heldId };
       if (held === undefined) {
+        if (leftMs <= 0 && attempt >= MAX_ATTEMPTS) break;
         const token = newToken();
         if (await this.claim(key, token, leaseMs)) {
           if (!isAborted()) return { type: "granted", token };

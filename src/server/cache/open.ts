@@ -2,7 +2,7 @@ import { CacheHost } from "../../engine/cache/cache-host.ts";
 import { EngineCache } from "../../engine/cache/engine-cache.ts";
 import { OriginCache } from "../../engine/cache/origin-cache.ts";
 import { systemRandom } from "../../io/crypto/random.ts";
-import { CLIENT_LEVEL, CORRECTIONS_LEVEL } from "../../kernel/feature-level.ts";
+import { CLIENT_LEVEL, CORRECTIONS_LEVEL, WORKER_LEVEL } from "../../kernel/feature-level.ts";
 import { cacheBacking } from "./backing.ts";
 import { CacheApi } from "./cache-api.ts";
 import { DEFAULT_CACHE } from "../configuration.ts";
@@ -51,6 +51,7 @@ export function openCache(context: NodeContext): CacheSubsystem {
     clock,
     isReadOnly: backend instanceof OriginCache,
     mayFill: () => machine.featureLevel >= CLIENT_LEVEL,
+    namesFills: () => machine.featureLevel >= WORKER_LEVEL,
   });
   return {
     api,

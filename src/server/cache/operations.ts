@@ -57,16 +57,16 @@ function cacheEntryOperations(register: Register, cache: CacheApi): void {
 function cacheFillOperations(register: Register, cache: CacheApi): void {
   const { fills } = cache;
 
-  register(beginFill, async ({ key, lease: leaseMs, wait: waitMs }, context) => {
+  register(beginFill, async ({ key, lease: leaseMs, wait: waitMs, fill_id: fillId }, context) => {
     const hit = cache.peek(key);
     if (hit !== undefined) return { status: "found" as const, ...entryOutput(key, hit) };
     const start = await cache.explained(
-      fills.begin(key, { newToken: randomId, leaseMs, waitMs, signal: context.signal }),
+      fills.begin(key, { newToken: randomId, leaseMs, waitMs, fillId, signal: context.signal }),
     );
     if (start.type === "found") return { status: start.type, ...entryOutput(key, start.hit) };
     return start.type === "granted"
       ? { status: start.type, key, fill_token: start.token }
-      : { status: start.type, key };
+      : { status: start.type, key, fill_id: cache.namesFills() ? start.fillId : undefined };
   });
 
   register(completeFill, async ({ key, fill_token: token, data, ttl }) => {

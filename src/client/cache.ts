@@ -1,9 +1,11 @@
 import { limits } from "./api/limits.ts";
-import { type Loader, type LoadOptions, Loads } from "./cache/loads.ts";
+import type { Loader } from "./cache/fill.ts";
+import { type LoadOptions, Loads } from "./cache/loads.ts";
 import type { Caller, RequestOptions } from "./caller.ts";
 import { inRange, MufakatError } from "./errors.ts";
 import type { RawJson } from "./json.ts";
 import type { Output } from "./operations.ts";
+import { checkOptions, type Known, requestOptions } from "./options.ts";
 
 export interface CacheEntry<T> {
   readonly value: T;
@@ -14,17 +16,22 @@ export interface CacheEntry<T> {
   readonly expiresInMs: number | undefined;
 }
 
-export interface CacheDeleteOptions extends RequestOptions {
+interface ChangeOptions extends RequestOptions {
   /** The version that the key must have, or "none" for no value. Otherwise the call fails with `version_mismatch`. */
   readonly ifVersion?: string | undefined;
 }
 
-export interface CacheSetOptions extends CacheDeleteOptions {
+export interface CacheDeleteOptions extends ChangeOptions {
+  /** Retry after an unknown outcome. Use it to invalidate: a retry may also delete a later value. */
+  readonly repeatable?: boolean | undefined;
+}
+
+export interface CacheSetOptions extends ChangeOptions {
   /** Without a TTL, the value stays until it is changed or evicted. */
   readonly ttlMs?: number | undefined;
 }
 
-/** One key of the cache. `set` and `delete` are not retried after an unknown outcome: that could undo a later write. */
+/** One key of the cache. A change is not retried after an unknown outcome, because that could undo a later write. */
 export interface CacheKey<T> {
   /**
    * Returns the value, or undefined on a miss. It is never older than the last completed write.
@@ -65,14 +72,15 @@ export interface CacheKey<T> {
    * @returns whether there was a value
    * @example
    * ```ts
-   * await cluster.cache("cart:7").delete();
+   * await cluster.cache("cart:7").delete({ repeatable: true });
    * ```
    */
   delete(options?: CacheDeleteOptions): Promise<boolean>;
 
   /**
    * Returns the value. On a miss, one caller in the cluster runs its loader and the others wait. The result is stored
-   * unless it is undefined or the key was written or deleted meanwhile. A loader's error reaches only its own caller.
+   * unless it is undefined or the key was written or deleted meanwhile. If the load leaves no value, the callers that
+   * waited in one process share the result or the error of one more load.
    *
    * @example
    * ```ts
@@ -96,13 +104,25 @@ export interface CacheMethods {
   cache<T = unknown>(key: string): CacheKey<T>;
 }
 
+const setOptions: Known<CacheSetOptions> = { ...requestOptions, ifVersion: 1, ttlMs: 1 };
+const deleteOptions: Known<CacheDeleteOptions> = { ...requestOptions, ifVersion: 1, repeatable: 1 };
+const loadOptions: Known<LoadOptions> = {
+  ...requestOptions,
+  ttlMs: 1,
+  waitMs: 1,
+  leaseMs: 1,
+  failOpen: 1,
+  onFailOpen: 1,
+};
+
 export function cacheMethods(caller: Caller): CacheMethods {
   const loads = new Loads(caller);
   return { cache: (key) => cacheKey(caller, loads, key) };
 }
 
 function cacheKey<T>(caller: Caller, loads: Loads, key: string): CacheKey<T> {
-  const read: CacheKey<T>["read"] = async (options) => {
+  const read = async (method: string, options?: RequestOptions): Promise<CacheEntry<T> | undefined> => {
+    checkOptions(method, options, requestOptions);
     try {
       const found = await caller.call("cache.read", { key }, options);
       const json = jsonOf(found);
@@ -115,17 +135,22 @@ function cacheKey<T>(caller: Caller, loads: Loads, key: string): CacheKey<T> {
     }
   };
   return {
-    read,
-    get: async (options) => (await read(options))?.value,
+    read: (options) => read("cache.read", options),
+    get: async (options) => (await read("cache.get", options))?.value,
     async set(value, options = {}) {
+      checkOptions("cache.set", options, setOptions);
+      // Any other option of `call` could make the write repeat.
+      const { signal, timeoutMs } = options;
       const input = { key, data: caller.stringify(value), ttl: ttlOf(options), if_version: options.ifVersion };
-      return { version: (await caller.call("cache.write", input, options)).version };
+      return { version: (await caller.call("cache.write", input, { signal, timeoutMs })).version };
     },
     async delete(options) {
+      checkOptions("cache.delete", options, deleteOptions);
       const { status } = await caller.call("cache.delete", { key, if_version: options?.ifVersion }, options);
       return status === "deleted";
     },
     async getOrLoad(loader, options = {}) {
+      checkOptions("cache.getOrLoad", options, loadOptions);
       const found = await loads.getOrLoad(key, loader, ttlOf(options), options);
       // The loader's caller also gets the parsed JSON, so that a Date has the same type on a miss as on a hit.
       return (found && caller.parse(jsonOf(found))) as T;

@@ -8,6 +8,8 @@ import { binaryText, type StoredResponse, toStored } from "./hono/stored-respons
 import { encoder } from "./json.ts";
 import { MIN_TTL_MS } from "./locks/lease.ts";
 import type { Lock, LockOptions } from "./locks/types.ts";
+import { checkOptions } from "./options.ts";
+import { warnOnce } from "./warnings.ts";
 
 export interface CachedOptions {
   readonly ttlMs: number;
@@ -17,7 +19,9 @@ export interface CachedOptions {
   readonly key?: ((c: Context) => string) | undefined;
   /** How long to wait for the cache, or for another request's response, before running the route. Defaults to 2,000. */
   readonly waitMs?: number | undefined;
-  /** Receives the failures of the cache, which the request survives. */
+  /** False makes every request wait for an unavailable cache. By default only those that discover the outage do. */
+  readonly failOpen?: boolean | undefined;
+  /** Receives the failures of the cache, which the request survives. Without it, a lasting one is printed once. */
   readonly onError?: ((error: unknown, c: Context) => void) | undefined;
 }
 
@@ -47,6 +51,7 @@ export function withLock(
   name: NameOf,
   options: Omit<LockOptions, "signal" | "within"> = {},
 ): MiddlewareHandler<{ Variables: { lock: Lock } }> {
+  checkOptions("withLock", options, { ttlMs: 1, waitMs: 1, timeoutMs: 1, shared: 1, value: 1 });
   inRange("ttlMs", options.ttlMs ?? MIN_TTL_MS, MIN_TTL_MS, limits.maxTtlMs);
   inRange("waitMs", options.waitMs ?? 0, 0, Infinity);
   return async (c, next) => {
@@ -89,8 +94,10 @@ export function withLock(
 export function requireFence(
   cluster: Cluster,
   resource: NameOf,
-  { header = "Fencing-Token", timeoutMs }: { readonly header?: string; readonly timeoutMs?: number } = {},
+  options: { readonly header?: string; readonly timeoutMs?: number } = {},
 ): MiddlewareHandler<{ Variables: { fencingToken: number } }> {
+  checkOptions("requireFence", options, { header: 1, timeoutMs: 1 });
+  const { header = "Fencing-Token", timeoutMs } = options;
   return async (c, next) => {
     const text = c.req.header(header);
     const token = Number(text);
@@ -120,6 +127,7 @@ export function requireFence(
  * ```
  */
 export function cached(cluster: Cluster, options: CachedOptions): MiddlewareHandler {
+  checkOptions("cached", options, { ttlMs: 1, vary: 1, key: 1, waitMs: 1, failOpen: 1, onError: 1 });
   inRange("ttlMs", options?.ttlMs, limits.minCacheTtlMs, limits.maxCacheTtlMs);
   inRange("waitMs", options.waitMs ?? 1, 1, limits.maxWaitMs);
   return (c, next) => serveCached(cluster, options, c, next);
@@ -142,28 +150,40 @@ async function serveCached(cluster: Cluster, options: CachedOptions, c: Context,
   const { method, headers } = c.req.raw;
   const isPrivate = BYPASS_HEADERS.some((name) => headers.has(name));
   if (method !== "GET" || isPrivate || /no-store/i.test(headers.get("cache-control") ?? "")) return next();
-  const { ttlMs, vary = [], waitMs: timeoutMs = DEFAULT_WAIT_MS } = options;
+  const { ttlMs, vary = [], waitMs = DEFAULT_WAIT_MS, failOpen = true, onError = warnIfLasting } = options;
+  // The client must give up before the request does. Otherwise it would not learn of the outage.
+  const timeoutMs = failOpen ? Math.ceil(waitMs / 2) : waitMs;
   const entry = cluster.cache<StoredResponse | null | undefined>(await keyOf(c, options));
   const patience = new AbortController();
-  const stopTimer = systemClock.after(timeoutMs, () =>
-    patience.abort(new Error(`No response within ${timeoutMs} ms.`)),
-  );
+  const stopTimer = systemClock.after(waitMs, () => patience.abort(new Error(`No response within ${waitMs} ms.`)));
+  let outage: MufakatError | undefined;
+  const onFailOpen = (error: MufakatError): void => void (outage = error);
   let running: Promise<StoredResponse | undefined> | undefined;
   const load = async (): Promise<StoredResponse | undefined> => {
     patience.signal.throwIfAborted();
     stopTimer();
+    if (outage !== undefined) throw outage;
     const stored = await (running ??= runRoute(c, next, vary));
     if (stored === undefined) await entry.set(null, { ttlMs: Math.min(ttlMs, PASS_MS), timeoutMs });
     return stored;
   };
   try {
-    const stored = await entry.getOrLoad(load, { ttlMs, timeoutMs, signal: patience.signal }).finally(stopTimer);
+    const stored = await entry
+      .getOrLoad(load, { ttlMs, timeoutMs, failOpen, onFailOpen, signal: patience.signal })
+      .finally(stopTimer);
     if (stored && running === undefined) return replay(c, stored);
   } catch (error) {
     await running;
-    options.onError?.(error, c);
+    onError(error, c);
   }
   await (running ?? next());
+}
+
+/** A wrong token would otherwise turn the cache off unnoticed. */
+function warnIfLasting(error: unknown): void {
+  if (error instanceof MufakatError && !error.retryable && !/^(aborted|closed|lock_held)$/.test(error.code)) {
+    warnOnce(`cached() runs its route without the cache: ${error.code}. Its option onError receives the details.`);
+  }
 }
 
 async function keyOf(c: Context, { key, vary = [] }: CachedOptions): Promise<string> {

@@ -6,6 +6,7 @@ import { demand } from "./ledger/encoding.ts";
 import { Identities, type Identity } from "./ledger/identities.ts";
 import { badProof, entryOf, jsonOf, type LedgerEntry, type Parse, type Receipt, receiptOf } from "./ledger/receipt.ts";
 import type { Output } from "./operations.ts";
+import { checkOptions, type Known, requestOptions } from "./options.ts";
 
 export interface ReceiptOptions extends RequestOptions {
   /** The contents of genesis.json. The call then fails with `bad_proof` unless the receipt proves the wanted entry. */
@@ -81,32 +82,47 @@ export interface LedgerMethods {
 
 /** The names that one submission tries while other processes' timestamps conflict with its own. */
 const MAX_NAMES = 8;
+const receiptOptions: Known<ReceiptOptions> = { ...requestOptions, genesis: 1 };
 
 export function ledgerMethods(caller: Caller): LedgerMethods {
   const identities = new Identities(caller.clock);
   const parse: Parse = (json) => caller.parse(json);
+  let clusters = 1;
+  caller.on("replaced", () => clusters++);
   const reader =
     (name: "ledger.entry" | "ledger.proof"): Ledger["entry"] =>
     async (sequence, options = {}) => {
+      checkOptions(name, options, receiptOptions);
       const genesis = await genesisOf(options);
       const { certificate } = await caller.call(name, { sequence }, options);
       await verify(certificate, genesis, "definite", () => certificate.sequence === sequence);
       return receiptOf(certificate, parse);
     };
   const ledger: Ledger = {
-    submit: async (operation, options = {}) =>
-      receiptOf(await submit(caller, identities, caller.stringify(operation), options), parse),
+    async submit(operation, options = {}) {
+      checkOptions("ledger.submit", options, { ...receiptOptions, identity: 1 });
+      return receiptOf(await submit(caller, identities, caller.stringify(operation), options), parse);
+    },
     entry: reader("ledger.entry"),
     proof: reader("ledger.proof"),
     async *entries<T>(options: Parameters<Ledger["entries"]>[0]) {
+      checkOptions("ledger.entries", options, { ...requestOptions, from: 1 });
       let from = options?.from;
+      let firstCluster: number | undefined;
       do {
         const page = await caller.call("ledger.entries", { from }, options);
+        // Otherwise the list would go on with the entries of another ledger.
+        if (clusters !== (firstCluster ??= clusters)) {
+          throw new MufakatError("wrong_cluster", "The cluster was replaced during ledger.entries.");
+        }
         for (const listed of page.entries) yield entryOf<T>(listed, parse);
         from = page.entries.length === 0 ? undefined : page.next;
       } while (from !== undefined);
     },
-    status: (options) => caller.call("ledger.status", {}, options),
+    status(options) {
+      checkOptions("ledger.status", options, requestOptions);
+      return caller.call("ledger.status", {}, options);
+    },
   };
   return { ledger };
 }
@@ -117,6 +133,8 @@ async function submit(
   operation: RawJson,
   options: SubmitOptions,
 ): Promise<Certificate> {
+  const { signal, timeoutMs: budgetMs = caller.timeoutMs } = options;
+  const startMs = caller.clock.monotonicMs();
   const genesis = await genesisOf(options);
   for (let names = 1; ; names++) {
     const identity = options.identity ?? identities.next();
@@ -125,7 +143,8 @@ async function submit(
     if (client === undefined) throw new MufakatError("bad_request", "identity must have a client and a timestamp.");
     try {
       const input = { operation, client, timestamp };
-      const { certificate } = await caller.call("ledger.submit", input, { ...options, repeatable: true });
+      const timeoutMs = names === 1 ? budgetMs : Math.max(1, startMs + budgetMs - caller.clock.monotonicMs());
+      const { certificate } = await caller.call("ledger.submit", input, { signal, timeoutMs, repeatable: true });
       const isWanted = (): boolean =>
         certificate.client === client &&
         certificate.timestamp === timestamp &&

@@ -70,14 +70,15 @@ test("a cache write whose reply is lost is not sent again", async () => {
   expect(await settled(cluster.cache("lost").set(1))).toMatchObject({ code: "outcome_unknown" });
 });
 
-test("more waiting callers than HTTP connections share one load", async () => {
-  let answered = 0;
-  const counted: Fetch = (url, init) => fetch(url, init).finally(() => answered++);
+test("1,000 callers over HTTP share one load and a few requests", async () => {
+  let requests = 0;
+  const counted: Fetch = (url, init) => ((requests += Number(url.includes("/cache"))), fetch(url, init));
   await using cluster = connect(nodes.url("node2"), { transport: "http", fetch: counted });
   let loads = 0;
-  const loader = () => eventually(() => answered > 300 && ++loads, { what: "all callers to miss" });
-  const values = await Promise.all(Array.from({ length: 300 }, () => cluster.cache("crowd").getOrLoad(loader)));
+  const loader = () => eventually(() => requests >= 3 && ++loads, { what: "the other callers to wait" });
+  const values = await Promise.all(Array.from({ length: 1_000 }, () => cluster.cache("crowd").getOrLoad(loader)));
   expect(new Set(values)).toEqual(new Set([1]));
+  expect(requests).toBeLessThan(20);
 });
 
 test("loads survive the death of their node, and never overwrite a later write", async () => {

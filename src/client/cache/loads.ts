@@ -1,12 +1,10 @@
+import { utf8Length } from "../../kernel/utf8.ts";
 import { limits } from "../api/limits.ts";
 import type { Caller, RequestOptions } from "../caller.ts";
-import { sleep } from "../clock.ts";
+import { bindContext } from "../context.ts";
 import { abortError, closedError, inRange, MufakatError } from "../errors.ts";
-import type { RawJson } from "../json.ts";
 import type { Output } from "../operations.ts";
-
-/** @param signal aborts if the call is aborted or the client is closed */
-export type Loader<T> = (signal: AbortSignal) => T | RawJson | PromiseLike<T | RawJson>;
+import { fill, type Load, type Loaded, type Loader, runLoader, settles } from "./fill.ts";
 
 export interface LoadOptions extends RequestOptions {
   /** The TTL of the loaded value. */
@@ -15,144 +13,168 @@ export interface LoadOptions extends RequestOptions {
   readonly waitMs?: number | undefined;
   /** How long the other callers wait if this process dies while it loads. Defaults to 10,000. */
   readonly leaseMs?: number | undefined;
+  /**
+   * While the cache is unavailable, run the loader at once and store nothing. `timeoutMs` then defaults to 1,000, and
+   * only the calls that discover the outage wait that long.
+   */
+  readonly failOpen?: boolean | undefined;
+  /** Receives the cause, just before the loader runs because of `failOpen`. */
+  readonly onFailOpen?: ((error: MufakatError) => void) | undefined;
 }
 
-interface Fill {
-  readonly key: string;
-  readonly fill_token: string;
+interface Call extends Load {
+  readonly options: LoadOptions;
+  /** The end of `waitMs`. */
+  readonly untilMs: number;
+  /** The end of the present step's wait. `timeoutMs` counts from here. */
+  stepEndMs: number;
+  /** The fill that the call waits for. Empty if the nodes do not name their fills. */
+  fillId?: string | undefined;
 }
 
-type Begun = Output<"cache.beginFill">;
-type Loaded = Pick<Output<"cache.read">, "data" | "content"> | undefined;
+type Reply = Output<"cache.beginFill"> | { readonly status: "failed"; readonly error: MufakatError };
+
+/** One request, which the concurrent calls for a key share. */
+interface Round {
+  /** The number of calls that had begun when it was sent. Later ones must not take its value (rule C1). */
+  readonly calls: number;
+  readonly dueMs: number;
+  readonly reply: Promise<Reply>;
+  /** The load that one of its calls has started because of the reply, and that call's signal. */
+  load?: readonly [Promise<Loaded>, AbortSignal | undefined];
+}
 
 const DEFAULT_WAIT_MS = 60_000;
 const DEFAULT_LEASE_MS = 10_000;
+const FAIL_OPEN_MS = 1_000;
 /** The longest wait of one request. Short, because the runtime may queue an extension behind waiting requests. */
 const POLL_MS = 2_000;
-/** The time for giving a token back. If that fails, the token expires. */
-const CANCEL_MS = 2_000;
 
-/** Runs one client's `getOrLoad` calls on the cache's fill tokens. */
+/**
+ * Runs one client's `getOrLoad` calls on the cache's fill tokens. Each call runs its own loop, so a loader runs in its
+ * caller's context.
+ *
+ * A call waits for at most two loads. If the first leaves no value, the calls that waited for it share the outcome of one
+ * more. If another process has taken the token for that, this one loads beside it, because it could not see that load fail.
+ */
 export class Loads {
-  /**
-   * For each key with a waiting request, the other callers to wake when it ends. Otherwise the callers' requests could
-   * occupy all HTTP connections, and the loader could not store its value.
-   */
-  private readonly followers = new Map<string, Set<() => void>>();
+  private readonly rounds = new Map<string, Round>();
+  private calls = 0;
+  /** Why the cache is unavailable, until a probe finds that it answers. */
+  private outage: MufakatError | undefined;
+  private isProbing = false;
 
   constructor(private readonly caller: Caller) {}
 
   /** @param ttl in seconds */
-  async getOrLoad(
-    key: string,
-    loader: Loader<unknown>,
-    ttl: number | undefined,
-    options: LoadOptions,
-  ): Promise<Loaded> {
+  getOrLoad(key: string, loader: Loader<unknown>, ttl: number | undefined, options: LoadOptions): Promise<Loaded> {
     const { caller } = this;
+    const { signal, failOpen, timeoutMs = Math.min(caller.timeoutMs, failOpen ? FAIL_OPEN_MS : Infinity) } = options;
     if (typeof loader !== "function") throw new MufakatError("bad_request", "The loader must be a function.");
+    // No node checks the key during an outage.
+    if (failOpen) inRange("The key's length", typeof key === "string" ? utf8Length(key) : 0, 1, limits.maxNameBytes);
+    inRange("timeoutMs", timeoutMs, 1, limits.maxRetryMs);
     const leaseMs = inRange("leaseMs", options.leaseMs ?? DEFAULT_LEASE_MS, limits.minTtlMs, limits.maxFillMs);
-    const untilMs = caller.clock.monotonicMs() + inRange("waitMs", options.waitMs ?? DEFAULT_WAIT_MS, 0, Infinity);
-    const repeatable = { ...options, repeatable: true };
-    const begin = (waitMs: number): Promise<Begun> =>
-      caller.call("cache.beginFill", { key, lease: leaseMs / 1000, wait: waitMs / 1000 }, repeatable);
-    let begun = await begin(0);
-    while (begun.status === "loading") {
-      const waitMs = Math.min(POLL_MS, untilMs - caller.clock.monotonicMs());
-      if (waitMs <= 0) throw new MufakatError("lock_held", "Another caller is still loading the value after waitMs.");
-      begun = await this.wait(key, waitMs, begin, options.signal);
-    }
-    if (begun.status === "found") return begun;
-    const fill = { key, fill_token: begun.fill_token };
-    const data = await this.load(fill, loader, leaseMs, options.signal);
-    if (data === undefined) return undefined;
-    await caller.call("cache.completeFill", { ...fill, data, ttl }, repeatable).catch(async (error: MufakatError) => {
-      if (error.code === "stale_token") return;
-      await this.cancel(fill);
-      // The value is good without the cache, but a value that can never be stored is the caller's mistake.
-      if (!error.retryable) throw error;
-    });
-    return { data };
+    const stepEndMs = caller.clock.monotonicMs();
+    const untilMs = stepEndMs + inRange("waitMs", options.waitMs ?? DEFAULT_WAIT_MS, 0, Infinity);
+    return this.run({ key, loader, ttl, leaseMs, timeoutMs, signal, options, untilMs, stepEndMs });
   }
 
-  /** Callers share a wait but never a reply, which may be older than a write that preceded the later call (rule C1). */
-  private async wait(
-    key: string,
-    waitMs: number,
-    begin: (waitMs: number) => Promise<Begun>,
-    signal: AbortSignal | undefined,
-  ): Promise<Begun> {
-    const followers = this.followers.get(key);
-    if (followers === undefined) {
-      this.followers.set(key, new Set());
-      return begin(waitMs).finally(() => {
-        this.followers.get(key)?.forEach((wake) => wake());
-        this.followers.delete(key);
-      });
-    }
-    await new Promise<void>((resolve) => {
-      const wake = (): void => {
-        stopTimer();
-        signal?.removeEventListener("abort", wake);
-        resolve();
-      };
-      const stopTimer = this.caller.clock.after(signal?.aborted === true ? 0 : waitMs, wake);
-      signal?.addEventListener("abort", wake);
-      followers.add(wake);
-    });
-    return begin(0);
-  }
-
-  /** Runs the loader while it extends the token. Gives the token back unless there is a value to store. */
-  private async load(
-    fill: Fill,
-    loader: Loader<unknown>,
-    leaseMs: number,
-    signal: AbortSignal | undefined,
-  ): Promise<RawJson | undefined> {
+  private async run(call: Call): Promise<Loaded> {
     const { caller } = this;
-    const [loading, extending] = [new AbortController(), new AbortController()];
-    const abort = (): void => signal && loading.abort(abortError(signal));
-    let cancelled: Promise<unknown> | undefined;
-    const close = (): Promise<unknown> => {
-      loading.abort(closedError());
-      return (cancelled ??= this.cancel(fill));
-    };
-    let data: RawJson | undefined;
-    try {
-      signal?.addEventListener("abort", abort);
-      caller.closers.leases.add(close);
-      void this.keepAlive(fill, leaseMs, extending.signal);
-      const value = await new Promise((resolve, reject) => {
-        if (signal?.aborted === true) throw abortError(signal);
-        loading.signal.addEventListener("abort", () => reject(loading.signal.reason));
-        Promise.resolve(loader(loading.signal)).then(resolve, reject);
-      });
-      if (value !== undefined) data = caller.stringify(value);
-      return data;
-    } finally {
-      extending.abort();
-      signal?.removeEventListener("abort", abort);
-      if (data === undefined) await (cancelled ??= this.cancel(fill));
-      caller.closers.leases.delete(close);
-    }
-  }
-
-  /** Stops after `maxFillMs`, so that a loader that hangs does not block its key indefinitely. */
-  private async keepAlive(fill: Fill, leaseMs: number, signal: AbortSignal): Promise<void> {
-    const { caller } = this;
-    const untilMs = caller.clock.monotonicMs() + limits.maxFillMs - leaseMs;
-    while (caller.clock.monotonicMs() < untilMs) {
-      try {
-        await sleep(caller.clock, leaseMs / 3, signal);
-        await caller.call("cache.extendFill", { ...fill, lease: leaseMs / 1000 }, { signal, repeatable: true });
-      } catch (error) {
-        if (!(error as MufakatError).retryable) return;
+    const { clock } = caller;
+    const { signal, timeoutMs, untilMs } = call;
+    const { failOpen } = call.options;
+    const number = ++this.calls;
+    let hasWaited = false;
+    for (;;) {
+      if (signal?.aborted === true) throw abortError(signal);
+      if (failOpen && this.outage && !caller.isClosing) return this.failOpen(call, this.outage);
+      const { fillId } = call;
+      const isWaiting = fillId !== undefined;
+      const dueMs = call.stepEndMs + timeoutMs;
+      const lane = `${!failOpen} ${fillId} ${call.key}`;
+      const joined = this.rounds.get(lane);
+      const round = joined ?? this.ask(lane, call);
+      const follow = (work: Promise<unknown>, endMs: number): Promise<boolean> =>
+        settles(clock, work, endMs - clock.monotonicMs(), signal);
+      const isAnswered = !joined || (await follow(round.reply, isWaiting ? untilMs : dueMs));
+      const reply = isAnswered ? await round.reply : failed(lateError(call, isWaiting));
+      const nowMs = clock.monotonicMs();
+      if (reply.status === "failed") {
+        const { error } = reply;
+        if (failOpen && error.retryable) return this.failOpen(call, (this.outage = error));
+        // Another call's signal or earlier deadline is no reason to fail this one.
+        const isForeign = error.retryable ? dueMs > round.dueMs + timeoutMs / 10 : error.code === "aborted";
+        if (joined && isAnswered && isForeign) continue;
+        throw error;
       }
+      const isFresh = number <= round.calls;
+      if (reply.status === "found" && isFresh) return reply;
+      const isReplaced = reply.status === "loading" && fillId && reply.fill_id !== fillId;
+      if (!round.load && (isReplaced || reply.status === "granted")) {
+        const load =
+          reply.status === "granted" ? fill(caller, call, reply.fill_token, dueMs - nowMs) : runLoader(caller, call);
+        round.load = [load, signal];
+        return load;
+      }
+      if (round.load && hasWaited) {
+        const [load, loadSignal] = round.load;
+        if (!(await follow(load, untilMs))) throw lateError(call, true);
+        if (loadSignal?.aborted !== true) return load;
+      }
+      hasWaited ||= reply.status !== "found";
+      call.fillId = reply.status === "loading" && isFresh ? (reply.fill_id ?? "") : undefined;
+      if (call.fillId !== undefined && nowMs >= untilMs) throw lateError(call, true);
+      // While the client closes, a handler may still wait for a short load.
+      if (call.fillId !== undefined && isWaiting && caller.isClosing) throw closedError();
+      call.stepEndMs = Math.min(untilMs, clock.monotonicMs() + (call.fillId === undefined ? 0 : POLL_MS));
     }
   }
 
-  private cancel(fill: Fill): Promise<unknown> {
-    return this.caller.call("cache.cancelFill", fill, { repeatable: true, timeoutMs: CANCEL_MS }).catch(() => {});
+  private ask(lane: string, { key, leaseMs, timeoutMs, signal, options, stepEndMs, fillId }: Call): Round {
+    const waitMs = stepEndMs - this.caller.clock.monotonicMs();
+    const input = { key, lease: leaseMs / 1000, wait: Math.max(0, waitMs) / 1000, fill_id: fillId || undefined };
+    const reply = this.caller
+      .call("cache.beginFill", input, {
+        signal,
+        timeoutMs: Math.max(1, timeoutMs + Math.min(0, waitMs)),
+        repeatable: true,
+        retryMs: options.failOpen ? 0 : undefined,
+      })
+      .catch(failed)
+      .finally(() => this.rounds.delete(lane));
+    const round = { calls: this.calls, dueMs: stepEndMs + timeoutMs, reply };
+    this.rounds.set(lane, round);
+    return round;
   }
+
+  /** A loader without a token stores nothing, so it cannot undo a write that it has missed. */
+  private failOpen(call: Call, outage: MufakatError): Promise<Loaded> {
+    if (!this.isProbing) void this.probe(call.key);
+    bindContext(call.options.onFailOpen)?.(outage);
+    return runLoader(this.caller, call);
+  }
+
+  /** A lasting refusal ends the outage too, so that the next call reports it. */
+  private async probe(key: string): Promise<void> {
+    this.isProbing = true;
+    this.outage = await this.caller.call("cache.read", { key }, { attemptMs: FAIL_OPEN_MS }).then(
+      () => undefined,
+      (error: MufakatError) => (error.retryable ? error : undefined),
+    );
+    this.isProbing = false;
+  }
+}
+
+function failed(error: MufakatError): Reply {
+  return { status: "failed", error };
+}
+
+/** Why a call has stopped waiting for a request or a load that it shares. */
+function lateError({ key, signal }: Call, isWaiting: boolean): MufakatError {
+  if (signal?.aborted === true) return abortError(signal);
+  return isWaiting
+    ? new MufakatError("lock_held", `Another caller is still loading "${key}" after waitMs.`)
+    : new MufakatError("no_connection", `No node answered for "${key}" in time.`, { retryable: true });
 }

@@ -1,6 +1,7 @@
 import { messageOf, MufakatError } from "../errors.ts";
 import { RawJson } from "../json.ts";
 import type { Output } from "../operations.ts";
+import { checkOptions } from "../options.ts";
 import { bytesOf, type Certificate, checkCertificate, type Genesis, readGenesis } from "./certificate.ts";
 import { demand, toHex } from "./encoding.ts";
 
@@ -52,6 +53,7 @@ export async function verifyReceipt<T = unknown>(
   genesis: Genesis | string,
   options: { readonly parse?: ((text: string) => unknown) | undefined } = {},
 ): Promise<LedgerEntry<T>> {
+  checkOptions("verifyReceipt", options, { parse: 1 });
   const trusted = await readGenesis(genesis);
   const parse: Parse = ({ text }) => (options.parse ?? JSON.parse)(text);
   try {

@@ -1,7 +1,8 @@
 import { expect, test } from "bun:test";
+import { AsyncLocalStorage } from "node:async_hooks";
 import type { CacheKey } from "../../../src/client/cache.ts";
 import type { LoadOptions } from "../../../src/client/cache/loads.ts";
-import { RawJson } from "../../../src/client/index.ts";
+import { RawJson, type TraceHook } from "../../../src/client/index.ts";
 import { limits } from "../../../src/kernel/limits.ts";
 import { eventually } from "../../support/eventually.ts";
 import { type ClientSubject, uniqueName } from "./subject.ts";
@@ -22,6 +23,7 @@ export function describeArea(subject: ClientSubject): void {
   describeValues(subject);
   describeLoads(subject);
   describeFailedLoads(subject);
+  describeSharedLoads(subject);
 }
 
 function describeValues(subject: ClientSubject): void {
@@ -145,12 +147,12 @@ function describeFailedLoads(subject: ClientSubject): void {
     await using other = subject.connect();
     const name = uniqueName();
     const controller = new AbortController();
-    const load = await startLoad(cluster.cache(name), { signal: controller.signal });
+    const load = await startLoad(cluster.cache(name), { signal: controller.signal, leaseMs: limits.maxFillMs });
     if (code === "aborted") controller.abort();
     else await cluster.close();
     expect(await load.result).toMatchObject({ code });
     expect(load.signal.aborted).toBe(true);
-    expect(await other.cache(name).getOrLoad(() => "next", { waitMs: 0 })).toBe("next");
+    expect(await other.cache(name).getOrLoad(() => "next", { waitMs: 30_000 })).toBe("next");
   });
 
   test("an abort ends waiting callers without affecting the others", async () => {
@@ -163,5 +165,73 @@ function describeFailedLoads(subject: ClientSubject): void {
     expect(await Promise.all(aborted)).toMatchObject([{ code: "aborted" }, { code: "aborted" }]);
     load.resolve(1);
     expect([await load.result, await patient]).toEqual([1, 1]);
+  });
+}
+
+function describeSharedLoads(subject: ClientSubject): void {
+  test.each(["throws", "returns undefined"])("40 callers of a loader that %s wait for two loads", async (kind) => {
+    await using cluster = subject.connect();
+    const key = cluster.cache(uniqueName());
+    let loads = 0;
+    const loader = () => (++loads && kind === "throws" ? Promise.reject(loads) : undefined);
+    const outcomes = await Promise.all(Array.from({ length: 40 }, () => settled(key.getOrLoad(loader))));
+    expect([loads, ...outcomes.slice(0, 2), outcomes[39]]).toEqual(kind === "throws" ? [2, 1, 2, 2] : [2]);
+  });
+
+  test("clients that waited for a failed load do not wait for each other", async () => {
+    await using first = subject.connect();
+    const name = uniqueName();
+    const load = await startLoad(first.cache(name));
+    let requests = 0;
+    let running = 0;
+    const trace: TraceHook = (operation, call) => ((requests += Number(operation === "cache.beginFill")), call());
+    const loader = async () => void (running++, await eventually(() => running === 3, { what: "three loads at once" }));
+    const others = [1, 2, 3].map(() => subject.connect({ trace }));
+    const calls = others.map((other) => other.cache(name).getOrLoad(loader));
+    await eventually(() => requests >= 6, { what: "the clients to wait" });
+    load.resolve(undefined);
+    expect(await Promise.all(calls)).toEqual([undefined, undefined, undefined]);
+    await Promise.all(others.map((other) => other.close()));
+  });
+
+  test("a caller does not share a load that began before its call (rule C1)", async () => {
+    await using cluster = subject.connect();
+    const key = cluster.cache(uniqueName());
+    const first = key.getOrLoad(() => undefined);
+    const starting = startLoad(key);
+    const early = key.getOrLoad(unused);
+    const second = await starting;
+    await key.delete();
+    const late = key.getOrLoad(() => "new");
+    second.resolve("old");
+    expect(await Promise.all([first, early, late, late.then(() => key.get())])).toEqual([
+      undefined,
+      "old",
+      "new",
+      "new",
+    ]);
+  });
+
+  test("the abort of a shared load's caller does not reach the others", async () => {
+    await using cluster = subject.connect();
+    const key = cluster.cache(uniqueName());
+    const controller = new AbortController();
+    const calls = [
+      key.getOrLoad(() => undefined),
+      settled(key.getOrLoad(() => (controller.abort(), new Promise(() => {})), { signal: controller.signal })),
+      key.getOrLoad(() => "third"),
+    ];
+    expect(await Promise.all(calls)).toMatchObject([undefined, { code: "aborted" }, "third"]);
+  });
+
+  test("a loader runs in its own caller's context, and its changes stay there", async () => {
+    await using cluster = subject.connect();
+    const key = cluster.cache(uniqueName());
+    const tenant = new AsyncLocalStorage<string>();
+    const seen: unknown[] = [];
+    const loader = (): void => (seen.push(tenant.getStore()), tenant.enterWith("leaked"));
+    const call = (name: string) => tenant.run(name, () => key.getOrLoad(loader).then(() => tenant.getStore()));
+    expect(await Promise.all(["a", "b", "c"].map(call))).toEqual(["a", "b", "c"]);
+    expect(seen).toEqual(["a", "b"]);
   });
 }

@@ -1,0 +1,115 @@
+import { onAbort } from "../abort.ts";
+import { limits } from "../api/limits.ts";
+import type { Caller } from "../caller.ts";
+import { type Clock, sleep } from "../clock.ts";
+import { bindContext } from "../context.ts";
+import { abortError, closedError, type MufakatError } from "../errors.ts";
+import type { RawJson } from "../json.ts";
+import type { Output } from "../operations.ts";
+
+/** @param signal aborts if the call is aborted or the client is closed */
+export type Loader<T> = (signal: AbortSignal) => T | RawJson | PromiseLike<T | RawJson>;
+
+export type Loaded = Pick<Output<"cache.read">, "data" | "content"> | undefined;
+
+/** One call of `getOrLoad`. */
+export interface Load {
+  readonly key: string;
+  readonly loader: Loader<unknown>;
+  /** In seconds. */
+  readonly ttl: number | undefined;
+  readonly leaseMs: number;
+  readonly timeoutMs: number;
+  readonly signal: AbortSignal | undefined;
+}
+
+/** The time for giving a token back. If that fails, the token expires. */
+const CANCEL_MS = 2_000;
+
+/** Runs the loader, and stores nothing. */
+export function runLoader(caller: Caller, { loader, signal }: Load): Promise<Loaded> {
+  const loading = new AbortController();
+  const stopListening = onAbort(signal, () => signal && loading.abort(abortError(signal)));
+  const close = async (): Promise<void> => loading.abort(closedError());
+  caller.closers.leases.add(close);
+  return new Promise((resolve, reject) => {
+    if (signal?.aborted === true) throw abortError(signal);
+    onAbort(loading.signal, () => reject(loading.signal.reason));
+    Promise.resolve(bindContext(loader)(loading.signal)).then(resolve, reject);
+  })
+    .then((value) => (value === undefined ? value : { data: caller.stringify(value) }))
+    .finally(() => {
+      stopListening();
+      caller.closers.leases.delete(close);
+    });
+}
+
+/**
+ * Runs the loader while it extends the fill token. Then stores the value, or gives the token back.
+ *
+ * @param restMs how long the call waits for that last step, which then goes on in the background
+ */
+export async function fill(caller: Caller, load: Load, token: string, restMs: number): Promise<Loaded> {
+  const input = { key: load.key, fill_token: token };
+  const extending = new AbortController();
+  let cancelled: Promise<unknown> | undefined;
+  const cancel = (): Promise<unknown> =>
+    (cancelled ??= caller.call("cache.cancelFill", input, { repeatable: true, timeoutMs: CANCEL_MS }).catch(() => {}));
+  const store = async (data: unknown): Promise<unknown> =>
+    caller
+      .call("cache.completeFill", { ...input, data, ttl: load.ttl }, { repeatable: true, timeoutMs: load.timeoutMs })
+      .catch(async (error: MufakatError) => {
+        if (error.code === "stale_token") return;
+        // The value is good without the cache, but a value that can never be stored is the caller's mistake.
+        if (!error.retryable) refusal = error;
+        await cancel();
+      });
+  let refusal: MufakatError | undefined;
+  let loaded: Loaded;
+  caller.closers.leases.add(cancel);
+  void keepAlive(caller, input, load.leaseMs, extending.signal);
+  try {
+    loaded = await runLoader(caller, load);
+  } finally {
+    extending.abort();
+    const ending = (loaded ? store(loaded.data) : cancel()).then(() => caller.closers.leases.delete(cancel));
+    await settles(caller.clock, ending, restMs, load.signal);
+  }
+  if (refusal) throw refusal;
+  return loaded;
+}
+
+/** Stops after `maxFillMs`, so that a loader that hangs does not block its key indefinitely. */
+async function keepAlive(
+  caller: Caller,
+  input: { readonly key: string; readonly fill_token: string },
+  leaseMs: number,
+  signal: AbortSignal,
+): Promise<void> {
+  const untilMs = caller.clock.monotonicMs() + limits.maxFillMs - leaseMs;
+  while (caller.clock.monotonicMs() < untilMs) {
+    try {
+      await sleep(caller.clock, leaseMs / 3, signal);
+      await caller.call("cache.extendFill", { ...input, lease: leaseMs / 1000 }, { signal, repeatable: true });
+    } catch (error) {
+      if (!(error as MufakatError).retryable) return;
+    }
+  }
+}
+
+/** @returns whether the work ended before the time was up or the signal aborted */
+export function settles(clock: Clock, work: Promise<unknown>, ms: number, signal?: AbortSignal): Promise<boolean> {
+  return new Promise((resolve) => {
+    const end = (isSettled: boolean): void => {
+      stopTimer();
+      stopListening();
+      resolve(isSettled);
+    };
+    // A timer of more than 24 days would fire at once.
+    const stopTimer = clock.after(Math.min(ms, limits.maxTtlMs), () => end(false));
+    const stopListening = onAbort(signal, () => end(false));
+    const settled = (): void => end(true);
+    work.then(settled, settled);
+    if (signal?.aborted === true) end(false);
+  });
+}

@@ -3,7 +3,8 @@ import { ApiError } from "../../src/api/errors.ts";
 import { Caller } from "../../src/client/caller.ts";
 import { systemClock } from "../../src/client/clock.ts";
 import { MufakatError } from "../../src/client/errors.ts";
-import { fetchFailure, replyFailure } from "../../src/client/http-transport.ts";
+import { type Effect, fetchOnce, type HttpRequest } from "../../src/client/fetch-once.ts";
+import { replyFailure } from "../../src/client/http-transport.ts";
 import type { OperationName } from "../../src/client/operations.ts";
 import type { Link } from "../../src/client/transport.ts";
 import { limits } from "../../src/kernel/limits.ts";
@@ -36,16 +37,17 @@ const SLACK_MS = 10_000;
  * @throws {ApiError} if no node answers, or the outcome is unknown
  */
 export async function forward(
-  { nodes: urls, clusterToken }: Upstream,
+  { nodes, clusterToken }: Upstream,
   request: Request,
   forwarding: Forwarding,
 ): Promise<Response> {
   const { name, waitMs, repeatable } = forwarding;
+  const urls = nodes.map((node) => new URL(node).origin);
   const headers = new Headers(forwarding.headers);
   if (clusterToken !== undefined) headers.set("authorization", `Bearer ${clusterToken}`);
   const { method, url, signal } = request;
   const body = method === "GET" || method === "HEAD" ? null : await bodyBytes(request);
-  const relay = new Relay(name, url.slice(new URL(url).origin.length), { method, headers, body });
+  const relay = new Relay(name, url.slice(new URL(url).origin.length), { method, headers, body }, repeatable);
   const transport = async (node: string): Promise<Link> => relay.linkTo(node);
   const caller = new Caller({ urls, transport, clock: systemClock, discover: false, timeoutMs: limits.maxRetryMs });
   try {
@@ -82,7 +84,8 @@ class Relay {
   constructor(
     private readonly name: OperationName,
     private readonly target: string,
-    private readonly init: RequestInit,
+    private readonly init: HttpRequest,
+    private readonly isRepeatable: boolean,
   ) {}
 
   linkTo(url: string): Link {
@@ -92,8 +95,14 @@ class Relay {
       send: ({ name, route, resolve, reject }) => {
         const withdrawal = new AbortController();
         // Any other operation is the client's probe of a silent node.
-        const [target, init] = name === this.name ? [this.target, this.init] : [route.path, {}];
-        this.exchange(url, target, { ...init, signal: withdrawal.signal }).then(resolve, reject);
+        const [target, init] = name === this.name ? [this.target, this.init] : [route.path, { method: "GET" }];
+        const change = this.isRepeatable ? "change" : "unsafe";
+        this.exchange(
+          url,
+          target,
+          { ...init, signal: withdrawal.signal },
+          route.isRead === true ? "read" : change,
+        ).then(resolve, reject);
         return () => withdrawal.abort();
       },
       close: () => {},
@@ -106,15 +115,8 @@ class Relay {
     return this.refusals.findLast(({ error }) => error.url === url && error.code === code)?.reply;
   }
 
-  private async exchange(url: string, target: string, init: RequestInit): Promise<Response> {
-    let response: Response;
-    let bytes: Uint8Array<ArrayBuffer>;
-    try {
-      response = await fetch(new URL(url).origin + target, { ...init, redirect: "manual" });
-      bytes = new Uint8Array(await response.arrayBuffer());
-    } catch (error) {
-      throw fetchFailure(url, error);
-    }
+  private async exchange(url: string, target: string, init: HttpRequest, effect: Effect): Promise<Response> {
+    const [response, bytes] = await fetchOnce(fetch, url, target, init, effect);
     const { status, headers } = response;
     const reply = new Response(bytes.length === 0 ? null : bytes, { status, headers });
     if (status < 500) return reply;

@@ -15,7 +15,7 @@ export interface Clock {
   random(): number;
 }
 
-const { setImmediate: immediately } = globalThis as { setImmediate?: (run: () => void) => unknown };
+let { setImmediate: immediately } = globalThis as { setImmediate?: (run: () => void) => unknown };
 
 export const systemClock: Clock = {
   monotonicMs: () => performance.now(),
@@ -24,7 +24,15 @@ export const systemClock: Clock = {
     const timer = setTimeout(run, Math.max(0, delayMs));
     return () => clearTimeout(timer);
   },
-  defer: (run) => void (immediately ?? queueMicrotask)(run),
+  defer(run) {
+    try {
+      (immediately ?? queueMicrotask)(run);
+    } catch {
+      // The Edge runtime of Next.js has a `setImmediate` that throws.
+      immediately = undefined;
+      queueMicrotask(run);
+    }
+  },
   random: () => Math.random(),
 };
 

@@ -5,10 +5,11 @@ import { type Cluster, clusterOver } from "./cluster.ts";
 import type { ConnectionState } from "./connection-watch.ts";
 import { bindContext } from "./context.ts";
 import { inRange, MufakatError } from "./errors.ts";
-import { type Fetch, httpTransport } from "./http-transport.ts";
+import { httpTransport } from "./http-transport.ts";
 import { encoder } from "./json.ts";
 import { checkOptions, type Known } from "./options.ts";
-import { networkOf, processName } from "./runtime.ts";
+import { perRequest } from "./per-request.ts";
+import { type Fetch, isWorkerd, networkOf, processName } from "./runtime.ts";
 import { type SocketClass, socketTransport } from "./socket-transport.ts";
 import type { Link, Transport } from "./transport.ts";
 import { warn } from "./warnings.ts";
@@ -92,19 +93,22 @@ export function connect(
     throw badOption("`ca` needs https:// addresses.");
   if (ca?.includes("-----BEGIN") === false) throw badOption("`ca` must be the text of ca.pem, not its path.");
   if (closeTimeoutMs !== undefined) inRange("closeTimeoutMs", closeTimeoutMs, 0, limits.maxVisibilityMs);
-  const caller = new Caller({
-    ...options,
-    urls,
-    clock,
-    name: nameOf(options),
-    namesCalls: true,
-    transport: transportOf(options, clock),
-    // A span needs the context of its call, but what the hook enters must not stay in that context.
-    trace: trace && ((operation, call) => bindContext(trace)(operation, call)),
-    onConnectionChange: options.onConnectionChange && detached(options.onConnectionChange),
-  });
-  caller.on("replaced", detached(onClusterReplaced));
-  return clusterOver(caller);
+  const create = (): Cluster => {
+    const caller = new Caller({
+      ...options,
+      urls,
+      clock,
+      name: nameOf(options),
+      namesCalls: true,
+      transport: transportOf(options, clock),
+      // A span needs the context of its call, but what the hook enters must not stay in that context.
+      trace: trace && ((operation, call) => bindContext(trace)(operation, call)),
+      onConnectionChange: options.onConnectionChange && detached(options.onConnectionChange),
+    });
+    caller.on("replaced", detached(onClusterReplaced));
+    return clusterOver(caller);
+  };
+  return isWorkerd ? perRequest(create) : create();
 }
 
 function nameOf({ name }: ConnectOptions): string {

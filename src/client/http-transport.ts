@@ -1,11 +1,11 @@
 import { limits } from "./api/limits.ts";
 import type { Clock } from "./clock.ts";
-import { connectionError, messageOf, MufakatError, type Refusal, refusalError } from "./errors.ts";
+import { MufakatError, type Refusal, refusalError } from "./errors.ts";
+import { type Effect, fetchFailure, fetchOnce, openingFailure } from "./fetch-once.ts";
 import { encoder, keepJson, printJson } from "./json.ts";
 import { routes } from "./operations.ts";
-import type { Attempt, ClusterView, Transport } from "./transport.ts";
-
-export type Fetch = (url: string, init: RequestInit) => Promise<Response>;
+import type { Fetch } from "./runtime.ts";
+import type { Attempt, ClusterView, Route, Transport } from "./transport.ts";
 
 interface HttpOptions {
   readonly clock: Clock;
@@ -68,14 +68,8 @@ async function exchange(
   classify: typeof fetchFailure = fetchFailure,
 ): Promise<unknown> {
   const { target, ...request } = requestOf(call, options.token);
-  let response: Response;
-  let bytes: Uint8Array;
-  try {
-    response = await (options.fetch ?? fetch)(url + target, { ...request, signal, redirect: "manual" });
-    bytes = new Uint8Array(await response.arrayBuffer());
-  } catch (error) {
-    throw classify(url, error);
-  }
+  const send = options.fetch ?? fetch;
+  const [response, bytes] = await fetchOnce(send, url, target, { ...request, signal }, effectOf(call.route), classify);
   const { status, headers } = response;
   if (headers.has("mufakat-served-by")) return contentOutput(call.input["key"], headers, bytes);
   const output = parseObject(bytes);
@@ -84,37 +78,10 @@ async function exchange(
   return output;
 }
 
-/** Classifies an error that `fetch` threw. */
-export function fetchFailure(url: string, error: unknown): MufakatError {
-  const text = errorText(error);
-  // In these cases the request was never sent.
-  const why = /connection ?refused|ECONNREFUSED/i.test(text) ? "connection refused" : certificateFault(text);
-  return connectionError(url, why ?? messageOf((error as Error).cause ?? error), why ? "definite" : "unknown");
-}
-
-/** Classifies the failure of a first request. Waiting does not cure a wrong certificate or scheme. */
-export function openingFailure(url: string, error: unknown): MufakatError {
-  const text = errorText(error);
-  const why = /WRONG_VERSION|EPROTO|InvalidContentType/.test(text)
-    ? "this port has no TLS; use http://, or the node's TLS port"
-    : certificateFault(text);
-  if (why) return new MufakatError("no_connection", `${url} failed the TLS handshake: ${why}.`, { url });
-  return url.startsWith("http:") && /ECONNRESET|UND_ERR_SOCKET/.test(text)
-    ? connectionError(url, "it closed the connection; if it requires TLS, use https://", "definite")
-    : fetchFailure(url, error);
-}
-
-/** Matches the codes of Node and Bun, and the messages of Deno. */
-function certificateFault(text: string): string | undefined {
-  if (/CERT_ALTNAME|not valid for name/.test(text)) {
-    return 'its certificate lacks this host name; add it with "mufakat certs renew --names"';
-  }
-  if (/CERT_HAS_EXPIRED|CERT_NOT_YET|certificate expired/.test(text)) {
-    return "its certificate has expired or is not valid yet; renew it, or correct this machine's clock";
-  }
-  return /UNABLE_TO_(VERIFY|GET_ISSUER)|SELF_SIGNED_CERT|CERT_SIGNATURE|invalid peer certificate/.test(text)
-    ? "its certificate is not trusted; name the cluster's ca.pem in NODE_EXTRA_CA_CERTS (Deno: DENO_CERT; CLI: --ca)"
-    : undefined;
+/** The client's own code recovers from an unknown outcome of the operations that wait. */
+function effectOf({ isRead, takesId, takesKey, wait }: Route): Effect {
+  if (isRead === true) return "read";
+  return (takesId ?? takesKey ?? wait) === undefined ? "unsafe" : "change";
 }
 
 /** Classifies a response that has no output. */
@@ -211,13 +178,4 @@ function contentOutput(key: unknown, headers: Headers, bytes: Uint8Array): objec
 function foreignReply(url: string, status: number): MufakatError {
   const message = `${url} answered ${status}, but is not a compatible mufakat node.`;
   return new MufakatError("bad_reply", message, { url, outcome: "unknown", retryable: status >= 500 });
-}
-
-/**
- * Joins the codes and messages of an error and its causes, which each runtime fills differently.
- * It leaves out URLs. Otherwise a lock's name could make a lost reply look like a refused connection.
- */
-function errorText(error: unknown): string {
-  const { code = "", message = "", cause } = (error ?? {}) as { code?: string; message?: string; cause?: unknown };
-  return `${code} ${message} ${cause ? errorText(cause) : ""}`.replace(/https?:\S+/g, "");
 }

@@ -5,7 +5,8 @@ import { randomId } from "./clock.ts";
  * unfinished sequence. The cluster forgets the results below it, and refuses late copies of those requests.
  */
 export class RequestIds {
-  private readonly client = randomId();
+  /** Drawn on first use, because workerd forbids random numbers at module scope. */
+  private client: number | undefined;
   private readonly unfinished = new Set<number>();
   private next = 1;
   private floor = 1;
@@ -18,7 +19,7 @@ export class RequestIds {
   }
 
   print(sequence: number): string {
-    return `${this.client}:${sequence}:${this.floor}`;
+    return `${(this.client ??= randomId())}:${sequence}:${this.floor}`;
   }
 
   finish(sequence: number): void {

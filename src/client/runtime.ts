@@ -1,6 +1,7 @@
 import { MufakatError } from "./errors.ts";
-import type { Fetch } from "./http-transport.ts";
 import type { SocketClass } from "./socket-transport.ts";
+
+export type Fetch = (url: string, init: RequestInit) => Promise<Response>;
 
 /** The part of `node:async_hooks` that the client uses. */
 export interface AsyncHooks {
@@ -30,6 +31,9 @@ interface Globals {
 }
 
 const { process, Deno, AsyncLocalStorage } = globalThis as unknown as Globals;
+
+/** Cloudflare Workers. */
+export const isWorkerd: boolean = "WebSocketPair" in globalThis;
 
 /** `node.ts` completes it, because early releases of Node 20 lack `getBuiltinModule`. */
 export const runtime: Runtime = {

@@ -36,6 +36,8 @@ type Refused = { readonly type: "refused"; readonly status: number; readonly err
 
 /** A frame is sent before it exceeds this many characters, unless it has only one request. */
 const FRAME_LENGTH = 256 * 1024;
+/** A paused node never completes the closing handshake, and the open socket would keep the process alive. */
+const CLOSE_WAIT_MS = 500;
 const WAITING = 102;
 const CLOSE_NORMAL = 1000;
 const CLOSE_WILL_RETRY = 4000;
@@ -125,8 +127,13 @@ class SocketLink implements Link {
   close(willRetry: boolean): void {
     this.attempts.clear();
     this.unsent = "";
-    if (!willRetry) this.socket.close(CLOSE_NORMAL);
-    else abandon(this.socket);
+    const { socket } = this;
+    if (willRetry) return abandon(socket);
+    if (socket.terminate !== undefined) {
+      const stopTimer = this.clock.after(CLOSE_WAIT_MS, () => abandon(socket));
+      socket.addEventListener("close", stopTimer);
+    }
+    socket.close(CLOSE_NORMAL);
   }
 
   receive(text: string): void {
@@ -156,7 +163,13 @@ class SocketLink implements Link {
   }
 
   private readonly flush = (): void => {
-    if (this.unsent !== "") this.socket.send(`[${this.unsent}]`);
+    const { unsent } = this;
     this.unsent = "";
+    try {
+      if (unsent !== "") this.socket.send(`[${unsent}]`);
+    } catch (error) {
+      // workerd throws once the socket has closed. A full frame is flushed inside `send`, which must not fail attempts.
+      queueMicrotask(() => this.events.onBroken(messageOf(error)));
+    }
   };
 }

@@ -1,7 +1,7 @@
 /** The client's cache and ledger under faults. The tests share a cluster, and the last one kills a node. */
 import { afterAll, beforeAll, expect, test } from "bun:test";
 import { readFileSync } from "node:fs";
-import type { Fetch } from "../../src/client/http-transport.ts";
+import type { Fetch } from "../../src/client/runtime.ts";
 import { connect, type MufakatError } from "../../src/client/index.ts";
 import type { Identity } from "../../src/client/ledger/identities.ts";
 import { eventually } from "../support/eventually.ts";

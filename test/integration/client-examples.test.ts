@@ -110,7 +110,6 @@ describe(EXAMPLES, () => {
   );
 
   test("one runs under Deno", () => expectOutput([...deno, "--allow-env", "--allow-net=127.0.0.1"], "lock.mjs"));
-  test("one runs with Node's WebSocket", () => expectOutput(["node", "--experimental-websocket"], "lock.mjs"));
 });
 
 describe("the in-memory cluster", () => {

@@ -1,16 +1,13 @@
-/** Tests the deploy/edge gateway in front of a real cluster: in this process, under Bun and under Deno. */
+/** Tests the deploy/edge gateway in front of a real cluster, in this process. runtimes.test.ts runs it as a program. */
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
-import { join } from "node:path";
 import { createGateway } from "../../deploy/edge/gateway.ts";
 import { ApiError, type ErrorBody } from "../../src/api/errors.ts";
 import { connect } from "../../src/client/index.ts";
 import { eventually } from "../support/eventually.ts";
 import { freePorts } from "../support/free-ports.ts";
-import { cleanEnvironment, ProcessCluster } from "../support/cluster/process-cluster.ts";
-import { projectRoot } from "../support/source-files.ts";
+import { ProcessCluster } from "../support/cluster/process-cluster.ts";
+import { type Ask, send, token, works } from "../support/runtimes/gateway-tour.ts";
 
-const token = "a secret of this test";
-const main = join(projectRoot, "deploy/edge/main.ts");
 let cluster: ProcessCluster;
 
 beforeAll(async () => {
@@ -18,40 +15,6 @@ beforeAll(async () => {
   await cluster.featureLevelRaised();
 }, 120_000);
 afterAll(() => cluster[Symbol.asyncDispose]());
-
-type Ask = (path: string, init?: RequestInit) => Response | Promise<Response>;
-
-/** @returns the response's status and body */
-async function send(ask: Ask, method: string, path: string, body?: string): Promise<[number, string]> {
-  const headers = { authorization: `Bearer ${token}` };
-  const response = await ask(path, { method, headers, ...(body === undefined ? {} : { body }) });
-  return [response.status, await response.text()];
-}
-
-async function works(ask: Ask, name: string): Promise<void> {
-  expect((await ask("/locks")).status).toBe(401);
-  const [granted, grant] = await send(ask, "POST", `/lock/${name}?owner=a&ttl=60`);
-  expect([granted, JSON.parse(grant)]).toEqual([200, expect.objectContaining({ status: "acquired", owner: "a" })]);
-  const [refused, refusal] = await send(ask, "POST", `/v1/lock/${name}?owner=b&timeout=0`);
-  expect([refused, (JSON.parse(refusal) as ErrorBody).error.code]).toEqual([423, "lock_held"]);
-
-  // An integer that a JavaScript number cannot represent must survive the round trip.
-  const data = '{"id":12345678901234567890}';
-  expect((await send(ask, "POST", `/queue/${name}`, data))[0]).toBe(200);
-  const [received, message] = await send(ask, "GET", `/queue/${name}?wait=10`);
-  expect([received, message]).toEqual([200, expect.stringContaining(data)]);
-
-  expect((await send(ask, "PUT", `/cache/${name}`, "as it is"))[0]).toBe(200);
-  expect(await send(ask, "GET", `/cache/${name}`)).toEqual([200, "as it is"]);
-  // The gateway must forward these headers so that the node can refuse partial and compressed values.
-  for (const header of ["Content-Range", "Content-Encoding"]) {
-    const headers = { authorization: `Bearer ${token}`, [header]: header === "Content-Range" ? "bytes 3-4/5" : "gzip" };
-    expect((await ask(`/cache/${name}`, { method: "PUT", headers, body: "is" })).status).toBe(400);
-  }
-
-  expect((await send(ask, "POST", `/lock/${name}?ttl=none`))[0]).toBe(400);
-  expect((await send(ask, "POST", "/cluster/transfer"))[0]).toBe(403);
-}
 
 describe("the edge gateway", () => {
   test("forwards requests to the cluster", async () => {
@@ -138,48 +101,4 @@ describe("the edge gateway", () => {
       await refusing.stop(true);
     }
   });
-
-  test.each([
-    ["Bun", (port: number) => [process.execPath, "--port", String(port), main]],
-    [
-      "Deno",
-      (port: number) => [
-        join(projectRoot, "node_modules/.bin/deno"),
-        "serve",
-        "--port",
-        String(port),
-        "-NER",
-        "--cached-only",
-        main,
-      ],
-    ],
-  ])(
-    "serves under %s",
-    async (_, command) => {
-      const [port = 0] = freePorts(1);
-      const nodes = cluster.ids.map((id) => cluster.url(id)).join(",");
-      const server = Bun.spawn(command(port), {
-        cwd: projectRoot,
-        env: { ...cleanEnvironment(), GATEWAY_NODES: nodes, GATEWAY_TOKEN: token },
-        stdio: ["ignore", "pipe", "pipe"],
-        detached: true,
-      });
-      // Signal the whole group: the launcher in Deno's package starts a child that would outlive it.
-      const stop = () => process.kill(-server.pid, "SIGTERM");
-      const output = Promise.all([new Response(server.stdout).text(), new Response(server.stderr).text()]);
-      try {
-        const ask: Ask = (path, init) => fetch(`http://127.0.0.1:${port}${path}`, { ...init, keepalive: false });
-        const up = async () => (await ask("/")).status === 401;
-        await eventually(up, { deadlineMs: 30_000, what: "a gateway that answers" }).catch(async (error: unknown) => {
-          stop();
-          throw new Error((await output).join("\n"), { cause: error });
-        });
-        await works(ask, `by-${port}`);
-      } finally {
-        stop();
-        await server.exited;
-      }
-    },
-    120_000,
-  );
 });

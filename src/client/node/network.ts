@@ -2,8 +2,7 @@ import type { IncomingMessage } from "node:http";
 import { Agent, request } from "node:https";
 import { buffer } from "node:stream/consumers";
 import { WebSocket } from "ws";
-import type { Fetch } from "../http-transport.ts";
-import type { Network } from "../runtime.ts";
+import type { Fetch, Network } from "../runtime.ts";
 
 /** Uses `ws`: Node 20 has no WebSocket, and those of later versions and of Deno cannot be destroyed. */
 export function nodeNetwork(ca: string | undefined): Network {
@@ -24,11 +23,11 @@ function fetchTrusting(ca: string): Fetch {
   // An idle connection ends before the node would close it under a new request.
   const agent = new Agent({ ca, keepAlive: true, timeout: 4_000 });
   return async (url, { method, headers, body, signal }) => {
+    // Under Deno the body is a stream.
+    const content = body ? new Uint8Array(await new Response(body).arrayBuffer()) : undefined;
     const reply = await new Promise<IncomingMessage>((resolve, reject) => {
       const options = { agent, method, headers: headers as Record<string, string>, signal: signal ?? undefined };
-      request(url, options, resolve)
-        .on("error", reject)
-        .end(body ?? undefined);
+      request(url, options, resolve).on("error", reject).end(content);
     });
     const bytes = await buffer(reply);
     const init = { status: reply.statusCode ?? 0, headers: reply.headers as Record<string, string> };

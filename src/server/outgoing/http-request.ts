@@ -1,6 +1,6 @@
 import { type Agent, type ClientRequest, type IncomingMessage, request as send } from "node:http";
 import { request as sendSecurely, type RequestOptions } from "node:https";
-import { openingFailure } from "../../client/http-transport.ts";
+import { concernsTls, openingFailure } from "../../client/fetch-once.ts";
 import { parseExactly } from "../../text/exact-json.ts";
 import type { Credentials } from "./credentials.ts";
 import { version } from "../version.ts";
@@ -123,8 +123,7 @@ export function httpGet(url: string, timeoutMs: number): Promise<HttpAnswer> {
 
 /** Explains a first request's failure, without a full stop, if a certificate or the scheme may be the cause. */
 export function tlsFault(url: string, error: unknown): string | undefined {
-  const { message } = openingFailure(url, error);
-  return message.includes(" TLS") ? message.slice(0, -1) : undefined;
+  return concernsTls(url, error) ? openingFailure(url, error).message.slice(0, -1) : undefined;
 }
 
 function parseJson(text: string): unknown {

@@ -1,0 +1,128 @@
+import { connectionError, messageOf, MufakatError } from "./errors.ts";
+import { type Fetch, isWorkerd } from "./runtime.ts";
+
+export interface HttpRequest extends RequestInit {
+  readonly method: string;
+  readonly body?: Uint8Array<ArrayBuffer> | null;
+}
+
+/** A `change` must reach the node at most once. After an `unsafe` one with an unknown outcome, the call fails. */
+export type Effect = "read" | "change" | "unsafe";
+
+const { Deno } = globalThis as { Deno?: { createHttpClient?(options: object): unknown } };
+/** On these runtimes a refused connection and a lost reply differ at most in the error's wording. */
+const lacksCodes = Deno !== undefined || isWorkerd;
+let unpooledClient: unknown;
+
+const NOT_CONNECTED = /^(ECONNREFUSED|ConnectionRefused|ENOTFOUND|EAI_AGAIN|UND_ERR_CONNECT_TIMEOUT)$/;
+/** Each cause of a failed handshake: the codes of Node and Bun, the words of Deno, and the remedy. */
+const TLS_FAULTS: readonly (readonly [RegExp, string])[] = [
+  [/WRONG_VERSION|EPROTO|InvalidContentType/, "this port has no TLS; use http://, or the node's TLS port"],
+  [
+    /CERT_ALTNAME|not valid for name/,
+    'its certificate lacks this host name; add it with "mufakat certs renew --names"',
+  ],
+  [
+    /CERT_HAS_EXPIRED|CERT_NOT_YET|certificate expired/,
+    "its certificate has expired or is not valid yet; renew it, or correct this machine's clock",
+  ],
+  [
+    /UNABLE_TO_(VERIFY|GET_ISSUER)|SELF_SIGNED_CERT|CERT_SIGNATURE|invalid peer certificate/,
+    "its certificate is not trusted; name the cluster's ca.pem in NODE_EXTRA_CA_CERTS (Deno: DENO_CERT; CLI: --ca)",
+  ],
+];
+
+/**
+ * Sends a request to the node at `url`, and reads the whole response.
+ *
+ * @throws {MufakatError} with a definite outcome only if the request was not sent
+ */
+export async function fetchOnce(
+  send: Fetch,
+  url: string,
+  target: string,
+  request: HttpRequest,
+  effect: Effect,
+  classify: typeof fetchFailure = fetchFailure,
+): Promise<[Response, Uint8Array<ArrayBuffer>]> {
+  if (effect === "unsafe" && lacksCodes) {
+    // Otherwise a node that is down would leave the outcome unknown, and no other node could be tried.
+    const probe = { method: "GET", signal: request.signal ?? null };
+    await fetchOnce(send, url, "/healthz", probe, "read", (_, error) => failure(url, error, "definite"));
+  }
+  try {
+    const init = { ...request, ...(effect !== "read" && withoutResend(request)) };
+    const response = await send(url + target, { ...init, redirect: "manual" });
+    return [response, new Uint8Array(await response.arrayBuffer())];
+  } catch (error) {
+    throw classify(url, error);
+  }
+}
+
+/**
+ * When a reused connection breaks, `fetch` may send the request again: Deno's with any method, Bun's with any but POST,
+ * and workerd's if it has no body. Bun needs a new connection to prevent that, and the others a body that is a stream.
+ */
+function withoutResend({ method, body }: HttpRequest): object | false {
+  if (!lacksCodes) return "Bun" in globalThis && method !== "POST" && { keepalive: false };
+  if (method === "GET") return { client: (unpooledClient ??= Deno?.createHttpClient?.({ poolMaxIdlePerHost: 0 })) };
+  const start = (controller: ReadableStreamDefaultController): void => {
+    if (body?.length) controller.enqueue(body);
+    controller.close();
+  };
+  return { body: new ReadableStream({ start }), duplex: "half" };
+}
+
+/** Classifies an error that `fetch` threw. Only its code can prove that the request was not sent. */
+export function fetchFailure(url: string, error: unknown): MufakatError {
+  const { code, syscall } = systemErrorOf(error);
+  // An established connection can fail with the same codes when it reads or writes.
+  const isUnsent = syscall
+    ? /^(connect|getaddrinfo)$/.test(syscall)
+    : NOT_CONNECTED.test(code) || isBadCertificate(code);
+  return failure(url, error, isUnsent && !lacksCodes ? "definite" : "unknown");
+}
+
+/** Classifies the failure of a first request. Waiting does not cure a wrong certificate or scheme. */
+export function openingFailure(url: string, error: unknown): MufakatError {
+  const { code } = systemErrorOf(error);
+  const why = tlsFaultOf(code);
+  if (why) return new MufakatError("no_connection", `${url} failed the TLS handshake: ${why}.`, { url });
+  return mayNeedTls(url, code)
+    ? connectionError(url, "it closed the connection; if it requires TLS, use https://", "definite")
+    : failure(url, error, "definite");
+}
+
+/** Whether a certificate or the scheme may be the cause of a first request's failure. */
+export function concernsTls(url: string, error: unknown): boolean {
+  const { code } = systemErrorOf(error);
+  return tlsFaultOf(code) !== undefined || mayNeedTls(url, code);
+}
+
+function mayNeedTls(url: string, code: string): boolean {
+  return url.startsWith("http:") && /^(ECONNRESET|UND_ERR_SOCKET)$/.test(code);
+}
+
+function isBadCertificate(code: string): boolean {
+  return /CERT|^UNABLE_TO_/.test(code) && tlsFaultOf(code) !== undefined;
+}
+
+function tlsFaultOf(text: string): string | undefined {
+  return TLS_FAULTS.find(([pattern]) => pattern.test(text))?.[1];
+}
+
+/** The wording of `error` only chooses the explanation. A URL in it may hold any name. */
+function failure(url: string, error: unknown, outcome: MufakatError["outcome"]): MufakatError {
+  const { code } = systemErrorOf(error);
+  const message = messageOf((error as Error | undefined)?.cause ?? error);
+  const text = `${code} ${message.replace(/https?:\S+/g, "")}`;
+  const why = /connection ?refused|ECONNREFUSED/i.test(text) ? "connection refused" : tlsFaultOf(text);
+  return connectionError(url, why ?? (message || code), outcome);
+}
+
+/** Finds the first code among an error and its causes. */
+function systemErrorOf(error: unknown): { readonly code: string; readonly syscall?: string | undefined } {
+  const { code, syscall, cause } = (error ?? {}) as { code?: unknown; syscall?: string; cause?: unknown };
+  if (typeof code === "string") return { code, syscall };
+  return cause ? systemErrorOf(cause) : { code: "" };
+}

@@ -1,0 +1,104 @@
+/** What the runtimes suite runs inside each runtime. It uses the built package, and only standard interfaces. */
+import { type Cluster, connect, type ConnectOptions, MufakatError } from "mufakat";
+
+export interface Target extends Pick<ConnectOptions, "ca" | "timeoutMs"> {
+  readonly url: string;
+  readonly transport?: "http" | "connection";
+  /** The name of the lock, queue or key. */
+  readonly key: string;
+}
+
+const clients: Cluster[] = [];
+
+function clientOf({ url, key: _, ...options }: Target): Cluster {
+  return connect(url, { ...options, discover: false });
+}
+
+async function using<Result>(target: Target, use: (cluster: Cluster) => Promise<Result>): Promise<Result> {
+  const cluster = clientOf(target);
+  try {
+    return await use(cluster);
+  } finally {
+    await cluster.close();
+  }
+}
+
+function outcomeOf(call: Promise<unknown>): Promise<string> {
+  return call.then(
+    () => "done",
+    (error: unknown) => (error instanceof MufakatError ? error.outcome : String(error)),
+  );
+}
+
+const content = (base64: string) => ({ type: "text/plain", base64 });
+
+/** One change for each HTTP method, and one without a body. */
+export const changes = {
+  post: (cluster: Cluster, key: string) => cluster.cache(key).set("mine"),
+  put: (cluster: Cluster, key: string) => cluster.call("cache.writeContent", { key, content: content("bWluZQ==") }),
+  emptyPut: (cluster: Cluster, key: string) => cluster.call("cache.writeContent", { key, content: content("") }),
+  delete: (cluster: Cluster, key: string) => cluster.cache(key).delete(),
+  get: (cluster: Cluster, queue: string) => cluster.call("queues.receive", { queue, wait: 0 }),
+  publish: (cluster: Cluster, queue: string) => cluster.queue(queue).publish("mine"),
+};
+
+export const scenarios = {
+  tour: (target: Target) =>
+    using(target, async (cluster) => {
+      const { key } = target;
+      const isExclusive = await cluster.withLock(key, async () => (await cluster.tryLock(key)) === undefined);
+      const queue = cluster.queue<number>(key);
+      await queue.publish(1, { group: "g" });
+      await Promise.all([2, 3].map((data) => queue.publish(data, { group: "g" })));
+      const handled: number[] = [];
+      await new Promise<void>((resolve) => queue.work((data) => void (handled.push(data) === 3 && resolve())));
+      const entry = cluster.cache(key);
+      const loaded = await entry.getOrLoad(() => "loaded");
+      await entry.set("set");
+      const cached = [loaded, await entry.get(), await entry.delete(), (await entry.get()) ?? null];
+      return { isExclusive, handled, cached };
+    }),
+
+  /** The first calls leave a connection for the change to reuse. */
+  change: (target: Target, change: keyof typeof changes) =>
+    using(target, async (cluster) => {
+      await cluster.status({ timeoutMs: 30_000 });
+      await cluster.status({ timeoutMs: 30_000 });
+      return outcomeOf(changes[change](cluster, target.key));
+    }),
+
+  /** The relay stops after the reply that holds `lastWord`, so the write finds its node gone. */
+  writeAfterFailure: (target: Target, lastWord: string) =>
+    using(target, async (cluster) => {
+      await cluster.call("locks.inspect", { lock_name: lastWord });
+      return outcomeOf(cluster.cache(target.key).set("mine"));
+    }),
+
+  failure: (target: Target) => using(target, (cluster) => cluster.status().catch((error: Error) => error.message)),
+
+  name: (target: Target) => using(target, async ({ name }) => name),
+
+  /** Keeps a client until `closeAll`. Its call need not end. */
+  async keep(target: Target, isAwaited: boolean): Promise<void> {
+    const cluster = clientOf(target);
+    clients.push(cluster);
+    const call = outcomeOf(cluster.status());
+    await (isAwaited ? call : new Promise((resolve) => setTimeout(resolve, 100)));
+  },
+
+  async closeAll(): Promise<void> {
+    await Promise.all(clients.map((cluster) => cluster.close()));
+  },
+};
+
+/** Runs the scenario that a request's body names, and returns the body of the reply. */
+export async function answer(body: string): Promise<string> {
+  const [name, ...args] = JSON.parse(body) as [keyof typeof scenarios, ...unknown[]];
+  const run = scenarios[name] as (...args: unknown[]) => Promise<unknown>;
+  return JSON.stringify(
+    await run(...args).then(
+      (result) => ({ result }),
+      (error: Error) => ({ error: error.stack }),
+    ),
+  );
+}

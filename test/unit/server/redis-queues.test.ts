@@ -1,5 +1,6 @@
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import type { QueueError } from "../../../src/server/queues/backend.ts";
+import { limits } from "../../../src/kernel/limits.ts";
 import type { Delivery } from "../../../src/queue/types.ts";
 import { eventually } from "../../support/eventually.ts";
 import { type OpenOptions, openRedisQueues } from "../../support/redis/redis-queues.ts";
@@ -11,6 +12,8 @@ import { has } from "../../support/needs.ts";
 const NOW = { max: 10, waitMs: 0, visibilityMs: undefined };
 const SOON = { ...NOW, waitMs: 10_000 };
 const WORKER = { ...NOW, subscription: 1, epoch: 1, acks: [], held: undefined };
+
+const REPORTING = { ...WORKER, report: { name: "web-1", capacity: 10, isStopping: false } };
 
 type Opened = Awaited<ReturnType<typeof openRedisQueues>>;
 
@@ -90,6 +93,35 @@ describe.if(has("redis-server"))("queues in Redis", () => {
     expect(await server.ask("ZCARD", client)).toBe(2);
     expect(await server.ask("HLEN", subscription)).toBeLessThan(100);
     for (const key of [client, subscription]) expect(await server.ask("PTTL", key)).toBeGreaterThan(300_000);
+  });
+
+  test("list a worker on every node, and forget it when it has fallen silent", async () => {
+    const queue = name();
+    const [one, other] = [await node(), await node()];
+    const key = one.parts.keys.workers(queue);
+    await one.queues.subscribe(queue, REPORTING);
+    expect(await other.queues.workers(queue)).toMatchObject([{ name: "web-1" }]);
+    await server.ask("ZINCRBY", key, -limits.workerKeepMs, 1);
+    expect(await other.queues.workers(queue)).toEqual([]);
+    await one.queues.subscribe(queue, { ...REPORTING, subscription: 2 });
+    expect(await server.ask("ZCARD", key)).toBe(1);
+    expect(await server.ask("PTTL", key)).toBeWithin(1, limits.workerKeepMs + 1);
+  });
+
+  // Rules R9, U5.
+  test("take reports, isolate suspects and dead-letter on request when Redis is full", async () => {
+    await using full = await RedisServer.start();
+    const { queues } = await openRedisQueues(full.url);
+    await queues.configure("q", { maxDeliveries: 1 });
+    await queues.publish("q", [message("a"), message("b")]);
+    await full.ask("CONFIG", "SET", "maxmemory", 1);
+    await queues.subscribe("q", { ...REPORTING, visibilityMs: limits.minVisibilityMs });
+    await eventually(async () => (await queues.statistics("q")).ready === 2, { what: "both time out" });
+    const { deliveries } = await queues.subscribe("q", { ...REPORTING, subscription: 2 });
+    expect(deliveries.map(bodyOf)).toEqual(["a"]);
+    expect(await queues.settle("q", [deliveries[0]!.receipt], { type: "deadLetter", reason: "bad" })).toEqual(["dead"]);
+    expect(await queues.workers("q")).toHaveLength(2);
+    await queues.close();
   });
 
   // Rule R9.

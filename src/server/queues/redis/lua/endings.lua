@@ -104,7 +104,7 @@ if dueOut or dueTimers or NEEDS_ENDINGS then
   -- Mirrors `timeOut` of the embedded queues (rule U5).
   local function timeOut(message)
     local mark, isLast = 's' .. message.number, isLastAttempt(message)
-    if (isLast or message.failures > 0) and tonumber(call('HGET', deliveries, mark) or 0) == message.attempt then
+    if (isLast or message.failures > 0) and tonumber(call('HGET', deliveries, mark) or -1) == message.nonce then
       -- Remove first, so that a full Redis accepts the writes that follow.
       call('ZREM', flight, message.number)
       call('HSET', deliveries, mark, SUSPECT)

@@ -4,7 +4,7 @@ Message state transitions. A message table has: number (a string), priority, gro
 
 records     number → priority, TTL in ms, group length, group, body
 deliveries  number → delivery state, kept from the first delivery on; 'r' .. number → the last nack's reason;
-            's' .. number → SUSPECT, or the attempt that went to a worker in the company of others (rule U5)
+            's' .. number → SUSPECT, or the nonce of a delivery to a worker that may hold others too (rule U5)
 behind      messages that wait for the head of their group, sorted by group and then by when they became ready
 places      an index by number of the messages in neither `ready` nor `flight`: 'b' .. number .. position in
             `behind`, or 'd' .. number if delayed

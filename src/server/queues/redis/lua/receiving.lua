@@ -55,7 +55,7 @@ local function take(number)
   message.attempt = message.attempt + 1
   message.nonce = nonce
   if isSuspect then suspect, isHeldBack = number, true end
-  if isIdle and not isSuspect then keepDelivery(message, 's' .. number, message.attempt) else keepDelivery(message) end
+  if isIdle and not isSuspect then keepDelivery(message, 's' .. number, ARGV[5]) else keepDelivery(message) end
   call('ZADD', flight, untilText, number)
   reply[#reply + 1] = tonumber(number)
   reply[#reply + 1] = message.attempt

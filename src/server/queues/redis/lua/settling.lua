@@ -4,11 +4,10 @@ The receipt checks and acks of settle.lua and subscribe.lua.
 local DONE, DEAD, STALE, UNKNOWN = 0, 1, 2, 3
 local acked = {}
 
+-- `settleAll` finishes the removal, with one command per key for all acks.
 local function ack(message)
   local number = message.number
   call('HDEL', deliveries, number, 'r' .. number, 's' .. number)
-  call('HDEL', records, number)
-  call('ZREM', flight, number)
   advanceGroup(message)
   acked[#acked + 1] = number
   count('acked')
@@ -30,7 +29,11 @@ local function settleAll(action, from, to)
   for i = from, to, 3 do
     codes[#codes + 1] = settle(action, ARGV[i], tonumber(ARGV[i + 1]), tonumber(ARGV[i + 2]))
   end
-  if #acked > 0 then call('ZREM', named, unpack(acked)) end
+  if #acked > 0 then
+    call('HDEL', records, unpack(acked))
+    call('ZREM', flight, unpack(acked))
+    call('ZREM', named, unpack(acked))
+  end
   -- The in-flight limit may allow more deliveries now.
   mayDeliver = mayDeliver or #codes > 0
   return codes

@@ -73,10 +73,12 @@ local function isolate(lastSuspect)
 end
 
 local function recordDeliveries(sweepAt)
-  if suspect then call('HSET', subscription, 'suspect', suspect) end
+  local fields = suspect and { 'suspect', suspect } or {}
   for i = HEAD + 1, #reply, STRIDE do
-    call('HSET', subscription, text(reply[i]), struct.pack(ENTRY, epoch, reply[i + 1], nonce))
+    fields[#fields + 1] = text(reply[i])
+    fields[#fields + 1] = struct.pack(ENTRY, epoch, reply[i + 1], nonce)
   end
+  call('HSET', subscription, unpack(fields))
   if call('HLEN', subscription) > sweepAt then sweep(nil) end
 end
 

@@ -108,8 +108,8 @@ export class RemoteNode {
           end();
           reject(error);
           if (error.status !== undefined) this.heard();
-          // A refused connection means that the process is gone. Its successor must identify itself again.
-          else if (isCurrent && error.code === "no_connection" && error.outcome === "definite") this.failed(error);
+          // A failed connection may mean that the process is gone. Its successor must identify itself again.
+          else if (isCurrent && error.code === "no_connection") this.failed(error);
         },
       });
       const stopTimer = this.clock.after(timeoutMs, () =>

@@ -20,10 +20,11 @@ export type {
   Permits,
   Semaphore,
 } from "./locks/types.ts";
-export type { DeadLetter, Queue, QueueSettings, QueueStats, ScheduleOptions } from "./queue.ts";
+export type { DeadLetter, Queue, QueueSettings, QueueStats, QueueWorkerInfo, ScheduleOptions } from "./queue.ts";
 export type { Job } from "./queue/delivery.ts";
 export type { BatchMessage, MessageOptions, Published } from "./queue/messages.ts";
-export type { Worker, WorkOptions } from "./queue/worker.ts";
+export { DeadLetterError, RetryLaterError } from "./queue/failures.ts";
+export type { Worker, WorkerHealth, WorkOptions } from "./queue/worker-types.ts";
 export type { CacheDeleteOptions, CacheEntry, CacheKey, CacheSetOptions } from "./cache.ts";
 export type { Loader } from "./cache/fill.ts";
 export type { LoadOptions } from "./cache/loads.ts";

@@ -2,10 +2,19 @@ import { countSettings, limits } from "./api/limits.ts";
 import type { Caller, RequestOptions } from "./caller.ts";
 import { MufakatError } from "./errors.ts";
 import type { Output } from "./operations.ts";
+import { checkOptions, type Known, requestOptions } from "./options.ts";
 import type { Job } from "./queue/delivery.ts";
-import { type BatchMessage, messageInput, type MessageOptions, type Published, seconds } from "./queue/messages.ts";
+import {
+  type BatchMessage,
+  messageInput,
+  type MessageOptions,
+  messageOptions,
+  type Published,
+  seconds,
+} from "./queue/messages.ts";
 import { Publisher } from "./queue/publisher.ts";
-import { QueueWorker, type Worker, type WorkOptions } from "./queue/worker.ts";
+import type { Worker, WorkOptions } from "./queue/worker-types.ts";
+import { QueueWorker } from "./queue/worker.ts";
 
 type CamelCase<Name> = Name extends `${infer Head}_${infer Rest}` ? `${Head}${Capitalize<CamelCase<Rest>>}` : Name;
 /** A reply's own fields, under the client's names. */
@@ -15,6 +24,7 @@ type Fields<Reply> = {
 
 export type QueueStats = Fields<Output<"queues.stats">>;
 export type QueueSettings = Fields<Output<"queues.settings">>;
+export type QueueWorkerInfo = Fields<Output<"queues.workers">["workers"][number]>;
 export type DeadLetter<Data> = Fields<Omit<Output<"queues.dead">["messages"][number], "data">> & {
   /** Undefined if `parse` rejects the message. */
   readonly data: Data | undefined;
@@ -22,9 +32,13 @@ export type DeadLetter<Data> = Fields<Omit<Output<"queues.dead">["messages"][num
 };
 
 export interface ScheduleOptions<Data> extends Omit<BatchMessage<Data>, "dedupeId">, RequestOptions {
-  /** Five fields, or six with seconds first. */
-  readonly cron: string;
-  /** An IANA time zone. Defaults to UTC. */
+  /** Five fields, or six with seconds first. Give either this or `everyMs`. */
+  readonly cron?: string | undefined;
+  /** An interval of at least 500. It fires at the multiples of the interval since the Unix epoch. */
+  readonly everyMs?: number | undefined;
+  /** "skip" skips a tick while the schedule's last message still waits or runs. Defaults to "allow". */
+  readonly overlap?: "allow" | "skip" | undefined;
+  /** An IANA time zone for `cron`. Defaults to UTC. */
   readonly zone?: string | undefined;
   /** Whether the times missed in an outage fire once in total, which is the default, or not at all. */
   readonly missed?: "once" | "skip" | undefined;
@@ -66,6 +80,16 @@ export interface Queue<Data = unknown> {
    * ```
    */
   work(handler: (data: Data, job: Job) => unknown, options?: WorkOptions<Data>): Worker;
+
+  /**
+   * Lists the queue's workers in all processes, up to 1,000, by the names of their clients.
+   *
+   * @example
+   * ```ts
+   * for (const { name, inFlight } of await cluster.queue("mails").workers()) console.log(name, inFlight);
+   * ```
+   */
+  workers(options?: RequestOptions): Promise<QueueWorkerInfo[]>;
 
   /**
    * Returns the queue's sizes and counters.
@@ -139,7 +163,7 @@ export interface Queue<Data = unknown> {
   redrive(options?: RequestOptions & { readonly max?: number }): Promise<number>;
 
   /**
-   * Publishes a message on a cron schedule. It replaces any schedule with that name.
+   * Publishes a message on a cron schedule or at an interval. It replaces any schedule with that name.
    *
    * @example
    * ```ts
@@ -177,31 +201,85 @@ export function queueMethods(caller: Caller): QueueMethods {
   return { queue: (name) => queueOf(caller, publisher, name) };
 }
 
+const publishOptions = { ...messageOptions, ...requestOptions };
+const batchMessage = { ...messageOptions, data: 1 } as const;
+const scheduleOptions: Known<ScheduleOptions<unknown>> = {
+  ...requestOptions,
+  data: 1,
+  delayMs: 1,
+  priority: 1,
+  group: 1,
+  expiresMs: 1,
+  cron: 1,
+  everyMs: 1,
+  zone: 1,
+  missed: 1,
+  overlap: 1,
+};
+
 function queueOf<Data>(caller: Caller, publisher: Publisher, queue: string): Queue<Data> {
   return {
     name: queue,
-    publish: async (data, options) => (await publisher.publish(queue, [{ ...options, data }], options))[0] as Published,
-    publishBatch: (messages, options) => publisher.publish(queue, messages, options),
+    async publish(data, options) {
+      checkOptions("publish", options, publishOptions);
+      return (await publisher.publish(queue, [{ ...options, data }], options))[0] as Published;
+    },
+    publishBatch(messages, options) {
+      if (Array.isArray(messages))
+        for (const each of messages) checkOptions("A message of publishBatch", each, batchMessage);
+      return publisher.publish(queue, messages, checked("publishBatch", options));
+    },
     work: (handler, options) => new QueueWorker(caller, queue, handler, options),
-    stats: async (options) => fieldsOf(await caller.call("queues.stats", { queue }, options)),
+    async workers(options) {
+      const call = caller.call("queues.workers", { queue }, checked("workers", options));
+      return (await call.catch(adviseUpgrade("not_found", "workers()"))).workers.map(fieldsOf);
+    },
+    stats: async (options) => fieldsOf(await caller.call("queues.stats", { queue }, checked("stats", options))),
     configure: async (settings, options) =>
-      fieldsOf(await caller.call("queues.configure", { ...settingsInput(settings), queue }, options)),
-    pause: async (options) => void (await caller.call("queues.pause", { queue }, options)),
-    resume: async (options) => void (await caller.call("queues.resume", { queue }, options)),
-    purge: async (options) => (await caller.call("queues.purge", { queue, part: options?.part }, options)).purged,
-    redrive: async (options) => (await caller.call("queues.redrive", { queue, max: options?.max }, options)).redriven,
-    deadLetters: (options) => deadLetters(caller, queue, options),
+      fieldsOf(
+        await caller.call("queues.configure", { ...settingsInput(settings), queue }, checked("configure", options)),
+      ),
+    pause: async (options) => void (await caller.call("queues.pause", { queue }, checked("pause", options))),
+    resume: async (options) => void (await caller.call("queues.resume", { queue }, checked("resume", options))),
+    async purge(options) {
+      checkOptions("purge", options, { ...requestOptions, part: 1 });
+      return (await caller.call("queues.purge", { queue, part: options?.part }, options)).purged;
+    },
+    async redrive(options) {
+      checkOptions("redrive", options, { ...requestOptions, max: 1 });
+      return (await caller.call("queues.redrive", { queue, max: options?.max }, options)).redriven;
+    },
+    deadLetters: (options) => deadLetters(caller, queue, checked("deadLetters", options)),
     async schedule(schedule, options) {
+      checkOptions("schedule", options, scheduleOptions);
       const { cron, zone, missed, data } = options;
-      const input = { ...messageInput(caller, data, options), queue, schedule, cron, zone, missed };
-      return { nextAtMs: (await caller.call("schedules.set", input, options)).next_at_ms };
+      const every = seconds("everyMs", options.everyMs, limits.minScheduleIntervalMs, limits.maxScheduleIntervalMs);
+      // Release 0.2.0 refuses the field, also with its default.
+      const overlap = options.overlap === "allow" ? undefined : options.overlap;
+      const input = { ...messageInput(caller, data, options), queue, schedule, cron, every, zone, missed, overlap };
+      let call = caller.call("schedules.set", input, options);
+      if ((every ?? overlap) !== undefined) call = call.catch(adviseUpgrade("bad_request", "everyMs or overlap"));
+      return { nextAtMs: (await call).next_at_ms };
     },
     unschedule: (schedule, options) =>
-      caller.call("schedules.remove", { queue, schedule }, options).then(
+      caller.call("schedules.remove", { queue, schedule }, checked("unschedule", options)).then(
         () => true,
         (error: MufakatError) => (error.code === "not_found" ? false : Promise.reject(error)),
       ),
   };
+}
+
+/** An older node has no code of its own for an operation or a field that it lacks. */
+function adviseUpgrade(code: string, feature: string): (error: MufakatError) => never {
+  return (error) => {
+    if (error.code === code) error.message += ` (If a node does not know ${feature}, upgrade it.)`;
+    throw error;
+  };
+}
+
+function checked(method: string, options: RequestOptions | undefined): RequestOptions | undefined {
+  checkOptions(method, options, requestOptions);
+  return options;
 }
 
 const DEAD_LETTERS_PER_PAGE = 50;

@@ -1,8 +1,9 @@
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import { join } from "node:path";
-import { type Cluster, connect, type ConnectOptions } from "../../src/client/index.ts";
+import { type Cluster, connect, type ConnectOptions, type WorkOptions } from "../../src/client/index.ts";
 import { shardOf } from "../../src/ring/shard-of.ts";
 import { describeArea } from "../conformance/client/queues.ts";
+import { uniqueName } from "../conformance/client/subject.ts";
 import { eventually } from "../support/eventually.ts";
 import { ProcessCluster } from "../support/cluster/process-cluster.ts";
 import { RedisServer } from "../support/redis/redis-server.ts";
@@ -70,6 +71,58 @@ function orderService(...words: string[]) {
   });
 }
 
+function workerProcess(queue: string, options: WorkOptions, order: readonly string[] = nodes.ids) {
+  const file = join(import.meta.dir, "../support/programs/queue-worker.ts");
+  return Bun.spawn([process.execPath, file, queue, JSON.stringify(options)], {
+    env: { ...process.env, MUFAKAT_URL: order.map((id) => nodes.url(id)).join() },
+    stderr: "pipe",
+  });
+}
+
+/** Restarts a worker process, as a supervisor does, until the queue is empty. */
+async function sparesNeighbours(options: WorkOptions): Promise<void> {
+  await using cluster = client();
+  const queue = cluster.queue(`poison-${options.concurrency}`);
+  await queue.configure({ maxDeliveries: 3, backoffMs: 0, visibilityMs: 600 });
+  await queue.publishBatch([100, "poison", ...Array<number>(8).fill(100)].map((data) => ({ data })));
+  let worker = workerProcess(queue.name, options);
+  await using _ = { [Symbol.asyncDispose]: () => worker[Symbol.asyncDispose]() };
+  const isSettled = async () => {
+    if (worker.signalCode !== null) worker = workerProcess(queue.name, options);
+    const { acked, dead } = await queue.stats();
+    return acked + dead === 10;
+  };
+  await eventually(isSettled, { what: "an empty queue", deadlineMs: 90_000, intervalMs: 100 });
+  expect(await Array.fromAsync(queue.deadLetters())).toMatchObject([{ data: "poison" }]);
+}
+
+function describePoison(): void {
+  test.each([
+    { concurrency: 10, prefetch: 0 },
+    { concurrency: 2, prefetch: 8 },
+  ])("a message that kills its process does not dead-letter its nine neighbours (%j)", sparesNeighbours);
+}
+
+/** @returns the time from the end of the last handler to the end of the process */
+async function stopWithPausedNode(pausesLeader: boolean): Promise<number> {
+  await using cluster = client();
+  const queue = cluster.queue(uniqueName());
+  const leader = await leaderOf(cluster, queue.name);
+  const paused = pausesLeader ? leader : nodes.others(leader)[0]!;
+  await using worker = workerProcess(queue.name, { concurrency: 3 }, [paused, ...nodes.others(paused)]);
+  await eventually(async () => (await queue.stats()).receivers > 0, { what: "a worker" });
+  await queue.publishBatch([{ data: 500 }, { data: 600 }]);
+  await eventually(async () => (await queue.stats()).delivered === 2, { what: "two deliveries" });
+  nodes.signal(paused, "SIGSTOP");
+  worker.kill("SIGTERM");
+  const code = await worker.exited;
+  const exitedAtMs = Date.now();
+  nodes.signal(paused, "SIGCONT");
+  expect([code, await new Response(worker.stderr).text()]).toEqual([0, ""]);
+  expect(await queue.stats()).toMatchObject({ acked: 2, inFlight: 0 });
+  return exitedAtMs - Number((await new Response(worker.stdout).text()).trim().split("\n").at(-1));
+}
+
 describe("on the embedded store", () => {
   beforeAll(async () => {
     nodes = await ProcessCluster.start({ size: 3 });
@@ -78,6 +131,37 @@ describe("on the embedded store", () => {
   afterAll(() => nodes[Symbol.asyncDispose]());
 
   test("each message is published and started once, in order, while nodes are killed and paused", survivesFaults);
+
+  describePoison();
+
+  test.each([false, true])(
+    "with one node paused, SIGTERM ends a worker process within 2 s of its last handler (the shard's leader: %p)",
+    async (pausesLeader) => {
+      // A busy machine can delay one try. Waiting for the paused node would delay every try by more than 4 s.
+      let delayMs = Infinity;
+      for (let tries = 0; tries < 3 && !(delayMs < 2_000); tries++) delayMs = await stopWithPausedNode(pausesLeader);
+      expect(delayMs).toBeLessThan(2_000);
+    },
+  );
+
+  test("an idle worker reports nothing while its node restarts gracefully", async () => {
+    await using overHttp = client({ transport: "http" });
+    await using overSocket = client({ transport: "connection" });
+    const errors: unknown[] = [];
+    const queue = overSocket.queue("idle");
+    const workers = [overHttp, overSocket].map((each) =>
+      each.queue("idle").work(() => {}, { onError: (error) => errors.push(error) }),
+    );
+    const areWaiting = async () =>
+      (await queue.stats()).receivers === 2 && workers.every((worker) => worker.health().state === "working");
+    await eventually(areWaiting, { what: "two workers" });
+    const leader = await leaderOf(overSocket, "idle");
+    await nodes.stop(leader);
+    nodes.startNode(leader);
+    await nodes.ready(leader);
+    await eventually(areWaiting, { what: "two workers after the restart" });
+    expect(errors).toEqual([]);
+  });
 
   test("the order service ships every order, none in two workers at once, when a worker and the leader die", async () => {
     await using cluster = client();
@@ -124,5 +208,6 @@ describe.if(has("redis-server"))("on the Redis store", () => {
   });
 
   describeArea({ connect: client });
+  describePoison();
   test("each message is published and started once, in order, while nodes are killed and paused", survivesFaults);
 });

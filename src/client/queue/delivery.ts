@@ -7,16 +7,25 @@ export interface Job {
   readonly id: string;
   /** The number of this delivery, from 1. It includes deliveries that were returned unstarted. */
   readonly attempt: number;
+  /** The earlier deliveries that failed, and so count towards `maxDeliveries`. Always 0 below feature level 9. */
+  readonly failures: number;
+  /** If this delivery fails, the message becomes a dead letter. Always false below feature level 9. */
+  readonly isLastAttempt: boolean;
   readonly group: string | undefined;
   readonly priority: number;
   readonly publishedAtMs: number;
   /** The message's JSON, exactly as it was published. */
   readonly raw: string;
-  /** Aborts with `delivery_lost` before the cluster can deliver the message to another worker. */
+  /** Aborts with `delivery_lost` or `job_timeout` before the cluster can deliver the message to another worker. */
   readonly signal: AbortSignal;
+  /**
+   * Aborts with `signal`, and also as soon as the worker is told to stop. If the handler then throws an abort error, its
+   * message returns to the queue at once and no failure is counted.
+   */
+  readonly stopSignal: AbortSignal;
 }
 
-export type Message = Output<"queues.receiveBatch">["messages"][number];
+export type Message = Output<"queues.subscribe">["messages"][number];
 
 /** A time on both clocks, because the monotonic one may stop while the machine sleeps. */
 export type Instant = readonly [monotonicMs: number, wallMs: number];
@@ -36,7 +45,13 @@ export class Delivery {
   extension: "none" | "pending" | "confirmed" | "refused" = "none";
   /** Why the message may have another worker. */
   loss: MufakatError | undefined;
-  controller: AbortController | undefined;
+  /** Why the handler should end early: the worker is stopping, or the message is lost. */
+  private stopReason: MufakatError | undefined;
+  /** They are made on first use. A signal of the whole worker would make Node warn about its eleventh listener. */
+  private controller: AbortController | undefined;
+  private stopController: AbortController | undefined;
+  /** Sends the nack once more, while the first one is unanswered. */
+  nackAgain: (() => void) | undefined;
   /** The parsed message, once its handler has started. */
   data: unknown;
   readonly job: Job;
@@ -47,6 +62,30 @@ export class Delivery {
     public since: Instant,
   ) {
     this.job = new DeliveredJob(this);
+  }
+
+  get signal(): AbortSignal {
+    this.controller ??= new AbortController();
+    if (this.loss !== undefined) this.controller.abort(this.loss);
+    return this.controller.signal;
+  }
+
+  get stopSignal(): AbortSignal {
+    this.stopController ??= new AbortController();
+    if (this.stopReason !== undefined) this.stopController.abort(this.stopReason);
+    return this.stopController.signal;
+  }
+
+  /** Aborts both signals. */
+  abort(loss: MufakatError): void {
+    this.loss ??= loss;
+    this.controller?.abort(loss);
+    this.askToStop(loss);
+  }
+
+  askToStop(reason: MufakatError): void {
+    this.stopReason ??= reason;
+    this.stopController?.abort(reason);
   }
 
   /** Up to this age, the cluster has not redelivered the message. */
@@ -68,6 +107,8 @@ export class Delivery {
 class DeliveredJob implements Job {
   readonly id: string;
   readonly attempt: number;
+  readonly failures: number;
+  readonly isLastAttempt: boolean;
   readonly group: string | undefined;
   readonly priority: number;
   readonly publishedAtMs: number;
@@ -80,6 +121,8 @@ class DeliveredJob implements Job {
     this.#delivery = delivery;
     this.id = message.id;
     this.attempt = message.attempt;
+    this.failures = message.failures ?? 0;
+    this.isLastAttempt = message.last_attempt === true;
     this.group = message.group;
     this.priority = message.priority;
     this.publishedAtMs = message.published_at_ms;
@@ -87,10 +130,11 @@ class DeliveredJob implements Job {
   }
 
   get signal(): AbortSignal {
-    const delivery = this.#delivery;
-    delivery.controller ??= new AbortController();
-    if (delivery.loss !== undefined) delivery.controller.abort(delivery.loss);
-    return delivery.controller.signal;
+    return this.#delivery.signal;
+  }
+
+  get stopSignal(): AbortSignal {
+    return this.#delivery.stopSignal;
   }
 }
 

@@ -14,15 +14,22 @@ const RETRY_MS = 250;
  */
 export class HeldDeliveries {
   readonly all = new ChurnSet<Delivery>();
+  private clusterEnd = new AbortController();
   private checkAtMs = Infinity;
   private retryAtMs = -Infinity;
   private stopTimer: (() => void) | undefined;
 
   constructor(
     private readonly caller: Caller,
+    private readonly queue: string,
     private readonly report: (error: unknown, job?: Job) => void,
     private readonly onChange: () => void,
   ) {}
+
+  /** Aborts when the cluster of these deliveries is replaced. Every request that carries their tokens takes it. */
+  get signal(): AbortSignal {
+    return this.clusterEnd.signal;
+  }
 
   /** @param deliveries come from one reply, so they have the same age and visibility */
   add(deliveries: readonly Delivery[]): void {
@@ -33,16 +40,24 @@ export class HeldDeliveries {
 
   lose(delivery: Delivery, why: string): void {
     if (delivery.loss !== undefined) return;
-    delivery.loss = new MufakatError("delivery_lost", `Message ${delivery.job.id} may be delivered again: ${why}.`);
-    delivery.controller?.abort(delivery.loss);
+    const message = `Message ${delivery.job.id} of queue ${this.queue} may be delivered again: ${why}.`;
+    delivery.abort(new MufakatError("delivery_lost", message));
     this.report(delivery.loss, delivery.job);
   }
 
   /** Leaves the remaining deliveries to time out. Their handlers may still run, so they are not returned. */
-  abandon(): void {
-    for (const delivery of this.all) this.lose(delivery, "its worker has stopped");
+  abandon(why: string): void {
+    for (const delivery of this.all) this.lose(delivery, why);
     this.all.clear();
     this.stopTimer?.();
+    this.checkAtMs = Infinity;
+  }
+
+  /** A restored cluster may know the same tokens, for deliveries that are older than the backup. */
+  clusterReplaced(): void {
+    this.clusterEnd.abort();
+    this.clusterEnd = new AbortController();
+    this.abandon("the cluster was replaced");
   }
 
   private checkIn(givenMs: number): void {
@@ -60,6 +75,7 @@ export class HeldDeliveries {
     const due: Delivery[] = [];
     let nextMs = Infinity;
     this.checkAtMs = Infinity;
+    if (this.all.size > 0) this.caller.verifyCluster();
     for (const delivery of this.all) {
       const { safeMs, extension } = delivery;
       const ageMs = delivery.ageMs(now);
@@ -76,7 +92,7 @@ export class HeldDeliveries {
   }
 
   private async extend(deliveries: readonly Delivery[], visibilityMs: number): Promise<void> {
-    const { caller } = this;
+    const { caller, queue, signal } = this;
     // A retry may get the first attempt's result (rule Q1), so the extension counts from before the first.
     const since = instant(caller.clock);
     let results: readonly string[] = [];
@@ -84,13 +100,15 @@ export class HeldDeliveries {
     try {
       const input = { ack_tokens: tokensOf(deliveries), visibility: visibilityMs / 1000 };
       const reply = await caller.call("queues.extend", input, {
+        queue,
+        signal,
         // Two attempts fit before the deadline. With shorter ones, a slow cluster would confirm no extension at all.
         attemptMs: Math.max(MIN_ATTEMPT_MS, visibilityMs / 4),
       });
       if ("results" in reply) results = reply.results;
     } catch (error) {
       this.retryAtMs = caller.clock.monotonicMs() + RETRY_MS;
-      if (this.all.size > 0) this.report(error);
+      if (this.all.size > 0 && !signal.aborted) this.report(error);
     }
     deliveries.forEach((delivery, at) => {
       const result = results[at];

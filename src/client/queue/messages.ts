@@ -3,6 +3,7 @@ import { limits } from "../api/limits.ts";
 import type { Caller } from "../caller.ts";
 import { inRange, MufakatError } from "../errors.ts";
 import type { Input } from "../operations.ts";
+import type { Known } from "../options.ts";
 
 export interface MessageOptions {
   /** The time until the message is due. */
@@ -16,6 +17,8 @@ export interface MessageOptions {
   /** The time from the publish until an undelivered message becomes a dead letter. */
   readonly expiresMs?: number | undefined;
 }
+
+export const messageOptions: Known<MessageOptions> = { delayMs: 1, priority: 1, group: 1, dedupeId: 1, expiresMs: 1 };
 
 export interface BatchMessage<Data> extends MessageOptions {
   readonly data: Data;

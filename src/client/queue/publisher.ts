@@ -1,7 +1,8 @@
 import { ChurnSet } from "../../kernel/churn.ts";
+import { onAbort } from "../abort.ts";
 import { limits } from "../api/limits.ts";
 import type { Caller, RequestOptions } from "../caller.ts";
-import { abortError, closedError, inRange, MufakatError } from "../errors.ts";
+import { abortError, closedError, inRange, messageOf, MufakatError } from "../errors.ts";
 import { type BatchMessage, fits, type Part, type Published, split } from "./messages.ts";
 
 /** One call of `publish` or `publishBatch`. Its parts are sent one after another. */
@@ -11,6 +12,8 @@ interface Publish {
   readonly groups: readonly string[];
   readonly published: Published[];
   readonly deadlineMs: number;
+  /** Calls with the default timeout share their outbox's timer. Their deadlines are in the order of the calls. */
+  readonly hasTimer: boolean;
   /** Set while a request carries the first part. It ends that request, unless another call still needs it. */
   withdraw?: (() => void) | undefined;
   end(error?: MufakatError): void;
@@ -25,13 +28,13 @@ interface Outbox {
   readonly busy: Set<string>;
   requests: number;
   isDeferred: boolean;
-  stopSweep?: () => void;
+  stopSweep?: (() => void) | undefined;
 }
 
 /** Requests under way per queue. Further publishes wait and then share a request. */
 const MAX_REQUESTS = 16;
-/** The interval of the check for overdue calls, and the time that a request gets to report its own error first. */
-const SWEEP_MS = 500;
+/** After a call's deadline, its request gets this long to report its own error, which says more. */
+const SWEEP_MS = 20;
 
 /**
  * Combines one client's publishes into a request per queue and turn of the event loop. A group is in at most one
@@ -69,16 +72,19 @@ export class Publisher {
         const message = `At most ${limits.maxUnconfirmedMessages} messages and ${limits.maxUnconfirmedBytes} bytes may be unconfirmed: await earlier publishes.`;
         throw new MufakatError("limit", message, { retryable: this.messages > 0 });
       }
-      const aborted = (): void => signal && publish.end(abortError(signal, publish.withdraw && "unknown"));
-      signal?.addEventListener("abort", aborted);
       const outbox = this.outboxOf(queue);
-      const stopTimer =
-        options.timeoutMs === undefined ? undefined : caller.clock.after(timeoutMs, () => timeOut(publish));
+      // If this throws, the call has failed, and must leave nothing for a later one to send.
+      this.flushSoon(outbox);
+      const aborted = (): void => signal && publish.end(abortError(signal, publish.withdraw && "unknown"));
+      const stopListening = onAbort(signal, aborted);
+      const hasTimer = options.timeoutMs !== undefined;
+      const stopTimer = hasTimer ? caller.clock.after(timeoutMs, () => timeOut(queue, publish)) : undefined;
       const publish: Publish = {
         parts,
         groups: messages.flatMap(({ group }) => group ?? []),
         published: [],
         deadlineMs,
+        hasTimer,
         withdraw: undefined,
         end: (error) => {
           if (!outbox.publishes.delete(publish)) return;
@@ -87,7 +93,7 @@ export class Publisher {
           parts.length = 0;
           publish.withdraw?.();
           stopTimer?.();
-          signal?.removeEventListener("abort", aborted);
+          stopListening();
           this.bytes -= bytes;
           this.messages -= count;
           if (this.messages === 0) this.onEmpty?.();
@@ -97,7 +103,6 @@ export class Publisher {
       this.bytes += bytes;
       this.messages += count;
       outbox.publishes.add(publish);
-      this.flushSoon(outbox);
     });
   }
 
@@ -115,7 +120,6 @@ export class Publisher {
 
   private flushSoon(outbox: Outbox): void {
     if (outbox.isDeferred) return;
-    outbox.isDeferred = true;
     this.caller.clock.defer(() => {
       while (outbox.requests < MAX_REQUESTS) {
         const batch = nextBatch(outbox, this.caller.clock.monotonicMs());
@@ -123,22 +127,26 @@ export class Publisher {
         void this.sendInOrder(outbox, batch);
       }
       outbox.isDeferred = false;
-      if (outbox.requests > 0) outbox.stopSweep ??= this.sweepLater(outbox);
+      if (outbox.requests > 0) outbox.stopSweep ??= this.sweep(outbox);
       else {
         outbox.stopSweep?.();
         this.outboxes.delete(outbox.queue);
       }
     });
+    outbox.isDeferred = true;
   }
 
   /** A call with the default timeout has no timer, but may share or wait for a request with a longer timeout. */
-  private sweepLater(outbox: Outbox): () => void {
+  private sweep(outbox: Outbox): (() => void) | undefined {
     const { clock } = this.caller;
-    return clock.after(SWEEP_MS, () => {
-      const overdueMs = clock.monotonicMs() - SWEEP_MS;
-      for (const publish of outbox.publishes) if (publish.deadlineMs < overdueMs) timeOut(publish);
-      outbox.stopSweep = this.sweepLater(outbox);
-    });
+    const nowMs = clock.monotonicMs();
+    for (const publish of outbox.publishes) {
+      if (publish.hasTimer) continue;
+      const restMs = publish.deadlineMs + SWEEP_MS - nowMs;
+      if (restMs > 0) return clock.after(Math.ceil(restMs), () => (outbox.stopSweep = this.sweep(outbox)));
+      timeOut(outbox.queue, publish);
+    }
+    return undefined;
   }
 
   private async sendInOrder(outbox: Outbox, batch: readonly Publish[]): Promise<void> {
@@ -154,7 +162,7 @@ export class Publisher {
   private async send(outbox: Outbox, given: readonly Publish[]): Promise<void> {
     const batch = given.filter(({ parts }) => parts.length > 0);
     if (batch.length === 0) return;
-    const error = await this.request(outbox.queue, batch).catch((thrown: MufakatError) => thrown);
+    const error = await this.request(outbox.queue, batch).catch(asSendError);
     if (error === undefined) return;
     const isInvalid = error.outcome === "definite" && /^(bad_request|too_large)$/.test(error.code);
     if (isInvalid && batch.length > 1 && !error.message.startsWith("queue:")) {
@@ -196,7 +204,7 @@ export class Publisher {
 }
 
 /** Chooses the calls for one request. A call that stays behind holds back the later calls of its groups. */
-function nextBatch({ publishes, busy }: Outbox, nowMs: number): Publish[] {
+function nextBatch({ queue, publishes, busy }: Outbox, nowMs: number): Publish[] {
   const batch: Publish[] = [];
   const blocked = new Set<string>();
   const isBlocked = (group: string): boolean => busy.has(group) || blocked.has(group);
@@ -204,7 +212,7 @@ function nextBatch({ publishes, busy }: Outbox, nowMs: number): Publish[] {
   let bytes = 0;
   for (const publish of publishes) {
     if (publish.withdraw !== undefined) continue;
-    if (nowMs >= publish.deadlineMs) timeOut(publish);
+    if (nowMs >= publish.deadlineMs) timeOut(queue, publish);
     const { parts, groups } = publish;
     if (parts[0] === undefined) continue;
     const mustWait = groups.some(isBlocked);
@@ -228,9 +236,15 @@ function cancelGroups({ publishes }: Outbox, groups: Set<string>, cause: Mufakat
   }
 }
 
-function timeOut(publish: Publish): void {
+/** A `trace` hook can throw any value, also after the request was sent. */
+function asSendError(cause: unknown): MufakatError {
+  if (cause instanceof MufakatError) return cause;
+  return new MufakatError("outcome_unknown", `The publish failed: ${messageOf(cause)}`, { cause, outcome: "unknown" });
+}
+
+function timeOut(queue: string, publish: Publish): void {
   const outcome = publish.withdraw && "unknown";
-  const message = "The publish was not confirmed in time.";
+  const message = `The publish to queue ${queue} was not confirmed in time.`;
   publish.end(new MufakatError(outcome ? "outcome_unknown" : "no_connection", message, { outcome, retryable: true }));
 }
 

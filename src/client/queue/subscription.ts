@@ -1,11 +1,15 @@
-import type { Caller } from "../caller.ts";
+import { limits } from "../api/limits.ts";
+import type { Caller, CallOptions } from "../caller.ts";
 import { type Clock, randomId } from "../clock.ts";
 import type { MufakatError } from "../errors.ts";
+import type { Input, Output } from "../operations.ts";
 import { Delivery, instant, tokensOf } from "./delivery.ts";
 import type { HeldDeliveries } from "./held-deliveries.ts";
 
 interface SubscriptionOptions {
   readonly queue: string;
+  /** The most deliveries that the worker may hold. */
+  readonly capacity: number;
   /** In seconds. */
   readonly visibility: number | undefined;
   /** Called after every reply, even one without messages. */
@@ -30,6 +34,14 @@ const WAIT_SECONDS = 10;
 /** Requests that may wait, and the polls among them. Each poll occupies a socket over HTTP. */
 const MAX_WAITING = 8;
 const MAX_POLLS = 2;
+/** The worker's description makes a log entry larger, so a busy worker sends it only this often. */
+const DESCRIBE_MS = 2_000;
+/** After a node has refused the fields of feature level 9, they are left out for this long. */
+const OLD_NODE_MS = 60_000;
+/** This many requests in a row may lose their replies before the application is told. */
+const MAX_INTERRUPTIONS = 3;
+/** A stopping worker leaves a silent node after this long. It grows with each failure, in case the cluster is slow. */
+export const STOP_ATTEMPT_MS = 400;
 
 export function backOffMs(clock: Clock, failures: number): number {
   return Math.min(5_000, 50 * 2 ** failures) * (0.5 + clock.random() / 2);
@@ -43,6 +55,10 @@ export function backOffMs(clock: Clock, failures: number): number {
  */
 export class Subscription {
   mustResume = false;
+  /** The cluster has answered since the last failure. Until then no request waits, so that the answer comes at once. */
+  isConfirmed = false;
+  /** Why the subscription is not confirmed. */
+  error: MufakatError | undefined;
   private readonly id = randomId();
   private epoch = 1;
   /** The unanswered requests of this epoch. */
@@ -51,14 +67,19 @@ export class Subscription {
   private acks: Delivery[] = [];
   private hasSent = false;
   private isDeferred = false;
+  private isDraining = false;
   private failures = 0;
+  private interruptions = 0;
+  private describedAtMs = -Infinity;
+  private oldNodeUntilMs = -Infinity;
+  /** The cluster lists a worker only if it has heard of it recently. */
+  private mustDescribe = false;
+  private stopDescribing: (() => void) | undefined;
   private stopBackOff: (() => void) | undefined;
 
-  /** @param capacity the most deliveries that the worker may hold */
   constructor(
     private readonly caller: Caller,
     private readonly held: HeldDeliveries,
-    private capacity: number,
     private readonly options: SubscriptionOptions,
   ) {}
 
@@ -68,24 +89,32 @@ export class Subscription {
 
   flushSoon(): void {
     if (this.isDeferred) return;
-    this.isDeferred = true;
     this.caller.clock.defer(() => {
       this.isDeferred = false;
       this.flush();
     });
+    this.isDeferred = true;
   }
 
   /** Ends the polls and returns every delivery that is not held. Acks are still sent. */
   drain(): void {
-    this.capacity = 0;
+    this.isDraining = true;
+    this.restart();
+  }
+
+  /** Ignores all earlier requests and resumes at once. */
+  restart(): void {
+    this.failures = 0;
     this.raiseEpoch();
-    this.flush();
+    this.flushSoon();
   }
 
   close(): void {
-    this.capacity = 0;
+    this.isDraining = true;
     this.raiseEpoch();
     this.mustResume = false;
+    this.mustDescribe = false;
+    this.stopDescribing?.();
   }
 
   private raiseEpoch(): void {
@@ -115,7 +144,7 @@ export class Subscription {
   private nextRequest(): SubscribeRequest | undefined {
     const { acks } = this;
     // A request may refill the slots of its own acks, because the cluster applies the acks first.
-    let credit = this.capacity - this.held.all.size + acks.length;
+    let credit = this.options.capacity - this.held.all.size + acks.length;
     let granted = 0;
     let waiting = 0;
     let polls = 0;
@@ -125,42 +154,91 @@ export class Subscription {
       if (request.wait > 0) waiting++;
       if (request.isPoll === true) polls++;
     }
-    if (this.capacity === 0) credit = 0;
-    const wait = credit > 0 && waiting < MAX_WAITING ? WAIT_SECONDS : 0;
-    if (acks.length > 0) return { acks, credit, wait };
+    if (this.isDraining) credit = 0;
+    const wait = this.isConfirmed && credit > 0 && waiting < MAX_WAITING ? WAIT_SECONDS : 0;
+    if (acks.length > 0 || (!this.isConfirmed && !this.isDraining && this.requests.size === 0)) {
+      return { acks, credit, wait };
+    }
     // A poll costs a log entry, so a small credit waits for the next request.
-    return wait > 0 && polls < MAX_POLLS && credit > granted ? { acks, credit, wait, isPoll: true } : undefined;
+    if (wait > 0 && polls < MAX_POLLS && credit > granted) return { acks, credit, wait, isPoll: true };
+    return this.mustDescribe ? { acks, credit: 0, wait: 0 } : undefined;
   }
 
   private async send(request: SubscribeRequest): Promise<void> {
     const { caller, epoch } = this;
     const { queue, visibility, onReply } = this.options;
     const { credit, wait, held } = request;
-    const ack_tokens = tokensOf(request.acks);
+    const input = {
+      queue,
+      subscription: this.id,
+      epoch,
+      credit,
+      wait,
+      visibility,
+      ack_tokens: tokensOf(request.acks),
+      held,
+    };
     let since = instant(caller.clock);
+    const options: CallOptions = {
+      signal: wait > 0 ? this.epochEnd.signal : this.held.signal,
+      attemptMs: this.isDraining ? STOP_ATTEMPT_MS * 1.25 ** this.failures : undefined,
+      // A long series of retries would hide an outage from the worker's health.
+      retryMs: this.isConfirmed && held === undefined ? 0 : undefined,
+      onSend: () => {
+        this.hasSent = true;
+        since = instant(caller.clock);
+      },
+      onWaiting: () => this.confirm(request, []),
+    };
     this.requests.add(request);
     try {
-      const { results, messages } = await caller.call(
-        "queues.subscribe",
-        { queue, subscription: this.id, epoch, credit, wait, visibility, ack_tokens, held },
-        {
-          signal: wait > 0 ? this.epochEnd.signal : undefined,
-          onSend: () => {
-            this.hasSent = true;
-            since = instant(caller.clock);
-          },
-          onWaiting: () => this.confirm(request, []),
-        },
-      );
+      const { results, messages } = await this.call(input, options, since[0]);
       this.confirm(request, results);
       // Otherwise the worker would start a message of an earlier epoch, which the resume returns to the queue.
       if (!this.requests.delete(request)) return onReply([]);
       this.mustResume = false;
-      if (held === undefined) this.failures = 0;
+      if (held === undefined) {
+        if (this.isConfirmed) this.failures = 0;
+        this.isConfirmed = true;
+        this.interruptions = 0;
+        this.error = undefined;
+      }
       onReply(messages.map((message) => new Delivery(message, since)));
     } catch (error) {
       if (epoch === this.epoch) this.backOff(error as MufakatError);
     }
+  }
+
+  /** Adds the fields of feature level 9, unless a node has refused them. */
+  private async call(
+    input: Input<"queues.subscribe">,
+    options: CallOptions,
+    nowMs: number,
+  ): Promise<Output<"queues.subscribe">> {
+    const { caller } = this;
+    const isDue = this.mustDescribe || !this.isConfirmed || input.held !== undefined;
+    const worker = isDue || nowMs - this.describedAtMs >= DESCRIBE_MS ? this.describe(nowMs) : undefined;
+    if (nowMs >= this.oldNodeUntilMs) {
+      try {
+        return await caller.call("queues.subscribe", { ...input, with_failures: true, worker }, options);
+      } catch (error) {
+        // Release 0.2.0 refuses unknown fields. If another field is at fault, the next request fails too.
+        if ((error as MufakatError).code !== "bad_request") throw error;
+        this.oldNodeUntilMs = nowMs + OLD_NODE_MS;
+      }
+    }
+    return caller.call("queues.subscribe", input, options);
+  }
+
+  private describe(nowMs: number): Input<"queues.subscribe">["worker"] {
+    this.describedAtMs = nowMs;
+    this.mustDescribe = false;
+    this.stopDescribing?.();
+    this.stopDescribing = this.caller.clock.after(limits.workerReportMs, () => {
+      this.mustDescribe = true;
+      this.flush();
+    });
+    return { name: this.caller.name, capacity: this.options.capacity, stopping: this.isDraining };
   }
 
   private confirm(request: SubscribeRequest, results: readonly string[]): void {
@@ -176,11 +254,21 @@ export class Subscription {
 
   private backOff(error: MufakatError): void {
     const { clock } = this.caller;
+    // A node's restart or an election interrupts requests, and the resume repairs that without a loss.
+    const isInterruption =
+      error.code === "outcome_unknown" && (this.isDraining || this.interruptions++ < MAX_INTERRUPTIONS);
+    const isQuiet = isInterruption || (this.isConfirmed && error.retryable && error.code !== "limit");
+    this.isConfirmed = false;
+    this.error = error;
     this.raiseEpoch();
-    this.stopBackOff = clock.after(backOffMs(clock, this.failures++), () => {
-      this.stopBackOff = undefined;
-      this.flush();
-    });
-    this.options.onError(error);
+    this.stopBackOff = clock.after(
+      backOffMs(clock, this.isDraining && isInterruption ? this.failures / 2 : this.failures),
+      () => {
+        this.stopBackOff = undefined;
+        this.flush();
+      },
+    );
+    this.failures++;
+    if (!isQuiet) this.options.onError(error);
   }
 }

@@ -1,114 +1,133 @@
+import { ChurnSet } from "../../kernel/churn.ts";
+import { onAbort } from "../abort.ts";
 import { limits } from "../api/limits.ts";
 import type { Caller } from "../caller.ts";
 import { sleep } from "../clock.ts";
+import { bindContext } from "../context.ts";
 import { asyncDispose } from "../dispose.ts";
-import { closedError, inRange, messageOf, MufakatError } from "../errors.ts";
+import { closedError, inRange, MufakatError } from "../errors.ts";
+import type { Input } from "../operations.ts";
+import { checkOptions, type Known } from "../options.ts";
+import { warnOnce } from "../warnings.ts";
 import { type Delivery, instant, type Job, tokensOf } from "./delivery.ts";
+import { failureOf } from "./failures.ts";
 import { HeldDeliveries } from "./held-deliveries.ts";
 import { seconds } from "./messages.ts";
-import { backOffMs, Subscription } from "./subscription.ts";
+import { backOffMs, STOP_ATTEMPT_MS, Subscription } from "./subscription.ts";
+import type { StopOptions, Worker, WorkerHealth, WorkOptions } from "./worker-types.ts";
 
-export interface WorkOptions<Data = unknown> {
-  /** The handlers that may run at once. Defaults to 1. */
-  readonly concurrency?: number | undefined;
-  /** The messages to hold beyond the running ones. Defaults to 0. */
-  readonly prefetch?: number | undefined;
-  /** How long a message stays with a worker that has died. Defaults to the queue's setting. */
-  readonly visibilityMs?: number | undefined;
-  /** Stops the worker, as `stop()` does. */
-  readonly signal?: AbortSignal | undefined;
-  /** Called when the cluster has confirmed the ack of a message. */
-  readonly onCompleted?: ((data: Data, job: Job) => unknown) | undefined;
-  /** Receives the errors of handlers and requests, and lost deliveries. Defaults to `console.error`. */
-  readonly onError?: ((error: unknown, job?: Job) => unknown) | undefined;
-}
-
-interface StopOptions {
-  /** After this long, the signals of the running jobs abort and their messages are left to time out. */
-  readonly timeoutMs?: number | undefined;
-}
-
-export interface Worker extends AsyncDisposable {
-  /** Resolves when the worker has stopped. Rejects if a permanent error, such as an invalid queue name, ended it. */
-  readonly done: Promise<void>;
-
-  /**
-   * Returns the messages that have not started, and waits for the running handlers and their acks. A handler must not
-   * await it.
-   *
-   * @example
-   * ```ts
-   * const worker = cluster.queue("mails").work((mail) => console.log(mail));
-   * await worker.stop({ timeoutMs: 10_000 });
-   * ```
-   */
-  stop(options?: StopOptions): Promise<void>;
-}
+const workOptions: Known<WorkOptions> = {
+  concurrency: 1,
+  prefetch: 1,
+  visibilityMs: 1,
+  handlerTimeoutMs: 1,
+  signal: 1,
+  onCompleted: 1,
+  onDeadLetter: 1,
+  onError: 1,
+};
 
 /** The core does not retry these, but a full shard or a proxy's error page can pass. */
 const MAY_PASS = /^(limit|bad_reply|wrong_cluster)$/;
+/** After the time limit of `stop`, the aborted handlers get this long to end and return their messages. */
+const STOP_GRACE_MS = 250;
+const STOPPED = "its worker has stopped";
+
+/** A handler's failure. The box tells a thrown `undefined` from a success. */
+type Thrown = { readonly error: unknown };
 
 /** Runs the handlers of one worker. {@link Subscription} fetches and acks its messages, and {@link HeldDeliveries} extends them. */
 export class QueueWorker<Data> implements Worker {
   readonly done: Promise<void>;
   private state: "working" | "stopping" | "stopped" = "working";
+  private readonly handler: (data: Data, job: Job) => unknown;
+  private readonly options: WorkOptions<Data>;
   private readonly concurrency: number;
   private readonly held: HeldDeliveries;
   private readonly subscription: Subscription;
   private readonly waiting: Delivery[] = [];
   private running = 0;
   private isConfirming = false;
+  /** The worker no longer waits for its handlers, so it cannot tell whether one that returns has finished its work. */
+  private isCutOff = false;
   private readonly cleanUps: ((error?: MufakatError) => void)[] = [];
+  /** Each cancels the time limit of a running handler. */
+  private readonly limitTimers = new ChurnSet<() => void>();
+  private readonly stopWatchingCluster: () => void;
 
   constructor(
     private readonly caller: Caller,
     private readonly queue: string,
-    private readonly handler: (data: Data, job: Job) => unknown,
-    private readonly options: WorkOptions<Data> = {},
+    handler: (data: Data, job: Job) => unknown,
+    options: WorkOptions<Data> = {},
   ) {
-    const { concurrency = 1, prefetch = 0, signal } = options;
+    checkOptions("work", options, workOptions);
+    const { concurrency = 1, prefetch = 0, handlerTimeoutMs, signal } = options;
     if (caller.isClosing) throw closedError();
     if (typeof handler !== "function") throw new MufakatError("bad_request", "The handler must be a function.");
+    seconds("handlerTimeoutMs", handlerTimeoutMs, 1, limits.maxVisibilityMs);
+    this.handler = bindContext(handler);
+    this.options = {
+      handlerTimeoutMs,
+      signal,
+      onCompleted: bindContext(options.onCompleted?.bind(options)),
+      onDeadLetter: bindContext(options.onDeadLetter?.bind(options)),
+      onError: bindContext(options.onError),
+    };
     this.concurrency = count("concurrency", concurrency, 1, limits.maxWorkerMessages);
-    const capacity = concurrency + count("prefetch", prefetch, 0, limits.maxWorkerMessages - concurrency);
-    this.held = new HeldDeliveries(caller, this.report, () => this.advance());
-    this.subscription = new Subscription(caller, this.held, capacity, {
+    this.held = new HeldDeliveries(caller, queue, this.report, () => this.advance());
+    this.subscription = new Subscription(caller, this.held, {
       queue,
+      capacity: concurrency + count("prefetch", prefetch, 0, limits.maxWorkerMessages - concurrency),
       visibility: seconds("visibilityMs", options.visibilityMs, limits.minVisibilityMs, limits.maxVisibilityMs),
-      onReply: (deliveries) => {
-        this.held.add(deliveries);
-        this.waiting.push(...deliveries);
-        this.advance();
-      },
-      onAcked: (delivery) => {
-        if (options.onCompleted !== undefined) void this.completed(delivery);
+      onReply: (deliveries) => this.accept(deliveries),
+      onAcked: ({ data, job }) => {
+        const { onCompleted } = this.options;
+        if (onCompleted !== undefined) void this.callBack(() => onCompleted(data as Data, job), job);
       },
       onError: (error) => this.requestFailed(error),
     });
     const stop = (): Promise<void> => this.stop();
-    const aborted = (): void => void stop();
     this.done = new Promise((resolve, reject) => {
-      this.cleanUps.push((error) => {
-        caller.closers.workers.delete(stop);
-        signal?.removeEventListener("abort", aborted);
-        if (error === undefined) resolve();
-        else reject(error);
-      });
+      this.cleanUps.push((error) => (error === undefined ? resolve() : reject(error)));
     });
     // Without `onError`, an ignored `done` is an unhandled rejection, so that a process does not idle without its worker.
     if (options.onError !== undefined) this.done.catch(() => {});
     caller.closers.workers.add(stop);
-    signal?.addEventListener("abort", aborted);
+    this.cleanUps.push(
+      () => caller.closers.workers.delete(stop),
+      onAbort(signal, () => void stop()),
+      caller.on("closeTimedOut", () => this.cutOff()),
+    );
+    this.stopWatchingCluster = caller.on("replaced", () => {
+      this.waiting.length = 0;
+      this.held.clusterReplaced();
+      if (this.state !== "stopped") this.subscription.restart();
+    });
     if (signal?.aborted === true) this.end();
     this.advance();
   }
 
-  async stop({ timeoutMs }: StopOptions = {}): Promise<void> {
-    if (timeoutMs !== undefined) this.endAfter(inRange("timeoutMs", timeoutMs, 0, limits.maxVisibilityMs));
+  health(): WorkerHealth {
+    const { state, running, subscription } = this;
+    // A worker whose slots are all busy sends too few requests to notice an outage.
+    const error = this.caller.outage ?? subscription.error;
+    const isConnecting = state === "working" && (error !== undefined || !subscription.isConfirmed);
+    return { state: isConnecting ? "connecting" : state, running, error };
+  }
+
+  async stop(options: StopOptions = {}): Promise<void> {
+    checkOptions("stop", options, { timeoutMs: 1 });
+    const { timeoutMs } = options;
+    if (timeoutMs !== undefined) {
+      this.after(inRange("timeoutMs", timeoutMs, 0, limits.maxVisibilityMs), () => this.cutOff());
+    }
     if (this.state === "working") {
       this.state = "stopping";
       for (const delivery of this.waiting.splice(0)) this.held.all.delete(delivery);
       this.subscription.drain();
+      const reason = new MufakatError("aborted", `The worker of queue ${this.queue} is stopping.`);
+      for (const delivery of this.held.all) if (delivery.state === "running") delivery.askToStop(reason);
       this.advance();
     }
     await this.done.catch(() => {});
@@ -116,6 +135,17 @@ export class QueueWorker<Data> implements Worker {
 
   [asyncDispose](): Promise<void> {
     return this.stop();
+  }
+
+  private accept(deliveries: readonly Delivery[]): void {
+    if (deliveries[0] !== undefined && deliveries[0].message.failures === undefined) {
+      warnOnce(
+        "DeadLetterError, job.failures, job.isLastAttempt and crash isolation need feature level 9: upgrade all nodes.",
+      );
+    }
+    this.held.add(deliveries);
+    this.waiting.push(...deliveries);
+    this.advance();
   }
 
   private advance(): void {
@@ -128,50 +158,102 @@ export class QueueWorker<Data> implements Worker {
       if (next.loss === undefined) void this.run(next);
     }
     if (this.state !== "stopped") subscription.flushSoon();
-    if (this.state !== "stopping" || this.running > 0) return;
+    if (this.state === "working" || this.running > 0) return;
+    if (this.state === "stopped") return this.stopWatchingCluster();
     if (this.held.all.size === 0 && !subscription.mustResume) return this.end();
-    if (!this.isConfirming) this.endAfter(caller.timeoutMs);
+    if (this.isConfirming) return;
     this.isConfirming = true;
+    this.after(caller.timeoutMs, () => this.end());
+    // A nack that went to a silent node would delay the stop by seconds.
+    this.after(STOP_ATTEMPT_MS, () => {
+      for (const { nackAgain } of this.held.all) nackAgain?.();
+    });
   }
 
   private async run(delivery: Delivery): Promise<void> {
-    const { handler } = this;
+    const { handler, caller } = this;
+    const { handlerTimeoutMs: limitMs } = this.options;
+    const cluster = this.held.signal;
+    let stopTimer: (() => void) | undefined;
+    const end = (thrown?: Thrown): void => {
+      if (stopTimer !== undefined && this.limitTimers.delete(stopTimer)) stopTimer();
+      if (delivery.state === "running") this.finish(delivery, cluster, thrown);
+    };
     this.running++;
     delivery.state = "running";
-    try {
-      delivery.data = this.caller.parse(delivery.message.data);
-      await handler(delivery.data as Data, delivery.job);
-      delivery.state = "succeeded";
-      this.subscription.ack(delivery);
-    } catch (error) {
-      delivery.state = "failed";
-      if (delivery.loss === undefined || error !== delivery.loss) this.report(error, delivery.job);
-      void this.nack(delivery, reasonOf(error));
+    if (limitMs !== undefined) {
+      stopTimer = caller.clock.after(limitMs, () => {
+        const message = `Message ${delivery.job.id} of queue ${this.queue} took longer than ${limitMs} ms.`;
+        const error = new MufakatError("job_timeout", message);
+        delivery.abort(error);
+        this.report(error, delivery.job);
+        end({ error });
+      });
+      this.limitTimers.add(stopTimer);
     }
+    try {
+      delivery.data = caller.parse(delivery.message.data);
+      await handler(delivery.data as Data, delivery.job);
+    } catch (error) {
+      return end({ error });
+    }
+    end();
+  }
+
+  /** Frees the slot, and acks, nacks or returns the message. @param cluster aborts when its cluster is replaced */
+  private finish(delivery: Delivery, cluster: AbortSignal, thrown: Thrown | undefined): void {
+    const { loss, message } = delivery;
     this.running--;
+    if (thrown === undefined && !this.isCutOff) {
+      delivery.state = "succeeded";
+      if (!cluster.aborted) this.subscription.ack(delivery);
+      return this.advance();
+    }
+    delivery.state = "failed";
+    const error = thrown?.error;
+    const { reason, verdict, isAbort } = failureOf(error, this.options.signal);
+    const isStopped = isAbort && this.state !== "working" && verdict === undefined;
+    const isReported = loss !== undefined && error === loss;
+    if (thrown !== undefined && !isStopped && !isReported) this.report(error, delivery.job);
+    // Below feature level 9, the cluster would refuse `dead_letter`.
+    const dead_letter = message.failures === undefined ? undefined : verdict?.dead_letter;
+    const fields = isStopped || this.isCutOff ? { unstarted: true } : { reason, delay: verdict?.delay, dead_letter };
+    const input = { ack_tokens: tokensOf([delivery]), ...fields };
+    delivery.nackAgain = () => void this.nack(delivery, input, error, cluster, STOP_ATTEMPT_MS);
+    void this.nack(delivery, input, error, cluster);
     this.advance();
   }
 
-  private async completed({ data, job }: Delivery): Promise<void> {
-    try {
-      await this.options.onCompleted?.(data as Data, job);
-    } catch (error) {
-      this.report(error, job);
+  private async nack(
+    delivery: Delivery,
+    input: Input<"queues.nack">,
+    error: unknown,
+    signal: AbortSignal,
+    attemptMs?: number,
+  ): Promise<void> {
+    const { caller, held, queue } = this;
+    const { data, job } = delivery;
+    for (let failures = 0; failures === 0 || held.all.has(delivery); failures++) {
+      try {
+        const reply = await caller.call("queues.nack", input, { queue, signal, attemptMs });
+        if (input.unstarted !== true && "results" in reply && reply.results[0] === "dead_lettered") {
+          void this.callBack(() => this.options.onDeadLetter?.(data as Data, job, error), job);
+        }
+        held.all.delete(delivery);
+        return this.advance();
+      } catch (refusal) {
+        if (!held.all.has(delivery)) return;
+        this.requestFailed(refusal as MufakatError);
+        await sleep(caller.clock, backOffMs(caller.clock, failures));
+      }
     }
   }
 
-  private async nack(delivery: Delivery, reason: string): Promise<void> {
-    const { caller, held } = this;
-    for (let failures = 0; held.all.has(delivery); failures++) {
-      try {
-        await caller.call("queues.nack", { ack_tokens: tokensOf([delivery]), reason });
-        held.all.delete(delivery);
-        this.advance();
-      } catch (error) {
-        if (this.state === "stopped") return;
-        this.requestFailed(error as MufakatError);
-        await sleep(caller.clock, backOffMs(caller.clock, failures));
-      }
+  private async callBack(run: () => unknown, job: Job): Promise<void> {
+    try {
+      await run();
+    } catch (error) {
+      this.report(error, job);
     }
   }
 
@@ -188,28 +270,36 @@ export class QueueWorker<Data> implements Worker {
     new Promise((resolve) => resolve(onError(error, job))).catch(log);
   };
 
-  private endAfter(delayMs: number): void {
-    if (this.state !== "stopped") this.cleanUps.push(this.caller.clock.after(delayMs, () => this.end()));
+  /** Sets a timer that ends with the worker. */
+  private after(delayMs: number, run: () => void): void {
+    if (this.state !== "stopped") this.cleanUps.push(this.caller.clock.after(delayMs, run));
+  }
+
+  private cutOff(): void {
+    if (this.running === 0) return this.end();
+    this.giveUpHandlers();
+    this.after(STOP_GRACE_MS, () => this.end());
+  }
+
+  private giveUpHandlers(): void {
+    this.isCutOff = true;
+    // The timer of a handler that hangs would keep the process alive.
+    for (const stopTimer of this.limitTimers) stopTimer();
+    for (const delivery of this.held.all) if (delivery.state === "running") this.held.lose(delivery, STOPPED);
   }
 
   private end(error?: MufakatError): void {
     this.state = "stopped";
+    this.giveUpHandlers();
+    this.subscription.error = error;
     this.subscription.close();
-    this.held.abandon();
+    this.held.abandon(STOPPED);
     for (const cleanUp of this.cleanUps.splice(0)) cleanUp(error);
+    this.advance();
   }
 }
 
 function count(name: string, value: number, min: number, max: number): number {
   if (Number.isInteger(inRange(name, value, min, max))) return value;
   throw new MufakatError("bad_request", `${name} must be an integer, not ${value}.`);
-}
-
-function reasonOf(error: unknown): string {
-  try {
-    return messageOf(error).slice(0, limits.maxReasonBytes);
-  } catch {
-    // A handler can throw a value that has no text, such as an object without a prototype.
-    return "";
-  }
 }

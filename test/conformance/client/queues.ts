@@ -1,5 +1,7 @@
 import { expect, test } from "bun:test";
-import type { MufakatError } from "../../../src/client/index.ts";
+import { AsyncLocalStorage } from "node:async_hooks";
+import { setTimeout as sleep } from "node:timers/promises";
+import { DeadLetterError, type MufakatError, RetryLaterError } from "../../../src/client/index.ts";
 import type { Queue, QueueStats } from "../../../src/client/queue.ts";
 import type { Job } from "../../../src/client/queue/delivery.ts";
 import { eventually } from "../../support/eventually.ts";
@@ -28,7 +30,16 @@ export function describeArea(subject: Pick<ClientSubject, "connect">): void {
     await reaches(queue, { receivers: 1 });
     const { id } = await queue.publish({ a: "é" }, { priority: 3, group: "g" });
     await reaches(queue, { acked: 1, inFlight: 0 });
-    const job = { id, attempt: 1, group: "g", priority: 3, raw: '{"a":"é"}', publishedAtMs: expect.any(Number) };
+    const job = {
+      id,
+      attempt: 1,
+      failures: 0,
+      isLastAttempt: false,
+      group: "g",
+      priority: 3,
+      raw: '{"a":"é"}',
+      publishedAtMs: expect.any(Number),
+    };
     expect(JSON.parse(JSON.stringify(seen))).toEqual([[{ a: "é" }, job]]);
     expect(seen[0]![1].signal.aborted).toBe(false);
   });
@@ -217,5 +228,153 @@ export function describeArea(subject: Pick<ClientSubject, "connect">): void {
     const { nextAtMs } = await queue.schedule("s", { cron: "0 3 * * *", zone: "Asia/Jakarta", data: 1 });
     expect(new Date(nextAtMs).getUTCHours()).toBe(20);
     expect([await queue.unschedule("s"), await queue.unschedule("s")]).toEqual([true, false]);
+  });
+
+  test("a schedule can have an interval and skip a tick", async () => {
+    await using cluster = subject.connect();
+    const queue = cluster.queue(uniqueName());
+    const { nextAtMs } = await queue.schedule("s", { everyMs: 3_600_000, overlap: "skip", data: 1 });
+    expect(nextAtMs % 3_600_000).toBe(0);
+    const { schedules } = await cluster.call("schedules.list", { queue: queue.name });
+    expect(schedules).toMatchObject([{ every_ms: 3_600_000, overlap: "skip" }]);
+    expect((await failure(queue.schedule("s", { everyMs: 5, data: 1 })))?.message).toStartWith("everyMs");
+    await queue.unschedule("s");
+  });
+
+  test("a DeadLetterError skips the retries, and onDeadLetter sees each dead letter of its worker once", async () => {
+    await using cluster = subject.connect();
+    const queue = cluster.queue<string>(uniqueName());
+    await queue.configure({ maxDeliveries: 2, backoffMs: 0 });
+    await queue.publishBatch(["invalid", "flaky", "fine"].map((data) => ({ data, group: "g" })));
+    const dead: unknown[] = [];
+    const worker = queue.work(
+      (data) => {
+        if (data !== "fine") throw data === "invalid" ? new DeadLetterError("no address") : new Error("busy");
+      },
+      { onDeadLetter: (data, job, error) => dead.push([data, job.attempt, String(error)]), onError() {} },
+    );
+    await reaches(queue, { acked: 1, dead: 2 });
+    await worker.stop();
+    expect(dead).toEqual([
+      ["invalid", 1, "DeadLetterError: no address"],
+      ["flaky", 2, "Error: busy"],
+    ]);
+    expect(await Array.fromAsync(queue.deadLetters())).toMatchObject([{ reason: "no address" }, { reason: "busy" }]);
+  });
+
+  test("a RetryLaterError replaces the back-off, and an invalid delay does not end the worker", async () => {
+    await using cluster = subject.connect();
+    const queue = cluster.queue<number>(uniqueName());
+    await queue.configure({ backoffMs: 600_000, maxBackoffMs: 600_000 });
+    const delays = [0.5, -1, Number.NaN, Infinity];
+    await queue.publishBatch(range(4).map((data) => ({ data })));
+    const worker = queue.work(
+      (at, job) => job.failures > 0 || Promise.reject(new RetryLaterError("busy", { delayMs: delays[at]! })),
+      { onError() {} },
+    );
+    await reaches(queue, { acked: 2, nacked: 4, delayed: 2 });
+    expect(worker.health().state).toBe("working");
+  });
+
+  test("a handler that ignores its time limit fails, and gives up its slot and its group", async () => {
+    await using cluster = subject.connect();
+    const queue = cluster.queue<string>(uniqueName());
+    await queue.configure({ maxDeliveries: 2, backoffMs: 0 });
+    await queue.publishBatch(["hangs", "next"].map((data) => ({ data, group: "g" })));
+    const gate = Promise.withResolvers<void>();
+    const jobs: Job[] = [];
+    const errors: unknown[] = [];
+    const worker = queue.work((data, job) => data === "hangs" && jobs.push(job) && gate.promise, {
+      handlerTimeoutMs: 10,
+      onError: (error) => errors.push(error),
+    });
+    await reaches(queue, { acked: 1, dead: 1 });
+    gate.resolve();
+    await worker.stop();
+    expect(errors).toMatchObject([{ code: "job_timeout" }, { code: "job_timeout" }]);
+    expect(jobs.map(({ signal }) => signal.reason)).toEqual(errors);
+    expect(jobs.map(({ stopSignal }) => stopSignal.reason)).toEqual(errors);
+    expect(await queue.stats()).toMatchObject({ acked: 1, nacked: 2 });
+  });
+
+  test("a job knows its failures and its last attempt, although returns raise its attempt", async () => {
+    await using cluster = subject.connect();
+    const queue = cluster.queue(uniqueName());
+    await queue.configure({ maxDeliveries: 2, backoffMs: 0 });
+    await queue.publish(1);
+    const { messages } = await cluster.call("queues.receiveBatch", { queue: queue.name });
+    await cluster.call("queues.nack", { ack_token: messages[0]!.ack_token, unstarted: true });
+    const seen: unknown[] = [];
+    const fail = (_: unknown, job: Job) => Promise.reject(seen.push([job.attempt, job.failures, job.isLastAttempt]));
+    queue.work(fail, { onError() {} });
+    await reaches(queue, { dead: 1 });
+    expect(seen).toEqual([
+      [2, 0, false],
+      [3, 1, true],
+    ]);
+  });
+
+  test.each(["stop", "signal", "close"])("a job that ends because of %s returns uncounted", async (way) => {
+    await using cluster = subject.connect();
+    await using own = subject.connect();
+    const queue = cluster.queue<string>(uniqueName());
+    await queue.configure({ maxDeliveries: 1 });
+    await queue.publishBatch(["aborts", "finishes", "fails"].map((data) => ({ data })));
+    const controller = new AbortController();
+    const errors: unknown[] = [];
+    const handler = async (data: string, job: Job) => {
+      await sleep(600_000, undefined, { signal: job.stopSignal }).catch((error) => {
+        if (data === "aborts") throw new Error("wrapped", { cause: error });
+      });
+      job.signal.throwIfAborted();
+      if (data === "fails") throw new Error("a real failure");
+    };
+    const options = { concurrency: 3, signal: controller.signal, onError: (error: unknown) => errors.push(error) };
+    const worker = own.queue<string>(queue.name).work(handler, options);
+    await eventually(() => worker.health().running === 3, { what: "three handlers" });
+    if (way === "signal") controller.abort();
+    await (way === "stop" ? worker.stop() : way === "close" ? own.close() : worker.done);
+    expect(await queue.stats()).toMatchObject({ ready: 1, returned: 1, acked: 1, dead: 1, inFlight: 0 });
+    expect(errors).toMatchObject([{ message: "a real failure" }]);
+  });
+
+  test("workers are listed by their client's name, and know their health", async () => {
+    await using cluster = subject.connect({ name: "mailer é" });
+    const queue = cluster.queue(uniqueName());
+    const gate = Promise.withResolvers<void>();
+    const worker = queue.work(() => gate.promise, { concurrency: 2, prefetch: 1 });
+    expect(worker.health()).toEqual({ state: "connecting", running: 0, error: undefined });
+    await eventually(() => worker.health().state === "working", { what: "a working worker" });
+    await queue.publish(1);
+    await eventually(() => worker.health().running === 1, { what: "a handler" });
+    expect(await queue.workers()).toMatchObject([{ name: "mailer é", capacity: 3, inFlight: 1, stopping: false }]);
+    const stopped = worker.stop();
+    expect(worker.health().state).toBe("stopping");
+    await eventually(async () => (await queue.workers())[0]?.stopping, { what: "a stopping worker" });
+    gate.resolve();
+    await stopped;
+    expect(worker.health().state).toBe("stopped");
+    expect(await queue.workers()).toEqual([]);
+  });
+
+  test("every handler and callback starts in the context of its registration", async () => {
+    await using cluster = subject.connect();
+    const queue = cluster.queue<number>(uniqueName());
+    await queue.configure({ maxDeliveries: 1 });
+    await queue.publishBatch(range(4).map((data) => ({ data })));
+    const tenant = new AsyncLocalStorage<string>();
+    const seen: unknown[] = [];
+    const visit = (): void => {
+      seen.push(tenant.getStore());
+      tenant.enterWith("alpha");
+    };
+    const handler = (data: number): void => {
+      visit();
+      if (data % 2 === 0) throw new Error("even");
+    };
+    const options = { prefetch: 3, onCompleted: visit, onDeadLetter: visit, onError: visit };
+    tenant.run("home", () => queue.work(handler, options));
+    await eventually(() => seen.length === 10, { what: "ten calls" });
+    expect(new Set(seen)).toEqual(new Set(["home"]));
   });
 }

@@ -3,7 +3,7 @@ import { printJson } from "../../../src/api/json-text.ts";
 import { connectionError, refusalError } from "../../../src/client/errors.ts";
 import { type Clock, type Cluster, connect, type ConnectOptions } from "../../../src/client/index.ts";
 import { keepJson } from "../../../src/client/json.ts";
-import type { Attempt } from "../../../src/client/transport.ts";
+import type { Attempt, LinkEvents } from "../../../src/client/transport.ts";
 import { Prng } from "../../../src/kernel/prng.ts";
 import { EmbeddedQueues } from "../../../src/server/queues/embedded/embedded-queues.ts";
 import { queueOperations } from "../../../src/server/queues/operations.ts";
@@ -15,7 +15,7 @@ import type { RunContext } from "../../../src/server/dispatch/handler.ts";
 export type Fate = "served" | "refused" | "lostRequest" | "lostReply" | "late" | "silent" | "slowReply";
 
 const URL = "http://node.invalid";
-const view = { cluster_id: "c", node_id: "n", members: [], groups: [0, 1].map(() => ({ leader: "n", term: 1 })) };
+const view = { node_id: "n", members: [], groups: [0, 1].map(() => ({ leader: "n", term: 1 })) };
 
 /** The real queue handlers and state machine in virtual time, behind a transport whose faults a test chooses. */
 export class LossyQueues {
@@ -26,6 +26,8 @@ export class LossyQueues {
   /** Time that the client's monotonic clock has missed. */
   sleptMs = 0;
   timers = 0;
+  private clusterId = "c";
+  private readonly links: LinkEvents[] = [];
   readonly clock: Clock = {
     monotonicMs: () => this.scheduler.nowMs,
     wallMs: () => this.scheduler.nowMs + this.sleptMs,
@@ -55,6 +57,7 @@ export class LossyQueues {
     const shards = [new LocalShard(1, { nowMs, ringAt, stop: () => stop() })];
     const queues = new EmbeddedQueues({ shards, shardOf: () => 0, nonce: () => this.prng.int(2 ** 30), wallMs: nowMs });
     this.handlers.set("node.health", async () => ({}));
+    this.handlers.set("cluster.status", async () => ({}));
     queueOperations(
       ({ name, input }, run) => this.handlers.set(name, (given, context) => run(input.parse(given), context)),
       { queues, nodeId: "n" },
@@ -62,8 +65,21 @@ export class LossyQueues {
   }
 
   connect(options?: ConnectOptions): Cluster {
-    const transport = async () => ({ view, send: (attempt: Attempt) => this.send(attempt), close() {} });
-    return connect(URL, { ...options, clock: this.clock, transport });
+    const transport = async (_: string, events: LinkEvents) => {
+      this.links.push(events);
+      return {
+        view: { ...view, cluster_id: this.clusterId },
+        send: (attempt: Attempt) => this.send(attempt),
+        close() {},
+      };
+    };
+    return connect(URL, { clock: this.clock, ...options, transport });
+  }
+
+  /** Acts as a restore from a backup of this moment: the links break, and the cluster has another id. */
+  restore(): void {
+    this.clusterId += "'";
+    for (const link of this.links.splice(0)) link.onBroken("restored");
   }
 
   sleep(delayMs: number): Promise<void> {
@@ -109,8 +125,9 @@ export class LossyQueues {
     const onWaiting = this.reportsWaiting
       ? () => reply(() => fate === "lostReply" || attempt.onWaiting?.())
       : undefined;
+    const input = Object.fromEntries(Object.entries(attempt.input).filter(([, value]) => value !== undefined));
     const serve = () =>
-      void this.handlers.get(attempt.name)!(attempt.input, { onWaiting }).then(
+      void this.handlers.get(attempt.name)!(input, { onWaiting }).then(
         (output) => {
           const bytes = printJson(output);
           const parsed: unknown = JSON.parse(new TextDecoder().decode(bytes));

@@ -8,7 +8,7 @@ import { FairPool } from "../../src/server/access/addresses.ts";
 import { overLimit } from "../../src/server/access/refusals.ts";
 import type { ClientSocket, SocketHandler } from "../../src/server/request-controls.ts";
 import type { NodeStatus } from "../../src/server/cluster/control-group.ts";
-import { incarnationsOf } from "../../src/server/cluster/node-report.ts";
+import { incarnationsOf } from "../../src/server/cluster/incarnations.ts";
 import type { Dispatcher } from "../../src/server/dispatch/dispatcher.ts";
 import type { Front } from "../http/exchange.ts";
 import { hasTls } from "../http/guard.ts";

@@ -91,13 +91,6 @@ export function nodeStatus(sources: ReportSources): NodeStatus {
   };
 }
 
-/** Tells a client that a cluster was recreated, which keeps its id. */
-export function incarnationsOf({ members }: NodeStatus): Record<string, string> {
-  return Object.fromEntries(
-    members.flatMap(({ replica, incarnation }) => (incarnation ? [[replica, incarnation]] : [])),
-  );
-}
-
 function groupStatus(
   { host, damagedSnapshots, stopped }: GroupSources,
   control: Raft,

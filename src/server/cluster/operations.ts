@@ -4,7 +4,7 @@ import type { TransferResult } from "../../engine/consensus/transfers.ts";
 import { unreachable } from "../../kernel/assert.ts";
 import { NO_SECURITY } from "../configuration.ts";
 import type { ControlGroup, GroupStatus, NodeStatus, RemnantStatus } from "./control-group.ts";
-import { incarnationsOf } from "./node-report.ts";
+import { incarnationsOf } from "./incarnations.ts";
 import { stoppedError } from "./stopped-group.ts";
 import type { OutsideStatus } from "../tls/client-port.ts";
 import type { TlsStatus } from "../tls/node-tls.ts";

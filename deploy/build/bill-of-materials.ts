@@ -1,14 +1,16 @@
 import packageJson from "../../package.json" with { type: "json" };
+import { IMPORTED_LIBRARIES, libraries } from "../../src/cli/commands/licenses/libraries.ts";
 import { output } from "./command.ts";
 
 interface Bill {
   readonly metadata: { readonly component: object };
-  readonly components: readonly { readonly purl: string }[];
+  readonly components: readonly { readonly "bom-ref": string }[];
+  readonly dependencies: readonly { readonly ref: string; readonly dependsOn: readonly string[] }[];
 }
 
-/** Returns the executable's CycloneDX bill of materials: the libraries that npm reports, plus the runtime. */
+/** Returns the executable's CycloneDX bill of materials: its libraries as npm reports them, plus the runtime. */
 export function billOfMaterials(): string {
-  const bill = JSON.parse(output("npm", "sbom", "--omit=dev", "--sbom-format=cyclonedx")) as Bill;
+  const bill = JSON.parse(output("npm", "sbom", "--package-lock-only", "--sbom-format=cyclonedx")) as Bill;
   const bun = packageJson.devDependencies.bun;
   const runtime = {
     "bom-ref": `bun@${bun}`,
@@ -19,8 +21,24 @@ export function billOfMaterials(): string {
     licenses: [{ license: { id: "MIT" } }],
   };
   const component = { ...bill.metadata.component, type: "application", name: packageJson.name };
-  // The @oven/… package is the runtime, which is already listed.
-  const libraries = bill.components.filter(({ purl }) => !purl.includes("%40oven/"));
-  const complete = { ...bill, metadata: { ...bill.metadata, component }, components: [runtime, ...libraries] };
+  const refs = new Set(libraries().map(({ name, version }) => `${name}@${version}`));
+  // npm marks what a development dependency brings as optional, although the executable contains it.
+  const components = bill.components
+    .filter((library) => refs.has(library["bom-ref"]))
+    .map((library) => ({ ...library, scope: "required", properties: [] }));
+  const direct = [...refs].filter((ref) => IMPORTED_LIBRARIES.includes(ref.slice(0, ref.lastIndexOf("@"))));
+  const own = `${packageJson.name}@${packageJson.version}`;
+  const dependencies = bill.dependencies
+    .filter(({ ref }) => ref === own || refs.has(ref))
+    .map(({ ref, dependsOn }) => ({
+      ref,
+      dependsOn: dependsOn.filter((other) => (ref === own ? direct.includes(other) : refs.has(other))),
+    }));
+  const complete = {
+    ...bill,
+    metadata: { ...bill.metadata, component },
+    components: [runtime, ...components],
+    dependencies,
+  };
   return `${JSON.stringify(complete, null, 2)}\n`;
 }

@@ -27,7 +27,8 @@ installed() {
 }
 
 case $(uname -s) in
-  Darwin) system=darwin ;;
+  # There Bun would upload a report if it crashed.
+  Darwin) system=darwin && export BUN_ENABLE_CRASH_REPORTING="${BUN_ENABLE_CRASH_REPORTING:-0}" ;;
   *) system=linux ;;
 esac
 case $(uname -m) in

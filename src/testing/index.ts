@@ -1,4 +1,5 @@
 // The public interface of `mufakat/testing`.
+import "../client/node.ts";
 import type { Cluster } from "../client/cluster.ts";
 import { connect, type ConnectOptions } from "../client/connect.ts";
 import { asyncDispose } from "../client/dispose.ts";

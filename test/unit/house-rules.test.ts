@@ -256,7 +256,10 @@ describe("package.json", () => {
 
   test("pins every library to one version and docs/internals/dependencies.md says why it is there", () => {
     const all = { ...dependencies, ...devDependencies };
-    expect(Object.entries(all).filter(([, version]) => !/^\d+\.\d+\.\d+(-[\w.]+)?$/.test(version))).toEqual([]);
+    // An application shares its Hono with the package, so only the lock file pins that.
+    expect(Object.entries(all).filter(([, version]) => !/^\d+\.\d+\.\d+(-[\w.]+)?$/.test(version))).toEqual([
+      ["hono", "^4"],
+    ]);
     const documented = readFileSync(join(projectRoot, "docs", "internals", "dependencies.md"), "utf8");
     expect(Object.keys(all).filter((name) => !documented.includes(`| \`${name}\` |`))).toEqual([]);
   });

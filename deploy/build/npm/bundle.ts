@@ -6,7 +6,7 @@ import { rmSync } from "node:fs";
 import { join } from "node:path";
 import { output, root } from "../command.ts";
 import { currentCommit } from "../executable.ts";
-import { buildDeclarations } from "./declarations.ts";
+import { buildDeclarations, preferApplicationsHono } from "./declarations.ts";
 import { buildLibrary } from "./library.ts";
 
 const BUNDLE = "dist/npm";
@@ -17,6 +17,7 @@ export async function buildBundle(folder: string): Promise<void> {
   buildProgram(folder);
   await buildLibrary(folder);
   buildDeclarations(folder);
+  preferApplicationsHono(folder);
 }
 
 function buildProgram(folder: string): void {

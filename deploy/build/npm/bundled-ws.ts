@@ -34,7 +34,3 @@ export const bundledWs: BunPlugin = {
     }));
   },
 };
-
-export function wsNotice(): string {
-  return `The client for Node contains ws, under this licence:\n\n${readFileSync(join(WS, "LICENSE"), "utf8")}`;
-}

@@ -23,7 +23,7 @@ export const allEntries: readonly Entry[] = [...clientEntries, { subpath: "./tes
 /** Bundlers for these platforms may set the `node` condition as well. */
 const WEB_CONDITIONS = ["workerd", "edge-light", "browser"];
 
-/** The fields of package.json that lead to the entries. Resolvers that predate `exports` read the other three. */
+/** The fields of package.json that describe the library. Resolvers that predate `exports` read the first three. */
 export function entryFields(entries: readonly Entry[]): object {
   const subpaths = entries.filter(({ subpath }) => subpath !== ".");
   return {
@@ -34,6 +34,11 @@ export function entryFields(entries: readonly Entry[]): object {
         subpaths.map(({ subpath, module }) => [subpath.slice(2), [`./${LIBRARY}/${module}.d.cts`]]),
       ),
     },
+    // The entry for Node completes the client as it loads. Bundlers still drop the functions that a program leaves unused.
+    sideEffects: true,
+    // The library imports only types from Hono. In `mufakat`, pnpm and Yarn prefer this peer to the dependency.
+    peerDependencies: { hono: ">=4" },
+    peerDependenciesMeta: { hono: { optional: true } },
     exports: {
       ...Object.fromEntries(entries.map((entry) => [entry.subpath, conditionsOf(entry)])),
       "./package.json": "./package.json",

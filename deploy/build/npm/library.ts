@@ -1,20 +1,25 @@
 /** Builds the code that the packages export, as ES modules and as CommonJS. */
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { libraries } from "../../../src/cli/commands/licenses/libraries.ts";
+import { noticesOf } from "../../../src/cli/commands/licenses/notices.ts";
 import { root } from "../command.ts";
-import { bundledWs, wsNotice } from "./bundled-ws.ts";
+import { bundledWs } from "./bundled-ws.ts";
 import { allEntries, type Entry, LIBRARY } from "./entries.ts";
 import { portable } from "./portable.ts";
+
+const PACKAGE_NAME = /(?<=node_modules\/)(?:@[^/]+\/)?[^/]+/;
 
 /** Writes the modules into the package at `folder`. The entries share chunks, so a process loads the client once. */
 export async function buildLibrary(folder: string, entries: readonly Entry[] = allEntries): Promise<void> {
   const modules = entries.flatMap(({ module, onNode }) => (onNode === undefined ? [module] : [module, onNode]));
-  const { outputs } = await Bun.build({
+  const { outputs, metafile } = await Bun.build({
     entrypoints: modules.map((module) => join(root, "src", `${module}.ts`)),
     root: join(root, "src"),
     outdir: join(folder, LIBRARY),
     naming: { chunk: "shared-[hash].js" },
     splitting: true,
+    metafile: true,
     // The `node` target would add an import of `node:module` to the client.
     target: "browser",
     external: ["node:*"],
@@ -25,7 +30,9 @@ export async function buildLibrary(folder: string, entries: readonly Entry[] = a
     writeFileSync(path, readFileSync(path, "utf8").replace(/\b(MufakatError|RawJson)2\b/g, "$1"));
     writeFileSync(path.replace(/\.js$/, ".cjs"), await asCommonJs(path));
   }
-  writeFileSync(join(folder, LIBRARY, "NOTICE"), wsNotice());
+  const bundled = Object.keys(metafile?.inputs ?? {}).flatMap((input) => PACKAGE_NAME.exec(input) ?? []);
+  const notices = noticesOf(libraries(bundled));
+  writeFileSync(join(folder, LIBRARY, "NOTICE"), `These files contain the following libraries.\n\n${notices}`);
 }
 
 /** Bun splits only ES modules into chunks, so each of them is converted by itself. */

@@ -6,23 +6,19 @@ import { output, root } from "../command.ts";
 import type { Target } from "../targets.ts";
 import { buildBundle } from "./bundle.ts";
 import { buildDeclarations } from "./declarations.ts";
-import { allEntries, clientEntries, type Entry, entryFields } from "./entries.ts";
+import { allEntries, clientEntries, entryFields } from "./entries.ts";
 import { buildLibrary } from "./library.ts";
 
 const { version, description, license, engines, type } = packageJson;
 const common = { version, description, license };
-
-/** The library imports only types from Hono, so a package without dependencies can use any that the application has. */
-function libraryFields(entries: readonly Entry[]): object {
-  const peers = { peerDependencies: { hono: ">=4" }, peerDependenciesMeta: { hono: { optional: true } } };
-  return { ...common, engines, type, ...entryFields(entries), ...peers };
-}
+const library = { ...common, engines, type };
 
 /** Packs `@mufakat/client`: the library without the in-memory cluster. @returns the tarball's path */
 export function packClient(destination: string): Promise<string> {
   const manifest = {
     name: "@mufakat/client",
-    ...libraryFields(clientEntries),
+    ...library,
+    ...entryFields(clientEntries),
     description: "The client of a mufakat cluster: locks, queues, a coherent cache and a ledger.",
   };
   return pack(destination, manifest, async (folder) => {
@@ -39,7 +35,7 @@ export function packClient(destination: string): Promise<string> {
  */
 export function packLauncher(destination: string): Promise<string> {
   const { bin, files, optionalDependencies } = packageJson;
-  const manifest = { name: "mufakat", ...libraryFields(allEntries), bin, files, optionalDependencies };
+  const manifest = { name: "mufakat", ...library, ...entryFields(allEntries), bin, files, optionalDependencies };
   return pack(destination, manifest, async (folder) => {
     await buildBundle(folder);
     cpSync(join(root, bin.mufakat), join(folder, bin.mufakat));

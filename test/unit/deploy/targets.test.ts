@@ -1,8 +1,11 @@
 import { describe, expect, test } from "bun:test";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
+import { billOfMaterials } from "../../../deploy/build/bill-of-materials.ts";
+import { allEntries, entryFields } from "../../../deploy/build/npm/entries.ts";
 import packageJson from "../../../package.json" with { type: "json" };
 import { ownTarget, targets } from "../../../deploy/build/targets.ts";
+import { IMPORTED_LIBRARIES, libraries } from "../../../src/cli/commands/licenses/libraries.ts";
 import { notices } from "../../../src/cli/commands/licenses/notices.ts";
 import { cli } from "../../support/cli/cli-context.ts";
 import { projectRoot } from "../../support/source-files.ts";
@@ -45,6 +48,21 @@ describe("the package for npm", () => {
     expect(optionalDependencies).toEqual(Object.fromEntries(runtimes));
   });
 
+  test("exports the entries that the build makes", () => {
+    const fields = entryFields(allEntries);
+    const own = Object.entries(packageJson).filter(([name]) => name in fields);
+    // The order of the conditions matters.
+    expect(JSON.stringify(Object.fromEntries(own), null, 2)).toBe(JSON.stringify(fields, null, 2));
+  });
+
+  test("brings no install script, and turns off the one that reports installations", async () => {
+    const { packages } = (await Bun.file(join(projectRoot, "package-lock.json")).json()) as {
+      packages: Record<string, { dev?: boolean; hasInstallScript?: boolean }>;
+    };
+    expect(Object.entries(packages).filter(([, { dev, hasInstallScript }]) => !dev && hasInstallScript)).toEqual([]);
+    expect(packageJson.scarfSettings.enabled).toBe(false);
+  });
+
   test("has a script that a shell can run", () => {
     const script = join(projectRoot, bin.mufakat);
     expect(files).toContain(bin.mufakat);
@@ -59,7 +77,24 @@ describe("mufakat licenses", () => {
     expect(code).toBe(0);
     expect(stdout).toBe(notices());
     expect(stdout).toContain("JavaScriptCore");
-    for (const name of Object.keys(packageJson.dependencies)) expect(stdout).toContain(`\n${name} `);
-    for (const name of ["typescript", "testcontainers"]) expect(stdout).not.toContain(`\n${name} `);
+    for (const name of [...IMPORTED_LIBRARIES, "asn1js", "denque"]) expect(stdout).toContain(`\n${name} `);
+    for (const name of ["typescript", "testcontainers", "@scarf/scarf"]) expect(stdout).not.toContain(`\n${name} `);
   });
+});
+
+test("the list of the executable's libraries has each one that the server's sources import", async () => {
+  const known = new Set(Object.keys({ ...packageJson.dependencies, ...packageJson.devDependencies }));
+  const imported = new Set<string>();
+  for (const path of new Bun.Glob("{src,routes}/**/*.{ts,tsx}").scanSync(projectRoot)) {
+    const text = path.startsWith("src/client/") ? "" : await Bun.file(join(projectRoot, path)).text();
+    for (const [name] of text.matchAll(/(?<=from "|import\(?\s?")(@[\w-]+\/)?[\w-]+(?=["/])/g)) imported.add(name);
+  }
+  imported.delete("bun");
+  expect([...imported.intersection(known)].toSorted()).toEqual([...IMPORTED_LIBRARIES]);
+});
+
+test("the bill of materials lists the runtime and the executable's libraries", () => {
+  const { components } = JSON.parse(billOfMaterials()) as { components: { name: string }[] };
+  const names = ["bun", ...libraries().map(({ name }) => name)];
+  expect(components.map(({ name }) => name).toSorted()).toEqual(names.toSorted());
 });

@@ -1,35 +1,155 @@
-/** Installs the npm packages in an empty folder, without a registry, and runs them. */
-import { expect, test } from "bun:test";
-import { existsSync, mkdirSync, readdirSync, readFileSync, symlinkSync, writeFileSync } from "node:fs";
+/** Installs the npm packages as their users do: from tarballs without a registry, and from a git URL. */
+import { afterAll, beforeAll, describe, expect, test } from "bun:test";
+import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { packExecutable, packLauncher } from "../../deploy/build/npm/packages.ts";
-import { ownTarget, type Target } from "../../deploy/build/targets.ts";
-import { eventually } from "../support/eventually.ts";
-import { freePorts } from "../support/free-ports.ts";
+import { packClient, packExecutable, packLauncher } from "../../deploy/build/npm/packages.ts";
+import { ownTarget } from "../../deploy/build/targets.ts";
 import { NodeClient } from "../support/cluster/node-client.ts";
 import { cleanEnvironment, executableProgram } from "../support/cluster/process-cluster.ts";
-import { runCommand } from "../support/cli/run-command.ts";
+import { type ConsumerProjects, installConsumerProjects, runIn, writeJson } from "../support/consumer-projects.ts";
+import { eventually } from "../support/eventually.ts";
+import { freePorts } from "../support/free-ports.ts";
+import { has } from "../support/needs.ts";
 import { projectRoot } from "../support/source-files.ts";
 import { temporaryDirectory } from "../support/temporary-directory.ts";
 
-const [executable = ""] = executableProgram;
+const folder = temporaryDirectory();
+const tsc = join(projectRoot, "node_modules/.bin/tsc");
+let client: string;
+beforeAll(async () => {
+  client = await packClient(folder.path);
+});
+afterAll(() => folder[Symbol.dispose]());
 
-test.skipIf(ownTarget() === undefined)(
-  "npm installs the tarballs in an empty folder, the imports work, and `npx mufakat up` runs a cluster until Ctrl-C",
-  async () => {
-    using packages = temporaryDirectory();
-    using folder = temporaryDirectory();
-    const tarballs = [await packLauncher(packages.path), await packExecutable(packages.path, ownTarget()!, executable)];
-    const at = { cwd: folder.path, env: cleanEnvironment() };
-    const install = ["npm", "install", "--offline", "--no-audit", "--no-fund", ...tarballs];
-    const installed = Bun.spawnSync(install, at);
-    expect([installed.exitCode, installed.stderr.toString()]).toEqual([0, expect.any(String)]);
-    expect(readdirSync(join(folder.path, "node_modules/.bin"))).toEqual(["mufakat"]);
-    await expectLibrary(folder.path);
+/** @returns the new project's folder */
+async function projectWith(name: string, ...tarballs: readonly string[]): Promise<string> {
+  const project = join(folder.path, name);
+  writeJson(project, "package.json", {});
+  await runIn(project, "npm", "install", "--offline", ...tarballs);
+  return project;
+}
 
+/** Checks the program as an ES module and as CommonJS, and with it the packages' declarations. */
+async function expectTypes(project: string, compiler: string, program: string, options: object): Promise<void> {
+  const files = ["types.mts", "types.cts"];
+  for (const name of files) writeFileSync(join(project, name), program);
+  const checks = { strict: true, noEmit: true, skipLibCheck: false, skipDefaultLibCheck: true };
+  const compilerOptions = { ...checks, target: "es2022", types: [], ...options };
+  writeJson(project, "types.json", { compilerOptions, files });
+  expect(await runIn(project, compiler, "-p", "types.json")).toBe("");
+}
+
+describe("the client package", () => {
+  let project: string;
+  beforeAll(async () => {
+    project = await projectWith("client", client);
+  });
+
+  test("installs alone, in under 1 MB", async () => {
+    expect(await runIn(project, "npm", "ls", "--all", "--parseable")).toMatch(/^.*\n.*@mufakat\/client\n$/);
+    expect(1024 * parseInt(await runIn(project, "du", "-sk", "node_modules"))).toBeLessThan(1_000_000);
+  });
+
+  test("carries the licence of ws", () => {
+    const notice = readFileSync(join(project, "node_modules/@mufakat/client/dist/npm/library/NOTICE"), "utf8");
+    expect(notice.match(/^\S+(?= [\d.]+ \()/gm)).toEqual(["ws"]);
+    expect(notice).toContain(readFileSync(join(projectRoot, "node_modules/ws/LICENSE"), "utf8").trim());
+  });
+
+  async function bundled(program: string, options: Partial<Bun.BuildConfig>): Promise<string> {
+    const entry = join(project, `${crypto.randomUUID()}.js`);
+    writeFileSync(entry, program);
+    const { outputs } = await Bun.build({ ...options, entrypoints: [entry], minify: true, external: ["node:*"] });
+    return outputs[0]!.text();
+  }
+
+  test.each(["browser", "workerd", "edge-light"])("gives %s under 30 kB without a module of Node", async (platform) => {
+    const code = await bundled('export * from "@mufakat/client";', { target: "node", conditions: [platform] });
+    expect(code).not.toMatch(/\b(from|import|require)\s*\(?"node:/);
+    expect(Bun.gzipSync(code, { level: 9 }).length).toBeLessThan(30_000);
+  });
+
+  test("lets a bundler drop the client from a program that only verifies receipts", async () => {
+    const code = await bundled('export { verifyReceipt } from "@mufakat/client";', { target: "browser" });
+    expect(Bun.gzipSync(code, { level: 9 }).length).toBeLessThan(8_000);
+  });
+
+  test.each(["esm", "cjs"] as const)("runs on Node after a bundler has made one %s file of it", async (format) => {
+    const program =
+      'import { connect } from "@mufakat/client"; connect("127.0.0.1:1").close().then(() => console.log("closed"));';
+    const code = await bundled(program, { target: "node", format });
+    expect(code).toContain("Sec-WebSocket-Key");
+    const name = format === "esm" ? "bundle.mjs" : "bundle.cjs";
+    writeFileSync(join(project, name), code);
+    expect(await runIn(project, "node", name)).toBe("closed\n");
+  });
+});
+
+/** Prints each export that is not the same in all four copies of the client, as far as `instanceof` can tell. */
+const COPIES = `
+import { createRequire } from "node:module";
+const require = createRequire(import.meta.url);
+const load = async (name) => [await import(name), require(name)];
+const clients = [...(await load("mufakat")), ...(await load("@mufakat/client"))];
+const faults = [];
+for (const [name, type] of Object.entries(clients[0]).filter(([name]) => /^[A-Z]/.test(name))) {
+  class Subclass extends type {}
+  const instance = Object.create(type.prototype);
+  if (!clients.every((other) => other[name].name === name && instance instanceof other[name])) faults.push(name);
+  if (instance instanceof Subclass || !(Object.create(Subclass.prototype) instanceof Subclass)) faults.push(name);
+  if (null instanceof type || new Error() instanceof type) faults.push(name);
+}
+for (const { memoryCluster } of await load("mufakat/testing")) {
+  const cluster = memoryCluster();
+  const error = await cluster.call("queues.stats", { queue: 7 }).catch((error) => error);
+  for (const { MufakatError, RawJson } of clients) {
+    await cluster.call("cache.write", { key: "id", data: RawJson.from("12345678901234567890") });
+    const { data: value } = await cluster.call("cache.read", { key: "id" });
+    if (!(error instanceof MufakatError && value instanceof RawJson)) faults.push("testing");
+    if (value.text !== "12345678901234567890") faults.push(value.text);
+  }
+  await cluster.close();
+}
+for (const { withLock } of [...(await load("mufakat/hono")), ...(await load("@mufakat/client/hono"))]) withLock({}, "a");
+console.log(faults);
+`;
+
+const BOTH_PACKAGES = `
+import * as client from "@mufakat/client";
+import * as full from "mufakat";
+import { memoryCluster } from "mufakat/testing";
+export const cluster: client.Cluster = memoryCluster();
+export const same: [typeof client, typeof full] = [full, client];
+// @ts-expect-error The declarations know that a name is a string.
+cluster.queue(7);
+`;
+
+describe.skipIf(ownTarget() === undefined)("the tarballs", () => {
+  let project: string;
+  beforeAll(async () => {
+    const executable = await packExecutable(folder.path, ownTarget()!, executableProgram[0]!);
+    project = await projectWith("tarballs", await packLauncher(folder.path), executable, client);
+  });
+
+  test("`instanceof` holds across both formats and both packages", async () => {
+    writeFileSync(join(project, "copies.mjs"), COPIES);
+    expect(await runIn(project, "node", "copies.mjs")).toBe("[]\n");
+    expect(await runIn(project, process.execPath, "--no-install", "copies.mjs")).toBe("[]\n");
+  });
+
+  test.each(["nodenext", "preserve"])("the types of both packages mix under `module: %s`", (module) =>
+    expectTypes(project, tsc, BOTH_PACKAGES, { module }),
+  );
+
+  test("`npx mufakat up` runs the platform's executable until Ctrl-C", async () => {
+    expect(readdirSync(join(project, "node_modules/.bin"))).toEqual(["mufakat"]);
+    expect(readFileSync(join(project, "node_modules/mufakat/README.md"), "utf8")).toMatch(
+      /^[^`]*```sh\nnpx mufakat up\n```/,
+    );
     const [port = 0] = freePorts(1);
     const cluster = Bun.spawn(["npx", "mufakat", "up", "--nodes", "1", "--port", String(port)], {
-      ...at,
+      cwd: project,
+      env: cleanEnvironment(),
       stdio: ["ignore", "pipe", "pipe"],
       detached: true,
     });
@@ -48,72 +168,17 @@ test.skipIf(ownTarget() === undefined)(
     await cluster.exited;
     // The pipes close only after every process that npx started has exited.
     expect((await output).join("")).toContain("all nodes have stopped");
-  },
-  180_000,
-);
+  });
 
-const CONSUMER = `
-import { connect, MufakatError, RawJson } from "mufakat";
-import { withLock } from "mufakat/hono";
-import { memoryCluster } from "mufakat/testing";
-const cluster = memoryCluster();
-// @ts-expect-error The declarations know that a name is a string.
-const error = await cluster.call("queues.stats", { queue: 7 }).catch((error) => error);
-const { result } = await cluster.call("ledger.submit", { operation: { amount: 1 } });
-await cluster.close();
-console.log([typeof connect, typeof withLock, MufakatError.name, error instanceof MufakatError, result instanceof RawJson].join());
-`;
-
-/** The entries load without any other package and share their classes. Their declarations need only Hono's. */
-async function expectLibrary(folder: string): Promise<void> {
-  const consumer = join(folder, "consumer.mjs");
-  writeFileSync(consumer, CONSUMER);
-  for (const runtime of [["node"], [process.execPath, "--no-install"]]) {
-    expect(await runCommand([...runtime, consumer])).toEqual({
-      code: 0,
-      stdout: "function,function,MufakatError,true,true\n",
-      stderr: "",
-    });
-  }
-  symlinkSync(join(projectRoot, "node_modules/hono"), join(folder, "node_modules/hono"));
-  for (const [module, moduleResolution] of [
-    ["nodenext", "nodenext"],
-    ["esnext", "bundler"],
-  ]) {
-    const checks = { strict: true, checkJs: true, noEmit: true, skipDefaultLibCheck: true };
-    const compilerOptions = { ...checks, module, moduleResolution, target: "es2022", types: [] };
-    writeFileSync(join(folder, "tsconfig.json"), JSON.stringify({ compilerOptions, files: [consumer] }));
-    expect(await runCommand([join(projectRoot, "node_modules/.bin/tsc"), "-p", folder])).toEqual({
-      code: 0,
-      stdout: "",
-      stderr: "",
-    });
-  }
-}
-
-/** Provides the Bun binary that npm would install from the registry with the runtime package. */
-function provideRuntime(folder: string, { runtime }: Target): void {
-  const bin = join(folder, "node_modules", runtime, "bin");
-  mkdirSync(bin, { recursive: true });
-  if (!existsSync(join(bin, "bun"))) symlinkSync(process.execPath, join(bin, "bun"));
-}
-
-test.skipIf(ownTarget() === undefined)(
-  "the launcher package alone runs with Bun, survives SIGHUP under nohup and stops when npx gets SIGTERM",
-  async () => {
-    using packages = temporaryDirectory();
-    using folder = temporaryDirectory();
-    const tarball = await packLauncher(packages.path);
-    const at = { cwd: folder.path, env: cleanEnvironment() };
-    const installed = Bun.spawnSync(["npm", "install", "--offline", "--no-audit", "--no-fund", tarball], at);
-    expect([installed.exitCode, installed.stderr.toString()]).toEqual([0, expect.any(String)]);
-    provideRuntime(folder.path, ownTarget()!);
+  test("without the executable, the launcher runs with Bun, survives SIGHUP under nohup and stops when npx gets SIGTERM", async () => {
+    rmSync(join(project, "node_modules/@mufakat", ownTarget()!.name), { recursive: true });
+    // npm would install this from the registry.
+    const bin = join(project, "node_modules", ownTarget()!.runtime, "bin");
+    mkdirSync(bin, { recursive: true });
+    if (!existsSync(join(bin, "bun"))) symlinkSync(process.execPath, join(bin, "bun"));
     // The program must ignore these files of the surrounding project.
-    writeFileSync(join(folder.path, ".env"), "MUFAKAT_NODES=x\nPORT=x\n");
-    writeFileSync(join(folder.path, "bunfig.toml"), 'preload = ["./none.ts"]\n');
-    expect(readFileSync(join(folder.path, "node_modules/mufakat/README.md"), "utf8")).toMatch(
-      /^[^`]*```sh\nnpx mufakat up\n```/,
-    );
+    writeFileSync(join(project, ".env"), "MUFAKAT_NODES=x\nPORT=x\n");
+    writeFileSync(join(project, "bunfig.toml"), 'preload = ["./none.ts"]\n');
 
     for (const [command, signals] of [
       [
@@ -124,7 +189,8 @@ test.skipIf(ownTarget() === undefined)(
     ] as const) {
       const [port = 0] = freePorts(1);
       const cluster = Bun.spawn([...command, "up", "--nodes", "1", "--port", String(port)], {
-        ...at,
+        cwd: project,
+        env: cleanEnvironment(),
         stdio: ["ignore", "pipe", "pipe"],
       });
       const output = Promise.all([new Response(cluster.stdout).text(), new Response(cluster.stderr).text()]);
@@ -139,6 +205,56 @@ test.skipIf(ownTarget() === undefined)(
       await cluster.exited;
       expect((await output).join("")).toContain("SIGTERM: stopping all nodes");
     }
-  },
-  180_000,
-);
+  });
+});
+
+const WITH_HONO = `
+import { Hono } from "hono";
+import { cached, withLock } from "mufakat/hono";
+import { memoryCluster } from "mufakat/testing";
+const cluster = memoryCluster();
+new Hono()
+  .use(cached(cluster, { ttlMs: 1_000, key: (c) => c.req.path }))
+  // @ts-expect-error The next handler knows that the token is a number.
+  .get(withLock(cluster, "till"), (c) => c.json(c.var.lock.fencingToken.length));
+`;
+
+const WITHOUT_DOM = 'export * from "mufakat"; export * from "mufakat/testing";';
+
+describe.if(ownTarget() !== undefined && has("registry"))("installed from a git URL", () => {
+  let projects: ConsumerProjects;
+  beforeAll(async () => {
+    projects = await installConsumerProjects(folder.path);
+  }, 900_000);
+
+  test("a CommonJS project compiles, and passes its tests under Jest as it comes", async () => {
+    await runIn(projects.jest, "tsc");
+    expect(await runIn(projects.jest, "jest", "--runInBand")).toMatch(/^Tests: +(\d+) passed, \1 total$/m);
+  });
+
+  test("an ESM project with the newest Hono compiles, and passes its tests under Vitest", async () => {
+    await runIn(projects.vitest, tsc);
+    expect(await runIn(projects.vitest, "vitest", "run")).toMatch(/Tests +(\d+) passed \(\1\)/);
+  });
+
+  test("the declarations pass the compiler's check without the DOM's types, and with Hono 4 and 5", async () => {
+    await expectTypes(projects.jest, tsc, WITHOUT_DOM, { module: "node16", lib: ["es2022"], types: ["node"] });
+    await expectTypes(projects.jest, tsc, WITH_HONO, { module: "node16" });
+    await expectTypes(projects.vitest, tsc, WITH_HONO, { module: "nodenext" });
+  });
+
+  test("the package shares the application's Hono 4, brings none of the bundled libraries, and runs", async () => {
+    const installed = await runIn(projects.jest, "npm", "ls", "--all", "--parseable");
+    expect(installed.match(/(?<=node_modules\/)(hono|pino|swagger-ui-dist|@scarf\/scarf)$/gm)).toEqual(["hono"]);
+    expect(await runIn(projects.jest, "npx", "mufakat", "version")).toStartWith("mufakat ");
+  });
+
+  test("publint and Are the Types Wrong find nothing in either package", async () => {
+    const full = join(folder.path, "from-git.tgz");
+    await runIn(projects.jest, "tar", "-czf", full, "-C", "node_modules", "mufakat");
+    for (const tarball of [full, client]) {
+      expect(await runIn(projects.jest, "publint", "--strict", tarball)).toContain("All good!");
+      expect(await runIn(projects.jest, "attw", "--no-definitely-typed", tarball)).toContain("No problems found");
+    }
+  });
+});

@@ -35,6 +35,9 @@ const checks = {
   prometheus: program("prometheus"),
   promtool: program("promtool", "prometheus"),
   "redis-server": redisServer,
+  registry: () =>
+    !Bun.spawnSync(["npm", "view", "hono", "name", "--fetch-retries=0", "--no-update-notifier"]).success &&
+    "npm cannot reach its registry. Connect to the network, or configure a mirror.",
   strace: program("strace"),
   "systemd-analyze": program("systemd-analyze", "systemd"),
   tmpfs: () => !SmallDisk.available && "No small disk can be mounted. Run as root on Linux.",

@@ -1,0 +1,82 @@
+/**
+ * Two applications that depend on mufakat by a git URL. Each file in test/consumers/jest or test/consumers/vitest becomes
+ * a test file of one of them, so only that application's compiler checks it.
+ */
+import { cpSync, mkdirSync, readdirSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { runCommand } from "./cli/run-command.ts";
+import { projectRoot } from "./source-files.ts";
+
+const INSTALL_DEADLINE_MS = 600_000;
+
+export interface ConsumerProjects {
+  /** CommonJS, with TypeScript 5, an earlier Hono 4, Jest without a configuration, and the linters for packages. */
+  readonly jest: string;
+  /** ES modules, with this project's TypeScript, the newest Hono and Vitest. */
+  readonly vitest: string;
+}
+
+/** Runs a command in a folder, with the programs that the folder has installed. @throws unless it succeeds */
+export async function runIn(folder: string, ...command: readonly string[]): Promise<string> {
+  const settings = [
+    "NO_COLOR=1",
+    "npm_config_update_notifier=false",
+    "npm_config_audit=false",
+    "npm_config_fund=false",
+  ];
+  const shell = ["sh", "-c", 'cd "$0" && PATH=$0/node_modules/.bin:$PATH exec "$@"', folder];
+  const { code, stdout, stderr } = await runCommand(["env", ...settings, ...shell, ...command], INSTALL_DEADLINE_MS);
+  if (code !== 0) throw new Error(`${command.join(" ")} exited with ${code} in ${folder}:\n${stdout}${stderr}`);
+  return stdout + stderr;
+}
+
+export function writeJson(folder: string, name: string, value: object): void {
+  mkdirSync(folder, { recursive: true });
+  writeFileSync(join(folder, name), JSON.stringify(value));
+}
+
+/** Creates both projects in `folder`, from the working tree. */
+export async function installConsumerProjects(folder: string): Promise<ConsumerProjects> {
+  const [jest, vitest] = [join(folder, "jest"), join(folder, "vitest")];
+  const dependencies = { mufakat: `git+file://${await commitWorkingTree(join(folder, "repository"))}` };
+  const install = (project: string, ...packages: string[]): Promise<string> =>
+    runIn(project, "npm", "install", "--prefer-offline", ...packages);
+  writeJson(jest, "package.json", { dependencies });
+  await install(jest, "hono@4.13.21");
+  // npm prepares a git dependency by installing all of its tools. The second project finds it prepared.
+  await runIn(folder, "cp", "-R", jest, vitest);
+  writeJson(vitest, "package.json", { type: "module", dependencies });
+  const linters = ["publint@0.3.25", "@arethetypeswrong/cli@0.18.5"];
+  await install(
+    jest,
+    "--ignore-scripts",
+    "typescript@5.9.3",
+    "jest@30.5.2",
+    "jest-environment-jsdom@30.5.2",
+    ...linters,
+  );
+  await install(vitest, "--ignore-scripts", "hono@5.0.5", "vitest@5.1.2");
+
+  const checks = { strict: true, target: "es2022", skipLibCheck: true, types: [] };
+  addTests(jest, "jest", ".ts", { ...checks, module: "commonjs", outDir: "__tests__" });
+  addTests(vitest, "vitest", ".test.ts", { ...checks, module: "nodenext", noEmit: true });
+  return { jest, vitest };
+}
+
+function addTests(project: string, runner: keyof ConsumerProjects, suffix: string, compilerOptions: object): void {
+  const sources = join(projectRoot, "test/consumers", runner);
+  for (const name of readdirSync(sources))
+    cpSync(join(sources, name), join(project, "src", name.replace(/\.ts$/, suffix)));
+  writeJson(project, "tsconfig.json", { compilerOptions, include: ["src"] });
+}
+
+/** Copies what a build needs into a new repository, so that the tests see changes that are not committed yet. */
+async function commitWorkingTree(repository: string): Promise<string> {
+  const paths = ["deploy", "routes", "src", ".gitignore", ".npmrc", "LICENSE", "README.md", "tsconfig.json"];
+  for (const path of [...paths, "package.json", "package-lock.json"]) {
+    cpSync(join(projectRoot, path), join(repository, path), { recursive: true });
+  }
+  const git = ["git", "-c", "user.name=test", "-c", "user.email=test@example.com", "-c", "commit.gpgsign=false"];
+  for (const step of [["init"], ["add", "."], ["commit", "--message=Copy"]]) await runIn(repository, ...git, ...step);
+  return repository;
+}

@@ -221,7 +221,7 @@ function queueOf<Data>(caller: Caller, publisher: Publisher, queue: string): Que
   return {
     name: queue,
     async publish(data, options) {
-      checkOptions("publish", options, publishOptions);
+      checkOptions("queue.publish", options, publishOptions);
       return (await publisher.publish(queue, [{ ...options, data }], options))[0] as Published;
     },
     publishBatch(messages, options) {
@@ -242,16 +242,16 @@ function queueOf<Data>(caller: Caller, publisher: Publisher, queue: string): Que
     pause: async (options) => void (await caller.call("queues.pause", { queue }, checked("pause", options))),
     resume: async (options) => void (await caller.call("queues.resume", { queue }, checked("resume", options))),
     async purge(options) {
-      checkOptions("purge", options, { ...requestOptions, part: 1 });
+      checkOptions("queue.purge", options, { ...requestOptions, part: 1 });
       return (await caller.call("queues.purge", { queue, part: options?.part }, options)).purged;
     },
     async redrive(options) {
-      checkOptions("redrive", options, { ...requestOptions, max: 1 });
+      checkOptions("queue.redrive", options, { ...requestOptions, max: 1 });
       return (await caller.call("queues.redrive", { queue, max: options?.max }, options)).redriven;
     },
     deadLetters: (options) => deadLetters(caller, queue, checked("deadLetters", options)),
     async schedule(schedule, options) {
-      checkOptions("schedule", options, scheduleOptions);
+      checkOptions("queue.schedule", options, scheduleOptions);
       const { cron, zone, missed, data } = options;
       const every = seconds("everyMs", options.everyMs, limits.minScheduleIntervalMs, limits.maxScheduleIntervalMs);
       // Release 0.2.0 refuses the field, also with its default.
@@ -278,7 +278,7 @@ function adviseUpgrade(code: string, feature: string): (error: MufakatError) => 
 }
 
 function checked(method: string, options: RequestOptions | undefined): RequestOptions | undefined {
-  checkOptions(method, options, requestOptions);
+  checkOptions(`queue.${method}`, options, requestOptions);
   return options;
 }
 

@@ -1,14 +1,6 @@
 import { limits } from "../api/limits.ts";
+import { brand } from "../brand.ts";
 import { checkOptions } from "../options.ts";
-
-/** What an error asks of its message's nack. The delay is in seconds. */
-export interface Verdict {
-  readonly dead_letter?: true;
-  readonly delay?: number | undefined;
-}
-
-/** Unlike `instanceof`, it also recognises the errors of another copy of this package, such as its CommonJS build. */
-const VERDICT = Symbol.for("mufakat.verdict");
 
 /**
  * A handler throws it to make its message a dead letter at once.
@@ -21,12 +13,10 @@ const VERDICT = Symbol.for("mufakat.verdict");
  * ```
  */
 export class DeadLetterError extends Error {
-  override name = "DeadLetterError";
-
-  constructor(message?: string, options?: { readonly cause?: unknown }) {
-    super(message, options);
-    setVerdict(this, { dead_letter: true });
+  static {
+    brand(this, "DeadLetterError");
   }
+  override name = "DeadLetterError";
 }
 
 /**
@@ -41,6 +31,9 @@ export class DeadLetterError extends Error {
  * ```
  */
 export class RetryLaterError extends Error {
+  static {
+    brand(this, "RetryLaterError");
+  }
   override name = "RetryLaterError";
   readonly delayMs: number;
 
@@ -48,54 +41,47 @@ export class RetryLaterError extends Error {
     super(message, options);
     checkOptions("RetryLaterError", options, { delayMs: 1, cause: 1 });
     this.delayMs = options?.delayMs;
-    // A nack with an invalid delay would be refused, and that would end the worker.
-    const delay = Math.min(Math.max(0, Number(this.delayMs ?? NaN)), limits.maxDelayMs) / 1000;
-    setVerdict(this, { delay: Number.isNaN(delay) ? undefined : delay });
   }
 }
 
-function setVerdict(error: Error, value: Verdict): void {
-  Object.defineProperty(error, VERDICT, { value });
-}
-
 /** What the worker reads from a thrown value. */
-export interface Failure {
-  readonly reason: string;
-  readonly verdict: Verdict | undefined;
+interface Failure {
+  reason: string;
   /** The value or one of its causes says that something was aborted or closed. */
-  readonly isAbort: boolean;
+  isAbort?: boolean;
+  isFinal?: true;
+  /** In seconds. */
+  delay?: number;
 }
 
-type Thrown = Partial<AggregateError> & { readonly code?: string; readonly [VERDICT]?: Verdict };
+type Thrown = Partial<AggregateError> & { readonly code?: string };
 
 /** Ends the walk through causes, which may form a cycle. */
 const MAX_CAUSES = 8;
 
-/** Never throws. @param signal its reason counts as an abort, whatever the user has made it */
+/** @param signal its reason counts as an abort, whatever the user has made it */
 export function failureOf(thrown: unknown, signal: AbortSignal | undefined): Failure {
   const causes = [thrown] as (Thrown | undefined)[];
-  let reason = "";
-  let verdict: Verdict | undefined;
-  let isAbort = false;
+  const failure: Failure = { reason: "" };
   try {
-    verdict = causes[0]?.[VERDICT];
     for (const cause of causes) {
       const text = textOf(cause);
-      if (!reason.includes(text)) reason += reason === "" ? text : `: ${text}`;
+      if (!failure.reason.includes(text)) failure.reason += `${failure.reason && ": "}${text}`;
       // ERR_CANCELED is the code of axios.
-      isAbort ||= cause?.name === "AbortError" || /^(aborted|closed|ERR_CANCELED)$/.test(cause?.code ?? "");
-      isAbort ||= signal?.aborted === true && cause === signal.reason;
-      const inner = [cause?.cause, cause?.errors].flat().filter((each) => each !== undefined && each !== null);
+      failure.isAbort ||= cause?.name === "AbortError" || /^(aborted|closed|ERR_CANCELED)$/.test(cause?.code ?? "");
+      failure.isAbort ||= signal?.aborted === true && cause === signal.reason;
+      const inner = [cause?.cause ?? [], cause?.errors ?? []].flat() as Thrown[];
       causes.push(...inner.slice(0, MAX_CAUSES - causes.length));
     }
   } catch {
     // A getter can throw, and an object with a cycle has no JSON.
   }
-  return {
-    reason: reason.slice(0, limits.maxReasonBytes) || "The handler threw a value without text.",
-    verdict,
-    isAbort,
-  };
+  failure.reason = failure.reason.slice(0, limits.maxReasonBytes) || "The handler threw a value without text.";
+  if (thrown instanceof DeadLetterError) return { reason: failure.reason, isFinal: true };
+  // A nack with an invalid delay would be refused, and that would end the worker.
+  const delayMs = thrown instanceof RetryLaterError ? Math.max(0, Number(thrown.delayMs ?? NaN)) : NaN;
+  if (delayMs >= 0) failure.delay = Math.min(delayMs, limits.maxDelayMs) / 1000;
+  return failure;
 }
 
 /** It does not use `instanceof`, because an error of another realm, as under Jest, is no instance of `Error`. */

@@ -61,7 +61,7 @@ export class QueueWorker<Data> implements Worker {
     handler: (data: Data, job: Job) => unknown,
     options: WorkOptions<Data> = {},
   ) {
-    checkOptions("work", options, workOptions);
+    checkOptions("queue.work", options, workOptions);
     const { concurrency = 1, prefetch = 0, handlerTimeoutMs, signal } = options;
     if (caller.isClosing) throw closedError();
     if (typeof handler !== "function") throw new MufakatError("bad_request", "The handler must be a function.");
@@ -117,7 +117,7 @@ export class QueueWorker<Data> implements Worker {
   }
 
   async stop(options: StopOptions = {}): Promise<void> {
-    checkOptions("stop", options, { timeoutMs: 1 });
+    checkOptions("worker.stop", options, { timeoutMs: 1 });
     const { timeoutMs } = options;
     if (timeoutMs !== undefined) {
       this.after(inRange("timeoutMs", timeoutMs, 0, limits.maxVisibilityMs), () => this.cutOff());
@@ -211,13 +211,13 @@ export class QueueWorker<Data> implements Worker {
     }
     delivery.state = "failed";
     const error = thrown?.error;
-    const { reason, verdict, isAbort } = failureOf(error, this.options.signal);
-    const isStopped = isAbort && this.state !== "working" && verdict === undefined;
+    const { reason, isAbort, isFinal, delay } = failureOf(error, this.options.signal);
+    const isStopped = isAbort === true && this.state !== "working";
     const isReported = loss !== undefined && error === loss;
     if (thrown !== undefined && !isStopped && !isReported) this.report(error, delivery.job);
     // Below feature level 9, the cluster would refuse `dead_letter`.
-    const dead_letter = message.failures === undefined ? undefined : verdict?.dead_letter;
-    const fields = isStopped || this.isCutOff ? { unstarted: true } : { reason, delay: verdict?.delay, dead_letter };
+    const dead_letter = message.failures === undefined ? undefined : isFinal;
+    const fields = isStopped || this.isCutOff ? { unstarted: true } : { reason, delay, dead_letter };
     const input = { ack_tokens: tokensOf([delivery]), ...fields };
     delivery.nackAgain = () => void this.nack(delivery, input, error, cluster, STOP_ATTEMPT_MS);
     void this.nack(delivery, input, error, cluster);

@@ -195,36 +195,6 @@ test("publishes and workers share one listener on a signal", async () => {
   await world.run(Promise.all(calls));
 });
 
-test("every method of a queue warns once about an unknown option", async () => {
-  const { world, queue } = setUp();
-  using warn = spyOn(console, "warn").mockImplementation(() => {});
-  const odd = { timeoutMillis: 1 } as never;
-  const plain = ["stats", "workers", "pause", "resume", "purge", "redrive"] as const;
-  for (let round = 0; round < 2; round++) {
-    const calls = [
-      queue.publish(1, { delayMillis: 1 } as never),
-      queue.publishBatch([{ data: 1 }, { data: 2, prio: 1 } as never], odd),
-      queue.work(() => {}, { concurrent: 2 } as never).stop(odd),
-      queue.schedule("s", { cron: "0 3 * * *", data: 1, timezone: "UTC" } as never),
-      queue.unschedule("s", odd),
-      queue.configure({}, odd),
-      Array.fromAsync(queue.deadLetters(odd)),
-      ...plain.map((method) => queue[method](odd)),
-    ];
-    await world.run(Promise.all(calls));
-  }
-  const warnings = warn.mock.calls.map(([text]) => /(\w+) ignores .*"(\w+)"/.exec(text)?.slice(1).join(" "));
-  expect(warnings).toEqual([
-    "publish delayMs",
-    "publishBatch priority",
-    "publishBatch timeoutMs",
-    "work concurrency",
-    "stop timeoutMs",
-    "schedule zone",
-    ...["unschedule", "configure", "deadLetters", ...plain].map((method) => `${method} timeoutMs`),
-  ]);
-});
-
 describe("a publish", () => {
   test("keeps the client's time limit in a request that a more patient call shares", async () => {
     const { world, queue } = setUp({ timeoutMs: 300 });

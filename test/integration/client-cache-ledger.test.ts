@@ -1,4 +1,4 @@
-/** The client's cache and ledger under faults. The tests share a cluster, and the last one kills a node. */
+/** The client's cache and ledger under faults. The tests share a cluster, and the last ones stop its nodes. */
 import { afterAll, beforeAll, expect, test } from "bun:test";
 import { readFileSync } from "node:fs";
 import type { Fetch } from "../../src/client/runtime.ts";
@@ -104,4 +104,22 @@ test("loads survive the death of their node, and never overwrite a later write",
 
   expect(new Set(await Promise.all([...loads, ...waiters]))).toEqual(new Set(["first"]));
   for (const key of [...written, ...alone]) expect(await second.cache(key).get()).toBe("new");
+}, 120_000);
+
+test("without a quorum, failOpen loads and stores nothing, and a repeatable delete outlasts the outage", async () => {
+  await using cluster = connect(nodes.url("node3"));
+  const key = cluster.cache("outage");
+  let outages = 0;
+  const load = (value: string) => key.getOrLoad(() => value, { failOpen: true, onFailOpen: () => outages++ });
+  await key.set("old");
+  nodes.signal("node2", "SIGSTOP");
+  await eventually(async () => (await load("unstored")) === "unstored", { what: "the cache to fail open" });
+  const before = outages;
+  void load("unstored");
+  expect(outages).toBe(before + 1);
+  const deleting = key.delete({ repeatable: true, timeoutMs: 60_000 });
+  nodes.signal("node2", "SIGCONT");
+  await deleting;
+  await eventually(async () => (await load("new")) === (await key.get()), { what: "the cache to store again" });
+  expect(await key.get()).toBe("new");
 }, 120_000);

@@ -60,7 +60,7 @@ const POLL_MS = 2_000;
 export class Loads {
   private readonly rounds = new Map<string, Round>();
   private calls = 0;
-  /** Why the cache is unavailable, until a probe finds that it answers. */
+  /** Why the cache is unavailable, until a probe finds that it answers. The caller learns of silent nodes much later. */
   private outage: MufakatError | undefined;
   private isProbing = false;
 
@@ -89,7 +89,8 @@ export class Loads {
     let hasWaited = false;
     for (;;) {
       if (signal?.aborted === true) throw abortError(signal);
-      if (failOpen && this.outage && !caller.isClosing) return this.failOpen(call, this.outage);
+      const outage = failOpen && !caller.isClosing && (this.outage ?? caller.outage);
+      if (outage) return this.failOpen(call, outage);
       const { fillId } = call;
       const isWaiting = fillId !== undefined;
       const dueMs = call.stepEndMs + timeoutMs;

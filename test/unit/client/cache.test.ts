@@ -167,6 +167,12 @@ describe("failOpen", () => {
     },
   );
 
+  test("does not wait for a cluster that other calls have found unreachable", async () => {
+    const { key, timed, end } = scripted("paused");
+    await end(key.get());
+    expect(await timed(key.getOrLoad(() => 1, { failOpen: true }))).toEqual([1, 0]);
+  });
+
   test.each(["unauthorized", "forbidden"] as const)("does not hide %s, also after an outage", async (code) => {
     const { key, clock, script, end } = scripted(code);
     const load = () => end(key.getOrLoad(() => 1, { failOpen: true }));
@@ -174,6 +180,9 @@ describe("failOpen", () => {
     script.state = "killed";
     expect(await load()).toBe(1);
     script.state = code;
+    await end(sleep(clock, 2_000));
+    // This call may only start the probe that ends the outage.
+    await load();
     await end(sleep(clock, 2_000));
     expect(await load()).toMatchObject({ code });
   });

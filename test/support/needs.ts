@@ -3,6 +3,7 @@ import { relative } from "node:path";
 import { namespacesMissing } from "./cluster/namespace-network.ts";
 import { CopyingDisk, SmallDisk } from "./cluster/small-disk.ts";
 import { hasCompose, hasDocker } from "./containers/docker.ts";
+import { postgresFolder } from "./postgres/postgres-server.ts";
 import { hasHistory } from "./releases/releases.ts";
 import { projectRoot } from "./source-files.ts";
 
@@ -32,6 +33,7 @@ const checks = {
   nginx: program("nginx", "nginx-light"),
   "no root": () => process.getuid?.() === 0 && "File permissions do not apply to root. Run as another user.",
   openssl: program("openssl"),
+  postgres: () => !postgresFolder() && "PostgreSQL's initdb is missing. Install it (on Debian: postgresql).",
   prometheus: program("prometheus"),
   promtool: program("promtool", "prometheus"),
   "redis-server": redisServer,

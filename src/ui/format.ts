@@ -29,6 +29,12 @@ export const duration: Format = known((ms) => {
   if (hours === 0) return `${minutes} min`;
   return hours < 24 ? `${hours} h ${minutes % 60} min` : `${Math.floor(hours / 24)} d ${hours % 24} h`;
 });
+/** A configured duration, in the largest unit that does not round it. */
+export const exact: Format = known((ms) => {
+  const units = Object.entries({ d: 86_400_000, h: 3_600_000, min: 60_000, s: 1_000 });
+  const [unit, size] = units.find(([, each]) => ms > 0 && ms % each === 0) ?? ["ms", 1];
+  return `${whole.format(ms / size)} ${unit}`;
+});
 export const bytes: Format = scaled({ B: 1, KiB: 2 ** 10, MiB: 2 ** 20, GiB: 2 ** 30 });
 export const clockTime: Format = known((atMs) =>
   day.format(atMs) === day.format() ? time.format(atMs) : `${day.format(atMs)} ${time.format(atMs)}`,

@@ -5,7 +5,7 @@ import type { Browser, Locator, Page } from "playwright-core";
 import type { Cluster } from "../../src/client/cluster.ts";
 import { connect } from "../../src/client/connect.ts";
 import { writeGenesis } from "../../src/server/ledger/genesis.ts";
-import { visible } from "../../src/ui/format.ts";
+import { clockTime, visible } from "../../src/ui/format.ts";
 import { card, DESKTOP, launchBrowser, PHONE, visit } from "../support/telemetry/browser.ts";
 import { eventually } from "../support/eventually.ts";
 import { ProcessCluster } from "../support/cluster/process-cluster.ts";
@@ -124,7 +124,8 @@ describe.if(has("chromium"))("the dashboard in Chromium", () => {
     expect(await page.innerText("main")).not.toContain("thumbnails");
     expect((await cluster.client("node1", token).call("GET", "/monitor/queues")).status).toBe(403);
     await page.click("td a");
-    expect([await button("Purge").isDisabled(), await button("Pause").isDisabled()]).toEqual([true, true]);
+    for (const name of ["Purge", "Pause", "Publish"]) expect(await button(name).isDisabled()).toBe(true);
+    await shows(page.locator("main > .notice"), "Publishing and pausing need one with the role writer");
     await visit(page, "locks");
     await shows(card(page, "Held locks").getByRole("alert"), "token");
     expect(page.url() + JSON.stringify(await page.context().cookies())).not.toContain(token);
@@ -183,6 +184,56 @@ describe.if(has("chromium"))("the dashboard in Chromium", () => {
     expect((await stats()).ready).toBe(0);
   });
 
+  test("shows a queue's workers, settings and schedules, with odd names as text", async () => {
+    const queue = "served";
+    const name = `${ODD.slice(0, -1).padEnd(110, "w")}:4182`;
+    await using other = connect(cluster.url("node2"), { ...cluster.credentials, name });
+    await client.call("queues.configure", { queue, visibility: 150, rate_limit: 40, max_deliveries: 0 });
+    await client.call("schedules.set", { queue, schedule: LONG, cron: "0 7 * * *", zone: "Asia/Jakarta", data: ODD });
+    await client.call("schedules.set", { queue, schedule: "sweep", every: 5_400, overlap: "skip", data: 1 });
+    await client.call("queues.publish", { queue, data: 1 });
+    const { promise: held, resolve: finish } = Promise.withResolvers<void>();
+    using _ = { [Symbol.dispose]: finish };
+    other.queue(queue).work(() => held, { concurrency: 3, prefetch: 0 });
+    await visit(page, `queues?name=${queue}`);
+    await shows(card(page, "Workers").locator("tr", { hasText: visible(name) }), /1 of 3\d+ s ago/);
+    await shows(card(page, "Settings"), /timeout150 sDead letter afterNever.*Rate limit40 per 1 s/);
+    await shows(card(page, "Schedules"), `${visible(LONG)}0 7 * * * (Asia/Jakarta)`);
+    await shows(card(page, "Schedules"), "Every 90 minunless its last message waits or runs");
+    await expectAccessible();
+  });
+
+  test("publishes JSON as it was typed, once despite a double click and a lost reply", async () => {
+    const dialog = page.locator("dialog");
+    await visit(page, "queues?name=typed");
+    await button("Publish").press("Enter");
+    await page.keyboard.insertText(`{"id": 1,\n 'to': 2}`);
+    await button("Publish", dialog).click();
+    await shows(dialog.getByRole("alert"), /line 2, column 2: .*straight double quotes.*Nothing was changed/);
+    await expectAccessible();
+    const data = `{"id": 12345678901234567890,\n "to": ${JSON.stringify(ODD)}}`;
+    for (const [name, value] of Object.entries({ data: ` ${data}\n`, delay: "600", priority: "7", group: ODD }))
+      await page.fill(`dialog [name=${name}]`, value);
+    await page.evaluate(() => {
+      const { prototype } = WebSocket;
+      const send = Reflect.get(prototype, "send");
+      prototype.send = function (frame): void {
+        send.call(this, frame);
+        const text = typeof frame === "string" ? frame : new TextDecoder().decode(frame as ArrayBuffer);
+        if (!text.includes("queues.publish")) return;
+        prototype.send = send;
+        this.close();
+      };
+      const submit = document.querySelector<HTMLElement>("dialog .solid")!;
+      submit.click();
+      submit.click();
+    });
+    await shows(page.locator(".toast"), "Published message");
+    expect(await page.evaluate(() => String(Reflect.get(WebSocket.prototype, "send")))).toContain("native code");
+    const { messages } = await client.call("queues.browse", { queue: "typed", state: "delayed" });
+    expect(messages.map((each) => [each.data.text, each.priority, each.group])).toEqual([[data, 7, ODD]]);
+  });
+
   test("shows a key on every node without changing its state", async () => {
     const path = `/cache/${encodeURIComponent(LONG)}`;
     await cluster.client("node2").call("POST", path, { body: { data: 1 } });
@@ -226,6 +277,33 @@ describe.if(has("chromium"))("the dashboard in Chromium", () => {
     const { leader, term } = (await cluster.root(await cluster.leader()))!;
     await shows(card(page, "Timeline"), `${leader} was elected leader in term ${term}`);
     await shows(card(page, "Nodes").locator("tr"), /^node1 Gone[\d.:]+–{6}$/);
+  });
+
+  test("has charts from before it was opened, and marks the totals that lack the killed node", async () => {
+    const backlog = async (prefix: string, token?: string) => {
+      const reply = await cluster.client("node2", token).call("GET", `/monitor/queues/history?prefix=${prefix}`);
+      return (reply.body as unknown as { points: { ready: number }[] }).points.map(({ ready }) => ready);
+    };
+    await eventually(async () => (await backlog("thumb")).slice(-3).join() === "37,37,37", {
+      what: "three samples",
+      intervalMs: 500,
+    });
+    const { token } = await client.call("tokens.create", { role: "reader", allow: ["queues:emails"] });
+    expect([(await backlog("thumb", token)).at(-1), (await backlog("", token)).at(-1)]).toEqual([0, 11]);
+    const earlier = Array.from({ length: 900 }, (_, seconds) => clockTime(Date.now() - 5_000 - 1_000 * seconds));
+    await using late = await browser.newPage({ viewport: DESKTOP });
+    await late.goto(`${cluster.url("node2")}/ui`);
+    await late.fill("[type=password]", cluster.adminToken!);
+    await late.keyboard.press("Enter");
+    for (const hash of ["queues", "queues?name=emails", "cache", "ledger", "performance"]) {
+      await visit(late, hash);
+      const starts = async (): Promise<boolean> => {
+        const labels = await late.locator(".chart [role=img]").evaluateAll((all) => all.map((each) => each.ariaLabel));
+        return labels.length >= 2 && labels.every((label) => earlier.includes(/since (.*?)\./.exec(label!)?.[1] ?? ""));
+      };
+      await eventually(starts, { what: `the charts of ${hash} to start earlier`, intervalMs: 100 });
+    }
+    await shows(card(late, "Throughput"), "Without node1");
   });
 
   test.each(Object.entries(PAGES))("keeps #%s live without that node, and passes axe-core", async (hash, title) => {

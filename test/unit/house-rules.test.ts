@@ -67,7 +67,7 @@ const allowed: Readonly<Record<string, readonly string[]>> = {
     "server",
     "routes",
   ],
-  ui: ["kernel", "ring", "client"],
+  ui: ["kernel", "text", "ring", "client"],
   main: ["cli", "server", "routes"],
 };
 const pureFolders = [

@@ -8,7 +8,7 @@ import { useReading, useView } from "../data/hooks.ts";
 import { sum, total } from "../data/rates.ts";
 import { count, duration, rate, visible } from "../format.ts";
 import { Action } from "../parts/actions.tsx";
-import { Badge, Card, Loaded, Name, Stats } from "../parts/layout.tsx";
+import { Badge, Card, ClientName, Loaded, Name, Stats } from "../parts/layout.tsx";
 import { type Column, Search, Table, usePaging } from "../parts/table.tsx";
 import { overNodes } from "../pictures/traffic.tsx";
 import { WaitGraph } from "../pictures/wait-graph.tsx";
@@ -28,7 +28,7 @@ const COLUMNS: readonly Column<Lock>[] = [
         items={queue}
         show={({ owner, lock_type: type, waiting_for_ms: ms }) => (
           <div>
-            <Name text={owner} />
+            <ClientName text={owner} />
             <p class="muted">
               {type}, for {duration(ms)}
             </p>
@@ -129,12 +129,12 @@ function Holder({
       fencing_token: lock.fencing_token ?? undefined,
       ...holder,
     });
-    return `Released the hold of ${visible(done.released_by, 40)}.`;
+    return `Released the hold of ${visible(done.released_by, 100)}.`;
   };
   return (
     <>
       <div>
-        <Name text={owner} />
+        <ClientName text={owner} />
         <p class="muted">
           for {duration(heldMs)}, expires in {duration(leftMs)}
         </p>

@@ -5,8 +5,10 @@ import { POLL } from "../data/feed.ts";
 import { useReading, useView } from "../data/hooks.ts";
 import { type Queue, useQueueHistory } from "../data/queue-history.ts";
 import { clockTime, count, duration, plural, visible } from "../format.ts";
-import { Action } from "../parts/actions.tsx";
+import { Action, hasRole } from "../parts/actions.tsx";
 import { Badge, Card, Loaded, Notice, Payload } from "../parts/layout.tsx";
+import { Publish } from "../parts/publish.tsx";
+import { Schedules, Settings, Workers } from "../parts/queue-setup.tsx";
 import { type Column, Table, usePaging } from "../parts/table.tsx";
 import { QueueFigures, STATES } from "../pictures/queue-figures.tsx";
 
@@ -16,7 +18,7 @@ type State = Output<"queues.browse">["state"];
 const PAGE = 10;
 
 export function QueuePage({ name: queue }: { name: string }): VNode {
-  const { caller } = useView();
+  const { caller, token } = useView();
   const reading = useReading(
     async () => ({ queues: [await caller.call("queues.stats", { queue }, POLL)], atMs: Date.now() }),
     [queue],
@@ -32,9 +34,15 @@ export function QueuePage({ name: queue }: { name: string }): VNode {
         </h2>
         {figures && <Controls {...figures} />}
       </div>
+      {!hasRole(token, "writer") && (
+        <Notice tone="plain">Your token may only read. Publishing and pausing need one with the role writer.</Notice>
+      )}
       {reading.error && <Notice tone="bad">{visible(reading.error)}</Notice>}
       <QueueFigures history={history} scope="in this queue" />
+      <Workers queue={queue} receivers={figures?.receivers} />
+      <Settings queue={queue} />
       <Messages queue={queue} figures={figures} />
+      <Schedules queue={queue} />
     </>
   );
 }
@@ -54,6 +62,7 @@ function Controls({ queue, paused, ready, delayed, dead }: Queue): VNode {
   );
   return (
     <div class="row">
+      <Publish queue={queue} />
       <Action
         label={paused ? "Resume" : "Pause"}
         subject={queue}
@@ -148,7 +157,7 @@ function columnsOf(queue: string, state: State): Column<Message>[] {
       ({ dead_reason: cause, reason }) => (
         <>
           <Payload text={reason ?? ""} />
-          <p class="muted">{cause === "expired" ? "Expired" : "Failed too often"}</p>
+          <p class="muted">{cause === "expired" ? "Expired" : "Failed"}</p>
         </>
       ),
     ],

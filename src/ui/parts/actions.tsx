@@ -1,12 +1,20 @@
 import { createContext, type VNode } from "preact";
 import { useContext, useLayoutEffect, useRef, useState } from "preact/hooks";
 import type { Caller } from "../../client/caller.ts";
-import { messageOf, MufakatError } from "../../client/errors.ts";
+import { messageOf } from "../../client/errors.ts";
+import { Attempts } from "../data/attempts.ts";
 import { useEvent, useView } from "../data/hooks.ts";
+import type { View } from "../data/live.ts";
 import { visible } from "../format.ts";
 import { Notice, type Parent } from "./layout.tsx";
 
 const ROLES = ["reader", "writer", "operator", "admin"] as const;
+
+export interface Submission {
+  readonly form: FormData;
+  /** Stays the same while an earlier attempt may have taken effect. */
+  readonly idempotencyKey: string;
+}
 
 interface ActionProps {
   readonly label: string;
@@ -16,19 +24,26 @@ interface ActionProps {
   readonly needs: (typeof ROLES)[number];
   readonly needsAllNames?: boolean;
   readonly isDestructive?: boolean;
+  /** Inputs that the dialog shows. */
+  readonly fields?: VNode;
+  /** `run` sends the idempotency key, so repeating it is safe. */
+  readonly isKeyed?: boolean;
   /** @returns what happened, as a sentence */
-  readonly run: (caller: Caller) => Promise<string>;
+  readonly run: (caller: Caller, submission: Submission) => Promise<string>;
 }
 
 const RequestConfirmation = createContext<(action: ActionProps) => void>(() => {});
+
+export function hasRole(token: View["token"], role: ActionProps["needs"]): boolean {
+  return token === null || ROLES.indexOf(token.role) >= ROLES.indexOf(role);
+}
 
 /** A button that asks for confirmation. */
 export function Action(action: ActionProps): VNode {
   const { token } = useView();
   const requestConfirmation = useContext(RequestConfirmation);
   const { label, needs, needsAllNames = false } = action;
-  const isRefused =
-    token !== null && (ROLES.indexOf(token.role) < ROLES.indexOf(needs) || (needsAllNames && token.allow !== null));
+  const isRefused = !hasRole(token, needs) || (needsAllNames && Boolean(token?.allow));
   const why = `Needs ${needsAllNames ? "an unrestricted" : "a"} token with the role ${needs}`;
   return (
     <button disabled={isRefused} title={isRefused ? why : undefined} onClick={() => requestConfirmation(action)}>
@@ -68,45 +83,50 @@ function Dialog(props: {
   const dialog = useRef<HTMLDialogElement>(null);
   const [isBusy, setBusy] = useState(false);
   const [failure, setFailure] = useState("");
+  const [attempts] = useState(() => new Attempts(action.isKeyed ?? false));
   useLayoutEffect(() => {
     onResult("");
     dialog.current?.showModal();
   }, []);
-  const confirm = async (): Promise<void> => {
-    if (caller === undefined) return setFailure("No node answers. Nothing was changed.");
+  const confirm = async (form: FormData): Promise<void> => {
+    if (caller === undefined) return setFailure(`No node answers. ${attempts.advice(true)}`);
+    // A second click can arrive before the button is disabled.
+    if (!attempts.begin()) return;
     setBusy(true);
     try {
-      onResult(await action.run(caller));
+      onResult(await action.run(caller, { form, idempotencyKey: attempts.key }));
       dialog.current?.close();
     } catch (error) {
-      const isDefinite = error instanceof MufakatError && error.outcome === "definite";
-      const report = dialog.current?.open ? setFailure : onResult;
-      report(
-        `${visible(messageOf(error))} ${isDefinite ? "Nothing was changed." : "It may have taken effect: check before you repeat it."}`,
-      );
+      const isOpen = dialog.current?.open ?? false;
+      attempts.failed(error);
+      (isOpen ? setFailure : onResult)(`${visible(messageOf(error))} ${attempts.advice(isOpen)}`);
+      setBusy(false);
     }
-    setBusy(false);
   };
   return (
     <dialog ref={dialog} aria-labelledby="question" aria-describedby="consequence" onClose={props.onClose}>
-      <h2 id="question">{action.label}?</h2>
-      <p class="notice plain">
-        <bdi>{visible(action.subject)}</bdi>
-      </p>
-      <p id="consequence">{visible(action.consequence)}</p>
-      {failure && <Notice tone="bad">{failure}</Notice>}
-      <div class="row pager">
-        <button disabled={isBusy} onClick={() => dialog.current?.close()}>
-          Cancel
-        </button>
-        <button
-          class={action.isDestructive ? "solid bad" : "solid accent"}
-          disabled={isBusy}
-          onClick={() => void confirm()}
-        >
-          {isBusy ? "Working…" : action.label}
-        </button>
-      </div>
+      <form
+        onSubmit={(event) => {
+          event.preventDefault();
+          void confirm(new FormData(event.currentTarget));
+        }}
+      >
+        <h2 id="question">{action.fields ? action.label : `${action.label}?`}</h2>
+        <p class="notice plain">
+          <bdi>{visible(action.subject)}</bdi>
+        </p>
+        <p id="consequence">{visible(action.consequence)}</p>
+        {action.fields}
+        {failure && <Notice tone="bad">{failure}</Notice>}
+        <div class="row pager">
+          <button type="button" disabled={isBusy} onClick={() => dialog.current?.close()}>
+            Cancel
+          </button>
+          <button class={action.isDestructive ? "solid bad" : "solid accent"} disabled={isBusy}>
+            {isBusy ? "Working…" : action.label}
+          </button>
+        </div>
+      </form>
     </dialog>
   );
 }

@@ -69,6 +69,11 @@ export function Name({ text }: { text: string }): VNode {
   );
 }
 
+/** A client's name wraps instead of being cut, because its end tells the processes of one host apart. */
+export function ClientName({ text }: { text: string }): VNode {
+  return <bdi class="client">{visible(text)}</bdi>;
+}
+
 const SUMMARY_LENGTH = 64;
 const PAYLOAD_LENGTH = 20_000;
 

@@ -32,7 +32,7 @@ export function QueueFigures({ history, scope }: { history: QueueHistory; scope:
             duration(Math.max(...queues.flatMap((queue) => queue.oldest_ready_ms ?? []))),
             "waiting for a worker",
           ],
-          ["Dead letters", count(now?.dead), "failed too often, or expired"],
+          ["Dead letters", count(now?.dead), "failed or expired"],
         ]}
       />
       <Chart title="Rates" note={`Messages per second ${scope}`} points={points} series={FLOWS} format={rate} />

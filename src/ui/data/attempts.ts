@@ -1,0 +1,39 @@
+import { MufakatError } from "../../client/errors.ts";
+import { limits } from "../../kernel/limits.ts";
+
+/** The attempts of one confirmed action. It runs one at a time, and none after a success. */
+export class Attempts {
+  key: string = newKey();
+  private isUnderWay = false;
+  /** Set once an attempt may have taken effect. A later refusal does not undo that. */
+  private isUncertain = false;
+
+  /** @param isKeyed whether the action sends {@link key} */
+  constructor(private readonly isKeyed: boolean) {}
+
+  /** @returns whether an attempt may begin */
+  begin(): boolean {
+    if (this.isUnderWay) return false;
+    return (this.isUnderWay = true);
+  }
+
+  failed(error: unknown): void {
+    this.isUnderWay = false;
+    this.isUncertain ||= !(error instanceof MufakatError && error.outcome === "definite");
+    // The cluster may have stored the refusal under the key.
+    if (!this.isUncertain) this.key = newKey();
+  }
+
+  /** @param mayRepeat whether the user can still make another attempt with the same key */
+  advice(mayRepeat: boolean): string {
+    if (!this.isUncertain) return "Nothing was changed.";
+    return this.isKeyed && mayRepeat
+      ? `It may have taken effect. Repeat it here within ${limits.maxRetryMs / 60_000} minutes, and it happens only once.`
+      : "It may have taken effect: check before you repeat it.";
+  }
+}
+
+/** `crypto.randomUUID` is missing on a page without TLS. */
+function newKey(): string {
+  return crypto.getRandomValues(new Uint32Array(4)).join("-");
+}

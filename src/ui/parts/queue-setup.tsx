@@ -1,0 +1,170 @@
+/** The cards of a queue's page that show how it is served: its workers, settings and schedules. */
+import type { VNode } from "preact";
+import { useState } from "preact/hooks";
+import type { MufakatError } from "../../client/errors.ts";
+import type { Output } from "../../client/operations.ts";
+import { limits } from "../../kernel/limits.ts";
+import { POLL } from "../data/feed.ts";
+import { useReading, useView } from "../data/hooks.ts";
+import { isUnknownOperation } from "../data/track.ts";
+import { clockTime, count, exact, plural } from "../format.ts";
+import { Badge, Card, ClientName, Empty, Loaded, Name, Payload } from "./layout.tsx";
+import { type Column, Table } from "./table.tsx";
+
+type Worker = Output<"queues.workers">["workers"][number];
+type Schedule = Output<"schedules.list">["schedules"][number];
+
+const FIRST_WORKERS = 6;
+/** A healthy worker reports every `workerReportMs`. */
+const SILENT_MS = 1.25 * limits.workerReportMs;
+/** Settings rarely change, and the data of schedules can be large. */
+const SLOW_POLL_MS = 5_000;
+
+const WORKER_COLUMNS: readonly Column<Worker>[] = [
+  [
+    "Worker",
+    ({ name, stopping, last_seen_ms: ageMs }) => (
+      <>
+        <ClientName text={name} /> {stopping && <Badge>Stopping</Badge>}{" "}
+        {ageMs > SILENT_MS && <Badge tone="warn">Silent</Badge>}
+      </>
+    ),
+  ],
+  ["Holds", (worker) => `${count(worker.in_flight)} of ${count(worker.capacity)}`, "end"],
+  ["Last seen", ({ last_seen_ms: ageMs }) => `${Math.floor(ageMs / 1000)} s ago`, "end"],
+];
+
+/** @param receivers the requests that wait for a message, also those of unlisted receivers */
+export function Workers({ queue, receivers }: { queue: string; receivers: number | undefined }): VNode {
+  const { caller } = useView();
+  const [shown, setShown] = useState(FIRST_WORKERS);
+  const reading = useReading(
+    () =>
+      caller.call("queues.workers", { queue }, POLL).catch((error: MufakatError) => {
+        if (isUnknownOperation(error) || error.code === "feature_level") return null;
+        throw error;
+      }),
+    [queue],
+  );
+  const empty = receivers
+    ? `No named worker, but ${plural(receivers, "request")} waiting for a message. Plain receives and older clients give no name.`
+    : "No worker has reported lately. Plain receives and older clients are not listed.";
+  return (
+    <Card title="Workers" note="The messages that each holds, running or prefetched" isHalf>
+      <Loaded from={reading}>
+        {(reply) =>
+          reply === null ? (
+            <Empty>Workers are listed once every node is upgraded and runs without --hold-level.</Empty>
+          ) : (
+            <>
+              <Table
+                rows={reply.workers.slice(0, shown)}
+                columns={WORKER_COLUMNS}
+                keyOf={({ subscription }) => subscription}
+                empty={empty}
+              />
+              {reply.workers.length > shown ? (
+                <div class="row pager">
+                  <button onClick={() => setShown(4 * shown)}>{count(reply.workers.length - shown)} more…</button>
+                </div>
+              ) : (
+                reply.truncated && <p class="muted">The queue has more workers than are listed.</p>
+              )}
+            </>
+          )
+        }
+      </Loaded>
+    </Card>
+  );
+}
+
+export function Settings({ queue }: { queue: string }): VNode {
+  const { caller } = useView();
+  const reading = useReading(() => caller.call("queues.settings", { queue }, POLL), [queue], useSlowRevision());
+  return (
+    <Card title="Settings" note="Change them with mufakat queue settings" isHalf>
+      <Loaded from={reading}>
+        {(settings) => (
+          <dl class="facts">
+            {factsOf(settings).map(([label, value]) => (
+              <div key={label}>
+                <dt>{label}</dt>
+                <dd>{value}</dd>
+              </div>
+            ))}
+          </dl>
+        )}
+      </Loaded>
+    </Card>
+  );
+}
+
+function factsOf(settings: Output<"queues.settings">): (readonly [label: string, value: string])[] {
+  const { max_deliveries: deliveries, max_in_flight: inFlight, rate_limit: rate, expires_ms: expiresMs } = settings;
+  const firstDelayMs = Math.min(settings.backoff_ms, settings.max_backoff_ms);
+  return [
+    ["Visibility timeout", exact(settings.visibility_ms)],
+    ["Dead letter after", deliveries === 0 ? "Never" : plural(deliveries, "failure")],
+    [
+      "Retry delay",
+      firstDelayMs === 0 ? "None" : `${exact(firstDelayMs)}, doubling up to ${exact(settings.max_backoff_ms)}`,
+    ],
+    ["Messages in flight", inFlight === 0 ? "No limit" : `At most ${count(inFlight)}`],
+    ["Rate limit", rate === 0 ? "No limit" : `${count(rate)} per ${exact(settings.rate_interval_ms)}`],
+    ["Messages expire", expiresMs === 0 ? "Never" : `After ${exact(expiresMs)}`],
+    ["Dedupe window", settings.dedupe_window_ms === 0 ? "None" : exact(settings.dedupe_window_ms)],
+  ];
+}
+
+const SCHEDULE_COLUMNS: readonly Column<Schedule>[] = [
+  ["Schedule", ({ schedule }) => <Name text={schedule} />],
+  [
+    "Fires",
+    ({ cron, zone, every_ms: everyMs, overlap }) => (
+      <>
+        {everyMs === undefined ? <Name text={`${cron} (${zone})`} /> : `Every ${exact(everyMs)}`}
+        {overlap === "skip" && <p class="muted">unless its last message waits or runs</p>}
+      </>
+    ),
+  ],
+  ["Data", ({ data }) => <Payload text={data.text} />],
+  [
+    "Last tick",
+    ({ fired_at_ms: atMs, skipped = 0 }) => (
+      <>
+        {clockTime(atMs)}
+        {skipped > 0 && (
+          <p>
+            <Badge tone="warn">{count(skipped)} skipped</Badge>
+          </p>
+        )}
+      </>
+    ),
+    "end",
+  ],
+  ["Next tick", (schedule) => clockTime(schedule.next_at_ms), "end"],
+];
+
+export function Schedules({ queue }: { queue: string }): VNode {
+  const { caller } = useView();
+  const reading = useReading(() => caller.call("schedules.list", { queue }, POLL), [queue], useSlowRevision());
+  return (
+    <Card title="Schedules" note="Ticks are shown in this browser's time zone">
+      <Loaded from={reading}>
+        {({ schedules }) => (
+          <Table
+            rows={schedules}
+            columns={SCHEDULE_COLUMNS}
+            keyOf={({ schedule }) => schedule}
+            empty="This queue has no schedule."
+          />
+        )}
+      </Loaded>
+    </Card>
+  );
+}
+
+/** Stands still while the view is frozen. */
+function useSlowRevision(): number {
+  return Math.floor((useView().history.at(-1)?.atMs ?? 0) / SLOW_POLL_MS);
+}

@@ -1,0 +1,33 @@
+import { expect, test } from "bun:test";
+import { MufakatError } from "../../../src/client/errors.ts";
+import { limits } from "../../../src/kernel/limits.ts";
+import { Attempts } from "../../../src/ui/data/attempts.ts";
+import { messageData } from "../../../src/ui/parts/publish.tsx";
+
+const refused = new MufakatError("limit", "full");
+const lost = new MufakatError("outcome_unknown", "no reply", { outcome: "unknown" });
+
+test("an action gets a new key after a refusal, and keeps it once an attempt may have taken effect", () => {
+  const attempts = new Attempts(true);
+  const keyAfter = (error: MufakatError): string => {
+    expect([attempts.begin(), attempts.begin()]).toEqual([true, false]);
+    attempts.failed(error);
+    return attempts.key;
+  };
+  const [first, second] = [attempts.key, keyAfter(refused)];
+  expect([second === first, attempts.advice(true)]).toEqual([false, "Nothing was changed."]);
+  expect([keyAfter(lost), keyAfter(refused)]).toEqual([second, second]);
+  expect(attempts.advice(true)).toContain("happens only once");
+  expect(attempts.advice(false)).toContain("check before you repeat it");
+});
+
+test.each([
+  ["", "it is empty"],
+  ["hello", "only numbers, true, false and null may be unquoted"],
+  ["{“to”: 1}", "line 1, column 2"],
+  ["[1,\n2,]", "no trailing commas"],
+  ["[".repeat(10_000), "The data "],
+  [`"${"x".repeat(limits.maxBodyBytes)}"`, "larger than a message may be, 1 MiB"],
+])("typed data %# is refused with its fault", (typed, fault) => {
+  expect(() => messageData(typed)).toThrow(fault);
+});

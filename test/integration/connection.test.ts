@@ -2,6 +2,7 @@
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import { connect } from "../../src/client/index.ts";
 import { limits } from "../../src/kernel/limits.ts";
+import { readPage } from "../support/docs/manual.ts";
 import { eventually } from "../support/eventually.ts";
 import { ProcessCluster } from "../support/cluster/process-cluster.ts";
 import { TcpProxy } from "../support/cluster/tcp-proxy.ts";
@@ -43,6 +44,29 @@ describe.concurrent("the connection", () => {
       groups: { length: 9 },
       abilities: expect.arrayContaining(["locks.acquire", "queues.subscribe", "cache.read"]),
     });
+  });
+
+  test("lacks exactly the operations that its page names", async () => {
+    using client = await greet();
+    const { abilities } = client.announcements[0] as unknown as { abilities: string[] };
+    const described = [...readPage("docs/openapi.json").matchAll(/"operationId": "(.+)"/g)].map(([, name]) => name!);
+    const sentence = /Only HTTP has (.+?)\. For/s.exec(readPage("docs/reference/connection.md"))![1]!;
+    const named = [...sentence.matchAll(/`(.+?)`/g)].map(([, name]) => name!);
+    expect(described.filter((name) => !abilities.includes(name)).toSorted()).toEqual(named.toSorted());
+  });
+
+  test("renews an expired hold with a new token, and acquires again if a release came first", async () => {
+    using client = await greet();
+    const hold = { lock_name: "renewed", owner: "me" };
+    const acquire = async (ttl: number) =>
+      ((await client.call("locks.acquire", { ...hold, ttl }))[1] as { fencing_token: number }).fencing_token;
+    const first = await acquire(0.1);
+    await untilLock("renewed", [], []);
+    const second = await acquire(60);
+    expect(second).toBeGreaterThan(first);
+    expect(await acquire(60)).toBe(second);
+    await client.call("locks.release", hold);
+    expect(await acquire(60)).toBeGreaterThan(second);
   });
 
   test("answers the requests of one frame in one frame", async () => {

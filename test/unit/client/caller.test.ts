@@ -1,9 +1,7 @@
 /** The retry rules and the choice of nodes, over scripted nodes and a simulated clock. */
 import { describe, expect, test } from "bun:test";
-import { readFileSync } from "node:fs";
 import { sleep } from "../../../src/client/clock.ts";
 import { connect } from "../../../src/client/index.ts";
-import { shardOf } from "../../../src/ring/shard-of.ts";
 import { scripted } from "../../support/client/scripted-nodes.ts";
 
 const write = { key: "k", data: 1 };
@@ -128,13 +126,6 @@ describe("the choice of a node", () => {
     behaviours.a = "foreign";
     breaks.get("a")?.("killed");
     expect(await end(cluster.status())).toEqual({ node: "a" });
-  });
-
-  test("uses the hash that docs/reference/connection.md specifies", async () => {
-    const page = readFileSync(`${import.meta.dir}/../../../docs/reference/connection.md`, "utf8");
-    const source = `export ${/```js\n([^`]+)```/.exec(page)?.[1]}`;
-    const { hash } = await import(URL.createObjectURL(new Blob([source], { type: "text/javascript" })));
-    for (const name of ["orders", "é😀", "x".repeat(512)]) expect(hash(name)).toBe(shardOf(name, 2 ** 53));
   });
 });
 

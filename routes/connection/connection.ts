@@ -24,6 +24,8 @@ export interface ConnectionHost {
   readonly unknown: CallEndpoint;
   /** The connections whose required token has not been accepted yet. */
   readonly greeting: FairPool<Connection>;
+  /** Calls `flush` once the replies of this turn are there. */
+  readonly beforeFlush: (flush: () => void) => void;
   /** Sends the welcome, and later announcements. */
   join(outbox: Outbox): void;
   leave(outbox: Outbox): void;
@@ -67,11 +69,15 @@ export class Connection implements SocketHandler, CallHost {
   ) {
     this.dispatcher = host.dispatcher;
     const slowReader = (): void => this.reject(closeCodes.limit, "the client does not read its replies", "maxStallMs");
-    this.outbox = new Outbox(socket, {
-      written: (call) => void this.calls.delete(call.id),
-      paused: () => this.setTimer(limits.maxStallMs, slowReader),
-      dropped: slowReader,
-    });
+    this.outbox = new Outbox(
+      socket,
+      {
+        written: (call) => void this.calls.delete(call.id),
+        paused: () => this.setTimer(limits.maxStallMs, slowReader),
+        dropped: slowReader,
+      },
+      host.beforeFlush,
+    );
     this.setTimer(limits.helloTimeoutMs, () =>
       this.reject(
         closeCodes.noHello,

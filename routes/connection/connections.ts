@@ -16,7 +16,7 @@ import { documentRoute, type Route } from "../http/route.ts";
 import { type Router, routerOf } from "../http/router.ts";
 import type { CallEndpoint } from "./call.ts";
 import { Connection, type ConnectionHost } from "./connection.ts";
-import type { Outbox } from "./outbox.ts";
+import { afterMicrotasks, type Outbox } from "./outbox.ts";
 
 /** How often the leaders are compared with the last announcement. Until then a former leader forwards requests. */
 const ANNOUNCE_MS = 250;
@@ -39,11 +39,17 @@ export function connectionRouter(front: Front, connections: Connections): Router
   return routerOf(front, [upgrade]);
 }
 
+/** The in-memory node uses these to do without the global timers, which a test may have faked. */
+interface ConnectionsOptions extends Partial<Pick<ConnectionHost, "beforeFlush">> {
+  readonly hasFixedLeaders?: boolean;
+}
+
 /** The WebSocket connections of a node: the operations that they offer, and the announcements that they all get. */
 export class Connections implements ConnectionHost {
   readonly endpoints: ReadonlyMap<string, CallEndpoint>;
   readonly unknown: CallEndpoint;
   readonly greeting: FairPool<Connection> = new FairPool(limits.maxGreetingConnections);
+  readonly beforeFlush: ConnectionHost["beforeFlush"];
   private readonly listeners = new Set<Outbox>();
   private announced = "";
   private timer: ReturnType<typeof setInterval> | undefined;
@@ -53,7 +59,9 @@ export class Connections implements ConnectionHost {
     readonly dispatcher: Dispatcher,
     offered: readonly Route[],
     private readonly status: () => NodeStatus,
+    private readonly options: ConnectionsOptions = {},
   ) {
+    this.beforeFlush = options.beforeFlush ?? afterMicrotasks;
     const endpointOf = (operation: Operation, segments: readonly string[]): CallEndpoint => ({
       operation,
       segments,
@@ -81,7 +89,8 @@ export class Connections implements ConnectionHost {
     const status = this.status();
     this.announce(status);
     this.listeners.add(outbox);
-    this.timer ??= setInterval(() => this.announce(this.status()), ANNOUNCE_MS);
+    if (this.options.hasFixedLeaders !== true)
+      this.timer ??= setInterval(() => this.announce(this.status()), ANNOUNCE_MS);
     const abilities = [...this.endpoints.keys()];
     const options = Object.keys(RequestOptions.shape);
     outbox.announce(

@@ -1,9 +1,7 @@
 import { WAITING } from "../../src/api/connection.ts";
+import { limits } from "../../src/kernel/limits.ts";
 import type { ClientSocket } from "../../src/server/request-controls.ts";
 import type { Call } from "./call.ts";
-
-/** A frame ends with the reply that reaches this many characters. */
-const FRAME_LENGTH = 256 * 1024;
 
 interface OutboxEvents {
   /** The socket has taken the call's final reply. */
@@ -11,6 +9,11 @@ interface OutboxEvents {
   /** The socket has queued a frame. Nothing more is sent until {@link Outbox.resume}. */
   paused(): void;
   dropped(): void;
+}
+
+/** A tick that a microtask schedules runs after all microtasks. `setImmediate` could wait behind the next fdatasync. */
+export function afterMicrotasks(run: () => void): void {
+  queueMicrotask(() => process.nextTick(run));
 }
 
 /**
@@ -27,14 +30,14 @@ export class Outbox {
   constructor(
     private readonly socket: ClientSocket,
     private readonly events: OutboxEvents,
+    private readonly beforeFlush: (flush: () => void) => void,
   ) {}
 
   add(reply: Call | number): void {
     this.replies.push(reply);
     if (this.isScheduled) return;
     this.isScheduled = true;
-    // A tick that a microtask schedules runs after all microtasks. `setImmediate` could wait behind the next fdatasync.
-    queueMicrotask(() => process.nextTick(() => this.flush()));
+    this.beforeFlush(() => this.flush());
   }
 
   /** Sends a frame of its own. While paused, only the newest is kept. */
@@ -56,12 +59,16 @@ export class Outbox {
 
   private flush(): void {
     this.isScheduled = false;
+    /** The printed reply that did not fit into the last frame. */
+    let next: string | undefined;
     while (!this.isPaused && this.replies.length > 0) {
       let frame = "";
       let count = 0;
       for (const reply of this.replies) {
-        frame += (count++ === 0 ? "[" : ",") + printReply(reply);
-        if (frame.length >= FRAME_LENGTH) break;
+        next ??= printReply(reply);
+        if (count > 0 && frame.length + next.length + 2 > limits.maxReplyFrameLength) break;
+        frame += (count++ === 0 ? "[" : ",") + next;
+        next = undefined;
       }
       const sent = this.replies.splice(0, count);
       if (!this.send(`${frame}]`)) return;

@@ -200,6 +200,8 @@ export const limits = {
   maxClientWarnings: 200,
   /** Characters of a name that a client repeats in a warning or an error. */
   maxShownName: 100,
+  /** One `advance` of the in-memory cluster, in ms: ten years. */
+  maxAdvanceMs: 3_650 * 86_400_000,
   /** Running and prefetched messages of one worker. */
   maxWorkerMessages: 1_000,
   /** A worker reports its name at least this often, in ms. An idle worker's polls are more frequent. */
@@ -221,6 +223,8 @@ export const limits = {
   helloTimeoutMs: 5_000,
   /** Any later frame from a client, in bytes. */
   maxRequestFrameBytes: 2 * 1024 * 1024,
+  /** A frame of several replies, in UTF-16 code units. At three bytes each, it stays under the 1 MiB of many libraries. */
+  maxReplyFrameLength: 256 * 1024,
   /** Unanswered requests per connection. A tenth is reserved for renewals and releases (rule R9). */
   maxConnectionRequests: 20_000,
   /** Bytes of requests held back while a client does not read its replies, and how long it may stall, in ms. */

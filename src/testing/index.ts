@@ -3,13 +3,27 @@ import "../client/node.ts";
 import type { Cluster } from "../client/cluster.ts";
 import { connect, type ConnectOptions } from "../client/connect.ts";
 import { asyncDispose } from "../client/dispose.ts";
-import { MufakatError } from "../client/errors.ts";
+import { inRange, MufakatError } from "../client/errors.ts";
+import { checkOptions } from "../client/options.ts";
 import { formatHostPort } from "../kernel/addresses.ts";
-import { ADDRESS, startMemoryNode } from "./memory-node.ts";
+import { limits } from "../kernel/limits.ts";
+import { MemoryClock } from "./memory-clock.ts";
+import { ADDRESS, type MemoryNode, startMemoryNode } from "./memory-node.ts";
 import { socketsTo } from "./memory-socket.ts";
+import { realDelay, RunningHandlers } from "./running-handlers.ts";
+
+const DEFAULT_IDLE_MS = 15_000;
 
 /** The options of `connect` that do not concern the network. */
-export type MemoryOptions = Pick<ConnectOptions, "timeoutMs" | "parse" | "stringify" | "clock">;
+export type MemoryOptions = Pick<
+  ConnectOptions,
+  "timeoutMs" | "parse" | "stringify" | "clock" | "name" | "closeTimeoutMs" | "onConnectionChange"
+>;
+
+export interface IdleOptions {
+  /** In real time. Defaults to 15,000. */
+  readonly timeoutMs?: number | undefined;
+}
 
 /** A cluster inside this process, and its first client. Closing it closes all its clients and discards its state. */
 export interface MemoryCluster extends Cluster {
@@ -27,6 +41,39 @@ export interface MemoryCluster extends Cluster {
    * ```
    */
   connect(options?: MemoryOptions): Cluster;
+
+  /**
+   * The cluster's time, in ms since 1970: `Date.now()` plus all advances.
+   *
+   * @example
+   * ```ts
+   * console.log(new Date(cluster.now()));
+   * ```
+   */
+  now(): number;
+
+  /**
+   * Lets time pass for the cluster and its clients, without waiting for it. Messages become due and schedules fire in
+   * order, workers handle them, and holders keep their locks.
+   *
+   * @example
+   * ```ts
+   * await cluster.queue("mails").publish("reminder", { delayMs: 3_600_000 });
+   * await cluster.advance(3_600_000);
+   * ```
+   */
+  advance(ms: number): Promise<void>;
+
+  /**
+   * Waits until the workers have handled every message that is ready for them.
+   *
+   * @example
+   * ```ts
+   * await cluster.queue("mails").publish("welcome");
+   * await cluster.idle();
+   * ```
+   */
+  idle(options?: IdleOptions): Promise<void>;
 }
 
 /**
@@ -40,22 +87,67 @@ export interface MemoryCluster extends Cluster {
  * ```
  */
 export function memoryCluster(options?: MemoryOptions): MemoryCluster {
-  const node = startMemoryNode();
-  const network = { transport: "connection", WebSocket: socketsTo(node), token: "", discover: false } as const;
-  const clients: Cluster[] = [];
+  const clock = new MemoryClock();
+  const node = startMemoryNode(clock);
+  const handlers = new RunningHandlers();
+  const network = { transport: "connection", WebSocket: socketsTo(node, clock), token: "", discover: false } as const;
+  const closers: Cluster["close"][] = [];
   let closing: Promise<void> | undefined;
-  const close = (): Promise<void> =>
-    (closing ??= Promise.all(clients.map((client) => client.close())).then(() => node.stop()));
-  const addClient = (own?: MemoryOptions): Cluster => {
+  const close: Cluster["close"] = (given) =>
+    (closing ??= Promise.all(closers.map((closeClient) => closeClient(given)))
+      .then(() => node.stop())
+      .then(() => clock.stop()));
+  const checkOpen = (): void => {
     if (closing !== undefined) throw new MufakatError("closed", "The in-memory cluster is closed.");
-    const client = connect(formatHostPort(ADDRESS), { ...own, ...network });
-    clients.push(client);
-    return client;
+  };
+  const addClient = (own?: MemoryOptions): Cluster => {
+    checkOpen();
+    const client = connect(formatHostPort(ADDRESS), { ...own, ...network, clock: own?.clock ?? clock });
+    closers.push(client.close.bind(client));
+    return handlers.watch(client);
   };
   try {
-    return { ...addClient(options), genesis: node.genesis, connect: addClient, close, [asyncDispose]: close };
+    return Object.assign(addClient(options), {
+      genesis: node.genesis,
+      connect: addClient,
+      close,
+      [asyncDispose]: () => close(),
+      now: () => clock.wallMs(),
+      async advance(ms: number) {
+        checkOpen();
+        await advance(clock, node, handlers, inRange("ms", ms, 0, limits.maxAdvanceMs));
+      },
+      async idle(given: IdleOptions = {}) {
+        checkOptions("idle", given, { timeoutMs: 1 });
+        await idle(clock, handlers, inRange("timeoutMs", given.timeoutMs ?? DEFAULT_IDLE_MS, 1, limits.maxRetryMs));
+      },
+    });
   } catch (error) {
     void close();
     throw error;
   }
+}
+
+/** Skips from one event to the next. A running handler's time limit is a timer, so timers count while there is one. */
+async function advance(clock: MemoryClock, node: MemoryNode, handlers: RunningHandlers, ms: number): Promise<void> {
+  for (let restMs = Math.ceil(ms); ;) {
+    do await clock.settled();
+    while (await handlers.waitBriefly());
+    if (restMs === 0 || !clock.isRunning) return;
+    const nextMs = Math.min(node.leapMs(), handlers.queues.length > 0 ? clock.timerInMs : Infinity);
+    const stepMs = Math.min(restMs, Math.max(1, Math.ceil(nextMs)));
+    clock.skip(stepMs);
+    restMs -= stepMs;
+  }
+}
+
+async function idle(clock: MemoryClock, handlers: RunningHandlers, timeoutMs: number): Promise<void> {
+  const wait = async (): Promise<true> => {
+    for (await clock.settled(); handlers.queues.length > 0; await clock.settled()) await handlers.ended();
+    return true;
+  };
+  if (await Promise.race([wait(), realDelay(timeoutMs)])) return;
+  const queues = handlers.queues.map((name) => JSON.stringify(name)).join(", ");
+  const cause = queues === "" ? "Its clients keep sending requests." : `Handlers of ${queues} are still running.`;
+  throw new MufakatError("aborted", `The in-memory cluster was not idle within ${timeoutMs} ms. ${cause}`);
 }

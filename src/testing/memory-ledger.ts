@@ -3,7 +3,7 @@ import type { Engine } from "../engine/engine.ts";
 import { LedgerHost, type LedgerPorts } from "../engine/ledger/ledger-host.ts";
 import { ledgerTiming } from "../engine/ledger/ledger-settings.ts";
 import type { KeptBatch, LedgerStore } from "../engine/ledger/ledger-store.ts";
-import { systemClock } from "../io/clocks.ts";
+import type { Clock } from "../engine/ports.ts";
 import { Ed25519Checks, ed25519Signer, publicKeyOf } from "../io/crypto/ed25519.ts";
 import { formatHostPort } from "../kernel/addresses.ts";
 import type { Sha256 } from "../kernel/digest.ts";
@@ -19,6 +19,7 @@ const sha256: Sha256 = (bytes) => createHash("sha256").update(bytes).digest();
 /** Attaches a ledger to the engine. Its only validator is this node, with a new key. */
 export function openMemoryLedger(
   engine: Engine,
+  clock: Clock,
   cluster: string,
   { nodeId: node, peerAddress }: NodeFacts,
   nodes: LedgerPorts["nodes"],
@@ -42,7 +43,7 @@ export function openMemoryLedger(
     bounds: limits,
     timing: ledgerTiming,
   };
-  const ports = { engine, nodes, clock: systemClock, store: new MemoryLedgerStore(), checks, maySign: () => true };
+  const ports = { engine, nodes, clock, store: new MemoryLedgerStore(), checks, maySign: () => true };
   const host = new LedgerHost(settings, ports);
   engine.ledger = host;
   return { ledger: new LedgerService(host, checks, undefined, { isClosed: false, reason: "" }), genesis };

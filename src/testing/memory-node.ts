@@ -1,17 +1,18 @@
+import type { AnyGroup } from "../engine/consensus/group-host.ts";
 import { Engine } from "../engine/engine.ts";
 import { SyncTimes } from "../engine/sync-times.ts";
-import { systemClock } from "../io/clocks.ts";
 import { systemRandom } from "../io/crypto/random.ts";
-import { EventLoopTurns } from "../io/turns.ts";
 import { assert } from "../kernel/assert.ts";
 import { FEATURE_LEVEL } from "../kernel/feature-level.ts";
 import { runAtOnce } from "../kernel/steps.ts";
+import { QueueMachine } from "../queue/queue-machine.ts";
 import type { NodeFacts } from "../raft/types.ts";
 import type { NodeStatus } from "../server/cluster/control-group.ts";
 import { EngineControlGroup } from "../server/cluster/engine-control-group.ts";
 import { controlDefinition, HostedGroups } from "../server/cluster/hosted-groups.ts";
 import { clusterId, firstConfiguration } from "../server/cluster/membership.ts";
 import { nodeStatus } from "../server/cluster/node-report.ts";
+import type { MemoryClock } from "./memory-clock.ts";
 import { openMemoryLedger } from "./memory-ledger.ts";
 import { emptySnapshots, journal, MemoryLog, snapshotLimits } from "./memory-storage.ts";
 import type { CacheApi } from "../server/cache/cache-api.ts";
@@ -25,9 +26,12 @@ const CLUSTER = "memory";
 const NODE: NodeFacts = { nodeId: "node1", incarnation: 1, peerAddress: ADDRESS, clientAddress: ADDRESS };
 const REPLICA = 1;
 const SHARDS = 2;
-/** A sole voter need not wait for another leader. */
-const TIMING = { heartbeatIntervalMs: 50, electionTimeoutMs: 0 };
-const TICK_MS = 10;
+/** A sole voter need not wait for another leader, and its lease clock may follow any jump in time. */
+const TIMING = { heartbeatIntervalMs: 0, electionTimeoutMs: 0, maxLeaseStepMs: Infinity };
+/** A century. No other node could take over the cache, and a lease that ended in a jump would hide its values. */
+const CACHE_LEASE_MS = 100 * 365 * 86_400_000;
+/** A leap may go all the way to a lock's deadline that is this near. */
+const NEAR_MS = 200;
 const MAX_BOOT_TURNS = 100;
 
 const founders = firstConfiguration(new Map([[NODE.nodeId, ADDRESS]]));
@@ -47,25 +51,36 @@ export interface MemoryNode {
   readonly cache: CacheApi;
   readonly status: () => NodeStatus;
   readonly genesis: string;
+  /** The longest skip that passes no message's time, and leaves holders time to renew. Idle polls do not limit it. */
+  leapMs(): number;
   stop(): Promise<void>;
 }
 
 /** Runs the subsystems of a real node as a one-node cluster, on ports that need no socket or file. */
-export function startMemoryNode(): MemoryNode {
-  const turns = new EventLoopTurns();
-  const engine = createEngine(turns);
+export function startMemoryNode(clock: MemoryClock): MemoryNode {
+  const engine = createEngine(clock);
   const control = controlDefinition(NODE.nodeId, founders);
   const hosting = { ...TIMING, engine, random: systemRandom, journal, snapshotLimits, suspectsFile: "" };
   const groups = new HostedGroups(control, hosting);
-  const group = new EngineControlGroup(NODE.nodeId, engine, groups.control, control.machine, statusOf(engine, groups));
-  const { ledger, genesis } = openMemoryLedger(engine, CLUSTER, NODE, () => groups.control.followMembers().replicas);
+  const status = statusOf(engine, groups, clock.wallMs());
+  const group = new EngineControlGroup(NODE.nodeId, engine, groups.control, control.machine, status, clock);
+  const { ledger, genesis } = openMemoryLedger(
+    engine,
+    clock,
+    CLUSTER,
+    NODE,
+    () => groups.control.followMembers().replicas,
+  );
+  // The cache asks for its lease once, so the control group must be ready for it.
+  boot(engine, groups, () => true);
   const subsystems = new Subsystems();
   const opening = subsystems.open({
     // This node has no port to protect.
     configuration: { nodeId: NODE.nodeId, insecure: true },
     identity,
     founders,
-    clock: systemClock,
+    clock,
+    cacheLeaseMs: CACHE_LEASE_MS,
     engine,
     groups,
     group,
@@ -73,29 +88,52 @@ export function startMemoryNode(): MemoryNode {
     openValidator: () => ledger,
   });
   const { cache } = runAtOnce(opening);
-  const tick = (): void => {
-    engine.tick();
-    subsystems.tick();
-  };
-  boot(engine, groups);
-  turns.start(TICK_MS, () => engine.turn(), tick);
+  const tickInMs = (): number =>
+    Math.min(...subsystems.all.map((subsystem) => subsystem.dueAtMs?.() ?? Infinity)) - clock.wallMs();
+  boot(engine, groups, () => cache.host.hasLease);
+  let isTickDue = false;
+  clock.start({
+    // The engine's own tick comes last. Otherwise, after a jump in time, it would give up on the requests that wait.
+    tick() {
+      for (const host of groups.all) host.tick(engine.nowMs(), true);
+      engine.wake();
+      isTickDue = true;
+    },
+    dueInMs() {
+      if (isTickDue) engine.tick();
+      isTickDue = false;
+      subsystems.tick();
+      return Math.min(tickInMs(), ...groups.all.map((host) => deadlineInMs(host, host.machine.nextDeadlineMs())));
+    },
+  });
   return {
     run: createRun(subsystems.all),
     cache: cache.api,
     status: group.status,
     genesis,
+    leapMs: () => Math.min(tickInMs(), ...groups.all.map(leapMsOf)),
     async stop() {
       await subsystems.refuse();
-      turns.stop();
       engine.stop();
       subsystems.close();
     },
   };
 }
 
-/** Elects the leaders and raises the feature levels now. The engine's own housekeeping would wait 100 ms. */
-function boot(engine: Engine, { all }: HostedGroups): void {
-  for (let turn = 0; all.some(({ machine }) => machine.featureLevel < FEATURE_LEVEL); turn++) {
+function deadlineInMs({ raft }: AnyGroup, deadlineMs: number = Infinity): number {
+  return deadlineMs - raft.leaseTime.nowMs;
+}
+
+function leapMsOf(host: AnyGroup): number {
+  const { machine } = host;
+  if (machine instanceof QueueMachine) return deadlineInMs(host, machine.nextMessageDeadlineMs());
+  const leftMs = deadlineInMs(host, machine.nextDeadlineMs());
+  return leftMs > NEAR_MS ? leftMs / 2 : leftMs;
+}
+
+/** Elects the leaders and raises the feature levels now. Under fake timers, no time would pass for it. */
+function boot(engine: Engine, { all }: HostedGroups, isReady: () => boolean): void {
+  for (let turn = 0; !isReady() || all.some(({ machine }) => machine.featureLevel < FEATURE_LEVEL); turn++) {
     assert(turn < MAX_BOOT_TURNS, "a sole voter starts without waiting");
     for (const host of all) host.tidy(engine.nowMs());
     engine.tick();
@@ -104,11 +142,22 @@ function boot(engine: Engine, { all }: HostedGroups): void {
   engine.tick();
 }
 
-function createEngine(scheduler: EventLoopTurns): Engine {
+function createEngine(clock: MemoryClock): Engine {
+  let isTurnDue = false;
+  const turn = (): void => {
+    isTurnDue = false;
+    engine.turn();
+  };
+  const scheduler = {
+    requestTurn() {
+      if (!isTurnDue) clock.defer(turn);
+      isTurnDue = true;
+    },
+  };
   const network = { follow: ignore, isConnected: () => false, send: () => false };
   const storage = { log: new MemoryLog(), snapshots: emptySnapshots(), syncTimes: new SyncTimes() };
-  const ports = { ...storage, clock: systemClock, network, scheduler, node: () => NODE, shards: { replicas: 1 } };
-  return new Engine(REPLICA, ports, {
+  const ports = { ...storage, clock, network, scheduler, node: () => NODE, shards: { replicas: 1 } };
+  const engine: Engine = new Engine(REPLICA, ports, {
     leaderChanged: ignore,
     handingOver: ignore,
     diskChanged: ignore,
@@ -122,14 +171,15 @@ function createEngine(scheduler: EventLoopTurns): Engine {
       throw new Error(`Group ${group} of the in-memory cluster has stopped: ${JSON.stringify(stop)}`);
     },
   });
+  return engine;
 }
 
-function statusOf(engine: Engine, groups: HostedGroups): () => NodeStatus {
+function statusOf(engine: Engine, groups: HostedGroups, startedAtMs: number): () => NodeStatus {
   const fixed = {
     identity,
     peerAddress: ADDRESS,
     advertised: ADDRESS,
-    startedAtMs: systemClock.wallMs(),
+    startedAtMs,
     disk: engine.disk,
     shards: engine.shards,
     isConnected: () => false,

@@ -3,43 +3,47 @@ import { registry } from "../../routes/registry.ts";
 import type { Socket, SocketClass } from "../client/socket-transport.ts";
 import type { ClientSocket, SocketHandler } from "../server/request-controls.ts";
 import { Dispatcher } from "../server/dispatch/dispatcher.ts";
+import type { MemoryClock } from "./memory-clock.ts";
 import type { MemoryNode } from "./memory-node.ts";
 
 /** Returns a WebSocket class whose instances all reach this node, through the code that serves `GET /connect`. */
-export function socketsTo(node: MemoryNode): SocketClass {
+export function socketsTo(node: MemoryNode, clock: MemoryClock): SocketClass {
   // oxlint-disable-next-line no-console -- the test's output is this node's only log
   const report = (error: unknown, operation: string): void => console.error(`mufakat: ${operation} failed:`, error);
   const connections = new Connections(
     new Dispatcher({ run: node.run, onInternalError: report }),
     registry,
     node.status,
+    { beforeFlush: (flush) => clock.defer(flush), hasFixedLeaders: true },
   );
   return class extends MemorySocket {
     constructor() {
-      super();
+      super(clock);
       this.open((socket) => connections.accept(socket, false));
     }
   };
 }
 
-/** Delivers each event from a microtask, so that neither side is re-entered while it sends. */
+/** Delivers each event in a later step, so that neither side is re-entered while it sends. */
 class MemorySocket implements Socket {
   private readonly listeners: { readonly type: string; readonly listener: (event: never) => void }[] = [];
   private handler: SocketHandler | undefined;
   private isClosed = false;
+
+  constructor(private readonly clock: MemoryClock) {}
 
   addEventListener(type: string, listener: (event: never) => void): void {
     this.listeners.push({ type, listener });
   }
 
   send(text: string): void {
-    queueMicrotask(() => this.handler?.received(text));
+    this.clock.defer(() => this.handler?.received(text));
   }
 
   close(code = 1005, reason = ""): void {
     if (this.isClosed) return;
     this.isClosed = true;
-    queueMicrotask(() => this.handler?.closed(code));
+    this.clock.defer(() => this.handler?.closed(code));
     this.emit("close", { code, reason });
   }
 
@@ -55,7 +59,7 @@ class MemorySocket implements Socket {
   }
 
   private emit(emitted: string, event: object): void {
-    queueMicrotask(() => {
+    this.clock.defer(() => {
       for (const { type, listener } of this.listeners) if (type === emitted) listener(event as never);
     });
   }

@@ -1,0 +1,154 @@
+import { MessageChannel } from "node:worker_threads";
+import type { Clock } from "../client/clock.ts";
+import { Heap, type HeapElement } from "../kernel/heap.ts";
+
+interface Timer extends HeapElement {
+  readonly atMs: number;
+  readonly serial: number;
+  readonly run: () => void;
+}
+
+/** The node that the clock drives. */
+export interface Driven {
+  /** Lets the node notice the time. */
+  tick(): void;
+  /** The time until the node has work again. It may start that work at once instead. */
+  dueInMs(): number;
+}
+
+/** Timers wait until the node has answered what it can, but a client that never rests delays them only this long. */
+const MAX_STEPS_BEFORE_TIMERS = 20;
+const TIMER_BATCH_MS = 50;
+/** `setTimeout` takes 31 bits. */
+const MAX_DELAY_MS = 2 ** 30;
+
+/**
+ * The time and the event loop of an in-memory cluster and its clients. The time is `Date.now()`, real or fake, plus all
+ * skips.
+ *
+ * Steps run from a message port, the one source of turns that Jest and Vitest do not fake. Promises alone would keep
+ * the test's own timers from ever running. Between bursts of steps, one global timer waits for the next due time.
+ */
+export class MemoryClock implements Clock {
+  private readonly channel = new MessageChannel();
+  private readonly timers = new Heap<Timer>((a, b) => (a.atMs - b.atMs || a.serial - b.serial) < 0);
+  private node: Driven | undefined;
+  private readonly deferred: (() => void)[] = [];
+  private readonly onSettled: (() => void)[] = [];
+  private serial = 0;
+  private elapsedMs = 0;
+  private readAtMs = Date.now();
+  private skippedMs = 0;
+  private tickedAtMs = 0;
+  private stepsSinceTimers = 0;
+  private isStepDue = false;
+  private stopAlarm: (() => void) | undefined;
+
+  start(node: Driven): void {
+    this.node = node;
+    this.channel.port1.on("message", () => this.step());
+    this.wake();
+  }
+
+  /** Lets the process exit. */
+  stop(): void {
+    this.node = undefined;
+    this.stopAlarm?.();
+    this.channel.port1.close();
+    for (const resolve of this.onSettled.splice(0)) resolve();
+  }
+
+  get isRunning(): boolean {
+    return this.node !== undefined;
+  }
+
+  /** Ignores a date that goes back, as it does when a test returns to real timers. */
+  monotonicMs(): number {
+    const nowMs = Date.now();
+    this.elapsedMs += Math.max(0, nowMs - this.readAtMs);
+    this.readAtMs = nowMs;
+    return this.elapsedMs + this.skippedMs;
+  }
+
+  wallMs(): number {
+    return Date.now() + this.skippedMs;
+  }
+
+  after(delayMs: number, run: () => void): () => void {
+    const timer = { atMs: this.monotonicMs() + delayMs, serial: this.serial++, run, heapIndex: -1 };
+    this.timers.push(timer);
+    this.wake();
+    return () => {
+      if (timer.heapIndex !== -1) this.timers.remove(timer);
+    };
+  }
+
+  defer(run: () => void): void {
+    this.deferred.push(run);
+    this.wake();
+  }
+
+  random(): number {
+    return Math.random();
+  }
+
+  /** The time until the next timer of a client or a subsystem. */
+  get timerInMs(): number {
+    return (this.timers.peek()?.atMs ?? Infinity) - this.monotonicMs();
+  }
+
+  skip(ms: number): void {
+    this.skippedMs += ms;
+  }
+
+  /** Resolves when the node and its clients have done all that they can do at this time. */
+  settled(): Promise<void> {
+    if (this.node === undefined) return Promise.resolve();
+    this.wake();
+    return new Promise((resolve) => this.onSettled.push(resolve));
+  }
+
+  private wake(): void {
+    if (this.isStepDue || this.node === undefined) return;
+    this.isStepDue = true;
+    this.channel.port2.postMessage(0);
+  }
+
+  private step(): void {
+    const { node } = this;
+    this.isStepDue = false;
+    if (node === undefined) return;
+    const nowMs = this.monotonicMs();
+    if (nowMs > this.tickedAtMs) node.tick();
+    this.tickedAtMs = nowMs;
+    const isTimerDue = (this.timers.peek()?.atMs ?? Infinity) <= nowMs;
+    if (this.deferred.length === 0 && !isTimerDue) return this.rest(node);
+    // The promises that this step resolves run before the next step.
+    this.wake();
+    // After a jump in time, a poll must get its reply before its client gives up on it.
+    if (isTimerDue && (this.deferred.length === 0 || ++this.stepsSinceTimers > MAX_STEPS_BEFORE_TIMERS)) {
+      this.runTimers(nowMs);
+    } else for (const run of this.deferred.splice(0)) run();
+  }
+
+  /** Runs the earliest timers. Later ones wait, because a reply to these may still cancel them. */
+  private runTimers(nowMs: number): void {
+    const { timers, serial } = this;
+    const untilMs = Math.min(nowMs, (timers.peek()?.atMs ?? 0) + TIMER_BATCH_MS);
+    this.stepsSinceTimers = 0;
+    for (let next = timers.peek(); next && next.atMs <= untilMs && next.serial < serial; next = timers.peek()) {
+      timers.pop()?.run();
+    }
+  }
+
+  private rest(node: Driven): void {
+    const delayMs = Math.min(node.dueInMs(), this.timerInMs);
+    if (this.isStepDue) return;
+    this.stopAlarm?.();
+    // Read both functions now, because the test may swap them before the alarm is stopped.
+    const { setTimeout, clearTimeout } = globalThis;
+    const alarm = setTimeout(() => this.wake(), Math.min(Math.max(1, Math.ceil(delayMs)), MAX_DELAY_MS));
+    this.stopAlarm = () => clearTimeout(alarm);
+    for (const resolve of this.onSettled.splice(0)) resolve();
+  }
+}

@@ -1,0 +1,71 @@
+import type { Cluster } from "../client/cluster.ts";
+import type { Queue } from "../client/queue.ts";
+import type { Job } from "../client/queue/delivery.ts";
+
+interface Running {
+  readonly queue: string;
+  /** Resolves when the handler has returned, or its signal has aborted. */
+  readonly ended: Promise<void>;
+  /** The clock has waited for it once, in vain. */
+  isSlow: boolean;
+}
+
+/** The real time for which an advancing clock waits for a handler, which may be writing to a database. */
+const PATIENCE_MS = 250;
+
+/** The handlers that are running in the workers of an in-memory cluster. */
+export class RunningHandlers {
+  private readonly all = new Set<Running>();
+
+  get queues(): string[] {
+    return [...new Set([...this.all].map(({ queue }) => queue))];
+  }
+
+  /** Makes the client's workers report their handlers here. */
+  watch(client: Cluster): Cluster {
+    const open = client.queue.bind(client);
+    client.queue = <Data>(name: string): Queue<Data> => {
+      const queue = open<Data>(name);
+      return { ...queue, work: (handler, options) => queue.work(this.track(name, handler), options) };
+    };
+    return client;
+  }
+
+  private track<Data>(queue: string, handler: (data: Data, job: Job) => unknown): (data: Data, job: Job) => unknown {
+    // The worker refuses it.
+    if (typeof handler !== "function") return handler;
+    return async (data, job) => {
+      const { promise: ended, resolve } = Promise.withResolvers<void>();
+      const running = { queue, ended, isSlow: false };
+      const end = (): void => {
+        this.all.delete(running);
+        resolve();
+      };
+      this.all.add(running);
+      job.signal.addEventListener("abort", end);
+      try {
+        return await handler(data, job);
+      } finally {
+        end();
+      }
+    };
+  }
+
+  async ended(): Promise<void> {
+    await Promise.all([...this.all].map(({ ended }) => ended));
+  }
+
+  /** Gives each handler one short wait to end. @returns whether there was one to wait for */
+  async waitBriefly(): Promise<boolean> {
+    const fresh = [...this.all].filter(({ isSlow }) => !isSlow);
+    if (fresh.length === 0) return false;
+    await Promise.race([Promise.all(fresh.map(({ ended }) => ended)), realDelay(PATIENCE_MS)]);
+    for (const running of fresh) running.isSlow = true;
+    return true;
+  }
+}
+
+/** Fake timers leave `Atomics.waitAsync` alone, and it does not keep a process alive. */
+export async function realDelay(ms: number): Promise<void> {
+  await Atomics.waitAsync(new Int32Array(new SharedArrayBuffer(4)), 0, 0, ms).value;
+}

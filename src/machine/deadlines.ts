@@ -23,6 +23,11 @@ export class Deadlines<Item extends Timed> {
     return this.heap.peek()?.deadlineMs;
   }
 
+  /** In no particular order. */
+  all(): Iterable<Item> {
+    return this.heap.values();
+  }
+
   /** Sets or moves a deadline. @returns whether it changed */
   schedule(item: Item, deadlineMs: number): boolean {
     const isNew = item.heapIndex === -1;

@@ -113,12 +113,15 @@ export class QueueMachine extends ReplicatedMachine<QueueTypes, QueueState> {
     return this.state.messageCounter;
   }
 
+  /** The next time at which a message can change. It ignores polls, and scans: only the in-memory cluster uses it. */
   nextMessageDeadlineMs(): number {
-    let m = Infinity;
-    for (const i of (this.state.deadlines as any).heap.values())
-      if (i.kind === "message" || i.kind === "queue") m = Math.min(m, i.deadlineMs);
-    return m;
+    let earliestMs = Number.POSITIVE_INFINITY;
+    for (const { kind, deadlineMs } of this.state.deadlines.all()) {
+      if (kind === "message" || kind === "queue") earliestMs = Math.min(earliestMs, deadlineMs);
+    }
+    return earliestMs;
   }
+
   /** Prepares another cluster's state for a new cluster. Every replica must start from the next snapshot. */
   skipNumbersTo(number: number): void {
     this.state.messageCounter = Math.max(this.state.messageCounter, number);

@@ -1,4 +1,3 @@
-import { systemClock } from "../../io/clocks.ts";
 import { WORKER_LEVEL } from "../../kernel/feature-level.ts";
 import type { Steps } from "../../kernel/steps.ts";
 import { shardDefinitions } from "../cluster/hosted-groups.ts";
@@ -21,20 +20,21 @@ export function* openQueues(context: NodeContext): Steps<Subsystem> {
   const { engine, groups, queueStore: redis } = context;
   const { nodeId, metricsQueues = DEFAULT_METRICS_QUEUES } = context.configuration;
   const shards = yield* loadShards(context);
-  const queues = redis ?? shards.queues(engine, groups, () => context.clock.wallMs());
+  const wallMs = (): number => context.clock.wallMs();
+  const queues = redis ?? shards.queues(engine, groups, wallMs);
   const firer = shards.firer(engine, context.log);
-  const source = redis === undefined ? shards.metricsSource(engine) : redisSource(redis);
+  const source = redis === undefined ? shards.metricsSource(engine, wallMs) : redisSource(redis);
   const workerLevel = redis && clusterLevel(context, WORKER_LEVEL);
   return {
-    handlers: (register) => queueOperations(register, { nodeId, queues, conflict: context.queueConflict, workerLevel }),
+    handlers: (register) =>
+      queueOperations(register, { nodeId, queues, conflict: context.queueConflict, workerLevel, wallMs }),
     apiError: queueApiError,
     metrics: queueMetrics(
       () => shards.count(),
       metricsQueues === 0 ? undefined : new QueueSurvey(source, metricsQueues),
     ),
-    tick: () => firer.tick(context.clock.wallMs()),
-    dueAtMs: () =>
-      Math.min(...[...(firer as any).known.values()].map((k: any) => (k.firing ? Infinity : k.notBeforeMs))),
+    tick: () => firer.tick(wallMs()),
+    dueAtMs: () => firer.dueAtMs,
     refuse: () => queues?.close(),
     close: () => shards.close(),
   };

@@ -9,11 +9,11 @@ afterEach(async () => {
 });
 
 /** Starts a worker that records the messages, and the errors that it reports. */
-function received(name, handler = () => {}) {
+function received(name, handler) {
   const seen = [];
   cluster.queue(name).work(
     async (data) => {
-      await handler();
+      await handler?.();
       seen.push(data);
     },
     { onError: (error) => seen.push(error) },

@@ -54,6 +54,12 @@ describe("advance", () => {
     expect(ticks.map((atMs) => atMs - ticks[0]!)).toEqual(Array.from({ length: 60 }, (_, at) => at * MINUTE));
   });
 
+  test("sets a schedule by the cluster's time", async () => {
+    await cluster.advance(DAY);
+    const { nextAtMs } = await cluster.queue("q").schedule("s", { cron: "* * * * *", data: 1 });
+    expect(nextAtMs).toBeWithin(cluster.now(), cluster.now() + MINUTE + 1);
+  });
+
   test("keeps held locks, and ends leases and waits that nothing renews", async () => {
     const held = await cluster.lock("held", { ttlMs: SECOND });
     await cluster.call("locks.acquire", { lock_name: "left", owner: "gone", ttl: 30 });

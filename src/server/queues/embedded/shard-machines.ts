@@ -1,7 +1,6 @@
 import { ApiError } from "../../../api/errors.ts";
 import type { Engine } from "../../../engine/engine.ts";
 import { queueOperationOptions, queueProtocol } from "../../../engine/shards/queue-protocol.ts";
-import { systemClock } from "../../../io/clocks.ts";
 import { unreachable } from "../../../kernel/assert.ts";
 import { CORRECTIONS_LEVEL } from "../../../kernel/feature-level.ts";
 import type { QueueCommand } from "../../../queue/commands.ts";
@@ -70,8 +69,8 @@ export class QueueShards {
     return new ScheduleFirer(this.withLeadership(engine), log);
   }
 
-  metricsSource(engine: Engine): QueueSource {
-    return embeddedSource(this.withLeadership(engine), () => systemClock.wallMs());
+  metricsSource(engine: Engine, wallMs: () => number): QueueSource {
+    return embeddedSource(this.withLeadership(engine), wallMs);
   }
 
   close(): void {

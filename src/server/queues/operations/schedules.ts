@@ -16,7 +16,7 @@ import { attributeFields } from "../../../api/queues/declared.ts";
 export function scheduleOperations(register: Register, store: QueueStore): void {
   register(setSchedule, async ({ queue, schedule: id, zone, missed, overlap, request_id, ...input }, context) => {
     const cron = expressionOf(input.cron, input.every, zone);
-    const nextAtMs = firstInstant(cron, zone);
+    const nextAtMs = firstInstant(cron, zone, store.wallMs());
     const { dedupeId: _none, ...message } = newMessage(input);
     const schedule = { id, cron, zone, missed, message, ...(overlap === "skip" && { overlap }) };
     // Otherwise a node of release 0.2.0 would publish in spite of `overlap`, and never fire an interval.
@@ -36,7 +36,8 @@ export function scheduleOperations(register: Register, store: QueueStore): void 
     const schedules = await store.backend.schedules(queue, { signal });
     // The commands of release 0.2.0 reject a reply with a field that they do not know.
     const isStrict = request?.headers.get("user-agent")?.startsWith("mufakat/0.2.") === true;
-    return { queue, ...store.confirmed(), schedules: schedules.map(isStrict ? releasedOutput : scheduleOutput) };
+    const output = isStrict ? releasedOutput : scheduleOutput;
+    return { queue, ...store.confirmed(), schedules: schedules.map((view) => output(view, store.wallMs())) };
   });
 }
 
@@ -65,8 +66,8 @@ function expressionOf(cron: string | undefined, everyMs: number | undefined, zon
 }
 
 /** @throws {ApiError} */
-function firstInstant(cron: string, zone: string): number {
-  const next = attempt("cron", "is not a cron expression", () => nextInstantOf(cron, zone)(Date.now()), true);
+function firstInstant(cron: string, zone: string, nowMs: number): number {
+  const next = attempt("cron", "is not a cron expression", () => nextInstantOf(cron, zone)(nowMs), true);
   if (next === undefined) throw badField("cron", "is never due");
   return next;
 }
@@ -80,12 +81,12 @@ function attempt<T>(field: string, refusal: string, work: () => T, saysWhy = fal
   }
 }
 
-function scheduleOutput(view: ScheduleView<JsonBytes>) {
+function scheduleOutput(view: ScheduleView<JsonBytes>, nowMs: number) {
   const { cron, overlap, skipped } = view;
-  return { ...releasedOutput(view), every_ms: intervalMsOf(cron), overlap, skipped };
+  return { ...releasedOutput(view, nowMs), every_ms: intervalMsOf(cron), overlap, skipped };
 }
 
-function releasedOutput({ id, cron, zone, missed, message, firedAtMs }: ScheduleView<JsonBytes>) {
+function releasedOutput({ id, cron, zone, missed, message, firedAtMs }: ScheduleView<JsonBytes>, nowMs: number) {
   return {
     schedule: id,
     cron,
@@ -97,14 +98,14 @@ function releasedOutput({ id, cron, zone, missed, message, firedAtMs }: Schedule
     ...attributeFields(message),
     expires_ms: message.expiresMs,
     fired_at_ms: firedAtMs ?? null,
-    next_at_ms: nextInstant(cron, zone),
+    next_at_ms: nextInstant(cron, zone, nowMs),
   };
 }
 
 /** Also returns null for an expression that only another version can parse, so that one row cannot fail the list. */
-function nextInstant(cron: string, zone: string): number | null {
+function nextInstant(cron: string, zone: string, nowMs: number): number | null {
   try {
-    return nextInstantOf(cron, zone)(Date.now()) ?? null;
+    return nextInstantOf(cron, zone)(nowMs) ?? null;
   } catch {
     return null;
   }

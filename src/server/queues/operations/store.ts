@@ -17,6 +17,7 @@ export interface QueueStore {
   confirmed(): { readonly node: string; readonly durability: Durability };
   /** Set if nodes of an earlier release could share the store. A shard checks its own level instead. */
   readonly workerLevel: Pick<LevelGate, "pass"> | undefined;
+  readonly wallMs: () => number;
 }
 
 export interface QueueParts {
@@ -26,9 +27,10 @@ export interface QueueParts {
   /** Returns the reason if queues cannot be served at present. */
   readonly conflict?: (() => string | undefined) | undefined;
   readonly workerLevel?: QueueStore["workerLevel"];
+  readonly wallMs?: QueueStore["wallMs"];
 }
 
-export function queueStore({ nodeId, queues, conflict, workerLevel }: QueueParts): QueueStore {
+export function queueStore({ nodeId, queues, conflict, workerLevel, wallMs = Date.now }: QueueParts): QueueStore {
   const kept = (): JsonQueues => {
     // The cast is safe: a store returns the bytes that it was given, and only these handlers give it any.
     if (queues !== undefined) return queues as JsonQueues;
@@ -47,6 +49,7 @@ export function queueStore({ nodeId, queues, conflict, workerLevel }: QueueParts
     },
     confirmed: () => ({ node: nodeId, durability: kept().durability }),
     workerLevel,
+    wallMs,
   };
 }
 

@@ -4,7 +4,9 @@ import { type LockRequest, permitClaim } from "./locks/claims.ts";
 import { election } from "./locks/election.ts";
 import type { Hold } from "./locks/hold.ts";
 import { Holds } from "./locks/holds.ts";
+import { holdOptions, lockOptions, permitOptions } from "./locks/options.ts";
 import type { Election, HoldOptions, Lock, LockOptions, LockSet, PermitOptions, Semaphore } from "./locks/types.ts";
+import { checkOptions, requestOptions } from "./options.ts";
 
 export interface LockMethods {
   /**
@@ -86,30 +88,38 @@ export interface LockMethods {
 
 export function lockMethods(caller: Caller): LockMethods {
   const holds = new Holds(caller);
-  const lock = (name: string, options?: LockOptions): Promise<Hold> =>
-    holds.lock([{ name, shared: options?.shared }], options);
+  const lock = (method: string, name: string, options: LockOptions | undefined): Promise<Hold> => {
+    checkOptions(method, options, lockOptions);
+    return holds.lock([{ name, shared: options?.shared }], options);
+  };
   return {
-    lock,
+    lock: (name, options) => lock("lock", name, options),
     tryLock: (name, options) =>
-      lock(name, { ...options, waitMs: options?.waitMs ?? 0 }).catch((error: MufakatError) => {
+      lock("tryLock", name, { ...options, waitMs: options?.waitMs ?? 0 }).catch((error: MufakatError) => {
         if (error.code !== "lock_held") throw error;
         return undefined;
       }),
-    withLock: (name, handler, options) => holds.run(() => lock(name, options), handler),
+    withLock: (name, handler, options) => holds.run(() => lock("withLock", name, options), handler, options?.signal),
     async lockAll(locks, options) {
       if (!Array.isArray(locks)) throw new MufakatError("bad_request", "lockAll takes a list of names.");
-      return holds.lock(
-        locks.map((name: string | LockRequest) => (typeof name === "string" ? { name } : { ...name })),
-        options,
-      );
+      checkOptions("lockAll", options, holdOptions);
+      const requests = locks.map((name: string | LockRequest) => (typeof name === "string" ? { name } : { ...name }));
+      for (const request of requests) checkOptions<LockRequest>("A lock of lockAll", request, { name: 1, shared: 1 });
+      return holds.lock(requests, options);
     },
     semaphore(name, limit) {
-      const acquire = (options?: PermitOptions): Promise<Hold> =>
-        holds.acquire(permitClaim(caller, name, limit, options?.permits), [], options);
-      return { acquire, with: (handler, options) => holds.run(() => acquire(options), handler) };
+      const acquire = (method: string, options: PermitOptions | undefined): Promise<Hold> => {
+        checkOptions(method, options, permitOptions);
+        return holds.acquire(permitClaim(caller, name, limit, options?.permits), [], options);
+      };
+      return {
+        acquire: (options) => acquire("semaphore.acquire", options),
+        with: (handler, options) => holds.run(() => acquire("semaphore.with", options), handler, options?.signal),
+      };
     },
     election: (name) => election(caller, holds, name),
     async checkFence(resource, token, options) {
+      checkOptions("checkFence", options, requestOptions);
       await caller.call("fences.check", { resource, token }, { ...options, repeatable: true });
     },
   };

@@ -1,4 +1,4 @@
-import { expect, test } from "bun:test";
+import { expect, spyOn, test } from "bun:test";
 import { sleep } from "../../src/client/clock.ts";
 import type { Cluster, MufakatError } from "../../src/client/index.ts";
 import type { Hold } from "../../src/client/locks/hold.ts";
@@ -148,4 +148,115 @@ scenario("after a clock jump, the lost lock is released only when its handler en
   });
   expect(await run.catch((error: MufakatError) => [error.code, error.cause])).toEqual(["lock_lost", undefined]);
   expect(ownersOf(world)).toEqual([]);
+});
+
+scenario(
+  "a call's limit and signal cover its release, which goes on in the background",
+  async (cluster, world, time) => {
+    const stop = new AbortController();
+    const options = { timeoutMs: 300 };
+    const cutOff = (): void => void (world.delayMs = () => 2_000);
+    const election = cluster.election("x");
+    const calls: (() => Promise<unknown>)[] = [
+      () => cluster.withLock("x", cutOff, options),
+      () => cluster.semaphore("x", 1).with(cutOff, options),
+      () => cluster.lockAll(["x", "y"], options).then(({ release }) => (cutOff(), release())),
+      () => election.campaign("a", options).then(() => (cutOff(), election.resign())),
+      () => cluster.withLock("x", () => (cutOff(), time.after(300, () => stop.abort())), { signal: stop.signal }),
+    ];
+    for (const call of calls) {
+      const startMs = time.nowMs;
+      expect(await codeOf(call())).toBe("ok");
+      expect(time.nowMs - startMs).toBeLessThan(320);
+      world.delayMs = () => 1;
+      await sleep(time, 12_000);
+      expect([ownersOf(world), world.machine.locks.semaphore("x").holders]).toEqual([[], []]);
+    }
+  },
+);
+
+scenario("the client's limit covers a release that waits for a renewal", async (cluster, world, time) => {
+  const lock = await cluster.lock("x", { ttlMs: 120_000 });
+  world.delayMs = (_, name) => (name.startsWith("locks.") ? Infinity : 1);
+  while (world.sent.filter((name) => name === "locks.acquire").length < 2) await sleep(time, 500);
+  const startMs = time.nowMs;
+  await lock.release();
+  expect(time.nowMs - startMs).toBeLessThan(15_010);
+});
+
+scenario("a late grant that must be renewed first gets only the rest of the limit", async (cluster, world, time) => {
+  await cluster.checkFence("warm", 1);
+  const delays = [1, 2_900];
+  world.delayMs = () => delays.shift() ?? Infinity;
+  const startMs = time.nowMs;
+  expect(await codeOf(cluster.lock("x", { waitMs: 0, ttlMs: 5_000, timeoutMs: 3_000 }))).not.toBe("ok");
+  expect(time.nowMs - startMs).toBeLessThan(3_010);
+});
+
+scenario("a replaced cluster ends every hold at once, and hears of none", async (cluster, world, time) => {
+  const holds = [
+    await cluster.lock("x"),
+    await cluster.lockAll(["y", "z"]),
+    await cluster.semaphore("s", 2).acquire(),
+    await cluster.election("e").campaign("a"),
+  ];
+  const signals = holds.map(({ signal }) => signal);
+  const run = codeOf(cluster.withLock("w", () => sleep(time, 2_000)));
+  await sleep(time, 100);
+  world.replace();
+  world.sent.length = 0;
+  await sleep(time, 1_000);
+  for (const { reason } of signals) expect(reason?.message).toContain("the cluster was replaced");
+  expect(await Promise.all([run, ...holds.map(({ release }) => release())])).toEqual([
+    "lock_lost",
+    ...holds.map(() => false),
+  ]);
+  await sleep(time, 30_000);
+  expect(world.sent.filter((name) => name !== "node.health")).toEqual([]);
+});
+
+scenario("a release that finds another cluster reports the loss, and is not sent", async (cluster, world) => {
+  expect(await codeOf(cluster.withLock("x", () => world.replace()))).toBe("lock_lost");
+  expect(world.sent).toEqual(["locks.acquire"]);
+});
+
+scenario("a renewal is not repeated on another cluster, but a wait goes on there", async (cluster, world, time) => {
+  const lock = await cluster.lock("x");
+  const campaign = cluster.election("x").campaign("a");
+  await sleep(time, 100);
+  delayNext(world, "locks.acquire", Infinity);
+  while (world.sent.filter((name) => name === "locks.acquire").length < 3) await sleep(time, 10);
+  world.replace();
+  const term = await campaign;
+  expect(lock.assertHeld).toThrow("replaced");
+  expect([ownersOf(world), await term.release(), ownersOf(world)]).toEqual([[term.owner], true, []]);
+});
+
+scenario("every method warns once about an unknown option, and carries on", async (cluster) => {
+  const warn = spyOn(console, "warn").mockImplementation(() => {});
+  const [semaphore, election] = [cluster.semaphore("s", 9), cluster.election("e")];
+  const options = { timeout: 1 } as object;
+  const calls: Record<string, () => Promise<unknown>> = {
+    lock: () => cluster.lock("x", options).then(({ release }) => release()),
+    tryLock: () => cluster.tryLock("y", options),
+    withLock: () => cluster.withLock("x", () => {}, options),
+    lockAll: () => cluster.lockAll(["x"], options).then(({ release }) => release()),
+    "A lock of lockAll": () => cluster.lockAll([{ ...options, name: "x" }]).then(({ release }) => release()),
+    "semaphore.acquire": () => semaphore.acquire(options),
+    "semaphore.with": () => semaphore.with(() => {}, options),
+    "election.campaign": () => election.campaign("a", options).then(() => election.resign()),
+    // The simulated nodes serve no reads.
+    "election.leader": () => codeOf(election.leader({ ...options, signal: AbortSignal.abort() })),
+    "election.leaders": () => election.leaders({ ...options, signal: AbortSignal.abort() }).next(),
+    checkFence: () => cluster.checkFence("x", 1, options),
+  };
+  try {
+    for (const call of Object.values(calls)) await call().then(call);
+    const warned = warn.mock.calls.map(
+      ([text]) => /^mufakat: (.*) ignores the unknown option "timeout"/.exec(text)?.[1],
+    );
+    expect(warned).toEqual(Object.keys(calls));
+  } finally {
+    warn.mockRestore();
+  }
 });

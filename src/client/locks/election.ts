@@ -1,9 +1,13 @@
+import { onAbort } from "../abort.ts";
 import type { Caller } from "../caller.ts";
 import { sleep } from "../clock.ts";
 import { MufakatError } from "../errors.ts";
 import type { Output } from "../operations.ts";
+import { checkOptions, requestOptions } from "../options.ts";
 import type { Holds } from "./holds.ts";
+import { holdOptions } from "./options.ts";
 import type { Election, Leader } from "./types.ts";
+import { Withdrawal } from "./waiting.ts";
 
 /** A partitioned node reports no change, so this also bounds how long it can hide one. */
 const POLL_SECONDS = 10;
@@ -14,12 +18,13 @@ export function election(caller: Caller, holds: Holds, name: string): Election {
   return {
     async campaign(value, options = {}) {
       if (typeof value !== "string") throw new MufakatError("bad_request", "A candidate's value must be a string.");
+      checkOptions("election.campaign", options, holdOptions);
       const { signal, waitMs = Infinity } = options;
-      const stop = new AbortController();
+      const stop = new Withdrawal();
       const abort = (): void => stop.abort(signal?.reason);
       if (signal?.aborted === true) abort();
-      signal?.addEventListener("abort", abort);
-      const won = holds.lock([{ name }], { ...options, waitMs, value, signal: stop.signal });
+      const stopListening = onAbort(signal, abort);
+      const won = holds.lock([{ name }], { ...options, waitMs, value, signal: stop.signal }, true);
       const resign = (): Promise<unknown> => {
         abort();
         return won.then((lock) => lock.release());
@@ -27,33 +32,42 @@ export function election(caller: Caller, holds: Holds, name: string): Election {
       campaigns.add(resign);
       try {
         const lock = await won;
-        lock.signal.addEventListener("abort", () => campaigns.delete(resign));
+        onAbort(lock.signal, () => campaigns.delete(resign));
         return lock;
       } catch (error) {
         campaigns.delete(resign);
         throw error;
       } finally {
-        signal?.removeEventListener("abort", abort);
+        stopListening();
       }
     },
     resign: async () => void (await Promise.allSettled([...campaigns].map((resign) => resign()))),
-    leader: async (options) => leaderOf(await caller.call("locks.inspect", { lock_name: name }, options)),
-    leaders: (options) => leaders(caller, name, options?.signal),
+    async leader(options) {
+      checkOptions("election.leader", options, requestOptions);
+      return leaderOf(await caller.call("locks.inspect", { lock_name: name }, options));
+    },
+    leaders(options) {
+      checkOptions("election.leaders", options, { signal: 1 });
+      return leaders(caller, name, options?.signal);
+    },
   };
 }
 
 async function* leaders(caller: Caller, lock_name: string, signal?: AbortSignal): AsyncGenerator<Leader | undefined> {
-  for (let after: number | undefined; ;) {
+  for (let after: number | undefined; !signal?.aborted && !caller.isClosing;) {
+    const stop = new Withdrawal();
+    const abort = (): void => stop.abort();
+    const cleanUps = [onAbort(signal, abort), caller.on("closing", abort)];
     let state: Output<"locks.inspect">;
     try {
       const wait = after === undefined ? undefined : POLL_SECONDS;
-      state = await caller.call("locks.inspect", { lock_name, after, wait }, { signal });
+      state = await caller.call("locks.inspect", { lock_name, after, wait }, { signal: stop.signal });
     } catch (error) {
-      if (signal?.aborted === true || caller.isClosing) return;
-      if (!(error as MufakatError).retryable) throw error;
-      // The next call reports an abort.
-      await sleep(caller.clock, RETRY_MS, signal).catch(() => {});
+      if (!stop.aborted && !(error as MufakatError).retryable) throw error;
+      await sleep(caller.clock, RETRY_MS, stop.signal).catch(() => {});
       continue;
+    } finally {
+      for (const cleanUp of cleanUps) cleanUp();
     }
     if (state.revision !== after) yield leaderOf(state);
     after = state.revision;

@@ -54,7 +54,7 @@ export class Hold implements Lock, LockSet, Permits {
 
   readonly release = (): Promise<boolean> => {
     this.check();
-    return this.lease.release();
+    return this.lease.releaseInTime();
   };
 
   async [asyncDispose](): Promise<void> {

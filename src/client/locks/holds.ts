@@ -1,92 +1,128 @@
 import { ChurnSet } from "../../kernel/churn.ts";
+import { onAbort } from "../abort.ts";
 import type { Caller } from "../caller.ts";
 import { randomId } from "../clock.ts";
+import { bindContext } from "../context.ts";
 import { abortError, closedError, inRange, MufakatError } from "../errors.ts";
 import { type Claim, lockClaim, type LockRequest } from "./claims.ts";
 import { Hold, type Owner, type Part } from "./hold.ts";
-import { Lease } from "./lease.ts";
+import { Lease, type LeaseHost } from "./lease.ts";
 import type { HoldOptions, LockOptions } from "./types.ts";
 
 const DEFAULT_WAIT_MS = 10_000;
+/** While the client closes, a job can still get a lock that is free, or will be in a moment. */
+const CLOSING_WAIT_MS = 1_000;
 /** Further nested locks get owners of their own. */
 const MAX_OWNER_NAMES = 1_000;
 
 /** The locks and permits of one client: it chooses their owners, runs their handlers and releases them on close. */
-export class Holds {
-  private readonly prefix = `${randomId().toString(36)}${randomId().toString(36)}-`;
+export class Holds implements LeaseHost {
+  generation = 0;
+  /** Chosen at the first use, because workerd forbids random numbers at module scope. */
+  private prefix: string | undefined;
   private count = 0;
   private readonly leases = new ChurnSet<Lease>();
   private readonly handlers = new Set<Lease>();
   private onHandlersDone: (() => void) | undefined;
+  private stopClosingTimer: (() => void) | undefined;
   private isClosed = false;
+  private isOverdue = false;
 
-  constructor(private readonly caller: Caller) {
+  constructor(readonly caller: Caller) {
     caller.closers.leases.add(() => this.close());
+    caller.on("replaced", () => {
+      this.generation++;
+      // Waiters go on waiting in the new cluster.
+      for (const lease of this.leases) if (lease.validSinceMs !== undefined) lease.check();
+    });
+    caller.on("closing", () => {
+      const waiters = this.waiters();
+      for (const lease of waiters) if (lease.isLeadership) revoke(lease, closedError());
+      this.stopClosingTimer = caller.clock.after(CLOSING_WAIT_MS, () => {
+        for (const lease of waiters) if (lease.validSinceMs === undefined) revoke(lease, closedError());
+      });
+    });
+    caller.on("closeTimedOut", () => {
+      this.isOverdue = true;
+      this.onHandlersDone?.();
+    });
   }
 
   /**
    * The cluster does not count holds, so a lock that an enclosing hold has is not requested again. The nested call
    * locks a name private to that hold instead, which also makes concurrent nested calls take turns.
    */
-  async lock(requests: readonly LockRequest[], options: LockOptions = {}): Promise<Hold> {
+  async lock(requests: readonly LockRequest[], options: LockOptions = {}, isLeadership?: boolean): Promise<Hold> {
     const outer = this.outerOf(options);
     const parts = outer ? requests.map((request) => nestedPart(request, outer, options)) : requests;
     const sent = parts.map((part: Part) =>
       part.lender ? { name: `${part.lender[0].id}/${part.lender[1]}`, shared: part.shared } : part,
     );
-    return await this.acquire(lockClaim(this.caller, sent, options.value), parts, options);
+    return await this.acquire(lockClaim(this.caller, sent, options.value), parts, options, isLeadership);
   }
 
-  async acquire(claim: Claim, parts: readonly Part[], options: HoldOptions = {}): Promise<Hold> {
+  async acquire(claim: Claim, parts: readonly Part[], options: HoldOptions = {}, isLeadership = false): Promise<Hold> {
+    const { caller } = this;
     const outer = this.outerOf(options);
     const { signal, waitMs = DEFAULT_WAIT_MS } = options;
     if (signal?.aborted === true) throw abortError(signal);
-    const id = this.prefix + ++this.count;
-    const owner = outer && canShare(outer.principal, claim) ? outer.principal : { id, names: [] };
+    if (isLeadership && caller.isClosing) throw closedError();
+    const id = (this.prefix ??= `${randomId().toString(36)}${randomId().toString(36)}-`) + ++this.count;
+    // The name is for operators, and need not be unique. A slash would look like the end of a token's label.
+    const owner =
+      outer && canShare(outer.principal, claim) ? outer.principal : { id: `${caller.name}~${id}`, names: [] };
     const lenders = outer ? parts.flatMap(({ lender }) => lender?.[0].signal ?? []) : [];
-    const aborted = (): void => lease.waiting.abort(signal?.reason);
     const lenderEnded = (): void => revoke(lease, lenders.find((lender) => lender.aborted)?.reason as MufakatError);
     const onIdle = (isReleased: boolean): void => {
       this.leases.delete(lease);
-      for (const lender of lenders) lender.removeEventListener("abort", lenderEnded);
+      for (const stop of stopsFollowing) stop();
       if (!isReleased || lease.unanswered > 0) return;
       for (const name of claim.names) owner.names.splice(owner.names.indexOf(name), 1);
     };
-    const lease: Lease = new Lease(this.caller, claim, owner.id, onIdle, options.ttlMs);
-    signal?.addEventListener("abort", aborted);
-    for (const lender of lenders) lender.addEventListener("abort", lenderEnded);
+    const lease: Lease = new Lease(this, claim, owner.id, onIdle, options.ttlMs, options.timeoutMs);
+    const stopListening = onAbort(signal, () => lease.waiting.abort(signal?.reason));
+    const stopsFollowing = lenders.map((lender) => onAbort(lender, lenderEnded));
+    const isCutShort = caller.isClosing && waitMs > CLOSING_WAIT_MS;
+    lease.isLeadership = isLeadership;
     owner.names.push(...claim.names);
     this.leases.add(lease);
     try {
       for (const lender of lenders) lender.throwIfAborted();
-      await lease.acquire(inRange("waitMs", waitMs, 0, Infinity), options.timeoutMs);
+      await lease.acquire(isCutShort ? CLOSING_WAIT_MS : inRange("waitMs", waitMs, 0, Infinity));
       const hold = new Hold(id, parts[0]?.name ?? claim.names.join(), parts, lease, owner, outer);
       outer?.assertHeld();
       hold.assertHeld();
       return hold;
     } catch (error) {
       void lease.release();
+      if (isCutShort && (error as MufakatError).code === "lock_held") throw closedError();
       throw lease.waiting.aborted && !signal?.aborted ? lease.waiting.reason : error;
     } finally {
-      signal?.removeEventListener("abort", aborted);
+      stopListening();
     }
   }
 
-  async run<Result>(acquire: () => Promise<Hold>, handler: (hold: Hold) => Result): Promise<Awaited<Result>> {
+  async run<Result>(
+    acquire: () => Promise<Hold>,
+    handler: (hold: Hold) => Result,
+    signal: AbortSignal | undefined,
+  ): Promise<Awaited<Result>> {
     if (typeof handler !== "function") {
       throw new MufakatError("bad_request", "The handler must be a function, and the options come after it.");
     }
+    const handle = bindContext(handler);
     const hold = await acquire();
     const { lease } = hold;
     let outcome: { readonly result: Awaited<Result> } | { readonly cause: unknown };
     this.handlers.add(lease);
     try {
       hold.assertHeld();
-      outcome = { result: await handler(hold) };
+      outcome = { result: await handle(hold) };
     } catch (cause) {
       outcome = { cause };
     }
-    await hold.release();
+    hold.check();
+    await lease.releaseInTime(signal);
     this.handlers.delete(lease);
     if (this.handlers.size === 0) this.onHandlersDone?.();
     const { loss } = lease;
@@ -103,11 +139,15 @@ export class Holds {
     }
     const { within } = options;
     if (within === undefined) return undefined;
-    if (!(within instanceof Hold) || !within.id.startsWith(this.prefix)) {
+    if (!(within instanceof Hold) || within.lease.host !== this) {
       throw new MufakatError("bad_request", "within must be a lock or permits of the same client.");
     }
     within.assertHeld();
     return within;
+  }
+
+  private waiters(): Lease[] {
+    return [...this.leases].filter((lease) => lease.validSinceMs === undefined);
   }
 
   /** The lock of a handler that ignores its signal is left to expire, because its work is still running. */
@@ -115,11 +155,12 @@ export class Holds {
     this.isClosed = true;
     const { clock, timeoutMs } = this.caller;
     const leases = [...this.leases];
-    const waiters = leases.filter((lease) => lease.validSinceMs === undefined);
+    const waiters = this.waiters();
+    this.stopClosingTimer?.();
     for (const lease of [...waiters, ...leases]) revoke(lease, closedError());
     // Waiters leave first, or the releases below would grant them the locks.
     await Promise.all(waiters.map((lease) => lease.release()));
-    if (this.handlers.size > 0) {
+    if (this.handlers.size > 0 && !this.isOverdue) {
       const longestMs = [...this.handlers].reduce((mostMs, lease) => Math.max(mostMs, lease.remainingMs), 0);
       const done = new Promise<void>((resolve) => (this.onHandlersDone = resolve));
       await done.then(clock.after(Math.min(timeoutMs, longestMs), () => this.onHandlersDone?.()));

@@ -1,7 +1,9 @@
 import { ChurnMap } from "../../kernel/churn.ts";
+import { onAbort } from "../abort.ts";
 import { limits } from "../api/limits.ts";
 import type { Caller, CallOptions } from "../caller.ts";
 import { sleep } from "../clock.ts";
+import { bindContext } from "../context.ts";
 import { inRange, MufakatError } from "../errors.ts";
 import type { Claim, Grant } from "./claims.ts";
 import { Withdrawal, waitInQueue } from "./waiting.ts";
@@ -18,12 +20,20 @@ const CHECK_MS = 1_000;
 /** While time is left, a wait resumes after these errors and a pause. */
 const KEEPS_WAITING = /^(lock_held|no_connection|no_leader|outcome_unknown)$/;
 const PAUSE_MS = 50;
+const REPLACED = "has ended because the cluster was replaced";
 
 /** The grants of one request, with both clocks as they read before it was sent. */
 interface Answer {
   grants: readonly Grant[];
   monotonicMs: number;
   wallMs: number;
+}
+
+/** What the leases of one client share. */
+export interface LeaseHost {
+  readonly caller: Caller;
+  /** How often the cluster has been replaced. */
+  readonly generation: number;
 }
 
 /** The valid leases of all clients in this process, with their tokens, by {@link Grant.key}. */
@@ -44,9 +54,15 @@ export class Lease {
   unanswered = 0;
   answer: Answer = { grants: [], monotonicMs: 0, wallMs: 0 };
   validSinceMs: number | undefined;
+  /** A leadership is not renewed while the client closes, so that a stuck handler cannot keep a successor waiting. */
+  isLeadership = false;
+  private readonly caller: Caller;
+  /** The generation of the cluster that got the last attempt to acquire or renew. */
+  private generation = 0;
   private readonly usableMs: number;
   private hasEnded = false;
   private controller: AbortController | undefined;
+  private abortSignal: (() => void) | undefined;
   private stopTimer: (() => void) | undefined;
   private renewal: Promise<void> | undefined;
   private renewalError: unknown;
@@ -54,12 +70,14 @@ export class Lease {
 
   /** @param onIdle called when the lease is lost, and when its release has finished */
   constructor(
-    private readonly caller: Caller,
+    readonly host: LeaseHost,
     private readonly claim: Claim,
     private readonly owner: string,
     private readonly onIdle: (isReleased: boolean) => void,
     private readonly ttlMs: number = DEFAULT_TTL_MS,
+    private readonly timeoutMs?: number,
   ) {
+    this.caller = host.caller;
     this.usableMs = inRange("ttlMs", ttlMs, MIN_TTL_MS, limits.maxTtlMs) * (1 - DRIFT) - JUMP_MS;
   }
 
@@ -70,14 +88,17 @@ export class Lease {
     return this.usableMs - elapsedMs - Math.abs(clock.wallMs() - this.answer.wallMs - elapsedMs);
   }
 
+  /** Its listeners run in the context that first read it, and not in that of the timer or call that ends the lease. */
   get signal(): AbortSignal {
     this.controller ??= new AbortController();
-    if (!this.check()) this.controller.abort(this.reason());
+    this.abortSignal ??= bindContext(() => this.controller?.abort(this.reason()));
+    if (!this.check()) this.abortSignal();
     return this.controller.signal;
   }
 
-  /** Ends the lease if its deadline has passed. @returns whether it is valid */
+  /** Ends the lease if its deadline has passed or its cluster is gone. @returns whether it is valid */
   check(): boolean {
+    if (!this.hasEnded && this.isOrphan) this.lose(this.error(REPLACED));
     if (!this.hasEnded && this.remainingMs <= 0) this.lose(this.error("was not renewed in time", this.renewalError));
     return !this.hasEnded;
   }
@@ -87,20 +108,24 @@ export class Lease {
   }
 
   /** After a failure, the caller must {@link release} the lease. */
-  async acquire(waitMs: number, timeoutMs: number = this.caller.timeoutMs): Promise<void> {
+  async acquire(waitMs: number): Promise<void> {
     const { clock } = this.caller;
+    const timeoutMs = inRange("timeoutMs", this.timeoutMs ?? this.caller.timeoutMs, 1, limits.maxRetryMs);
     const endMs = clock.monotonicMs() + waitMs;
+    // All requests share one limit.
+    const limitMs = (): number => Math.max(1, timeoutMs + Math.min(0, endMs - clock.monotonicMs()));
     for (let restMs = waitMs; ; restMs = endMs - clock.monotonicMs()) {
       if (restMs < 0 && -restMs > timeoutMs) throw this.error("expired before its grant arrived; raise ttlMs");
       try {
         this.answer = await waitInQueue(clock, Math.max(0, restMs), this.waiting.signal, (partMs, signal) =>
-          this.submit(partMs, { signal, timeoutMs }),
+          this.submit(partMs, { signal, timeoutMs: limitMs() }),
         );
         // The deadline counts from before the wait. No token has been handed out yet, so a new one is as good.
         if (this.renewInMs <= 0) {
-          this.answer = await this.submit(0, { signal: this.waiting.signal, timeoutMs, attemptMs: this.usableMs / 2 });
+          const options = { signal: this.waiting.signal, timeoutMs: limitMs(), attemptMs: this.usableMs / 2 };
+          this.answer = await this.submit(0, options);
         }
-        if (this.remainingMs > 0 && this.register()) return this.tick();
+        if (this.remainingMs > 0 && !this.isOrphan && this.register()) return this.tick();
       } catch (error) {
         // Lease time may run faster than this clock, so a nearly complete wait counts as complete.
         const isEarly = endMs - clock.monotonicMs() > JUMP_MS;
@@ -125,6 +150,29 @@ export class Lease {
     return this.releasing;
   }
 
+  /** Waits for the release only until the time limit or the signal. It then goes on in the background. */
+  releaseInTime(signal?: AbortSignal): Promise<boolean> {
+    const { caller, timeoutMs } = this;
+    const released = this.release();
+    // A lone request has the client's limit, so the usual release needs no timer.
+    if (timeoutMs === undefined && !signal && !this.renewal) return released;
+    return new Promise((resolve) => {
+      const end = (): void => {
+        stopTimer();
+        stopListening();
+        resolve(this.loss === undefined);
+      };
+      const stopTimer = caller.clock.after(timeoutMs ?? caller.timeoutMs, end);
+      const stopListening = onAbort(signal, end);
+      if (signal?.aborted) end();
+      else void released.then(end);
+    });
+  }
+
+  private get isOrphan(): boolean {
+    return this.generation !== this.host.generation;
+  }
+
   private get renewInMs(): number {
     return this.remainingMs - (this.usableMs * 2) / 3;
   }
@@ -135,6 +183,7 @@ export class Lease {
     let attempts = 0;
     const onSend = (): void => {
       if (this.hasEnded) throw this.reason();
+      this.generation = this.host.generation;
       attempts++;
       this.unanswered++;
       answer.monotonicMs = clock.monotonicMs();
@@ -174,16 +223,19 @@ export class Lease {
     return true;
   }
 
-  /** The lease's only timer starts renewals and enforces the deadline. */
+  /** The lease's only timer starts renewals, enforces the deadline, and looks out for a replaced cluster. */
   private tick(): void {
     this.stopTimer?.();
     if (!this.check()) return;
     let delayMs = this.renewInMs;
     if (delayMs <= 0) {
-      this.renewal ??= this.renew();
+      if (!(this.isLeadership && this.caller.isClosing)) this.renewal ??= this.renew();
       delayMs = Math.min(this.remainingMs, this.usableMs / 10);
     }
-    this.stopTimer = this.caller.clock.after(Math.min(Math.ceil(delayMs), CHECK_MS), () => this.tick());
+    this.stopTimer = this.caller.clock.after(Math.min(Math.ceil(delayMs), CHECK_MS), () => {
+      this.caller.verifyCluster();
+      this.tick();
+    });
   }
 
   private async renew(): Promise<void> {
@@ -211,7 +263,7 @@ export class Lease {
       const leases = holders.get(key);
       if (leases?.delete(this) && leases.size === 0) holders.delete(key);
     }
-    this.controller?.abort(this.reason());
+    this.abortSignal?.();
   }
 
   private async giveBack(): Promise<boolean> {
@@ -231,7 +283,7 @@ export class Lease {
     const cancel = async (): Promise<void> => stopTimer();
     const stopTimer = caller.clock.after(limits.waiterGraceMs, () => {
       caller.closers.leases.delete(cancel);
-      for (const name of claim.names) claim.release(name, this.owner, { repeatable: true, retryMs: 0 }).catch(() => {});
+      for (const name of claim.names) this.sendRelease(name, 0).catch(() => {});
     });
     caller.closers.leases.add(cancel);
     // The owner must not be used for these names again.
@@ -240,17 +292,25 @@ export class Lease {
 
   /** Releases by owner, because an unanswered attempt may have got a token that this process has not seen. */
   private async releaseOne(name: string, token: number | undefined): Promise<void> {
-    const options = { repeatable: true, retryMs: this.ttlMs, onSend: (): void => void this.unanswered++ };
     try {
-      const { fencing_token = token } = await this.claim.release(name, this.owner, options);
+      const { fencing_token = token } = await this.sendRelease(name, this.ttlMs);
       this.unanswered--;
       if (fencing_token === token) return;
     } catch (error) {
       const { code, outcome } = error as MufakatError;
+      if (this.isOrphan) this.loss ??= this.error(REPLACED);
       // An earlier attempt may have released the hold, or it may have expired since the user let go of it.
       if (!/^not_(held|owner)$/.test(code) || outcome === "unknown" || this.remainingMs <= 0) return;
     }
     this.loss ??= this.error("has ended in the cluster");
+  }
+
+  private sendRelease(name: string, retryMs: number): ReturnType<Claim["release"]> {
+    const onSend = (): void => {
+      if (this.isOrphan) throw this.reason();
+      this.unanswered++;
+    };
+    return this.claim.release(name, this.owner, { repeatable: true, retryMs, onSend });
   }
 
   private error(what: string, cause?: unknown): MufakatError {

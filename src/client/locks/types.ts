@@ -1,6 +1,9 @@
 import type { RequestOptions } from "../caller.ts";
 
-/** `signal` ends the wait. It has no effect after the grant. */
+/**
+ * `signal` ends the wait for the grant, and never the hold. `timeoutMs` also bounds the wait for the release, as does
+ * the `signal` of a call with a handler. The release then goes on in the background.
+ */
 export interface HoldOptions extends RequestOptions {
   /** How long to wait for other holders, from 0 to `Infinity`. Defaults to 10,000. */
   readonly waitMs?: number | undefined;
@@ -24,7 +27,7 @@ export interface PermitOptions extends HoldOptions {
 
 /** Locks or permits. They renew themselves until they are released or lost. */
 export interface Held extends AsyncDisposable {
-  /** The holder's name in `mufakat lock ls`. */
+  /** The holder in `mufakat lock ls`: the client's name, `~` and a unique id. */
   readonly owner: string;
   /** Aborts on release and before the lease can expire, unless the event loop is blocked or the machine sleeps. */
   readonly signal: AbortSignal;

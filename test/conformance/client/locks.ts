@@ -1,6 +1,9 @@
 import { expect, test } from "bun:test";
+import { AsyncLocalStorage } from "node:async_hooks";
+import { getEventListeners } from "node:events";
+import { hostname } from "node:os";
 import { inspect } from "node:util";
-import type { Cluster, MufakatError } from "../../../src/client/index.ts";
+import type { Cluster, Held, MufakatError } from "../../../src/client/index.ts";
 import { eventually } from "../../support/eventually.ts";
 import { type ClientSubject, uniqueName } from "./subject.ts";
 
@@ -24,7 +27,24 @@ export function describeArea(subject: ClientSubject): void {
       await using other = subject.connect();
       await body(cluster, uniqueName(), other);
     });
-  for (const group of [acquiring, refusing, losing, nesting, closing, permitsAndElections]) group(check);
+  for (const group of [acquiring, refusing, losing, nesting, closing, permitsAndElections, company]) group(check);
+
+  test("holders and waiters show the client's name, and two clients with one name exclude each other", async () => {
+    const [name, client] = [uniqueName(), `shop/${"é".repeat(61)}`];
+    await using first = subject.connect({ name: client });
+    await using second = subject.connect({ name: client });
+    await using unnamed = subject.connect();
+    await Promise.all([first.lock(name), first.semaphore(name, 1).acquire()]);
+    expect(await second.tryLock(name)).toBeUndefined();
+    void codeOf(second.lockAll([name, `${name}2`]));
+    await queued(first, name, 1);
+    void codeOf(unnamed.election(name).campaign("a"));
+    await queued(first, name, 2);
+    const { holders, queue } = await stateOf(first, name);
+    const permits = await first.call("semaphores.inspect", { semaphore: name });
+    const names = [...holders, ...permits.holders, ...queue].map(({ owner }) => /(shop\/)?[^/]*(?=~)/.exec(owner)?.[0]);
+    expect(names).toEqual([client, client, client, `${hostname()}:${process.pid}`]);
+  });
 }
 
 function acquiring(check: Check): void {
@@ -188,6 +208,49 @@ function closing(check: Check): void {
     await other.lock(name);
   });
 
+  check("while a worker finishes, close ends waits but grants a free lock", async (cluster, name, other) => {
+    await other.lock(name);
+    const election = cluster.election(name);
+    const leaders = election.leaders();
+    await leaders.next();
+    const codes: unknown[] = [];
+    cluster.queue(name).work(async () => {
+      const forever = { waitMs: Infinity };
+      const waits = [codeOf(cluster.lock(name, forever)), codeOf(election.campaign("a")), leaders.next()];
+      await queued(other, name, 2);
+      void cluster.close();
+      waits.push(codeOf(cluster.lock(name, forever)), codeOf(cluster.lock(`${name}2`, forever)));
+      codes.push(...(await Promise.all(waits)));
+    });
+    await other.queue(name).publish(1);
+    await eventually(() => codes.length > 0, { what: "the waits end" });
+    expect(codes).toEqual(["closed", "closed", { done: true, value: undefined }, "closed", undefined]);
+  });
+
+  check("a closing client renews the locks of its handlers, but no leadership", async (cluster, name, other) => {
+    const lock = await cluster.lock(`${name}2`, { ttlMs: 600_000 });
+    const term = await cluster.election(name).campaign("a", { ttlMs: 1_000 });
+    const handled = Promise.withResolvers<void>();
+    cluster.queue(name).work(() => {
+      void cluster.close();
+      return handled.promise;
+    });
+    await other.queue(name).publish(1);
+    try {
+      await other.election(name).campaign("b", { waitMs: 10_000 });
+      expect([term.signal.aborted, lock.signal.aborted]).toEqual([true, false]);
+    } finally {
+      handled.resolve();
+    }
+  });
+
+  check("close releases the other locks when its limit ends the wait for a handler", async (cluster, name, other) => {
+    await cluster.lock(name, { ttlMs: 600_000 });
+    await new Promise((started) => void cluster.withLock(`${name}2`, (lock) => new Promise(() => started(lock))));
+    await cluster.close({ timeoutMs: 0 });
+    await other.lock(name);
+  });
+
   check("close keeps a lock until its handler has stopped", async (cluster, name, other) => {
     let status = "";
     const run = cluster.withLock(name, async ({ signal }) => {
@@ -197,6 +260,41 @@ function closing(check: Check): void {
     });
     expect([await codeOf(run), status]).toEqual(["closed", "held"]);
     expect((await stateOf(other, name)).status).toBe("available");
+  });
+}
+
+function company(check: Check): void {
+  check("a handler's context stays in it, and a signal's listeners run in their own", async (cluster, name) => {
+    const storage = new AsyncLocalStorage<string>();
+    const seen: unknown[] = [];
+    const listen = ({ signal }: Held) => signal.addEventListener("abort", () => seen.push(storage.getStore()));
+    const handler = (held: Held) => {
+      seen.push(storage.getStore());
+      listen(held);
+      storage.enterWith("entered");
+    };
+    await storage.run("a", () => cluster.withLock(name, handler));
+    await storage.run("b", () => cluster.semaphore(name, 1).with(handler));
+    const election = cluster.election(name);
+    await storage.run("c", async () => listen(await election.campaign("c")));
+    await storage.run("other", () => election.resign());
+    expect(seen).toEqual(["a", "a", "b", "b", "c"]);
+  });
+
+  check("calls that share a signal or an outer lock add one listener to it", async (cluster, name) => {
+    const within = await cluster.lock(name);
+    const stop = new AbortController();
+    const options = { signal: stop.signal };
+    const calls = [1, 2, 3].flatMap(() => [
+      cluster.lock(name, { ...options, waitMs: Infinity }),
+      cluster.election(name).campaign("a", options),
+      cluster.lock(name, { within, shared: true }),
+    ]);
+    await queued(cluster, name, 6);
+    expect([stop.signal, within.signal].map((signal) => getEventListeners(signal, "abort").length)).toEqual([1, 1]);
+    stop.abort();
+    await Promise.allSettled(calls);
+    expect(getEventListeners(stop.signal, "abort")).toEqual([]);
   });
 }
 

@@ -1,7 +1,7 @@
 import { ApiError } from "../../../src/api/errors.ts";
 import { refusalError } from "../../../src/client/errors.ts";
 import { type Cluster, connect } from "../../../src/client/index.ts";
-import type { Attempt, Link } from "../../../src/client/transport.ts";
+import type { Attempt, Link, LinkEvents } from "../../../src/client/transport.ts";
 import { encodeFeatureLevel, FEATURE_LEVEL } from "../../../src/kernel/feature-level.ts";
 import { encodeCommand } from "../../../src/control/commands.ts";
 import { ControlMachine } from "../../../src/control/control-machine.ts";
@@ -14,13 +14,15 @@ export const NODES = ["http://node1", "http://node2", "http://node3"];
 
 /** Three simulated nodes in front of the real schemas, handlers and `ControlMachine`. */
 export class World {
-  readonly machine = new ControlMachine();
+  machine = new ControlMachine();
   /** The names of the client's requests. */
   readonly sent: string[] = [];
   /** The travel time of a message. `Infinity` loses it. */
   delayMs: (url: string, message: string) => number = () => 1;
   private readonly handlers = new Map<string, (input: unknown) => Promise<unknown>>();
   private readonly waiting = new Map<number, (result: ControlResult) => void>();
+  private readonly links = new Set<LinkEvents>();
+  private generation = 0;
   private offsetMs = 0;
   private index = 0;
   private sequence = 0;
@@ -36,17 +38,17 @@ export class World {
       group as unknown as ControlGroup,
     );
     this.handlers.set("node.health", async () => ({}));
-    void this.submit({ type: "registerIngress", node: "node1" });
-    this.apply("feature", encodeFeatureLevel(FEATURE_LEVEL));
+    this.start();
   }
 
   connect(): Cluster {
-    const transport = (url: string) =>
+    const transport = (url: string, events: LinkEvents) =>
       new Promise<Link>((resolve) => {
-        const view = { cluster_id: "simulated", node_id: url, members: [], groups: [] };
+        this.links.add(events);
+        const view = { cluster_id: `simulated-${this.generation}`, node_id: url, members: [], groups: [] };
         this.reply(url, () => resolve({ view, send: (attempt) => this.send(url, attempt), close() {} }));
       });
-    return connect(NODES, { transport, clock: this.time });
+    return connect(NODES, { transport, clock: this.time, onClusterReplaced() {} });
   }
 
   /** Runs an operation for another process, without delay. */
@@ -57,6 +59,22 @@ export class World {
   jump(forwardMs: number): void {
     this.offsetMs += forwardMs;
     this.apply("time");
+  }
+
+  /** Puts an empty cluster at the same addresses. */
+  replace(): void {
+    this.generation++;
+    this.machine = new ControlMachine();
+    this.index = this.sequence = 0;
+    this.waiting.clear();
+    this.start();
+    for (const events of this.links) events.onBroken("it has stopped");
+    this.links.clear();
+  }
+
+  private start(): void {
+    void this.submit({ type: "registerIngress", node: "node1" });
+    this.apply("feature", encodeFeatureLevel(FEATURE_LEVEL));
   }
 
   private send(url: string, { name, input, resolve, reject }: Attempt): () => void {

@@ -37,8 +37,8 @@ export const SessionId = text(limits.maxNameBytes + 16);
 /** Parses a session's public name into its number. */
 export const SessionName = z
   .string()
-  .regex(/^session-\d{1,15}$/, { error: "must be the name of a session, such as session-7" })
-  .transform((name) => Number(name.slice("session-".length)));
+  .regex(/^session-\d{1,15}(@|$)/, { error: "must be the name of a session, such as session-7" })
+  .transform((name) => Number.parseInt(name.slice("session-".length), 10));
 const valueError = `must be text of at most ${limits.maxValueBytes} bytes of UTF-8`;
 /** The value that an exclusive holder publishes. It may be empty. */
 export const Value = z

@@ -1,8 +1,15 @@
 import { z } from "zod";
+import { limits } from "../kernel/limits.ts";
 import { Consistency, defaultTtlMs, PageLimit, SessionId, SessionName, Ttl } from "./names.ts";
 import { EVERY_NAME, operation } from "./operation.ts";
 
 const SessionLease = z.strictObject({ session: z.string(), expires_in_ms: z.int() });
+
+const nameError = `must be 1 to ${limits.maxClientNameBytes} letters, digits, dots, colons, dashes or underscores`;
+/** It becomes part of the session's id, which scripts put into URLs without escaping it. */
+const ClientName = z
+  .string({ error: nameError })
+  .regex(new RegExp(`^[\\w.:-]{1,${limits.maxClientNameBytes}}$`), { error: nameError });
 
 interface Holder {
   readonly owner?: string | undefined;
@@ -24,7 +31,11 @@ export const forcedRelease = {
 export const openSession = operation({
   name: "sessions.open",
   summary: "Open a session. Its id is a secret that no other operation reveals.",
-  input: z.strictObject({ ttl: Ttl.default(defaultTtlMs) }),
+  input: z.strictObject({
+    ttl: Ttl.default(defaultTtlMs),
+    /** Such as a host and pid. From feature level 9 on, other clients see the session as `session-N@NAME`. */
+    name: ClientName.optional(),
+  }),
   output: SessionLease,
   /** `session_expired` occurs only for a retry with an `Idempotency-Key` whose session has ended. */
   errors: ["session_expired", "no_leader", "group_stopped", "disk_full", "outcome_unknown"],

@@ -7,7 +7,7 @@ import { changes, type Transitions } from "./transitions.ts";
 export class Session implements Timed, Hashed<Session>, Linked<Session> {
   readonly kind = "session";
   readonly hash: number;
-  /** The public name, `session-N`. */
+  /** The public name: `session-N`, and `@NAME` if the id ends so. Nodes create such ids from `WORKER_LEVEL` on. */
   readonly name: string;
   chained: Session | undefined = undefined;
   previous: Session | undefined = undefined;
@@ -24,7 +24,8 @@ export class Session implements Timed, Hashed<Session>, Linked<Session> {
     public ttlMs: number,
   ) {
     this.hash = hashText(id);
-    this.name = `session-${number}`;
+    const at = id.indexOf("@");
+    this.name = `session-${number}${at < 0 ? "" : id.slice(at)}`;
   }
 
   get key(): string {
@@ -50,11 +51,12 @@ export class Sessions {
     return this.byId.get(id, hash);
   }
 
-  /** Finds a session by its public name. A linear scan is acceptable because only operators do this. */
+  /** Finds a session by its public name, with or without `@NAME`. A linear scan is acceptable because only operators do this. */
   findNamed(name: string): Session | undefined {
     if (!name.startsWith("session-")) return undefined;
+    const prefix = `${name}@`;
     let session = this.opened.first;
-    while (session !== undefined && session.name !== name) session = session.next;
+    while (session !== undefined && session.name !== name && !session.name.startsWith(prefix)) session = session.next;
     return session;
   }
 

@@ -40,7 +40,7 @@ export const lockRunCommand = clientCommand({
   details: [
     "Waits for the lock, runs the command and releases the lock when the command exits. It keeps its place in " +
       "the wait queue, but gives up after 30 s if no node answers. Finding a node can take up to 5 s per node, " +
-      "even with --wait 0.",
+      "even with --wait 0. Listings show it as session-N@HOST:PID.",
     "The command is looked up in PATH and runs without a shell, except that a script without #! runs in sh. " +
       "Its environment has MUFAKAT_LOCK (the name), MUFAKAT_LOCK_SESSION (the secret session id) and " +
       "MUFAKAT_FENCING_TOKEN. The token exceeds that of every earlier conflicting grant: store it with your " +

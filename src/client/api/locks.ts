@@ -218,6 +218,7 @@ export interface LockOperations {
     input: {
       /** In seconds. */
       ttl?: number | undefined;
+      name?: string | undefined;
     };
     output: { session: string; expires_in_ms: number };
   };

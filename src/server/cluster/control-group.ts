@@ -112,6 +112,7 @@ export interface Leadership {
 
 export interface LockStateReader {
   readonly appliedIndex: number;
+  readonly featureLevel: number;
   /** The wall time of the last restore or recovery, or 0. */
   readonly restoredAtMs: number;
   readonly locks: Omit<LockReader, "observe" | "isClaimedBy">;

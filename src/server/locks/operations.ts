@@ -3,6 +3,7 @@ import { acquireLock, acquireLocks, checkFence, inspectLock, listLocks, releaseL
 import { defaultTtlMs } from "../../api/names.ts";
 import { acquirePermits, inspectSemaphore, releasePermits } from "../../api/semaphores.ts";
 import { closeSession, listSessions, openSession, renewSession } from "../../api/sessions.ts";
+import { WORKER_LEVEL } from "../../kernel/feature-level.ts";
 import { limits } from "../../kernel/limits.ts";
 import type { ControlCommand } from "../../control/types.ts";
 import type { LockView, Principal, WaitEdge } from "../../locks/types.ts";
@@ -109,8 +110,11 @@ function semaphoreOperations(register: Register, group: ControlGroup): void {
 const SESSION = "ses_";
 
 function sessionOperations(register: Register, group: ControlGroup): void {
-  register(openSession, async ({ ttl }, context) => {
-    const result = await group.submit({ type: "openSession", session: SESSION + randomId(), ttlMs: ttl }, context);
+  register(openSession, async ({ ttl, name }, context) => {
+    // Otherwise the replicas of an earlier release would give the session another public name (rule R7).
+    const isNamed = name !== undefined && group.state.featureLevel >= WORKER_LEVEL;
+    const id = SESSION + randomId() + (isNamed ? `@${name}` : "");
+    const result = await group.submit({ type: "openSession", session: id, ttlMs: ttl }, context);
     const { session, expiresInMs } = expectResult(result, "sessionOpened");
     return { session, expires_in_ms: expiresInMs };
   });

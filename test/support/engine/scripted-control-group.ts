@@ -1,3 +1,4 @@
+import { FEATURE_LEVEL } from "../../../src/kernel/feature-level.ts";
 import type { MembershipChange, MembershipResult } from "../../../src/engine/consensus/membership-change.ts";
 import type { ShardTarget } from "../../../src/engine/shards/desired-placement.ts";
 import type { TransferResult } from "../../../src/engine/consensus/transfers.ts";
@@ -162,6 +163,7 @@ export class ScriptedControlGroup implements ControlGroup {
   readonly state = {
     appliedIndex: 43,
     restoredAtMs: 0,
+    featureLevel: FEATURE_LEVEL,
     locks: {
       counts: { locks: 1, semaphores: 6, holds: 2, waiters: 3, sessions: 4, fences: 5 },
       view: (lock: string): LockView =>

@@ -165,6 +165,23 @@ describe("session ls", () => {
     });
     expect(stdout + json).not.toContain(session);
   });
+
+  test("shows a client's name, which a cursor, a release and a close may include or leave out", async () => {
+    await using other = new LockNode();
+    const run = (...inputs: string[]) => cli(inputs, { environment: { MUFAKAT_URL: other.url } });
+    expect((await other.client.call("POST", "/session?name=a/b")).status).toBe(400);
+    for (const lock of ["x", "y", "z"]) {
+      const { body } = await other.client.call<{ session: string }>("POST", "/session?name=web-1:7");
+      success(await other.client.acquire(lock, { session: body.session }));
+    }
+    expect((await run("session", "ls")).stdout).toContain("session-1@web-1:7 ");
+    const page = await other.client.call("GET", "/sessions?after=session-2@web-1:7");
+    expect(page.body).toMatchObject({ sessions: [{ session: "session-3@web-1:7" }] });
+    expect((await run("session", "close", "session-1@web-2:7")).code).toBe(1);
+    expect((await run("session", "close", "session-1")).stdout).toEndWith("released x\n");
+    expect((await run("session", "close", "session-2@web-1:7")).stdout).toEndWith("released y\n");
+    expect((await run("lock", "release", "z", "--session", "session-3")).stdout).toContain("by session-3@web-1:7");
+  });
 });
 
 describe("a duration", () => {

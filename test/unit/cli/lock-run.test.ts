@@ -1,5 +1,6 @@
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import { existsSync, readFileSync, writeFileSync } from "node:fs";
+import { hostname } from "node:os";
 import { join } from "node:path";
 import { clusterClient } from "../../../src/cli/support/cluster/cluster-client.ts";
 import { takeLock } from "../../../src/cli/commands/lock-run/take-lock.ts";
@@ -64,12 +65,18 @@ describe("lock run", () => {
   test("holds the lock while the command runs and describes it in the environment", async () => {
     const out = file("environment");
     const variables = "$MUFAKAT_LOCK $MUFAKAT_FENCING_TOKEN $MUFAKAT_LOCK_SESSION";
-    const running = run(["a/b", ...script(`echo "${variables}" > '${out}.1'; mv '${out}.1' '${out}'; sleep 0.3`)]);
+    const running = run([
+      "a/b",
+      ...script(`echo "${variables}" > '${out}.1'; mv '${out}.1' '${out}'; while [ -e '${out}' ]; do sleep 0.02; done`),
+    ]);
     const [lock, token, session = ""] = (await written("environment")).split(" ");
     const { body } = await node.client.inspect("a/b");
     expect([lock, token]).toEqual(["a/b", String(body.fencing_token)]);
-    expect(body).toMatchObject({ status: "held", type: "exclusive", owners: [expect.stringMatching(/^session-\d+$/)] });
+    expect(body).toMatchObject({ status: "held", type: "exclusive", owners: [expect.stringMatching(/^session-\d+@/)] });
+    const listed = await cli(["lock", "ls", "--url", node.url]);
+    expect(listed.stdout).toContain(`@${hostname()}:${process.pid} `);
     expect((await node.client.keepalive(session)).status).toBe(200);
+    await Bun.file(out).delete();
     expect((await running).code).toBe(0);
     expect((await node.client.keepalive(session)).status).toBe(404);
     await free("a/b");

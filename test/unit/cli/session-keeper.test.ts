@@ -1,6 +1,7 @@
 import { afterEach, expect, jest, test } from "bun:test";
 import { SessionKeeper } from "../../../src/cli/commands/lock-run/session-keeper.ts";
 import type { Caller } from "../../../src/client/caller.ts";
+import { MufakatError } from "../../../src/client/errors.ts";
 
 afterEach(() => jest.useRealTimers());
 
@@ -20,7 +21,7 @@ test("in an outage, a session is lost a grace period before its TTL ends, counte
     if (operation === "sessions.renew") await new Promise<void>((resolve) => void renewals.push(resolve));
     return { session: "1" };
   };
-  const client = { call } as unknown as Caller;
+  const client = { call, on: () => () => {} } as unknown as Caller;
   const { signal } = new AbortController();
   const keeper = await SessionKeeper.open({ client, ttlMs: 900, graceMs: 100, untilMs: Infinity, signal });
   let reason: string | undefined;
@@ -33,4 +34,24 @@ test("in an outage, a session is lost a grace period before its TTL ends, counte
   expect([renewals.length, reason]).toEqual([2, undefined]);
   await pass(10);
   expect(reason).toBe("its session could not be renewed in time");
+});
+
+test("a session goes without a name on release 0.2.0, and is lost but not closed when the cluster is replaced", async () => {
+  const sent: unknown[] = [];
+  const listeners = new Map<string, () => void>();
+  const call = async (operation: string, { name }: { name?: string }) => {
+    sent.push([operation, name]);
+    if (name !== undefined) throw new MufakatError("bad_request", "name: is not a field of this request");
+    return { session: "1" };
+  };
+  const on = (event: string, listener: () => void) => (listeners.set(event, listener), () => listeners.delete(event));
+  const client = { call, on } as unknown as Caller;
+  const { signal } = new AbortController();
+  const keeper = await SessionKeeper.open({ client, ttlMs: 60_000, graceMs: 100, untilMs: Infinity, signal });
+  listeners.get("replaced")?.();
+  expect([keeper.lostBecause, await keeper.close()]).toEqual(["the cluster was replaced", false]);
+  expect(sent).toEqual([
+    ["sessions.open", expect.stringContaining(`:${process.pid}`)],
+    ["sessions.open", undefined],
+  ]);
 });

@@ -1,5 +1,7 @@
 import type { Caller } from "../../../client/caller.ts";
 import { MufakatError } from "../../../client/errors.ts";
+import { processName } from "../../../client/runtime.ts";
+import { limits } from "../../../kernel/limits.ts";
 import { once } from "../../support/cluster/cluster-client.ts";
 import { pause } from "../../support/pause.ts";
 
@@ -28,12 +30,14 @@ export class SessionKeeper {
   private readonly closed = new AbortController();
   private readonly loss = Promise.withResolvers<string>();
   private lossReason: string | undefined;
+  private readonly stopListening: () => void;
 
   private constructor(
     private readonly options: KeeperOptions,
     readonly id: string,
     private renewedAtMs: number,
   ) {
+    this.stopListening = options.client.on("replaced", () => this.lose(REPLACED));
     void this.renewUntilClosed();
     void this.watchDeadline();
   }
@@ -48,7 +52,17 @@ export class SessionKeeper {
     // Count from the first attempt, which may have opened the session even if a later one got the reply.
     const startedAtMs = performance.now();
     const retries = { attemptMs: attemptMsOf(ttlMs), retryMs: untilMs - startedAtMs, signal, ...once() };
-    const { session: id } = await client.call("sessions.open", { ttl: ttlMs / 1000 }, retries);
+    const open = (name?: string): Promise<{ session: string }> =>
+      client.call("sessions.open", { ttl: ttlMs / 1000, name }, retries).catch((error: MufakatError) => {
+        // Earlier releases refuse the name.
+        if (name === undefined || error.code !== "bad_request") throw error;
+        return open();
+      });
+    const { session: id } = await open(
+      processName()
+        ?.replaceAll(/[^\w.:-]/g, "_")
+        .slice(-limits.maxClientNameBytes),
+    );
     return new SessionKeeper(options, id, startedAtMs);
   }
 
@@ -66,6 +80,8 @@ export class SessionKeeper {
   /** Closes the session and releases its locks. @returns false if it had already expired */
   async close(): Promise<boolean> {
     this.closed.abort();
+    this.stopListening();
+    if (this.lossReason === REPLACED) return false;
     // Closing a lost session is best effort: it only lets waiters proceed sooner.
     const retryMs = this.lossReason === undefined ? Math.min(CLOSE_TIMEOUT_MS, this.options.ttlMs) : 0;
     const attemptMs = attemptMsOf(this.options.ttlMs);
@@ -122,6 +138,7 @@ export class SessionKeeper {
   }
 }
 
+const REPLACED = "the cluster was replaced";
 const LATE = "its session could not be renewed in time";
 
 /** Keeps attempts short enough to try several nodes within one TTL. */

@@ -79,7 +79,9 @@ function isPair(text: string, i: number): boolean {
 const MAX_UNITS = 64;
 
 /** One reusable list of each length, because growing a new one costs more than decoding a name. */
-const ASCII_UNITS = Array.from({ length: MAX_UNITS + 1 }, (_, length) => Array.from({ length }, () => 0));
+const ASCII_UNITS = /* @__PURE__ */ Array.from({ length: MAX_UNITS + 1 }, (_, length) =>
+  Array.from({ length }, () => 0),
+);
 
 /** Decodes UTF-8. Returns undefined for overlong, surrogate, truncated or otherwise malformed sequences. */
 export function readUtf8(source: Uint8Array, start: number, end: number): string | undefined {

@@ -1,6 +1,6 @@
-import { Hash } from "../kernel/hash.ts";
+import { TextHash } from "../kernel/hash.ts";
 
-const hash = new Hash();
+const hash = new TextHash();
 
 /**
  * The shard that stores a queue. Stored messages depend on this mapping, so it must never change, not even to `hash64`.

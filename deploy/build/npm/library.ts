@@ -5,6 +5,7 @@ import { libraries } from "../../../src/cli/commands/licenses/libraries.ts";
 import { noticesOf } from "../../../src/cli/commands/licenses/notices.ts";
 import { root } from "../command.ts";
 import { bundledWs } from "./bundled-ws.ts";
+import { compact } from "./compact.ts";
 import { allEntries, type Entry, LIBRARY } from "./entries.ts";
 import { portable } from "./portable.ts";
 
@@ -12,11 +13,14 @@ const PACKAGE_NAME = /(?<=node_modules\/)(?:@[^/]+\/)?[^/]+/;
 
 /** Writes the modules into the package at `folder`. The entries share chunks, so a process loads the client once. */
 export async function buildLibrary(folder: string, entries: readonly Entry[] = allEntries): Promise<void> {
-  const modules = entries.flatMap(({ module, onNode }) => (onNode === undefined ? [module] : [module, onNode]));
+  const sourceOf = (module: string): string => join(root, "src", `${module}.ts`);
+  const places = { root: join(root, "src"), outdir: join(folder, LIBRARY) };
+  // Browsers and the edge get a smaller copy. The others keep the names of all methods in their stack traces.
+  const forWeb = entries.flatMap(({ module, onNode }) => (onNode === undefined ? [] : [sourceOf(module)]));
+  const web = await Bun.build({ ...places, entrypoints: forWeb, target: "browser", plugins: [compact] });
   const { outputs, metafile } = await Bun.build({
-    entrypoints: modules.map((module) => join(root, "src", `${module}.ts`)),
-    root: join(root, "src"),
-    outdir: join(folder, LIBRARY),
+    ...places,
+    entrypoints: entries.map(({ module, onNode }) => sourceOf(onNode ?? module)),
     naming: { chunk: "shared-[hash].js" },
     splitting: true,
     metafile: true,
@@ -25,7 +29,7 @@ export async function buildLibrary(folder: string, entries: readonly Entry[] = a
     external: ["node:*"],
     plugins: [portable, bundledWs],
   });
-  for (const { path } of outputs) {
+  for (const { path } of [...web.outputs, ...outputs]) {
     // Bun numbers the exports that a chunk shares, and Node would then report an uncaught "MufakatError2".
     writeFileSync(path, readFileSync(path, "utf8").replace(/\b(MufakatError|RawJson)2\b/g, "$1"));
     writeFileSync(path.replace(/\.js$/, ".cjs"), await asCommonJs(path));

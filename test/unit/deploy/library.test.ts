@@ -2,12 +2,14 @@ import { expect, spyOn, test } from "bun:test";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { clientFiles } from "../../../deploy/build/describe-client.ts";
+import { compact } from "../../../deploy/build/npm/compact.ts";
 import { appendByte, appendHex, Bytes, fromHex, groupBy, instantAt } from "../../../deploy/build/npm/substitutes.ts";
 import { nextInstantOf } from "../../../src/server/queues/schedules/next-instant.ts";
 import { projectRoot } from "../../support/source-files.ts";
 
-test("the client is under 30 kB, minified and gzipped", async () => {
-  const { outputs } = await Bun.build({ entrypoints: [join(projectRoot, "src/client/index.ts")], minify: true });
+test("the client for browsers and the edge is under 30 kB, minified and gzipped", async () => {
+  const entrypoints = [join(projectRoot, "src/client/index.ts")];
+  const { outputs } = await Bun.build({ entrypoints, minify: true, plugins: [compact] });
   expect(Bun.gzipSync(await outputs[0]!.text(), { level: 9 }).length).toBeLessThan(30_000);
 });
 

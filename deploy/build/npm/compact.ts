@@ -1,0 +1,56 @@
+import { readFileSync } from "node:fs";
+import type { BunPlugin } from "bun";
+import { limits } from "../../../src/client/api/limits.ts";
+
+const SHORT_NAMES = "etnrsioaulcdhfpmgybwvkxjqzETNRSIOAULCDHFPMGYBWVKXJQZ";
+/** The transpiler prints each class in this form. A subclass is left alone, because its short names could hide others. */
+const CLASS = /^(?:export )?class (\w+) \{$.*?^\}$/gms;
+
+/**
+ * Shrinks the client for browsers and the edge in ways that a minifier does not: it replaces limits and numeric constants
+ * by their values, shortens the names of private members, and drops the declarations of fields without a value.
+ */
+export const compact: BunPlugin = {
+  name: "compact",
+  setup(build) {
+    const transpiler = new Bun.Transpiler({ loader: "ts" });
+    // Browsers and workerd do not say why a handshake failed.
+    build.onLoad({ filter: /tls-faults\.ts$/ }, () => ({ contents: "export const TLS_FAULTS = [];", loader: "js" }));
+    build.onLoad({ filter: /\.ts$/ }, ({ path }) => {
+      const source = readFileSync(path, "utf8");
+      const contents = withNumbers(transpiler.transformSync(source)).replace(CLASS, (text, name: string) =>
+        shortened(text.replace(/^ {2}\w+;\n/gm, ""), privatesOf(name, source)),
+      );
+      return { contents, loader: "js" };
+    });
+  },
+};
+
+/** The declarations stay, and the bundler drops those that are not exported. */
+function withNumbers(code: string): string {
+  const declared = code.matchAll(/^(?:export )?const ([A-Z_]+) = ([\d.e]+);$/gm);
+  const numbers = new Map<string, unknown>(declared.map(([, name = "", value]) => [name, value]));
+  for (const [name, value] of Object.entries(limits)) numbers.set(`limits.${name}`, value);
+  return code.replace(/(?<!const )\b(limits\.\w+|[A-Z_]+)\b/g, (name) =>
+    numbers.has(name) ? `(${String(numbers.get(name))})` : name,
+  );
+}
+
+/** Leaves out a name that the class also reads from another object, because that may be an instance of the class. */
+function privatesOf(className: string, source: string): string[] {
+  const text = new RegExp(`^(?:export )?class ${className}\\b.*?^\\}$`, "ms").exec(source)?.[0] ?? "";
+  const names = text.match(/(?<=\bprivate (?:readonly |async |get |\*)*)\w+(?=[?:(<;]| =)/g) ?? [];
+  return names.filter((name) => !new RegExp(`(?<!\\bthis|\\.\\.)\\.${name}\\b`).test(text));
+}
+
+function shortened(text: string, names: readonly string[]): string {
+  const short = (name: string): string => SHORT_NAMES[names.indexOf(name)] ?? name;
+  const renamed = (name: string, colon: string | undefined): string =>
+    colon !== undefined || short(name) === name ? short(name) + (colon ?? "") : `${short(name)}: ${name}`;
+  return text
+    .replace(/(?<=\bthis\.)\w+/g, short)
+    .replace(/(?<=^ {2}(?:async |get |\*)*)\w+(?=\(| =)/gm, short)
+    .replace(/\{[^{}]*\} = this(?![.\w])/g, (pattern) =>
+      pattern.replace(/(?<=[{,]\s*)(\w+)(:)?/g, (_, name: string, colon?: string) => renamed(name, colon)),
+    );
+}

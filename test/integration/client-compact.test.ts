@@ -1,0 +1,29 @@
+/** The build for browsers and the edge rewrites the client's classes, so the conformance suite also runs on its result. */
+import { afterAll, describe } from "bun:test";
+import { join } from "node:path";
+import { compact } from "../../deploy/build/npm/compact.ts";
+import type * as Client from "../../src/client/index.ts";
+import { startMemoryNode } from "../../src/testing/memory-node.ts";
+import { socketsTo } from "../../src/testing/memory-socket.ts";
+import { clientSuites } from "../conformance/client/subject.ts";
+import { projectRoot } from "../support/source-files.ts";
+import { temporaryDirectory } from "../support/temporary-directory.ts";
+
+const folder = temporaryDirectory();
+await Bun.build({ entrypoints: [join(projectRoot, "src/client/index.ts")], outdir: folder.path, plugins: [compact] });
+const { connect } = (await import(join(folder.path, "index.js"))) as typeof Client;
+const node = startMemoryNode();
+const network = { transport: "connection", WebSocket: socketsTo(node), token: "", discover: false } as const;
+afterAll(async () => {
+  await node.stop();
+  folder[Symbol.dispose]();
+});
+
+for (const [area, describeArea] of await clientSuites()) {
+  describe(`${area} in the compact build`, () => {
+    describeArea({
+      connect: (options) => connect("memory.invalid:8001", { ...options, ...network }),
+      genesis: () => node.genesis,
+    });
+  });
+}

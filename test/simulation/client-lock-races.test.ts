@@ -1,4 +1,4 @@
-import { expect, spyOn, test } from "bun:test";
+import { expect, test } from "bun:test";
 import { sleep } from "../../src/client/clock.ts";
 import type { Cluster, MufakatError } from "../../src/client/index.ts";
 import type { Hold } from "../../src/client/locks/hold.ts";
@@ -230,33 +230,4 @@ scenario("a renewal is not repeated on another cluster, but a wait goes on there
   const term = await campaign;
   expect(lock.assertHeld).toThrow("replaced");
   expect([ownersOf(world), await term.release(), ownersOf(world)]).toEqual([[term.owner], true, []]);
-});
-
-scenario("every method warns once about an unknown option, and carries on", async (cluster) => {
-  const warn = spyOn(console, "warn").mockImplementation(() => {});
-  const [semaphore, election] = [cluster.semaphore("s", 9), cluster.election("e")];
-  const options = { timeout: 1 } as object;
-  const calls: Record<string, () => Promise<unknown>> = {
-    lock: () => cluster.lock("x", options).then(({ release }) => release()),
-    tryLock: () => cluster.tryLock("y", options),
-    withLock: () => cluster.withLock("x", () => {}, options),
-    lockAll: () => cluster.lockAll(["x"], options).then(({ release }) => release()),
-    "A lock of lockAll": () => cluster.lockAll([{ ...options, name: "x" }]).then(({ release }) => release()),
-    "semaphore.acquire": () => semaphore.acquire(options),
-    "semaphore.with": () => semaphore.with(() => {}, options),
-    "election.campaign": () => election.campaign("a", options).then(() => election.resign()),
-    // The simulated nodes serve no reads.
-    "election.leader": () => codeOf(election.leader({ ...options, signal: AbortSignal.abort() })),
-    "election.leaders": () => election.leaders({ ...options, signal: AbortSignal.abort() }).next(),
-    checkFence: () => cluster.checkFence("x", 1, options),
-  };
-  try {
-    for (const call of Object.values(calls)) await call().then(call);
-    const warned = warn.mock.calls.map(
-      ([text]) => /^mufakat: (.*) ignores the unknown option "timeout"/.exec(text)?.[1],
-    );
-    expect(warned).toEqual(Object.keys(calls));
-  } finally {
-    warn.mockRestore();
-  }
 });

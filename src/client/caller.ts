@@ -74,7 +74,8 @@ type Fields = Readonly<Record<string, unknown>>;
 const DEFAULT_TIMEOUT_MS = 15_000;
 /** After the time limit of `close`, the last releases get this long to reach the cluster. */
 const CLOSE_GRACE_MS = 250;
-const CLOSING_WAIT_MS = 1_000;
+/** While the client closes, a call that waits gets this long. */
+export const CLOSING_WAIT_MS = 1_000;
 /** The fields that name what an operation works on. */
 const SUBJECTS = ["queue", "lock_name", "semaphore", "resource", "key"];
 

@@ -1,6 +1,6 @@
 import { ChurnSet } from "../../kernel/churn.ts";
 import { onAbort } from "../abort.ts";
-import type { Caller } from "../caller.ts";
+import { type Caller, CLOSING_WAIT_MS } from "../caller.ts";
 import { randomId } from "../clock.ts";
 import { bindContext } from "../context.ts";
 import { abortError, closedError, inRange, MufakatError } from "../errors.ts";
@@ -10,8 +10,6 @@ import { Lease, type LeaseHost } from "./lease.ts";
 import type { HoldOptions, LockOptions } from "./types.ts";
 
 const DEFAULT_WAIT_MS = 10_000;
-/** While the client closes, a job can still get a lock that is free, or will be in a moment. */
-const CLOSING_WAIT_MS = 1_000;
 /** Further nested locks get owners of their own. */
 const MAX_OWNER_NAMES = 1_000;
 

@@ -230,6 +230,7 @@ describe.if(ownTarget() !== undefined && has("registry"))("installed from a git 
   test("a CommonJS project compiles, and passes its tests under Jest as it comes", async () => {
     await runIn(projects.jest, "tsc");
     expect(await runIn(projects.jest, "jest", "--runInBand")).toMatch(/^Tests: +(\d+) passed, \1 total$/m);
+    await runIn(projects.jest, "jest", "fake-timers", '--fakeTimers={"enableGlobally":true}');
   });
 
   test("an ESM project with the newest Hono compiles, and passes its tests under Vitest", async () => {

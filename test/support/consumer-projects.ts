@@ -2,11 +2,12 @@
  * Two applications that depend on mufakat by a git URL. Each file in test/consumers/jest or test/consumers/vitest becomes
  * a test file of one of them, so only that application's compiler checks it.
  */
-import { cpSync, mkdirSync, readdirSync, writeFileSync } from "node:fs";
+import { cpSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { runCommand } from "./cli/run-command.ts";
 import { projectRoot } from "./source-files.ts";
 
+const TESTS = join(projectRoot, "test/consumers");
 const INSTALL_DEADLINE_MS = 600_000;
 
 export interface ConsumerProjects {
@@ -58,16 +59,32 @@ export async function installConsumerProjects(folder: string): Promise<ConsumerP
   await install(vitest, "--ignore-scripts", "hono@5.0.5", "vitest@5.1.2");
 
   const checks = { strict: true, target: "es2022", skipLibCheck: true, types: [] };
-  addTests(jest, "jest", ".ts", { ...checks, module: "commonjs", outDir: "__tests__" });
-  addTests(vitest, "vitest", ".test.ts", { ...checks, module: "nodenext", noEmit: true });
+  writeJson(jest, "tsconfig.json", {
+    compilerOptions: { ...checks, module: "commonjs", outDir: "__tests__" },
+    include: ["src"],
+  });
+  writeJson(vitest, "tsconfig.json", {
+    compilerOptions: { ...checks, module: "nodenext", noEmit: true },
+    include: ["src"],
+  });
+  addTests({ jest, vitest });
   return { jest, vitest };
 }
 
-function addTests(project: string, runner: keyof ConsumerProjects, suffix: string, compilerOptions: object): void {
-  const sources = join(projectRoot, "test/consumers", runner);
-  for (const name of readdirSync(sources))
-    cpSync(join(sources, name), join(project, "src", name.replace(/\.ts$/, suffix)));
-  writeJson(project, "tsconfig.json", { compilerOptions, include: ["src"] });
+/** Jest runs every file in `__tests__`, where its project's compiler writes, and cannot read TypeScript. */
+function addTests({ jest, vitest }: ConsumerProjects): void {
+  for (const name of readdirSync(join(TESTS, "jest"))) {
+    cpSync(join(TESTS, "jest", name), join(jest, name.endsWith(".ts") ? "src" : "__tests__", name));
+  }
+  for (const name of readdirSync(join(TESTS, "vitest"))) {
+    cpSync(join(TESTS, "vitest", name), join(vitest, "src", name.replace(".", ".test.")));
+  }
+  const shared = readFileSync(join(TESTS, "fake-timers.js"), "utf8");
+  const forJest = 'const { memoryCluster } = require("mufakat/testing"), timers = jest;';
+  const forVitest =
+    'import { memoryCluster } from "mufakat/testing"; import { afterEach, expect, test, vi as timers } from "vitest";';
+  writeFileSync(join(jest, "__tests__/fake-timers.js"), forJest + shared);
+  writeFileSync(join(vitest, "src/fake-timers.test.js"), forVitest + shared);
 }
 
 /** Copies what a build needs into a new repository, so that the tests see changes that are not committed yet. */

@@ -10,6 +10,9 @@ import { allEntries, type Entry, LIBRARY } from "./entries.ts";
 import { portable } from "./portable.ts";
 
 const PACKAGE_NAME = /(?<=node_modules\/)(?:@[^/]+\/)?[^/]+/;
+/** Jest's jsdom environment hides these globals. A `require` would put a module of Node into bundles for browsers. */
+const TEXT_CODERS =
+  'var { TextEncoder, TextDecoder } = globalThis.TextEncoder ? globalThis : globalThis.process.getBuiltinModule("node:util");\n';
 
 /** Writes the modules into the package at `folder`. The entries share chunks, so a process loads the client once. */
 export async function buildLibrary(folder: string, entries: readonly Entry[] = allEntries): Promise<void> {
@@ -43,6 +46,7 @@ export async function buildLibrary(folder: string, entries: readonly Entry[] = a
 async function asCommonJs(path: string): Promise<string> {
   const { outputs } = await Bun.build({ entrypoints: [path], format: "cjs", target: "node", external: ["*"] });
   const text = (await outputs[0]?.text()) ?? "";
+  const head = `"use strict";\n${/\bText(En|De)coder\b/.test(text) ? TEXT_CODERS : ""}`;
   // Bun's comment holds the path of the build.
-  return `"use strict";\n${text.replace(/^\/\/ .*\.js\n/gm, "").replace(/(?<=require\("\.[^"]+)\.js(?="\))/g, ".cjs")}`;
+  return `${head}${text.replace(/^\/\/ .*\.js\n/gm, "").replace(/(?<=require\("\.[^"]+)\.js(?="\))/g, ".cjs")}`;
 }

@@ -231,3 +231,16 @@ scenario("a renewal is not repeated on another cluster, but a wait goes on there
   expect(lock.assertHeld).toThrow("replaced");
   expect([ownersOf(world), await term.release(), ownersOf(world)]).toEqual([[term.owner], true, []]);
 });
+
+for (const isRenewing of [false, true]) {
+  const title = `close releases past a silent node within 2 s${isRenewing ? ", even if a renewal waits there" : ""}`;
+  scenario(title, async (cluster, world, time) => {
+    await cluster.lock("x");
+    world.delayMs = (url) => (url.endsWith("1") ? Infinity : 1);
+    while (isRenewing && world.sent.length < 2) await sleep(time, 100);
+    const startMs = time.nowMs;
+    await cluster.close();
+    expect(time.nowMs - startMs).toBeLessThan(2_000);
+    expect(ownersOf(world)).toEqual([]);
+  });
+}

@@ -20,6 +20,8 @@ const CHECK_MS = 1_000;
 /** While time is left, a wait resumes after these errors and a pause. */
 const KEEPS_WAITING = /^(lock_held|no_connection|no_leader|outcome_unknown)$/;
 const PAUSE_MS = 50;
+/** A closing client tries the next node after this long, so that a paused node does not delay the exit. */
+const CLOSING_ATTEMPT_MS = 500;
 const REPLACED = "has ended because the cluster was replaced";
 
 /** The grants of one request, with both clocks as they read before it was sent. */
@@ -267,8 +269,9 @@ export class Lease {
   }
 
   private async giveBack(): Promise<boolean> {
-    // Otherwise the release could overtake a renewal, which would acquire the lock again.
-    await this.renewal;
+    // Otherwise the release could overtake a renewal, which would acquire the lock again. A closing client takes that
+    // risk after a moment: the lock then expires, as it would if the process were killed for being slow.
+    await (this.renewal && this.caller.isClosing ? sleep(this.caller.clock, CLOSING_ATTEMPT_MS) : this.renewal);
     if (this.unanswered > 0 && !this.caller.isClosing) this.releaseAgainLater();
     if (this.unanswered > 0 || this.answer.grants.length > 0) {
       await Promise.all(this.claim.names.map((name, at) => this.releaseOne(name, this.answer.grants[at]?.token)));
@@ -310,7 +313,8 @@ export class Lease {
       if (this.isOrphan) throw this.reason();
       this.unanswered++;
     };
-    return this.claim.release(name, this.owner, { repeatable: true, retryMs, onSend });
+    const limit = this.caller.isClosing ? { attemptMs: CLOSING_ATTEMPT_MS, retryMs: CLOSING_ATTEMPT_MS } : { retryMs };
+    return this.claim.release(name, this.owner, { ...limit, repeatable: true, onSend });
   }
 
   private error(what: string, cause?: unknown): MufakatError {

@@ -10,8 +10,9 @@ import { cleanEnvironment, ProcessCluster } from "../../test/support/cluster/pro
 import { addSampleData } from "../../test/support/telemetry/sample-data.ts";
 import { root } from "./command.ts";
 
-const KEPT = new Set(["cluster-desktop-light", "queues-desktop-dark", "locks-desktop-light", "failover-phone-dark"]);
-const CHART_MS = 31_000;
+const KEPT = new Set(["cluster-desktop-light", "queues-desktop-dark", "queue-desktop-dark", "locks-desktop-light", "failover-phone-dark"]);
+/** The load runs this long before the page opens, so the charts show the nodes' history. */
+const CHART_MS = 120_000;
 const [folder] = process.argv.slice(2);
 
 async function photograph(page: Page, subject: string): Promise<void> {
@@ -28,6 +29,21 @@ async function photograph(page: Page, subject: string): Promise<void> {
   }
 }
 
+/** Three named workers share a queue whose load rises and falls. */
+async function serveOrders(load: AsyncDisposableStack, urls: string): Promise<void> {
+  for (const name of ["shop-1:4182", "shop-2:3977", "shop-3:4051"]) {
+    load.use(connect(urls, { name })).queue("orders").work(() => Bun.sleep(400), { concurrency: 4 });
+  }
+  const shop = load.use(connect(urls));
+  await shop.call("schedules.set", { queue: "orders", schedule: "sweep", every: 30, overlap: "skip", data: "sweep" });
+  const publish = (): void => {
+    const length = Math.round(13 + 6 * Math.sin(performance.now() / 12_000));
+    const messages = Array.from({ length }, (_, order) => ({ data: { order } }));
+    shop.call("queues.publishBatch", { queue: "orders", messages }).catch(console.error);
+  };
+  load.adopt(setInterval(publish, 500), clearInterval);
+}
+
 await using cluster = await ProcessCluster.start({ size: 3, ledger: true });
 await cluster.featureLevelRaised();
 const urls = cluster.ids.map((id) => cluster.url(id)).join();
@@ -38,16 +54,17 @@ const page = await browser.newPage();
 page.on("pageerror", console.error);
 await using load = new AsyncDisposableStack();
 for (const [kind, outstanding] of Object.entries({ queue: "16", locks: "2", cache: "1", ledger: "1" })) {
-  const command = [...cluster.program, "bench", kind, "--url", urls, "--outstanding", outstanding, "--duration", "300"];
+  const command = [...cluster.program, "bench", kind, "--url", urls, "--outstanding", outstanding, "--duration", "600"];
   load.use(Bun.spawn(command, { env: cleanEnvironment(), stdout: "ignore" }));
 }
-await page.goto(`${cluster.url("node1")}/ui#queues`);
+await serveOrders(load, urls);
 await Bun.sleep(CHART_MS);
-for (const hash of ["queues", "cluster", "locks", "cache", "ledger", "performance", "queues?name=emails"]) {
+await page.goto(`${cluster.url("node1")}/ui#queues`);
+for (const hash of ["queues", "cluster", "locks", "cache", "ledger", "performance", "queues?name=orders"]) {
   await visit(page, hash);
   if (hash === "cache") await page.getByRole("searchbox").fill("user:7");
-  if (hash.includes("?")) await page.getByRole("button", { name: "Dead letters", exact: true }).click();
-  await photograph(page, hash.replace("?name=", "-"));
+  await Bun.sleep(2_500);
+  await photograph(page, hash.includes("?") ? "queue" : hash);
 }
 await visit(page, "cluster");
 await cluster.kill(await cluster.leader());

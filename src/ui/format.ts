@@ -56,6 +56,11 @@ export function visible(text: string, maxLength = Infinity): string {
   return cut.replace(/[\p{Cc}\p{Bidi_Control}]/gu, (unit) => `\\u${unit.charCodeAt(0).toString(16).padStart(4, "0")}`);
 }
 
+/** The client's name in an owner that the client library chose, `NAME~ID`. Any other owner stays whole. */
+export function clientOf(owner: string): string {
+  return owner.replace(/(?<=.)~[a-z0-9]{12,}-\d+$/, "");
+}
+
 export function linkTo(page: string, name: string): string {
   return `#${page}?${new URLSearchParams({ name })}`;
 }

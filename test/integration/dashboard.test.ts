@@ -159,6 +159,22 @@ describe.if(has("chromium"))("the dashboard in Chromium", () => {
     expect((await client.call("locks.inspect", { lock_name: LONG })).owners).toEqual(["reader-a"]);
   });
 
+  test("names the client of a holder and of a waiter, and releases the shared hold of a named session", async () => {
+    const name = `${"h".repeat(120)}:4711`;
+    await using other = connect(cluster.url("node2"), { ...cluster.credentials, name });
+    const { session } = await client.call("sessions.open", { ttl: 600, name: "web-1:47" });
+    await client.call("locks.acquire", { lock_name: "named", session, lock_type: "shared" });
+    await client.call("locks.acquire", { lock_name: "named", owner: "reader-c", lock_type: "shared", ttl: 600 });
+    const waiting = other.withLock("named", () => {}, { waitMs: 60_000 });
+    const row = page.locator("tr", { hasText: "named" });
+    await shows(row.locator("[data-title=Waiters]"), `${name}exclusive`);
+    await shows(card(page, "Wait-for graph").locator(".owner bdi + bdi"), /^hhh:4711$/);
+    await expectNoOverflow();
+    await act("Release", "@web-1:47", row.locator("li", { hasText: "@web-1:47" }));
+    await client.call("locks.release", { lock_name: "named", owner: "reader-c" });
+    await waiting;
+  });
+
   test("browses, redrives, pauses and purges a queue with an odd name, by keyboard", async () => {
     const stats = () => client.call("queues.stats", { queue: LONG });
     await client.call("queues.publishBatch", {

@@ -28,7 +28,7 @@ export class Attempts {
   advice(mayRepeat: boolean): string {
     if (!this.isUncertain) return "Nothing was changed.";
     return this.isKeyed && mayRepeat
-      ? `It may have taken effect. Repeat it here within ${limits.maxRetryMs / 60_000} minutes, and it happens only once.`
+      ? `An attempt is unconfirmed. Repeat it here within ${limits.maxRetryMs / 60_000} minutes: it happens only once.`
       : "It may have taken effect: check before you repeat it.";
   }
 }

@@ -6,7 +6,7 @@ import { limits } from "../../kernel/limits.ts";
 import { POLL } from "../data/feed.ts";
 import { useReading, useView } from "../data/hooks.ts";
 import { sum, total } from "../data/rates.ts";
-import { count, duration, rate, visible } from "../format.ts";
+import { clientOf, count, duration, rate, visible } from "../format.ts";
 import { Action } from "../parts/actions.tsx";
 import { Badge, Card, ClientName, Loaded, Name, Stats } from "../parts/layout.tsx";
 import { type Column, Search, Table, usePaging } from "../parts/table.tsx";
@@ -16,6 +16,8 @@ import { WaitGraph } from "../pictures/wait-graph.tsx";
 type Lock = Output<"locks.overview">["locks"][string] & { readonly name: string };
 
 const MAX_LISTED = 5;
+/** A named session is shown as `session-19@web-1:4711`. */
+const SESSION = /^session-\d+(@[\w.:-]+)?$/;
 const COLUMNS: readonly Column<Lock>[] = [
   ["Lock", ({ name }) => <Name text={name} />],
   ["Mode", ({ type }) => <Badge tone={type === "exclusive" ? "accent" : "plain"}>{type ?? "free"}</Badge>, "end"],
@@ -122,14 +124,14 @@ function Holder({
     // The token keeps a late confirmation from releasing the next holder. Readers share it, so they are named too. An
     // anonymous reader is shown under its node's id, and only that node can identify it.
     const isReader = lock.type === "shared";
-    const holder = !isReader || node !== undefined ? {} : /^session-\d+$/.test(owner) ? { session: owner } : { owner };
+    const holder = !isReader || node !== undefined ? {} : SESSION.test(owner) ? { session: owner } : { owner };
     const through = (isReader ? node?.feed?.caller : undefined) ?? caller;
     const done = await through.call("locks.release", {
       lock_name: lock.name,
       fencing_token: lock.fencing_token ?? undefined,
       ...holder,
     });
-    return `Released the hold of ${visible(done.released_by, 100)}.`;
+    return `Released the hold of ${visible(clientOf(done.released_by), 100)}.`;
   };
   return (
     <>
@@ -145,7 +147,7 @@ function Holder({
         needs="operator"
         isDestructive
         run={release}
-        consequence={`${owner} loses this lock and may keep working. Only a resource that checks fencing tokens is safe from it.`}
+        consequence={`${clientOf(owner)} loses this lock and may keep working. Only a resource that checks fencing tokens is safe from it.`}
       />
     </>
   );

@@ -41,8 +41,8 @@ export function QueuePage({ name: queue }: { name: string }): VNode {
       <QueueFigures history={history} scope="in this queue" />
       <Workers queue={queue} receivers={figures?.receivers} />
       <Settings queue={queue} />
-      <Messages queue={queue} figures={figures} />
       <Schedules queue={queue} />
+      <Messages queue={queue} figures={figures} />
     </>
   );
 }

@@ -1,7 +1,7 @@
 import type { ComponentChildren, VNode } from "preact";
 import { type Reading, useView } from "../data/hooks.ts";
 import type { Member } from "../data/live.ts";
-import { visible } from "../format.ts";
+import { clientOf, visible } from "../format.ts";
 
 export type Tone = "good" | "warn" | "bad" | "accent" | "plain";
 export interface Parent {
@@ -71,7 +71,7 @@ export function Name({ text }: { text: string }): VNode {
 
 /** A client's name wraps instead of being cut, because its end tells the processes of one host apart. */
 export function ClientName({ text }: { text: string }): VNode {
-  return <bdi class="client">{visible(text)}</bdi>;
+  return <bdi class="client" title={visible(text)}>{visible(clientOf(text))}</bdi>;
 }
 
 const SUMMARY_LENGTH = 64;

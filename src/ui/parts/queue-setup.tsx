@@ -148,6 +148,7 @@ const SCHEDULE_COLUMNS: readonly Column<Schedule>[] = [
 export function Schedules({ queue }: { queue: string }): VNode {
   const { caller } = useView();
   const reading = useReading(() => caller.call("schedules.list", { queue }, POLL), [queue], useSlowRevision());
+  if (reading.value?.schedules.length === 0) return <Card title="Schedules" note="This queue has none" />;
   return (
     <Card title="Schedules" note="Ticks are shown in this browser's time zone">
       <Loaded from={reading}>
@@ -156,7 +157,6 @@ export function Schedules({ queue }: { queue: string }): VNode {
             rows={schedules}
             columns={SCHEDULE_COLUMNS}
             keyOf={({ schedule }) => schedule}
-            empty="This queue has no schedule."
           />
         )}
       </Loaded>

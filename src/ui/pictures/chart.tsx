@@ -87,15 +87,24 @@ export function Chart<Point extends { readonly atMs: number }>(props: ChartProps
   );
 }
 
-/** A point stands for the time since the previous one. */
+/** Hatches the marked points, each of which stands for the time since the previous one. */
 function shade(plot: uPlot, shaded: readonly boolean[]): void {
   const { ctx, bbox, data } = plot;
   const edge = (at: number): number => Math.max(bbox.left, Math.round(plot.valToPos(data[0][at] ?? 0, "x", true)));
   ctx.save();
-  ctx.fillStyle = getComputedStyle(plot.root).getPropertyValue("--shade");
+  ctx.beginPath();
   for (const [at, isShaded] of shaded.entries()) {
-    if (isShaded && at > 0) ctx.fillRect(edge(at - 1), bbox.top, edge(at) - edge(at - 1), bbox.height);
+    if (isShaded && at > 0) ctx.rect(edge(at - 1), bbox.top, edge(at) - edge(at - 1), bbox.height);
   }
+  ctx.clip();
+  ctx.beginPath();
+  for (let x = bbox.left - bbox.height; x < bbox.left + bbox.width; x += 8 * devicePixelRatio) {
+    ctx.moveTo(x, bbox.top + bbox.height);
+    ctx.lineTo(x + bbox.height, bbox.top);
+  }
+  ctx.strokeStyle = getComputedStyle(plot.root).getPropertyValue("--shade");
+  ctx.lineWidth = devicePixelRatio;
+  ctx.stroke();
   ctx.restore();
 }
 

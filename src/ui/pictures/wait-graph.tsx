@@ -1,6 +1,6 @@
 import type { VNode } from "preact";
 import type { Output } from "../../client/operations.ts";
-import { plural, visible } from "../format.ts";
+import { clientOf, plural, visible } from "../format.ts";
 import { Empty } from "../parts/layout.tsx";
 import { layOutWaits } from "./wait-layout.ts";
 
@@ -32,7 +32,7 @@ export function WaitGraph({ locks, wait_for_graph: graph }: Output<"locks.overvi
     return (
       <foreignObject key={owner} {...corner(owner)} width={boxWidth} height={HEIGHT}>
         <div class={`owner ${waits ? "warn" : "good"}`} title={visible(`${owner} ${doing}`)}>
-          <b>{visible(owner)}</b>
+          <CutInMiddle text={clientOf(owner)} />
           <span>{visible(doing)}</span>
         </div>
       </foreignObject>
@@ -46,7 +46,7 @@ export function WaitGraph({ locks, wait_for_graph: graph }: Output<"locks.overvi
           width={width}
           height={height}
           role="img"
-          aria-label={edges.map((edge) => edge.map((owner) => visible(owner, 64)).join(" waits for ")).join(". ")}
+          aria-label={edges.map((edge) => edge.map((owner) => visible(clientOf(owner), 64)).join(" waits for ")).join(". ")}
         >
           {edges.map(([waiter, blocker], at) => (
             <path key={at} d={arrow(corner(waiter), corner(blocker))} />
@@ -56,6 +56,17 @@ export function WaitGraph({ locks, wait_for_graph: graph }: Output<"locks.overvi
       </div>
       {omittedEdges > 0 && <p class="muted">Not drawn: at least {plural(omittedEdges, "more wait")}.</p>}
     </>
+  );
+}
+
+/** The end of a client's name has its process id, so that part stays visible. */
+function CutInMiddle({ text }: { text: string }): VNode {
+  const end = /.{0,8}$/su.exec(text)?.index;
+  return (
+    <b>
+      <bdi>{visible(text.slice(0, end))}</bdi>
+      <bdi>{visible(text.slice(end))}</bdi>
+    </b>
   );
 }
 

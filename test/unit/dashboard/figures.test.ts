@@ -4,7 +4,7 @@ import { ratesBetween } from "../../../src/kernel/rates.ts";
 import { SharedSample } from "../../../src/server/telemetry/monitor/shared-sample.ts";
 import { type Observation, Timeline } from "../../../src/server/telemetry/monitor/timeline.ts";
 import { type Figures, quantile } from "../../../src/ui/data/rates.ts";
-import { duration, visible } from "../../../src/ui/format.ts";
+import { clientOf, duration, exact, visible } from "../../../src/ui/format.ts";
 import { layOutWaits, MAX_DRAWN_OWNERS } from "../../../src/ui/pictures/wait-layout.ts";
 
 test("readers share a sample for one interval, or while it is being taken", async () => {
@@ -74,6 +74,12 @@ test("the wait graph follows chains, ends on a cycle of names, and is bounded", 
   expect(new Set([...places.values()].map((place) => JSON.stringify(place))).size).toBe(5);
   const crowd = layOutWaits({ a: Array.from({ length: 100 }, (_, at) => `b${at}`) });
   expect([crowd.places.size, crowd.edges.length + crowd.omittedEdges]).toEqual([MAX_DRAWN_OWNERS, 100]);
+});
+
+test("an owner shows as its client's name, and a setting without rounding", () => {
+  const owners = ["ci/a~b:47~eptkqdg8mfb96qsrclpm-12", "a~b", "eptkqdg8mfb96qsrclpm-1"];
+  expect(owners.map(clientOf)).toEqual(["ci/a~b:47", "a~b", "eptkqdg8mfb96qsrclpm-1"]);
+  expect([0, 1_500, 150_000, 7_200_000].map(exact)).toEqual(["0 ms", "1,500 ms", "150 s", "2 h"]);
 });
 
 test("control characters are spelled out, and shortening keeps an emoji whole", () => {

@@ -10,7 +10,13 @@ import { cleanEnvironment, ProcessCluster } from "../../test/support/cluster/pro
 import { addSampleData } from "../../test/support/telemetry/sample-data.ts";
 import { root } from "./command.ts";
 
-const KEPT = new Set(["cluster-desktop-light", "queues-desktop-dark", "queue-desktop-dark", "locks-desktop-light", "failover-phone-dark"]);
+const KEPT = new Set([
+  "cluster-desktop-light",
+  "queues-desktop-dark",
+  "queue-desktop-dark",
+  "locks-desktop-light",
+  "failover-phone-dark",
+]);
 /** The load runs this long before the page opens, so the charts show the nodes' history. */
 const CHART_MS = 120_000;
 const [folder] = process.argv.slice(2);
@@ -32,7 +38,10 @@ async function photograph(page: Page, subject: string): Promise<void> {
 /** Three named workers share a queue whose load rises and falls. */
 async function serveOrders(load: AsyncDisposableStack, urls: string): Promise<void> {
   for (const name of ["shop-1:4182", "shop-2:3977", "shop-3:4051"]) {
-    load.use(connect(urls, { name })).queue("orders").work(() => Bun.sleep(400), { concurrency: 4 });
+    load
+      .use(connect(urls, { name }))
+      .queue("orders")
+      .work(() => Bun.sleep(400), { concurrency: 4 });
   }
   const shop = load.use(connect(urls));
   await shop.call("schedules.set", { queue: "orders", schedule: "sweep", every: 30, overlap: "skip", data: "sweep" });

@@ -78,14 +78,14 @@ export class Track {
       this.history = "known";
       this.onHistory();
     } catch (error) {
-      this.history = isUnknownOperation(error) ? "known" : "wanted";
+      this.history = isUnsupported(error) ? "known" : "wanted";
     }
   }
 }
 
-/** A node of 0.2.0 keeps no history. */
-export function isUnknownOperation(error: unknown): boolean {
-  return (error as MufakatError).code === "not_found";
+/** The node's release or the cluster's feature level lacks the operation. A node of 0.2.0 keeps no history. */
+export function isUnsupported(error: unknown): boolean {
+  return (error as MufakatError).code === "feature_level";
 }
 
 function spansOf({ uptime_ms: uptimeMs, bounds_ms: bounds, spans }: Output<"node.history">, nowMs: number): Span[] {

@@ -71,7 +71,11 @@ export function Name({ text }: { text: string }): VNode {
 
 /** A client's name wraps instead of being cut, because its end tells the processes of one host apart. */
 export function ClientName({ text }: { text: string }): VNode {
-  return <bdi class="client" title={visible(text)}>{visible(clientOf(text))}</bdi>;
+  return (
+    <bdi class="client" title={visible(text)}>
+      {visible(clientOf(text))}
+    </bdi>
+  );
 }
 
 const SUMMARY_LENGTH = 64;

@@ -1,12 +1,11 @@
 /** The cards of a queue's page that show how it is served: its workers, settings and schedules. */
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
-import type { MufakatError } from "../../client/errors.ts";
 import type { Output } from "../../client/operations.ts";
 import { limits } from "../../kernel/limits.ts";
 import { POLL } from "../data/feed.ts";
 import { useReading, useView } from "../data/hooks.ts";
-import { isUnknownOperation } from "../data/track.ts";
+import { isUnsupported } from "../data/track.ts";
 import { clockTime, count, exact, plural } from "../format.ts";
 import { Badge, Card, ClientName, Empty, Loaded, Name, Payload } from "./layout.tsx";
 import { type Column, Table } from "./table.tsx";
@@ -40,8 +39,8 @@ export function Workers({ queue, receivers }: { queue: string; receivers: number
   const [shown, setShown] = useState(FIRST_WORKERS);
   const reading = useReading(
     () =>
-      caller.call("queues.workers", { queue }, POLL).catch((error: MufakatError) => {
-        if (isUnknownOperation(error) || error.code === "feature_level") return null;
+      caller.call("queues.workers", { queue }, POLL).catch((error: unknown) => {
+        if (isUnsupported(error)) return null;
         throw error;
       }),
     [queue],
@@ -152,13 +151,7 @@ export function Schedules({ queue }: { queue: string }): VNode {
   return (
     <Card title="Schedules" note="Ticks are shown in this browser's time zone">
       <Loaded from={reading}>
-        {({ schedules }) => (
-          <Table
-            rows={schedules}
-            columns={SCHEDULE_COLUMNS}
-            keyOf={({ schedule }) => schedule}
-          />
-        )}
+        {({ schedules }) => <Table rows={schedules} columns={SCHEDULE_COLUMNS} keyOf={({ schedule }) => schedule} />}
       </Loaded>
     </Card>
   );

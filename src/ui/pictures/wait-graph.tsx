@@ -46,7 +46,9 @@ export function WaitGraph({ locks, wait_for_graph: graph }: Output<"locks.overvi
           width={width}
           height={height}
           role="img"
-          aria-label={edges.map((edge) => edge.map((owner) => visible(clientOf(owner), 64)).join(" waits for ")).join(". ")}
+          aria-label={edges
+            .map((edge) => edge.map((owner) => visible(clientOf(owner), 64)).join(" waits for "))
+            .join(". ")}
         >
           {edges.map(([waiter, blocker], at) => (
             <path key={at} d={arrow(corner(waiter), corner(blocker))} />

@@ -132,7 +132,7 @@ describe("the page", () => {
   });
 
   test("charts a node without a history from its opening, and asks it only once", async () => {
-    const { page, poll, hits } = watching(() => Promise.reject(new MufakatError("not_found", "no such operation")));
+    const { page, poll, hits } = watching(() => Promise.reject(new MufakatError("feature_level", "upgrade it")));
     for (let second = 100; second <= 110; second++) await poll(countersAt(second * 1000));
     expect([page.reads, ...hits()]).toEqual([1, 10, 10, 10]);
   });

@@ -16,6 +16,8 @@ export interface Genesis {
   readonly validatorSet: number;
   /** The validators' public keys, indexed by replica id. */
   readonly keys: readonly Uint8Array[];
+  /** The last entry of the ledger that this one continues. */
+  readonly sequenceBefore?: number | undefined;
 }
 
 /** The cryptographic primitives that verification needs. */

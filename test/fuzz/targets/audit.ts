@@ -25,6 +25,7 @@ const genesis = {
   validatorSet: 1,
   nodes: ["node1"],
   addresses: [],
+  operatorKey: new Uint8Array(32),
   keys: [publicKey],
 };
 const time = "2030-01-01T00:00:00.000Z";

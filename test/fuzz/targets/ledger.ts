@@ -127,7 +127,14 @@ function signedLedger() {
     );
   });
   return {
-    genesis: { ...realm, cluster: "orders", nodes: NODES, addresses: [], keys: keys.map(({ publicKey }) => publicKey) },
+    genesis: {
+      ...realm,
+      cluster: "orders",
+      nodes: NODES,
+      addresses: [],
+      operatorKey: new Uint8Array(32),
+      keys: keys.map(({ publicKey }) => publicKey),
+    },
     genesisText: JSON.stringify({ format: 1, cluster_id: realm.clusterId, ...content }),
     certificates,
     others: [[texts.batch(kept[0]!)], { cluster_id: realm.clusterId, evidence: [texts.evidence(evidence)] }],

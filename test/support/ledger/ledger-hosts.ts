@@ -71,7 +71,15 @@ export class LedgerHosts {
     const content = { cluster: "test", validators, operator_key: newEd25519KeyPair().publicKey.toHex() };
     const clusterId = clusterIdOf(content);
     this.genesisFile = { format: 1, cluster_id: clusterId, ...content };
-    this.genesis = { cluster: "test", clusterId, validatorSet: 1, nodes, keys: publicKeys, addresses: nodes };
+    this.genesis = {
+      cluster: "test",
+      clusterId,
+      validatorSet: 1,
+      nodes,
+      keys: publicKeys,
+      addresses: nodes,
+      operatorKey: new Uint8Array(32),
+    };
     this.checks = options.runs === true ? new Ed25519Checks(publicKeys) : new SynchronousChecks(publicKeys);
     for (const [place, nodeId] of nodes.entries()) {
       const peerAddress = { host: "127.0.0.1", port: 1 };

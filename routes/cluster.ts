@@ -1,5 +1,5 @@
 import { parseAccept } from "hono/utils/accept";
-import { clusterStatus, health, nodeStatus, readiness, transferLeadership } from "../src/api/cluster.ts";
+import { clusterStatus, health, nodeStatus, readiness, recordBackup, transferLeadership } from "../src/api/cluster.ts";
 import { downloadBackup, readMetrics } from "../src/api/documents.ts";
 import { addNode, recoverShard, removeNode } from "../src/api/members.ts";
 import type { ApplicationOptions } from "../src/server/application.ts";
@@ -27,6 +27,7 @@ export const nodeRoutes: readonly Route[] = [
 export const clusterRoutes: readonly Route[] = [
   route("GET", "/cluster", clusterStatus),
   route("POST", "/cluster/transfer", transferLeadership),
+  route("POST", "/cluster/backups", recordBackup),
   route("POST", "/cluster/nodes", addNode),
   route("DELETE", "/cluster/nodes/:node", removeNode, ["node_id"]),
   route("POST", "/cluster/shards/:shard/recover", recoverShard, ["shard"]),

@@ -174,6 +174,22 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "A token expires soon."
+      # Backups are expected while a backup token exists, or if there were two in the last week. The time runs from the
+      # last backup, or else from the creation of that token. 26 hours suit a daily backup.
+      - alert: MufakatBackupOverdue
+        expr: >-
+          time() - (
+            max by (job) (mufakat_backup_last_success_timestamp_seconds) > 0
+            or max by (job) (mufakat_backup_expected_since_timestamp_seconds)
+          ) > 26 * 3600
+          and (
+            max by (job) (mufakat_backup_expected_since_timestamp_seconds) != 0
+            or changes((max by (job) (mufakat_backup_last_success_timestamp_seconds) > 0)[7d:10m]) > 0
+          )
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "The cluster has had no verified backup for more than a day."
       - alert: MufakatAccessDenials
         expr: sum by (job, reason) (rate(mufakat_access_denials_total[5m])) > 1
         for: 10m

@@ -1,5 +1,6 @@
 import { z } from "zod";
-import { Consistency, Name } from "./names.ts";
+import { CONTINUITY_LEVEL } from "../kernel/feature-level.ts";
+import { Consistency, integer, Name } from "./names.ts";
 import { operation } from "./operation.ts";
 
 const Nothing = z.strictObject({});
@@ -70,6 +71,8 @@ export const clusterStatus = operation({
         hold: z.int().nullable(),
       })
       .optional(),
+    /** When the newest verified backup was taken, or null if none is recorded. Only with `detail=all`, from level 10. */
+    last_backup_at_ms: z.int().nullable().optional(),
     /** The certificate of `--client-cert`, if one is set. Only with `detail`. */
     client_certificate: z
       .strictObject({
@@ -200,8 +203,9 @@ export const clusterStatus = operation({
     as_of_index: z.int(),
   }),
   errors: ["no_leader", "group_stopped", "disk_full"],
-  // A client reads this before it sends a renewal to another node, so the rate limit spares it.
-  access: { role: "reader", scope: "status", spared: true },
+  // A client reads this before it sends a renewal to another node, so the rate limit spares it. `mufakat backup`
+  // chooses a node by it.
+  access: { role: "reader", scope: "status", spared: true, forBackups: true },
   retry: "read",
   audit: false,
 });
@@ -220,6 +224,19 @@ export const transferLeadership = operation({
   access: { role: "operator", scope: "all" },
   retry: "unsafe",
   audit: ["to", "status", "leader"],
+});
+
+export const recordBackup = operation({
+  name: "cluster.recordBackup",
+  summary: "Record that a backup is verified and stored, for the status and the metrics.",
+  /** Both values are in the backup's head. */
+  input: z.strictObject({ cluster_id: Name, taken_at_ms: integer(1, Number.MAX_SAFE_INTEGER) }),
+  output: z.strictObject({ last_backup_at_ms: z.int() }),
+  errors: ["feature_level", "no_leader", "group_stopped", "disk_full", "outcome_unknown"],
+  access: { role: "operator", scope: "all", spared: true, forBackups: true },
+  retry: { insteadOfKey: "`cluster_id` and `taken_at_ms`" },
+  audit: ["taken_at_ms"],
+  since: CONTINUITY_LEVEL,
 });
 
 export const health = operation({

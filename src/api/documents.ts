@@ -33,7 +33,7 @@ export const downloadBackup = operation({
   output: HttpResponse,
   errors: ["backup_under_way", "backup_failed"],
   // One backup makes several requests to other nodes, so the rate limit spares it.
-  access: { role: "operator", scope: "all", spared: true },
+  access: { role: "operator", scope: "all", spared: true, forBackups: true },
   // A node makes one backup at a time, and keeps it open until the client has read it.
   retry: "unsafe",
   audit: ["group"],

@@ -1,5 +1,5 @@
 import type { z } from "zod";
-import type { AccessRole } from "../kernel/roles.ts";
+import type { RankedRole } from "../kernel/roles.ts";
 import type { ErrorCode } from "./errors.ts";
 
 /**
@@ -53,9 +53,11 @@ export type Subsystem = "locks" | "queues" | "cache" | "ledger";
 /** What a token needs for an operation. */
 export type Access<Fields = never> = Scope<Fields> & {
   /** `none`: the operation needs no token. */
-  readonly role: AccessRole | "none";
+  readonly role: RankedRole | "none";
   /** A higher role that some inputs need. `what` starts the sentence of the refusal. */
-  readonly raised?: { readonly role: AccessRole; readonly what: string; readonly when: (input: Fields) => boolean };
+  readonly raised?: { readonly role: RankedRole; readonly what: string; readonly when: (input: Fields) => boolean };
+  /** A token with the role `backup` may use the operation too. */
+  readonly forBackups?: true;
   /** A token's rate limit does not refuse the operation, or those of its requests that renew or acknowledge. */
   readonly spared?: true | "renewals";
   /** Even a node with `--tokens accept` refuses a request without a token. */

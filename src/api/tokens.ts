@@ -4,7 +4,7 @@ import { ROLES } from "../kernel/roles.ts";
 import { duration, integer, text } from "./names.ts";
 import { operation } from "./operation.ts";
 
-const Role = z.enum(ROLES, { error: "must be reader, writer, operator or admin" });
+const Role = z.enum(ROLES, { error: "must be reader, writer, operator, admin or backup" });
 
 const idError = "must be the 12 hex digits that `mufakat token ls` shows, not the token itself";
 export const TokenId = z.string({ error: idError }).regex(/^[0-9a-f]{12}$/, { error: idError });
@@ -51,9 +51,13 @@ export const createToken = operation({
     .refine((input) => input.role !== "admin" || input.allow === undefined, {
       error: "cannot restrict an admin, which can create any token: use the role operator",
       path: ["allow"],
+    })
+    .refine((input) => input.role !== "backup" || input.allow === undefined, {
+      error: "cannot restrict a backup token, because a backup holds the whole cluster",
+      path: ["allow"],
     }),
   output: TokenFacts.extend({ token: z.string() }),
-  errors: ["no_leader", "group_stopped", "disk_full", "outcome_unknown"],
+  errors: ["feature_level", "no_leader", "group_stopped", "disk_full", "outcome_unknown"],
   access: { role: "admin", scope: "all", alwaysNeedsToken: true },
   retry: "unsafe",
   audit: ["role", "label", "allow", "rate", "id", "expires_at_ms"],

@@ -72,10 +72,11 @@ export class ControlMachine extends ReplicatedMachine<ControlTypes, ControlState
   }
 
   digest(): string {
-    const { roster, access } = this.state;
+    const { roster, access, lastBackupAtMs } = this.state;
     const hash = hashLockState(new Hash(), this.state);
     if (roster.epoch > 0) hash.value(roster);
     if (access.revision > 0) hash.value(access);
+    if (lastBackupAtMs > 0) hash.value(lastBackupAtMs);
     return hash.finish().toString(16).padStart(14, "0");
   }
 
@@ -115,6 +116,11 @@ export class ControlMachine extends ReplicatedMachine<ControlTypes, ControlState
   /** The wall time of the last restore or recovery, or 0. */
   get restoredAtMs(): number {
     return this.state.restoredAtMs;
+  }
+
+  /** The wall time at which the newest verified backup was taken, or 0. */
+  get lastBackupAtMs(): number {
+    return this.state.lastBackupAtMs;
   }
 
   /** Every later token is larger. */

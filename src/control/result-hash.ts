@@ -52,6 +52,9 @@ function noteFields(notes: Transitions, result: ControlResult): void {
     case "accessChanged":
       notes.note(changes.result, result.revision);
       return;
+    case "backupRecorded":
+      notes.note(changes.result, result.lastAtMs);
+      return;
     case "error":
       noteError(notes, result);
       return;
@@ -128,6 +131,7 @@ const resultCodes: Readonly<Record<Exclude<ControlResult["type"], "error">, numb
   cancelled: 10,
   fenceAccepted: 11,
   accessChanged: 12,
+  backupRecorded: 13,
 };
 
 const errorCodes: Readonly<Record<LockError["code"], number>> = {

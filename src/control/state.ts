@@ -23,6 +23,8 @@ export class ControlState extends LockState {
   access: AccessTable = { revision: 0, tokens: [], adopted: [], confirmed: [] };
   /** The members of the cache. */
   roster = emptyRoster;
+  /** The wall time at which the newest verified backup was taken, or 0. */
+  lastBackupAtMs = 0;
 
   protected noteOutcome(ingress: number, sequence: number, result: ControlResult | undefined): void {
     noteResult(this.transitions, ingress, sequence, result);

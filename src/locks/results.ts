@@ -162,4 +162,7 @@ export type LockResult = VariantValue<(typeof lockResults)[number]>;
 export type ResultOf<Type extends LockResult["type"]> = Extract<LockResult, { type: Type }> | LockError;
 
 /** What an ingress's window or a key can hold. The control machine's other parts store their results there too. */
-export type StoredResult = LockResult | { readonly type: "accessChanged"; readonly revision: number };
+export type StoredResult =
+  | LockResult
+  | { readonly type: "accessChanged"; readonly revision: number }
+  | { readonly type: "backupRecorded"; readonly lastAtMs: number };

@@ -49,6 +49,7 @@ export const changes = {
   generation: 38,
   roster: 39,
   access: 40,
+  backup: 41,
 } as const;
 export type Change = (typeof changes)[keyof typeof changes];
 

@@ -1,5 +1,6 @@
 import type { Steps } from "../kernel/steps.ts";
 import { openAccess } from "./access/open.ts";
+import { openLastBackup } from "./backup/last-backup.ts";
 import { type CacheSubsystem, openCache } from "./cache/open.ts";
 import { openCluster } from "./cluster/open.ts";
 import { type LedgerSubsystem, openLedger } from "./ledger/open.ts";
@@ -28,6 +29,7 @@ export class Subsystems {
     const cache = this.add(openCache(context));
     const ledger = this.add(openLedger(context));
     this.add(openAccess(context));
+    this.add(openLastBackup(context));
     const dashboard = this.add(openMonitor(context, cache, ledger.service));
     return { cache, ledger, dashboard };
   }

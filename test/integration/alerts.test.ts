@@ -9,7 +9,7 @@ import { has } from "../support/needs.ts";
 
 const RULES = join(projectRoot, "deploy/monitoring/alerts.yaml");
 const { groups } = Bun.YAML.parse(readFileSync(RULES, "utf8")) as {
-  groups: { rules: { alert: string; labels: { severity: string } }[] }[];
+  groups: { rules: { alert: string; expr: string; labels: { severity: string } }[] }[];
 };
 const rules = groups.flatMap((group) => group.rules);
 
@@ -79,6 +79,12 @@ const scenarios: readonly (readonly [what: string, series: Series, ...alerts: st
   ["a file is new", { certificate_file_unusable: 0, certificate_restart_needed: 1 }, "CertificateNotLoaded"],
   ["a token expires soon", { tokens_expiring: 1 }, "TokenExpiring"],
   ["a token for a few minutes expires", { tokens_expiring: "0x55 1x14" }],
+  ["no backups are wanted", { backup_last_success_timestamp_seconds: 0, backup_expected_since_timestamp_seconds: 0 }],
+  [
+    "a backup token has never worked",
+    { backup_last_success_timestamp_seconds: 0, backup_expected_since_timestamp_seconds: inDays(-2) },
+    "BackupOverdue",
+  ],
   ["requests are denied", { access_denials_total: rising(120) }, "AccessDenials"],
   ["the audit log fails", { audit_failing: 1 }, "AuditFailing"],
   ["audit lines are lost", { audit_failing: 0, audit_lost_total: rising(1) }, "AuditFailing"],
@@ -101,6 +107,41 @@ test("every rule fires in a scenario, and an outage is critical", () => {
   expect(rules).toContainEqual(
     expect.objectContaining({ alert: "MufakatClusterDown", labels: { severity: "critical" } }),
   );
+});
+
+test.if(has("promtool"))("backups are overdue only in a cluster that is meant to have them", async () => {
+  using directory = temporaryDirectory();
+  const { expr } = rules.find(({ alert }) => alert === "MufakatBackupOverdue")!;
+  // These scenarios last longer than the others.
+  const ago = (hours: number): number => (60 - hours) * 3600;
+  const cases: [what: string, last: string, expectedSince: number, isOverdue: boolean][] = [
+    ["no backups are wanted", "0x720", 0, false],
+    ["there was one, by hand", `0x120 ${ago(50)}x600`, 0, false],
+    ["the token is new", "0x720", ago(25), false],
+    ["the token has never worked", "0x720", ago(27), true],
+    ["last night's backup is there", `${ago(25)}x720`, 1, false],
+    ["last night's backup failed", `${ago(27)}x720`, 1, true],
+    ["a new token does not help", `${ago(27)}x720`, ago(1), true],
+    ["backups without a backup token have stopped", `${ago(59)}x300 ${ago(35)}x420`, 0, true],
+  ];
+  const tests = cases.map(([what, last, expectedSince, isOverdue]) => ({
+    interval: "5m",
+    input_series: [
+      ["backup_last_success_timestamp_seconds", last],
+      ["backup_expected_since_timestamp_seconds", `${expectedSince}x720`],
+    ].map((series) => inputOf(series as [string, string])),
+    promql_expr_test: [
+      {
+        expr: `group(${expr}) # ${what}`,
+        eval_time: "60h",
+        exp_samples: isOverdue ? [{ labels: "{}", value: 1 }] : [],
+      },
+    ],
+  }));
+  const file = join(directory.path, "tests.json");
+  writeFileSync(file, JSON.stringify({ evaluation_interval: "60h", tests }));
+  const { code, stdout, stderr } = await runCommand(["promtool", "test", "rules", file], 110_000);
+  expect(code, stdout + stderr).toBe(0);
 });
 
 test.if(has("promtool"))("each scenario fires exactly its alerts", async () => {

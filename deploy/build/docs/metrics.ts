@@ -48,6 +48,7 @@ failed survey the node reports no queues.
     "`step` is `local_hit`, `remote_fill`, `ownership_transfer` or `invalidation_round`. Invalidations are frequent when several nodes write the same keys.",
   ],
   ["Ledger", /^mufakat_ledger/],
+  ["Backups", /^mufakat_backup/, "Every node reports the replicated state, so take the `max`."],
   ["Security", /^mufakat_(access|token|insecure|audit|ca_|certificate|client_certificate|peer_refusals)/],
   [
     "Replication",

@@ -7,6 +7,7 @@ import { queryStatus, type ClusterStatus, memberTarget } from "../support/cluste
 import { usesColour } from "../context.ts";
 import { exitCode } from "../support/exit-code.ts";
 import { jsonText, plain, printable } from "../support/streams/output.ts";
+import { backupText } from "./status/backup.ts";
 import { featureLevelOf, modesText, type NodeModes } from "./status/modes.ts";
 import { type OutsideReport, type TlsReport, tlsText } from "./status/tls.ts";
 import { clientCommand } from "../support/definition/client-command.ts";
@@ -46,10 +47,10 @@ export const statusCommand = clientCommand({
     "Gets the members from one node, then queries each. If a member's client address is not known yet, tries " +
       "its peer port minus 1000. A learner does not vote yet; a leaving node's removal is not yet committed; a " +
       "stopped node serves nothing. Below the table it shows why a node has stopped or is unreachable, the " +
-      "feature level, the modes of TLS and tokens, and the certificates.",
+      "feature level, the modes of TLS and tokens, the certificates, and the last backup.",
   ],
   json:
-    "{cluster_name, cluster_id, leader, feature_level, shards, nodes: [{node_id, address, peer_address, membership, " +
+    "{cluster_name, cluster_id, leader, feature_level, last_backup_at_ms, shards, nodes: [{node_id, address, peer_address, membership, " +
     "reachable, error: {code, message}, role, term, commit_index, applied_index, disk, version, repairing, damaged_snapshots, " +
     "stopped, unreached, security: {peer_tls, client_tls, tokens}, feature_level: {current, supported, hold}, " +
     "tls, client_certificate}]}, with null for unknown values",
@@ -67,6 +68,7 @@ export const statusCommand = clientCommand({
         : statusText(asked, leader, nodes, colour) +
             modesText(nodes) +
             tlsText(nodes, Date.now()) +
+            backupText(asked.last_backup_at_ms, Date.now()) +
             shards.map(shardText).join(""),
     );
     const isServed = leader !== null && nodes.some((node) => node.reachable && node.stopped === null);
@@ -150,7 +152,7 @@ function row(
 }
 
 function statusJson(
-  { cluster_name, cluster_id }: ClusterStatus,
+  { cluster_name, cluster_id, last_backup_at_ms = null }: ClusterStatus,
   leader: string | null,
   nodes: readonly NodeRow[],
   shards: readonly ShardRow[],
@@ -160,6 +162,7 @@ function statusJson(
     cluster_id,
     leader,
     feature_level: featureLevelOf(nodes),
+    last_backup_at_ms,
     nodes,
     ...(shards.length > 0 && { shards }),
   });

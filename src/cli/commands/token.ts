@@ -35,13 +35,13 @@ const createCommand = clientCommand({
   brief: "Create a token and print it once",
   details: [
     "A reader changes nothing. A writer also changes data. An operator also frees the locks of others, purges, " +
-      "transfers leadership and takes backups. An admin also manages nodes and tokens.",
+      "transfers leadership and takes backups. An admin also manages nodes and tokens. A backup token only takes backups.",
     "To replace a service's token, create one with the same label, role and grants: the service keeps its locks.",
   ],
   json: "{token, id, label, role, allow, rate, created_at_ms, expires_at_ms}",
   flags: {
     role: requiredFlag(
-      "reader, writer, operator or admin",
+      "reader, writer, operator, admin or backup",
       "ROLE",
       (input) => fieldParser("--role", shape.role)(input) as AccessRole,
     ),

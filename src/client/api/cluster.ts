@@ -43,6 +43,7 @@ export interface ClusterOperations {
       queue_replicas?: number;
       security?: { peer_tls: string; client_tls: string; tokens: string };
       feature_level?: { current: number; supported: number; hold: number | null };
+      last_backup_at_ms?: number | null;
       client_certificate?: { expires_at_ms: number; needs_restart: boolean; renew_at_ms?: number; problem?: string };
       tls_port_offset?: number;
       tls?: {
@@ -97,6 +98,11 @@ export interface ClusterOperations {
     input: { to?: string | undefined };
     output: { status: "transferred" | "unchanged"; leader: string; term: number };
   };
+  /** Record that a backup is verified and stored, for the status and the metrics. */
+  "cluster.recordBackup": {
+    input: { cluster_id: string; taken_at_ms: number };
+    output: { last_backup_at_ms: number };
+  };
   /** Add a node as a learner, which becomes a voter once it has caught up, or replace a node that lost its data. */
   "cluster.add": {
     input: {
@@ -128,7 +134,7 @@ export interface ClusterOperations {
   /** Create a bearer token. Only this reply shows it. */
   "tokens.create": {
     input: {
-      role: "reader" | "writer" | "operator" | "admin";
+      role: "reader" | "writer" | "operator" | "admin" | "backup";
       label?: string | undefined;
       allow?: readonly string[] | undefined;
       /** In seconds. */
@@ -138,7 +144,7 @@ export interface ClusterOperations {
     output: {
       id: string;
       label: string;
-      role: "reader" | "writer" | "operator" | "admin";
+      role: "reader" | "writer" | "operator" | "admin" | "backup";
       allow: readonly string[] | null;
       rate: number | null;
       created_at_ms: number;
@@ -153,7 +159,7 @@ export interface ClusterOperations {
       tokens: readonly {
         id: string;
         label: string;
-        role: "reader" | "writer" | "operator" | "admin";
+        role: "reader" | "writer" | "operator" | "admin" | "backup";
         allow: readonly string[] | null;
         rate: number | null;
         created_at_ms: number;
@@ -187,6 +193,7 @@ export interface ClusterOperations {
         queue_replicas?: number;
         security?: { peer_tls: string; client_tls: string; tokens: string };
         feature_level?: { current: number; supported: number; hold: number | null };
+        last_backup_at_ms?: number | null;
         client_certificate?: { expires_at_ms: number; needs_restart: boolean; renew_at_ms?: number; problem?: string };
         tls_port_offset?: number;
         tls?: {
@@ -363,6 +370,7 @@ export const clusterRoutes: Record<keyof ClusterOperations, Route> = {
   "node.readiness": { method: "GET", path: "/readyz", isRead: true },
   "cluster.status": { method: "GET", path: "/cluster", isRead: true },
   "cluster.transfer": { method: "POST", path: "/cluster/transfer" },
+  "cluster.recordBackup": { method: "POST", path: "/cluster/backups" },
   "cluster.add": { method: "POST", path: "/cluster/nodes" },
   "cluster.remove": { method: "DELETE", path: "/cluster/nodes/{node_id}" },
   "cluster.recoverShard": { method: "POST", path: "/cluster/shards/{shard}/recover" },

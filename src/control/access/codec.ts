@@ -1,4 +1,5 @@
 import { demand } from "../../kernel/bytes.ts";
+import { CONTINUITY_LEVEL } from "../../kernel/feature-level.ts";
 import { limits } from "../../kernel/limits.ts";
 import { ROLES } from "../../kernel/roles.ts";
 import {
@@ -9,7 +10,7 @@ import {
   type Steps,
   writeList,
 } from "../../kernel/snapshot-blocks.ts";
-import { type Field, list, oneOf, positive, struct, text, upTo, varint } from "../../machine/fields.ts";
+import { checked, type Field, list, oneOf, positive, struct, text, upTo, varint } from "../../machine/fields.ts";
 import { union, variant } from "../../machine/variants.ts";
 import type { AccessChange, AccessTable, AccessToken } from "./table.ts";
 
@@ -17,7 +18,7 @@ import type { AccessChange, AccessTable, AccessToken } from "./table.ts";
 export const MAX_TIME_MS = 8.64e15;
 
 const id = text(12, 12);
-const wallMs = upTo(MAX_TIME_MS);
+export const wallMs = upTo(MAX_TIME_MS);
 
 const token: Field<AccessToken> = struct({
   id,
@@ -34,10 +35,21 @@ export const { write: writeAccessToken, read: readAccessToken } = token;
 
 const tag = "kind";
 
+/** Earlier releases cannot decode the role `backup`, so the codes that they know must refuse it (rule R7). */
+const rankedToken = checked(token, ({ role }) => role !== "backup", "a backup token has a code of its own");
+
 export const accessChange: Field<AccessChange> = union(
   [
-    variant({ tag, type: "create", code: 0, fields: { token } }),
-    variant({ tag, type: "adopt", code: 1, fields: { token } }),
+    variant({
+      tag,
+      type: "create",
+      code: 4,
+      since: CONTINUITY_LEVEL,
+      fields: { token },
+      when: (change) => change.token.role === "backup",
+    }),
+    variant({ tag, type: "create", code: 0, fields: { token: rankedToken } }),
+    variant({ tag, type: "adopt", code: 1, fields: { token: rankedToken } }),
     variant({ tag, type: "revoke", code: 2, fields: { id } }),
     variant({ tag, type: "confirm", code: 3, fields: { revision: varint } }),
   ],

@@ -1,3 +1,5 @@
+import { CONTINUITY_LEVEL } from "../../kernel/feature-level.ts";
+import { clusterLevel } from "../cluster/level-gate.ts";
 import type { NodeContext, Subsystem } from "../subsystem.ts";
 import { accessMetrics } from "./metrics.ts";
 import { tokenOperations } from "./operations.ts";
@@ -6,10 +8,11 @@ import { tokenOperations } from "./operations.ts";
 const TICK_MS = 100;
 
 /** Bearer tokens. */
-export function openAccess({ gate }: NodeContext): Subsystem {
+export function openAccess(context: NodeContext): Subsystem {
+  const { gate } = context;
   const timer = gate && setInterval(() => gate.tick(), TICK_MS);
   return {
-    handlers: (register) => tokenOperations(register, gate?.store),
+    handlers: (register) => tokenOperations(register, gate?.store, clusterLevel(context, CONTINUITY_LEVEL)),
     metrics: gate && accessMetrics(gate),
     close: () => clearInterval(timer),
   };

@@ -1,5 +1,5 @@
 import type { Subsystem } from "../../api/operation.ts";
-import { type AccessRole, ROLES } from "../../kernel/roles.ts";
+import { RANKED_ROLES, type RankedRole } from "../../kernel/roles.ts";
 import type { AccessToken } from "../../control/access/table.ts";
 import { TokenShare } from "./token-share.ts";
 
@@ -31,8 +31,9 @@ export class Rights {
     }
   }
 
-  hasRole(role: AccessRole): boolean {
-    return ROLES.indexOf(this.token.role) >= ROLES.indexOf(role);
+  hasRole(role: RankedRole): boolean {
+    const own = this.token.role;
+    return own !== "backup" && RANKED_ROLES.indexOf(own) >= RANKED_ROLES.indexOf(role);
   }
 
   /** The granted names, sorted and without overlap. */

@@ -115,6 +115,8 @@ export interface LockStateReader {
   readonly featureLevel: number;
   /** The wall time of the last restore or recovery, or 0. */
   readonly restoredAtMs: number;
+  /** The wall time at which the newest verified backup was taken, or 0. */
+  readonly lastBackupAtMs: number;
   readonly locks: Omit<LockReader, "observe" | "isClaimedBy">;
 }
 

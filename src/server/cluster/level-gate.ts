@@ -1,4 +1,5 @@
 import { ApiError } from "../../api/errors.ts";
+import type { NodeContext } from "../subsystem.ts";
 
 /** What a node knows about one feature level of a group. */
 export interface LevelSource {
@@ -48,4 +49,14 @@ export class LevelGate {
       await new Promise((resolve) => setTimeout(resolve, POLL_MS));
     }
   }
+}
+
+/** Passes once every node has the level, which the control group's own level proves (rule R7). */
+export function clusterLevel({ engine, groups, group }: NodeContext, level: number): LevelGate {
+  const isKnown = (): boolean => groups.control.machine.featureLevel >= level;
+  return new LevelGate({
+    isKnown,
+    confirm: () => group.readBarrier().then(isKnown),
+    isBlocked: () => engine.features.hasNodeBelow(level),
+  });
 }

@@ -2,6 +2,7 @@ import { clusterStatus, health, nodeStatus, readiness, transferLeadership } from
 import { ApiError } from "../../api/errors.ts";
 import type { TransferResult } from "../../engine/consensus/transfers.ts";
 import { unreachable } from "../../kernel/assert.ts";
+import { CONTINUITY_LEVEL } from "../../kernel/feature-level.ts";
 import { NO_SECURITY } from "../configuration.ts";
 import type { ControlGroup, GroupStatus, NodeStatus, RemnantStatus } from "./control-group.ts";
 import { incarnationsOf } from "./incarnations.ts";
@@ -36,7 +37,7 @@ export function clusterOperations(register: Register, group: ControlGroup): void
     // Unlike `readIndex`, allow local reads on a stopped group: membership does not depend on the applied state.
     const index = consistency === "local" ? group.state.appliedIndex : await group.readBarrier();
     const status = group.status();
-    const details = detail && (detail === "all" ? allView(status) : fullView(status));
+    const details = detail && (detail === "all" ? allView(status, group.state.lastBackupAtMs) : fullView(status));
     return { ...clusterView(status), ...details, as_of_index: index };
   });
 
@@ -139,7 +140,7 @@ function fullView({ clientPort, tls }: NodeStatus) {
 }
 
 /** Its callers ignore unknown fields, so any release may add some. */
-function allView(status: NodeStatus) {
+function allView(status: NodeStatus, lastBackupAtMs: number) {
   const { clientPort, tls, security, featureLevel, supportedLevel = featureLevel, holdLevel = null } = status;
   const { peerTls, clientTls, tokens } = security ?? NO_SECURITY;
   const outside = clientPort?.outside;
@@ -148,6 +149,7 @@ function allView(status: NodeStatus) {
     incarnations: incarnationsOf(status),
     security: { peer_tls: peerTls, client_tls: clientTls, tokens },
     feature_level: { current: featureLevel, supported: supportedLevel, hold: holdLevel },
+    ...(featureLevel >= CONTINUITY_LEVEL && { last_backup_at_ms: lastBackupAtMs === 0 ? null : lastBackupAtMs }),
     ...(outside && {
       client_certificate: { ...outsideView(outside), renew_at_ms: outside.renewAtMs, problem: outside.problem },
     }),

@@ -1,7 +1,7 @@
 import { WORKER_LEVEL } from "../../kernel/feature-level.ts";
 import type { Steps } from "../../kernel/steps.ts";
 import { shardDefinitions } from "../cluster/hosted-groups.ts";
-import { LevelGate } from "../cluster/level-gate.ts";
+import { clusterLevel } from "../cluster/level-gate.ts";
 import { DEFAULT_METRICS_QUEUES } from "../configuration.ts";
 import type { NodeContext, Subsystem } from "../subsystem.ts";
 import { QueueShards } from "./embedded/shard-machines.ts";
@@ -38,16 +38,6 @@ export function* openQueues(context: NodeContext): Steps<Subsystem> {
     refuse: () => queues?.close(),
     close: () => shards.close(),
   };
-}
-
-/** Passes once every node has the level, which the control group's own level proves (rule R7). */
-function clusterLevel({ engine, groups, group }: NodeContext, level: number): LevelGate {
-  const isKnown = (): boolean => groups.control.machine.featureLevel >= level;
-  return new LevelGate({
-    isKnown,
-    confirm: () => group.readBarrier().then(isKnown),
-    isBlocked: () => engine.features.hasNodeBelow(level),
-  });
 }
 
 /** Loads one shard's newest state per step. */

@@ -233,6 +233,7 @@ export class LockJudge {
       case "acquirePermits":
       case "fence":
       case "access":
+      case "recordBackup":
         return;
     }
   }

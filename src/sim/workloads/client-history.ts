@@ -146,6 +146,7 @@ function requestOf(
     case "releasePermits":
       return { type: "releasePermits", semaphore: command.semaphore, ...meant(command) };
     case "access":
+    case "recordBackup":
     case "registerIngress":
     case "cancel":
     // Already split by `apart`.
@@ -196,6 +197,7 @@ function answerOf(command: ControlCommand, result: ControlResult): ClientAnswer 
     case "cancelled":
       return { type: "nothing" };
     case "accessChanged":
+    case "backupRecorded":
     case "registered":
     case "grantedAll":
       return undefined;

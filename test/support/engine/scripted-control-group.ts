@@ -163,6 +163,7 @@ export class ScriptedControlGroup implements ControlGroup {
   readonly state = {
     appliedIndex: 43,
     restoredAtMs: 0,
+    lastBackupAtMs: 0,
     featureLevel: FEATURE_LEVEL,
     locks: {
       counts: { locks: 1, semaphores: 6, holds: 2, waiters: 3, sessions: 4, fences: 5 },
@@ -233,6 +234,8 @@ function granted(command: ControlCommand): ControlResult {
       return { type: "sessionOpened", session: command.session, name: "session-1", expiresInMs: command.ttlMs };
     case "closeSession":
       return { type: "sessionClosed", released: ["x"], releasedSemaphores: ["s"] };
+    case "recordBackup":
+      return { type: "backupRecorded", lastAtMs: command.takenAtMs };
     case "access":
       return { type: "accessChanged", revision: 1 };
     case "fence":

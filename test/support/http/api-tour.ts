@@ -126,6 +126,10 @@ const stops: readonly (readonly [string, (earlier: Outputs) => Example["input"]]
   ["ledger.evidence", () => ({})],
   ["ledger.misbehave", () => ({ behavior_type: "none" })],
   ["cluster.status", () => ({})],
+  [
+    "cluster.recordBackup",
+    (earlier) => ({ cluster_id: text(earlier["cluster.status"], "cluster_id"), taken_at_ms: Date.now() }),
+  ],
   ["tokens.create", () => ({ role: "writer", label: "billing", allow: ["locks:billing.*"], expires: 7_776_000 })],
   ["tokens.list", () => ({})],
   ["tokens.revoke", (earlier) => ({ id: text(earlier["tokens.create"], "id") })],

@@ -46,7 +46,20 @@ test("a reader can use no route that changes anything", async () => {
   expect(await node.status(reader, "GET /locks")).toBe(200);
 });
 
+test("a backup token can use only the routes that a backup needs", async () => {
+  const token = await node.token("backup");
+  const allowed: string[] = [];
+  for (const line of everyRoute()) {
+    if ((await node.status(undefined, line)) === 401 && (await node.status(token, line)) !== 403) allowed.push(line);
+  }
+  expect(new Set(allowed.map((line) => line.replace("/v1", "")))).toEqual(
+    new Set(["GET /cluster", "GET /cluster/backup", "POST /cluster/backups"]),
+  );
+  expect(await node.status(node.first.text, "POST /tokens", { role: "backup", allow: ["locks:a"] })).toBe(400);
+});
+
 test.each([
+  ["POST /cluster/backups", "writer", "operator"],
   ["POST /queue/q/purge", "writer", "operator"],
   ["DELETE /queue/q/messages/1", "writer", "operator"],
   ["POST /cluster/transfer", "writer", "operator"],

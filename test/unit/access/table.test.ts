@@ -57,6 +57,27 @@ test("below level 7 a token command is undecodable, and snapshots keep format 1 
   expect(machines.map((machine) => Buffer.concat([...machine.snapshot()]).readUInt32LE(8))).toEqual([1, 1, 2]);
 });
 
+test("a backup token and the time of a backup need level 10, and survive a snapshot", () => {
+  const backupToken = { ...token, role: "backup" } as const;
+  const [held, raised] = [9, 10].map((level) => {
+    const machine = machineAfter(level, { kind: "create", token: backupToken });
+    submit(machine, { type: "recordBackup", takenAtMs: 5, nowMs: 6 });
+    return machine;
+  });
+  expect([held!.undecodable, Buffer.concat([...held!.snapshot()]).readUInt32LE(8)]).toEqual([2, 3]);
+  expect(restored(raised!).access.table.tokens).toEqual([backupToken]);
+  expect(restored(raised!).lastBackupAtMs).toBe(5);
+});
+
+test("an older backup does not lower the time of the last one, unless that came from a wrong clock", () => {
+  const machine = machineAfter(10);
+  const record = (takenAtMs: number, nowMs: number): number => {
+    submit(machine, { type: "recordBackup", takenAtMs, nowMs });
+    return machine.lastBackupAtMs;
+  };
+  expect([record(50, 60), record(40, 70), record(9_000, 9_000), record(80, 90)]).toEqual([50, 50, 9_000, 80]);
+});
+
 test("an adopted token does not return after its revocation, a snapshot or a restore", () => {
   const machine = restored(machineAfter(7, { kind: "adopt", token }, { kind: "revoke", id: token.id }));
   machine.access.replaceTokens(tokenOf(1));

@@ -1,6 +1,6 @@
 import { afterEach, describe, expect, test } from "bun:test";
 import { InvariantError } from "../../../src/kernel/assert.ts";
-import { CLIENT_LEVEL, encodeFeatureLevel } from "../../../src/kernel/feature-level.ts";
+import { CLIENT_LEVEL, CONTINUITY_LEVEL, encodeFeatureLevel } from "../../../src/kernel/feature-level.ts";
 import { limits } from "../../../src/kernel/limits.ts";
 import { ControlMachine } from "../../../src/control/control-machine.ts";
 import { SESSION_EXPIRED } from "../../../src/locks/operations.ts";
@@ -117,7 +117,7 @@ describe("the state hash", () => {
     const places = new Map<Change, number>();
     const noted = notedBy(() => void new Replica(log));
     for (const [place, change] of noted.entries()) places.set(change, place);
-    const byNoEntryHere = ["undecodable", "generation", "access"];
+    const byNoEntryHere = ["undecodable", "generation", "access", "backup"];
     const missing = Object.entries(changes).filter(
       ([name, change]) => !byNoEntryHere.includes(name) && !places.has(change),
     );
@@ -233,12 +233,14 @@ const kinds: Readonly<
     },
     notes: ["access"],
   },
+  recordBackup: { command: { type: "recordBackup", takenAtMs: 1, nowMs: 2 }, notes: ["backup"] },
 };
 
 describe.each(Object.entries(kinds))("%s", (type, { command, notes, before = [] }) => {
   const prepared = (): Harness => {
     const harness = new Harness();
     if (type === "access") harness.entry("feature", encodeFeatureLevel(CLIENT_LEVEL));
+    if (type === "recordBackup") harness.entry("feature", encodeFeatureLevel(CONTINUITY_LEVEL));
     for (const earlier of before) harness.run(earlier);
     return harness;
   };

@@ -97,6 +97,7 @@ function requestOf(command: Command): { readonly operation: string; readonly inp
     case "fence":
       return { operation: "fences.check", input: { resource: command.resource, token: command.token } };
     case "access":
+    case "recordBackup":
     case "registerIngress":
     case "cancel":
       // Only nodes issue these commands.
@@ -196,6 +197,7 @@ function outputOf(command: Command, result: Exclude<Result, { type: "error" }>):
     case "fenceAccepted":
       return { accepted: true, highest: result.highest };
     case "accessChanged":
+    case "backupRecorded":
     case "registered":
     case "cancelled":
       return {};

@@ -13,6 +13,7 @@ import {
   queueOverview,
 } from "../../../api/monitor.ts";
 import { listQueues } from "../../../api/queues/views.ts";
+import { assert } from "../../../kernel/assert.ts";
 import { limits } from "../../../kernel/limits.ts";
 import type { Monitor } from "./monitor.ts";
 import { SharedSample } from "./shared-sample.ts";
@@ -63,6 +64,7 @@ export function monitorOperations(register: Register, run: Run, nodeId: string, 
   register(ownRights, async (_, { requester }) => {
     if (requester?.rights === undefined) return { token: null };
     const { label, role, allow } = requester.rights.token;
+    assert(role !== "backup", "the gate refuses a backup token here");
     return { token: { label, role, allow: requester.rights.isRestricted ? allow : null } };
   });
 }

@@ -145,8 +145,10 @@ export const limits = {
   /** Cached keys that the metrics show as JSON, the most recently used first. */
   maxShownLines: 128,
 
-  /** Ledger validators, which the genesis file fixes. */
+  /** Ledger validators in one set. */
   maxValidators: 10,
+  /** Validator sets under one genesis. A receipt carries a proof of every change before it. */
+  maxValidatorSets: 256,
   /** One operation of the ledger, in bytes. */
   maxLedgerOperationBytes: 64 * 1024,
   /** A client's name in the ledger, in bytes of UTF-8. */

@@ -1,5 +1,5 @@
-import { utf8Length, writeUtf8 } from "../kernel/utf8.ts";
 import type { LedgerProgram } from "./ledger.ts";
+import { bytesOf } from "./validator-sets.ts";
 
 /**
  * The append-only program: its result certifies an entry's position and time. It accepts any bytes. Honest nodes admit
@@ -8,9 +8,3 @@ import type { LedgerProgram } from "./ledger.ts";
 export const appendProgram: LedgerProgram = {
   apply: (_operation, { sequence, timeMs }) => bytesOf(`{"appended":${sequence},"time_ms":${timeMs}}`),
 };
-
-function bytesOf(text: string): Uint8Array {
-  const bytes = new Uint8Array(utf8Length(text));
-  writeUtf8(bytes, 0, text);
-  return bytes;
-}

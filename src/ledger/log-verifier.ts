@@ -2,6 +2,7 @@ import { merkleRoot } from "../kernel/merkle.ts";
 import type { CommitCertificate, ExecutedCertificate, Batch } from "../pbft/types.ts";
 import { batchLeaf, type LedgerEntry, resultLeaf } from "./entries.ts";
 import { HistoryTree } from "./history-tree.ts";
+import type { ValidatorSet } from "./validator-sets.ts";
 import type { Verification, Verifier } from "./verify.ts";
 
 /** One batch of an exported log. */
@@ -9,7 +10,7 @@ export interface LoggedBatch {
   readonly commit: CommitCertificate;
   readonly body: Batch;
   readonly results: readonly LedgerEntry[];
-  /** Required only for the last batch, because it covers all earlier ones. */
+  /** Required only for the last batch of the log and of each validator set, because it covers all earlier ones. */
   readonly executed: ExecutedCertificate | undefined;
 }
 
@@ -29,16 +30,20 @@ export type LogFlaw =
  * hash covers all earlier batches, so not every batch needs an executed certificate.
  */
 export class LogVerifier {
-  /** Number of entries so far. */
-  entries = 0;
+  /** The sequence number of the last entry so far. */
+  entries: number;
+  /** The validator sets so far. The last one orders the next batch. */
+  readonly sets: ValidatorSet[];
   private readonly history: HistoryTree;
   private covered = 0;
 
   constructor(
-    private readonly verifier: Verifier,
+    private verifier: Verifier,
     private readonly verification: Verification,
   ) {
     this.history = new HistoryTree(verification.sha256);
+    this.entries = verifier.genesis.sequenceBefore ?? 0;
+    this.sets = [verifier.set];
   }
 
   /** @returns undefined if no flaw is detectable yet */
@@ -49,16 +54,24 @@ export class LogVerifier {
     if (!this.verifier.isCommitted(commit)) return "not_committed";
     if (!body.bundles.every((bundle) => this.verifier.isAskedFor(bundle))) return "not_asked";
     const leaves: Uint8Array[] = [];
+    let next: Verifier | undefined;
     for (const { sequence, bundle, request: place, result } of results) {
-      const request = body.bundles[bundle]?.leaves[place];
-      if (request === undefined || sequence !== this.entries + leaves.length + 1) return "other_result";
-      leaves.push(resultLeaf(sha256, sequence, request, result));
+      const [leaf, request] = [body.bundles[bundle]?.leaves[place], body.bundles[bundle]?.requests[place]];
+      if (leaf === undefined || request === undefined || sequence !== this.entries + leaves.length + 1)
+        return "other_result";
+      leaves.push(resultLeaf(sha256, sequence, leaf, result));
+      next ??= this.verifier.successor({ sequence, request, result, timeMs: body.header.timeMs, commit });
     }
     const resultRoot = merkleRoot(sha256, leaves).toHex();
     const summary = { batch, digest: body.digest, resultRoot, firstSequence: this.entries + 1, entries: leaves.length };
     this.history.append(batchLeaf(sha256, summary));
     this.entries += leaves.length;
-    return executed === undefined ? undefined : this.cover(executed);
+    if (executed === undefined) return next === undefined ? undefined : "not_executed";
+    const flaw = this.cover(executed);
+    if (flaw !== undefined || next === undefined) return flaw;
+    this.verifier = next;
+    this.sets.push(next.set);
+    return undefined;
   }
 
   private cover(executed: ExecutedCertificate): LogFlaw | undefined {

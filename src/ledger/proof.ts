@@ -34,8 +34,10 @@ export interface EntryProof {
   readonly inResults: InclusionProof;
   readonly inHistory: InclusionProof;
   readonly commit: CommitCertificate;
-  /** Certifies this batch or a later one. */
+  /** Certifies this batch or a later one of the same validator set. */
   readonly executed: ExecutedCertificate;
+  /** Proves each change of validators before this batch, oldest first. Absent in the first set, and in these proofs. */
+  readonly changes?: readonly EntryProof[] | undefined;
 }
 
 /** Builds proofs for the entries of one batch, and caches its Merkle trees. */

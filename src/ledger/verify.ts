@@ -9,6 +9,7 @@ import type { Bundle, CommitCertificate, Evidence, ExecutedCertificate } from ".
 import { Validators } from "../pbft/validators.ts";
 import { batchLeaf, resultLeaf } from "./entries.ts";
 import type { EntryProof, InclusionProof } from "./proof.ts";
+import { changeIn, changeResult, firstSet, type ValidatorSet } from "./validator-sets.ts";
 
 /** The root of trust, from the genesis file (rule P6). */
 export interface Genesis {
@@ -16,6 +17,9 @@ export interface Genesis {
   readonly validatorSet: number;
   /** The validators' public keys, indexed by replica id. */
   readonly keys: readonly Uint8Array[];
+  readonly nodes?: readonly string[];
+  /** Signs changes of validators. Without it, no change is valid. */
+  readonly operatorKey?: Uint8Array | undefined;
   /** The last entry of the ledger that this one continues. */
   readonly sequenceBefore?: number | undefined;
 }
@@ -35,26 +39,59 @@ export type Flaw =
   | "not_asked"
   /** The Merkle path does not lead to the signed digest. */
   | "other_request"
-  | "other_result";
+  | "other_result"
+  /** The changes do not lead from the genesis file to the set that ordered the batch. */
+  | "other_validators";
 
-/** Verifies proofs, certificates and evidence against the keys in the genesis file. */
+/** An entry, as far as it can change the validators. */
+export type ChangeEntry = Pick<EntryProof, "sequence" | "request" | "result" | "timeMs" | "commit">;
+
+/** Verifies proofs, certificates and evidence against the keys of one validator set, by default the genesis file's. */
 export class Verifier {
   private readonly certificates: Certificates;
   private readonly required: RequiredSignatures;
 
   constructor(
-    private readonly genesis: Genesis,
+    readonly genesis: Genesis,
     private readonly verification: Verification,
+    readonly set: ValidatorSet = {
+      ...firstSet({ nodes: genesis.nodes ?? [], keys: genesis.keys }),
+      number: genesis.validatorSet,
+    },
   ) {
-    const validators = new Validators(genesis.keys.length);
+    const validators = new Validators(set.keys.length);
+    const realm = { clusterId: genesis.clusterId, validatorSet: set.number };
     this.certificates = new Certificates(validators);
-    this.required = new RequiredSignatures(genesis, validators, verification.sha256);
+    this.required = new RequiredSignatures(realm, validators, verification.sha256);
   }
 
   /** @returns undefined if the proof is valid */
   flawOf(proof: EntryProof): Flaw | undefined {
+    const verifier = this.after(proof.changes ?? []);
+    return verifier === undefined ? "other_validators" : verifier.flawInSet(proof);
+  }
+
+  /** Follows a chain of changes. @returns the verifier of the last set, or undefined if a link is invalid */
+  after(changes: readonly EntryProof[]): Verifier | undefined {
+    return changes.reduce<Verifier | undefined>((verifier, link) => {
+      return verifier?.flawInSet(link) === undefined ? verifier?.successor(link) : undefined;
+    }, this);
+  }
+
+  /** The verifier of the next set, if the entry is a change that took effect. The entry itself must be proven. */
+  successor({ sequence, request, result, timeMs, commit }: ChangeEntry): Verifier | undefined {
+    const change = changeIn(request, this.genesis.operatorKey);
+    const number = this.set.number + 1;
+    if (change?.replaces !== this.set.number || result.toHex() !== changeResult(number).toHex()) return undefined;
+    const { nodes, keys } = change;
+    const set = { number, nodes, keys, start: commit.batch, change: sequence, sinceMs: timeMs };
+    return new Verifier(this.genesis, this.verification, set);
+  }
+
+  private flawInSet(proof: EntryProof): Flaw | undefined {
     const { sha256 } = this.verification;
     const { request, commit, executed, inBundle, inBatch } = proof;
+    if (this.set.start > 0 && commit.batch <= this.set.start) return "other_validators";
     if (!this.isCommitted(commit)) return "not_committed";
     if (!this.isExecuted(executed)) return "not_executed";
     if (!this.isAsked(proof)) return "not_asked";
@@ -111,7 +148,7 @@ export class Verifier {
 
   private areValid(checks: readonly SignatureCheck[]): boolean {
     return checks.every(({ signer, bytes, signature }) => {
-      const key = typeof signer === "number" ? this.genesis.keys[signer] : signer;
+      const key = typeof signer === "number" ? this.set.keys[signer] : signer;
       return key !== undefined && this.verification.isSigned(key, bytes, signature);
     });
   }

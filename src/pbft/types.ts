@@ -6,7 +6,7 @@ import type { Digest } from "../kernel/digest.ts";
  * (rule P9).
  */
 
-/** A replica's index among the validators of the genesis file: 0…n−1, as in the papers. */
+/** A replica's index in its validator set: 0…n−1, as in the papers. */
 export type ReplicaId = number;
 
 /** One replica's signature on the enclosing statement. */
@@ -172,6 +172,8 @@ export interface Status {
 export interface Evidence {
   readonly first: SignedVote;
   readonly second: SignedVote;
+  /** The number of the validator set in which the votes were signed, if that is an earlier one. */
+  readonly set?: number;
 }
 
 export type Message =

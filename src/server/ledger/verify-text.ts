@@ -194,6 +194,8 @@ function flawOfEntry(flaw: Flaw): string {
       return "is not the text that the validators signed: it was changed afterwards";
     case "other_result":
       return "does not have the position or result that the validators signed: its text was changed afterwards";
+    case "other_validators":
+      return "has changes of validators that do not follow from this genesis file: its text was changed";
     default:
       return unreachable(flaw);
   }

@@ -22,11 +22,13 @@ const inCluster = /\.[^.]+\.svc(\.cluster\.local)?$/;
  * sends its own name. `Origin` must match and `Sec-Fetch-Site` must not be cross-site, because a simple POST or a GET
  * with side effects needs no CORS preflight.
  *
- * @param allowedHosts host names without port, in addition to IP literals and `localhost`
+ * @param allowedHosts host names without port, in addition to IP literals and `localhost`. They are read again
+ *   before a refusal, because a renewed certificate may add some.
  * @param isExempt admits a request from another origin. Its `Host` is still checked.
  */
-export function createGuard(allowedHosts: readonly string[], isExempt?: (request: Request) => boolean): Guard {
-  const names = new Set(allowedHosts.map(plainName));
+export function createGuard(allowedHosts: Iterable<string>, isExempt?: (request: Request) => boolean): Guard {
+  const readNames = (): Set<string> => new Set(Array.from(allowedHosts, plainName));
+  let names = readNames();
   // Nearly all requests use the same host.
   let lastGoodHost: string | undefined;
   return (request, needsHost = true) => {
@@ -34,6 +36,7 @@ export function createGuard(allowedHosts: readonly string[], isExempt?: (request
     const host = headers.get("host") ?? hostOf(request.url);
     // Browsers always send `Host`, so a request without it does not come from a page.
     if (host !== lastGoodHost && (needsHost || host !== "")) {
+      if (!isOurs(host, names)) names = readNames();
       if (!isOurs(host, names)) throw foreignHost(host);
       lastGoodHost = host;
     }

@@ -95,7 +95,7 @@ export const clusterStatus = operation({
         /** When the warnings about each expiry begin. Only with `detail=all`. */
         renew_at_ms: z.int().optional(),
         ca_renew_at_ms: z.int().optional(),
-        /** The client port presents a replaced certificate until the node restarts. */
+        /** The client port could not change to the renewed certificate. */
         needs_restart: z.boolean(),
         /** Why the node could not load its changed certificate file. */
         problem: z.string().optional(),

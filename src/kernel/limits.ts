@@ -234,6 +234,8 @@ export const limits = {
   maxStallMs: 10_000,
   /** A connection is closed after this long without a frame or a pong, in ms. */
   connectionIdleMs: 32_000,
+  /** Former certificates of a client port that keep their connections. Beyond that, the oldest one's clients reconnect. */
+  maxRetiredListeners: 8,
   /** How long a lock's waiter keeps its place after its connection breaks, in ms. */
   waiterGraceMs: 2_000,
 

@@ -23,7 +23,7 @@ export interface ApplicationOptions extends DispatcherOptions {
   /** Enables `/ui`. A page from one of the members' `addresses` may open a connection. */
   readonly dashboard?: { page(): Promise<DashboardPage>; addresses(): readonly string[] };
   /** Accepted `Host` names, without port, in addition to IP literals and `localhost`. */
-  readonly allowedHosts: readonly string[];
+  readonly allowedHosts: Iterable<string>;
 }
 
 /** Implemented in `routes/` and injected by `main.ts`, so that the server does not depend on the routes. */

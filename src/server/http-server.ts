@@ -8,6 +8,7 @@ import { PassingStartError, StartError } from "../kernel/start-error.ts";
 import type { AcceptSocket, RequestControls, SocketHandler } from "./request-controls.ts";
 import { DEFAULT_IDLE_SECONDS } from "./configuration.ts";
 import type { ClientLimit } from "./telemetry/http-statistics.ts";
+import { RenewablePort } from "./tls/renewable-port.ts";
 
 export interface HttpServer {
   /** The bound address, with the actual port if 0 was requested. */
@@ -16,6 +17,25 @@ export interface HttpServer {
   answerWith(fetch: Fetch): void;
   /** Rejects new requests, gives those in flight `graceMs` to finish, then closes every connection. Idempotent. */
   stop(graceMs: number): Promise<void>;
+  /**
+   * Presents this certificate to new connections of the ports that have TLS. Open connections go on.
+   *
+   * @returns false if it is too soon after the last change
+   * @throws {Error} with the reason, if a port keeps its certificate
+   */
+  present(pem: ClientTls["pem"]): boolean;
+}
+
+/** One `Bun.serve`, which keeps its certificate. */
+export interface Listener extends Omit<HttpServer, "present"> {
+  /** Binds the same port with `SO_REUSEPORT`. */
+  successor(pem: ClientTls["pem"]): Listener;
+  /** Asks each HTTP client to use a new connection after its next request. */
+  dismissClients(): void;
+  /** Whether no HTTP request is under way, and none has begun for so long. */
+  isIdleFor(ms: number): boolean;
+  /** Closes the socket and the idle connections. Resolves when the others have ended. */
+  close(): Promise<void>;
 }
 
 export type Fetch = (request: Request, server: RequestControls) => Response | Promise<Response>;
@@ -30,6 +50,7 @@ export interface ClientTls {
 
 interface Port extends HostPort {
   readonly pem?: ClientTls["pem"] | undefined;
+  readonly isShared?: boolean;
   /** The flag that sets it, for error messages. */
   readonly flag: string;
 }
@@ -71,7 +92,13 @@ export function startHttpServer(
   idleSeconds: number = DEFAULT_IDLE_SECONDS,
   tls?: ClientTls,
 ): HttpServer {
-  const open = (port: Port): HttpServer => openPort(port, fetch, onInternalError, idleSeconds);
+  const open = (port: Port): HttpServer =>
+    new RenewablePort(
+      openListener(port, fetch, onInternalError, idleSeconds),
+      port.pem,
+      idleSeconds * 1000,
+      onInternalError,
+    );
   const main = open({ ...listen, pem: tls?.isRequired === true ? tls.pem : undefined, flag: "--listen HOST:PORT" });
   if (tls?.secondPort === undefined) return main;
   try {
@@ -79,6 +106,7 @@ export function startHttpServer(
     return {
       address: main.address,
       answerWith: (next) => both.forEach((server) => server.answerWith(next)),
+      present: (pem) => both.every((server) => server.present(pem)),
       stop: async (graceMs) => void (await Promise.all(both.map((server) => server.stop(graceMs)))),
     };
   } catch (error) {
@@ -87,13 +115,14 @@ export function startHttpServer(
   }
 }
 
-function openPort(
+function openListener(
   listen: Port,
   fetch: Fetch,
   onInternalError: (error: unknown) => void,
   idleSeconds: number,
-): HttpServer {
+): Listener {
   let current = fetch;
+  let isDismissing = false;
   let stopped: Promise<void> | undefined;
   let lastRequestMs = Number.NEGATIVE_INFINITY;
   const sockets = new Set<SocketHandler>();
@@ -129,17 +158,28 @@ function openPort(
   const answer = (request: Request): Response | Promise<Response> => {
     lastRequestMs = performance.now();
     if (stopped !== undefined) return stopping();
-    return isSoonIdle ? answerInTime(request) : current(request, controls);
+    const response = isSoonIdle ? answerInTime(request) : current(request, controls);
+    return isDismissing ? lastOfConnection(response) : response;
   };
   const server = serve(listen, answer, socketEvents(sockets), onInternalError, idleSeconds);
   const isQuiet = (): boolean => performance.now() - lastRequestMs >= QUIET_MS;
+  const address = { host: listen.host, port: server.port ?? listen.port };
   return {
-    address: { host: listen.host, port: server.port ?? listen.port },
-    answerWith: (next) => {
-      current = next;
-    },
+    address,
+    answerWith: (next) => void (current = next),
+    successor: (pem) =>
+      openListener({ ...listen, ...address, pem, isShared: true }, current, onInternalError, idleSeconds),
+    dismissClients: () => void (isDismissing = true),
+    isIdleFor: (ms) => server.pendingRequests === 0 && performance.now() - lastRequestMs >= ms,
+    close: () => server.stop(false),
     stop: (graceMs) => (stopped ??= drain(server, sockets, graceMs, isQuiet)),
   };
+}
+
+async function lastOfConnection(reply: Response | Promise<Response>): Promise<Response> {
+  const response = await reply;
+  response.headers.set("Connection", "close");
+  return response;
 }
 
 /** @param sockets is kept equal to the open sockets' handlers */
@@ -183,7 +223,7 @@ function serve(
         maxRequestBodySize: HARD_BODY_LIMIT_BYTES,
         development: false,
         // With `development: false` Bun defaults to true, so a second node could bind the port and share its requests.
-        reusePort: false,
+        reusePort: listen.isShared === true,
         fetch,
         websocket,
         error: (error) => {

@@ -224,7 +224,9 @@ class Node implements RunningNode {
     if (this.http !== undefined) return this.http;
     const { listen, idleSeconds } = this.configuration;
     const onError = logInternalError(this.parts.log);
-    const http = startHttpServer(listen, answerStarting, onError, idleSeconds, this.files.clientPort.tls);
+    const http = this.files.clientPort.listen((tls) =>
+      startHttpServer(listen, answerStarting, onError, idleSeconds, tls),
+    );
     this.http = http;
     this.onClose(() => http.stop(0));
     return http;

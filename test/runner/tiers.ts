@@ -48,6 +48,7 @@ const LONG_FILES = [
   "test/unit/server/chaos-loading.test.ts",
   "test/unit/server/redis-growth.test.ts",
   "test/unit/server/redis-queues.test.ts",
+  "test/unit/server/renewable-port.test.ts",
   "test/unit/server/redis-versions.test.ts",
   "test/unit/server/worker-snapshot-maker.test.ts",
   "test/unit/sim/linearizability/machine-histories.test.ts",

@@ -82,8 +82,8 @@ unusable, and logs one line with the lists \`reloaded\`, \`needs_restart\` and \
 | changed | takes effect |
 |---|---|
 | \`log-level\` or \`log-format\` in the configuration file | on SIGHUP |
-| the \`ca\` file, and the \`tls\` file between nodes | on SIGHUP, and within a second without it |
-| the certificate of the client port; the \`genesis\`, \`secrets\` and \`access\` files; any other setting | at the next start; run \`serve --check\` first |
+| the \`ca\`, \`tls\`, \`client-cert\` and \`client-key\` files; for the client port only on Linux | on SIGHUP, and within a second without it |
+| the \`genesis\`, \`secrets\` and \`access\` files; any other setting | at the next start; run \`serve --check\` first |
 
 A pipe is read only once. The systemd unit gives the node copies of \`tls.pem\` and \`access.json\`, which only a restart renews.
 

@@ -58,7 +58,11 @@ const renewCommand = command({
     const paths = await renewCertificates(dir, nodes, { names: splitList(names), days, ca });
     warnOfDays(context, days);
     const clients = ca ? ", and ca.pem to the clients" : "";
-    print(context, paths, `Copy each node's file to it${clients}. "mufakat status" then names the nodes to restart.`);
+    print(
+      context,
+      paths,
+      `Copy each node's file to it${clients}. "mufakat status" then shows the new dates, and any node that needs a restart.`,
+    );
   },
 });
 

@@ -1,5 +1,6 @@
-import { dlopen, FFIType, ptr } from "bun:ffi";
+import { ptr } from "bun:ffi";
 import { statfsSync } from "node:fs";
+import { libc } from "../libc.ts";
 
 /** The statfs types of copy-on-write file systems: btrfs, ZFS, bcachefs. */
 const COPYING = new Set([0x9123683e, 0x2fc12fc1, 0xca451a4e]);
@@ -22,27 +23,9 @@ export function copiesOnWrite(directory: string): boolean {
  * @param descriptor an empty file; the flag has no effect once the file has data
  */
 export function overwriteInPlace(descriptor: number): void {
-  const ioctl = (library ??= open())?.symbols.ioctl;
+  const ioctl = libc()?.ioctl;
   const flags = new Uint32Array(2);
   if (ioctl === undefined || ioctl(descriptor, FS_IOC_GETFLAGS, ptr(flags)) !== 0) return;
   flags[0] = (flags[0] ?? 0) | FS_NOCOW_FL;
   ioctl(descriptor, FS_IOC_SETFLAGS, ptr(flags));
-}
-
-type Library = NonNullable<ReturnType<typeof open>>;
-let library: Library | undefined;
-
-/** Loads libc, because neither Bun nor Node can set the flag and the image has no chattr. Undefined if not found. */
-function open() {
-  const musl = `libc.musl-${process.arch === "arm64" ? "aarch64" : "x86_64"}.so.1`;
-  for (const name of ["libc.so.6", musl]) {
-    try {
-      return dlopen(name, {
-        ioctl: { args: [FFIType.i32, FFIType.u64, FFIType.ptr], returns: FFIType.i32 },
-      });
-    } catch {
-      // Try the next name.
-    }
-  }
-  return undefined;
 }

@@ -41,19 +41,19 @@ export class NodeFiles {
     const [own, { outside }] = [this.tls?.status(), this.clientPort.status()];
     const { caProblem } = this.clientPort;
     return {
-      reloaded: namesOf({ tls: loaded.own, ca: loaded.trusted && this.hasCaFile }),
+      reloaded: namesOf({ tls: loaded.own, "client-cert": loaded.outside, ca: loaded.trusted && this.hasCaFile }),
       needsRestart: namesOf({ tls: own?.needsRestart, "client-cert": outside?.needsRestart }),
       failed: namesOf({ tls: own?.problem, "client-cert": outside?.problem, ca: caProblem }),
     };
   }
 
   /** Loads changed files, or all if `isForced`. @returns which it loaded */
-  refresh(isForced: boolean, nowMs: number): { readonly own: boolean; readonly trusted: boolean } {
+  refresh(isForced: boolean, nowMs: number): Readonly<Record<"own" | "outside" | "trusted", boolean>> {
     const options = { log: this.log, isForced };
     const own = this.tls?.refresh(options) === true;
     const { outside, trusted } = this.clientPort.refresh(options);
     this.warn(own || outside || trusted, nowMs);
-    return { own, trusted };
+    return { own, outside, trusted };
   }
 
   /** Logs a warning when it first applies, and then once a day. Objections are logged only for newly loaded files. */

@@ -72,7 +72,9 @@ export function applicationOptions(
     access: gate,
     status: group.status,
     dashboard: { page: dashboardPage, addresses: () => Object.values(dashboard.monitor?.addresses() ?? {}) },
-    allowedHosts: [advertise.host, listen.host, ...hostNames, ...files.clientPort.hosts],
+    allowedHosts: {
+      [Symbol.iterator]: () => [advertise.host, listen.host, ...hostNames, ...files.clientPort.hosts].values(),
+    },
     onInternalError: logInternalError(log),
     onTracedError: (code, route, traceId) => log.debug({ code, route, trace_id: traceId }, "request failed"),
     tracer,

@@ -11,21 +11,20 @@ export interface TlsStatus {
   /** The earliest expiry among the certificates that the ports present. */
   readonly own: Expiry;
   readonly ca: Expiry;
-  /** The client port still presents a certificate that the file no longer has. */
+  /** The client port could not change to the certificate that the file has now. */
   readonly needsRestart: boolean;
   /** Why the file's present content was not loaded. */
   readonly problem: string | undefined;
 }
 
-export const RESTART_WARNING = "The client port still has the former certificate: restart this node.";
-
 /**
  * The certificate of a running node. It follows the file, and keeps the last good content if the file becomes unusable.
- * New peer connections use the newest content. The client port cannot, because `Bun.serve` ignores TLS options on reload.
+ * New peer connections use the newest content.
  */
 export class NodeTls {
+  /** Set by the client port, if it presents this certificate. */
+  onClientPort: { readonly served: Pick<NodeCertificate, "certificate">; readonly needsRestart: boolean } | undefined;
   private readonly file: FollowedFiles<NodeCertificate>;
-  private onClientPort: NodeCertificate | undefined;
 
   private constructor(
     private readonly step: SecurityConfiguration["peerTls"],
@@ -53,19 +52,17 @@ export class NodeTls {
     return this.step === "off" ? undefined : { step: this.step, credentials: () => this.credentials };
   }
 
-  /** Returns the certificate that the client port presents until the node stops. */
-  forClientPort(): NodeCertificate {
-    return (this.onClientPort ??= this.credentials);
-  }
-
   status(): TlsStatus {
-    const { credentials, onClientPort = credentials } = this;
-    const [newest, served] = [expiryOf(credentials.certificate), expiryOf(onClientPort.certificate)];
+    const { credentials, onClientPort } = this;
+    const [newest, served] = [
+      expiryOf(credentials.certificate),
+      expiryOf((onClientPort?.served ?? credentials).certificate),
+    ];
     return {
       peerTls: this.step,
       own: served.expiresAtMs < newest.expiresAtMs ? served : newest,
       ca: expiryOf(credentials.issuer),
-      needsRestart: onClientPort.pem.cert !== credentials.pem.cert,
+      needsRestart: onClientPort?.needsRestart === true,
       problem: this.file.problem,
     };
   }
@@ -75,7 +72,6 @@ export class NodeTls {
     return [
       expiryWarning(`The certificate in ${this.path}`, false, expiryOf(certificate), nowMs),
       expiryWarning(`The CA certificate in ${this.path}`, true, expiryOf(issuer), nowMs),
-      this.status().needsRestart ? RESTART_WARNING : undefined,
     ].filter((warning) => warning !== undefined);
   }
 

@@ -18,7 +18,7 @@ export interface OutsideCertificate {
   readonly hosts: readonly string[];
 }
 
-export const OUTSIDE_RENEWAL = "get a new one from its issuer and restart the node";
+export const OUTSIDE_RENEWAL = "get a new one from its issuer";
 
 /** @throws {StartError} if the key is not private, or if every client would refuse the certificate */
 export function readOutsideCertificate(files: OutsideFiles, nowMs: number = Date.now()): OutsideCertificate {

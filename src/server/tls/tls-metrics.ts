@@ -14,7 +14,7 @@ export function certificateFigures({ tls, clientPort }: NodeStatus): readonly Fi
     [
       "mufakat_certificate_restart_needed",
       "gauge",
-      "1 if the client port presents a replaced certificate until the node restarts, else 0.",
+      "1 if the client port could not change to a renewed certificate, so that the node needs a restart, else 0.",
       Number(files.some(({ needsRestart }) => needsRestart)),
     ],
     [

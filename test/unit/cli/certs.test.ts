@@ -1,4 +1,4 @@
-import { afterEach, beforeEach, describe, expect, test } from "bun:test";
+import { afterEach, beforeEach, describe, expect, mock, test } from "bun:test";
 import { chmodSync, copyFileSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { readSecurity } from "../../../src/settings/security.ts";
@@ -200,10 +200,14 @@ describe("a node", () => {
     return { files: new NodeFiles(configuration, log), warnings };
   }
 
-  test("follows its file, survives a broken one, and asks for a restart of the client port", async () => {
+  test("follows its file, survives a broken one, and asks for a restart if the client port cannot change", async () => {
     const { files, warnings } = nodeFiles();
     const tls = files.tls!;
-    const [peers, first] = [tls.forPeers()!, tls.forClientPort()];
+    const [peers, first] = [tls.forPeers()!, tls.credentials];
+    const present = mock((): boolean => {
+      throw new Error("only Linux can");
+    });
+    files.clientPort.listen(() => ({ present }));
     const trusted = () => files.clientPort.dial("http://127.0.0.1:1", async (_url, authorities) => authorities);
     rmSync(at("node1.tls.pem"));
     files.refresh(false, Date.now());
@@ -217,7 +221,14 @@ describe("a node", () => {
     expect(peers.credentials().pem.key).toBe(keyPem(renewed.key));
     expect(await trusted()).toContain(ca.certificate.toString().trim());
     expect(tls.status()).toMatchObject({ needsRestart: true, problem: undefined });
-    expect(warnings).toEqual([expect.stringContaining("keeping"), expect.stringContaining("restart this node")]);
+    expect(warnings).toEqual([
+      expect.stringContaining("keeping"),
+      expect.stringContaining("(only Linux can): restart this node"),
+    ]);
+    present.mockReturnValue(true);
+    files.refresh(false, Date.now());
+    expect(present).toHaveBeenCalledTimes(1);
+    expect(files.reload()).toMatchObject({ reloaded: ["tls"], needsRestart: [] });
   });
 
   test("warns as soon as a short-lived certificate is due, and then once a day", async () => {

@@ -5,10 +5,16 @@ import { limits } from "../../../src/client/api/limits.ts";
 const SHORT_NAMES = "etnrsioaulcdhfpmgybwvkxjqzETNRSIOAULCDHFPMGYBWVKXJQZ";
 /** The transpiler prints each class in this form. A subclass is left alone, because its short names could hide others. */
 const CLASS = /^(?:export )?class (\w+) \{$.*?^\}$/gms;
+/** Members that the client's files share, but that no user, node or other bundle sees. */
+export const INTERNAL = `ageMs askToStop asyncHooks callUntilClosing canStart closeTimedOut closers clusterReplaced
+  deadlineMs dropIfIdle dueMs fillId floorRaised flushSoon generation hasTimer isAbort isAvoided
+  isClosing isConfirmed isDeferred isFinal isLeadership isOpen isPoll keepChecking lender mayTry
+  mustResume nackAgain namesCalls onAcked pauseMs principal publishers releaseInTime remainingMs
+  safeMs stepEndMs stopSweep tokenAt unanswered untilMs validSinceMs verifyCluster withdraw`.split(/\s+/);
 
 /**
  * Shrinks the client for browsers and the edge in ways that a minifier does not: it replaces limits and numeric constants
- * by their values, shortens the names of private members, and drops the declarations of fields without a value.
+ * by their values, shortens the names of private and internal members, and drops the declarations of fields without a value.
  */
 export const compact: BunPlugin = {
   name: "compact",
@@ -21,17 +27,31 @@ export const compact: BunPlugin = {
       const contents = withNumbers(transpiler.transformSync(source)).replace(CLASS, (text, name: string) =>
         shortened(text.replace(/^ {2}\w+;\n/gm, ""), privatesOf(name, source)),
       );
-      return { contents, loader: "js" };
+      return { contents: withPureTables(withShortInternals(contents)), loader: "js" };
     });
   },
 };
+
+/** No name in the source has the form of these short ones. */
+function withShortInternals(code: string): string {
+  return code.replace(/\w+/g, (word) => {
+    const at = INTERNAL.indexOf(word);
+    return at < 0 ? word : `${SHORT_NAMES[26 + (at % 26)]}${SHORT_NAMES[Math.floor(at / 26)]}`;
+  });
+}
+
+/** The transpiler drops the comments that let a bundler remove an unused table. */
+function withPureTables(code: string): string {
+  return code.replace(/^(const \w+ = )(?=Array\.from\()/gm, "$1/* @__PURE__ */ ");
+}
 
 /** The declarations stay, and the bundler drops those that are not exported. */
 function withNumbers(code: string): string {
   const declared = code.matchAll(/^(?:export )?const ([A-Z_]+) = ([\d.e]+);$/gm);
   const numbers = new Map<string, unknown>(declared.map(([, name = "", value]) => [name, value]));
   for (const [name, value] of Object.entries(limits)) numbers.set(`limits.${name}`, value);
-  return code.replace(/(?<!const )\b(limits\.\w+|[A-Z_]+)\b/g, (name) =>
+  numbers.set("Number.NEGATIVE_INFINITY", -Infinity).set("Number.POSITIVE_INFINITY", Infinity);
+  return code.replace(/(?<!const )\b((?:limits|Number)\.\w+|[A-Z_]+)\b/g, (name) =>
     numbers.has(name) ? `(${String(numbers.get(name))})` : name,
   );
 }

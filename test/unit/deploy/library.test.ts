@@ -2,7 +2,7 @@ import { expect, spyOn, test } from "bun:test";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { clientFiles } from "../../../deploy/build/describe-client.ts";
-import { compact } from "../../../deploy/build/npm/compact.ts";
+import { compact, INTERNAL } from "../../../deploy/build/npm/compact.ts";
 import { appendByte, appendHex, Bytes, fromHex, groupBy, instantAt } from "../../../deploy/build/npm/substitutes.ts";
 import { nextInstantOf } from "../../../src/server/queues/schedules/next-instant.ts";
 import { projectRoot } from "../../support/source-files.ts";
@@ -11,6 +11,18 @@ test("the client for browsers and the edge is under 30 kB, minified and gzipped"
   const entrypoints = [join(projectRoot, "src/client/index.ts")];
   const { outputs } = await Bun.build({ entrypoints, minify: true, plugins: [compact] });
   expect(Bun.gzipSync(await outputs[0]!.text(), { level: 9 }).length).toBeLessThan(30_000);
+});
+
+test("the compact build shortens no name that the manual, the API, a user's transport or the Hono entry uses", () => {
+  const sources = [
+    "docs/{guides,reference}/*.md",
+    "docs/openapi.json",
+    "src/client/{hono,transport}.ts",
+    "src/client/hono/*.ts",
+  ];
+  const paths = sources.flatMap((glob) => [...new Bun.Glob(glob).scanSync({ cwd: projectRoot, absolute: true })]);
+  const text = paths.map((path) => readFileSync(path, "utf8")).join();
+  expect(INTERNAL.filter((name) => new RegExp(`(?:[.\`"]|readonly )${name}\\b`).test(text))).toEqual([]);
 });
 
 test("src/client/api is what `npm run openapi` generates", () => {

@@ -34,9 +34,9 @@ export interface EntryProof {
   readonly inResults: InclusionProof;
   readonly inHistory: InclusionProof;
   readonly commit: CommitCertificate;
-  /** Certifies this batch or a later one of the same validator set. */
+  /** Certifies this batch or a later one. */
   readonly executed: ExecutedCertificate;
-  /** Proves each change of validators before this batch, oldest first. Absent in the first set, and in these proofs. */
+  /** Proves each change of validators before the batch of `executed`, oldest first. Absent in the first set, and in these proofs. */
   readonly changes?: readonly EntryProof[] | undefined;
 }
 

@@ -67,8 +67,14 @@ export class Verifier {
 
   /** @returns undefined if the proof is valid */
   flawOf(proof: EntryProof): Flaw | undefined {
-    const verifier = this.after(proof.changes ?? []);
-    return verifier === undefined ? "other_validators" : verifier.flawInSet(proof);
+    const { changes = [], commit } = proof;
+    // A later set may certify the history, as it does for the cut of a ledger that was continued.
+    const earlier = changes.findLastIndex((link) => link.commit.batch < commit.batch) + 1;
+    const ordering = this.after(changes.slice(0, earlier));
+    const certifying = ordering?.after(changes.slice(earlier));
+    return ordering === undefined || certifying === undefined
+      ? "other_validators"
+      : ordering.flawInSet(proof, certifying);
   }
 
   /** Follows a chain of changes. @returns the verifier of the last set, or undefined if a link is invalid */
@@ -88,12 +94,13 @@ export class Verifier {
     return new Verifier(this.genesis, this.verification, set);
   }
 
-  private flawInSet(proof: EntryProof): Flaw | undefined {
+  private flawInSet(proof: EntryProof, certifying: Verifier = this): Flaw | undefined {
     const { sha256 } = this.verification;
     const { request, commit, executed, inBundle, inBatch } = proof;
     if (this.set.start > 0 && commit.batch <= this.set.start) return "other_validators";
     if (!this.isCommitted(commit)) return "not_committed";
-    if (!this.isExecuted(executed)) return "not_executed";
+    if (certifying !== this && executed.batch <= certifying.set.start) return "other_validators";
+    if (!certifying.isExecuted(executed)) return "not_executed";
     if (!this.isAsked(proof)) return "not_asked";
     const leaf = requestLeaf(sha256, request);
     const requests = rootOf(sha256, leaf, inBundle);

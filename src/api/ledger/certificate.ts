@@ -1,4 +1,5 @@
 import { z } from "zod";
+import { limits } from "../../kernel/limits.ts";
 
 /** Lower-case hexadecimal only: with a single valid encoding, any change to the text is detected. */
 function hex(bytes: number) {
@@ -43,8 +44,8 @@ export const clientFields = {
   timestamp: Count,
 };
 
-/** Proof of an entry. Verifying it needs only the genesis file and no trust in any node (rule P7). */
-export const Certificate = z.strictObject({
+/** Proof of an entry, for a verifier that knows the validators of its batch. */
+export const EntryText = z.strictObject({
   sequence: Count,
   /** The node that received the request, and the number of its bundle. */
   node: z.string(),
@@ -62,6 +63,12 @@ export const Certificate = z.strictObject({
   executed: ExecutedText,
 });
 
+/** The entries that changed the validators since the genesis, oldest first (rule P6). */
+export const ChangesText = z.array(EntryText).min(1).max(limits.maxValidatorSets).readonly();
+
+/** Proof of an entry. Verifying it needs only the genesis file and no trust in any node (rule P7). */
+export const Certificate = EntryText.extend({ changes: ChangesText.optional() });
+
 /** One of two conflicting votes by the same validator (rule P4). */
 const VoteText = z.strictObject({
   type: z.enum(["prePrepare", "prepare", "commit"]),
@@ -71,7 +78,13 @@ const VoteText = z.strictObject({
   signature: SignatureText,
 });
 
-export const EvidenceText = z.strictObject({ node: z.string(), first: VoteText, second: VoteText });
+export const EvidenceText = z.strictObject({
+  node: z.string(),
+  first: VoteText,
+  second: VoteText,
+  /** The validator set in which the node signed, unless that is the first. */
+  validator_set: z.int().min(2).optional(),
+});
 
 /** A complete batch, for verifying the log from the start. */
 export const BatchText = z.strictObject({

@@ -3,7 +3,15 @@ import { limits } from "../../kernel/limits.ts";
 import { AnyJson } from "../json-text.ts";
 import { integer, text } from "../names.ts";
 import { operation } from "../operation.ts";
-import { BatchText, Certificate, clientFields, EvidenceText, PublicKeyText, SignatureText } from "./certificate.ts";
+import {
+  BatchText,
+  Certificate,
+  ChangesText,
+  clientFields,
+  EvidenceText,
+  PublicKeyText,
+  SignatureText,
+} from "./certificate.ts";
 
 const Sequence = integer(1, Number.MAX_SAFE_INTEGER);
 const Count = z.int().min(0);
@@ -174,7 +182,12 @@ export const listEvidence = operation({
   name: "ledger.evidence",
   summary: "List independently verifiable evidence against faulty validators.",
   input: z.strictObject({}),
-  output: z.strictObject({ cluster_id: z.string(), evidence: z.array(EvidenceText).readonly() }),
+  output: z.strictObject({
+    cluster_id: z.string(),
+    evidence: z.array(EvidenceText).readonly(),
+    /** Leads to the validator sets that the evidence names. */
+    changes: ChangesText.optional(),
+  }),
   errors: ["no_ledger"],
   access: { role: "reader", scope: "ledger" },
   retry: "read",

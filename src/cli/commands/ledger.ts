@@ -204,7 +204,7 @@ const verifyCommand = command({
       );
     }
     const input = openInput(context, file);
-    const verifier = new TextVerifier(readGenesis(genesis));
+    const verifier = new TextVerifier(readGenesis(genesis), true);
     try {
       const proven = await verifier.verify(input);
       context.print(shown(proven), plain`${sentence(proven)}\n`);

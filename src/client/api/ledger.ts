@@ -46,6 +46,35 @@ export interface LedgerOperations {
           chain_hash: string;
           signatures: readonly { node: string; signature: string }[];
         };
+        changes?: readonly {
+          sequence: number;
+          node: string;
+          bundle: number;
+          client?: string;
+          public_key?: string;
+          signature?: string;
+          timestamp: number;
+          operation: { text: string } | { hex: string };
+          result: { text: string } | { hex: string };
+          time_ms: number;
+          in_bundle: { index: number; size: number; path: readonly string[] };
+          in_batch: { index: number; size: number; path: readonly string[] };
+          in_results: { index: number; size: number; path: readonly string[] };
+          in_history: { index: number; size: number; path: readonly string[] };
+          commit: {
+            view: number;
+            batch: number;
+            digest: string;
+            signatures: readonly { node: string; signature: string }[];
+          };
+          executed: {
+            batch: number;
+            digest: string;
+            result_root: string;
+            chain_hash: string;
+            signatures: readonly { node: string; signature: string }[];
+          };
+        }[];
       };
     };
   };
@@ -105,6 +134,35 @@ export interface LedgerOperations {
           chain_hash: string;
           signatures: readonly { node: string; signature: string }[];
         };
+        changes?: readonly {
+          sequence: number;
+          node: string;
+          bundle: number;
+          client?: string;
+          public_key?: string;
+          signature?: string;
+          timestamp: number;
+          operation: { text: string } | { hex: string };
+          result: { text: string } | { hex: string };
+          time_ms: number;
+          in_bundle: { index: number; size: number; path: readonly string[] };
+          in_batch: { index: number; size: number; path: readonly string[] };
+          in_results: { index: number; size: number; path: readonly string[] };
+          in_history: { index: number; size: number; path: readonly string[] };
+          commit: {
+            view: number;
+            batch: number;
+            digest: string;
+            signatures: readonly { node: string; signature: string }[];
+          };
+          executed: {
+            batch: number;
+            digest: string;
+            result_root: string;
+            chain_hash: string;
+            signatures: readonly { node: string; signature: string }[];
+          };
+        }[];
       };
       operation: RawJson;
     };
@@ -186,6 +244,35 @@ export interface LedgerOperations {
           chain_hash: string;
           signatures: readonly { node: string; signature: string }[];
         };
+        changes?: readonly {
+          sequence: number;
+          node: string;
+          bundle: number;
+          client?: string;
+          public_key?: string;
+          signature?: string;
+          timestamp: number;
+          operation: { text: string } | { hex: string };
+          result: { text: string } | { hex: string };
+          time_ms: number;
+          in_bundle: { index: number; size: number; path: readonly string[] };
+          in_batch: { index: number; size: number; path: readonly string[] };
+          in_results: { index: number; size: number; path: readonly string[] };
+          in_history: { index: number; size: number; path: readonly string[] };
+          commit: {
+            view: number;
+            batch: number;
+            digest: string;
+            signatures: readonly { node: string; signature: string }[];
+          };
+          executed: {
+            batch: number;
+            digest: string;
+            result_root: string;
+            chain_hash: string;
+            signatures: readonly { node: string; signature: string }[];
+          };
+        }[];
       };
     };
   };
@@ -236,6 +323,36 @@ export interface LedgerOperations {
           batch: number;
           digest: string;
           signature: string;
+        };
+        validator_set?: number;
+      }[];
+      changes?: readonly {
+        sequence: number;
+        node: string;
+        bundle: number;
+        client?: string;
+        public_key?: string;
+        signature?: string;
+        timestamp: number;
+        operation: { text: string } | { hex: string };
+        result: { text: string } | { hex: string };
+        time_ms: number;
+        in_bundle: { index: number; size: number; path: readonly string[] };
+        in_batch: { index: number; size: number; path: readonly string[] };
+        in_results: { index: number; size: number; path: readonly string[] };
+        in_history: { index: number; size: number; path: readonly string[] };
+        commit: {
+          view: number;
+          batch: number;
+          digest: string;
+          signatures: readonly { node: string; signature: string }[];
+        };
+        executed: {
+          batch: number;
+          digest: string;
+          result_root: string;
+          chain_hash: string;
+          signatures: readonly { node: string; signature: string }[];
         };
       }[];
     };

@@ -12,48 +12,94 @@ export interface Genesis {
   readonly cluster_id: string;
   readonly validators: readonly { readonly node: string; readonly public_key: string }[];
   readonly operator_key: string;
+  /** In format 2: the genesis of the ledger that this one continues, and where that ledger ends. */
+  readonly predecessor?: Genesis;
+  readonly cut?: { readonly sequence: number; readonly batch: number; readonly chain_hash: string };
+  readonly runs_in?: string;
+}
+
+/** Validators, which order the batches after `start` (rule P6). */
+interface ValidatorSet {
+  readonly validators: Genesis["validators"];
+  readonly number: number;
+  readonly start: number;
 }
 
 /** The first byte of each kind of hash. */
 const [LEAF, NODE, BUNDLE, BATCH, OUTCOME] = [0, 1, 2, 3, 4];
 /** The types of signed statements. */
 const [COMMIT, EXECUTED] = [3, 4];
-/** The validators never change (rule P6). */
-const VALIDATOR_SET = 1;
 
 /** Also fails if the runtime lacks Ed25519, which must not look like a forged receipt. */
 export async function readGenesis(given: Genesis | string): Promise<Genesis> {
   try {
     const genesis = typeof given === "string" ? (JSON.parse(given) as Genesis) : given;
-    demand(genesis?.format === 1 && Array.isArray(genesis.validators), "pass the contents of genesis.json");
-    demand(globalThis.crypto?.subtle !== undefined, "WebCrypto is missing; a page needs HTTPS");
-    const { cluster, validators, operator_key: operator }: Genesis = genesis;
-    const keys = validators.map(({ node, public_key: key }) => [node, key]);
-    const id = await sha256(utf8(JSON.stringify(["mufakat genesis 1", cluster, keys, operator])));
-    demand(toHex(id) === genesis.cluster_id, "its cluster_id does not match its contents");
-    await importKey(operator);
+    await checkGenesis(genesis);
     return genesis;
   } catch (cause) {
     throw new MufakatError("bad_request", `The genesis cannot be used: ${messageOf(cause)}.`, { cause });
   }
 }
 
-/** @throws {Error} unless the validators signed every field. `Verifier` in `src/ledger/` makes the same checks. */
-export async function checkCertificate(certificate: Certificate, genesis: Genesis): Promise<void> {
-  const { sequence, node, bundle, result, time_ms: timeMs, commit, executed, ...others } = certificate;
+async function checkGenesis(genesis: Genesis): Promise<void> {
+  const isKnown = genesis?.format === (genesis?.predecessor ? 2 : 1);
+  demand(isKnown && Array.isArray(genesis.validators), "pass the contents of genesis.json");
+  demand(globalThis.crypto?.subtle !== undefined, "WebCrypto is missing; a page needs HTTPS");
+  const { format, cluster, validators, operator_key: operator, predecessor, cut }: Genesis = genesis;
+  const keys = validators.map(({ node, public_key: key }) => [node, key]);
+  const link = predecessor ? [genesis.runs_in, predecessor.cluster_id, cut?.sequence, cut?.batch, cut?.chain_hash] : [];
+  const id = await sha256(utf8(JSON.stringify([`mufakat genesis ${format}`, cluster, keys, operator, ...link])));
+  demand(toHex(id) === genesis.cluster_id, "its cluster_id does not match its contents");
+  await (predecessor ? checkGenesis(predecessor) : importKey(operator));
+}
+
+/** @throws {Error} unless the validators signed every field. The `ledger verify` command makes the same checks. */
+export async function checkCertificate({ changes, ...entry }: Certificate, given: Genesis): Promise<void> {
+  let genesis = given;
+  let end: string | undefined;
+  for (; genesis.predecessor && genesis.cut && entry.sequence <= genesis.cut.sequence; genesis = genesis.predecessor) {
+    end = genesis.cut.chain_hash;
+  }
+  demand(!end || end === entry.executed?.chain_hash, "it needs the earlier genesis, or fetch the entry again");
+  const sets = [{ validators: genesis.validators, number: 1, start: 0 }];
+  const flaw = "a change of validators is wrong";
+  demand(changes === undefined || changes.length > 0, flaw);
+  for (const change of changes ?? []) {
+    await checkEntry(change, genesis, sets.slice(-1));
+    const number = sets.length;
+    const { replaces_validator_set: replaces, validators } = valueOf(change.operation) as Change;
+    const isApplied = (valueOf(change.result) as { validator_set: number }).validator_set === number + 1;
+    // A key stays with its node, or was never in a set.
+    const isNoReturn = validators.every(({ node, public_key: key }) => {
+      const holder = (set?: ValidatorSet) => set?.validators.find((each) => each.public_key === key)?.node;
+      return holder(sets.at(-1)) === node || !sets.some(holder);
+    });
+    demand(change.public_key === genesis.operator_key && replaces === number && isApplied && isNoReturn, flaw);
+    sets.push({ validators, number: number + 1, start: change.commit.batch });
+  }
+  await checkEntry(entry, genesis, sets);
+}
+
+interface Change extends Pick<Genesis, "validators"> {
+  readonly replaces_validator_set: number;
+}
+
+function valueOf(bytes: Certificate["operation"]): unknown {
+  return JSON.parse((bytes as { text: string }).text);
+}
+
+/** The set of the entry's batch must have committed it, and the last set must have certified the history. */
+async function checkEntry(entry: Omit<Certificate, "changes">, genesis: Genesis, sets: ValidatorSet[]): Promise<void> {
+  const { sequence, node, bundle, result, time_ms: timeMs, commit, executed, ...others } = entry;
   const { in_bundle: inBundle, in_batch: inBatch, in_results: inResults, in_history: inHistory, ...request } = others;
   demand([commit, executed, inBundle, inBatch, inResults, inHistory].every(Boolean), "it has no complete certificate");
-  const { validators } = genesis;
-  const faults = Math.floor((validators.length - 1) / 3);
-  const quorum = Math.ceil((validators.length + faults + 1) / 2);
   const digest = fromHex(commit.digest);
-  await checkVotes(genesis, exactly(4, commit), quorum, join(COMMIT, commit.view, commit.batch, digest));
+  const set = await checkVotes(genesis, sets, exactly(4, commit), COMMIT, commit.view, digest);
   const hashes = [executed.digest, executed.result_root, executed.chain_hash].map((hash) => fromHex(hash));
-  const outcome = await sha256(OUTCOME, ...hashes);
-  await checkVotes(genesis, exactly(5, executed), faults + 1, join(EXECUTED, 0, executed.batch, outcome));
+  await checkVotes(genesis, sets.slice(-1), exactly(5, executed), EXECUTED, 0, await sha256(OUTCOME, ...hashes));
 
   const leaf = await requestLeaf(request, genesis);
-  const bundled = await sha256(BUNDLE, replicaOf(genesis, node), bundle, inBundle.size, await rootOf(leaf, inBundle));
+  const bundled = await sha256(BUNDLE, replicaOf(set, node), bundle, inBundle.size, await rootOf(leaf, inBundle));
   const batch = await sha256(BATCH, timeMs, inBatch.size, await rootOf(await sha256(LEAF, bundled), inBatch));
   demand(toHex(batch) === commit.digest, "the validators signed another request");
 
@@ -93,23 +139,40 @@ async function requestLeaf(
   return sha256(LEAF, 1, fromHex(key), fromHex(signature, 64), body);
 }
 
+/** @returns the set that signed */
 async function checkVotes(
   genesis: Genesis,
-  { signatures }: Pick<Certificate["commit"], "signatures">,
-  needed: number,
-  statement: Bytes,
-): Promise<void> {
+  sets: ValidatorSet[],
+  { batch, signatures }: Pick<Certificate["commit"], "batch" | "signatures">,
+  type: number,
+  view: number,
+  digest: Bytes,
+): Promise<ValidatorSet> {
+  const set = sets.findLast(({ start }) => start < batch);
+  demand(set !== undefined, "a change of validators is wrong");
+  const { validators } = set;
+  const oneHonest = Math.ceil(validators.length / 3);
+  const needed = type === COMMIT ? (validators.length + oneHonest) / 2 : oneHonest;
   demand(new Set(signatures.map(({ node }) => node)).size >= needed, "too few validators signed it");
-  const signed = join(sized(utf8("mufakat ledger 1")), fromHex(genesis.cluster_id), VALIDATOR_SET, statement);
+  const signed = join(
+    sized(utf8("mufakat ledger 1")),
+    fromHex(genesis.cluster_id),
+    set.number,
+    type,
+    view,
+    batch,
+    digest,
+  );
   for (const vote of signatures) {
     const { node, signature } = exactly(2, vote);
-    await checkSignature(genesis.validators[replicaOf(genesis, node)]?.public_key, signature, signed);
+    await checkSignature(validators[replicaOf(set, node)]?.public_key, signature, signed);
   }
+  return set;
 }
 
-function replicaOf({ validators }: Genesis, name: string): number {
+function replicaOf({ validators }: ValidatorSet, name: string): number {
   const replica = validators.findIndex(({ node }) => node === name);
-  demand(replica >= 0, "it names a node that is not in the genesis");
+  demand(replica >= 0, "it names a node that is not a validator");
   return replica;
 }
 

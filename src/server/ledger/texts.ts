@@ -4,6 +4,7 @@ import type {
   Certificate,
   clientFields,
   CommitText,
+  EntryText,
   EvidenceText,
   ExecutedText,
 } from "../../api/ledger/certificate.ts";
@@ -11,6 +12,7 @@ import type { KeptBatch } from "../../engine/ledger/ledger-store.ts";
 import type { Sha256 } from "../../kernel/digest.ts";
 import type { LoggedBatch } from "../../ledger/log-verifier.ts";
 import type { EntryProof, InclusionProof } from "../../ledger/proof.ts";
+import { readChange, type ValidatorSet } from "../../ledger/validator-sets.ts";
 import { makeBatch, makeBundle } from "../../pbft/content.ts";
 import type {
   Client,
@@ -22,15 +24,47 @@ import type {
   SignedVote,
 } from "../../pbft/types.ts";
 
+/** The names of a validator set, which orders the batches after `start`. */
+export type NamedSet = Pick<ValidatorSet, "nodes" | "start">;
+
 /** Converts certificates to and from their JSON form, which has node names for replica ids and strings for bytes. */
 export class LedgerTexts {
-  constructor(private readonly nodes: readonly string[]) {}
+  /** @param founders the names in the genesis file */
+  constructor(
+    private readonly founders: readonly string[],
+    private readonly sets: readonly NamedSet[] = [],
+  ) {}
 
   certificate(proof: EntryProof): z.input<typeof Certificate> {
+    const { changes = [] } = proof;
+    if (changes.length === 0) return this.entry(proof);
+    const sets = changes.map(setAfter);
+    const texts = new LedgerTexts(this.founders, sets);
+    return { ...texts.entry(proof), changes: changes.map((change) => texts.entry(change)) };
+  }
+
+  readCertificate(text: z.output<typeof Certificate>): EntryProof {
+    if (text.changes === undefined) return this.readEntry(text);
+    const changes = this.readChanges(text.changes);
+    return { ...new LedgerTexts(this.founders, changes.map(setAfter)).readEntry(text), changes };
+  }
+
+  /** Each change names the signers of the next. */
+  readChanges(changes: readonly z.output<typeof EntryText>[]): EntryProof[] {
+    const sets: NamedSet[] = [];
+    const texts = new LedgerTexts(this.founders, sets);
+    return changes.map((text) => {
+      const change = texts.readEntry(text);
+      sets.push(setAfter(change));
+      return change;
+    });
+  }
+
+  entry(proof: EntryProof): z.input<typeof EntryText> {
     const { sequence, node, bundle, request, result, timeMs, commit, executed } = proof;
     return {
       sequence,
-      node: this.nameOf(node),
+      node: this.nameOf(node, commit.batch),
       bundle,
       ...clientText(request),
       operation: textOf(request.operation),
@@ -45,12 +79,12 @@ export class LedgerTexts {
     };
   }
 
-  readCertificate(text: z.output<typeof Certificate>): EntryProof {
+  private readEntry(text: z.output<typeof EntryText>): EntryProof {
     return {
       sequence: text.sequence,
       request: readRequest(text),
       result: readBytes(text.result),
-      node: this.placeOf(text.node),
+      node: this.placeOf(text.node, text.commit.batch),
       bundle: text.bundle,
       timeMs: text.time_ms,
       inBundle: readPlace(text.in_bundle),
@@ -68,7 +102,7 @@ export class LedgerTexts {
       time_ms: body.header.timeMs,
       commit: this.commit(commit),
       bundles: body.bundles.map(({ replica, number, signature, requests }) => ({
-        node: this.nameOf(replica),
+        node: this.nameOf(replica, batch),
         number,
         signature: signature.toHex(),
         requests: requests.map((request) => ({ ...clientText(request), operation: textOf(request.operation) })),
@@ -82,7 +116,7 @@ export class LedgerTexts {
 
   readBatch(text: z.output<typeof BatchText>, sha256: Sha256): LoggedBatch {
     const bundles = text.bundles.map(({ node, number, signature, requests }) => {
-      const signed = { replica: this.placeOf(node), number, signature: Uint8Array.fromHex(signature) };
+      const signed = { replica: this.placeOf(node, text.batch), number, signature: Uint8Array.fromHex(signature) };
       return makeBundle(sha256, { ...signed, requests: requests.map(readRequest) });
     });
     return {
@@ -93,8 +127,11 @@ export class LedgerTexts {
     };
   }
 
-  evidence({ first, second }: Evidence): z.input<typeof EvidenceText> {
-    return { node: this.nameOf(first.replica), first: voteText(first), second: voteText(second) };
+  /** @param present the number of the present validator set */
+  evidence({ first, second, set }: Evidence, present = 1): z.input<typeof EvidenceText> {
+    const votes = { node: this.nameOf(first.replica), first: voteText(first), second: voteText(second) };
+    const number = set ?? present;
+    return number === 1 ? votes : { ...votes, validator_set: number };
   }
 
   readEvidence({ node, first, second }: z.output<typeof EvidenceText>): Evidence {
@@ -107,43 +144,62 @@ export class LedgerTexts {
     return { first: read(first), second: read(second) };
   }
 
-  nameOf(replica: number): string {
-    return this.nodes[replica] ?? String(replica);
+  /** @param batch chooses the validator set, by default the last one */
+  nameOf(replica: number, batch?: number): string {
+    return this.nodesOf(batch)[replica] ?? String(replica);
+  }
+
+  private nodesOf(batch = Infinity): readonly string[] {
+    return this.sets.findLast(({ start }) => start < batch)?.nodes ?? this.founders;
   }
 
   private commit({ view, batch, digest, commits }: CommitCertificate): z.input<typeof CommitText> {
-    return { view, batch, digest, signatures: this.signatures(commits) };
+    return { view, batch, digest, signatures: this.signatures(commits, batch) };
   }
 
   private readCommit({ signatures, ...place }: z.output<typeof CommitText>): CommitCertificate {
-    return { ...place, commits: this.readSignatures(signatures) };
+    return { ...place, commits: this.readSignatures(signatures, place.batch) };
   }
 
   private executed({ batch, outcome, executed }: ExecutedCertificate): z.input<typeof ExecutedText> {
     const { digest, resultRoot, chainHash } = outcome;
-    return { batch, digest, result_root: resultRoot, chain_hash: chainHash, signatures: this.signatures(executed) };
+    return {
+      batch,
+      digest,
+      result_root: resultRoot,
+      chain_hash: chainHash,
+      signatures: this.signatures(executed, batch),
+    };
   }
 
   private readExecuted(text: z.output<typeof ExecutedText>): ExecutedCertificate {
     const { batch, digest, result_root: resultRoot, chain_hash: chainHash, signatures } = text;
-    return { batch, outcome: { digest, resultRoot, chainHash }, executed: this.readSignatures(signatures) };
+    return { batch, outcome: { digest, resultRoot, chainHash }, executed: this.readSignatures(signatures, batch) };
   }
 
-  private signatures(signatures: readonly Signature[]) {
-    return signatures.map(({ replica, signature }) => ({ node: this.nameOf(replica), signature: signature.toHex() }));
+  private signatures(signatures: readonly Signature[], batch: number) {
+    return signatures.map(({ replica, signature }) => ({
+      node: this.nameOf(replica, batch),
+      signature: signature.toHex(),
+    }));
   }
 
-  private readSignatures(texts: z.output<typeof CommitText>["signatures"]): Signature[] {
+  private readSignatures(texts: z.output<typeof CommitText>["signatures"], batch: number): Signature[] {
     return texts.map(({ node, signature }) => {
-      return { replica: this.placeOf(node), signature: Uint8Array.fromHex(signature) };
+      return { replica: this.placeOf(node, batch), signature: Uint8Array.fromHex(signature) };
     });
   }
 
   /** An unknown node maps to an index without a key, so its signatures fail verification. */
-  private placeOf(node: string): number {
-    const place = this.nodes.indexOf(node);
-    return place < 0 ? this.nodes.length : place;
+  private placeOf(node: string, batch?: number): number {
+    const nodes = this.nodesOf(batch);
+    const place = nodes.indexOf(node);
+    return place < 0 ? nodes.length : place;
   }
+}
+
+function setAfter({ request, commit }: EntryProof): NamedSet {
+  return { nodes: readChange(request.operation)?.nodes ?? [], start: commit.batch };
 }
 
 export function clientText({ client, timestamp }: PbftRequest): z.input<z.ZodObject<typeof clientFields>> {

@@ -1,18 +1,19 @@
 import type { z } from "zod";
 import { JsonText } from "../../api/json-text.ts";
-import { BatchText, Certificate } from "../../api/ledger/certificate.ts";
+import { BatchText, Certificate, type EntryText } from "../../api/ledger/certificate.ts";
 import { listEvidence, proveEntry, readEntry, submitEntry } from "../../api/ledger/operations.ts";
 import { Ed25519Checker } from "../../io/crypto/ed25519.ts";
 import { unreachable } from "../../kernel/assert.ts";
 import { limits } from "../../kernel/limits.ts";
 import { type LogFlaw, LogVerifier } from "../../ledger/log-verifier.ts";
 import type { EntryProof } from "../../ledger/proof.ts";
+import { refusalOfChange, type ValidatorSet } from "../../ledger/validator-sets.ts";
 import { type Flaw, Verifier } from "../../ledger/verify.ts";
 import { TextError } from "../../text/decode.ts";
 import { isSameJson, parseExactly } from "../../text/exact-json.ts";
 import { jsonDocuments } from "../../text/json-stream.ts";
 import { readJson } from "../../text/json.ts";
-import type { LedgerGenesis } from "./genesis.ts";
+import { type Cut, type LedgerGenesis, predecessorsOf } from "./genesis.ts";
 import { sha256 } from "./open-validator.ts";
 import { LedgerTexts } from "./texts.ts";
 
@@ -27,18 +28,36 @@ export type Proven =
   | { readonly type: "evidence"; readonly liars: readonly string[] }
   | { readonly type: "log"; readonly batches: number; readonly entries: number };
 
+/** The ledger that a batch belongs to. */
+export interface LogSource {
+  readonly genesis: LedgerGenesis;
+  /** The validator sets up to the batch, and the one that it begins. */
+  readonly sets: readonly ValidatorSet[];
+}
+
+/** A genesis, and its cut if another one continues it. */
+interface Ledger {
+  readonly genesis: LedgerGenesis;
+  readonly cut?: Cut | undefined;
+}
+
+interface Log extends Ledger {
+  readonly verifier: LogVerifier;
+  batches: number;
+  chainHash?: string | undefined;
+}
+
 const documents = [submitEntry.output, readEntry.output, proveEntry.output] as const;
 
 /** Verifies ledger documents offline, with only the public keys in the genesis file. */
 export class TextVerifier {
-  private readonly texts: LedgerTexts;
   private readonly verification = { sha256, isSigned: new Ed25519Checker().isSigned };
-  private readonly verifier: Verifier;
 
-  constructor(private readonly genesis: LedgerGenesis) {
-    this.texts = new LedgerTexts(genesis.nodes);
-    this.verifier = new Verifier(genesis, this.verification);
-  }
+  /** @param acceptsEarlierLogs also accept the whole log of a ledger that the genesis continues */
+  constructor(
+    private readonly genesis: LedgerGenesis,
+    private readonly acceptsEarlierLogs = false,
+  ) {}
 
   /**
    * Verifies a reply of `POST /pbft/request`, `GET /pbft/log/N`, `/pbft/proof/N` or `/pbft/evidence`, or a log from
@@ -49,10 +68,10 @@ export class TextVerifier {
    */
   async verify(
     chunks: AsyncIterable<Uint8Array | string>,
-    onBatch?: (batch: z.output<typeof BatchText>) => void,
+    onBatch?: (batch: z.output<typeof BatchText>, source: LogSource) => void,
   ): Promise<Proven> {
     let document: unknown;
-    let log: { readonly verifier: LogVerifier; batches: number } | undefined;
+    let log: Log | undefined;
     for await (const value of valuesOf(chunks)) {
       const batch = document === undefined ? BatchText.safeParse(value).data : undefined;
       if (batch === undefined) {
@@ -61,21 +80,45 @@ export class TextVerifier {
         document = value;
         continue;
       }
-      log ??= { verifier: new LogVerifier(this.verifier, this.verification), batches: 0 };
-      log.batches++;
-      this.addBatch(log.verifier, batch, log.batches);
-      onBatch?.(batch);
+      log ??= this.openLog(batch);
+      addBatch(log, batch);
+      onBatch?.(batch, { genesis: log.genesis, sets: log.verifier.sets });
     }
     if (document === undefined && log === undefined) throw new NotProvenError("this is empty: nothing is proven.");
-    if (log === undefined) return this.verifyDocument(document);
-    const flaw = log.verifier.finish();
-    if (flaw !== undefined) throw new NotProvenError(`the log ${flawOfLog(flaw)}.`);
-    return { type: "log", batches: log.batches, entries: log.verifier.entries };
+    return log === undefined ? this.verifyDocument(document) : finishLog(log);
   }
 
-  private addBatch(verifier: LogVerifier, text: z.output<typeof BatchText>, number: number): void {
-    const flaw = text.batch === text.commit.batch ? verifier.add(this.texts.readBatch(text, sha256)) : "other_batch";
-    if (flaw !== undefined) throw new NotProvenError(`batch ${number} ${flawOfLog(flaw)}.`);
+  /**
+   * Follows a chain of changes from the genesis file (rule P6).
+   *
+   * @returns every validator set, from the first
+   * @throws {NotProvenError}
+   */
+  setsAfter(changes: readonly z.output<typeof EntryText>[] = []): ValidatorSet[] {
+    const { genesis } = this;
+    const texts = new LedgerTexts(genesis.nodes);
+    let verifier: Verifier | undefined = this.verifierOf(genesis);
+    const sets = [verifier.set];
+    for (const change of texts.readChanges(changes)) {
+      verifier = verifier.after([change]);
+      if (verifier === undefined) throw new NotProvenError(`the text ${flawOfEntry("other_validators")}.`);
+      checkChange(sets, verifier.set);
+      sets.push(verifier.set);
+    }
+    return sets;
+  }
+
+  private verifierOf(genesis: LedgerGenesis, set?: ValidatorSet): Verifier {
+    return new Verifier(genesis, this.verification, set);
+  }
+
+  private openLog(first: z.output<typeof BatchText>): Log {
+    const earlier = this.acceptsEarlierLogs ? predecessorsOf(this.genesis) : [];
+    const { genesis, cut }: Ledger = earlier.find((ledger) => {
+      const { commit } = new LedgerTexts(ledger.genesis.nodes).readBatch(first, sha256);
+      return this.verifierOf(ledger.genesis).isCommitted(commit);
+    }) ?? { genesis: this.genesis };
+    return { genesis, cut, verifier: new LogVerifier(this.verifierOf(genesis), this.verification), batches: 0 };
   }
 
   private verifyDocument(value: unknown): Proven {
@@ -94,27 +137,69 @@ export class TextVerifier {
     throw new NotProvenError(`this is not a proof in a known format${flawOfForm(value)}.`);
   }
 
-  private verifyEvidence({ cluster_id: clusterId, evidence }: z.output<typeof listEvidence.output>): Proven {
+  private verifyEvidence({ cluster_id: clusterId, evidence, changes }: z.output<typeof listEvidence.output>): Proven {
     if (clusterId !== this.genesis.clusterId)
       throw new NotProvenError("the evidence is from a cluster with another genesis file.");
+    const sets = this.setsAfter(changes);
     for (const each of evidence) {
-      if (this.verifier.isProven(this.texts.readEvidence(each))) continue;
+      const set = sets[(each.validator_set ?? 1) - 1];
+      if (set && this.verifierOf(this.genesis, set).isProven(new LedgerTexts(set.nodes).readEvidence(each))) continue;
       throw new NotProvenError(`the evidence proves nothing against ${each.node}.`);
     }
     return { type: "evidence", liars: evidence.map(({ node }) => node) };
   }
 
   private verifyEntry(certificate: z.output<typeof Certificate>): Proven {
-    const proof = this.texts.readCertificate(certificate);
-    const flaw = this.verifier.flawOf(proof);
+    const { sequence, executed, changes } = certificate;
+    const earlier = predecessorsOf(this.genesis).find(({ cut }) => sequence <= cut.sequence);
+    if (earlier !== undefined) {
+      if (executed.chain_hash === earlier.cut.chainHash)
+        return new TextVerifier(earlier.genesis).verifyEntry(certificate);
+      throw new NotProvenError(
+        `entry ${sequence} is older than this genesis file, and is not proven against its cut: use the genesis file under which the receipt was given, or fetch the entry again.`,
+      );
+    }
+    const texts = new LedgerTexts(this.genesis.nodes);
+    const proof = texts.readCertificate(certificate);
+    const flaw = this.verifierOf(this.genesis).flawOf(proof);
     if (flaw !== undefined) throw new NotProvenError(`the entry ${flawOfEntry(flaw)}.`);
+    this.setsAfter(changes);
     // Require the canonical form. Otherwise added or re-encoded fields would pass as verified.
-    if (!Bun.deepEquals(this.texts.certificate(proof), certificate, true)) {
+    if (!Bun.deepEquals(texts.certificate(proof), certificate, true)) {
       throw new NotProvenError("the text was changed: the certificate contains data that the validators did not sign.");
     }
-    const signers = proof.commit.commits.map(({ replica }) => this.texts.nameOf(replica));
+    const signers = certificate.commit.signatures.map(({ node }) => node);
     return { type: "entry", proof, node: certificate.node, signers };
   }
+}
+
+function addBatch(log: Log, text: z.output<typeof BatchText>): void {
+  const { sets } = log.verifier;
+  const known = sets.length;
+  const batch = new LedgerTexts(log.genesis.nodes, sets).readBatch(text, sha256);
+  const flaw = text.batch === text.commit.batch ? log.verifier.add(batch) : "other_batch";
+  log.batches++;
+  log.chainHash = text.executed?.chain_hash;
+  if (flaw !== undefined) throw new NotProvenError(`batch ${log.batches} ${flawOfLog(flaw)}.`);
+  const next = sets[known];
+  if (next !== undefined) checkChange(sets.slice(0, known), next);
+}
+
+function finishLog({ genesis, cut, verifier, batches, chainHash }: Log): Proven {
+  const flaw = verifier.finish();
+  if (flaw !== undefined) throw new NotProvenError(`the log ${flawOfLog(flaw)}.`);
+  if (cut !== undefined && cut.chainHash !== chainHash) {
+    throw new NotProvenError(
+      "the log is older than this genesis file, and does not end at its cut: use the genesis file under which it was exported.",
+    );
+  }
+  return { type: "log", batches, entries: verifier.entries - (genesis.sequenceBefore ?? 0) };
+}
+
+/** Honest validators refuse such a change, so only a quorum of stolen keys can have certified it. */
+function checkChange(sets: readonly ValidatorSet[], { number, nodes, keys }: ValidatorSet): void {
+  if (refusalOfChange(sets, { replaces: number - 1, nodes, keys }) !== "used_key") return;
+  throw new NotProvenError(`validator set ${number} has a key that was retired, or that another node had.`);
 }
 
 /** Describes the first invalid field of an input that resembles a proof. */

@@ -20,10 +20,11 @@ export function Verifier({ caller, last }: { caller: Caller; last: number }): VN
       if (file.size > MAX_GENESIS_BYTES) throw new Error("The file is too large to be a genesis.json.");
       const { certificate } = await ledgerMethods(caller).ledger.entry(sequence, { genesis: await file.text() });
       const signers = certificate.commit.signatures.map(({ node }) => node).join(", ");
+      const keys = certificate.changes ? "keys that follow from your file" : "the keys in your file";
       setVerdict(
         <>
           <Notice tone="good">
-            Entry {sequence} is verified: {signers} signed it with the keys in your file.
+            Entry {sequence} is verified: {signers} signed it with {keys}.
           </Notice>
           <Payload text={jsonOf(certificate.operation).text} />
         </>,

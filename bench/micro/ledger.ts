@@ -53,7 +53,12 @@ for (const count of [1, 64]) {
     });
     bench("decode and compute digests", () => decodeMessage(bytes, sha256));
     bench("list the required signatures", () => required.of(message));
-    const ledger = new Ledger({ sha256, nodes: 4, program: { apply: () => statement }, onExecuted: () => {} });
+    const ledger = new Ledger({
+      sha256,
+      founders: { nodes: ["a", "b", "c", "d"], keys: [] },
+      program: { apply: () => statement },
+      onExecuted: () => {},
+    });
     let number = 0;
     bench("execute as a batch", () => {
       const next = makeBundle(sha256, { replica: 0, number: ++number, requests: requests(count), signature });

@@ -149,6 +149,8 @@ export const limits = {
   maxValidators: 10,
   /** Validator sets under one genesis. A receipt carries a proof of every change before it. */
   maxValidatorSets: 256,
+  /** Bytes kept from one node that has already entered the next validator set. */
+  maxEarlyFrameBytes: 1024 * 1024,
   /** One operation of the ledger, in bytes. */
   maxLedgerOperationBytes: 64 * 1024,
   /** A client's name in the ledger, in bytes of UTF-8. */

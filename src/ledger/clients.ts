@@ -34,7 +34,8 @@ export class Clients {
   private readonly quotas = new Map<ReplicaId, Quota>();
 
   constructor(
-    private readonly nodes: number,
+    /** The number of nodes that have ever been validators. */
+    public nodes: number,
     private readonly bounds: ClientBounds = limits,
   ) {}
 

@@ -1,3 +1,4 @@
+import { assert } from "../kernel/assert.ts";
 import { ByteReader, ByteWriter, demand } from "../kernel/bytes.ts";
 import type { Digest, Sha256 } from "../kernel/digest.ts";
 import { merkleRoot } from "../kernel/merkle.ts";
@@ -6,6 +7,18 @@ import type { Batch, Bundle, Client, ReplicaId, PbftRequest } from "../pbft/type
 import { type ClientBounds, Clients, type Refusal } from "./clients.ts";
 import { batchLeaf, type BatchSummary, type LedgerEntry, resultLeaf } from "./entries.ts";
 import { HistoryTree } from "./history-tree.ts";
+import {
+  type Change,
+  changeBytes,
+  changeIn,
+  type ChangeRefusal,
+  changeResult,
+  firstSet,
+  type Founders,
+  readChange,
+  refusalOfChange,
+  type ValidatorSet,
+} from "./validator-sets.ts";
 
 /** The context in which an entry is applied. It is the same on all replicas. */
 export interface EntryFacts {
@@ -34,7 +47,9 @@ export type RequestResult =
   | { readonly type: "executed"; readonly sequence: number }
   /** A duplicate of the entry `sequence`. */
   | { readonly type: "repeated"; readonly sequence: number }
-  | { readonly type: "refused"; readonly reason: Refusal };
+  | { readonly type: "refused"; readonly reason: Refusal | ChangeRefusal }
+  /** The node stopped signing before the request was ordered. Another validator can take it. */
+  | { readonly type: "refused"; readonly reason: "not_signing" };
 
 export interface BundleExecution {
   readonly node: ReplicaId;
@@ -54,7 +69,7 @@ export interface BatchExecution extends BatchSummary {
 
 export interface LedgerOptions {
   readonly sha256: Sha256;
-  readonly nodes: number;
+  readonly founders: Founders;
   readonly program: LedgerProgram;
   /** Called for each batch, in order. */
   readonly onExecuted: (execution: BatchExecution) => void;
@@ -62,8 +77,9 @@ export interface LedgerOptions {
   readonly bounds?: ClientBounds;
 }
 
-/** Format version of {@link Ledger.save}. */
+/** Format versions of {@link Ledger.save}, until the first change of validators and from then on. */
 const STATE_FORMAT = 1;
+const STATE_FORMAT_WITH_SETS = 2;
 
 /**
  * The state machine that PBFT replicates. It deduplicates the requests of each committed batch, numbers them as
@@ -73,14 +89,45 @@ const STATE_FORMAT = 1;
 export class Ledger implements Application {
   private readonly clients: Clients;
   private readonly history: HistoryTree;
-  private readonly lastBundles: number[];
-  private lastSequence = 0;
+  /** The validator sets so far. The last one is the present set. */
+  readonly sets: ValidatorSet[] = [];
+  /** The set that the last batch chose. It takes over at {@link Ledger.handOver}. */
+  private next: ValidatorSet | undefined;
+  /** By replica id. Each set numbers its bundles from 1. */
+  private lastBundles: number[] = [];
+  /** By replica id, the node's place among all that were ever validators. Deduplication needs it to be permanent. */
+  private places: readonly number[] = [];
+  private lastSequence: number;
   private lastTimeMs = 0;
 
   constructor(private readonly options: LedgerOptions) {
-    this.clients = new Clients(options.nodes, options.bounds);
+    this.clients = new Clients(0, options.bounds);
     this.history = new HistoryTree(options.sha256);
-    this.lastBundles = Array.from({ length: options.nodes }, () => 0);
+    this.lastSequence = options.founders.sequenceBefore ?? 0;
+    this.enter(firstSet(options.founders));
+  }
+
+  private enter(set: ValidatorSet): void {
+    this.sets.push(set);
+    const all = [...new Set(this.sets.flatMap(({ nodes }) => nodes))];
+    this.clients.nodes = all.length;
+    this.places = set.nodes.map((node) => all.indexOf(node));
+    this.lastBundles = set.nodes.map(() => 0);
+  }
+
+  get set(): ValidatorSet {
+    return this.sets.at(-1) as ValidatorSet;
+  }
+
+  get isEnded(): boolean {
+    return this.next !== undefined;
+  }
+
+  /** Lets the next set order the following batches. */
+  handOver(): void {
+    assert(this.next !== undefined, "only an ended set hands over");
+    this.enter(this.next);
+    this.next = undefined;
   }
 
   get executed(): number {
@@ -90,7 +137,9 @@ export class Ledger implements Application {
   /** Serializes all state that later batches depend on. */
   save(): Uint8Array {
     const writer = new ByteWriter(64 * 1024);
-    writer.varint(STATE_FORMAT);
+    const hasChanged = this.isEnded || this.sets.length > 1;
+    writer.varint(hasChanged ? STATE_FORMAT_WITH_SETS : STATE_FORMAT);
+    if (hasChanged) this.writeSets(writer);
     writer.varint(this.lastSequence);
     writer.varint(this.lastTimeMs);
     writer.varint(this.lastBundles.length);
@@ -104,7 +153,9 @@ export class Ledger implements Application {
   /** Restores into a ledger that has executed nothing. @throws {DecodeError} if the input is malformed */
   restore(saved: Uint8Array): void {
     const reader = new ByteReader(saved);
-    demand(reader.varint() === STATE_FORMAT, "unsupported ledger state format");
+    const format = reader.varint();
+    demand(format === STATE_FORMAT || format === STATE_FORMAT_WITH_SETS, "unsupported ledger state format");
+    if (format === STATE_FORMAT_WITH_SETS) this.readSets(reader);
     this.lastSequence = reader.varint();
     this.lastTimeMs = reader.varint();
     demand(reader.varint() === this.lastBundles.length, "the saved state has a different number of validators");
@@ -116,7 +167,32 @@ export class Ledger implements Application {
     this.options.program.state?.restore(state);
   }
 
-  /** Number of entries so far. */
+  private writeSets(writer: ByteWriter): void {
+    const later = [...this.sets.slice(1), ...(this.next === undefined ? [] : [this.next])];
+    writer.varint(later.length);
+    for (const { number, nodes, keys, start, change, sinceMs } of later) {
+      writer.blob(changeBytes({ replaces: number - 1, nodes, keys }));
+      for (const value of [start, change, sinceMs]) writer.varint(value);
+    }
+    writer.u8(Number(this.isEnded));
+  }
+
+  private readSets(reader: ByteReader): void {
+    for (let left = reader.varint(); left > 0; left--) {
+      if (this.isEnded) this.handOver();
+      const change = readChange(reader.blob());
+      demand(change?.replaces === this.set.number, "a saved validator set is malformed");
+      this.choose(change, reader.varint(), reader.varint(), reader.varint());
+    }
+    demand(this.isEnded, "the saved state lists no validator set");
+    if (reader.u8() === 0) this.handOver();
+  }
+
+  private choose({ replaces, nodes, keys }: Change, start: number, change: number, sinceMs: number): void {
+    this.next = { number: replaces + 1, nodes, keys, start, change, sinceMs };
+  }
+
+  /** The sequence number of the last entry. */
   get sequence(): number {
     return this.lastSequence;
   }
@@ -138,7 +214,7 @@ export class Ledger implements Application {
       // A faulty primary can reorder or duplicate bundles. A bundle that is skipped as too early is proposed again.
       if (number !== this.lastBundle(node) + 1) continue;
       this.lastBundles[node] = number;
-      const ends = bundle.requests.map((request, i) => this.executeRequest(bundle, request, place, i, results, leaves));
+      const ends = bundle.requests.map((request, i) => this.executeRequest(body, request, place, i, results, leaves));
       executed.push({ node, number, ends });
     }
     const resultRoot = merkleRoot(sha256, leaves).toHex();
@@ -149,22 +225,33 @@ export class Ledger implements Application {
   }
 
   private executeRequest(
-    { replica: node, leaves: requests }: Bundle,
+    { header, bundles }: Batch,
     request: PbftRequest,
     bundle: number,
     place: number,
     results: LedgerEntry[],
     leaves: Uint8Array[],
   ): RequestResult {
-    const { sha256, program } = this.options;
+    const { sha256, program, founders } = this.options;
     const { client, timestamp, operation } = request;
+    const { replica: node, leaves: requests } = bundles[bundle] as Bundle;
     const leaf = requests[place] as Uint8Array;
-    const known = this.clients.lookUp(node, client, timestamp, leaf);
-    if (typeof known === "string") return { type: "refused", reason: known };
-    if (known !== undefined) return { type: "repeated", sequence: known.sequence };
-    const sequence = ++this.lastSequence;
-    this.clients.remember(node, client, { timestamp, sequence, leaf });
-    const result = program.apply(operation, { sequence, timeMs: this.lastTimeMs, client, node });
+    const change = changeIn(request, founders.operatorKey);
+    const sequence = this.lastSequence + 1;
+    let result: Uint8Array;
+    if (change === undefined) {
+      const known = this.clients.lookUp(this.places[node] ?? node, client, timestamp, leaf);
+      if (typeof known === "string") return { type: "refused", reason: known };
+      if (known !== undefined) return { type: "repeated", sequence: known.sequence };
+      this.clients.remember(this.places[node] ?? node, client, { timestamp, sequence, leaf });
+      result = program.apply(operation, { sequence, timeMs: this.lastTimeMs, client, node });
+    } else {
+      const reason = this.isEnded ? "other_set" : refusalOfChange(this.sets, change);
+      if (reason !== undefined) return { type: "refused", reason };
+      this.choose(change, this.executed + 1, sequence, header.timeMs);
+      result = changeResult(change.replaces + 1);
+    }
+    this.lastSequence = sequence;
     results.push({ sequence, bundle, request: place, result });
     leaves.push(resultLeaf(sha256, sequence, leaf, result));
     return { type: "executed", sequence };

@@ -24,11 +24,23 @@ interface Waiting<Ticket> {
 export class PendingRequests<Ticket> {
   private readonly waiting: Waiting<Ticket>[] = [];
   /** Keyed by bundle number. */
-  private readonly submitted = new Map<number, readonly Ticket[]>();
+  private readonly submitted = new Map<number, readonly Waiting<Ticket>[]>();
   /** Keyed by batch number. */
   private readonly executed = new Map<number, Answer<Ticket>[]>();
 
-  constructor(private readonly node: ReplicaId) {}
+  constructor(private node: ReplicaId) {}
+
+  /** Queues the requests again that the previous validator set did not execute. It never will. */
+  restart(node: ReplicaId): void {
+    this.node = node;
+    this.waiting.unshift(...[...this.submitted.values()].flat());
+    this.submitted.clear();
+  }
+
+  /** Removes the requests that are in no bundle. */
+  withdraw(): Ticket[] {
+    return this.waiting.splice(0).map(({ ticket }) => ticket);
+  }
 
   get size(): number {
     return this.waiting.length;
@@ -50,10 +62,7 @@ export class PendingRequests<Ticket> {
       const number = submit(next.map(({ request }) => request));
       if (number === undefined) return;
       this.waiting.splice(0, count);
-      this.submitted.set(
-        number,
-        next.map(({ ticket }) => ticket),
-      );
+      this.submitted.set(number, next);
     }
   }
 
@@ -75,7 +84,7 @@ export class PendingRequests<Ticket> {
       if (tickets === undefined) continue;
       this.submitted.delete(number);
       const answers = this.executed.get(batch) ?? [];
-      for (const [i, ticket] of tickets.entries()) answers.push({ ticket, end: ends[i] as RequestResult, batch });
+      for (const [i, { ticket }] of tickets.entries()) answers.push({ ticket, end: ends[i] as RequestResult, batch });
       this.executed.set(batch, answers);
     }
   }

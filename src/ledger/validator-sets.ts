@@ -9,10 +9,12 @@ export interface Members {
   readonly keys: readonly Uint8Array[];
 }
 
-/** What the genesis file says about validators. */
+/** What the genesis file says about the start of the ledger. */
 export interface Founders extends Members {
   /** Without it, the validators never change. */
   readonly operatorKey?: Uint8Array | undefined;
+  /** The last entry under the previous genesis, if there is one. */
+  readonly sequenceBefore?: number | undefined;
 }
 
 export interface ValidatorSet extends Members {

@@ -11,6 +11,10 @@ export class Certificates {
   constructor(
     private readonly validators: Validators,
     private readonly bounds: Pick<Bounds, "checkpointEvery" | "maxBatchesAhead"> = limits,
+    /** The last batch of the previous validator set. */
+    readonly start = 0,
+    /** A set's last checkpoint can be at any batch, and a lagging replica does not know yet which. */
+    private readonly mayEnd: () => boolean = () => false,
   ) {}
 
   /** The primary's own prepare does not count (rule P1). */
@@ -24,7 +28,8 @@ export class Certificates {
   }
 
   isStable({ batch, executed }: ExecutedCertificate): boolean {
-    return batch % this.bounds.checkpointEvery === 0 && this.count(executed) >= this.validators.quorum;
+    const isCheckpoint = batch > this.start && (batch % this.bounds.checkpointEvery === 0 || this.mayEnd());
+    return isCheckpoint && this.count(executed) >= this.validators.quorum;
   }
 
   isExecuted({ executed }: ExecutedCertificate): boolean {
@@ -33,7 +38,7 @@ export class Certificates {
 
   isViewChange({ view, replica, stable, prepared }: ViewChange): boolean {
     if (!this.validators.has(replica) || (stable !== undefined && !this.isStable(stable))) return false;
-    const low = stable?.batch ?? 0;
+    const low = stable?.batch ?? this.start;
     let last = low;
     for (const certificate of prepared) {
       const { batch } = certificate;

@@ -6,7 +6,7 @@ import type { Executed, ExecutedCertificate } from "./types.ts";
 
 /**
  * Executes committed batches in order, broadcasts each outcome in an `executed` message, and counts those of other
- * replicas. f+1 matching messages certify a result for clients (rule P7). At every K-th batch, q of them form a stable
+ * replicas. f+1 matching messages certify a result for clients (rule P7). At every K-th batch and at the last one of a validator set, q of them form a stable
  * checkpoint, so they also serve as the CHECKPOINT messages of OSDI 1999 §4.3.
  */
 export class Execution {
@@ -25,9 +25,9 @@ export class Execution {
 
   /** @returns whether anything was executed */
   advance(): boolean {
-    const { window } = this.core;
+    const { window, options } = this.core;
     const before = window.executed;
-    for (;;) {
+    while (!options.application.isEnded) {
       const slot = window.find(window.executed + 1);
       if (slot === undefined || !this.execute(slot)) break;
     }
@@ -71,13 +71,30 @@ export class Execution {
   }
 
   private judge(slot: Slot): void {
-    const { certificates, options } = this.core;
+    const { certificates } = this.core;
     const certificate = this.certificateOf(slot);
     if (certificate === undefined || !certificates.isExecuted(certificate)) return;
     this.compare(slot, certificate);
     this.certify(certificate);
-    if (slot.batch % options.bounds.checkpointEvery === 0 && certificates.isStable(certificate))
-      this.adopt(certificate);
+    if (this.isCheckpoint(slot.batch) && certificates.isStable(certificate)) this.adopt(certificate);
+  }
+
+  isCheckpoint(batch: number): boolean {
+    return batch % this.core.options.bounds.checkpointEvery === 0 || this.isLast(batch);
+  }
+
+  /** Whether the batch is known to be this validator set's last. */
+  private isLast(batch: number): boolean {
+    const { application } = this.core.options;
+    return application.isEnded && batch === application.executed;
+  }
+
+  /** Signs the outcomes of the batches that this replica executed without its key. */
+  signAgain(): void {
+    const { window, signer } = this.core;
+    for (const { batch, outcome } of window.all()) {
+      if (outcome !== undefined && batch > window.stable) signer.executed(batch, outcome);
+    }
   }
 
   private certify(certificate: ExecutedCertificate): void {
@@ -133,7 +150,7 @@ export class Execution {
     for (const slot of window.trim()) {
       const { batch, ready, outcome, executed, isAccepted } = slot;
       assert(ready !== undefined && outcome !== undefined, "an executed batch must be committed and have a body");
-      outbox.settle({ batch, ...ready });
+      outbox.settle(this.isLast(batch) ? { batch, ...ready, final: window.checkpoint } : { batch, ...ready });
       for (let replica = 0; replica < validators.count; replica++) {
         const said = executed.get(replica)?.outcome;
         if (said !== undefined && !equalOutcomes(said, outcome)) suspicions.add(replica, "otherResult");

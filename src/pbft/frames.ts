@@ -6,9 +6,16 @@ import type { Message } from "./types.ts";
 const scratch = new ByteWriter(64 * 1024);
 const one = new ByteWriter(64 * 1024);
 
+/** Starts the frames of every validator set but the first, before the set's number. No message is empty. */
+const LATER_SET = 0;
+
 /** Encodes one flush's messages for one replica. */
-export function frameOf(messages: readonly Message[]): Uint8Array {
+export function frameOf(messages: readonly Message[], set = 1): Uint8Array {
   scratch.reset();
+  if (set > 1) {
+    scratch.u8(LATER_SET);
+    scratch.varint(set);
+  }
   for (const message of messages) {
     one.reset();
     writeMessage(one, message);
@@ -17,11 +24,23 @@ export function frameOf(messages: readonly Message[]): Uint8Array {
   return scratch.copy();
 }
 
+/** The number of the validator set to which a frame belongs, or undefined if the frame is malformed. */
+export function setOfFrame(frame: Uint8Array): number | undefined {
+  try {
+    return frame[0] === LATER_SET ? new ByteReader(frame, 1).varint() : 1;
+  } catch (error) {
+    if (!(error instanceof DecodeError)) throw error;
+    return undefined;
+  }
+}
+
 /** Decodes a frame, with undefined for each malformed message. No input makes it throw. */
 export function messagesIn(frame: Uint8Array, sha256: Sha256): (Message | undefined)[] {
   const messages: (Message | undefined)[] = [];
-  const reader = new ByteReader(frame);
+  const isLater = frame[0] === LATER_SET;
+  const reader = new ByteReader(frame, Number(isLater));
   try {
+    if (isLater) reader.varint();
     while (reader.remaining > 0) messages.push(decodeMessage(reader.blob(), sha256));
   } catch (error) {
     if (!(error instanceof DecodeError)) throw error;

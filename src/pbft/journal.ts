@@ -9,7 +9,8 @@ import type { Bundle, ViewChange } from "./types.ts";
 export function* liveRecords(core: Core, ownViewChange: ViewChange | undefined): Generator<LedgerRecord> {
   const { window, views, pool, options, conflicts, signer } = core;
   yield { type: "renewal" };
-  if (signer.isSilent) yield { type: "silenced" };
+  if (options.start) yield { type: "set", number: options.realm.validatorSet, start: options.start };
+  if (signer.isSilenced) yield { type: "silenced" };
   for (const evidence of conflicts.all.values()) yield { type: "evidence", evidence };
   if (window.checkpoint !== undefined) yield { type: "stable", certificate: window.checkpoint };
   if (views.newView !== undefined) yield { type: "entered", newView: views.newView };
@@ -27,6 +28,17 @@ export function* liveRecords(core: Core, ownViewChange: ViewChange | undefined):
     if (prepared !== undefined) yield { type: "prepared", certificate: prepared };
     if (decided !== undefined) yield { type: "decided", certificate: decided };
   }
+}
+
+/** The newest validator set in the log, and its records. Those of the set before it may not be deleted yet. */
+export function newestSet(records: readonly LedgerRecord[]): {
+  readonly number: number;
+  readonly start: number;
+  readonly records: readonly LedgerRecord[];
+} {
+  const { number, start } = records.findLast((record) => record.type === "set") ?? { number: 1, start: 0 };
+  const first = records.findIndex((record) => record.type === "set" && record.number === number);
+  return { number, start, records: records.slice(Math.max(0, first)) };
 }
 
 /** This replica's bundles, in order. Pool them after re-executing committed batches, which shows which are pending. */
@@ -51,9 +63,10 @@ function restoreRecord(core: Core, record: LedgerRecord, restoreViewChange: (vie
   const { window, views, conflicts, signer } = core;
   switch (record.type) {
     case "renewal":
+    case "set":
       return;
     case "silenced":
-      signer.isSilent = true;
+      signer.isSilenced = true;
       return;
     case "evidence":
       conflicts.convict(record.evidence);

@@ -19,7 +19,7 @@ export class LazyVerification {
 
   constructor(
     private readonly core: Core,
-    private readonly execution: Pick<Execution, "certified">,
+    private readonly execution: Pick<Execution, "certified" | "isCheckpoint">,
   ) {}
 
   /** @returns true if the message needs neither verification nor further handling */
@@ -36,9 +36,9 @@ export class LazyVerification {
 
   /** A checkpoint needs q matching outcomes; any other batch needs f+1. */
   private isCertified({ batch, outcome }: Slot, executed: Executed): boolean {
-    const { options, window } = this.core;
+    const { window } = this.core;
     if (outcome === undefined || !equalOutcomes(outcome, executed.outcome)) return false;
-    return batch % options.bounds.checkpointEvery === 0 ? window.stable >= batch : this.execution.certified >= batch;
+    return this.execution.isCheckpoint(batch) ? window.stable >= batch : this.execution.certified >= batch;
   }
 
   /** Queues the signer's unverified vote for verification if it conflicts with this one. */

@@ -5,7 +5,7 @@ import type { Validators } from "./validators.ts";
 
 /** The initial contents of a new view. */
 export interface Plan {
-  /** The view continues after this checkpoint, or from the first batch if undefined. */
+  /** The view continues after this checkpoint, or from the set's first batch if undefined. */
   readonly stable: ExecutedCertificate | undefined;
   /** Consecutive batches. */
   readonly chosen: readonly { readonly batch: number; readonly digest: Digest }[];
@@ -39,7 +39,7 @@ export class NewViews {
     }
     const last = Math.max(0, ...latest.keys());
     const chosen: { batch: number; digest: Digest }[] = [];
-    for (let batch = (stable?.batch ?? 0) + 1; batch <= last; batch++) {
+    for (let batch = (stable?.batch ?? this.certificates.start) + 1; batch <= last; batch++) {
       chosen.push({ batch, digest: latest.get(batch)?.digest ?? this.nullDigest });
     }
     return { stable, chosen };

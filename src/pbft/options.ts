@@ -6,6 +6,8 @@ import type { Batch, DecidedBatch, Outcome, ReplicaId } from "./types.ts";
 export interface Application {
   /** Number of batches executed so far. */
   readonly executed: number;
+  /** The last executed batch changed the validators, so this set executes no later one (rule P6). */
+  readonly isEnded: boolean;
   /** Must not throw for any committed batch. */
   execute(body: Batch): Omit<Outcome, "digest">;
   /** The number of the node's last executed bundle, or 0. Any bundle but its successor is skipped. */
@@ -35,14 +37,22 @@ export interface Timing {
   readonly statusIntervalMs: number;
 }
 
+/** Must be deterministic and return 64 bytes. */
+export type Sign = (bytes: Uint8Array) => Uint8Array;
+
 export interface ReplicaOptions {
+  /** At least `replicas` for a node that follows the set from outside. */
   readonly self: ReplicaId;
   /** Number of replicas (n). */
   readonly replicas: number;
   readonly realm: Realm;
   readonly sha256: Sha256;
-  /** Signs with this replica's key. Must be deterministic and return 64 bytes. */
-  readonly sign: (bytes: Uint8Array) => Uint8Array;
+  /** Signs with this replica's key. Undefined while the node lacks that key. */
+  readonly sign: Sign | undefined;
+  /** The last batch of the previous validator set, if there is one. */
+  readonly start?: number;
+  /** Whether all validators know that a set can end, and so have a checkpoint, at any batch. */
+  readonly mayEnd?: () => boolean;
   readonly application: Application;
   readonly history: History;
   readonly bounds: Bounds;

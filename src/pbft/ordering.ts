@@ -73,7 +73,7 @@ export class Ordering {
   /** As primary, proposes batches of pending bundles up to the in-flight limit. */
   propose(): void {
     const { window, views, pool, signer, options, clock, outbox } = this.core;
-    if (!this.isPrimary || signer.isSilent) return;
+    if (!this.isPrimary || signer.isSilent || options.application.isEnded) return;
     this.next = Math.max(this.next, window.stable + 1);
     while (this.next <= window.high && this.next <= window.executed + options.bounds.maxBatchesInFlight) {
       const bundles = pool.take(options.bounds.maxBatchBytes);

@@ -10,6 +10,8 @@ export interface Outgoing {
 /** An executed batch covered by a stable checkpoint. The host stores it from now on. */
 export interface SettledBatch extends DecidedBatch {
   readonly batch: number;
+  /** The stable checkpoint of a validator set's last batch. Lagging replicas need it to leave that set. */
+  readonly final?: ExecutedCertificate | undefined;
 }
 
 /**

@@ -28,6 +28,7 @@ const TYPES: readonly LedgerRecord["type"][] = [
   "evidence",
   "silenced",
   "certified",
+  "set",
 ];
 
 export function writeLedgerRecord(writer: ByteWriter, record: LedgerRecord): void {
@@ -36,6 +37,9 @@ export function writeLedgerRecord(writer: ByteWriter, record: LedgerRecord): voi
     case "renewal":
     case "silenced":
       return;
+    case "set":
+      writer.varint(record.number);
+      return writer.varint(record.start);
     case "bundle":
       return writeBundle(writer, record.bundle);
     case "viewChange":
@@ -59,7 +63,9 @@ export function writeLedgerRecord(writer: ByteWriter, record: LedgerRecord): voi
       return writeExecuted(writer, record.certificate);
     case "evidence":
       writeSignedVote(writer, record.evidence.first);
-      return writeSignedVote(writer, record.evidence.second);
+      writeSignedVote(writer, record.evidence.second);
+      if (record.evidence.set !== undefined) writer.varint(record.evidence.set);
+      return;
     default:
       unreachable(record);
   }
@@ -79,6 +85,8 @@ function readBody(reader: ByteReader, sha256: Sha256): LedgerRecord {
     case "renewal":
     case "silenced":
       return { type };
+    case "set":
+      return { type, number: readPositive(reader), start: readPositive(reader) };
     case "bundle":
       return { type, bundle: readBundle(reader, sha256) };
     case "viewChange":
@@ -98,8 +106,10 @@ function readBody(reader: ByteReader, sha256: Sha256): LedgerRecord {
     case "stable":
     case "certified":
       return { type, certificate: readExecuted(reader) };
-    case "evidence":
-      return { type, evidence: { first: readSignedVote(reader), second: readSignedVote(reader) } };
+    case "evidence": {
+      const votes = { first: readSignedVote(reader), second: readSignedVote(reader) };
+      return { type, evidence: reader.remaining > 0 ? { ...votes, set: readPositive(reader) } : votes };
+    }
     case undefined:
       throw new DecodeError("unknown record type");
     default:

@@ -32,6 +32,8 @@ export type LedgerRecord =
   | { readonly type: "evidence"; readonly evidence: Evidence }
   /** The replica has lost records or been convicted, and never signs again. */
   | { readonly type: "silenced" }
+  /** Follows each renewal of a validator set after the first. The set orders the batches after `start`. */
+  | { readonly type: "set"; readonly number: number; readonly start: number }
   /** All live records follow again. Earlier ones can be deleted once the settled batches are stored. */
   | { readonly type: "renewal" };
 

@@ -6,7 +6,7 @@ import type { Core } from "./core.ts";
 import { Execution } from "./execution.ts";
 import { liveRecords, ownBundles, restoreFrom } from "./journal.ts";
 import { NewViews } from "./new-view.ts";
-import type { ReplicaOptions } from "./options.ts";
+import type { ReplicaOptions, Sign } from "./options.ts";
 import { Ordering } from "./ordering.ts";
 import { type Effects, Outbox } from "./outbox.ts";
 import { Pool } from "./pool.ts";
@@ -27,7 +27,7 @@ import { Window } from "./window.ts";
 const EARLY_PER_BATCH = 8;
 
 /**
- * One PBFT replica. It is either active in a view, where it orders batches ({@link Ordering}), or changing views, where
+ * One PBFT replica of one validator set. It is either active in a view, where it orders batches ({@link Ordering}), or changing views, where
  * it does not vote ({@link ViewChanger}). In both states it executes committed batches ({@link Execution}) and recovers
  * lost messages ({@link Retransmission}). A replica that has lost records is permanently silent: it follows the others
  * but signs nothing.
@@ -54,14 +54,16 @@ export class Replica {
   constructor(options: ReplicaOptions, records: readonly LedgerRecord[], nowMs: number, wallMs: number) {
     const validators = new Validators(options.replicas);
     const outbox = new Outbox();
-    const certificates = new Certificates(validators, options.bounds);
+    const { start = 0, application } = options;
+    const mayEnd = (): boolean => start > 0 || application.isEnded || options.mayEnd?.() === true;
+    const certificates = new Certificates(validators, options.bounds, start, mayEnd);
     this.core = {
       options,
       validators,
       certificates,
       outbox,
       views: new ViewState(),
-      window: new Window(options.bounds, options.application.executed),
+      window: new Window(options.bounds, application.executed, start),
       pool: new Pool(options.replicas, options.bounds.maxPendingBundles),
       conflicts: new Conflicts(),
       suspicions: new Suspicions(),
@@ -130,9 +132,42 @@ export class Replica {
     return this.core.window.checkpoint;
   }
 
-  /** Whether this replica has permanently stopped signing (rule P5). */
+  /** Whether this replica is silenced or lacks its key. */
   get isSilent(): boolean {
     return this.core.signer.isSilent;
+  }
+
+  /** Whether this replica has permanently stopped signing (rule P5). */
+  get isSilenced(): boolean {
+    return this.core.signer.isSilenced;
+  }
+
+  get hasKey(): boolean {
+    return this.core.signer.key !== undefined;
+  }
+
+  /** Whether this validator set's last batch is executed and stable, so that the next set can start. */
+  get isFinished(): boolean {
+    const { options, window } = this.core;
+    return options.application.isEnded && window.stable >= window.executed;
+  }
+
+  /** Gives a replica the key that it lacked. To the others it looks as if its messages so far had been delayed. */
+  useKey(sign: Sign): void {
+    this.core.signer.key = sign;
+    this.ordering.resume();
+    this.execution.signAgain();
+    this.viewChanger.signAgain();
+  }
+
+  /** Asks the others soon for what this replica may lack. */
+  hurry(): void {
+    this.retransmission.hurry();
+  }
+
+  /** Makes the next effects replace all earlier records. */
+  renew(): void {
+    this.renewedAt = Number.NEGATIVE_INFINITY;
   }
 
   /** Evidence against each convicted replica. */
@@ -309,8 +344,8 @@ export class Replica {
   /** Stops signing permanently. */
   silence(): void {
     const { signer, outbox } = this.core;
-    if (signer.isSilent) return;
-    signer.isSilent = true;
+    if (signer.isSilenced) return;
+    signer.isSilenced = true;
     outbox.keep({ type: "silenced" });
   }
 

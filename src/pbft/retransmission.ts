@@ -1,6 +1,7 @@
 import { limits } from "../kernel/limits.ts";
 import type { Core } from "./core.ts";
 import type { Execution } from "./execution.ts";
+import type { Bounds } from "./options.ts";
 import type { Ordering } from "./ordering.ts";
 import type { Slot } from "./slot.ts";
 import type { Batch, DecidedBatch, Message, ReplicaId, Status } from "./types.ts";
@@ -9,7 +10,7 @@ import type { ViewChanger } from "./view-changer.ts";
 /** Number of batches retransmitted in reply to one status message. */
 const BATCHES_TOLD = 8;
 /** Estimated size of that reply, most of which is a new-view message. */
-const STATUS_ANSWER_BYTES = 32 * 1024;
+export const STATUS_ANSWER_BYTES = 32 * 1024;
 /** Estimated size of a batch's certificate. */
 const MIN_BATCH_BYTES = 1024;
 /** A replica that is not stuck still broadcasts its status after this many intervals. */
@@ -59,6 +60,11 @@ export class Retransmission {
     this.catchUp();
   }
 
+  /** Broadcasts the status at the next interval, because this replica may be behind. */
+  hurry(): void {
+    this.quiet = IDLE_INTERVALS;
+  }
+
   private status(): Status {
     const { views, window } = this.core;
     return {
@@ -72,8 +78,8 @@ export class Retransmission {
   }
 
   private isUnfinished({ changing, executed, certified }: Status): boolean {
-    const { pool, window } = this.core;
-    if (changing || certified < executed || pool.size > 0) return true;
+    const { pool, window, options } = this.core;
+    if (options.application.isEnded || changing || certified < executed || pool.size > 0) return true;
     for (const { batch } of window.values()) if (batch > executed) return true;
     return [...this.heard.values()].some((other) => other.executed > executed);
   }
@@ -105,18 +111,19 @@ export class Retransmission {
     }
   }
 
-  private nextPeer(): ReplicaId {
-    const { validators, options } = this.core;
-    do this.turn = (this.turn + 1) % validators.count;
-    while (this.turn === options.self && validators.count > 1);
+  private nextPeer(count = this.core.validators.count): ReplicaId {
+    do this.turn = (this.turn + 1) % count;
+    while (this.turn === this.core.options.self && count > 1);
     return this.turn;
   }
 
   /** Requests batches from a replica that is ahead, choosing round-robin. */
   private catchUp(): void {
     const { window, validators, outbox } = this.core;
-    for (let tries = 0; tries < validators.count; tries++) {
-      const peer = this.nextPeer();
+    // A node outside the set also serves: the set's own members may all have left since.
+    const count = Math.max(validators.count, ...[...this.heard.keys()].map((peer) => peer + 1));
+    for (let tries = 0; tries < count; tries++) {
+      const peer = this.nextPeer(count);
       if ((this.heard.get(peer)?.executed ?? 0) <= window.executed) continue;
       outbox.send(peer, { type: "catchUp", from: window.executed + 1 });
       return;
@@ -180,17 +187,9 @@ export class Retransmission {
 
   private decidedFrom(first: number): DecidedBatch[] {
     const { window, options } = this.core;
-    const batches: DecidedBatch[] = [];
-    let bytes = 0;
-    for (let batch = first; batch <= window.executed; batch++) {
-      const decided = batch > window.low ? window.find(batch)?.ready : options.history.read(batch);
-      if (decided === undefined) break;
-      bytes += sizeOf(decided.body);
-      if (batches.length > 0 && bytes > options.bounds.maxBatchBytes) break;
-      batches.push({ certificate: decided.certificate, body: decided.body });
-      if (batches.length >= options.bounds.maxBatchesAhead) break;
-    }
-    return batches;
+    return decidedBatches(first, window.executed, options.bounds, (batch) => {
+      return batch > window.low ? window.find(batch)?.ready : options.history.read(batch);
+    });
   }
 
   /** Resends the checkpoint, view messages and votes that the other replica lacks. */
@@ -213,6 +212,10 @@ export class Retransmission {
       const executed = slot?.executed.get(this.core.options.self);
       if (executed !== undefined) outbox.send(to, executed);
     }
+    // No later checkpoint makes up for a set's last one, which needs more outcomes than a result does.
+    const { application, self } = this.core.options;
+    const last = application.isEnded ? window.find(window.executed)?.executed.get(self) : undefined;
+    if (last !== undefined && status.certified >= last.batch) outbox.send(to, last);
     for (let ahead = 1; ahead <= BATCHES_TOLD; ahead++) {
       const slot = window.find(status.executed + ahead);
       if (slot !== undefined) this.tellVotes(to, slot);
@@ -236,7 +239,26 @@ export class Retransmission {
   }
 }
 
+/** As many of the batches from `first` to `last` as fit one message. */
+export function decidedBatches(
+  first: number,
+  last: number,
+  bounds: Bounds,
+  read: (batch: number) => DecidedBatch | undefined,
+): DecidedBatch[] {
+  const batches: DecidedBatch[] = [];
+  let bytes = 0;
+  for (let batch = first; batch <= last && batches.length < bounds.maxBatchesAhead; batch++) {
+    const decided = read(batch);
+    if (decided === undefined) break;
+    bytes += sizeOf(decided.body);
+    if (batches.length > 0 && bytes > bounds.maxBatchBytes) break;
+    batches.push({ certificate: decided.certificate, body: decided.body });
+  }
+  return batches;
+}
+
 /** Approximate size in bytes, including the certificate. */
-function sizeOf({ bundles }: Batch): number {
+export function sizeOf({ bundles }: Batch): number {
   return bundles.reduce((sum, { size }) => sum + size, MIN_BATCH_BYTES);
 }

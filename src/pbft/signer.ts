@@ -1,7 +1,7 @@
 import { assert } from "../kernel/assert.ts";
 import type { Digest, Sha256 } from "../kernel/digest.ts";
 import { makeBundle, outcomeDigest } from "./content.ts";
-import type { ReplicaOptions } from "./options.ts";
+import type { ReplicaOptions, Sign } from "./options.ts";
 import type { Outbox } from "./outbox.ts";
 import { type Realm, type Statement, statementBytes } from "./statement.ts";
 import type { Batch, Bundle, NewView, Outcome, ReplicaId, PbftRequest, ViewChange } from "./types.ts";
@@ -12,9 +12,10 @@ export class Signer {
   private readonly self: ReplicaId;
   private readonly realm: Realm;
   private readonly sha256: Sha256;
-  private readonly signBytes: (bytes: Uint8Array) => Uint8Array;
+  /** Undefined while the node lacks this replica's key. */
+  key: Sign | undefined;
   /** Set if the replica may have forgotten its votes. It then never signs with this key again (rule P5). */
-  isSilent: boolean;
+  isSilenced: boolean;
 
   constructor(
     options: Pick<ReplicaOptions, "self" | "realm" | "sha256" | "sign" | "observes">,
@@ -23,8 +24,12 @@ export class Signer {
     this.self = options.self;
     this.realm = options.realm;
     this.sha256 = options.sha256;
-    this.signBytes = options.sign;
-    this.isSilent = options.observes;
+    this.key = options.sign;
+    this.isSilenced = options.observes;
+  }
+
+  get isSilent(): boolean {
+    return this.isSilenced || this.key === undefined;
   }
 
   bundle(number: number, requests: readonly PbftRequest[]): Bundle | undefined {
@@ -88,6 +93,7 @@ export class Signer {
   }
 
   private sign(statement: Statement): Uint8Array {
-    return this.signBytes(statementBytes(this.realm, statement));
+    assert(this.key !== undefined, "a replica without its key must not sign");
+    return this.key(statementBytes(this.realm, statement));
   }
 }

@@ -42,11 +42,22 @@ export class ViewChanger {
 
   /** Requests `view`, and stops voting until it starts. */
   leaveFor(view: number): void {
-    const { views, window, signer } = this.core;
+    const { views } = this.core;
     if (view <= views.view) return;
     views.leaveFor(view);
     this.attempts++;
     this.awaitedSinceMs = undefined;
+    this.ask(view);
+  }
+
+  /** Signs the request for a view that this replica began to wait for without its key. */
+  signAgain(): void {
+    const { views } = this.core;
+    if (views.isChanging && this.own?.view !== views.view) this.ask(views.view);
+  }
+
+  private ask(view: number): void {
+    const { window, signer } = this.core;
     const stable = window.checkpoint;
     const prepared = window
       .all()
@@ -115,7 +126,7 @@ export class ViewChanger {
   /** As the new primary, starts the view once q replicas have requested it. */
   private lead(): void {
     const { views, validators, options, signer } = this.core;
-    if (!views.isChanging || validators.primary(views.view) !== options.self) return;
+    if (!views.isChanging || validators.primary(views.view) !== options.self || signer.isSilent) return;
     const supporting = [...this.asked.values()].filter(({ view }) => view === views.view);
     if (supporting.length < validators.quorum || this.led === views.view) return;
     this.led = views.view;

@@ -17,12 +17,14 @@ export class Window {
   constructor(
     private readonly bounds: Bounds,
     executed: number,
+    /** The last batch of the previous validator set, which counts as the first checkpoint. */
+    private readonly start = 0,
   ) {
     this.executed = executed;
   }
 
   get stable(): number {
-    return this.checkpoint?.batch ?? 0;
+    return this.checkpoint?.batch ?? this.start;
   }
 
   /** Low-water mark: batches up to it are executed and stable, and have no slot. */

@@ -34,10 +34,9 @@ export function openMemoryLedger(
 
   const checks = new Ed25519Checks([publicKey]);
   const settings = {
-    realm: { clusterId, validatorSet: 1 },
-    validators: [node],
-    self: 0,
-    sign: ed25519Signer({ publicKey, seed }),
+    genesis: { clusterId, nodes: [node], keys: [publicKey] },
+    node,
+    signerOf: () => ed25519Signer({ publicKey, seed }),
     sha256,
     program: appendProgram,
     bounds: limits,

@@ -25,6 +25,14 @@ describe("a simulated ledger", () => {
   test.each([...adversaryNames])("keeps every invariant against the adversary %s", (adversary) => {
     for (let seed = 1; seed <= Math.ceil(seeds / 25); seed++) runLedger({ seed, adversary });
   });
+
+  // Rule P6.
+  test.each([...adversaryNames])("changes its validators against the adversary %s", (adversary) => {
+    const first = 1 + 100 * adversaryNames.indexOf(adversary);
+    for (let seed = first; seed < first + Math.ceil(seeds / 50); seed++) {
+      expect(runLedger({ seed, adversary, changes: true }).figures.changes).toBeGreaterThan(0);
+    }
+  });
 });
 
 /** Simulates four replicas for ten seconds, with the given adversary as the only fault. */

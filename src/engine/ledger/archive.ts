@@ -4,8 +4,9 @@ import { batchLeaf } from "../../ledger/entries.ts";
 import { completedSubtrees, placeInTree } from "../../ledger/history-path.ts";
 import type { BatchExecution } from "../../ledger/ledger.ts";
 import { BatchProver, type EntryProof, type InclusionProof } from "../../ledger/proof.ts";
+import { setOfBatch, type ValidatorSet } from "../../ledger/validator-sets.ts";
 import type { SettledBatch } from "../../pbft/outbox.ts";
-import type { CommitCertificate, DecidedBatch, ExecutedCertificate } from "../../pbft/types.ts";
+import type { CommitCertificate, ExecutedCertificate } from "../../pbft/types.ts";
 import type { KeptBatch, LedgerStore } from "./ledger-store.ts";
 
 /** The number of batches whose Merkle trees are cached for further proofs. */
@@ -31,12 +32,15 @@ interface ProvenBatch {
 export class Archive {
   private readonly fresh = new Map<number, FreshBatch>();
   private readonly provers = new Map<number, ProvenBatch>();
+  private readonly links: EntryProof[] = [];
   /** The newest known certificate. */
   newest: ExecutedCertificate | undefined;
 
   constructor(
     private readonly sha256: Sha256,
     private readonly store: LedgerStore,
+    /** The validator sets so far. May be empty if they never changed. */
+    private readonly sets: () => readonly ValidatorSet[] = () => [],
   ) {
     // Certificates stay valid across restarts.
     for (let batch = store.batches; batch > 0 && this.newest === undefined; batch--) {
@@ -76,18 +80,12 @@ export class Archive {
     for (const { batch } of settled) this.fresh.delete(batch);
   }
 
-  private kept({ batch, certificate: commit, body }: SettledBatch): KeptBatch {
+  private kept({ batch, certificate: commit, body, final }: SettledBatch): KeptBatch {
     const fresh = this.fresh.get(batch);
     assert(fresh !== undefined, "a settled batch has been executed");
     const { execution, subtrees, executed } = fresh;
     const { firstSequence, results } = execution;
-    return { batch, firstSequence, commit, body, results, subtrees, executed };
-  }
-
-  /** Reads a stored batch for a replica that is catching up. */
-  decidedBatch(batch: number): DecidedBatch | undefined {
-    const kept = this.store.read(batch);
-    return kept === undefined ? undefined : { certificate: kept.commit, body: kept.body };
+    return { batch, firstSequence, commit, body, results, subtrees, executed: final ?? executed };
   }
 
   find(batch: number): KeptBatch | undefined {
@@ -115,13 +113,35 @@ export class Archive {
   /**
    * Builds a proof that can be verified with the validators' public keys alone.
    *
-   * @param by a certificate of the entry's batch or a later one; defaults to the nearest
+   * @param by a certificate of the entry's batch or a later one of its set; defaults to the nearest
    * @returns undefined if the entry does not exist or its result is not certified yet
    */
   prove(sequence: number, by?: ExecutedCertificate): EntryProof | undefined {
     const batch = this.batchOf(sequence);
     if (batch === undefined) return undefined;
-    const executed = by !== undefined && by.batch >= batch ? by : this.certificateFrom(batch);
+    const sets = this.sets();
+    const set = setOfBatch(sets, batch);
+    const isUsable = by !== undefined && by.batch >= batch && setOfBatch(sets, by.batch) === set;
+    const proof = this.proveInSet(sequence, batch, isUsable ? by : this.certificateFrom(batch));
+    if (proof === undefined || set === undefined || set.number === 1) return proof;
+    return { ...proof, changes: this.changes.slice(0, set.number - 1) };
+  }
+
+  /** The proof of each change of validators, oldest first. */
+  get changes(): readonly EntryProof[] {
+    for (const { change, start } of this.sets().slice(this.links.length + 1)) {
+      const link = this.proveInSet(change, start, this.certificateFrom(start));
+      assert(link?.executed.batch === start, "a set's last batch is stored with its certificate");
+      this.links.push(link);
+    }
+    return this.links;
+  }
+
+  private proveInSet(
+    sequence: number,
+    batch: number,
+    executed: ExecutedCertificate | undefined,
+  ): EntryProof | undefined {
     if (executed === undefined) return undefined;
     const proven = this.proven(batch);
     if (proven.inHistory?.size !== executed.batch) proven.inHistory = this.placeOf(batch, executed.batch);

@@ -1,18 +1,16 @@
-import { assert } from "../../kernel/assert.ts";
-import { RESTORE_LEVEL } from "../../kernel/feature-level.ts";
+import { CONTINUITY_LEVEL, RESTORE_LEVEL } from "../../kernel/feature-level.ts";
 import { limits } from "../../kernel/limits.ts";
 import { Prng } from "../../kernel/prng.ts";
-import { type BatchExecution, Ledger } from "../../ledger/ledger.ts";
-import { type Answer, PendingRequests } from "../../ledger/pending-requests.ts";
+import type { Answer } from "../../ledger/pending-requests.ts";
+import { Succession } from "../../ledger/succession.ts";
+import type { Term } from "../../ledger/term.ts";
+import type { ValidatorSet } from "../../ledger/validator-sets.ts";
 import type { Adversary, MakeAdversary } from "../../pbft/adversary.ts";
-import { frameOf, messagesIn } from "../../pbft/frames.ts";
-import { settledBefore } from "../../pbft/journal.ts";
+import { frameOf } from "../../pbft/frames.ts";
 import { type Effects, NO_EFFECTS, type Outgoing } from "../../pbft/outbox.ts";
 import type { LedgerRecord } from "../../pbft/records.ts";
-import { Replica } from "../../pbft/replica.ts";
-import { RequiredSignatures } from "../../pbft/required-signatures.ts";
+import type { Replica } from "../../pbft/replica.ts";
 import type { ExecutedCertificate, Message, PbftRequest, ReplicaId as Validator } from "../../pbft/types.ts";
-import { Validators } from "../../pbft/validators.ts";
 import type { GroupId, ReplicaId } from "../../raft/types.ts";
 import { isNoRoom } from "../../wal/errors.ts";
 import type { LogRecord } from "../../wal/records.ts";
@@ -21,9 +19,10 @@ import type { GroupServices } from "../consensus/group-services.ts";
 import type { JoinedFlush, LoopComponent } from "../loop-component.ts";
 import type { Clock } from "../ports.ts";
 import { Archive } from "./archive.ts";
-import type { LedgerSettings } from "./ledger-settings.ts";
+import type { LedgerSettings, PresentSettings } from "./ledger-settings.ts";
 import type { LedgerStore } from "./ledger-store.ts";
 import { bytesOf, RecordLog } from "./record-log.ts";
+import { historyOf, replayStored, setsIn } from "./replay.ts";
 import { type SignatureChecks, SignatureVerifier } from "./signature-verifier.ts";
 import { type PeerPorts, ValidatorPeers } from "./validator-peers.ts";
 
@@ -56,14 +55,20 @@ export interface LedgerPorts extends PeerPorts {
   readonly roomChanged?: (refusal: Error | undefined) => void;
   /** Whether a replica without records may sign. The host does nothing while this returns undefined (rule P5). */
   readonly maySign: () => boolean | undefined;
+  /** Whether this node's records would hold every vote of a key that became its own in this set (rule P5). */
+  readonly mayUseNewKey?: (set: ValidatorSet) => boolean;
+  /** Called when the next validator set has taken over. */
+  readonly changed?: (set: ValidatorSet) => void;
   /** Called before signed messages leave. */
   readonly signing?: () => void;
-  /** Called once, when the replica is first found silent. */
+  /** Called once, when the replica is first found silenced. */
   readonly silenced?: () => void;
 }
 
 /** Receives the result of a request. */
 export type LedgerTicket = (answer: Omit<Answer<unknown>, "ticket">) => void;
+
+const NOT_SIGNING = { end: { type: "refused", reason: "not_signing" }, batch: 0 } as const;
 
 /** Effects that are waiting to join a flush. */
 interface Unwritten {
@@ -82,21 +87,22 @@ interface Unwritten {
  */
 export class LedgerHost implements LoopComponent {
   readonly archive: Archive;
-  readonly replica: Replica;
   /** This node's key signed messages that are missing from the log, so it never signs again (rule P5). */
   readonly hasForgotten: boolean;
   readonly peers: ValidatorPeers;
   /** Whether the replica has records, or {@link LedgerPorts.maySign} has decided. */
   private isAdmitted: boolean;
-  private wasSilent = false;
+  settings: PresentSettings;
+  /** When the present validator set took over, on the monotonic clock, if that was in this process. */
+  private changedAtMs = Number.NEGATIVE_INFINITY;
+  private wasSilenced = false;
   /** The newest certificate, until it is in the log. */
   private unrecorded: { readonly certificate: ExecutedCertificate; readonly sinceMs: number } | undefined;
   /** Intercepts this replica's messages to simulate a Byzantine fault. Undefined for an honest replica. */
   private adversary: Adversary | undefined;
-  private readonly ledger: Ledger;
-  private readonly pending: PendingRequests<LedgerTicket>;
-  private readonly verifier: SignatureVerifier;
-  private readonly signatures: RequiredSignatures;
+  private makeAdversary: MakeAdversary | undefined;
+  private readonly succession: Succession<LedgerTicket>;
+  private verifier: SignatureVerifier;
   private readonly records: RecordLog;
   private unwritten: Unwritten | undefined;
   private isFlushing = false;
@@ -109,58 +115,104 @@ export class LedgerHost implements LoopComponent {
   private lastTimestamp = 0;
 
   constructor(
-    readonly settings: LedgerSettings,
+    settings: LedgerSettings,
     private readonly ports: LedgerPorts,
   ) {
-    const { sha256, self, validators, realm } = settings;
-    const { engine, store, checks, clock } = ports;
-    this.archive = new Archive(sha256, store);
-    this.pending = new PendingRequests(self);
-    this.signatures = new RequiredSignatures(realm, new Validators(validators.length), sha256);
+    const { engine, store, clock } = ports;
+    this.archive = new Archive(settings.sha256, store, () => this.sets);
     this.records = new RecordLog(engine.log, LEDGER_GROUP);
-    const records = this.records.read(sha256);
-    const { replica, ledger, hasForgotten } = openReplica(settings, records, {
-      store,
-      archive: this.archive,
-      clock,
-      onExecuted: (execution) => {
-        this.archive.executed(execution);
-        this.pending.execute(execution);
+    const records = this.records.read(settings.sha256);
+    this.hasForgotten = store.hasSigned && records.length === 0;
+    this.isAdmitted = records.length > 0 || this.hasForgotten;
+    this.succession = new Succession(
+      settings,
+      {
+        history: historyOf(store),
+        replay: (ledger, last) => replayStored(ledger, store, last),
+        clock,
+        mayEnd: () => this.mayChange,
+        mayUseNewKey: (set) => ports.mayUseNewKey?.(set) === true,
+        onExecuted: (execution) => this.archive.executed(execution),
+        onMessage: (from, message) => this.verifier.receive(from, message, this.term.claimsOf(message)),
+        onTerm: () => this.enterTerm(),
+        send: (node, frame) => this.transmitFrame(node, frame),
       },
-    });
-    this.replica = replica;
-    this.ledger = ledger;
-    this.hasForgotten = hasForgotten;
-    this.isAdmitted = records.length > 0 || hasForgotten;
-    this.peers = new ValidatorPeers(settings, replica, ports);
+      records,
+      // A set signs nothing before the last batch of the previous one is stored.
+      this.hasForgotten ? setsIn(settings, store).at(-1) : undefined,
+    );
+    const { ledger, term } = this.succession;
+    this.settings = presentSettings(settings, term);
+    this.verifier = this.verifierOf(term);
+    this.peers = new ValidatorPeers(this, ports);
     this.savedAt = { batches: ledger.executed, entries: ledger.sequence };
-    for (const known of [replica.checkpoint, records.findLast((record) => record.type === "certified")?.certificate]) {
+    const certified = records.findLast((record) => record.type === "certified")?.certificate;
+    for (const known of [term.replica.checkpoint, certified]) {
       if (known !== undefined && known.batch <= ledger.executed) this.archive.certified(known);
     }
+  }
+
+  private enterTerm(): void {
+    const { term, ports } = this;
+    this.settings = presentSettings(this.settings, term);
+    this.verifier = this.verifierOf(term);
+    this.changedAtMs = ports.clock.monotonicMs();
+    this.misbehave(this.makeAdversary);
+    ports.changed?.(term.set);
+  }
+
+  private verifierOf(term: Term): SignatureVerifier {
+    const { checks, engine } = this.ports;
     const judge = {
-      spares: (from: Validator, message: Message) => replica.skipsVerification(from, message),
-      judged: (from: Validator, message: Message, hold: boolean) => this.judged(from, message, hold),
+      spares: (from: Validator, message: Message) => term.replica.skipsVerification(from, message),
+      judged: (from: Validator, message: Message, hold: boolean) => {
+        // Another thread may answer after the set has ended. Its replica must not touch the ledger again.
+        if (term === this.term) this.judged(from, message, hold);
+      },
     };
-    this.verifier = new SignatureVerifier(validators.length, checks, judge, () => engine.wakeComponents());
+    return new SignatureVerifier(term.validators.count, checks, judge, () => engine.wakeComponents());
   }
 
   private judged(from: Validator, message: Message, hold: boolean): void {
-    const { replica, verifier, signatures } = this;
+    const { replica, verifier, term } = this;
     if (!hold) replica.suspect(from, "badSignature");
     else if (this.adversary?.hear?.(from, message) !== false) replica.step(from, message);
     for (const returned of replica.takeReturned()) {
-      verifier.receive(returned.from, returned.message, signatures.of(returned.message));
+      verifier.receive(returned.from, returned.message, term.claimsOf(returned.message));
     }
   }
 
-  /** The number of entries executed here. */
+  /** This node's part in the present validator set. */
+  get term(): Term {
+    return this.succession.term;
+  }
+
+  get replica(): Replica {
+    return this.succession.term.replica;
+  }
+
+  /** The validator sets so far. The last one is the present set. */
+  get sets(): readonly ValidatorSet[] {
+    return this.succession.ledger.sets;
+  }
+
+  get sinceChangeMs(): number {
+    return this.ports.clock.monotonicMs() - this.changedAtMs;
+  }
+
+  /** Whether every node understands a change of validators. An older one would append it and go on. */
+  get mayChange(): boolean {
+    return (this.ports.engine.features.policy?.controlLevel() ?? 0) >= CONTINUITY_LEVEL;
+  }
+
+  /** The sequence number of the last entry executed here. */
   get sequence(): number {
-    return this.ledger.sequence;
+    return this.succession.ledger.sequence;
   }
 
   /** The number of requests waiting to be ordered. */
   get waiting(): number {
-    return this.pending.size;
+    return this.succession.pending.size;
   }
 
   /** Whether this node takes part in quorums. */
@@ -186,18 +238,13 @@ export class LedgerHost implements LoopComponent {
 
   /** The caller must have verified the client's signature, if there is one. */
   submit(request: PbftRequest, ticket: LedgerTicket): void {
-    this.pending.add(request, ticket);
+    this.succession.pending.add(request, ticket);
     this.ports.engine.wakeComponents();
   }
 
   receive(peer: ReplicaId, bytes: Uint8Array): void {
-    const from = this.peers.validatorOf(peer);
-    // Drop messages from a replica that is proven faulty before paying for signature checks (rule P3).
-    if (from === undefined || !this.isAdmitted || this.replica.evidence.has(from)) return;
-    for (const message of messagesIn(bytes, this.settings.sha256)) {
-      if (message === undefined) this.replica.suspect(from, "badMessage");
-      else this.verifier.receive(from, message, this.signatures.of(message));
-    }
+    const node = this.ports.nodes().get(peer)?.nodeId;
+    if (node !== undefined && this.isAdmitted) this.succession.receive(node, bytes);
   }
 
   takePart(flush: JoinedFlush, nowMs: number): void {
@@ -226,7 +273,8 @@ export class LedgerHost implements LoopComponent {
 
   private admit(): boolean {
     const maySign = this.ports.maySign();
-    if (maySign === false) this.replica.silence();
+    // Whether a key is unused is known only of the one that the node started with.
+    if (maySign === false || (maySign === true && !this.replica.hasKey)) this.replica.silence();
     this.isAdmitted = maySign !== undefined;
     return this.isAdmitted;
   }
@@ -266,25 +314,30 @@ export class LedgerHost implements LoopComponent {
 
   /** Makes this replica Byzantine for a chaos test, or honest again if `make` is undefined. */
   misbehave(make: MakeAdversary | undefined): void {
-    const { self, validators, realm, sha256, sign } = this.settings;
-    const random = new Prng(self + 1);
-    this.adversary = make?.({ self, validators: new Validators(validators.length), realm, sha256, sign, random });
+    const { self, validators, realm } = this.term;
+    const { sha256 } = this.settings;
+    const sign = make && this.succession.signer();
+    this.makeAdversary = make;
+    this.adversary = sign && make?.({ self, validators, realm, sha256, sign, random: new Prng(self + 1) });
   }
 
   private tick(nowMs: number): void {
+    const { replica, term } = this;
     this.tickedAtMs = nowMs;
-    this.replica.tick(nowMs, this.ports.clock.wallMs());
+    this.succession.tick(nowMs, this.ports.clock.wallMs());
     this.peers.announce(nowMs);
-    if (this.replica.isSilent && !this.wasSilent) this.ports.silenced?.();
-    this.wasSilent = this.replica.isSilent;
-    for (const { to, message } of this.adversary?.act?.(nowMs) ?? []) this.transmit(to, [message]);
+    const isSilenced = replica.isSilenced && term.isMember;
+    if (isSilenced && !this.wasSilenced) this.ports.silenced?.();
+    this.wasSilenced = isSilenced;
+    for (const { to, message } of this.adversary?.act?.(nowMs) ?? [])
+      this.transmit(term.set.nodes[to] ?? "", [message]);
   }
 
   /** Submits pending requests and takes the replica's effects. */
   private collect(nowMs: number): Unwritten | undefined {
-    const { replica, pending, archive } = this;
-    pending.submit((requests) => (replica.pendingBundles < MAX_PENDING_BUNDLES ? replica.submit(requests) : undefined));
-    const effects = replica.takeEffects();
+    const { succession, archive } = this;
+    const effects = succession.takeEffects(MAX_PENDING_BUNDLES);
+    if (this.replica.isSilent) for (const ticket of succession.pending.withdraw()) ticket(NOT_SIGNING);
     for (const record of effects.records) if (record.type === "decided") archive.decided(record.certificate);
     for (const certificate of effects.certified) archive.certified(certificate);
     const certified = this.certificateToRecord(effects, nowMs);
@@ -322,38 +375,42 @@ export class LedgerHost implements LoopComponent {
     this.send(effects.messages);
     this.replica.persisted(effects);
     for (const { batch } of effects.certified) {
-      for (const { ticket, ...answer } of this.pending.certify(batch)) ticket(answer);
+      for (const { ticket, ...answer } of this.succession.pending.certify(batch)) ticket(answer);
     }
     this.ports.engine.wakeComponents();
   }
 
   private send(messages: readonly Outgoing[]): void {
     if (messages.length === 0) return;
-    const isSame = this.adversary === undefined && messages.every(({ to }) => to === "all");
-    const all = isSame ? frameOf(messages.map(({ message }) => message)) : undefined;
-    for (const to of this.settings.validators.keys()) {
-      if (to === this.settings.self) continue;
-      if (all !== undefined) this.transmitFrame(to, all);
-      else this.transmit(to, this.messagesTo(to, messages));
+    const { term, adversary, settings } = this;
+    const isSame = adversary === undefined && messages.every(({ to }) => to === "all");
+    const all = isSame
+      ? frameOf(
+          messages.map(({ message }) => message),
+          term.set.number,
+        )
+      : undefined;
+    for (const node of term.set.nodes) {
+      if (node === settings.node) continue;
+      if (all !== undefined) this.transmitFrame(node, all);
+      else this.transmit(node, term.messagesTo(node, messages, adversary));
     }
+    if (messages.every(({ to, message }) => to === "all" && message.type !== "status")) return;
+    for (const node of this.peers.followers) this.transmit(node, term.messagesTo(node, messages, adversary));
   }
 
-  private messagesTo(to: Validator, messages: readonly Outgoing[]): Message[] {
-    const own = messages.filter((outgoing) => outgoing.to === "all" || outgoing.to === to);
-    return own.flatMap(({ message }) => this.adversary?.send(to, message) ?? [message]);
+  private transmit(node: string, messages: readonly Message[]): void {
+    if (messages.length > 0) this.transmitFrame(node, frameOf(messages, this.term.set.number));
   }
 
-  private transmit(to: Validator, messages: readonly Message[]): void {
-    if (messages.length > 0) this.transmitFrame(to, frameOf(messages));
-  }
-
-  private transmitFrame(to: Validator, payload: Uint8Array): void {
-    const peer = this.peers.connected(to);
+  private transmitFrame(node: string, payload: Uint8Array): void {
+    const peer = this.peers.connected(node);
     if (peer !== undefined) this.ports.engine.send(peer, { type: "ledger", payload });
   }
 
   private saveState(): void {
-    const { ledger, savedAt, ports } = this;
+    const { savedAt, ports } = this;
+    const { ledger } = this.succession;
     const batches = ledger.executed - savedAt.batches;
     const isDue = ledger.sequence - savedAt.entries >= STATE_EVERY_ENTRIES || batches >= STATE_EVERY_BATCHES;
     if (!isDue || batches < MIN_STATE_BATCHES) return;
@@ -374,58 +431,6 @@ function refusalOf(work: () => void): Error | undefined {
   }
 }
 
-interface OpenedReplica {
-  readonly replica: Replica;
-  readonly ledger: Ledger;
-  /** The key signed messages of which this node has no record, so the replica never signs again (rule P5). */
-  readonly hasForgotten: boolean;
-}
-
-/**
- * Recovers a replica to its last durable records. Settled batches are replayed from the newest saved state, and the
- * replica executes the rest from its records.
- */
-function openReplica(
-  settings: LedgerSettings,
-  records: readonly LedgerRecord[],
-  parts: {
-    readonly store: LedgerStore;
-    readonly archive: Archive;
-    readonly clock: Clock;
-    readonly onExecuted: (execution: BatchExecution) => void;
-  },
-): OpenedReplica {
-  const { validators, self, realm, sha256, sign, program, bounds, timing } = settings;
-  const { store, archive, clock, onExecuted } = parts;
-  const ledger = new Ledger({ sha256, nodes: validators.length, program, onExecuted });
-  executeSettled(ledger, store, Math.min(settledBefore(records), store.batches));
-  const hasForgotten = store.hasSigned && records.length === 0;
-  const replica = new Replica(
-    {
-      self,
-      replicas: validators.length,
-      realm,
-      sha256,
-      sign,
-      application: ledger,
-      bounds,
-      timing,
-      history: { read: (batch) => archive.decidedBatch(batch) },
-      observes: hasForgotten,
-    },
-    records,
-    clock.monotonicMs(),
-    clock.wallMs(),
-  );
-  return { replica, ledger, hasForgotten };
-}
-
-function executeSettled(ledger: Ledger, store: LedgerStore, last: number): void {
-  const saved = store.stateUpTo(last);
-  if (saved !== undefined) ledger.restore(saved.state);
-  while (ledger.executed < last) {
-    const kept = store.read(ledger.executed + 1);
-    assert(kept !== undefined, "the store holds every batch up to its last");
-    ledger.execute(kept.body);
-  }
+function presentSettings(settings: LedgerSettings, { realm, set, self }: Term): PresentSettings {
+  return { ...settings, realm, validators: set.nodes, self };
 }

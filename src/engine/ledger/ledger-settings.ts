@@ -1,21 +1,17 @@
-import type { Sha256 } from "../../kernel/digest.ts";
-import type { LedgerProgram } from "../../ledger/ledger.ts";
-import type { Bounds, Timing } from "../../pbft/options.ts";
+import type { SuccessionSettings } from "../../ledger/succession.ts";
+import type { Timing } from "../../pbft/options.ts";
 import type { Realm } from "../../pbft/statement.ts";
 import type { ReplicaId } from "../../pbft/types.ts";
 
-export interface LedgerSettings {
+export type LedgerSettings = SuccessionSettings;
+
+/** The settings, and what follows from the present validator set. */
+export interface PresentSettings extends LedgerSettings {
   readonly realm: Realm;
-  /** Node ids, in the order of the genesis file. */
+  /** Node ids, indexed by replica id. */
   readonly validators: readonly string[];
-  /** This node's index in `validators`. */
+  /** This node's index in `validators`. It is beyond them if the node is not in the set. */
   readonly self: ReplicaId;
-  readonly sha256: Sha256;
-  /** Signs with this node's key. */
-  readonly sign: (bytes: Uint8Array) => Uint8Array;
-  readonly program: LedgerProgram;
-  readonly bounds: Bounds;
-  readonly timing: Timing;
 }
 
 /**

@@ -39,7 +39,7 @@ export interface Judge {
  * a lane and lanes are served round-robin, so a flooding replica delays only itself.
  */
 export class SignatureVerifier {
-  private readonly lanes: readonly Lane[];
+  private readonly lanes: Lane[];
   private turn = 0;
 
   constructor(
@@ -54,8 +54,10 @@ export class SignatureVerifier {
 
   /** @returns false if the sender's lane is full; the message is then dropped, as the network might drop it */
   receive(from: ReplicaId, message: Message, claims: readonly SignatureCheck[]): boolean {
-    const lane = this.lanes[from];
-    if (lane === undefined || lane.waiting.length >= limits.maxUncheckedMessages) return false;
+    // Nodes outside the validator set have the ids after it.
+    while (this.lanes.length <= from) this.lanes.push({ from: this.lanes.length, waiting: [], isOffloaded: false });
+    const lane = this.lanes[from] as Lane;
+    if (lane.waiting.length >= limits.maxUncheckedMessages) return false;
     lane.waiting.push({ message, claims });
     return true;
   }

@@ -1,7 +1,7 @@
 import { LEDGER_LEVEL, RESTORE_LEVEL } from "../../kernel/feature-level.ts";
-import type { Replica } from "../../pbft/replica.ts";
+import type { Term } from "../../ledger/term.ts";
+import { keepsKey, type Members } from "../../ledger/validator-sets.ts";
 import type { ReplicaId as Validator } from "../../pbft/types.ts";
-import { Validators } from "../../pbft/validators.ts";
 import type { NodeFacts, ReplicaId } from "../../raft/types.ts";
 import type { GroupServices } from "../consensus/group-services.ts";
 import type { LedgerSettings } from "./ledger-settings.ts";
@@ -27,54 +27,81 @@ export class ValidatorPeers {
   hasSeenQuorum = false;
   /** The last announcement to each connected peer. */
   private readonly told = new Map<ReplicaId, { readonly signs: boolean; readonly atMs: number }>();
-  private readonly others: readonly Validator[];
-  private readonly quorum: number;
 
   constructor(
-    private readonly settings: Pick<LedgerSettings, "validators" | "self">,
-    private readonly replica: Pick<Replica, "isSilent" | "evidence">,
+    private readonly host: { readonly term: Term; readonly settings: Pick<LedgerSettings, "genesis" | "node"> },
     private readonly ports: PeerPorts,
-  ) {
-    this.others = [...settings.validators.keys()].filter((validator) => validator !== settings.self);
-    this.quorum = new Validators(settings.validators.length).quorum;
+  ) {}
+
+  private get others(): Validator[] {
+    const { set, self } = this.host.term;
+    return [...set.nodes.keys()].filter((validator) => validator !== self);
   }
 
   /** The number of other validators that are connected and whose votes count. */
   get signing(): number {
+    return this.others.filter((validator) => this.signs(validator)).length;
+  }
+
+  private signs(validator: Validator): boolean {
     const { features, validators } = this.ports.engine;
-    return this.others.filter((validator) => {
-      const peer = this.connected(validator);
-      if (peer === undefined || this.replica.evidence.has(validator)) return false;
-      // Below this level, a validator cannot announce itself.
-      return validators.get(peer) ?? (features.announced < RESTORE_LEVEL || !features.knows(peer, RESTORE_LEVEL));
+    const peer = this.connected(this.nameOf(validator));
+    if (peer === undefined || this.host.term.replica.evidence.has(validator)) return false;
+    // Below this level, a validator cannot announce itself.
+    return validators.get(peer) ?? (features.announced < RESTORE_LEVEL || !features.knows(peer, RESTORE_LEVEL));
+  }
+
+  /** How many of a proposed set could sign: those that sign now with the same key, and those that await a new one. */
+  signingIn(next: Members): number {
+    const { term, settings } = this.host;
+    return next.nodes.filter((node) => {
+      if (!keepsKey(term.set, next, node)) return node === settings.node || this.runsLedger(node);
+      return node === settings.node ? !term.replica.isSilent : this.signs(term.idOf(node));
     }).length;
+  }
+
+  /** The connected nodes that run the ledger outside the present set. */
+  get followers(): string[] {
+    const { term, settings } = this.host;
+    const names = new Set([...this.ports.nodes().values()].flatMap((facts) => facts?.nodeId ?? []));
+    return [...names].filter(
+      (node) => node !== settings.node && !term.set.nodes.includes(node) && this.runsLedger(node),
+    );
+  }
+
+  private runsLedger(node: string): boolean {
+    return this.ports.engine.validators.has(this.connected(node) ?? 0);
   }
 
   /** The other validators that have said that they do not sign, or that were replaced and have not rejoined yet. */
   get silent(): Validator[] {
     const { engine, nodes } = this.ports;
     return this.others.filter((validator) => {
-      const peer = this.peerOf(validator) ?? 0;
+      const peer = this.peerOf(this.nameOf(validator)) ?? 0;
       // The founders have the first replica ids, and also begin without an incarnation.
-      const isAwaited = peer > this.settings.validators.length && nodes().get(peer)?.incarnation === 0;
+      const isAwaited = peer > this.host.settings.genesis.nodes.length && nodes().get(peer)?.incarnation === 0;
       return !(engine.validators.get(peer) ?? !isAwaited);
     });
   }
 
   /** The other validators that are silent, convicted or not members of the cluster. */
   get lost(): Validator[] {
-    const { silent, replica } = this;
+    const { silent } = this;
+    const { replica } = this.host.term;
     return this.others.filter(
       (validator) =>
-        silent.includes(validator) || replica.evidence.has(validator) || this.peerOf(validator) === undefined,
+        silent.includes(validator) ||
+        replica.evidence.has(validator) ||
+        this.peerOf(this.nameOf(validator)) === undefined,
     );
   }
 
   /** Tells every node, validator or not, whether this one signs. Call on every tick. */
   announce(nowMs: number): void {
     const { engine, nodes } = this.ports;
-    const signs = !this.replica.isSilent;
-    this.hasSeenQuorum ||= Number(signs) + this.signing >= this.quorum;
+    const { replica, validators } = this.host.term;
+    const signs = !replica.isSilent;
+    this.hasSeenQuorum ||= Number(signs) + this.signing >= validators.quorum;
     for (const peer of nodes().keys()) {
       const told = this.told.get(peer);
       if (!engine.isConnected(peer) || !engine.features.knows(peer, RESTORE_LEVEL)) this.told.delete(peer);
@@ -85,10 +112,10 @@ export class ValidatorPeers {
     }
   }
 
-  /** Returns undefined if the validator is disconnected or has not announced `LEDGER_LEVEL`. */
-  connected(validator: Validator): ReplicaId | undefined {
+  /** Returns undefined if the node is disconnected or has not announced `LEDGER_LEVEL`. */
+  connected(node: string): ReplicaId | undefined {
     const { engine } = this.ports;
-    const peer = this.peerOf(validator);
+    const peer = this.peerOf(node);
     return peer !== undefined && engine.isConnected(peer) && engine.features.knows(peer, LEDGER_LEVEL)
       ? peer
       : undefined;
@@ -96,15 +123,19 @@ export class ValidatorPeers {
 
   validatorOf(peer: ReplicaId): Validator | undefined {
     const nodeId = this.ports.nodes().get(peer)?.nodeId;
-    const validator = nodeId === undefined ? -1 : this.settings.validators.indexOf(nodeId);
+    const validator = nodeId === undefined ? -1 : this.host.term.set.nodes.indexOf(nodeId);
     return validator < 0 ? undefined : validator;
   }
 
+  private nameOf(validator: Validator): string {
+    return this.host.term.set.nodes[validator] ?? "";
+  }
+
   /** The newest replica, because a node that is being replaced has two. */
-  private peerOf(validator: Validator): ReplicaId | undefined {
+  private peerOf(name: string): ReplicaId | undefined {
     let newest: ReplicaId | undefined;
     for (const [peer, node] of this.ports.nodes()) {
-      if (node?.nodeId === this.settings.validators[validator]) newest = Math.max(peer, newest ?? 0);
+      if (node?.nodeId === name) newest = Math.max(peer, newest ?? 0);
     }
     return newest;
   }

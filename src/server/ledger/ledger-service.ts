@@ -4,9 +4,18 @@ import type { LedgerHost, LedgerTicket } from "../../engine/ledger/ledger-host.t
 import type { SignatureChecks } from "../../engine/ledger/signature-verifier.ts";
 import { limits } from "../../kernel/limits.ts";
 import type { EntryProof } from "../../ledger/proof.ts";
+import {
+  type Change,
+  changeIn,
+  keepsKey,
+  refusalOfChange,
+  setOfBatch,
+  type ValidatorSet,
+} from "../../ledger/validator-sets.ts";
 import { requestBytes } from "../../pbft/statement.ts";
 import type { Client, PbftRequest } from "../../pbft/types.ts";
 import { Validators } from "../../pbft/validators.ts";
+import { refusalError } from "./refusals.ts";
 import type { Silence } from "./silence.ts";
 import { LedgerTexts } from "./texts.ts";
 
@@ -23,6 +32,8 @@ export type Adversaries = Readonly<Record<string, MakeAdversary>>;
 
 /** How long a process's first requests wait for it to reach a quorum. */
 const QUORUM_WAIT_MS = 5_000;
+/** How long requests wait for the next validator set to start, and for its nodes to find their new keys. */
+const CHANGE_WAIT_MS = 2_000;
 const QUORUM_POLL_MS = 50;
 /** Request timeout, long enough for several view changes. */
 const ANSWER_MS = 15_000;
@@ -31,8 +42,6 @@ type Answer = Parameters<LedgerTicket>[0];
 
 /** The ledger interface for request handlers. */
 export class LedgerService {
-  readonly texts: LedgerTexts;
-  readonly validators: Validators;
   private pending = 0;
   private waitsUntilMs: number | undefined;
 
@@ -42,9 +51,34 @@ export class LedgerService {
     /** Undefined unless the node runs with `--chaos`. */
     readonly adversaries: Adversaries | undefined,
     private readonly silence: Pick<Silence, "isClosed" | "reason">,
-  ) {
-    this.texts = new LedgerTexts(host.settings.validators);
-    this.validators = new Validators(host.settings.validators.length);
+  ) {}
+
+  /** For the present validator set. */
+  get texts(): LedgerTexts {
+    return new LedgerTexts(this.host.settings.validators);
+  }
+
+  get validators(): Validators {
+    return this.host.term.validators;
+  }
+
+  /** The validator sets so far. The last one is the present set. */
+  get sets(): readonly ValidatorSet[] {
+    return this.host.sets;
+  }
+
+  /** The proof of each change of validators, oldest first. */
+  get changes(): readonly EntryProof[] {
+    return this.host.archive.changes;
+  }
+
+  get operatorKey(): Uint8Array | undefined {
+    return this.host.settings.genesis.operatorKey;
+  }
+
+  /** The validator set that orders the batch. */
+  setOf(batch: number): ValidatorSet {
+    return setOfBatch(this.sets, batch) ?? this.host.term.set;
   }
 
   /** Number of requests in flight. */
@@ -59,7 +93,12 @@ export class LedgerService {
 
   /** Why this node has stopped signing, if it has. */
   get whySilent(): string | undefined {
-    return this.host.replica.isSilent ? this.silence.reason : undefined;
+    const { replica, term, settings } = this.host;
+    if (!replica.isSilent) return undefined;
+    if (this.isClosed) return this.silence.reason;
+    if (!term.isMember) return `${settings.node} is not a validator: it follows the ledger and signs nothing.`;
+    if (replica.isSilenced) return this.silence.reason;
+    return `${settings.node} signs nothing until its secrets file has its new key, ${term.set.keys[term.self]?.toHex()}.`;
   }
 
   /**
@@ -77,10 +116,54 @@ export class LedgerService {
       this.refuseWithoutRoom();
       this.refuseWithoutQuorum();
       const { client = { type: "vouched", name: "" }, timestamp = this.host.nextTimestamp(), operation } = wanted;
-      return this.proofOf(await this.order({ client, timestamp, operation }), operation);
+      const request = { client, timestamp, operation };
+      const change = changeIn(request, this.operatorKey);
+      if (change !== undefined) this.checkChange(change);
+      return this.proofOf(await this.order(request), operation);
     } finally {
       this.pending--;
     }
+  }
+
+  /**
+   * Appends a change of validators that the operator has signed, and resolves with its proof.
+   *
+   * @throws {ApiError} Only after `outcome_unknown` can the change have taken effect.
+   */
+  async changeValidators(wanted: WantedEntry): Promise<EntryProof> {
+    const { client, timestamp = 0, operation } = wanted;
+    if (client?.type !== "signed" || client.publicKey.toHex() !== this.operatorKey?.toHex()) {
+      throw new ApiError("bad_signature", {
+        message: "Only the operator key of the genesis file can change the validators.",
+      });
+    }
+    if (changeIn({ client, timestamp, operation }, this.operatorKey) === undefined) {
+      const message = `A change must list 1 to ${limits.maxValidators} validators, each node and key once, in its exact form.`;
+      throw new ApiError("bad_request", { message });
+    }
+    const proof = await this.submit(wanted);
+    // A result needs fewer signatures than the end of the set, and the caller may look at the validators next.
+    const untilMs = performance.now() + CHANGE_WAIT_MS;
+    while (this.host.term.set.change < proof.sequence && performance.now() < untilMs) await Bun.sleep(QUORUM_POLL_MS);
+    return proof;
+  }
+
+  /** Refuses what the validators would refuse, and what they would accept although it stalls the ledger. */
+  private checkChange(change: Change): void {
+    const { mayChange, sets, term, peers, settings } = this.host;
+    if (!mayChange) throw new ApiError("feature_level");
+    const refusal = refusalOfChange(sets, change);
+    if (refusal !== undefined) throw refusalError(refusal);
+    const absent = change.nodes.find((node) => {
+      return !keepsKey(term.set, change, node) && node !== settings.node && peers.connected(node) === undefined;
+    });
+    const [needed, reachable] = [new Validators(change.nodes.length).quorum, peers.signingIn(change)];
+    if (absent === undefined && reachable >= needed) return;
+    const why =
+      absent === undefined
+        ? `The next set needs ${needed} validators that sign but would have only ${reachable}: start the others with --genesis and --secrets.`
+        : `${absent} must be a running member of the cluster before it gets a key.`;
+    throw new ApiError("no_quorum", { message: `${why} The change had no effect.`, details: { needed, reachable } });
   }
 
   private async checkSignature({ client, timestamp = 0, operation }: WantedEntry): Promise<void> {
@@ -95,16 +178,19 @@ export class LedgerService {
   private refuseWithoutRoom(): void {
     const { refusal, settings } = this.host;
     if (refusal === undefined) return;
-    const node = settings.validators[settings.self];
+    const { node } = settings;
     const message = `The disk of ${node} is full, and the request had no effect. Free some space or use another validator.`;
     throw new ApiError("disk_full", { message, details: { nodes: [node] } });
   }
 
-  /** Resolves once a node that has just started knows whether a quorum signs, or after a few seconds. */
+  /** Resolves once a node or a validator set that has just started knows whether a quorum signs, or after a few seconds. */
   async started(): Promise<void> {
     const untilMs = (this.waitsUntilMs ??= performance.now() + QUORUM_WAIT_MS);
     const { peers } = this.host;
     while (!this.isClosed && !peers.hasSeenQuorum && peers.silent.length === 0 && performance.now() < untilMs) {
+      await Bun.sleep(QUORUM_POLL_MS);
+    }
+    while (this.host.sinceChangeMs < CHANGE_WAIT_MS && this.host.reachable < this.validators.quorum) {
       await Bun.sleep(QUORUM_POLL_MS);
     }
   }
@@ -130,10 +216,7 @@ export class LedgerService {
   }
 
   private proofOf({ end }: Answer, operation: Uint8Array): EntryProof {
-    if (end.type === "refused") {
-      if (end.reason === "stale_timestamp") throw new ApiError("stale_timestamp");
-      throw new ApiError("limit", { details: { limit: "maxNodeClients" } });
-    }
+    if (end.type === "refused") throw refusalError(end.reason);
     const proof = this.host.archive.prove(end.sequence);
     if (proof === undefined) throw new ApiError("outcome_unknown");
     // The timestamp was used before, either by this request or by a different one.

@@ -1,11 +1,11 @@
 import { hash } from "node:crypto";
-import { existsSync } from "node:fs";
+import { existsSync, statSync } from "node:fs";
 import { join } from "node:path";
 import { LedgerHost } from "../../engine/ledger/ledger-host.ts";
 import { ledgerTiming } from "../../engine/ledger/ledger-settings.ts";
 import { LEDGER_FILE } from "../../io/disk/data-directory.ts";
-import type { DirectoryIdentity } from "../../io/disk/directory-identity.ts";
-import { Ed25519Checks, ed25519Signer } from "../../io/crypto/ed25519.ts";
+import { type DirectoryIdentity, IDENTITY_FILE } from "../../io/disk/directory-identity.ts";
+import { Ed25519Checks } from "../../io/crypto/ed25519.ts";
 import { OtherLedgerError, ownerOfLedger, SqliteLedger } from "../../io/sqlite/ledger.ts";
 import type { Sha256 } from "../../kernel/digest.ts";
 import { limits } from "../../kernel/limits.ts";
@@ -18,6 +18,7 @@ import type { Logger, OnClose } from "../running-node.ts";
 import type { LedgerIdentity } from "./genesis.ts";
 import { markUsed, USED } from "./key-use.ts";
 import { type Adversaries, LedgerService } from "./ledger-service.ts";
+import { OwnKeys } from "./own-keys.ts";
 import { Silence } from "./silence.ts";
 import { systemClock } from "../../io/clocks.ts";
 import type { NodeContext } from "../subsystem.ts";
@@ -40,16 +41,15 @@ export function openValidator(
   chaos: Adversaries | undefined,
   { engine, groups, control, log, onClose }: ValidatorParts,
 ): LedgerService {
-  const { genesis, keys } = identity;
+  const { genesis } = identity;
   const store = openStore(join(directory, LEDGER_FILE), genesis.clusterId);
   onClose(() => store.close());
   const checks = new Ed25519Checks(genesis.keys);
   const settings = {
-    realm: genesis,
-    validators: genesis.nodes,
-    self: indexOfKey(identity),
+    genesis,
+    node: owner.nodeId,
+    signerOf: new OwnKeys(identity).signerOf,
     sha256,
-    sign: ed25519Signer(keys),
     program: appendProgram,
     bounds: limits,
     timing: ledgerTiming,
@@ -68,6 +68,8 @@ export function openValidator(
     signing();
   };
   const { maySign } = silence;
+  // A directory that is older than a key has seen all that the key signed here. A copy of a directory looks younger.
+  const createdAtMs = statSync(join(directory, IDENTITY_FILE)).mtimeMs;
   const nodes = () => groups.control.followMembers().replicas;
   const host = new LedgerHost(settings, {
     engine,
@@ -77,6 +79,9 @@ export function openValidator(
     checks,
     roomChanged,
     maySign,
+    mayUseNewKey: ({ sinceMs }) => !silence.isClosed && createdAtMs < sinceMs,
+    changed: ({ number, nodes: validators }) =>
+      log.info({ set: number, validators }, "the ledger's validators changed"),
     signing,
     silenced,
   });
@@ -96,7 +101,8 @@ function isFoundedBy(
 
 /** Returns a function that marks the key as used the first time it is called. */
 function marker(identity: LedgerIdentity, log: Logger): () => void {
-  let isDone = false;
+  // Only a key of the genesis file can start a second history.
+  let isDone = !identity.genesis.keys.some((key) => key.toHex() === identity.keys.publicKey.toHex());
   return () => {
     if (isDone) return;
     isDone = true;
@@ -123,11 +129,6 @@ export function checkLedger(directory: string, { genesis }: LedgerIdentity): voi
   const path = join(directory, LEDGER_FILE);
   const owner = existsSync(path) ? ownerOfLedger(path) : undefined;
   if (owner !== undefined && owner !== genesis.clusterId) throw otherGenesis(path);
-}
-
-function indexOfKey({ genesis, keys }: LedgerIdentity): number {
-  const own = keys.publicKey.toHex();
-  return genesis.keys.findIndex((key) => key.toHex() === own);
 }
 
 function openStore(path: string, clusterId: string): SqliteLedger {

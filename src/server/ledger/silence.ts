@@ -47,7 +47,7 @@ export class Silence {
     const mark = this.wasUsed ? ` (${this.identity.secretsPath}${USED} records its use)` : "";
     return (
       `This node signs nothing, because its key may have signed votes that its data directory lacks${mark}. ` +
-      'This release cannot replace a key; a new ledger needs new keys from "mufakat init".'
+      'Give it a new key with "mufakat ledger rotate" while it runs.'
     );
   }
 }

@@ -8,7 +8,7 @@ export function statusOf(service: LedgerService): OperationOutput<typeof ledgerS
   const { replica, settings, sequence, reachable } = host;
   const { self, validators: nodes, realm } = settings;
   const { count, faults, quorum } = validators;
-  const lost = host.peers.lost.length + Number(replica.isSilent);
+  const lost = host.peers.lost.length + Number(replica.isSilent && host.term.isMember);
   const suspicions = Object.fromEntries(
     nodes.flatMap((node, place) => {
       const counted = replica.suspicions.of(place);
@@ -20,7 +20,7 @@ export function statusOf(service: LedgerService): OperationOutput<typeof ledgerS
     }),
   );
   return {
-    node_id: texts.nameOf(self),
+    node_id: settings.node,
     view: replica.view,
     sequence,
     primary: texts.nameOf(replica.primary),

@@ -1,11 +1,13 @@
 import type { Digest } from "../../kernel/digest.ts";
 import type { BatchExecution } from "../../ledger/ledger.ts";
+import type { Term } from "../../ledger/term.ts";
+import { changeIn, changeResult, type Founders, type Members } from "../../ledger/validator-sets.ts";
 import type { Effects } from "../../pbft/outbox.ts";
 import type { LedgerRecord } from "../../pbft/records.ts";
-import type { Replica } from "../../pbft/replica.ts";
 import type { Message, PreparedCertificate, ReplicaId, PbftRequest, Signature } from "../../pbft/types.ts";
 import { check } from "../checks/violation.ts";
 import type { LedgerProfile } from "./ledger-profile.ts";
+import { nodeIndex } from "./ledger-world.ts";
 
 /** The statements that one replica has signed. */
 interface SignedStatements {
@@ -19,6 +21,8 @@ interface SignedStatements {
 export class LedgerChecks {
   /** The first honest execution of each batch. */
   readonly history: BatchExecution[] = [];
+  /** The validator sets, each with the batch after which it orders. */
+  readonly sets: (Members & { readonly start: number })[];
   entries = 0;
   /** Pairs of an honest replica and a replica that it holds evidence against. */
   readonly proofs = new Set<string>();
@@ -29,25 +33,19 @@ export class LedgerChecks {
 
   constructor(
     private readonly profile: LedgerProfile,
+    private readonly founders: Founders,
     private readonly digestOf: (operation: Uint8Array) => Digest,
   ) {
-    this.statements = Array.from({ length: profile.replicas }, () => ({ sent: new Map(), written: new Set() }));
+    this.statements = Array.from({ length: profile.machines }, () => ({ sent: new Map(), written: new Set() }));
+    this.sets = [{ ...founders, start: 0 }];
   }
 
-  /** Computed from the definition: any two quorums share f+1 replicas (rule P1). */
-  private get quorum(): number {
-    const { replicas } = this.profile;
-    let quorum = 1;
-    while (2 * quorum - replicas <= this.faults) quorum++;
-    return quorum;
+  private isHonest({ nodes }: Members, replica: ReplicaId): boolean {
+    return this.profile.adversaries[nodeIndex(nodes[replica] ?? "")] === undefined;
   }
 
-  private get faults(): number {
-    return Math.floor((this.profile.replicas - 1) / 3);
-  }
-
-  private isHonest(replica: ReplicaId): boolean {
-    return this.profile.adversaries[replica] === undefined;
+  private setOf(batch: number): Members {
+    return this.sets.findLast(({ start }) => start < batch) ?? this.founders;
   }
 
   /** Records a client's request. */
@@ -80,20 +78,27 @@ export class LedgerChecks {
     );
   }
 
-  private judgeEntries({ results, body, firstSequence }: BatchExecution): void {
-    for (const [i, { sequence, bundle: place, request: at }] of results.entries()) {
+  private judgeEntries({ batch, results, body, firstSequence }: BatchExecution): void {
+    const set = this.setOf(batch);
+    for (const [i, { sequence, bundle: place, request: at, result }] of results.entries()) {
       check(sequence === firstSequence + i, "P9 entries have no gaps", () => `entry ${sequence}`);
       const bundle = body.bundles[place];
       const request = bundle?.requests[at];
       if (bundle === undefined || request === undefined) continue;
       const { client, timestamp, operation } = request;
+      if (result.toHex() === changeResult(this.sets.length + 1).toHex()) {
+        const change = changeIn(request, this.founders.operatorKey);
+        const isValid = change?.replaces === this.sets.length && set === this.sets.at(-1);
+        check(isValid, "P6 only the operator changes the validators, once for each set", () => `entry ${sequence}`);
+        if (change !== undefined) this.sets.push({ ...change, start: batch });
+      }
       const digest = this.digestOf(operation);
-      const name = client.type === "signed" ? client.publicKey.toHex() : `${bundle.replica}/${client.name}`;
+      const name = client.type === "signed" ? client.publicKey.toHex() : `${set.nodes[bundle.replica]}/${client.name}`;
       const isNew = !this.once.has(`${name} ${timestamp}`) && !this.once.has(`${digest} ${timestamp}`);
       check(isNew, "P8 a request is executed once", () => `entry ${sequence}: ${name} at ${timestamp}`);
       this.once.add(`${name} ${timestamp}`);
       // The same operation and timestamp sent through another node is the same request.
-      const isOwn = client.type === "signed" || this.isHonest(bundle.replica);
+      const isOwn = client.type === "signed" || this.isHonest(set, bundle.replica);
       if (!isOwn) continue;
       this.once.add(`${digest} ${timestamp}`);
       const asked = this.asked.get(digest);
@@ -102,25 +107,38 @@ export class LedgerChecks {
   }
 
   /** Called after each turn of an honest replica. */
-  took(replica: ReplicaId, state: Replica, { records, certified }: Effects): void {
-    for (const record of records) this.judgeRecord(replica, record);
+  took(replica: number, term: Term, { records, certified, executed: batches }: Effects, mayBeSilenced: boolean): void {
+    const { replica: state, set } = term;
+    const replicas = set.nodes.length;
+    for (const batch of batches) {
+      const isOwn = this.setOf(batch) === this.sets[set.number - 1];
+      check(
+        isOwn,
+        "P6 a set orders nothing after its change",
+        () => `replica ${replica}: batch ${batch} in set ${set.number}`,
+      );
+    }
+    for (const record of records) this.judgeRecord(replica, replicas, record);
     for (const { batch, executed } of certified) {
-      const isTrue = new Set(executed.map((each) => each.replica)).size > this.faults;
+      const isTrue = new Set(executed.map((each) => each.replica)).size > faultsOf(replicas);
       check(isTrue, "P7 a certified result has an honest signer", () => `replica ${replica}: batch ${batch}`);
     }
-    check(!state.isSilent, "P5 a replica with all its records keeps signing", () => `replica ${replica}`);
+    check(
+      !state.isSilenced || mayBeSilenced,
+      "P5 a replica with all its records keeps signing",
+      () => `replica ${replica}`,
+    );
     this.highestView = Math.max(this.highestView, state.view);
     for (const [liar, { first }] of state.evidence) {
       check(
-        !this.isHonest(liar),
+        !this.isHonest(set, liar),
         "P4 evidence never accuses an honest replica",
         () => `replica ${replica}: ${JSON.stringify(first)}`,
       );
-      this.proofs.add(`${replica} ${liar}`);
+      this.proofs.add(`${replica} ${set.nodes[liar]}`);
     }
     const { maxBatchesAhead, maxPendingBundles } = this.profile.bounds;
     const { slots, bundles, early } = state.kept;
-    const { replicas } = this.profile;
     const isBounded =
       slots <= 2 * maxBatchesAhead &&
       bundles <= 2 * replicas * maxPendingBundles &&
@@ -129,36 +147,38 @@ export class LedgerChecks {
   }
 
   /** Checks that every certificate that an honest replica accepts has enough distinct signers. */
-  private judgeRecord(replica: ReplicaId, record: LedgerRecord): void {
+  private judgeRecord(replica: number, replicas: number, record: LedgerRecord): void {
+    const quorum = quorumOf(replicas);
     const enough = (signatures: readonly Signature[], needed: number): void => {
       const distinct = new Set(signatures.map((each) => each.replica)).size;
       const what = (): string => `replica ${replica} accepts ${record.type} with ${distinct} distinct signers`;
       check(distinct >= needed, "a certificate has a quorum of signers", what);
     };
     const prepared = ({ prepares, view }: PreparedCertificate): void => {
-      const backups = prepares.filter((each) => each.replica !== view % this.profile.replicas);
-      enough(backups, this.quorum - 1);
+      const backups = prepares.filter((each) => each.replica !== view % replicas);
+      enough(backups, quorum - 1);
     };
-    if (record.type === "decided") enough(record.certificate.commits, this.quorum);
-    if (record.type === "stable") enough(record.certificate.executed, this.quorum);
+    if (record.type === "decided") enough(record.certificate.commits, quorum);
+    if (record.type === "stable") enough(record.certificate.executed, quorum);
     if (record.type === "prepared") prepared(record.certificate);
     if (record.type !== "entered") return;
-    enough(record.newView.viewChanges, this.quorum);
+    enough(record.newView.viewChanges, quorum);
     for (const viewChange of record.newView.viewChanges) viewChange.prepared.forEach(prepared);
   }
 
   /** Called when an honest replica's records are durable. */
-  wrote(replica: ReplicaId, records: readonly LedgerRecord[]): void {
+  wrote(replica: number, { set }: Term, records: readonly LedgerRecord[]): void {
     const written = this.statements[replica]?.written;
-    for (const record of records) for (const key of statementsOfRecord(record)) written?.add(key);
+    for (const record of records)
+      for (const key of statementsOfRecord(record)) written?.add(`set ${set.number} ${key}`);
   }
 
   /** Checks that an honest replica persists its own statements before sending them and never contradicts them. */
-  said(replica: ReplicaId, message: Message): void {
-    const statement = statementOf(replica, message, this.profile.replicas);
+  said(replica: number, { set, self }: Term, message: Message): void {
+    const statement = statementOf(self, message, set.nodes.length);
     const statements = this.statements[replica];
     if (statement === undefined || statements === undefined) return;
-    const { key, digest } = statement;
+    const [key, digest] = [`set ${set.number} ${statement.key}`, statement.digest];
     check(
       statements.written.has(`${key} ${digest}`),
       "D3 statements are durable before they are sent",
@@ -168,6 +188,17 @@ export class LedgerChecks {
     statements.sent.set(key, digest);
     check(before === digest, "P4 an honest replica never contradicts itself", () => `replica ${replica}: ${key}`);
   }
+}
+
+function faultsOf(replicas: number): number {
+  return Math.floor((replicas - 1) / 3);
+}
+
+/** Computed from the definition: any two quorums share f+1 replicas (rule P1). */
+function quorumOf(replicas: number): number {
+  let quorum = 1;
+  while (2 * quorum - replicas <= faultsOf(replicas)) quorum++;
+  return quorum;
 }
 
 interface SignedStatement {

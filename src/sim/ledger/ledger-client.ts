@@ -1,5 +1,5 @@
-import { utf8Length, writeUtf8 } from "../../kernel/utf8.ts";
 import type { Prng } from "../../kernel/prng.ts";
+import { bytesOf } from "../../ledger/validator-sets.ts";
 import { requestBytes } from "../../pbft/statement.ts";
 import type { Client, PbftRequest } from "../../pbft/types.ts";
 import { check } from "../checks/violation.ts";
@@ -8,6 +8,9 @@ import type { LedgerWorld } from "./ledger-world.ts";
 
 /** Mean timeout before a client retries on a random node. */
 const TIMEOUT_MS = 2_000;
+
+/** A node that does not sign passes a request on after this long. */
+const FORWARD_MS = 100;
 
 /** More requests than any client has in flight. */
 const MANY_TIMESTAMPS = 1_000;
@@ -64,22 +67,30 @@ export class LedgerClient {
     return {
       type: "signed",
       publicKey,
-      signature: sign(requestBytes(this.world.realm.clusterId, timestamp, operation)),
+      signature: sign(requestBytes(this.world.genesis.clusterId, timestamp, operation)),
     };
   }
 
   private sendRequest(request: PbftRequest): void {
+    this.offer(request);
+    this.world.scheduler.after(TIMEOUT_MS * (0.5 + this.random.next()), 0, () => {
+      if (this.open.has(request)) this.sendRequest(request);
+    });
+  }
+
+  private offer(request: PbftRequest): void {
     const node = this.random.pick(this.nodes);
     node.submit(request, {
       answer: (end, batch) => {
+        if (end.type === "refused" && end.reason === "not_signing") {
+          this.world.scheduler.after(FORWARD_MS, 0, () => this.open.has(request) && this.offer(request));
+          return;
+        }
         // A real client verifies the certificate. This one ignores answers from Byzantine nodes instead.
         if (!node.isHonest || !this.open.delete(request)) return;
         this.answered++;
         this.judge(request, end, batch);
       },
-    });
-    this.world.scheduler.after(TIMEOUT_MS * (0.5 + this.random.next()), 0, () => {
-      if (this.open.has(request)) this.sendRequest(request);
     });
   }
 
@@ -109,10 +120,4 @@ export class LedgerClient {
     const isRight = executed?.operation.toHex() === request.operation.toHex();
     check(isRight, "answers match the ledger", () => `${this.name} at ${request.timestamp}`);
   }
-}
-
-function bytesOf(text: string): Uint8Array {
-  const bytes = new Uint8Array(utf8Length(text));
-  writeUtf8(bytes, 0, text);
-  return bytes;
 }

@@ -1,22 +1,20 @@
-import { PendingRequests } from "../../ledger/pending-requests.ts";
-import { Ledger, type RequestResult } from "../../ledger/ledger.ts";
-import type { Prng } from "../../kernel/prng.ts";
-import { RequiredSignatures } from "../../pbft/required-signatures.ts";
 import type { PeerNetwork } from "../../engine/ports.ts";
-import { frameOf, messagesIn } from "../../pbft/frames.ts";
-import { settledBefore } from "../../pbft/journal.ts";
+import type { Prng } from "../../kernel/prng.ts";
+import type { RequestResult } from "../../ledger/ledger.ts";
+import { replay, Succession, type SuccessionPorts } from "../../ledger/succession.ts";
+import type { Term } from "../../ledger/term.ts";
+import { firstSet } from "../../ledger/validator-sets.ts";
+import type { Adversary } from "../../pbft/adversary.ts";
+import { frameOf } from "../../pbft/frames.ts";
+import { newestSet } from "../../pbft/journal.ts";
 import type { Effects } from "../../pbft/outbox.ts";
 import type { LedgerRecord } from "../../pbft/records.ts";
-import { Replica } from "../../pbft/replica.ts";
 import type { Message, ReplicaId, PbftRequest } from "../../pbft/types.ts";
-import { Validators } from "../../pbft/validators.ts";
-import type { Adversary } from "../../pbft/adversary.ts";
 import { factsOf } from "../nodes/node-origin.ts";
 import type { SimEvent } from "../scheduler.ts";
 import { SimClock } from "../fakes/sim-clock.ts";
 import { LedgerDisk, type LedgerLog } from "./ledger-disk.ts";
-
-import type { LedgerWorld } from "./ledger-world.ts";
+import { type LedgerWorld, nodeIndex, nodeName } from "./ledger-world.ts";
 import { simProgram } from "./sim-program.ts";
 import { simSha256 } from "./sim-keys.ts";
 
@@ -27,11 +25,11 @@ export interface Ticket {
 
 interface Process {
   readonly port: PeerNetwork;
-  readonly replica: Replica;
-  readonly ledger: Ledger;
-  readonly pending: PendingRequests<Ticket>;
+  readonly succession: Succession<Ticket>;
   readonly log: LedgerLog;
   isFlushing: boolean;
+  /** Requests that this process has taken and not answered. */
+  unanswered: number;
 }
 
 /** A machine that runs one ledger replica. Its disk and clock survive process crashes. */
@@ -40,10 +38,13 @@ export class LedgerNode {
   readonly crashes = { process: 0, power: 0 };
   paused = false;
   process: Process | undefined;
-  /** Set if the replica is Byzantine. */
-  readonly adversary: Adversary | undefined;
-  private readonly disk: LedgerDisk;
-  private readonly requiredSignatures: RequiredSignatures;
+  disk: LedgerDisk;
+  /** The public keys whose secrets this machine has. */
+  readonly keys = new Set<string>();
+  /** The newest validator set at the time when the disk was lost, or 0. */
+  private wipedIn = 0;
+  /** Set while a Byzantine machine is a validator. */
+  private adversary: Adversary | undefined;
   private life = 0;
   private turnRequested = false;
   private readonly backlog: SimEvent[] = [];
@@ -51,32 +52,47 @@ export class LedgerNode {
   /** @param makeAdversary undefined for an honest replica */
   constructor(
     private readonly world: LedgerWorld,
-    readonly replica: ReplicaId,
+    readonly index: number,
     private readonly random: Prng,
-    makeAdversary: LedgerWorld["profile"]["adversaries"][number] | undefined,
+    private readonly makeAdversary: LedgerWorld["profile"]["adversaries"][number] | undefined,
   ) {
-    const { base, replicas } = world.profile;
+    const { base } = world.profile;
     this.clock = new SimClock(world.scheduler, 1 + base.clockSkew * (2 * random.next() - 1), 1_000);
+    this.disk = this.newDisk();
+    this.keys.add(world.keys.validatorKey(index, 0).toHex());
+  }
+
+  private newDisk(): LedgerDisk {
+    const { base } = this.world.profile;
     const { min, max } = base.diskMs;
-    this.disk = new LedgerDisk({
+    return new LedgerDisk({
       segmentBytes: base.segmentBytes,
       delayed: base.diskDelayed,
-      identity: () => world.identity(),
-      onPending: (pump) => this.later(min + (max - min) * random.next(), pump),
+      identity: () => this.world.identity(),
+      onPending: (pump) => this.later(min + (max - min) * this.random.next(), pump),
     });
-    const validators = new Validators(replicas);
-    this.requiredSignatures = new RequiredSignatures(world.realm, validators, simSha256);
-    const tools = { self: replica, validators, realm: world.realm, sha256: simSha256, random };
-    this.adversary = makeAdversary?.make({ ...tools, sign: world.keys.signerOf(replica) });
   }
 
   /** The network id. It starts at 1, since 0 means no node. */
   get id(): number {
-    return this.replica + 1;
+    return this.index + 1;
+  }
+
+  get name(): string {
+    return nodeName(this.index);
   }
 
   get isHonest(): boolean {
-    return this.adversary === undefined;
+    return this.makeAdversary === undefined;
+  }
+
+  /** Replaces the disk with an empty one. The machine keeps its keys. */
+  wipe(newestSet: number): void {
+    this.crash("power");
+    this.note("loses its disk");
+    this.disk = this.newDisk();
+    this.wipedIn = newestSet;
+    this.start();
   }
 
   start(): void {
@@ -97,45 +113,32 @@ export class LedgerNode {
   private isStarting = false;
 
   private opened(records: readonly LedgerRecord[], log: LedgerLog): void {
-    const { world, replica: self, clock, life } = this;
-    const { profile, realm, checks, keys, network } = world;
+    const { world, life } = this;
+    const { profile, genesis, checks, keys, network } = world;
     this.isStarting = false;
-    if (this.isHonest) checks.wrote(self, records);
-    const pending = new PendingRequests<Ticket>(self);
-    const ledger = new Ledger({
+    const settings = {
+      genesis,
+      node: this.name,
+      signerOf: (key: Uint8Array) => (this.keys.has(key.toHex()) ? keys.signerOf(key) : undefined),
       sha256: simSha256,
-      nodes: profile.replicas,
       program: simProgram(),
-      bounds: profile.clientBounds,
-      onExecuted: (execution) => {
-        if (this.isHonest) checks.executed(self, execution);
-        pending.execute(execution);
-      },
-    });
-    const settled = this.disk.settled.slice(0, settledBefore(records));
-    for (const { body } of settled) ledger.execute(body);
-    const options = {
-      self,
-      replicas: profile.replicas,
-      realm,
-      sha256: simSha256,
-      sign: keys.signerOf(self),
-      application: ledger,
       bounds: profile.bounds,
       timing: profile.timing,
-      observes: false,
-      history: { read: (batch: number) => this.disk.settled[batch - 1] },
+      clientBounds: profile.clientBounds,
     };
-    const replica = new Replica(options, records, clock.monotonicMs(), clock.wallMs());
+    const lostIn = this.wipedIn > 0 && records.length === 0 ? firstSet(genesis) : undefined;
+    const succession = new Succession<Ticket>(settings, this.ports(), records, lostIn);
+    if (this.isHonest) checks.wrote(this.index, succession.term, newestSet(records).records);
     const port = network.port(this.id);
-    this.process = { port, replica, ledger, pending, log, isFlushing: false };
-    const peers = Array.from({ length: profile.replicas }, (_, i) => i + 1);
+    this.process = { port, succession, log, isFlushing: false, unanswered: 0 };
+    this.corrupt();
+    const peers = Array.from({ length: profile.machines }, (_, i) => i + 1);
     const members = new Map(peers.map((peer) => [peer, factsOf(`node${peer}`, 0)]));
     const configuration = { voters: peers, learners: [] };
     port.follow({ configuration, replicas: members, onlyVoter: undefined, settledBelow: 0 });
     network.attach(this.id, {
       events: {
-        onFrame: (peer, frame) => this.receive(peer - 1, frame),
+        onFrame: (peer, frame) => this.receive(nodeName(peer - 1), frame),
         onConnected: () => {},
         onDisconnected: () => {},
       },
@@ -145,6 +148,39 @@ export class LedgerNode {
       isAlive: () => life === this.life,
     });
     this.tick();
+  }
+
+  private ports(): SuccessionPorts {
+    const { world, clock, index } = this;
+    const { settled } = this.disk;
+    const history = {
+      read: (batch: number) => settled[batch - 1],
+      final: (batch: number) => settled[batch - 1]?.final,
+    };
+    return {
+      history,
+      replay: (ledger, last) => replay(ledger, Math.min(last, settled.length), history),
+      clock,
+      mayEnd: () => world.profile.hasChanges,
+      mayUseNewKey: ({ number }) => number > this.wipedIn,
+      onExecuted: (execution) => {
+        if (this.isHonest) world.checks.executed(index, execution);
+      },
+      onMessage: (from, message) => this.hear(from, message),
+      onTerm: () => this.corrupt(),
+      // A Byzantine machine helps no other to catch up.
+      send: (node, frame) => void (this.isHonest && this.process?.port.send(nodeIndex(node) + 1, frame)),
+    };
+  }
+
+  /** Gives a Byzantine machine its adversary for the present validator set. */
+  private corrupt(): void {
+    const { process, makeAdversary, world, random } = this;
+    if (process === undefined || makeAdversary === undefined) return;
+    const { self, validators, realm, set } = process.succession.term;
+    const key = set.keys[self];
+    const sign = key && world.keys.signerOf(key);
+    this.adversary = sign && makeAdversary.make({ self, validators, realm, sha256: simSha256, random, sign });
   }
 
   crash(kind: "process" | "power"): void {
@@ -176,36 +212,43 @@ export class LedgerNode {
   }
 
   submit(request: PbftRequest, ticket: Ticket): boolean {
-    if (this.process === undefined) return false;
-    this.process.pending.add(request, ticket);
-    this.requestTurn();
-    return true;
-  }
-
-  private receive(from: ReplicaId, frame: Uint8Array): boolean {
     const { process } = this;
-    if (process === undefined) return true;
-    for (const message of messagesIn(frame, simSha256)) {
-      if (message === undefined) process.replica.suspect(from, "badMessage");
-      else this.hear(process.replica, from, message);
-    }
+    if (process === undefined) return false;
+    process.unanswered++;
+    process.succession.pending.add(request, {
+      answer: (end, batch) => {
+        process.unanswered--;
+        ticket.answer(end, batch);
+      },
+    });
     this.requestTurn();
     return true;
   }
 
-  private hear(replica: Replica, from: ReplicaId, message: Message): void {
-    if (replica.skipsVerification(from, message)) return;
-    if (!this.requiredSignatures.of(message).every((claim) => this.world.keys.holds(claim)))
-      replica.suspect(from, "badSignature");
+  private receive(node: string, frame: Uint8Array): boolean {
+    if (this.process === undefined) return true;
+    this.process.succession.receive(node, frame);
+    this.requestTurn();
+    return true;
+  }
+
+  private hear(from: ReplicaId, message: Message): void {
+    const term = this.process?.succession.term;
+    if (term === undefined || term.replica.skipsVerification(from, message)) return;
+    const { replica } = term;
+    if (!term.claimsOf(message).every((claim) => this.world.keys.holds(claim))) replica.suspect(from, "badSignature");
     else if (this.adversary?.hear?.(from, message) !== false) replica.step(from, message);
-    for (const returned of replica.takeReturned()) this.hear(replica, returned.from, returned.message);
+    for (const returned of replica.takeReturned()) this.hear(returned.from, returned.message);
   }
 
   private tick(): void {
     const { process, clock, world, adversary } = this;
     if (process === undefined) return;
-    process.replica.tick(clock.monotonicMs(), clock.wallMs());
-    for (const { to, message } of adversary?.act?.(clock.monotonicMs()) ?? []) this.transmit(to, [message]);
+    const { succession } = process;
+    succession.tick(clock.monotonicMs(), clock.wallMs());
+    for (const { to, message } of adversary?.act?.(clock.monotonicMs()) ?? []) {
+      this.transmit(process, nodeIndex(succession.term.set.nodes[to] ?? ""), [message]);
+    }
     this.requestTurn();
     this.later(world.profile.base.tickMs * (0.8 + 0.4 * this.random.next()), () => this.tick());
   }
@@ -222,10 +265,13 @@ export class LedgerNode {
   private turn(): void {
     const { process } = this;
     if (process === undefined || process.isFlushing) return;
-    const { replica, pending, log } = process;
-    pending.submit((requests) => replica.submit(requests));
-    const effects = replica.takeEffects();
-    if (this.isHonest) this.world.checks.took(this.replica, replica, effects);
+    const { succession, log } = process;
+    const effects = succession.takeEffects(Number.POSITIVE_INFINITY);
+    const { term, pending } = succession;
+    const { replica } = term;
+    if (replica.isSilent)
+      for (const { answer } of pending.withdraw()) answer({ type: "refused", reason: "not_signing" }, 0);
+    if (this.isHonest) this.world.checks.took(this.index, term, effects, this.mayBeSilenced(term));
     this.disk.settle(effects.settled);
     if (effects.records.length === 0) {
       this.finish(process, effects);
@@ -233,13 +279,13 @@ export class LedgerNode {
     }
     process.isFlushing = true;
     const early = this.world.hooks.sendsBeforeFlush === true;
-    if (early) this.send(effects);
+    if (early) this.send(process, effects);
     log.flush(
       effects.records,
       () => {
         if (this.process !== process) return;
         process.isFlushing = false;
-        if (this.isHonest) this.world.checks.wrote(this.replica, effects.records);
+        if (this.isHonest) this.world.checks.wrote(this.index, term, effects.records);
         this.finish(process, early ? { ...effects, messages: [] } : effects);
         if (early) replica.persisted(effects);
         this.requestTurn();
@@ -248,33 +294,35 @@ export class LedgerNode {
     );
   }
 
+  /** A machine that lost its disk must not sign with the keys that it had until then. */
+  private mayBeSilenced({ set, isMember }: Term): boolean {
+    return this.wipedIn > 0 && (set.number <= this.wipedIn || !isMember);
+  }
+
   /** Runs once the effects are durable: sends their messages, informs the replica and answers clients. */
-  private finish({ replica, pending }: Process, effects: Effects): void {
+  private finish(process: Process, effects: Effects): void {
+    const { term, pending } = process.succession;
     if (effects.messages.length === 0 && effects.certified.length === 0 && effects.records.length === 0) return;
-    this.send(effects);
-    replica.persisted(effects);
+    this.send(process, effects);
+    term.replica.persisted(effects);
     for (const { batch } of effects.certified) {
       for (const { ticket, end, batch: of } of pending.certify(batch)) ticket.answer(end, of);
     }
     this.requestTurn();
   }
 
-  private send({ messages }: Effects): void {
-    const { replicas } = this.world.profile;
-    for (let to = 0; to < replicas; to++) {
-      if (to === this.replica) continue;
-      const own = messages.filter((outgoing) => outgoing.to === "all" || outgoing.to === to);
-      const { adversary } = this;
-      const sent = own.flatMap(({ message }) => adversary?.send(to, message) ?? [message]);
-      this.transmit(to, sent);
+  private send(process: Process, { messages }: Effects): void {
+    const { term } = process.succession;
+    for (let to = 0; to < this.world.profile.machines; to++) {
+      if (to !== this.index) this.transmit(process, to, term.messagesTo(nodeName(to), messages, this.adversary));
     }
-    if (this.isHonest) for (const { message } of messages) this.world.checks.said(this.replica, message);
+    if (this.isHonest) for (const { message } of messages) this.world.checks.said(this.index, term, message);
   }
 
-  private transmit(to: ReplicaId, messages: readonly Message[]): void {
+  private transmit({ port, succession }: Process, to: number, messages: readonly Message[]): void {
     const { loses } = this.world.hooks;
     const carried = loses === undefined ? messages : messages.filter((message) => !loses(to, message));
-    if (carried.length > 0) this.process?.port.send(to + 1, frameOf(carried));
+    if (carried.length > 0) port.send(to + 1, frameOf(carried, succession.term.set.number));
   }
 
   private later(delayMs: number, work: () => void): void {

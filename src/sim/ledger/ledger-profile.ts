@@ -15,8 +15,12 @@ export interface NamedAdversary {
 export interface LedgerProfile {
   /** Network, disk, clock and fault parameters. */
   readonly base: Profile;
+  /** The size of the first validator set. */
   readonly replicas: number;
-  /** By replica, undefined for honest ones. At most f are Byzantine. */
+  /** The first set's machines and, if validators change, spare ones. */
+  readonly machines: number;
+  readonly hasChanges: boolean;
+  /** By machine, undefined for honest ones. At most f are Byzantine. */
   readonly adversaries: readonly (NamedAdversary | undefined)[];
   readonly bounds: Bounds;
   readonly timing: Timing;
@@ -32,13 +36,16 @@ export interface LedgerOverrides {
   readonly adversary?: string | undefined;
   /** Disables machine and network faults. */
   readonly isCalm?: boolean | undefined;
+  /** Rotates, adds and removes validators throughout the run. */
+  readonly changes?: boolean | undefined;
 }
 
 /** A request takes five writes and five message delays to be certified. */
 const ROUNDS = 5;
+const SPARES = 2;
 
 export function drawLedgerProfile(random: Prng, overrides: LedgerOverrides): LedgerProfile {
-  const { nodes, adversary } = overrides;
+  const { nodes, adversary, changes = false } = overrides;
   const replicas = nodes ?? random.pick([4, 4, 4, 5, 6, 7]);
   const drawnCalm = random.chance(0.1);
   const isCalm = overrides.isCalm ?? drawnCalm;
@@ -56,6 +63,8 @@ export function drawLedgerProfile(random: Prng, overrides: LedgerOverrides): Led
   return {
     base,
     replicas,
+    machines: changes ? replicas + SPARES : replicas,
+    hasChanges: changes,
     isCalm,
     adversaries:
       isCalm && adversary === undefined ? [] : drawAdversaries(random, replicas, requestTimeoutMs, adversary),

@@ -1,7 +1,6 @@
 import { Hash } from "../../kernel/hash.ts";
 import { Prng } from "../../kernel/prng.ts";
 import { messagesIn } from "../../pbft/frames.ts";
-import type { Realm } from "../../pbft/statement.ts";
 import { hashBytes } from "../hash-bytes.ts";
 import { SimNetwork } from "../fakes/network.ts";
 import { Scheduler } from "../scheduler.ts";
@@ -13,7 +12,9 @@ import { LedgerClient } from "./ledger-client.ts";
 import { LedgerNemesis } from "./ledger-nemesis.ts";
 import { LedgerNode } from "./ledger-node.ts";
 import { drawLedgerProfile, type LedgerProfile, type LedgerOverrides } from "./ledger-profile.ts";
-import type { LedgerHooks, LedgerWorld } from "./ledger-world.ts";
+import { LedgerOperator } from "./ledger-operator.ts";
+import { checkChain } from "./chain-checks.ts";
+import { type LedgerHooks, type LedgerWorld, nodeName } from "./ledger-world.ts";
 import { SimKeys, simSha256 } from "./sim-keys.ts";
 
 const TRACE_LINES = 4_000;
@@ -31,13 +32,15 @@ export class LedgerSimulation implements LedgerWorld {
   readonly scheduler = new Scheduler();
   readonly network: SimNetwork;
   readonly keys: SimKeys;
-  readonly realm: Realm = { clusterId: simSha256(new Uint8Array(0)).toHex(), validatorSet: 1 };
+  readonly genesis: LedgerWorld["genesis"];
   readonly checks: LedgerChecks;
   readonly trace = new Trace(TRACE_LINES);
   readonly random: Prng;
   readonly nodes: readonly LedgerNode[];
   readonly clients: readonly LedgerClient[];
   readonly nemesis: LedgerNemesis;
+  /** Undefined if the validators never change. */
+  private readonly operator: LedgerOperator | undefined;
   events = 0;
   /** Virtual time from the last fault to full recovery. */
   recoveryMs = 0;
@@ -54,9 +57,16 @@ export class LedgerSimulation implements LedgerWorld {
     this.random = stream(1);
     this.network = new SimNetwork(this.scheduler, stream(2), this.profile.base, this.tap);
     this.keys = new SimKeys(stream(3));
-    this.checks = new LedgerChecks(this.profile, (operation) => simSha256(operation).toHex());
-    const { replicas, adversaries, clients } = this.profile;
-    this.nodes = Array.from({ length: replicas }, (_, i) => {
+    const { replicas, machines, adversaries, clients } = this.profile;
+    this.genesis = {
+      clusterId: simSha256(new Uint8Array(0)).toHex(),
+      validatorSet: 1,
+      nodes: Array.from({ length: replicas }, (_, i) => nodeName(i)),
+      keys: Array.from({ length: replicas }, (_, i) => this.keys.validatorKey(i, 0)),
+      operatorKey: this.keys.validatorKey(machines, 0),
+    };
+    this.checks = new LedgerChecks(this.profile, this.genesis, (operation) => simSha256(operation).toHex());
+    this.nodes = Array.from({ length: machines }, (_, i) => {
       return new LedgerNode(this, i, new Prng(seed * 1_000 + i), adversaries[i]);
     });
     for (const node of this.nodes) node.start();
@@ -67,6 +77,7 @@ export class LedgerSimulation implements LedgerWorld {
     this.clients = Array.from({ length: clients }, (_, i) => {
       return new LedgerClient(this, asked, ofClients, `client-${i}`, ofClients.pick([1, 3, 20]));
     });
+    this.operator = this.profile.hasChanges ? new LedgerOperator(this, this.nodes, stream(6)) : undefined;
   }
 
   get fingerprint(): string {
@@ -84,16 +95,29 @@ export class LedgerSimulation implements LedgerWorld {
     const healedMs = this.scheduler.nowMs;
     for (const client of this.clients) client.stop();
     this.nemesis.heal();
+    this.operator?.stop();
+    this.until("the last change takes effect", () => this.operator?.isDone !== false);
     this.until("every request is answered", () => this.clients.every(({ open }) => open.size === 0));
     for (const client of this.clients) client.demand();
     this.until("new requests are answered", () => this.clients.every(({ open }) => open.size === 0));
     this.until("all honest replicas have executed every batch", () => {
-      return this.honest.every(({ process }) => process?.replica.executed === this.checks.history.length);
+      return this.honest.every(({ process }) => process?.succession.ledger.executed === this.checks.history.length);
     });
+    if (this.operator !== undefined) this.checkChanges();
     this.recoveryMs = this.scheduler.nowMs - healedMs;
-    const { isCalm, adversaries } = this.profile;
-    const isStill = !isCalm || adversaries.length > 0 || this.checks.highestView === 0;
+    const { isCalm, adversaries, hasChanges } = this.profile;
+    const isStill = !isCalm || hasChanges || adversaries.length > 0 || this.checks.highestView === 0;
     check(isStill, "P8 no view ends without a fault", () => `view ${this.checks.highestView}`);
+  }
+
+  private checkChanges(): void {
+    this.until("all honest replicas are in the last set and have answered what they took", () => {
+      const { length } = this.checks.sets;
+      return this.honest.every(
+        ({ process }) => process?.succession.term.set.number === length && process.unanswered === 0,
+      );
+    });
+    checkChain(this, this.random.pick(this.honest).disk.settled);
   }
 
   /** Runs for a fixed time, without the recovery phase. */

@@ -1,5 +1,6 @@
 import type { Prng } from "../../kernel/prng.ts";
-import type { Realm } from "../../pbft/statement.ts";
+import type { Founders } from "../../ledger/validator-sets.ts";
+import type { Genesis } from "../../ledger/verify.ts";
 import type { Message, ReplicaId } from "../../pbft/types.ts";
 import type { SimNetwork } from "../fakes/network.ts";
 import type { Scheduler } from "../scheduler.ts";
@@ -16,13 +17,22 @@ export interface LedgerHooks {
   readonly loses?: (to: ReplicaId, message: Message) => boolean;
 }
 
+/** The name of the machine at an index. */
+export function nodeName(index: number): string {
+  return `node${index + 1}`;
+}
+
+export function nodeIndex(name: string): number {
+  return Number(name.slice("node".length)) - 1;
+}
+
 /** The state shared by all parts of a run. */
 export interface LedgerWorld {
   readonly profile: LedgerProfile;
   readonly scheduler: Scheduler;
   readonly network: SimNetwork;
   readonly keys: SimKeys;
-  readonly realm: Realm;
+  readonly genesis: Genesis & Founders & { readonly operatorKey: Uint8Array };
   readonly checks: LedgerChecks;
   readonly trace: Trace;
   readonly hooks: LedgerHooks;

@@ -19,6 +19,7 @@ export interface LedgerFigures {
   readonly events: number;
   readonly batches: number;
   readonly entries: number;
+  readonly changes: number;
   /** The highest view that an honest replica reached. */
   readonly view: number;
   /** Pairs of an honest replica and a replica that it holds evidence against. */
@@ -64,11 +65,12 @@ export function runLedgerSeed(options: LedgerRunOptions, hooks?: LedgerHooks): L
 
 function describe(error: unknown, options: LedgerRunOptions, { trace }: LedgerSimulation): LedgerRunFailure {
   const { message, stack, name } = error instanceof Error ? error : new Error(String(error));
-  const { seed, nodes, events, adversary } = options;
+  const { seed, nodes, events, adversary, changes } = options;
   const flags = [`--pbft --seed ${seed}`];
   if (nodes !== undefined) flags.push(`--nodes ${nodes}`);
   if (events !== undefined) flags.push(`--events ${events}`);
   if (adversary !== undefined) flags.push(`--adversary ${adversary}`);
+  if (changes === true) flags.push("--changes");
   return {
     rule: error instanceof Violation ? error.rule : `a node stops: ${name}`,
     message,
@@ -99,6 +101,7 @@ function figuresOf({
     events,
     batches: checks.history.length,
     entries: checks.entries,
+    changes: checks.sets.length - 1,
     view: checks.highestView,
     proofs: checks.proofs.size,
     crashes,

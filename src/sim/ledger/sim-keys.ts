@@ -26,6 +26,15 @@ export class SimKeys {
     return (bytes) => this.sign(name, bytes);
   }
 
+  /** A validator's public key. Each generation is another key. */
+  validatorKey(node: number, generation: number): Uint8Array {
+    return simSha256(Uint8Array.of(node, generation));
+  }
+
+  readonly isSigned = (signer: Uint8Array, bytes: Uint8Array, signature: Uint8Array): boolean => {
+    return this.holds({ signer, bytes, signature });
+  };
+
   newClientKey(): Uint8Array {
     return Uint8Array.from({ length: PUBLIC_KEY_BYTES }, () => this.random.int(256));
   }

@@ -1,5 +1,6 @@
 import { ClientWindow } from "../../../src/ledger/client-window.ts";
 import { Ledger } from "../../../src/ledger/ledger.ts";
+import { Verifier } from "../../../src/ledger/verify.ts";
 import { Certificates } from "../../../src/pbft/certificates.ts";
 import { Conflicts } from "../../../src/pbft/conflicts.ts";
 import { NewViews } from "../../../src/pbft/new-view.ts";
@@ -224,6 +225,20 @@ export const ledgerPlants: Plants = {
     check: "P8 a request is executed once",
     ledger: {},
     patches: [patch(ClientWindow.prototype, ClientWindow.prototype.find, () => () => undefined)],
+  },
+  "orders-past-its-change": {
+    rules: ["P6"],
+    breaks: "a validator set goes on executing batches after the one that replaces it",
+    check: "P6 a set orders nothing after its change",
+    ledger: { changes: true },
+    patches: [patchGetter(Ledger.prototype, "isEnded", () => () => false)],
+  },
+  "trusts-any-change": {
+    rules: ["P6"],
+    breaks: "a verifier follows a change of validators without checking the operator's signature",
+    check: "P6 validators cannot change themselves",
+    ledger: { changes: true },
+    patches: [patch(Verifier.prototype, Verifier.prototype["isAsked"], () => () => true)],
   },
   "numbers-for-nothing": {
     rules: ["P9"],

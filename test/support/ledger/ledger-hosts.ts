@@ -2,7 +2,12 @@ import { LedgerHost, type LedgerPorts } from "../../../src/engine/ledger/ledger-
 import { ledgerTiming } from "../../../src/engine/ledger/ledger-settings.ts";
 import type { JoinedFlush } from "../../../src/engine/loop-component.ts";
 import type { PeerMessage } from "../../../src/engine/peer-messages.ts";
-import { Ed25519Checks, ed25519Signer, newEd25519KeyPair } from "../../../src/io/crypto/ed25519.ts";
+import {
+  Ed25519Checks,
+  type Ed25519KeyPair,
+  ed25519Signer,
+  newEd25519KeyPair,
+} from "../../../src/io/crypto/ed25519.ts";
 import { SqliteLedger } from "../../../src/io/sqlite/ledger.ts";
 import { FEATURE_LEVEL } from "../../../src/kernel/feature-level.ts";
 import { limits } from "../../../src/kernel/limits.ts";
@@ -54,6 +59,9 @@ export class LedgerHosts {
   level = FEATURE_LEVEL;
   /** What each node has last announced, by replica id. */
   private readonly validators = new Map<number, boolean>();
+  /** Keys that every node can sign with, besides its first one. */
+  readonly newKeys: Ed25519KeyPair[] = [];
+  readonly operator = newEd25519KeyPair();
   private readonly keys;
   private readonly checks: Ed25519Checks;
   private readonly facts = new Map<number, NodeFacts>();
@@ -68,7 +76,7 @@ export class LedgerHosts {
     const nodes = this.keys.map((_, place) => `node${place + 1}`);
     const publicKeys = this.keys.map(({ publicKey }) => publicKey);
     const validators = nodes.map((node, place) => ({ node, public_key: publicKeys[place]!.toHex(), address: node }));
-    const content = { cluster: "test", validators, operator_key: newEd25519KeyPair().publicKey.toHex() };
+    const content = { cluster: "test", validators, operator_key: this.operator.publicKey.toHex() };
     const clusterId = clusterIdOf(content);
     this.genesisFile = { format: 1, cluster_id: clusterId, ...content };
     this.genesis = {
@@ -78,7 +86,7 @@ export class LedgerHosts {
       nodes,
       keys: publicKeys,
       addresses: nodes,
-      operatorKey: new Uint8Array(32),
+      operatorKey: this.operator.publicKey,
     };
     this.checks = options.runs === true ? new Ed25519Checks(publicKeys) : new SynchronousChecks(publicKeys);
     for (const [place, nodeId] of nodes.entries()) {
@@ -132,12 +140,14 @@ export class LedgerHosts {
     const clock = { monotonicMs: () => this.time, wallMs: () => this.time };
     const { bounds, timing } = this.options;
     const settings = {
-      realm: this.genesis,
-      validators: this.genesis.nodes,
-      self: place,
+      genesis: this.genesis,
+      node: `node${place + 1}`,
       sha256,
       program: appendProgram,
-      sign: ed25519Signer(this.keys[place]!),
+      signerOf: (key: Uint8Array) => {
+        const pair = [this.keys[place]!, ...this.newKeys].find(({ publicKey }) => publicKey.toHex() === key.toHex());
+        return pair && ed25519Signer(pair);
+      },
       bounds: { ...limits, ...bounds },
       timing: { ...ledgerTiming, ...timing },
     };
@@ -150,6 +160,7 @@ export class LedgerHosts {
         clock,
         nodes: () => this.facts,
         maySign: () => this.maySign(place),
+        mayUseNewKey: () => true,
       }),
     };
   }

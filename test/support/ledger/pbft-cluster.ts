@@ -13,6 +13,7 @@ import { Validators } from "../../../src/pbft/validators.ts";
 import { ByteWriter } from "../../../src/kernel/bytes.ts";
 import { SimKeys, simSha256 } from "../../../src/sim/ledger/sim-keys.ts";
 import { simProgram } from "../../../src/sim/ledger/sim-program.ts";
+import { founders } from "./founders.ts";
 
 export const testRealm = { clusterId: simSha256(new Uint8Array(1)).toHex(), validatorSet: 1 };
 const TICK_MS = 10;
@@ -82,7 +83,12 @@ export class PbftCluster {
     observes: boolean,
   ): Replica {
     const onExecuted = (execution: BatchExecution): void => void (executions[execution.batch - 1] = execution);
-    const application = new Ledger({ sha256: simSha256, nodes: this.count, program: simProgram(), onExecuted });
+    const application = new Ledger({
+      sha256: simSha256,
+      founders: founders(this.count),
+      program: simProgram(),
+      onExecuted,
+    });
     for (const { body } of settled.slice(0, settledBefore(records))) application.execute(body);
     const options = {
       self,

@@ -28,6 +28,7 @@ const flags = {
   cache: false,
   losses: false,
   pbft: false,
+  changes: false,
   json: false,
 };
 

@@ -11,6 +11,7 @@ import { statusOf } from "../../../src/server/ledger/status.ts";
 import { NO_ROOM } from "../../../src/sim/fakes/memory-volume.ts";
 import { LedgerHosts } from "../../support/ledger/ledger-hosts.ts";
 import { requestOf } from "../../support/ledger/pbft-cluster.ts";
+import { founders } from "../../support/ledger/founders.ts";
 
 const verification = { sha256, isSigned: new Ed25519Checker().isSigned };
 /** Frequent checkpoints, so that the log is compacted and batches settle. */
@@ -203,7 +204,7 @@ describe("a saved state", () => {
 });
 
 function stateAfter(cluster: LedgerHosts, batches: number): Uint8Array {
-  const ledger = new Ledger({ sha256, nodes: 1, program: appendProgram, onExecuted: () => {} });
+  const ledger = new Ledger({ sha256, founders: founders(1), program: appendProgram, onExecuted: () => {} });
   for (let batch = 1; batch <= batches; batch++) ledger.execute(cluster.node(0).host.archive.find(batch)!.body);
   return ledger.save();
 }

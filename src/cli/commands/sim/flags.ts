@@ -34,6 +34,7 @@ export const simFlags = {
   losses: switchFlag("With --queues: finally destroy a majority of the shard's replicas"),
   pbft: switchFlag("Simulate the ledger instead, with Byzantine replicas"),
   adversary: optionalFlag("With --pbft: the Byzantine behaviour (default: chosen by the seed)", "NAME", parseAdversary),
+  changes: switchFlag("With --pbft: rotate, add and remove validators during the run"),
   history: textFlag(
     "Write the client history of one seed to this file, or - for standard output (ignored with --pbft)",
     "FILE",

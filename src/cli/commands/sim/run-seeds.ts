@@ -140,14 +140,14 @@ export function runLedgerSeeds(flags: SimFlags, host: LedgerSimHost): boolean {
 
 /** Like {@link runLedgerSeeds}, but yields after each seed. */
 export function* ledgerSeedSteps(
-  { seed: first, seeds = 1, nodes, events, adversary, json }: SimFlags,
+  { seed: first, seeds = 1, nodes, events, adversary, changes, json }: SimFlags,
   { run, command, write }: LedgerSimHost,
 ): SeedSteps {
   const startMs = performance.now();
   const hash = new Hash();
   let total = 0;
   for (let seed = first; seed < first + seeds; seed++) {
-    const result = run({ seed, nodes, events, adversary });
+    const result = run({ seed, nodes, events, adversary, changes });
     const { failure, fingerprint, figures } = result;
     total += figures.events;
     hash.text(fingerprint);

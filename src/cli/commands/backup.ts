@@ -1,23 +1,41 @@
 import type { ErrorBody } from "../../api/errors.ts";
 import { BackupError } from "../../kernel/backup-error.ts";
+import { CONTINUITY_LEVEL } from "../../kernel/feature-level.ts";
 import type { NodeTarget } from "../../server/outgoing/node-client.ts";
 import type { Progress } from "../../server/backup/found-cluster.ts";
+import { type Rotated, rotateBackups } from "../../server/backup/retention.ts";
 import {
   NoBackupError,
   refuseFile,
   saveBackup,
   type SavedBackup,
   streamBackup,
+  verifyStored,
 } from "../../server/backup/save-backup.ts";
+import { STANDARD_STREAM } from "../../text/read-file.ts";
 import { chooseNode } from "../support/cluster/choose-node.ts";
 import { CliError } from "../support/cli-error.ts";
 import { isApiCode } from "../support/cluster/cluster-client.ts";
 import { exitCode } from "../support/exit-code.ts";
-import { switchFlag } from "../support/definition/flags.ts";
+import { integerBetween, optionalFlag, switchFlag } from "../support/definition/flags.ts";
 import { openOutputStream, type OutputStream } from "../support/streams/output-stream.ts";
 import { jsonText, plain, progressBar } from "../support/streams/output.ts";
 import type { ClusterTarget } from "../support/cluster/target.ts";
-import { clientCommand } from "../support/definition/client-command.ts";
+import type { FlagValues } from "../support/definition/command.ts";
+import { clientCommand, type ClientContext } from "../support/definition/client-command.ts";
+
+const flags = {
+  force: switchFlag("Overwrite an existing file"),
+  keep: optionalFlag(
+    "Rename FILE after its cluster and time, and keep only N such files of that cluster in its directory",
+    "N",
+    integerBetween("--keep", 1, 100_000),
+  ),
+  unconfirmed: switchFlag("Do not record the backup yet, because further checks follow"),
+  confirm: switchFlag("Download nothing: verify the stored FILE, or standard input, and record it"),
+};
+
+type Context = ClientContext<FlagValues<typeof flags>>;
 
 export const backupCommand = clientCommand({
   brief: "Save the cluster's state to a file",
@@ -27,39 +45,84 @@ export const backupCommand = clientCommand({
       "ids, which are secrets.",
     "With - the backup goes to standard output, and the status to standard error. That stream, a named pipe or a " +
       "device is verified on the way. It is complete only if the command exits with 0, so use set -o pipefail.",
+    "The cluster records the time of a saved file, for its status and metrics. It cannot know what became of a " +
+      "stream, so that counts only after --confirm has read the stored copy.",
   ],
-  json: "{file, bytes, cluster, cluster_id, last_index, last_term, taken_at, version}",
+  json: "{file, bytes, cluster, cluster_id, last_index, last_term, taken_at, version, recorded, deleted}",
   exitCodes:
     "0 saved, 1 refused (for example during another backup) or the reader has gone, 64 the output is a terminal, " +
     "65 damaged download, 69 node unavailable, 78 the file exists or cannot be written",
   args: [{ brief: "Backup file to write, or - for standard output", placeholder: "FILE" }],
-  flags: { force: switchFlag("Overwrite an existing file") },
+  flags,
   async run(context, file) {
-    const { force } = context.flags;
+    const { confirm, unconfirmed, keep } = context.flags;
+    if (unconfirmed && (confirm || keep !== undefined)) {
+      throw new CliError("usage", "--unconfirmed leaves --confirm and --keep to a later command: give only one.");
+    }
     const target = context.target();
     const bar = progressBar(context.process.stderr, "bytes");
     try {
-      using stream = openOutputStream(context, file);
-      if (stream?.isTerminal === true) {
-        throw new CliError(
-          "usage",
-          "a backup is binary and has secrets, so it is not written to a terminal: add > FILE or a pipe.",
-        );
-      }
-      const saved = await fromAnyNode(target, (node) =>
-        stream === undefined
-          ? saveBackup({ ...node, file, replaces: force }, bar.update)
-          : sendBackup(node, stream, bar.update),
-      );
+      using stream = confirm ? undefined : openOutputStream(context, file);
+      refuseStream(context, file, stream);
+      const saved = await obtain(context, target, file, stream, bar.update);
       bar.end();
-      context.process[stream?.isStandard === true ? "stderr" : "stdout"].write(statusText(file, saved, context.json));
+      const rotated = keep === undefined ? { file, deleted: [] } : rotateBackups(file, saved.head, keep);
+      const isRecorded = stream === undefined && !unconfirmed && (await record(context, saved));
+      const text = statusText(context, rotated, saved, isRecorded);
+      context.process[stream?.isStandard === true ? "stderr" : "stdout"].write(text);
     } catch (error) {
-      throw explained(error, file);
+      throw explained(error, file, confirm);
     } finally {
       bar.end();
     }
   },
 });
+
+function refuseStream({ flags: { keep } }: Context, file: string, stream: OutputStream | undefined): void {
+  if (keep !== undefined && (stream !== undefined || file === STANDARD_STREAM)) {
+    throw new CliError("usage", "--keep works in the directory of a file: name one instead of a stream.");
+  }
+  if (stream?.isTerminal !== true) return;
+  throw new CliError(
+    "usage",
+    "a backup is binary and has secrets, so it is not written to a terminal: add > FILE or a pipe.",
+  );
+}
+
+function obtain(
+  context: Context,
+  target: ClusterTarget,
+  file: string,
+  stream: OutputStream | undefined,
+  progress: Progress,
+): Promise<SavedBackup> {
+  const { confirm, force } = context.flags;
+  if (confirm) return verifyStored(file === STANDARD_STREAM ? context.input() : file, progress);
+  return fromAnyNode(target, (node) =>
+    stream === undefined
+      ? saveBackup({ ...node, file, replaces: force }, progress)
+      : sendBackup(node, stream, progress),
+  );
+}
+
+/** A saved backup is good even if the cluster cannot record it, so only `--confirm` fails then. */
+async function record(context: Context, { head }: SavedBackup): Promise<boolean> {
+  try {
+    await context.call("cluster.recordBackup", { cluster_id: head.clusterId, taken_at_ms: head.wallMs });
+    return true;
+  } catch (error) {
+    if (!(error instanceof CliError)) throw error;
+    // An earlier release has no such route.
+    const isTooOld = error.code === "not_found" || error.code === "feature_level";
+    const why = isTooOld
+      ? `that needs feature level ${CONTINUITY_LEVEL}. Upgrade all nodes, and remove --hold-level.`
+      : error.message;
+    const message = `the backup is intact, but the cluster has not recorded it: ${why}`;
+    if (context.flags.confirm) throw new CliError(error.code, message, { exitCode: error.exitCode });
+    if (!isTooOld && !context.json) context.process.stderr.write(plain`mufakat: ${message}\n`);
+    return false;
+  }
+}
 
 /** Goes on to the next address if a node cannot make a backup. It says so before it sends any of it. */
 async function fromAnyNode(
@@ -87,18 +150,28 @@ function sendBackup(node: NodeTarget, stream: OutputStream, progress: Progress):
   return streamBackup(node, write, progress);
 }
 
-function statusText(file: string, { head, snapshot, bytes }: SavedBackup, json: boolean): string {
+function statusText(
+  context: Context,
+  { file, deleted }: Rotated,
+  { head, snapshot, bytes }: SavedBackup,
+  recorded: boolean,
+): string {
   const { clusterName, clusterId, wallMs, version } = head;
   const { index, term } = snapshot;
   const takenAt = new Date(wallMs).toISOString();
   const shown = { file, bytes, cluster: clusterName, cluster_id: clusterId, last_index: index, last_term: term };
-  return json
-    ? jsonText({ ...shown, taken_at: takenAt, version })
-    : plain`saved ${file}: ${bytes} bytes, cluster ${clusterName} at ${takenAt}, entry ${index} of term ${term}\n`;
+  if (context.json) return jsonText({ ...shown, taken_at: takenAt, version, recorded, deleted });
+  const verb = context.flags.confirm ? "confirmed" : "saved";
+  return (
+    plain`${verb} ${file}: ${bytes} bytes, cluster ${clusterName} at ${takenAt}, entry ${index} of term ${term}\n` +
+    deleted.map((old) => plain`deleted ${old}\n`).join("")
+  );
 }
 
-function explained(error: unknown, file: string): unknown {
+function explained(error: unknown, file: string, isStored: boolean): unknown {
   if (error instanceof BackupError) {
+    const source = file === STANDARD_STREAM ? "standard input" : file;
+    if (isStored) return new CliError(error.code, `${source} ${error.message}; it is no backup: take another.`);
     return new CliError(
       error.code,
       `the download for ${file} ${error.message}; it is no backup: retry, or use another node.`,

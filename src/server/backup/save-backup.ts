@@ -93,11 +93,44 @@ function requireNew({ file, replaces }: SaveOptions): void {
  * @throws {NoBackupError} if the node delivers no backup
  * @throws {BackupError} if the download is damaged
  */
-export async function streamBackup(
+export function streamBackup(
   node: BackupNode,
   write: (bytes: Uint8Array) => void | Promise<void>,
   progress: Progress,
 ): Promise<SavedBackup> {
+  // The node makes a snapshot first.
+  progress("waiting", 0, 1);
+  return readThrough(download(node), async (chunk, bytes, total) => {
+    await write(chunk);
+    progress("saving", bytes, total);
+  });
+}
+
+/** Verifies the checksums of a stored backup. @throws {BackupError} @throws {StartError} if the file cannot be read */
+export async function verifyStored(
+  source: string | AsyncIterable<Uint8Array>,
+  progress: Progress,
+): Promise<SavedBackup> {
+  if (typeof source === "string") return check(source, progress);
+  return readThrough(source, (_, bytes, total) => progress("checking", bytes, total));
+}
+
+async function readThrough(
+  chunks: AsyncIterable<Uint8Array>,
+  checked: (chunk: Uint8Array, bytes: number, total: number) => void | Promise<void>,
+): Promise<SavedBackup> {
+  const reading = startReading();
+  for await (const chunk of chunks) await checked(chunk, ...reading.take(chunk));
+  return reading.finish();
+}
+
+interface Reading {
+  /** @returns the bytes so far, and an estimate of all */
+  take(chunk: Uint8Array): [bytes: number, total: number];
+  finish(): SavedBackup;
+}
+
+function startReading(): Reading {
   let head: BackupHead | undefined;
   let snapshot: Snapshot | undefined;
   let total = 0;
@@ -109,18 +142,18 @@ export async function streamBackup(
       if (group === CONTROL_GROUP) snapshot = found;
     },
   });
-  // The node makes a snapshot first.
-  progress("waiting", 0, 1);
-  for await (const chunk of download(node)) {
-    reader.take(chunk);
-    await write(chunk);
-    bytes += chunk.length;
-    progress("saving", bytes, Math.max(bytes, total));
-  }
-  if (bytes === 0) throw new NoBackupError(`${node.url} sent an empty reply: it is not a mufakat node`);
-  reader.finish();
-  assert(head !== undefined && snapshot !== undefined, "a backup that was read has a head and a group");
-  return { head, snapshot, bytes };
+  return {
+    take(chunk) {
+      reader.take(chunk);
+      bytes += chunk.length;
+      return [bytes, Math.max(bytes, total)];
+    },
+    finish() {
+      reader.finish();
+      assert(head !== undefined && snapshot !== undefined, "a backup that was read has a head and a group");
+      return { head, snapshot, bytes };
+    },
+  };
 }
 
 async function* download({ url, token, ca, silenceMs = SILENCE_MS }: BackupNode): AsyncGenerator<Uint8Array, void> {
@@ -137,16 +170,17 @@ async function* download({ url, token, ca, silenceMs = SILENCE_MS }: BackupNode)
       throw new NoBackupError(`${url} broke off (${why}), so the backup is incomplete: see that node's log`);
     throw new NoBackupError(tlsFault(url, error) ?? `${url} does not answer, or the connection was lost: ${why}`);
   }
+  if (!hasBegun) throw new NoBackupError(`${url} sent an empty reply: it is not a mufakat node`);
 }
 
 /** Verifies the backup by reading it back from the file. */
-function check(file: string, progress: Progress): void {
-  const reader = new BackupReader({});
+function check(file: string, progress: Progress): SavedBackup {
+  const reader = startReading();
   forEachPiece(file, (piece, done, total) => {
     reader.take(piece);
     progress("checking", done, total);
   });
-  reader.finish();
+  return reader.finish();
 }
 
 /** Explains a system error, and passes any other on. */

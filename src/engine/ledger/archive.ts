@@ -113,18 +113,18 @@ export class Archive {
   /**
    * Builds a proof that can be verified with the validators' public keys alone.
    *
-   * @param by a certificate of the entry's batch or a later one of its set; defaults to the nearest
+   * @param by a certificate of the entry's batch or a later one; defaults to the nearest
+   * @param isAnySet use `by` also if a later set signed it. Released verifiers could not check such a proof
    * @returns undefined if the entry does not exist or its result is not certified yet
    */
-  prove(sequence: number, by?: ExecutedCertificate): EntryProof | undefined {
+  prove(sequence: number, by?: ExecutedCertificate, isAnySet = false): EntryProof | undefined {
     const batch = this.batchOf(sequence);
     if (batch === undefined) return undefined;
-    const sets = this.sets();
-    const set = setOfBatch(sets, batch);
-    const isUsable = by !== undefined && by.batch >= batch && setOfBatch(sets, by.batch) === set;
+    const setOf = (of: number): number => setOfBatch(this.sets(), of)?.number ?? 1;
+    const isUsable = by !== undefined && by.batch >= batch && (isAnySet || setOf(by.batch) === setOf(batch));
     const proof = this.proveInSet(sequence, batch, isUsable ? by : this.certificateFrom(batch));
-    if (proof === undefined || set === undefined || set.number === 1) return proof;
-    return { ...proof, changes: this.changes.slice(0, set.number - 1) };
+    const changes = proof === undefined ? 0 : setOf(proof.executed.batch) - 1;
+    return proof === undefined || changes === 0 ? proof : { ...proof, changes: this.changes.slice(0, changes) };
   }
 
   /** The proof of each change of validators, oldest first. */

@@ -2,6 +2,7 @@ import type { MakeAdversary } from "../../pbft/adversary.ts";
 import { ApiError } from "../../api/errors.ts";
 import type { LedgerHost, LedgerTicket } from "../../engine/ledger/ledger-host.ts";
 import type { SignatureChecks } from "../../engine/ledger/signature-verifier.ts";
+import type { Ed25519KeyPair } from "../../io/crypto/ed25519.ts";
 import { limits } from "../../kernel/limits.ts";
 import type { EntryProof } from "../../ledger/proof.ts";
 import {
@@ -15,6 +16,7 @@ import {
 import { requestBytes } from "../../pbft/statement.ts";
 import type { Client, PbftRequest } from "../../pbft/types.ts";
 import { Validators } from "../../pbft/validators.ts";
+import type { OwnKeys } from "./own-keys.ts";
 import { refusalError } from "./refusals.ts";
 import type { Silence } from "./silence.ts";
 import { LedgerTexts } from "./texts.ts";
@@ -51,11 +53,16 @@ export class LedgerService {
     /** Undefined unless the node runs with `--chaos`. */
     readonly adversaries: Adversaries | undefined,
     private readonly silence: Pick<Silence, "isClosed" | "reason">,
+    private readonly ownKeys?: Pick<OwnKeys, "present">,
   ) {}
 
-  /** For the present validator set. */
+  /** The node's newest key pair as a validator, if it has a secrets file. */
+  get keys(): Ed25519KeyPair | undefined {
+    return this.ownKeys?.present;
+  }
+
   get texts(): LedgerTexts {
-    return new LedgerTexts(this.host.settings.validators);
+    return new LedgerTexts(this.host.settings.genesis.nodes, this.sets);
   }
 
   get validators(): Validators {

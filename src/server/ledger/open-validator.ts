@@ -45,10 +45,11 @@ export function openValidator(
   const store = openStore(join(directory, LEDGER_FILE), genesis.clusterId);
   onClose(() => store.close());
   const checks = new Ed25519Checks(genesis.keys);
+  const ownKeys = new OwnKeys(identity);
   const settings = {
     genesis,
     node: owner.nodeId,
-    signerOf: new OwnKeys(identity).signerOf,
+    signerOf: ownKeys.signerOf,
     sha256,
     program: appendProgram,
     bounds: limits,
@@ -87,7 +88,7 @@ export function openValidator(
   });
   if (host.signs) signing();
   engine.ledger = host;
-  return new LedgerService(host, checks, chaos, silence);
+  return new LedgerService(host, checks, chaos, silence, ownKeys);
 }
 
 /** A cluster's id is a hash of its founders' names. */

@@ -8,17 +8,22 @@ const REREAD_MS = 250;
 
 /** The keys that a node has found in its secrets file. It looks again while it lacks one, so a rotation needs no restart. */
 export class OwnKeys {
-  private readonly signers = new Map<string, Sign>();
+  /** The key pair that a validator set asked for last, or the one that the node started with. */
+  present: Ed25519KeyPair;
+  private readonly pairs = new Map<string, Ed25519KeyPair>();
   private readAtMs = Number.NEGATIVE_INFINITY;
 
   constructor(private readonly identity: Pick<LedgerIdentity, "keys" | "secretsPath">) {
+    this.present = identity.keys;
     this.add(identity.keys);
   }
 
   readonly signerOf = (key: Uint8Array): Sign | undefined => {
     const name = key.toHex();
-    if (!this.signers.has(name) && performance.now() - this.readAtMs >= REREAD_MS) this.reread();
-    return this.signers.get(name);
+    if (!this.pairs.has(name) && performance.now() - this.readAtMs >= REREAD_MS) this.reread();
+    const pair = this.pairs.get(name);
+    this.present = pair ?? this.present;
+    return pair && ed25519Signer(pair);
   };
 
   private reread(): void {
@@ -33,6 +38,6 @@ export class OwnKeys {
   }
 
   private add(keys: Ed25519KeyPair): void {
-    this.signers.set(keys.publicKey.toHex(), ed25519Signer(keys));
+    this.pairs.set(keys.publicKey.toHex(), keys);
   }
 }

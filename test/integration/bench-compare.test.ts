@@ -70,6 +70,10 @@ test.if(has("linux"))(
       ["2,000 held locks", true],
       ["200 waiters for 10 locks", false],
       ["10,000 messages of 200 B", true],
+      ...["plain", "delayed", "expiring", "grouped", "dead"].map((kind) => [
+        `1 MB of ${kind} 10 kB messages, 1 node`,
+        true,
+      ]),
       ["1,000 cached values of 1 kB, 1 node", false],
       [expect.stringContaining("ledger entries"), true],
       ["mixed load, 1 node", false],

@@ -12,6 +12,7 @@ export const USAGE = `npm run bench:load -- COMMAND [FLAGS]
   --seconds S   length of a turn
   --warm S      unmeasured load before the first turn
   --disk-ms MS  delay added to every server's syncs, like a cloud volume
+  --mb MB       the size of the backlogs of 10 kB messages (only for sizing; default 5000)
   --quick       a smoke test, whose figures mean nothing
   --json FILE   also save the results
   --write       update the tables and pictures in docs/`;
@@ -22,6 +23,7 @@ export class UsageError extends Error {}
 export interface Options extends Effort {
   readonly only: readonly string[];
   readonly diskMs: number;
+  readonly megabytes: number;
   readonly isQuick: boolean;
   readonly json: string | undefined;
   readonly write: boolean;
@@ -33,14 +35,14 @@ interface Defaults extends Effort {
   readonly known: readonly string[];
   readonly only: readonly string[];
   /** The command's own flags, besides the common ones. */
-  readonly flags: readonly ("rounds" | "write" | "before")[];
+  readonly flags: readonly ("rounds" | "write" | "before" | "mb")[];
 }
 
 const QUICK: Effort = { warmSeconds: 0, rounds: 1, seconds: 0.1 };
 
 export function readOptions(args: readonly string[], defaults: Defaults): Options {
   const values = parse(args);
-  for (const flag of ["rounds", "write", "before"] as const) {
+  for (const flag of ["rounds", "write", "before", "mb"] as const) {
     if (flag in values && !defaults.flags.includes(flag)) throw new UsageError(`This command has no --${flag}.`);
   }
   const { quick = false, write = false } = values;
@@ -54,6 +56,7 @@ export function readOptions(args: readonly string[], defaults: Defaults): Option
     seconds: numberOf("seconds", values.seconds, 0.01) ?? effort.seconds,
     warmSeconds: numberOf("warm", values.warm, 0) ?? effort.warmSeconds,
     diskMs: numberOf("disk-ms", values["disk-ms"], 0) ?? 0,
+    megabytes: numberOf("mb", values.mb, 1) ?? (quick ? 100 : 5_000),
     isQuick: quick,
     json: values.json,
     write,
@@ -67,6 +70,7 @@ const FLAGS = {
   seconds: { type: "string" },
   warm: { type: "string" },
   "disk-ms": { type: "string" },
+  mb: { type: "string" },
   quick: { type: "boolean" },
   json: { type: "string" },
   write: { type: "boolean" },

@@ -5,6 +5,7 @@ import { type Size, sizesText } from "../report/sizes.ts";
 import { Stage } from "../rounds/stage.ts";
 import { slowDisk } from "../servers/slow-disk.ts";
 import { sizeBacklog } from "../sizing/backlog.ts";
+import { bodySizers } from "../sizing/bodies.ts";
 import { sizeCache } from "../sizing/cache.ts";
 import { sizeIdle } from "../sizing/idle.ts";
 import { sizeLedger } from "../sizing/ledger.ts";
@@ -18,6 +19,7 @@ const SIZERS: Readonly<Record<string, Sizer>> = {
   locks: sizeLocks,
   waiters: sizeWaiters,
   backlog: sizeBacklog,
+  ...bodySizers,
   cache: sizeCache,
   ledger: sizeLedger,
   mixed: sizeMixed,
@@ -26,7 +28,14 @@ const SIZERS: Readonly<Record<string, Sizer>> = {
 /** Measures what a node needs in each of several states. Each state has the machine to itself. */
 export async function sizing(flags: readonly string[]): Promise<void> {
   const known = Object.keys(SIZERS);
-  const options = readOptions(flags, { known, only: known, flags: ["write"], warmSeconds: 4, rounds: 1, seconds: 6 });
+  const options = readOptions(flags, {
+    known,
+    only: known,
+    flags: ["write", "mb"],
+    warmSeconds: 4,
+    rounds: 1,
+    seconds: 6,
+  });
   const program = defaultProgram();
   const disk = slowDisk(options.diskMs);
   const circumstances = circumstancesOf({ mufakat: versionOfBuild(program) }, options);

@@ -27,7 +27,16 @@ export function cpuSecondsOf(pids: readonly number[]): number {
 
 /** The resident memory of the median process. It includes the executable's pages, which processes share. */
 export function residentMiBOf(pids: readonly number[]): number {
-  return median(pids.map((pid) => Number(/VmRSS:\s*(\d+)/.exec(readProc(pid, "status"))?.[1] ?? 0) / 1024));
+  return median(pids.map((pid) => statusMiB(pid, "VmRSS")));
+}
+
+/** The most resident memory that any of the processes has had. */
+export function peakMiBOf(pids: readonly number[]): number {
+  return Math.max(...pids.map((pid) => statusMiB(pid, "VmHWM")));
+}
+
+function statusMiB(pid: number, field: string): number {
+  return Number(new RegExp(`${field}:\\s*(\\d+)`).exec(readProc(pid, "status"))?.[1] ?? 0) / 1024;
 }
 
 /** The disk space used under a directory. A file that the node deletes during the scan counts as empty. */

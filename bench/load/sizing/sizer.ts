@@ -7,7 +7,11 @@ import { type Cluster, urlOf } from "../servers/cluster.ts";
 import { diskMiBOf, residentMiBOf } from "../servers/usage.ts";
 
 /** Brings nodes into some states and measures them. It may add SVG charts to `pictures`, by file name. */
-export type Sizer = (stage: Stage, effort: Effort, pictures: Map<string, string>) => Promise<Size[]>;
+export type Sizer = (
+  stage: Stage,
+  options: Effort & { readonly megabytes: number },
+  pictures: Map<string, string>,
+) => Promise<Size[]>;
 
 /** The memory and disk space of the cluster's median node. */
 export function sizeOf(state: string, { pids, members }: Cluster): Size {

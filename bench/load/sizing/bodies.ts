@@ -1,0 +1,79 @@
+import { eventually } from "../../../test/support/eventually.ts";
+import { HttpClients } from "../clients/http-clients.ts";
+import type { HttpConnection } from "../clients/http-connection.ts";
+import { figure } from "../report/markdown.ts";
+import { urlOf } from "../servers/cluster.ts";
+import { startMufakat } from "../servers/mufakat.ts";
+import { peakMiBOf } from "../servers/usage.ts";
+import { QUEUE } from "../workloads/messages/pass.ts";
+import { restartAll, type Sizer, sizeOf } from "./sizer.ts";
+
+const MESSAGE_BYTES = 10_000;
+const BATCH = 50;
+const CLIENTS = 4;
+const PATH = `/queue/${QUEUE}`;
+
+/** The options of each kind of message. A delayed one waits a second for each 100 MB. */
+const KINDS: Readonly<Record<string, (number: number, megabytes: number) => object>> = {
+  plain: () => ({}),
+  delayed: (_, megabytes) => ({ delay: Math.ceil(megabytes / 100) }),
+  expiring: () => ({ expires: 86_400 }),
+  grouped: (number) => ({ group_key: `group-${number % 1_000}` }),
+  dead: () => ({ expires: 0.1 }),
+};
+
+/** For each kind of message, a sizer that fills a queue of one node, kills the node, and then receives every message. */
+export const bodySizers: Readonly<Record<string, Sizer>> = Object.fromEntries(
+  Object.entries(KINDS).map(([kind, optionsOf]) => [kind, sizerOf(kind, optionsOf)]),
+);
+
+function sizerOf(kind: string, optionsOf: (typeof KINDS)[string]): Sizer {
+  return async (stage, options) => {
+    const megabytes = stage.sized(options.megabytes);
+    const batches = Math.ceil((megabytes * 1e6) / MESSAGE_BYTES / BATCH);
+    const node = await startMufakat(stage, 1);
+    using publishers = await HttpClients.open(node.ports, CLIENTS);
+    await publishers.share(batches, (connection, batch) => {
+      const numbers = Array.from({ length: BATCH }, (_, i) => batch * BATCH + i);
+      const messages = numbers.map((number) => ({ data: dataOf(number), ...optionsOf(number, megabytes) }));
+      return connection.call("POST", `${PATH}/batch`, JSON.stringify({ messages }));
+    });
+    const size = sizeOf(`${figure(megabytes)} MB of ${kind} 10 kB messages, 1 node`, node);
+    const fillMiB = peakMiBOf(node.pids);
+
+    const restartSeconds = await restartAll(node, (port) => fetch(`${urlOf(port)}${PATH}/stats`));
+    using consumers = await HttpClients.open(node.ports, CLIENTS);
+    if (kind === "dead") await redrive(consumers.at(0), batches * BATCH);
+    const seen = new Set<number>();
+    await consumers.share(CLIENTS, (connection) => consume(connection, seen, batches * BATCH));
+    return [{ ...size, restartSeconds, note: `peak ${figure(Math.max(fillMiB, peakMiBOf(node.pids)))} MiB` }];
+  };
+}
+
+function dataOf(number: number): string {
+  return `${number}`.padEnd(MESSAGE_BYTES - 2, ` ${number}`);
+}
+
+async function redrive(connection: HttpConnection, count: number): Promise<void> {
+  const dead = async (): Promise<number> =>
+    (JSON.parse(await connection.call("GET", `${PATH}/stats`)) as { dead: number }).dead;
+  await eventually(async () => (await dead()) === count, { what: "every message to expire" });
+  while ((await dead()) > 0) await connection.call("POST", `${PATH}/redrive`, JSON.stringify({ max: 1_000 }));
+}
+
+/** Receives and acks until all messages have been seen. @throws if a body is wrong, or none arrives for two minutes */
+async function consume(connection: HttpConnection, seen: Set<number>, count: number): Promise<void> {
+  for (let empty = 0; seen.size < count;) {
+    const reply = await connection.call("POST", `${PATH}/receive`, JSON.stringify({ max: BATCH, wait: 1 }));
+    const { messages } = JSON.parse(reply) as { messages: readonly { data: string; ack_token: string }[] };
+    empty = messages.length === 0 ? empty + 1 : 0;
+    if (empty === 120) throw new Error(`${count - seen.size} confirmed messages were not delivered`);
+    for (const { data } of messages) {
+      const number = Number.parseInt(data, 10);
+      if (data !== dataOf(number)) throw new Error(`the body of message ${number} has changed`);
+      seen.add(number);
+    }
+    const tokens = messages.map((message) => message.ack_token);
+    if (tokens.length > 0) await connection.call("POST", "/queue/ack", JSON.stringify({ ack_tokens: tokens }));
+  }
+}

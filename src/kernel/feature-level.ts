@@ -50,7 +50,10 @@ export const RESTORE_LEVEL = 8;
  */
 export const WORKER_LEVEL = 9;
 
-/** From this level on, the ledger's validators can change, and a closed ledger can go on under a successor genesis. */
+/**
+ * From this level on, the ledger's validators can change, a closed ledger can go on under a successor genesis, shards
+ * page out the body of any message, and nodes report when they are short of memory.
+ */
 export const CONTINUITY_LEVEL = 10;
 
 /** The control group's level until an entry raises it. */

@@ -117,7 +117,7 @@ export const limits = {
   maxScheduleIntervalMs: 365 * 86_400_000,
   /** How long Redis keeps the counters of an empty, unconfigured queue after its last message. */
   idleQueueKeepMs: 86_400_000,
-  /** Messages and body bytes that a shard keeps in memory before it pages out the middle of a queue. */
+  /** Messages and body bytes that a shard keeps in memory before it pages some out. */
   maxHotMessages: 20_000,
   maxHotBytes: 16 * 1024 * 1024,
   /** Messages at the head of a list that are never paged out. */
@@ -125,6 +125,8 @@ export const limits = {
   /** A page ends with the message that reaches either limit. */
   pageMessages: 256,
   pageBytes: 128 * 1024,
+  /** A shorter body is paged out only with its message, because the reference to it would save little. */
+  minPagedBodyBytes: 128,
 
   /** The TTL of a cached value, in ms. `maxBodyBytes` limits its size. */
   minCacheTtlMs: 1,

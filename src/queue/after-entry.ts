@@ -1,10 +1,8 @@
+import { pageOut } from "./page-out.ts";
 import type { Queue } from "./queue.ts";
 import { allowedAtMs } from "./rate-limit.ts";
 import { available, serveReceivers } from "./receive.ts";
 import type { QueueState } from "./state.ts";
-
-/** The most pages that one entry writes for a queue: a few ms of work. */
-const MAX_PAGES = 8;
 
 /** Serves waiting receivers, pages out and resets the timer, once for each queue that the entry changed. */
 export function afterEntry(state: QueueState): void {
@@ -15,20 +13,6 @@ export function afterEntry(state: QueueState): void {
     state.queues.updateIdle(queue);
   }
   state.touched.clear();
-}
-
-/** While too many messages are in memory, moves those that this queue will not need soon into pages. */
-function pageOut(state: QueueState, queue: Queue): void {
-  const { maxHotMessages, maxHotBytes, pageMessages, pageBytes } = state.limits;
-  if (state.hotMessages <= maxHotMessages && state.hotBytes <= maxHotBytes) return;
-  const lists = [...queue.ready.lanes.map((lane) => lane?.fresh), queue.dead];
-  let pages = 0;
-  for (const list of lists) {
-    while (list !== undefined && (state.hotMessages > maxHotMessages || state.hotBytes > maxHotBytes)) {
-      if (pages >= MAX_PAGES || !list.pageOut(pageMessages, pageBytes)) break;
-      pages += 1;
-    }
-  }
 }
 
 function setTimer(state: QueueState, queue: Queue): void {

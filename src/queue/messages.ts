@@ -1,5 +1,6 @@
 import { assert } from "../kernel/assert.ts";
 import { deliveryNonce } from "./back-off.ts";
+import { setState } from "./bodies.ts";
 import { noteAck, noteMove } from "./dedupe.ts";
 import type { Queue } from "./queue.ts";
 import { type DeliveryBatch, Expiry, Group, isUnpageable, type Message, type Subscriber } from "./records.ts";
@@ -19,7 +20,7 @@ import type { DeadReason } from "./types.ts";
  */
 export function makeReady(state: QueueState, message: Message, fresh: boolean): void {
   const { queue } = message;
-  message.state = "ready";
+  setState(message, "ready");
   if (isUnpageable(message)) queue.records.add(message);
   if (!joinGroup(queue, message)) {
     state.transitions.note(changes.waitsInGroup, message.number);
@@ -36,7 +37,7 @@ export function makeReady(state: QueueState, message: Message, fresh: boolean): 
 
 /** @param delayMs more than 0 */
 export function makeDelayed(state: QueueState, message: Message, delayMs: number): void {
-  message.state = "delayed";
+  setState(message, "delayed");
   message.deadlineMs = state.nowMs + delayMs;
   state.transitions.note(changes.delayed, message.number, message.deadlineMs);
   message.queue.delayed.push(message);
@@ -57,7 +58,7 @@ export function deliverNext(
   untrackExpiry(message);
   message.attempt += 1;
   message.nonce = deliveryNonce(nonce, message.number);
-  message.state = "in_flight";
+  setState(message, "in_flight");
   message.batch = batch;
   batch.messages.push(message);
   batch.left += 1;
@@ -105,10 +106,10 @@ export function removeAcked(state: QueueState, message: Message): void {
 }
 
 /** Subtracts a removed message from the shard's totals. */
-export function subtractFromTotals(state: QueueState, { body }: Message): void {
+export function subtractFromTotals(state: QueueState, message: Message): void {
   state.messages -= 1;
-  state.bytes -= body.length;
-  state.countHot(-1, -body.length);
+  state.bytes -= message.body.length;
+  state.countHot(-1, -message.queue.bodies.remove(message));
 }
 
 /** Moves a ready, delayed or in-flight message to the dead letters. */
@@ -121,7 +122,7 @@ export function deadLetter(state: QueueState, message: Message, reason: DeadReas
   }
   advanceGroup(state, message);
   noteMove(state, message, "dead");
-  message.state = "dead";
+  setState(message, "dead");
   message.deadReason = reason;
   message.isSuspect = false;
   message.expiresAtMs = 0;

@@ -1,15 +1,20 @@
 import { assert } from "../kernel/assert.ts";
 import { LinkedList } from "../kernel/linked-list.ts";
+import { bytesOf } from "./bodies.ts";
 import { decodePage, encodePage, type Page, type PagedMessage } from "./pages.ts";
 import type { Message } from "./records.ts";
 
-/** The part of the shard's state that a {@link PagedList} uses. */
+/** The part of the shard's state that paging uses. */
 export interface PageHost {
   /** A list of at most this length is never paged. */
   readonly headMessages: number;
+  /** A shorter body is paged out only with its message. */
+  readonly minPagedBodyBytes: number;
   /** Stores a page under an id that was never used before. */
   store(content: Uint8Array): number;
   load(id: number): Uint8Array;
+  /** Like `load`, but keeps the last few pages in memory, because their bodies are read one at a time. */
+  loadBodies(id: number): Uint8Array;
   drop(id: number): void;
   /** Adjusts the number and bytes of in-memory messages by these deltas. */
   countHot(messages: number, bytes: number): void;
@@ -95,7 +100,7 @@ export class PagedList {
     for (const message of messages) this.tail.remove(message);
     this.tailBytes -= bytes;
     this.pages.push(this.store(messages));
-    this.host.countHot(-messages.length, -bytes);
+    for (const message of messages) this.host.countHot(-1, -message.queue.bodies.remove(message));
     return true;
   }
 
@@ -122,7 +127,7 @@ export class PagedList {
     this.host.countHot(1, found.body.length);
     this.size -= 1;
     // Copy the body: a view would keep the whole page alive.
-    return this.revive({ ...found, body: found.body.slice() });
+    return this.revive({ ...found, body: bytesOf(found.body).slice() });
   }
 
   /** Removes all messages. @returns the number and bytes of those that were paged out */

@@ -2,6 +2,7 @@ import { ByteReader, ByteWriter, demand } from "../kernel/bytes.ts";
 import type { MessageAttributes } from "../kernel/message-attributes.ts";
 import type { KeptPages } from "../kernel/snapshot-pages.ts";
 import { attributeBits, readAttributes, REASON_BIT, writeAttributes } from "./attributes.ts";
+import { type Body, bytesOf } from "./bodies.ts";
 
 /** Storage for pages, whose contents are part of the replicated state. */
 export interface PageStore {
@@ -60,7 +61,7 @@ export interface PagedMessage {
   readonly deadReason: "deliveries" | "expired" | undefined;
   /** The most recent nack reason. */
   readonly reason: string | undefined;
-  readonly body: Uint8Array;
+  readonly body: Body;
 }
 
 const REASONS = [undefined, "deliveries", "expired"] as const;
@@ -89,7 +90,7 @@ function writePagedMessage(writer: ByteWriter, message: PagedMessage): void {
   writeAttributes(writer, attributes, false);
   if (reason !== undefined) writer.string(reason);
   writer.varint(message.publishedAtMs);
-  writer.blob(message.body);
+  writer.blob(bytesOf(message.body));
 }
 
 function readPagedMessage(reader: ByteReader): PagedMessage {

@@ -97,6 +97,7 @@ export function publishNew(state: QueueState, queue: Queue, message: NewMessage,
   state.messages += 1;
   state.bytes += body.length;
   state.countHot(1, body.length);
+  queue.bodies.add(record);
   queue.liveBytes += body.length;
   queue.counters.published += 1;
   if (delayMs > 0) makeDelayed(state, record, delayMs);

@@ -5,6 +5,7 @@ import { between, name, oneOf } from "../machine/fields.ts";
 import { changeQueue, command } from "./command.ts";
 import { noteMove, notePurge } from "./dedupe.ts";
 import { makeReady } from "./messages.ts";
+import { pageOutBodies } from "./page-out.ts";
 import { DelayedMessages, newExpiries, type Queue } from "./queue.ts";
 import type { Message } from "./records.ts";
 import { counted } from "./results.ts";
@@ -57,7 +58,7 @@ function purgeLive(state: QueueState, queue: Queue): number {
   queue.liveBytes = 0;
   notePurge(state, queue, "live");
   dropped(state, queue, count, liveBytes);
-  state.countHot(paged - count, pagedBytes - liveBytes);
+  state.countHot(paged - count, pagedBytes + queue.bodies.purge("live") - liveBytes);
   return count;
 }
 
@@ -69,7 +70,7 @@ function purgeDead(state: QueueState, queue: Queue): number {
   queue.deadBytes = 0;
   notePurge(state, queue, "dead");
   dropped(state, queue, count, deadBytes);
-  state.countHot(paged - count, pagedBytes - deadBytes);
+  state.countHot(paged - count, pagedBytes + queue.bodies.purge("dead") - deadBytes);
   return count;
 }
 
@@ -80,6 +81,8 @@ function redriveOldest(state: QueueState, queue: Queue, max: number): number {
     const message = queue.dead.shift();
     if (message === undefined) break;
     redriveOne(state, message);
+    // Otherwise one entry could load a thousand large bodies.
+    pageOutBodies(state, queue);
   }
   return count;
 }

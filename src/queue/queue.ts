@@ -2,6 +2,7 @@ import { type Hashed, HashTable, hashText } from "../kernel/hash-table.ts";
 import { Heap } from "../kernel/heap.ts";
 import { type Linked, LinkedList } from "../kernel/linked-list.ts";
 import type { Timed } from "../machine/deadlines.ts";
+import { Bodies } from "./bodies.ts";
 import { PagedList, type PageHost } from "./paged-list.ts";
 import type { PagedMessage } from "./pages.ts";
 import { RateLog } from "./rate-log.ts";
@@ -79,6 +80,7 @@ export class Queue implements Hashed<Queue>, Timed, Linked<Queue> {
   inFlight = 0;
   /** Dead letters in arrival order. */
   readonly dead: PagedList;
+  readonly bodies: Bodies;
   readonly receivers = new LinkedList<Receiver>();
   readonly subscriptions = new Map<number, Subscription>();
   readonly dedupe = new Map<string, DedupeRecord>();
@@ -111,6 +113,7 @@ export class Queue implements Hashed<Queue>, Timed, Linked<Queue> {
     host: PageHost,
   ) {
     this.hash = hashText(key);
+    this.bodies = new Bodies(host);
     this.ready = new ReadyMessages(host, (paged) => this.revive(paged, "ready"));
     this.dead = new PagedList(host, (paged) => this.revive(paged, "dead"));
   }
@@ -136,6 +139,7 @@ export class Queue implements Hashed<Queue>, Timed, Linked<Queue> {
     message.failures = paged.failures;
     message.deadReason = paged.deadReason;
     message.reason = paged.reason;
+    this.bodies.add(message);
     return message;
   }
 

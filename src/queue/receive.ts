@@ -2,6 +2,7 @@ import { limits } from "../kernel/limits.ts";
 import { withAttributes } from "../kernel/message-attributes.ts";
 import { between, name, optional, upTo } from "../machine/fields.ts";
 import { limitReached } from "../machine/types.ts";
+import { bytesOf } from "./bodies.ts";
 import { command } from "./command.ts";
 import { nonce as nonceField, visibility } from "./fields.ts";
 import { assignDelivery, deliverNext } from "./messages.ts";
@@ -139,7 +140,8 @@ function takeUpTo(state: QueueState, queue: Queue, parameters: ReceiveParameters
     assignDelivery(message, parameters.subscriber);
     countDelivery(state, queue);
     bytes += message.body.length;
-    const { number, attempt, failures, nonce, body, priority, attributes, publishedAtMs } = message;
+    const { number, attempt, failures, nonce, priority, attributes, publishedAtMs } = message;
+    const body = bytesOf(message.body);
     const history = state.knowsWorkers
       ? { failures, isLastAttempt: isLastAttempt(queue.settings, failures) }
       : undefined;

@@ -5,6 +5,7 @@ import type { MessageAttributes } from "../kernel/message-attributes.ts";
 import type { Timed } from "../machine/deadlines.ts";
 import { type IngressRecord, KeyRecord, OperationWindow } from "../machine/deduplication.ts";
 import type { AdmittedOperation } from "../machine/types.ts";
+import type { Body, HotBody } from "./bodies.ts";
 import type { QueueResult } from "./results.ts";
 import type { Queue } from "./queue.ts";
 import type { DeadReason, MessageState, WorkerReport } from "./types.ts";
@@ -12,6 +13,7 @@ import type { DeadReason, MessageState, WorkerReport } from "./types.ts";
 /** An in-memory message. It is in at most one list and one heap, depending on `state`. */
 export class Message implements Timed, Linked<Message>, Hashed<Message, number> {
   readonly kind = "message";
+  /** Changed through `setState`. */
   state: MessageState = "ready";
   /** Deliveries so far. Never decreases. */
   attempt = 0;
@@ -32,6 +34,8 @@ export class Message implements Timed, Linked<Message>, Hashed<Message, number> 
   group: Group | undefined = undefined;
   /** Set while it is ready or delayed and can expire. */
   expiry: Expiry | undefined = undefined;
+  /** Set while its body is in memory and can be paged out. */
+  hotBody: HotBody | undefined = undefined;
   /** Set while it is in flight. */
   batch: DeliveryBatch | undefined = undefined;
   /** Set while it is in flight to a subscription. */
@@ -44,7 +48,7 @@ export class Message implements Timed, Linked<Message>, Hashed<Message, number> 
     /** Increases from 1 within the shard. */
     readonly number: number,
     readonly queue: Queue,
-    readonly body: Uint8Array,
+    public body: Body,
     readonly priority: number,
     readonly attributes: MessageAttributes,
     readonly publishedAtMs: number,

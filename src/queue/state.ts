@@ -1,5 +1,11 @@
 import { ChurnMap } from "../kernel/churn.ts";
-import { CLIENT_LEVEL, CORRECTIONS_LEVEL, MEMBERSHIP_LEVEL, WORKER_LEVEL } from "../kernel/feature-level.ts";
+import {
+  CLIENT_LEVEL,
+  CONTINUITY_LEVEL,
+  CORRECTIONS_LEVEL,
+  MEMBERSHIP_LEVEL,
+  WORKER_LEVEL,
+} from "../kernel/feature-level.ts";
 import { HashTable } from "../kernel/hash-table.ts";
 import { LinkedList } from "../kernel/linked-list.ts";
 import type { SnapshotPage } from "../kernel/snapshot-pages.ts";
@@ -41,7 +47,11 @@ export type QueueLimits = MachineLimits<
   | "headMessages"
   | "pageMessages"
   | "pageBytes"
+  | "minPagedBodyBytes"
 >;
+
+/** The pages of bodies that a shard keeps after reading them. */
+const RECENT_PAGES = 8;
 
 export type QueueOutcome = MachineOutcome<QueueResult>;
 
@@ -69,7 +79,7 @@ export class QueueState extends MachineState<QueueTypes> implements PageHost {
   /** The number and body bytes of all messages in the shard. */
   messages = 0;
   bytes = 0;
-  /** The same for the messages that are in memory rather than in pages. */
+  /** The same for the messages and bodies that are in memory rather than in pages. */
   hotMessages = 0;
   hotBytes = 0;
   receivers = 0;
@@ -91,6 +101,9 @@ export class QueueState extends MachineState<QueueTypes> implements PageHost {
 
   /** The queues that the current entry has changed, for `afterEntry`. Empty between entries. */
   readonly touched = new Set<Queue>();
+
+  /** Oldest first. They are no part of the replicated state. */
+  private readonly recentPages = new Map<number, Uint8Array>();
 
   constructor(
     readonly limits: QueueLimits,
@@ -129,13 +142,22 @@ export class QueueState extends MachineState<QueueTypes> implements PageHost {
     return this.featureLevel >= WORKER_LEVEL;
   }
 
+  /** Whether the body of any message can be paged out. Paging then stays out of the state hash. */
+  get pagesBodies(): boolean {
+    return this.featureLevel >= CONTINUITY_LEVEL;
+  }
+
+  get minPagedBodyBytes(): number {
+    return this.limits.minPagedBodyBytes;
+  }
+
   get headMessages(): number {
     return this.limits.headMessages;
   }
 
   store(content: Uint8Array): number {
     this.pageCounter += 1;
-    this.transitions.note(changes.paged, this.pageCounter, content.length);
+    if (!this.pagesBodies) this.transitions.note(changes.paged, this.pageCounter, content.length);
     this.pages.put(this.pageCounter, content);
     return this.pageCounter;
   }
@@ -144,8 +166,20 @@ export class QueueState extends MachineState<QueueTypes> implements PageHost {
     return this.pages.get(id);
   }
 
+  loadBodies(id: number): Uint8Array {
+    const { recentPages } = this;
+    let content = recentPages.get(id);
+    if (content !== undefined) return content;
+    const [oldest] = recentPages.keys();
+    if (oldest !== undefined && recentPages.size >= RECENT_PAGES) recentPages.delete(oldest);
+    content = this.pages.get(id);
+    recentPages.set(id, content);
+    return content;
+  }
+
   drop(id: number): void {
-    this.transitions.note(changes.unpaged, id);
+    if (!this.pagesBodies) this.transitions.note(changes.unpaged, id);
+    this.recentPages.delete(id);
     this.pages.delete(id);
   }
 

@@ -1,7 +1,7 @@
 import { limits } from "../kernel/limits.ts";
 import { type MessageAttributes, withAttributes } from "../kernel/message-attributes.ts";
+import { bytesOf } from "./bodies.ts";
 import type { PagedList } from "./paged-list.ts";
-import type { PagedMessage } from "./pages.ts";
 import { COUNTERS, type Queue, type QueueCounters } from "./queue.ts";
 import { Message } from "./records.ts";
 import { DEFAULT_SETTINGS } from "./settings.ts";
@@ -112,7 +112,8 @@ export function viewSchedule({ schedule, firedAtMs, skipped }: ScheduleState): S
 
 /**
  * Skips pages before `after` without reading them, and reads at most one page more than it returns. Delayed and
- * in-flight messages are sorted on each call, since there are usually far fewer of them.
+ * in-flight messages are sorted on each call, since there are usually far fewer of them. The list ends with
+ * the message that an answer has no room for, so that no further body is read.
  */
 export function viewMessages(
   state: QueueState,
@@ -121,6 +122,18 @@ export function viewMessages(
   after: number,
   limit: number,
 ): StoredMessageView[] {
+  const views: StoredMessageView[] = [];
+  let bytes = 0;
+  for (const message of listMessages(state, queue, where, after, limit)) {
+    bytes += message.body.length;
+    if (views.push(viewFound({ state: where, message })) > 1 && bytes > limits.maxAnswerBytes) break;
+  }
+  return views;
+}
+
+type Listed = Found["message"];
+
+function listMessages(state: QueueState, queue: Queue, where: MessageState, after: number, limit: number): Listed[] {
   switch (where) {
     case "ready":
       return readyMessages(queue, after, limit);
@@ -147,55 +160,55 @@ function oldestReady(queue: Queue): number | undefined {
   return oldest === Number.POSITIVE_INFINITY ? undefined : oldest;
 }
 
-function readyMessages(queue: Queue, after: number, limit: number): StoredMessageView[] {
-  const found: StoredMessageView[] = [];
+function readyMessages(queue: Queue, after: number, limit: number): Listed[] {
+  const found: Listed[] = [];
   for (const lane of queue.ready.lanes) {
     if (lane === undefined) continue;
     found.push(...records(lane.returned.values(), after, limit));
-    found.push(...listed(lane.fresh, "ready", after, limit));
+    found.push(...listed(lane.fresh, after, limit));
   }
   for (const group of queue.groups.values()) {
     let room = limit;
     for (let next = group.waiting.first; next !== undefined && room > 0; next = next.next) {
       if (next.number <= after) continue;
-      found.push(viewRecord(next));
+      found.push(next);
       room -= 1;
     }
   }
-  return found.sort((a, b) => a.message - b.message).slice(0, limit);
+  return found.sort((a, b) => a.number - b.number).slice(0, limit);
 }
 
 /** Lists part of a list that is sorted by number. */
-function listed(list: PagedList, where: MessageState, after: number, limit: number): StoredMessageView[] {
-  const found: StoredMessageView[] = [];
-  const add = (view: StoredMessageView): boolean => {
-    if (view.message > after) found.push(view);
+function listed(list: PagedList, after: number, limit: number): Listed[] {
+  const found: Listed[] = [];
+  const add = (message: Listed): boolean => {
+    if (message.number > after) found.push(message);
     return found.length < limit;
   };
-  for (let next = list.head.first; next !== undefined; next = next.next) if (!add(viewRecord(next))) return found;
+  for (let next = list.head.first; next !== undefined; next = next.next) if (!add(next)) return found;
   for (const page of list.allPages()) {
     if (page.maxNumber <= after) continue;
-    for (const paged of list.read(page)) if (!add(viewPaged(paged, where))) return found;
+    for (const paged of list.read(page)) if (!add(paged)) return found;
   }
-  for (let next = list.tail.first; next !== undefined; next = next.next) if (!add(viewRecord(next))) return found;
+  for (let next = list.tail.first; next !== undefined; next = next.next) if (!add(next)) return found;
   return found;
 }
 
 /** Lists dead letters in arrival order, after message `after`. Returns none if that message is gone. */
-function deadMessages(list: PagedList, after: number, limit: number): StoredMessageView[] {
-  const found: StoredMessageView[] = [];
+function deadMessages(list: PagedList, after: number, limit: number): Listed[] {
+  const found: Listed[] = [];
   let passed = after === 0;
-  const add = (view: StoredMessageView): boolean => {
-    if (passed) found.push(view);
-    passed ||= view.message === after;
+  const add = (message: Listed): boolean => {
+    if (passed) found.push(message);
+    passed ||= message.number === after;
     return found.length < limit;
   };
-  for (let next = list.head.first; next !== undefined; next = next.next) if (!add(viewRecord(next))) return found;
+  for (let next = list.head.first; next !== undefined; next = next.next) if (!add(next)) return found;
   for (const page of list.allPages()) {
     if (!passed && (after < page.minNumber || after > page.maxNumber)) continue;
-    for (const paged of list.read(page)) if (!add(viewPaged(paged, "dead"))) return found;
+    for (const paged of list.read(page)) if (!add(paged)) return found;
   }
-  for (let next = list.tail.first; next !== undefined; next = next.next) if (!add(viewRecord(next))) return found;
+  for (let next = list.tail.first; next !== undefined; next = next.next) if (!add(next)) return found;
   return found;
 }
 
@@ -203,36 +216,25 @@ function* inFlightOf(state: QueueState, queue: Queue): Generator<Message> {
   for (const message of state.inFlight.values()) if (message.queue === queue) yield message;
 }
 
-function records(messages: Iterable<Message>, after: number, limit: number): StoredMessageView[] {
+function records(messages: Iterable<Message>, after: number, limit: number): Listed[] {
   const found = [...messages].filter(({ number }) => number > after);
-  return found
-    .sort((a, b) => a.number - b.number)
-    .slice(0, limit)
-    .map(viewRecord);
+  return found.sort((a, b) => a.number - b.number).slice(0, limit);
 }
 
 export function viewFound({ state, message }: Found): StoredMessageView {
-  return message instanceof Message ? viewRecord(message) : viewPaged(message, state);
-}
-
-function viewRecord(message: Message): StoredMessageView {
-  const { state, deadlineMs } = message;
-  return viewPaged(message, state, state === "delayed" || state === "in_flight" ? deadlineMs : 0);
-}
-
-function viewPaged(paged: PagedMessage, state: MessageState, dueAtMs: number = 0): StoredMessageView {
-  const { number, body, attempt, failures, priority, publishedAtMs, deadReason, reason } = paged;
+  const { number, body, attempt, failures, priority, publishedAtMs, deadReason, reason } = message;
+  const isTimed = message instanceof Message && (state === "delayed" || state === "in_flight");
   const view = {
     message: number,
     state,
-    body,
+    body: bytesOf(body),
     attempt,
     failures,
     priority,
     publishedAtMs,
-    dueAtMs,
+    dueAtMs: isTimed ? message.deadlineMs : 0,
     deadReason,
     reason,
   };
-  return withAttributes(view, paged.attributes);
+  return withAttributes(view, message.attributes);
 }

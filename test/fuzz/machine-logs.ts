@@ -18,7 +18,13 @@ export const LEVELS = [
   ...[2, 1, 0, 0, 0].map((back) => FEATURE_LEVEL - back),
 ];
 /** Short logs must reach the paging of messages. */
-export const SMALL_QUEUES = { maxHotMessages: 4, pageMessages: 2, pageBytes: 64 };
+export const SMALL_QUEUES = {
+  maxHotMessages: 4,
+  pageMessages: 2,
+  pageBytes: 64,
+  maxHotBytes: 16,
+  minPagedBodyBytes: 2,
+};
 export const QUEUE_LIMITS = { ...small, ...SMALL_QUEUES };
 
 const admin = adminToken({ id: "0123456789ab", hash: "5".repeat(64) }, 1e12);

@@ -143,6 +143,8 @@ export class GroupSnapshots {
     statistics.snapshotsInstalled++;
     this.points.restart(this.options.appliedBytes());
     this.scheduler.restart();
+    // Checkpoints share pages by id, and the state hash does not prove that the leader's ids mean the same pages.
+    this.options.store.closeTarget(this.options.group);
     this.prune();
     jumped();
     news({ type: "installed", snapshot });

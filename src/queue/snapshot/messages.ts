@@ -1,9 +1,10 @@
-import { demand } from "../../kernel/bytes.ts";
+import { type ByteReader, demand } from "../../kernel/bytes.ts";
 import { limits } from "../../kernel/limits.ts";
 import type { BlockReader, BlockWriter, Pieces, Steps } from "../../kernel/snapshot-blocks.ts";
 import type { SnapshotPiece } from "../../kernel/snapshot-pages.ts";
-import { readText, readUpTo } from "../../machine/codec.ts";
+import { readPositive, readText, readUpTo } from "../../machine/codec.ts";
 import { attributes } from "../attributes.ts";
+import { PagedBody } from "../bodies.ts";
 import { MAX_NONCE } from "../fields.ts";
 import { trackExpiry } from "../messages.ts";
 import type { PagedList } from "../paged-list.ts";
@@ -20,6 +21,8 @@ const GROUPED = 1;
 const WITH_REASON = 2;
 /** From `WORKER_LEVEL` on. */
 const SUSPECT = 4;
+/** From `CONTINUITY_LEVEL` on. The body's place in a page replaces the body. */
+const PAGED = 8;
 
 /** Writes everything except the message's state, which the section implies. */
 export function* writeStoredMessage(out: BlockWriter, message: Message): Pieces {
@@ -34,10 +37,24 @@ export function* writeStoredMessage(out: BlockWriter, message: Message): Pieces 
   bytes.varint(message.expiresAtMs);
   bytes.u8(REASONS.indexOf(message.deadReason));
   attributes.write(bytes, message.attributes);
-  const { group, reason, isSuspect } = message;
-  bytes.u8((group === undefined ? 0 : GROUPED) | (reason === undefined ? 0 : WITH_REASON) | (isSuspect ? SUSPECT : 0));
+  const { group, reason, isSuspect, body } = message;
+  const flags = (group === undefined ? 0 : GROUPED) | (reason === undefined ? 0 : WITH_REASON);
+  bytes.u8(flags | (isSuspect ? SUSPECT : 0) | (body instanceof PagedBody ? PAGED : 0));
   if (reason !== undefined) bytes.string(reason);
-  yield* writeBytes(out, message.body);
+  if (body instanceof PagedBody) {
+    bytes.varint(body.page.id);
+    bytes.varint(body.offset);
+    bytes.varint(body.length);
+  } else yield* writeBytes(out, body);
+}
+
+function readPagedBody(bytes: ByteReader, queue: Queue): PagedBody {
+  const page = queue.bodies.pages.get(bytes.varint());
+  const offset = bytes.varint();
+  const length = readPositive(bytes);
+  demand(page !== undefined && offset + length <= page.size, "a body is outside its queue's pages");
+  demand(length <= limits.maxBodyBytes, "a paged body is too large");
+  return new PagedBody(page, offset, length);
 }
 
 export function* readStoredMessage(
@@ -60,9 +77,12 @@ export function* readStoredMessage(
   const death = readUpTo(bytes, REASONS.length - 1);
   demand(death > 0 === (where === "dead"), "a dead reason does not match the message's state");
   const found = attributes.read(bytes, state.featureLevel);
-  const flags = readUpTo(bytes, GROUPED | WITH_REASON | (state.knowsWorkers ? SUSPECT : 0));
+  const flags = readUpTo(
+    bytes,
+    GROUPED | WITH_REASON | (state.knowsWorkers ? SUSPECT : 0) | (state.pagesBodies ? PAGED : 0),
+  );
   const reason = (flags & WITH_REASON) === 0 ? undefined : readText(bytes, 0, limits.maxReasonBytes);
-  const body = yield* readBytes(input, limits.maxBodyBytes);
+  const body = (flags & PAGED) === 0 ? yield* readBytes(input, limits.maxBodyBytes) : readPagedBody(bytes, queue);
   const message = new Message(number, queue, body, priority, found, publishedAtMs, expiresAtMs);
   message.state = where;
   message.attempt = attempt;
@@ -72,6 +92,7 @@ export function* readStoredMessage(
   message.deadReason = REASONS[death];
   message.reason = reason;
   count(state, queue, message);
+  queue.bodies.add(message);
   if ((flags & GROUPED) !== 0) joinGroup(queue, message, waits);
   if (where === "ready" || where === "delayed") trackExpiry(message);
   if (where === "ready" && isUnpageable(message)) queue.records.add(message);
@@ -104,7 +125,7 @@ export function* readPagedList(
 function count(state: QueueState, queue: Queue, { state: where, body }: Message): void {
   state.messages += 1;
   state.bytes += body.length;
-  state.countHot(1, body.length);
+  state.countHot(1, body instanceof PagedBody ? 0 : body.length);
   if (where === "dead") queue.deadBytes += body.length;
   else if (where === "in_flight") queue.flightBytes += body.length;
   else queue.liveBytes += body.length;

@@ -3,6 +3,7 @@ import { limits } from "../../kernel/limits.ts";
 import type { BlockReader, BlockWriter, Pieces, Steps } from "../../kernel/snapshot-blocks.ts";
 import type { SnapshotPiece } from "../../kernel/snapshot-pages.ts";
 import { readPositive, readUpTo } from "../../machine/codec.ts";
+import { BodyPage } from "../bodies.ts";
 import type { PagedList } from "../paged-list.ts";
 import { decodePage, type Page } from "../pages.ts";
 import type { Queue } from "../queue.ts";
@@ -50,16 +51,53 @@ export function* readPages(
     pages.push(readMetadata(input, state));
   }
   for (const page of pages) {
-    yield* readContent(input, state, where, page);
+    const content = yield* readContent(input, page);
+    if (content !== undefined) storeContent(state, where, page, content);
     restorePage(state, queue, list, where, page);
   }
 }
 
-function readMetadata({ bytes }: BlockReader, state: QueueState): Page {
+/** Writes the sizes of a queue's pages of bodies, then their contents. They precede the messages that refer to them. */
+export function* writeBodyPages(out: BlockWriter, state: QueueState, { bodies }: Queue): Pieces<SnapshotPiece> {
+  out.bytes.varint(bodies.pages.size);
+  if (bodies.pages.size === 0) return;
+  for (const { id, size } of bodies.pages.values()) {
+    if (out.isFull) yield out.take();
+    out.bytes.varint(id);
+    out.bytes.varint(size);
+  }
+  yield out.take();
+  for (const id of bodies.pages.keys()) yield { id, load: () => state.load(id) };
+}
+
+export function* readBodyPages(input: BlockReader, state: QueueState, { bodies }: Queue): Steps {
+  const count = input.bytes.varint();
+  let lastId = 0;
+  for (let i = 0; i < count; i++) {
+    if (input.isEmpty) yield;
+    const { id, size } = readIdAndSize(input, state);
+    demand(id > lastId, "pages of bodies are out of order");
+    lastId = id;
+    bodies.pages.set(id, new BodyPage(state, id, size));
+  }
+  for (const page of bodies.pages.values()) {
+    const content = yield* readContent(input, page);
+    if (content !== undefined) state.pages.put(page.id, content);
+  }
+  if (input.isEmpty) yield;
+}
+
+function readIdAndSize({ bytes }: BlockReader, state: QueueState): Pick<Page, "id" | "size"> {
   const id = readPositive(bytes);
   demand(id <= state.pageCounter, "a page id exceeds the page counter");
   const size = readPositive(bytes);
   demand(size <= MAX_PAGE_BYTES, "a page is too large");
+  return { id, size };
+}
+
+function readMetadata(input: BlockReader, state: QueueState): Page {
+  const { id, size } = readIdAndSize(input, state);
+  const { bytes } = input;
   return {
     id,
     size,
@@ -71,12 +109,12 @@ function readMetadata({ bytes }: BlockReader, state: QueueState): Page {
   };
 }
 
-function* readContent(input: BlockReader, state: QueueState, where: "ready" | "dead", page: Page): Steps {
+/** @returns undefined for a page passed by reference. It needs no validation: checksums cover it and its metadata. */
+function* readContent(input: BlockReader, page: Pick<Page, "id" | "size">): Steps<Uint8Array | undefined> {
   yield;
-  // A page passed by reference needs no validation: it was stored with its metadata, and checksums cover both.
   if (input.page === page.id) {
     input.page = undefined;
-    return;
+    return undefined;
   }
   const content = new Uint8Array(page.size);
   for (let at = 0; ;) {
@@ -84,9 +122,12 @@ function* readContent(input: BlockReader, state: QueueState, where: "ready" | "d
     demand(at + part.length <= page.size, "a page exceeds its declared size");
     content.set(part, at);
     at += part.length;
-    if (at === page.size) break;
+    if (at === page.size) return content;
     yield;
   }
+}
+
+function storeContent(state: QueueState, where: "ready" | "dead", page: Page, content: Uint8Array): void {
   const found = metadataOf(page.id, content, page.firstPublishedAtMs, where);
   const isSame = found.count === page.count && found.bytes === page.bytes;
   demand(

@@ -18,6 +18,7 @@ import {
 } from "./attachments.ts";
 import { readSubscriber, readSubscriptions, writeSubscriber, writeSubscriptions } from "./clients.ts";
 import { readPagedList, readStoredMessage, writePagedList, writeStoredMessage } from "./messages.ts";
+import { readBodyPages, writeBodyPages } from "./pages.ts";
 
 export function* writeQueues(out: BlockWriter, state: QueueState): Pieces<SnapshotPiece> {
   out.bytes.varint(state.queues.size);
@@ -25,6 +26,7 @@ export function* writeQueues(out: BlockWriter, state: QueueState): Pieces<Snapsh
     if (out.isFull) yield out.take();
     writeMetadata(out, state, queue);
     if (state.tracksClients) yield* writeSubscriptions(out, state, queue);
+    if (state.pagesBodies) yield* writeBodyPages(out, state, queue);
     yield* writeReady(out, state, queue);
     yield* writeMessages(out, sorted(queue.delayed.values()), (message) => out.bytes.varint(message.deadlineMs));
     yield* writeInFlight(out, state, queue);
@@ -49,11 +51,13 @@ export function* readQueues(input: BlockReader, state: QueueState): Steps {
     if (input.isEmpty) yield;
     const queue = readMetadata(input, state);
     if (state.tracksClients) yield* readSubscriptions(input, state, queue);
+    if (state.pagesBodies) yield* readBodyPages(input, state, queue);
     yield* readReady(input, state, queue);
     for (const message of yield* readMessages(input, state, queue, "delayed")) queue.delayed.push(message);
     yield* readInFlight(input, state, queue);
     yield* readWaiting(input, state, queue);
     yield* readPagedList(input, state, queue, queue.dead, "dead");
+    for (const page of queue.bodies.pages.values()) demand(page.isUsed, "no message refers to a page of bodies");
     yield* readDedupe(input, state, queue);
     yield* readSchedules(input, state, queue);
     yield* readReceivers(input, state, queue);

@@ -10,7 +10,15 @@ import type { SnapshotMachine } from "../fakes/sim-snapshots.ts";
 import type { World } from "../world.ts";
 
 /** Tiny limits, so that short runs exercise paging. */
-const SMALL_QUEUES: QueueLimits = { ...limits, maxHotMessages: 3, headMessages: 1, pageMessages: 2, pageBytes: 64 };
+const SMALL_QUEUES: QueueLimits = {
+  ...limits,
+  maxHotMessages: 3,
+  headMessages: 1,
+  pageMessages: 2,
+  pageBytes: 64,
+  maxHotBytes: 16,
+  minPagedBodyBytes: 2,
+};
 
 /** Creates a node's empty state machines and applies the hooks to them. */
 export class SimMachines {

@@ -1,12 +1,13 @@
 import { describe, expect, test } from "bun:test";
-import { CORRECTIONS_LEVEL, FEATURE_LEVEL, WORKER_LEVEL } from "../../../src/kernel/feature-level.ts";
+import { CONTINUITY_LEVEL, CORRECTIONS_LEVEL, FEATURE_LEVEL, WORKER_LEVEL } from "../../../src/kernel/feature-level.ts";
+import { limits } from "../../../src/kernel/limits.ts";
 import { Prng } from "../../../src/kernel/prng.ts";
 import type { QueueCommand } from "../../../src/queue/commands.ts";
 import type { DeliveryId } from "../../../src/queue/fields.ts";
 import type { QueueResult } from "../../../src/queue/results.ts";
 import { QueueMachine } from "../../../src/queue/queue-machine.ts";
 import type { MessageState, NewMessage } from "../../../src/queue/types.ts";
-import { Harness, message, small, snapshotOf, subscribing } from "./harness.ts";
+import { bodyOf, Harness, message, small, snapshotOf, subscribing } from "./harness.ts";
 import { Model } from "./model.ts";
 
 const STATES: readonly MessageState[] = ["ready", "delayed", "in_flight", "dead"];
@@ -137,10 +138,13 @@ class RandomCommands {
   }
 }
 
+/** Limits under which most bodies are paged out. */
+const CRAMPED = { ...small, maxHotBytes: 8, pageBytes: 12, headMessages: 2, minPagedBodyBytes: 2 };
+
 function run(seed: number, commands: number, level = FEATURE_LEVEL): { harness: Harness; model: Model } {
   const random = new Prng(seed);
   const source = new RandomCommands(random, level);
-  const harness = new Harness({ ...small, maxReceiveBytes: 12 }, 1, level);
+  const harness = new Harness({ ...(seed % 2 === 0 ? CRAMPED : small), maxReceiveBytes: 12 }, 1, level);
   const results = new Map<number, QueueResult | undefined>();
   const model = new Model(harness.bounds, (sequence, result) => results.set(sequence, result), level);
   const asked = new Map<number, QueueCommand>();
@@ -193,8 +197,8 @@ function compare(harness: Harness, model: Model): void {
       messages += expected.length;
       expect([name, state, counts[state]]).toEqual([name, state, expected.length]);
       const shown = harness.machine.messages(name, state, 0, 10_000);
-      expect(shown.map((each) => [each.message, each.attempt, each.failures, each.reason])).toEqual(
-        expected.map((each) => [each.number, each.attempt, each.failures, each.reason]),
+      expect(shown.map((each) => [each.message, each.attempt, each.failures, each.reason, bodyOf(each)])).toEqual(
+        expected.map((each) => [each.number, each.attempt, each.failures, each.reason, bodyOf(each)]),
       );
     }
     const bytes = model.messages.filter(({ queue }) => queue === name).reduce((sum, { body }) => sum + body.length, 0);
@@ -225,6 +229,14 @@ describe("the queue machine matches the reference model", () => {
     for (let seed = 100; seed < 110; seed++) expectSameAfterReplay(run(seed, 300).harness);
   });
 
+  test("and has the same state hash however much it pages out", () => {
+    const { machine, log, bounds } = run(100, 400).harness;
+    const roomy = new QueueMachine({ ...limits, maxReceiveBytes: bounds.maxReceiveBytes });
+    for (const entry of log) roomy.apply(entry, () => {});
+    expect(roomy.digest()).not.toBe(machine.digest());
+    expect(roomy.stateHash()).toBe(machine.stateHash());
+  });
+
   // Rule D8.
   test("with lists long enough to be paged", () => {
     const harness = new Harness(small);
@@ -250,12 +262,12 @@ describe("the queue machine matches the reference model", () => {
   });
 });
 
-describe.each([CORRECTIONS_LEVEL, WORKER_LEVEL])("a group that reaches feature level %i", (level) => {
+describe.each([CORRECTIONS_LEVEL, WORKER_LEVEL, CONTINUITY_LEVEL])("a group that reaches feature level %i", (level) => {
   test("has the same state on replicas that were restored before, meanwhile and never", () => {
     for (let seed = 200; seed < 215; seed++) {
       const random = new Prng(seed);
       const source = new RandomCommands(random, level - 1);
-      const harness = new Harness(small, 1, level - 1);
+      const harness = new Harness(seed % 2 === 0 ? CRAMPED : small, 1, level - 1);
       for (let i = 0; i < 300; i++) {
         if (i === 150) harness.raise((source.level = level));
         if (random.chance(0.1)) harness.pass(random.int(200));

@@ -1,9 +1,11 @@
 import { describe, expect, test } from "bun:test";
 import { DecodeError } from "../../../src/kernel/bytes.ts";
+import { CONTINUITY_LEVEL } from "../../../src/kernel/feature-level.ts";
 import type { KeptPages, SnapshotPage } from "../../../src/kernel/snapshot-pages.ts";
+import type { MemoryPages } from "../../../src/queue/pages.ts";
 import { QueueMachine } from "../../../src/queue/queue-machine.ts";
 import formerContent from "./format-1.json";
-import { bodyOf, bytesOf, Harness, small } from "./harness.ts";
+import { bodyOf, bytesOf, Harness, message, small } from "./harness.ts";
 
 const bounds = { ...small, maxHotMessages: 6, headMessages: 2 };
 
@@ -42,7 +44,7 @@ class Kept implements KeptPages {
   }
 }
 
-function restoredWithPages(machine: QueueMachine): { copy: QueueMachine; kept: Kept } {
+function restoredWithPages(machine: QueueMachine, limits = bounds): { copy: QueueMachine; kept: Kept } {
   const pieces = [...machine.snapshot()];
   // Load the pages now, so that later changes to the original do not affect them.
   const contents = pieces.flatMap((piece) => {
@@ -51,7 +53,7 @@ function restoredWithPages(machine: QueueMachine): { copy: QueueMachine; kept: K
     return [{ id: piece.id, load: () => content }];
   });
   const kept = new Kept(contents);
-  const copy = new QueueMachine(bounds);
+  const copy = new QueueMachine(limits);
   const restoration = copy.restore(kept);
   for (const piece of pieces) {
     if (piece instanceof Uint8Array) restoration.take(piece);
@@ -125,5 +127,76 @@ describe("a long backlog", () => {
     next.take(bytesOf(machine));
     next.finish();
     expect(again.digest()).toBe(machine.digest());
+  });
+});
+
+describe("the bodies of waiting messages", () => {
+  const cramped = { ...small, maxHotBytes: 4_000, pageBytes: 2_000 };
+  const BODIES = Array.from({ length: 100 }, (_, i) => `${i}`.padEnd(1_000, "."));
+  const hotBytes = ({ machine }: Harness): number => machine["state"].hotBytes;
+  const storedPages = ({ machine }: Harness): number => (machine["state"].pages as MemoryPages)["pages"].size;
+
+  /** Each makes one message wait in its own way. */
+  const KINDS: Record<string, (harness: Harness, body: string, i: number) => unknown> = {
+    plain: (harness, body) => harness.publish("q", body),
+    delayed: (harness, body, i) => harness.publish("q", message(body, { delayMs: 1 + ((i * 37) % 100) })),
+    expiring: (harness, body) => harness.publish("q", message(body, { expiresMs: 60_000 })),
+    grouped: (harness, body, i) => harness.publish("q", message(body, { groupKey: `g${i % 3}` })),
+    prioritized: (harness, body, i) => harness.publish("q", message(body, { priority: i % 10 })),
+    deduplicated: (harness, body, i) => harness.publish("q", message(body, { dedupeId: `d${i}` })),
+    "backing off": (harness, body) => [harness.publish("q", body), harness.nack("q", harness.take("q"), 100)],
+    dead: (harness, body) => [harness.publish("q", message(body, { expiresMs: 1 })), harness.pass(1)],
+  };
+
+  function filled(kind: string, level?: number): Harness {
+    const harness = new Harness(cramped, 1, level);
+    for (const [i, body] of BODIES.entries()) KINDS[kind]!(harness, body, i);
+    return harness;
+  }
+
+  function drain(harness: Harness): string[] {
+    harness.pass(100);
+    harness.ask({ type: "redrive", queue: "q", max: 1_000 });
+    expect(hotBytes(harness)).toBeLessThanOrEqual(8_000);
+    return BODIES.map(() => {
+      const taken = harness.take("q");
+      harness.ack("q", taken);
+      return bodyOf(taken);
+    });
+  }
+
+  test.each(Object.keys(KINDS))("leave memory if they are %s, and return after either kind of restore", (kind) => {
+    const harness = filled(kind);
+    expect(hotBytes(harness)).toBeLessThanOrEqual(8_000);
+    const { copy, kept } = restoredWithPages(harness.machine, cramped);
+    expect(kept.read).toEqual([]);
+    expect(copy.digest()).toBe(harness.machine.digest());
+    harness.machine = copy;
+    harness.machine = harness.restored();
+    expect(drain(harness).toSorted()).toEqual(BODIES.toSorted());
+    expect([hotBytes(harness), storedPages(harness)]).toEqual([0, 0]);
+  });
+
+  test.each(Object.keys(KINDS))("leave no page behind if they are %s and purged", (kind) => {
+    const harness = filled(kind);
+    harness.ask({ type: "purge", queue: "q", part: kind === "dead" ? "dead" : "live" });
+    expect([hotBytes(harness), storedPages(harness)]).toEqual([0, 0]);
+  });
+
+  test("outlast a purge while their message is in flight", () => {
+    const harness = filled("prioritized");
+    const taken = harness.receive("q", { max: 10 })!;
+    harness.ask({ type: "purge", queue: "q", part: "live" });
+    expect(storedPages(harness)).toBeGreaterThan(0);
+    for (const each of taken) harness.nack("q", each, 0);
+    expect(harness.bodies("q", "ready")).toEqual(taken.map(bodyOf));
+  });
+
+  test("stay in memory below their feature level, and leave once it has risen", () => {
+    const harness = filled("delayed", CONTINUITY_LEVEL - 1);
+    expect([hotBytes(harness), storedPages(harness)]).toEqual([100_000, 0]);
+    harness.raise(CONTINUITY_LEVEL);
+    for (let i = 0; i < 3; i++) harness.receive("q");
+    expect(drain(harness)).toEqual(BODIES);
   });
 });

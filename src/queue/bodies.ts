@@ -1,0 +1,150 @@
+import { Heap, type HeapElement } from "../kernel/heap.ts";
+import type { PageHost } from "./paged-list.ts";
+import type { Message } from "./records.ts";
+
+/** The part of a queue that a message counts towards. A purge drops a whole part. */
+type Part = "live" | "flight" | "dead";
+
+/** Bodies of one queue, end to end. The page is dropped when the last of them leaves. */
+export class BodyPage {
+  /** The bytes that the messages of each part still have here. */
+  readonly usedBytes: Record<Part, number> = { live: 0, flight: 0, dead: 0 };
+
+  constructor(
+    readonly host: PageHost,
+    readonly id: number,
+    readonly size: number,
+  ) {}
+
+  get isUsed(): boolean {
+    const { live, flight, dead } = this.usedBytes;
+    return live + flight + dead > 0;
+  }
+}
+
+/** Takes the place of a body that is in a page. */
+export class PagedBody {
+  constructor(
+    readonly page: BodyPage,
+    readonly offset: number,
+    readonly length: number,
+  ) {}
+}
+
+export type Body = Uint8Array | PagedBody;
+
+/** A paged body is copied, because a view would keep its whole page alive. */
+export function bytesOf(body: Body): Uint8Array {
+  if (!(body instanceof PagedBody)) return body;
+  const { page, offset, length } = body;
+  return new Uint8Array(page.host.loadBodies(page.id).subarray(offset, offset + length));
+}
+
+/** A message's element in the heap of bodies that can be paged out. */
+export class HotBody implements HeapElement {
+  heapIndex = -1;
+
+  constructor(readonly message: Message) {}
+}
+
+/**
+ * The bodies of a queue's in-memory messages. A `PagedList` pages out whole messages, but only in their order and if
+ * nothing refers to them. This pages out the body of any message, and leaves the message where it is.
+ */
+export class Bodies {
+  /** By id, in ascending order. */
+  readonly pages = new Map<number, BodyPage>();
+  /** The total size of the bodies in `hot`. */
+  hotBytes = 0;
+  /** Newest first, because the oldest messages are usually needed next. */
+  private readonly hot = new Heap<HotBody>((a, b) => a.message.number > b.message.number);
+
+  constructor(private readonly host: PageHost) {}
+
+  /** Call for each new `Message`, once it has its state. */
+  add(message: Message): void {
+    const { body } = message;
+    if (body instanceof PagedBody) body.page.usedBytes[partOf(message)] += body.length;
+    else if (body.length >= this.host.minPagedBodyBytes) {
+      message.hotBody = new HotBody(message);
+      this.hot.push(message.hotBody);
+      this.hotBytes += body.length;
+    }
+  }
+
+  /** Call when a `Message` leaves memory. @returns the body bytes that it had in memory */
+  remove(message: Message): number {
+    const { body } = message;
+    if (body instanceof PagedBody) {
+      body.page.usedBytes[partOf(message)] -= body.length;
+      this.dropIfUnused(body.page);
+      return 0;
+    }
+    this.removeHot(message);
+    return body.length;
+  }
+
+  /** Forgets all bodies of a part, without visiting the paged ones. @returns the total size of those */
+  purge(part: Part): number {
+    for (const { message } of Array.from(this.hot.values())) if (partOf(message) === part) this.removeHot(message);
+    let bytes = 0;
+    for (const page of this.pages.values()) {
+      bytes += page.usedBytes[part];
+      page.usedBytes[part] = 0;
+      this.dropIfUnused(page);
+    }
+    return bytes;
+  }
+
+  /** Moves the newest bodies into a page. There must be at least one in memory. */
+  pageOut(maxMessages: number, maxBytes: number): void {
+    const messages: Message[] = [];
+    let size = 0;
+    for (let next = this.hot.peek(); next !== undefined && messages.length < maxMessages && size < maxBytes;) {
+      messages.push(next.message);
+      size += next.message.body.length;
+      this.removeHot(next.message);
+      next = this.hot.peek();
+    }
+    const content = new Uint8Array(size);
+    let offset = 0;
+    for (const { body } of messages) {
+      content.set(bytesOf(body), offset);
+      offset += body.length;
+    }
+    const page = new BodyPage(this.host, this.host.store(content), size);
+    this.pages.set(page.id, page);
+    this.host.countHot(0, -size);
+    offset = 0;
+    for (const message of messages) {
+      message.body = new PagedBody(page, offset, message.body.length);
+      offset += message.body.length;
+      this.add(message);
+    }
+  }
+
+  private removeHot(message: Message): void {
+    if (message.hotBody === undefined) return;
+    this.hot.remove(message.hotBody);
+    this.hotBytes -= message.body.length;
+    message.hotBody = undefined;
+  }
+
+  private dropIfUnused(page: BodyPage): void {
+    if (page.isUsed) return;
+    this.pages.delete(page.id);
+    this.host.drop(page.id);
+  }
+}
+
+/** Sets a message's state, and moves a paged body to the matching part. */
+export function setState(message: Message, state: Message["state"]): void {
+  const { body } = message;
+  if (body instanceof PagedBody) body.page.usedBytes[partOf(message)] -= body.length;
+  message.state = state;
+  if (body instanceof PagedBody) body.page.usedBytes[partOf(message)] += body.length;
+}
+
+function partOf({ state }: Message): Part {
+  return state === "in_flight" ? "flight" : state === "dead" ? "dead" : "live";
+}

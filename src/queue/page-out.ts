@@ -1,0 +1,35 @@
+import type { Queue } from "./queue.ts";
+import type { QueueState } from "./state.ts";
+
+/** The most pages of each kind that one call writes: a few ms of work, and more bytes than a publish can add. */
+const MAX_LIST_PAGES = 8;
+const MAX_BODY_PAGES = 16;
+/** Bodies are paged only this far above `maxHotBytes`. Otherwise a list would read back bodies to write its own page. */
+const BODY_SLACK = 1.25;
+/** At twice `maxHotBytes`, this share of a page is enough. Otherwise thousands of short queues would each keep a page. */
+const SMALL_PAGE_SHARE = 1 / 8;
+
+/** While too many messages are in memory, moves those that this queue will not need soon into pages. */
+export function pageOut(state: QueueState, queue: Queue): void {
+  const { maxHotMessages, maxHotBytes, pageMessages, pageBytes } = state.limits;
+  if (state.hotMessages <= maxHotMessages && state.hotBytes <= maxHotBytes) return;
+  const lists = [...queue.ready.lanes.map((lane) => lane?.fresh), queue.dead];
+  let pages = 0;
+  for (const list of lists) {
+    while (list !== undefined && (state.hotMessages > maxHotMessages || state.hotBytes > maxHotBytes)) {
+      if (pages >= MAX_LIST_PAGES || !list.pageOut(pageMessages, pageBytes)) break;
+      pages += 1;
+    }
+  }
+  pageOutBodies(state, queue);
+}
+
+/** Pages out the bodies that no list can: those of delayed, expiring, grouped and returned messages, and of heads. */
+export function pageOutBodies(state: QueueState, { bodies }: Queue): void {
+  const { maxHotBytes, pageMessages, pageBytes } = state.limits;
+  if (!state.pagesBodies || state.hotBytes <= BODY_SLACK * maxHotBytes) return;
+  for (let pages = 0; pages < MAX_BODY_PAGES && state.hotBytes > maxHotBytes; pages++) {
+    if (bodies.hotBytes < (state.hotBytes > 2 * maxHotBytes ? SMALL_PAGE_SHARE : 1) * pageBytes) return;
+    bodies.pageOut(pageMessages, pageBytes);
+  }
+}

@@ -18,7 +18,7 @@ const KINDS: Readonly<Record<string, (number: number, megabytes: number) => obje
   plain: () => ({}),
   delayed: (_, megabytes) => ({ delay: Math.ceil(megabytes / 100) }),
   expiring: () => ({ expires: 86_400 }),
-  grouped: (number) => ({ group_key: `group-${number % 1_000}` }),
+  grouped: (number) => ({ group: `group-${number % 1_000}` }),
   dead: () => ({ expires: 0.1 }),
 };
 

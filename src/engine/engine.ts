@@ -1,6 +1,6 @@
 import { assert } from "../kernel/assert.ts";
 import { ByteWriter } from "../kernel/bytes.ts";
-import { CORRECTIONS_LEVEL, FEATURE_LEVEL } from "../kernel/feature-level.ts";
+import { CONTINUITY_LEVEL, CORRECTIONS_LEVEL, FEATURE_LEVEL } from "../kernel/feature-level.ts";
 import { limits } from "../kernel/limits.ts";
 import { NO_EFFECTS } from "../raft/outbox.ts";
 import type { FlushMark } from "../raft/raft.ts";
@@ -16,6 +16,7 @@ import type { Members } from "./consensus/members.ts";
 import type { DiskState } from "./disk-report.ts";
 import { DiskWatch } from "./disk-watch.ts";
 import type { JoinedFlush, LoopComponent } from "./loop-component.ts";
+import { MemoryReports } from "./memory-reports.ts";
 import {
   type GroupMessage,
   groupOf,
@@ -109,6 +110,7 @@ function dropHardState(records: LogRecord[], group: GroupId): void {
 export class Engine implements PeerEvents, GroupServices {
   readonly statistics = new EngineStatistics();
   readonly disk: DiskWatch;
+  readonly memory: MemoryReports;
   readonly features: FeatureLevels;
   readonly turns: TurnWatch;
   readonly shards: Shards;
@@ -152,6 +154,7 @@ export class Engine implements PeerEvents, GroupServices {
     private readonly events: EngineEvents,
   ) {
     this.disk = new DiskWatch(self, ports.log.room, ports.syncTimes);
+    this.memory = new MemoryReports(self);
     this.features = new FeatureLevels(ports.featureLevel ?? FEATURE_LEVEL);
     this.turns = new TurnWatch(() => this.nowMs());
     this.shards = new Shards(this.groups, this, ports.shards);
@@ -341,6 +344,7 @@ export class Engine implements PeerEvents, GroupServices {
     if (isTidyDue) {
       this.tidyAtMs = startMs + TIDY_EVERY_MS;
       this.disk.tick(startMs);
+      if (this.memory.tick(startMs)) this.reportShortMemory();
     }
     for (const group of this.groups.values()) {
       if (this.tickDue) group.tick(startMs, beats);
@@ -412,6 +416,7 @@ export class Engine implements PeerEvents, GroupServices {
         this.disk.heard(peer, message, nowMs);
         this.disksChanged = true;
       } else if (message.type === "features") this.features.heard(peer, message.level);
+      else if (message.type === "memoryShort") this.memory.heard(peer, nowMs);
       else if (message.type === "places") this.heardPlaces(message.places);
       else if (message.type === "shardReport") this.shards.heard(peer, message, nowMs);
       else if (message.type === "inSync") this.shards.health.heard(message, nowMs);
@@ -518,6 +523,12 @@ export class Engine implements PeerEvents, GroupServices {
 
   private frameFor(peer: ReplicaId): void {
     if (!this.frames.has(peer)) this.frames.set(peer, new ByteWriter(64 * 1024));
+  }
+
+  private reportShortMemory(): void {
+    for (const peer of this.frames.keys()) {
+      if (this.features.knows(peer, CONTINUITY_LEVEL)) this.send(peer, { type: "memoryShort" });
+    }
   }
 
   /** Sends the disk report and feature level periodically, when the disk's state changes, and to new peers. */

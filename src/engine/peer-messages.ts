@@ -72,6 +72,8 @@ export type PeerMessage =
   | { readonly type: "validator"; readonly signs: boolean }
   /** The state of the sender's disk, which all its groups share. */
   | ({ readonly type: "disk" } & DiskReport)
+  /** The sender is short of memory. The receiver must support `CONTINUITY_LEVEL`. */
+  | { readonly type: "memoryShort" }
   /** The sender's state hash at `index` (rule R8). Only hashes with the same `formula` are comparable. */
   | {
       readonly type: "stateHash";
@@ -86,7 +88,18 @@ export type CacheHostMessage = Extract<PeerMessage, { type: "cache" | "leaseRequ
 export type GroupMessage = Exclude<
   PeerMessage,
   | CacheHostMessage
-  | { type: "disk" | "features" | "places" | "shardReport" | "inSync" | "remnant" | "ledger" | "validator" }
+  | {
+      type:
+        | "disk"
+        | "memoryShort"
+        | "features"
+        | "places"
+        | "shardReport"
+        | "inSync"
+        | "remnant"
+        | "ledger"
+        | "validator";
+    }
 >;
 
 export function isForCache(message: PeerMessage): message is CacheHostMessage {
@@ -115,6 +128,7 @@ const CACHE = 24;
 const LEASE_REQUEST = 25;
 const LEASE_GRANT = 26;
 const PLACES = 27;
+const MEMORY_SHORT = 28;
 const LEDGER = 40;
 const VALIDATOR = 41;
 const ADD_NODE = 0;
@@ -134,11 +148,9 @@ export function writePeerMessage(writer: ByteWriter, message: PeerMessage): void
       writeProposals(writer, message.proposals);
       return;
     case "refused":
-      writeRefusal(writer, message);
-      return;
+      return writeRefusal(writer, message);
     case "readRequest":
-      writeHead(writer, READ_REQUEST, message);
-      return;
+      return writeHead(writer, READ_REQUEST, message);
     case "readReply":
       writeHead(writer, READ_REPLY, message);
       writer.varint(message.index);
@@ -167,8 +179,7 @@ export function writePeerMessage(writer: ByteWriter, message: PeerMessage): void
       writer.varint(message.level);
       return;
     case "places":
-      writePlaces(writer, message.places);
-      return;
+      return writePlaces(writer, message.places);
     case "cache":
     case "leaseRequest":
     case "leaseGrant":
@@ -179,6 +190,8 @@ export function writePeerMessage(writer: ByteWriter, message: PeerMessage): void
       writer.u8(diskStates.indexOf(message.state));
       writer.varint(message.medianSyncUs);
       return;
+    case "memoryShort":
+      return writer.u8(MEMORY_SHORT);
     case "ledger":
     case "validator":
       writeLedgerMessage(writer, message);
@@ -313,6 +326,8 @@ function readPeerMessage(reader: ByteReader): PeerMessage {
       return { type: "leaseGrant", grant: readLeaseGrant(reader) };
     case DISK:
       return { type: "disk", state: readOneOf(reader, diskStates), medianSyncUs: reader.varint() };
+    case MEMORY_SHORT:
+      return { type: "memoryShort" };
     case STATE_HASH:
       return {
         type: "stateHash",

@@ -101,6 +101,8 @@ export interface NodeConfiguration {
   readonly holdLevel?: number;
   /** Allows addresses beyond loopback without TLS and tokens. */
   readonly insecure: boolean;
+  /** The memory budget. 0 or undefined selects the limit of the cgroup or the machine. */
+  readonly memoryMib?: number;
   /** How many queues get metrics of their own. */
   readonly metricsQueues?: number;
   /** Where the node posts its spans. Absent if tracing is off. */

@@ -310,6 +310,7 @@ class Node implements RunningNode {
       levels: engine.features,
       groups: groups.sources(),
       disk: engine.disk,
+      isShortOfMemory: engine.memory.isShort,
       isConnected: (replica) => peers.network.isConnected(replica),
       queueStore: peers.stores.own,
       queueStoreOf: (replica) => peers.network.queueStoreOf(replica),

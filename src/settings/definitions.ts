@@ -108,6 +108,16 @@ export const nodeSettings = {
     brief: "redis[s]://[USER:PASSWORD@]HOST[:PORT][/DB]",
     note: `${SAME_EVERYWHERE} Put a password in MUFAKAT_REDIS, because other users can see command lines.`,
   },
+  memoryMib: {
+    type: "integer",
+    placeholder: "MIB",
+    range: [0, 1_048_576],
+    default: 0,
+    field: "memoryMib",
+    up: "flag",
+    brief: "Memory budget per node in MiB",
+    note: "0 selects the cgroup's limit, else the machine's memory. The nodes of `up` share that.",
+  },
   cacheMib: {
     type: "integer",
     placeholder: "MIB",

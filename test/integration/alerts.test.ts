@@ -50,6 +50,7 @@ const scenarios: readonly (readonly [what: string, series: Series, ...alerts: st
   ["a shard is lost", { shard_lost: 1 }, "ShardLost"],
   ["a group has stopped", { group_stopped: 1 }, "GroupStopped"],
   ["a disk is full", { disk_full: 2 }, "DiskFull"],
+  ["memory is short", { memory_short: 1 }, "MemoryShort"],
   ["a snapshot is damaged", { repairs_total: 0, "snapshots_damaged group=1": 1 }, "DiskDamaged"],
   ["a log was repaired", { repairs_total: 1, "repairing group=1": 1 }, "DiskDamaged"],
   ["a disk is slow", slow("log_fsync_seconds_bucket"), "SlowDisk"],

@@ -222,8 +222,9 @@ export function limitsPage(): string {
 
 ${generatedFrom("src/kernel/limits.ts and deploy/build/docs/limits.ts")}
 
-These numbers are fixed. Only the cache's size is a [setting](settings.md): a full cache evicts, and a value that is larger
-than the whole cache gets ${REFUSED}. Text is measured in bytes of UTF-8.
+These numbers are fixed. Only the cache's size and the memory budget are [settings](settings.md). A full cache evicts, and a value that
+is larger than the whole cache gets ${REFUSED}. So do publishes and new locks while a node is
+[short of memory](../operating/troubleshoot.md#short-of-memory). Text is measured in bytes of UTF-8.
 
 A refused request has no effect, and a 429 names the limit in \`details.limit\`. The client retries if the cause is temporary. The
 numbers after "close" are the close codes of a [connection](connection.md). \`mufakat_limit_hits_total{limit="NAME"}\` counts the

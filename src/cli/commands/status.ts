@@ -26,6 +26,8 @@ interface NodeRow extends NodeModes {
   readonly applied_index: number | null;
   /** `ok` or `full`. A node with a full disk writes no new locks. */
   readonly disk: string | null;
+  /** Present while the node is near its memory budget. */
+  readonly memory_short: boolean | undefined;
   readonly version: string | null;
   /** The node is fetching entries that its damaged log lost. */
   readonly repairing: boolean;
@@ -51,8 +53,8 @@ export const statusCommand = clientCommand({
   ],
   json:
     "{cluster_name, cluster_id, leader, feature_level, last_backup_at_ms, shards, nodes: [{node_id, address, peer_address, membership, " +
-    "reachable, error: {code, message}, role, term, commit_index, applied_index, disk, version, repairing, damaged_snapshots, " +
-    "stopped, unreached, security: {peer_tls, client_tls, tokens}, feature_level: {current, supported, hold}, " +
+    "reachable, error: {code, message}, role, term, commit_index, applied_index, disk, memory_short, version, repairing, " +
+    "damaged_snapshots, stopped, unreached, security: {peer_tls, client_tls, tokens}, feature_level: {current, supported, hold}, " +
     "tls, client_certificate}]}, with null for unknown values",
   exitCodes: "0 there is a leader and a serving node, 1 there is not, 69 node unavailable",
   async run(context) {
@@ -139,6 +141,7 @@ function row(
     commit_index: group?.commit_index ?? null,
     applied_index: group?.applied_index ?? null,
     disk: status?.members.find((member) => member.node_id === nodeId)?.disk ?? null,
+    memory_short: status?.memory_short,
     version: status?.version ?? null,
     repairing: group?.repair !== undefined,
     damaged_snapshots: group?.damaged_snapshots ?? 0,
@@ -198,9 +201,13 @@ function statusText(asked: ClusterStatus, leader: string | null, nodes: readonly
         plain`${id} found a damaged snapshot and is writing new ones: see its log for the file name\n`,
     )
     .join("");
+  const short = nodes
+    .filter((node) => node.memory_short === true)
+    .map(({ node_id: id }) => plain`${id} is short of memory, so publishes and new locks are refused\n`)
+    .join("");
   const silent = nodes.map(({ node_id: id, error }) => (error ? plain`${id} is unreachable: ${error.message}\n` : ""));
   const answering = plain`cluster ${asked.cluster_name}: ${up} of ${nodes.length} nodes answer, ${led}\n`;
-  return `${table.toString()}\n${answering}${silent.join("")}${behind}${repair}${damaged}${why}${partitionText(nodes)}`;
+  return `${table.toString()}\n${answering}${silent.join("")}${behind}${repair}${damaged}${short}${why}${partitionText(nodes)}`;
 }
 
 /** Lists pairs of nodes that answer the CLI but cannot reach each other. */

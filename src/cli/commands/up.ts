@@ -1,3 +1,4 @@
+import { memoryLimitBytes } from "../../server/memory/limit.ts";
 import { surveyData } from "../../server/startup/data-survey.ts";
 import { supervised } from "../support/cli-error.ts";
 import { clusterSettings } from "../../settings/definitions.ts";
@@ -52,7 +53,7 @@ export const upCommand = command({
       const reason = "the cache has a backend";
       context.process.stderr.write(`mufakat: ${file.source} is not written into the cache: ${reason}.\n`);
     }
-    const plan = planCluster(settings, surveyData);
+    const plan = planCluster(settings, surveyData, memoryLimitBytes());
     const children = { environment: nodeEnvironment(settings, context.environment), seed };
     await supervised(async () => {
       await checkPortsAreFree(plan.nodes.flatMap((node) => [node.port, node.peerPort]));

@@ -41,6 +41,7 @@ export interface ClusterOperations {
       incarnations?: Record<string, string>;
       version: string;
       queue_replicas?: number;
+      memory_short?: boolean;
       security?: { peer_tls: string; client_tls: string; tokens: string };
       feature_level?: { current: number; supported: number; hold: number | null };
       last_backup_at_ms?: number | null;
@@ -191,6 +192,7 @@ export interface ClusterOperations {
         incarnations?: Record<string, string>;
         version: string;
         queue_replicas?: number;
+        memory_short?: boolean;
         security?: { peer_tls: string; client_tls: string; tokens: string };
         feature_level?: { current: number; supported: number; hold: number | null };
         last_backup_at_ms?: number | null;

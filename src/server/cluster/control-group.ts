@@ -173,6 +173,7 @@ export interface NodeStatus extends GroupStatus {
   readonly supportedLevel?: number | undefined;
   /** The value of `--hold-level`. */
   readonly holdLevel?: number | undefined;
+  readonly isShortOfMemory?: boolean | undefined;
   readonly nodeId: string;
   readonly clusterName: string;
   readonly clusterId: string;

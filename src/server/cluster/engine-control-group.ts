@@ -1,3 +1,4 @@
+import { ApiError } from "../../api/errors.ts";
 import type { Engine } from "../../engine/engine.ts";
 import type { GroupHost } from "../../engine/consensus/group-host.ts";
 import { operationOptions } from "../../engine/consensus/control-protocol.ts";
@@ -19,6 +20,7 @@ import {
 import { GroupClient } from "./group-client.ts";
 import { type NodeClock, systemClock } from "../../io/clocks.ts";
 import { LockObservers } from "../locks/observers.ts";
+import { memoryRefusal } from "../memory/refusal.ts";
 import { stoppedError } from "./stopped-group.ts";
 
 interface WaitingKeepalive {
@@ -93,8 +95,9 @@ export class EngineControlGroup implements ControlGroup {
 
   submit(command: ControlCommand, options: SubmitOptions = {}): Promise<ControlResult> {
     if (!("principal" in command)) return this.client.submit(command, options);
-    const isRefused = options.isBusy === true && !this.state.isRenewal(command, options.idempotencyKey);
-    const submitted = isRefused ? Promise.reject(new GroupError("limit")) : this.client.submit(command, options);
+    const refusal = options.isBusy === true ? new GroupError("limit") : memoryRefusal(this.engine.memory, this);
+    const isRefused = refusal !== undefined && !this.state.isRenewal(command, options.idempotencyKey);
+    const submitted = isRefused ? Promise.reject(refusal) : this.client.submit(command, options);
     return submitted.catch((error: unknown) => this.submitRenewal(command, options, error));
   }
 
@@ -127,7 +130,7 @@ export class EngineControlGroup implements ControlGroup {
   }
 
   /**
-   * Retries an acquire that was rejected for load or disk space, if it turns out to be a renewal after a read barrier.
+   * Retries an acquire that was rejected for load, memory or disk space, if it turns out to be a renewal after a read barrier.
    * The original grant may have gone through another node and not been applied here yet.
    */
   private async submitRenewal(
@@ -135,7 +138,9 @@ export class EngineControlGroup implements ControlGroup {
     options: SubmitOptions,
     refusal: unknown,
   ): Promise<ControlResult> {
-    const isForRoom = refusal instanceof GroupError && (refusal.code === "limit" || refusal.code === "disk_full");
+    const isForRoom =
+      (refusal instanceof GroupError || refusal instanceof ApiError) &&
+      (refusal.code === "limit" || refusal.code === "disk_full");
     const { idempotencyKey } = options;
     // A node that cannot write cannot catch up, so the barrier would only time out.
     if (!isForRoom || this.engine.disk.state === "exhausted") throw refusal;

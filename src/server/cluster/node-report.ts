@@ -50,6 +50,7 @@ export interface ReportSources {
   /** The control group first. */
   readonly groups: readonly GroupSources[];
   readonly disk: Pick<DiskWatch, "report" | "peerReport">;
+  readonly isShortOfMemory?: boolean;
   isConnected(replica: ReplicaId): boolean;
   /** The peer's queue store, or undefined until it reports one. */
   queueStoreOf(replica: ReplicaId): string | undefined;
@@ -87,6 +88,7 @@ export function nodeStatus(sources: ReportSources): NodeStatus {
     clientPort: sources.clientPort,
     security: sources.security,
     supportedLevel: sources.levels?.own,
+    isShortOfMemory: sources.isShortOfMemory,
     holdLevel: sources.levels?.policy?.hold,
   };
 }

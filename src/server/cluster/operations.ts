@@ -148,6 +148,7 @@ function allView(status: NodeStatus, lastBackupAtMs: number) {
     ...fullView(status),
     incarnations: incarnationsOf(status),
     security: { peer_tls: peerTls, client_tls: clientTls, tokens },
+    ...(status.isShortOfMemory === true && { memory_short: true }),
     feature_level: { current: featureLevel, supported: supportedLevel, hold: holdLevel },
     ...(featureLevel >= CONTINUITY_LEVEL && { last_backup_at_ms: lastBackupAtMs === 0 ? null : lastBackupAtMs }),
     ...(outside && {

@@ -3,6 +3,7 @@ import type { Steps } from "../../kernel/steps.ts";
 import { shardDefinitions } from "../cluster/hosted-groups.ts";
 import { clusterLevel } from "../cluster/level-gate.ts";
 import { DEFAULT_METRICS_QUEUES } from "../configuration.ts";
+import { memoryRefusal } from "../memory/refusal.ts";
 import type { NodeContext, Subsystem } from "../subsystem.ts";
 import { QueueShards } from "./embedded/shard-machines.ts";
 import { queueMetrics } from "./metrics/queue-metrics.ts";
@@ -21,7 +22,11 @@ export function* openQueues(context: NodeContext): Steps<Subsystem> {
   const { nodeId, metricsQueues = DEFAULT_METRICS_QUEUES } = context.configuration;
   const shards = yield* loadShards(context);
   const wallMs = (): number => context.clock.wallMs();
-  const queues = redis ?? shards.queues(engine, groups, wallMs);
+  const admit = (): void => {
+    const refusal = memoryRefusal(engine.memory, context.group);
+    if (refusal !== undefined) throw refusal;
+  };
+  const queues = redis ?? shards.queues(engine, groups, wallMs, admit);
   const firer = shards.firer(engine, context.log);
   const source = redis === undefined ? shards.metricsSource(engine, wallMs) : redisSource(redis);
   const workerLevel = redis && clusterLevel(context, WORKER_LEVEL);

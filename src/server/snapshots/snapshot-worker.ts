@@ -8,6 +8,7 @@ import type { SnapshotFailure, SnapshotOrder } from "../../engine/snapshots/snap
 import { FileReads } from "../../io/disk/file-reads.ts";
 import { SnapshotDirectory } from "../../io/disk/snapshot-directory.ts";
 import { SqliteCheckpoints } from "../../io/sqlite/checkpoints.ts";
+import { GarbageLimit } from "../../io/garbage-limit.ts";
 import type { Snapshot } from "../../raft/types.ts";
 import { ExcerptReader } from "../../wal/entry-source.ts";
 import { type GroupKind, machineOf, openCheckpoints } from "../cluster/group-kinds.ts";
@@ -34,6 +35,7 @@ const NICE = 10;
 /** A long build rests after each stretch of work, since niceness does not help against a neighbour on the same core. */
 const WORK_MS = 12;
 const REST_MS = 4;
+const MAX_GARBAGE_BYTES = 32 * 1024 * 1024;
 
 /**
  * The lock table of the last build, so that the next one only applies the new entries. It is freed when the idle
@@ -69,8 +71,10 @@ self.onmessage = ({ data }: MessageEvent<WorkerOrder>): void => {
       Bun.gc(true);
     });
   });
+  const garbage = new GarbageLimit(MAX_GARBAGE_BYTES, () => Bun.gc(true));
   for (let restAtMs = performance.now() + WORK_MS; build.step();) {
     if (performance.now() < restAtMs) continue;
+    garbage.check();
     Bun.sleepSync(REST_MS);
     restAtMs = performance.now() + WORK_MS;
   }

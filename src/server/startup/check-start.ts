@@ -3,6 +3,7 @@ import { signerOf } from "../audit/keys.ts";
 import { openCacheStore } from "../cache/open-store.ts";
 import { planStart, type StartPlan } from "./cluster-bootstrap.ts";
 import type { NodeConfiguration } from "../configuration.ts";
+import { memoryWarnings } from "../memory/open.ts";
 import { NodeFiles } from "./node-files.ts";
 import { probeStores, type RedisProbes } from "../queues/redis/probe.ts";
 import type { Logger } from "../running-node.ts";
@@ -20,7 +21,7 @@ export interface StartCheck {
  */
 export async function checkStart(configuration: NodeConfiguration): Promise<StartCheck> {
   const { nodeId, dataDirectory, cache, security } = configuration;
-  const warnings: string[] = [];
+  const warnings = memoryWarnings(configuration);
   const warn = (message: string): void => void warnings.push(message);
   const log: Logger = { debug() {}, info() {}, warn: (_fields, message) => warn(message), error() {} };
   void new NodeFiles(configuration, log);

@@ -8,6 +8,7 @@ import { Backups } from "../backup/backups.ts";
 import type { EngineControlGroup } from "../cluster/engine-control-group.ts";
 import type { NodeConfiguration } from "../configuration.ts";
 import { createRun } from "../dispatch/run.ts";
+import { openMemory } from "../memory/open.ts";
 import { dashboardPage } from "../pages/dashboard.ts";
 import { pageAsset } from "../pages/page-assets.ts";
 import type { Logger } from "../running-node.ts";
@@ -49,6 +50,7 @@ export function applicationOptions(
 ): ApplicationOptions {
   const { configuration, group, groups, gate, counters, log } = context;
   const { advertise, listen, hostNames = [] } = configuration;
+  subsystems.add(openMemory(context, configuration));
   if (gate !== undefined) subsystems.add(openAudit(configuration, gate, ledger.service, log));
   const unlabelledRequests = (): number => gate?.unlabelledRequests ?? 0;
   return {

@@ -83,6 +83,7 @@ export const peerMessage: fc.Arbitrary<PeerMessage> = fc.oneof(
     places: fc.array(fc.constant({ replica: 3, address: { host: "node3.example", port: 9003 } }), { maxLength: 7 }),
   }),
   fc.record({ type: fc.constant("features" as const), level: whole }),
+  fc.record({ type: fc.constant("memoryShort" as const) }),
   fc.record({ type: fc.constant("disk" as const), state: fc.constantFrom(...diskStates), medianSyncUs: whole }),
   fc.record({ type: fc.constant("stateHash" as const), group: whole, formula: whole, index: whole, hash: whole }),
 );

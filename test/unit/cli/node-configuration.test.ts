@@ -33,6 +33,7 @@ describe("a node's configuration", () => {
       cache: { maxEntries: 1_000_000, maxBytes: 128 * 1024 * 1024 },
       security: { peerTls: "off", clientTls: "off", tokens: "off" },
       idleSeconds: 240,
+      memoryMib: 0,
       metricsQueues: 100,
       insecure: false,
       heartbeatIntervalMs: 50,

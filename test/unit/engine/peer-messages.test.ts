@@ -44,6 +44,7 @@ describe("a frame of peer messages", () => {
     fc.assert(
       fc.property(peerMessage, fc.nat(), (message, cut) => {
         const bytes = encode([message]);
+        fc.pre(bytes.length > 1);
         const length = 1 + (cut % (bytes.length - 1));
         expect(readPeerMessages(bytes.subarray(0, length))).toBeUndefined();
       }),

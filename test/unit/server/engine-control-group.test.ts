@@ -4,6 +4,7 @@ import { EngineStatistics } from "../../../src/engine/statistics.ts";
 import type { GroupHost } from "../../../src/engine/consensus/group-host.ts";
 import type { OperationOptions, Settle } from "../../../src/engine/consensus/ingress.ts";
 import type { ControlCommand, ControlResult } from "../../../src/control/types.ts";
+import { MemoryReports } from "../../../src/engine/memory-reports.ts";
 import { EngineControlGroup } from "../../../src/server/cluster/engine-control-group.ts";
 import { groupStatus, ScriptedControlGroup } from "../../support/engine/scripted-control-group.ts";
 import { acquire, acquireAll, acquirePermits, Harness, once, owner } from "../locks/harness.ts";
@@ -40,6 +41,7 @@ class FullNode {
       shards,
       statistics: new EngineStatistics(),
     } as unknown as Engine;
+    Object.defineProperty(engine, "memory", { value: new MemoryReports(1) });
     Object.defineProperty(engine, "disk", { get: () => ({ state: this.disk }) });
     const { nodeStatus } = new ScriptedControlGroup();
     const status = () => ({ ...nodeStatus, groups: [groupStatus(0)] });

@@ -11,6 +11,9 @@ import { checkWorkingDirectory } from "../../../settings/working-directory.ts";
 import { forwardedFlags } from "./forward.ts";
 import type { LogFormat } from "../../../settings/definitions.ts";
 
+/** With a smaller budget, an ordinary load would make a node refuse work. */
+const MIN_MEMORY_MIB = 384;
+
 /** What `up` starts. */
 export interface ClusterPlan {
   readonly nodes: readonly NodePlan[];
@@ -35,6 +38,8 @@ export interface NodePlan {
 export function planCluster(
   settings: ClusterSettings,
   survey: (dataDirectory: string) => SurveyedData | undefined,
+  /** The memory that the nodes share, unless they have a budget. */
+  memoryBytes?: number,
 ): ClusterPlan {
   const count = settings.value("nodes");
   const firstPort = settings.value("port");
@@ -48,6 +53,9 @@ export function planCluster(
   checkWorkingDirectory(dataDirectory);
   const logFormat = settings.value("logFormat");
   const shared = [...forwardedFlags(settings), "--log-format", logFormat];
+  if (memoryBytes !== undefined && settings.find("memoryMib") === undefined) {
+    shared.push("--memory-mib", String(Math.max(MIN_MEMORY_MIB, Math.floor(memoryBytes / count / 2 ** 20))));
+  }
   const ids = Array.from({ length: count }, (_, index) => `node${index + 1}`);
   const portOf = (id: string): number => firstPort + ids.indexOf(id);
   const data = new Map(ids.map((id) => [id, survey(`${dataDirectory}/${id}`)]));

@@ -49,6 +49,8 @@ export interface EmbeddedQueuesOptions {
   /** A cryptographically random integer in 0…2⁴⁸−1, for receipts. */
   readonly nonce: () => number;
   readonly wallMs: () => number;
+  /** Throws if the nodes have no memory for further messages. */
+  readonly admit?: () => void;
 }
 
 /** The queue backend on the cluster's own Raft shards. A confirmed change is on disk on a majority of replicas. */
@@ -73,6 +75,7 @@ export class EmbeddedQueues implements QueueBackend {
     messages: readonly NewMessage[],
     options: ChangeOptions = {},
   ): Promise<readonly Published[]> {
+    this.options.admit?.();
     const shard = this.shard(queue);
     const published = await this.commands.execute(publish, { queue, wallMs: this.options.wallMs(), messages }, options);
     return published.messages.map(({ message, duplicate }) => ({ id: idOf(shard, message), duplicate }));
@@ -189,6 +192,8 @@ export class EmbeddedQueues implements QueueBackend {
   }
 
   async redrive(queue: string, max: number, options: ChangeOptions = {}): Promise<number> {
+    // Dead letters are paged out whole, but a redriven message has a record in memory.
+    this.options.admit?.();
     return (await this.commands.execute(redrive, { queue, max }, options)).count;
   }
 

@@ -52,7 +52,7 @@ export class QueueShards {
   };
 
   /** @returns undefined if the cluster was created without shards */
-  queues(engine: Engine, groups: HostedGroups, wallMs: () => number): EmbeddedQueues | undefined {
+  queues(engine: Engine, groups: HostedGroups, wallMs: () => number, admit: () => void): EmbeddedQueues | undefined {
     const shards = [...this.machines].map(([group, machine]) => shardFrom(engine, groups, group, machine));
     if (shards.length === 0) return undefined;
     this.shards = shards;
@@ -61,6 +61,7 @@ export class QueueShards {
       shardOf: (queue) => shardOf(queue, shards.length),
       nonce: randomNonce,
       wallMs,
+      admit,
     });
   }
 

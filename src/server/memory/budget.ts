@@ -1,0 +1,50 @@
+/** Shares of the budget. The rest is for the work that goes on, and for a snapshot's copy of the state. */
+const SHORT_SHARE = 0.8;
+const RECOVERED_SHARE = 0.7;
+/** Above this share, a node refuses work without waiting for a collection. */
+const URGENT_SHARE = 0.9;
+/** The runtime returns freed memory to the system within this time after a collection. */
+const SETTLE_MS = 500;
+/** A collection stops the loop, so it is followed by a pause of this length, or of many times its own duration. */
+const MIN_PAUSE_MS = 1_000;
+const PAUSE_FACTOR = 20;
+
+export interface ProcessMemory {
+  residentBytes(): number;
+  /** Frees all garbage. */
+  collect(): void;
+  monotonicMs(): number;
+}
+
+/**
+ * Decides whether a node is short of memory. Resident memory includes garbage, and an idle runtime may keep that
+ * indefinitely. So the budget collects before it reports a shortage, and repeatedly during one.
+ */
+export class MemoryBudget {
+  isShort = false;
+  private collectAtMs = Number.NEGATIVE_INFINITY;
+  private settledAtMs = Number.NEGATIVE_INFINITY;
+
+  constructor(
+    readonly bytes: number,
+    private readonly memory: ProcessMemory,
+  ) {}
+
+  /** Call a few times a second. */
+  check(): void {
+    const { memory } = this;
+    const share = memory.residentBytes() / this.bytes;
+    if (share < (this.isShort ? RECOVERED_SHARE : SHORT_SHARE)) {
+      this.isShort = false;
+      return;
+    }
+    const nowMs = memory.monotonicMs();
+    if (nowMs >= this.collectAtMs) {
+      memory.collect();
+      const endMs = memory.monotonicMs();
+      this.settledAtMs = endMs + SETTLE_MS;
+      this.collectAtMs = endMs + Math.max(MIN_PAUSE_MS, PAUSE_FACTOR * (endMs - nowMs));
+    }
+    if (share >= URGENT_SHARE || nowMs >= this.settledAtMs) this.isShort = true;
+  }
+}

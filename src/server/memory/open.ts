@@ -1,0 +1,59 @@
+import { edenGC } from "bun:jsc";
+import { GarbageLimit } from "../../io/garbage-limit.ts";
+import { DEFAULT_CACHE, type NodeConfiguration } from "../configuration.ts";
+import type { NodeContext, Subsystem } from "../subsystem.ts";
+import { MemoryBudget } from "./budget.ts";
+import { memoryLimitBytes } from "./limit.ts";
+
+const MIB = 2 ** 20;
+
+type MemoryConfiguration = Pick<NodeConfiguration, "memoryMib" | "cache">;
+
+/** Watches the process's memory, and tells the engine when it is short. The in-memory node has no budget. */
+export function openMemory(
+  { engine, clock, log }: Pick<NodeContext, "engine" | "clock" | "log">,
+  configuration: MemoryConfiguration,
+): Subsystem {
+  const residentBytes = (): number => process.memoryUsage.rss();
+  const memory = { residentBytes, collect: () => Bun.gc(true), monotonicMs: () => clock.monotonicMs() };
+  const budget = new MemoryBudget(budgetBytesOf(configuration), memory);
+  // Only young objects: a full collection would stop the loop for too long.
+  const garbage = new GarbageLimit(16 * MIB, edenGC);
+  for (const warning of memoryWarnings(configuration)) log.warn({}, warning);
+  return {
+    tick() {
+      garbage.check();
+      budget.check();
+      if (budget.isShort === engine.memory.isShort) return;
+      engine.memory.isShort = budget.isShort;
+      const fields = { resident_bytes: residentBytes(), budget_bytes: budget.bytes };
+      if (budget.isShort) log.warn(fields, "memory is short; refusing publishes and new locks");
+      else log.info(fields, "memory is no longer short");
+    },
+    metrics: {
+      figures: () => [
+        ["mufakat_memory_budget_bytes", "gauge", "The node's memory budget in bytes.", budget.bytes],
+        [
+          "mufakat_memory_short",
+          "gauge",
+          "1 if this node is so near its memory budget that the cluster refuses publishes and new locks, else 0.",
+          Number(budget.isShort),
+        ],
+      ],
+    },
+  };
+}
+
+export function memoryWarnings(configuration: MemoryConfiguration): string[] {
+  const { maxBytes } = configuration.cache ?? DEFAULT_CACHE;
+  const budgetBytes = budgetBytesOf(configuration);
+  if (maxBytes <= budgetBytes / 2) return [];
+  return [
+    `The cache may take ${maxBytes / MIB} MiB of a memory budget of ${Math.floor(budgetBytes / MIB)} MiB, so a full ` +
+      "cache can stop publishes and new locks: lower --cache-mib, or give the node more memory.",
+  ];
+}
+
+function budgetBytesOf({ memoryMib = 0 }: MemoryConfiguration): number {
+  return memoryMib > 0 ? memoryMib * MIB : memoryLimitBytes();
+}

@@ -73,6 +73,10 @@ export function readAttributes(
   return found;
 }
 
+export function haveSameAttributes(a: MessageAttributes, b: MessageAttributes): boolean {
+  return ATTRIBUTES.every(({ name }) => a[name] === b[name]);
+}
+
 /** Only the attributes of a message, for keeping. */
 export function attributesOf(message: MessageAttributes): MessageAttributes {
   return attributeBits(message) === 0 ? NO_ATTRIBUTES : withAttributes({}, message);

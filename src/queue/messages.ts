@@ -138,7 +138,7 @@ function joinGroup(queue: Queue, message: Message): boolean {
   if (groupKey === undefined) return true;
   let group = message.group ?? queue.groups.get(groupKey);
   if (group === undefined) queue.groups.set(groupKey, (group = new Group(groupKey)));
-  message.group = group;
+  group.admit(message);
   group.head ??= message;
   return group.head === message;
 }

@@ -5,16 +5,14 @@ import type { MessageAttributes } from "../kernel/message-attributes.ts";
 import type { Timed } from "../machine/deadlines.ts";
 import { type IngressRecord, KeyRecord, OperationWindow } from "../machine/deduplication.ts";
 import type { AdmittedOperation } from "../machine/types.ts";
+import { haveSameAttributes } from "./attributes.ts";
 import type { Body, HotBody } from "./bodies.ts";
 import type { QueueResult } from "./results.ts";
 import type { Queue } from "./queue.ts";
 import type { DeadReason, MessageState, WorkerReport } from "./types.ts";
 
-/** An in-memory message. It is in at most one list and one heap, depending on `state`. */
-export class Message implements Timed, Linked<Message>, Hashed<Message, number> {
-  readonly kind = "message";
-  /** Changed through `setState`. */
-  state: MessageState = "ready";
+/** What has happened to a message since its publish. */
+class Past {
   /** Deliveries so far. Never decreases. */
   attempt = 0;
   /** Deliveries that ended in a nack or timeout. Invariant: failures ≤ attempt. */
@@ -23,6 +21,22 @@ export class Message implements Timed, Linked<Message>, Hashed<Message, number> 
   isSuspect = false;
   /** The nonce of the latest delivery. */
   nonce = 0;
+  /** Set while it is in flight. */
+  batch: DeliveryBatch | undefined = undefined;
+  /** Set while it is in flight to a subscription. */
+  subscriber: Subscriber | undefined = undefined;
+  deadReason: DeadReason | undefined = undefined;
+  /** The most recent nack reason. */
+  reason: string | undefined = undefined;
+}
+
+/** Shared by the messages that were never delivered, which makes each a third smaller. */
+const NO_PAST = new Past();
+
+/** An in-memory message. It is in at most one list and one heap, depending on `state`. */
+export class Message implements Timed, Linked<Message>, Hashed<Message, number> {
+  /** Changed through `setState`. */
+  state: MessageState = "ready";
   /** The end of the delay (`delayed`) or of the visibility timeout (`in_flight`). */
   deadlineMs = 0;
   heapIndex = -1;
@@ -36,13 +50,7 @@ export class Message implements Timed, Linked<Message>, Hashed<Message, number> 
   expiry: Expiry | undefined = undefined;
   /** Set while its body is in memory and can be paged out. */
   hotBody: HotBody | undefined = undefined;
-  /** Set while it is in flight. */
-  batch: DeliveryBatch | undefined = undefined;
-  /** Set while it is in flight to a subscription. */
-  subscriber: Subscriber | undefined = undefined;
-  deadReason: DeadReason | undefined = undefined;
-  /** The most recent nack reason. */
-  reason: string | undefined = undefined;
+  private past = NO_PAST;
 
   constructor(
     /** Increases from 1 within the shard. */
@@ -50,11 +58,79 @@ export class Message implements Timed, Linked<Message>, Hashed<Message, number> 
     readonly queue: Queue,
     public body: Body,
     readonly priority: number,
-    readonly attributes: MessageAttributes,
+    public attributes: MessageAttributes,
     readonly publishedAtMs: number,
     /** Lease time, or 0 for never. Dead letters do not expire. */
     public expiresAtMs: number,
   ) {}
+
+  get kind(): "message" {
+    return "message";
+  }
+
+  get attempt(): number {
+    return this.past.attempt;
+  }
+
+  set attempt(value: number) {
+    if (value !== this.past.attempt) this.ownPast().attempt = value;
+  }
+
+  get failures(): number {
+    return this.past.failures;
+  }
+
+  set failures(value: number) {
+    if (value !== this.past.failures) this.ownPast().failures = value;
+  }
+
+  get isSuspect(): boolean {
+    return this.past.isSuspect;
+  }
+
+  set isSuspect(value: boolean) {
+    if (value !== this.past.isSuspect) this.ownPast().isSuspect = value;
+  }
+
+  get nonce(): number {
+    return this.past.nonce;
+  }
+
+  set nonce(value: number) {
+    if (value !== this.past.nonce) this.ownPast().nonce = value;
+  }
+
+  get batch(): DeliveryBatch | undefined {
+    return this.past.batch;
+  }
+
+  set batch(value: DeliveryBatch | undefined) {
+    if (value !== this.past.batch) this.ownPast().batch = value;
+  }
+
+  get subscriber(): Subscriber | undefined {
+    return this.past.subscriber;
+  }
+
+  set subscriber(value: Subscriber | undefined) {
+    if (value !== this.past.subscriber) this.ownPast().subscriber = value;
+  }
+
+  get deadReason(): DeadReason | undefined {
+    return this.past.deadReason;
+  }
+
+  set deadReason(value: DeadReason | undefined) {
+    if (value !== this.past.deadReason) this.ownPast().deadReason = value;
+  }
+
+  get reason(): string | undefined {
+    return this.past.reason;
+  }
+
+  set reason(value: string | undefined) {
+    if (value !== this.past.reason) this.ownPast().reason = value;
+  }
 
   get groupKey(): string | undefined {
     return this.attributes.groupKey;
@@ -70,6 +146,11 @@ export class Message implements Timed, Linked<Message>, Hashed<Message, number> 
 
   get hash(): number {
     return hashNumber(this.number);
+  }
+
+  private ownPast(): Past {
+    if (this.past === NO_PAST) this.past = new Past();
+    return this.past;
   }
 }
 
@@ -224,4 +305,11 @@ export class Group {
   waiting = new LinkedList<Message>();
 
   constructor(readonly key: string) {}
+
+  /** Makes the message a member. It shares the head's attributes if they are equal, to save memory. */
+  admit(message: Message): void {
+    message.group = this;
+    const shared = this.head?.attributes;
+    if (shared !== undefined && haveSameAttributes(shared, message.attributes)) message.attributes = shared;
+  }
 }

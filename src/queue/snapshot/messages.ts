@@ -138,7 +138,7 @@ function joinGroup(queue: Queue, message: Message, waits: boolean): void {
   let group = queue.groups.get(groupKey);
   demand(waits === (group !== undefined), "a group must have one head, stored before its other messages");
   if (group === undefined) queue.groups.set(groupKey, (group = new Group(groupKey)));
-  message.group = group;
+  group.admit(message);
   if (waits) group.waiting.push(message);
   else group.head = message;
 }

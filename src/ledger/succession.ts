@@ -15,6 +15,9 @@ import { PendingRequests } from "./pending-requests.ts";
 import { Term } from "./term.ts";
 import { type Founders, keepsKey, keyOf, type ValidatorSet } from "./validator-sets.ts";
 
+/** What keeping a frame costs at least. */
+const MIN_FRAME_BYTES = 256;
+
 export interface SuccessionSettings {
   readonly genesis: Founders & { readonly clusterId: Digest };
   /** This node's name. */
@@ -144,8 +147,9 @@ export class Succession<Ticket> {
   private keepEarly(node: string, set: number, frame: Uint8Array): void {
     this.term.replica.hurry();
     const kept = this.early.get(node) ?? { bytes: 0, frames: [] };
-    if (set !== this.term.set.number + 1 || kept.bytes + frame.length > limits.maxEarlyFrameBytes) return;
-    kept.bytes += frame.length;
+    const bytes = Math.max(frame.length, MIN_FRAME_BYTES);
+    if (set !== this.term.set.number + 1 || kept.bytes + bytes > limits.maxEarlyFrameBytes) return;
+    kept.bytes += bytes;
     kept.frames.push(new Uint8Array(frame));
     this.early.set(node, kept);
   }

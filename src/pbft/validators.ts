@@ -1,7 +1,7 @@
 import { byzantineFaults, byzantineQuorum } from "./quorum.ts";
 import type { ReplicaId } from "./types.ts";
 
-/** The validator set and its thresholds, fixed by the genesis file (rules P1, P2, P6). */
+/** The thresholds of one validator set (rules P1, P2, P6). */
 export class Validators {
   readonly faults: number;
   private readonly votes: number;

@@ -34,8 +34,9 @@ export type Adversaries = Readonly<Record<string, MakeAdversary>>;
 
 /** How long a process's first requests wait for it to reach a quorum. */
 const QUORUM_WAIT_MS = 5_000;
-/** How long requests wait for the next validator set to start, and for its nodes to find their new keys. */
+/** How long requests wait for the nodes of a new validator set to find their keys. */
 const CHANGE_WAIT_MS = 2_000;
+const HAND_OVER_MS = 5_000;
 const QUORUM_POLL_MS = 50;
 /** Request timeout, long enough for several view changes. */
 const ANSWER_MS = 15_000;
@@ -126,7 +127,9 @@ export class LedgerService {
       const request = { client, timestamp, operation };
       const change = changeIn(request, this.operatorKey);
       if (change !== undefined) this.checkChange(change);
-      return this.proofOf(await this.order(request), operation);
+      const proof = this.proofOf(await this.order(request), operation);
+      if (change !== undefined) await this.handedOver(proof);
+      return proof;
     } finally {
       this.pending--;
     }
@@ -148,11 +151,19 @@ export class LedgerService {
       const message = `A change must list 1 to ${limits.maxValidators} validators, each node and key once, in its exact form.`;
       throw new ApiError("bad_request", { message });
     }
-    const proof = await this.submit(wanted);
-    // A result needs fewer signatures than the end of the set, and the caller may look at the validators next.
-    const untilMs = performance.now() + CHANGE_WAIT_MS;
-    while (this.host.term.set.change < proof.sequence && performance.now() < untilMs) await Bun.sleep(QUORUM_POLL_MS);
-    return proof;
+    return this.submit(wanted);
+  }
+
+  /** A set's end needs more signatures than a result, so the operator must keep the old keys until then. */
+  private async handedOver({ sequence }: EntryProof): Promise<void> {
+    const untilMs = performance.now() + HAND_OVER_MS;
+    while (this.host.term.set.change < sequence) {
+      if (performance.now() >= untilMs) {
+        const message = `The change is entry ${sequence}, but takes effect only once a quorum of the old validators has signed it.`;
+        throw new ApiError("outcome_unknown", { message });
+      }
+      await Bun.sleep(QUORUM_POLL_MS);
+    }
   }
 
   /** Refuses what the validators would refuse, and what they would accept although it stalls the ledger. */

@@ -1,0 +1,122 @@
+/** Validators change under load, and no submit is lost (rule P6). */
+import { expect, test } from "bun:test";
+import { rmSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import type { ledgerStatus } from "../../src/api/ledger/operations.ts";
+import type { OperationOutput } from "../../src/api/operation.ts";
+import { ed25519Signer, newEd25519KeyPair } from "../../src/io/crypto/ed25519.ts";
+import { changeBytes, type Members } from "../../src/ledger/validator-sets.ts";
+import { requestBytes } from "../../src/pbft/statement.ts";
+import { readGenesis, readSecrets, secretsFile, secretsText } from "../../src/server/ledger/genesis.ts";
+import { TextVerifier } from "../../src/server/ledger/verify-text.ts";
+import { runCommand } from "../support/cli/run-command.ts";
+import { success } from "../support/cluster/node-client.ts";
+import { ProcessCluster, SLOW_HEARTBEATS } from "../support/cluster/process-cluster.ts";
+import { eventually } from "../support/eventually.ts";
+
+const submit = (cluster: ProcessCluster, id: string, body: unknown, query = "") =>
+  cluster.client(id).call<{ sequence: number }>("POST", `/pbft/request${query}`, { body, timeoutMs: 30_000 });
+
+const statusOf = async (cluster: ProcessCluster, id: string) =>
+  success(await cluster.client(id).call<OperationOutput<typeof ledgerStatus>>("GET", "/pbft/status"));
+
+function until(cluster: ProcessCluster, what: string, check: () => Promise<unknown>) {
+  return eventually(check, { deadlineMs: 60_000, intervalMs: 50, what: () => `${what}\n${cluster.outputs()}` });
+}
+
+/** Returns a function that gives a node a new key through node4, and then puts the key into its secrets file. */
+function rotator(cluster: ProcessCluster): (node: string) => Promise<void> {
+  const genesis = readGenesis(cluster.genesis);
+  const operator = readSecrets(join(cluster.keys, secretsFile("operator"))).keys;
+  let present: Members & { readonly replaces: number } = { replaces: 1, nodes: genesis.nodes, keys: genesis.keys };
+  return async (node) => {
+    const pair = newEd25519KeyPair();
+    const change = { ...present, keys: present.keys.with(present.nodes.indexOf(node), pair.publicKey) };
+    const operation = changeBytes(change);
+    const signature = ed25519Signer(operator)(requestBytes(genesis.clusterId, 1, operation));
+    const query = `?public_key=${operator.publicKey.toHex()}&signature=${signature.toHex()}&timestamp=1`;
+    success(await submit(cluster, "node4", JSON.parse(new TextDecoder().decode(operation)), query));
+    writeFileSync(join(cluster.keys, secretsFile(node)), secretsText(node, genesis.clusterId, pair));
+    present = { ...change, replaces: change.replaces + 1 };
+  };
+}
+
+/** Submits anonymous entries through node4. They are never sent twice, so each must succeed at once. */
+class Load {
+  readonly receipts: { sequence: number }[] = [];
+  private longestMs = 0;
+  private isStopped = false;
+  private readonly running: Promise<unknown>;
+
+  constructor(private readonly cluster: ProcessCluster) {
+    this.running = Promise.all([0, 1, 2, 3].map(() => this.run()));
+  }
+
+  private async run(): Promise<void> {
+    while (!this.isStopped) {
+      const startMs = performance.now();
+      this.receipts.push(success(await submit(this.cluster, "node4", { pay: 1 })));
+      this.longestMs = Math.max(this.longestMs, performance.now() - startMs);
+    }
+  }
+
+  /** Waits for more receipts, and prints the longest time that a submit has taken since the last call. */
+  async goesOn(after: string): Promise<void> {
+    const wanted = this.receipts.length + 20;
+    await Promise.race([this.running, until(this.cluster, after, async () => this.receipts.length >= wanted)]);
+    console.log(`longest submit, ${after}: ${Math.round(this.longestMs)} ms`);
+    this.longestMs = 0;
+  }
+
+  async stop(): Promise<void> {
+    this.isStopped = true;
+    await this.running;
+  }
+}
+
+test("keys rotate under load, while a validator is killed, and after a lost disk", async () => {
+  await using cluster = await ProcessCluster.start({ size: 4, ledger: true, flags: SLOW_HEARTBEATS });
+  await cluster.featureLevelRaised();
+  const rotate = rotator(cluster);
+  const allSign = () => until(cluster, "all sign", async () => (await statusOf(cluster, "node4")).reachable === 4);
+  await allSign();
+  const load = new Load(cluster);
+  await load.goesOn("before any change");
+
+  await rotate("node1");
+  await load.goesOn("rotating the primary");
+  await allSign();
+
+  await Promise.all([rotate("node2"), cluster.kill("node1")]);
+  await load.goesOn("rotating and killing the primary");
+  await load.stop();
+  cluster.startNode("node1");
+  await cluster.ready("node1");
+  await allSign();
+
+  await cluster.kill("node3");
+  rmSync(cluster.node("node3").dataDirectory, { recursive: true });
+  await until(cluster, "node3 is replaced", async () => {
+    const replace = ["cluster", "replace", "node3", "--url", cluster.url("node1")];
+    return (await runCommand([...cluster.program, ...replace])).code === 0;
+  });
+  cluster.startNode("node3", { "--join": cluster.url("node1") });
+  await cluster.ready("node3");
+  await until(
+    cluster,
+    "node3 has caught up",
+    async () => (await statusOf(cluster, "node3")).sequence > load.receipts.length,
+  );
+  expect(await statusOf(cluster, "node3")).toMatchObject({ signs: false });
+  await rotate("node3");
+  await allSign();
+  await cluster.kill("node2");
+  const last = success(await submit(cluster, "node3", { pay: "last" }));
+
+  expect(last.sequence).toBe(load.receipts.length + 3 + 1);
+  expect(new Set(load.receipts.map(({ sequence }) => sequence)).size).toBe(load.receipts.length);
+  const verifier = new TextVerifier(readGenesis(cluster.genesis));
+  for (const receipt of [load.receipts[0], load.receipts.at(-1), last]) {
+    expect(await verifier.verify(new Blob([JSON.stringify(receipt)]).stream())).toMatchObject({ type: "entry" });
+  }
+}, 240_000);

@@ -32,18 +32,22 @@ interface Row {
  */
 export function handOverPort(port: number, listen: () => () => void): () => void {
   if (process.platform !== "linux") throw new Error("only Linux can hand a port to a new listener");
-  const [first, ...more] = ownListeners(port);
+  const [before, rows] = [ownSockets(), listeners(port)];
+  const [own, ...more] = rows.filter(({ inode }) => before.has(inode));
+  const first = before.get(own?.inode ?? "");
   if (first === undefined || more.length > 0) throw new Error(`/proc does not show which socket has port ${port}`);
-  const count = (): number => listeners(port).filter(({ address }) => address === first.address).length;
-  if (count() > 1) throw new Error(`another process listens on port ${port} too`);
-  setOption(first.descriptor, SO_REUSEPORT, new Int32Array([1]));
+  const isShared = (found: readonly Row[]): boolean =>
+    found.filter(({ address }) => address === own?.address).length > 1;
+  if (isShared(rows)) throw new Error(`another process listens on port ${port} too`);
+  setOption(first, SO_REUSEPORT, new Int32Array([1]));
   const undo = listen();
   try {
-    steer(first.descriptor, 1);
-    const second = ownListeners(port).find(({ inode }) => inode !== first.inode);
-    if (second === undefined) throw new Error(`/proc does not show the new socket of port ${port}`);
+    steer(first, 1);
+    const [second, ...others] = [...ownSockets()].filter(([inode]) => !before.has(inode));
+    if (second === undefined || others.length > 0)
+      throw new Error(`/proc does not show the new socket of port ${port}`);
     // The last listener takes the place of one that closes. That is another program's, if one of this user has joined.
-    return () => steer(second.descriptor, count() > 1 ? 1 : 0);
+    return () => steer(second[1], isShared(listeners(port)) ? 1 : 0);
   } catch (error) {
     undo();
     throw error;
@@ -63,18 +67,18 @@ function setOption(descriptor: number, option: number, value: Int32Array | BigUi
   throw new Error(`the system refuses socket option ${option}`);
 }
 
-/** Bun does not tell the descriptor of a server. */
-function ownListeners(port: number): (Row & { readonly descriptor: number })[] {
-  const rows = new Map(listeners(port).map((row) => [`socket:[${row.inode}]`, row]));
-  return readdirSync("/proc/self/fd").flatMap((name) => {
+/** The descriptors of this process's sockets, by inode. Bun does not tell that of a server. */
+function ownSockets(): Map<string, number> {
+  const sockets = new Map<string, number>();
+  for (const name of readdirSync("/proc/self/fd")) {
     try {
-      const row = rows.get(readlinkSync(`/proc/self/fd/${name}`));
-      return row === undefined ? [] : [{ ...row, descriptor: Number(name) }];
+      const [, inode] = /^socket:\[(\d+)\]$/.exec(readlinkSync(`/proc/self/fd/${name}`)) ?? [];
+      if (inode !== undefined) sockets.set(inode, Number(name));
     } catch {
       // It was closed after the listing.
-      return [];
     }
-  });
+  }
+  return sockets;
 }
 
 function listeners(port: number): Row[] {

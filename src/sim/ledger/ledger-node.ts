@@ -3,13 +3,14 @@ import type { Prng } from "../../kernel/prng.ts";
 import type { RequestResult } from "../../ledger/ledger.ts";
 import { replay, Succession, type SuccessionPorts } from "../../ledger/succession.ts";
 import type { Term } from "../../ledger/term.ts";
-import { firstSet } from "../../ledger/validator-sets.ts";
+import { firstSet, type ValidatorSet } from "../../ledger/validator-sets.ts";
 import type { Adversary } from "../../pbft/adversary.ts";
 import { frameOf } from "../../pbft/frames.ts";
 import { newestSet } from "../../pbft/journal.ts";
 import type { Effects } from "../../pbft/outbox.ts";
 import type { LedgerRecord } from "../../pbft/records.ts";
 import type { Message, ReplicaId, PbftRequest } from "../../pbft/types.ts";
+import { Validators } from "../../pbft/validators.ts";
 import { factsOf } from "../nodes/node-origin.ts";
 import type { SimEvent } from "../scheduler.ts";
 import { SimClock } from "../fakes/sim-clock.ts";
@@ -45,6 +46,7 @@ export class LedgerNode {
   private wipedIn = 0;
   /** Set while a Byzantine machine is a validator. */
   private adversary: Adversary | undefined;
+  private corruptedIn = 0;
   private life = 0;
   private turnRequested = false;
   private readonly backlog: SimEvent[] = [];
@@ -60,6 +62,7 @@ export class LedgerNode {
     this.clock = new SimClock(world.scheduler, 1 + base.clockSkew * (2 * random.next() - 1), 1_000);
     this.disk = this.newDisk();
     this.keys.add(world.keys.validatorKey(index, 0).toHex());
+    this.corrupt(firstSet(world.genesis));
   }
 
   private newDisk(): LedgerDisk {
@@ -131,7 +134,7 @@ export class LedgerNode {
     if (this.isHonest) checks.wrote(this.index, succession.term, newestSet(records).records);
     const port = network.port(this.id);
     this.process = { port, succession, log, isFlushing: false, unanswered: 0 };
-    this.corrupt();
+    this.corrupt(succession.term.set);
     const peers = Array.from({ length: profile.machines }, (_, i) => i + 1);
     const members = new Map(peers.map((peer) => [peer, factsOf(`node${peer}`, 0)]));
     const configuration = { voters: peers, learners: [] };
@@ -167,20 +170,22 @@ export class LedgerNode {
         if (this.isHonest) world.checks.executed(index, execution);
       },
       onMessage: (from, message) => this.hear(from, message),
-      onTerm: () => this.corrupt(),
+      onTerm: () => this.corrupt(this.process?.succession.term.set),
       // A Byzantine machine helps no other to catch up.
       send: (node, frame) => void (this.isHonest && this.process?.port.send(nodeIndex(node) + 1, frame)),
     };
   }
 
-  /** Gives a Byzantine machine its adversary for the present validator set. */
-  private corrupt(): void {
-    const { process, makeAdversary, world, random } = this;
-    if (process === undefined || makeAdversary === undefined) return;
-    const { self, validators, realm, set } = process.succession.term;
+  /** Gives a Byzantine machine its adversary for a validator set. The adversary outlives a crash. */
+  private corrupt(set: ValidatorSet | undefined): void {
+    const { makeAdversary, world, random } = this;
+    if (set === undefined || makeAdversary === undefined || set.number === this.corruptedIn) return;
+    this.corruptedIn = set.number;
+    const self = set.nodes.indexOf(this.name);
     const key = set.keys[self];
-    const sign = key && world.keys.signerOf(key);
-    this.adversary = sign && makeAdversary.make({ self, validators, realm, sha256: simSha256, random, sign });
+    const realm = { clusterId: world.genesis.clusterId, validatorSet: set.number };
+    const tools = { self, validators: new Validators(set.nodes.length), realm, sha256: simSha256, random };
+    this.adversary = key && makeAdversary.make({ ...tools, sign: world.keys.signerOf(key) });
   }
 
   crash(kind: "process" | "power"): void {

@@ -16,7 +16,7 @@ const SMALL_QUEUES: QueueLimits = {
   headMessages: 1,
   pageMessages: 2,
   pageBytes: 64,
-  maxHotBytes: 16,
+  maxHotBytes: 4,
   minPagedBodyBytes: 2,
 };
 

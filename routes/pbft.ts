@@ -1,8 +1,10 @@
 import {
+  changeValidators,
   ledgerStatus,
   listBatches,
   listEntries,
   listEvidence,
+  listValidators,
   proveEntry,
   readEntry,
   simulateByzantine,
@@ -22,6 +24,8 @@ export const ledgerRoutes: readonly Route[] = [
   route("GET", "/pbft/batches", listBatches),
   route("GET", "/pbft/proof/:sequence", proveEntry, ["sequence"]),
   route("GET", "/pbft/status", ledgerStatus),
+  route("GET", "/pbft/validators", listValidators),
+  route("POST", "/pbft/validators", changeValidators, [], { takesMs: SUBMIT_MS }),
   route("GET", "/pbft/evidence", listEvidence),
   route("POST", "/pbft/simulate-byzantine", simulateByzantine),
 ];

@@ -35,12 +35,13 @@ export function readLedger(
   };
 }
 
-/** Without `--peers` the genesis file lists the nodes of a new cluster. */
+/** Without `--peers` the genesis file lists the nodes of a new cluster. A validator that was added is not among them. */
 export function genesisMembers(
   { ledger }: Pick<NodeConfiguration, "ledger">,
+  nodeId: string,
   join: Setting | undefined,
 ): Map<string, HostPort> | undefined {
-  if (ledger === undefined || join !== undefined) return undefined;
+  if (ledger === undefined || join !== undefined || !ledger.genesis.nodes.includes(nodeId)) return undefined;
   const { nodes, addresses } = ledger.genesis;
   return new Map(nodes.map((node, place) => [node, parseHostPort(addresses[place] ?? "", "--genesis")]));
 }

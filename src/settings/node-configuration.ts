@@ -57,7 +57,7 @@ export function nodeConfiguration(flags: NodeFlags, environment: Environment): C
   const listen = listenAddress(settings.find("listen"));
   const peerListen = readPeerListen(settings, listen);
   const ledger = readLedger(settings, nodeId, [listen, peerListen]);
-  const members = readMembers(settings, nodeId) ?? genesisMembers(ledger, settings.find("join"));
+  const members = readMembers(settings, nodeId) ?? genesisMembers(ledger, nodeId, settings.find("join"));
   if (members !== undefined) checkMembers(members, nodeId, peerListen, settings);
   const data = dataDirectoryOf(settings);
   if (data === "" || data.includes("\0")) {

@@ -10,7 +10,7 @@ import { ProcessCluster } from "../support/cluster/process-cluster.ts";
 /** Members that hold the user's JSON. A ledger operation is recognized by its member `own` or `audit`. */
 const OPAQUE = new Set(["data", "result"]);
 /** Members whose own members are the names of locks or nodes. */
-const BY_NAME = new Set(["locks", "suspicions", "suspicious_nodes"]);
+const BY_NAME = new Set(["incarnations", "locks", "suspicions", "suspicious_nodes"]);
 
 function withLaterFields(value: unknown, name: string = ""): unknown {
   if (typeof value !== "object" || value === null || "own" in value || "audit" in value || OPAQUE.has(name))
@@ -111,6 +111,7 @@ const cases: Readonly<Record<string, string | (() => Promise<string[]>)>> = {
   "ledger export": "",
   "ledger status": "",
   "ledger evidence": "",
+  "ledger rotate": async () => ["node1", "--dir", nodes.keys],
   "ring show": "",
   "token create": "--role reader",
   "token revoke": async () => [await field("id", "POST /tokens", { role: "reader" })],
@@ -128,7 +129,9 @@ const cases: Readonly<Record<string, string | (() => Promise<string[]>)>> = {
 
 test("every command that takes --url has a case", () => {
   const names = commandsUnder(commands).flatMap(({ name, flags }) => (flags.includes("--url") ? [name] : []));
-  expect(names.toSorted()).toEqual([...Object.keys(cases), "cluster recover", "healthcheck"].toSorted());
+  expect(names.toSorted()).toEqual(
+    [...Object.keys(cases), "cluster recover", "healthcheck", "ledger add", "ledger remove"].toSorted(),
+  );
 });
 
 test.each(Object.entries(cases))("mufakat %s works", async (name, given) => {
@@ -141,6 +144,12 @@ test.each(Object.entries(cases))("mufakat %s works", async (name, given) => {
 test("mufakat cluster recover gets the node's answer", async () => {
   expect((await run("cluster recover", ["1"])).stdout).toContain("shard 1 is not lost");
   expect(await run("cluster recover", ["1", "--accept-loss"])).toMatchObject({ code: 1 });
+});
+
+test("mufakat ledger add and remove get the node's answer", async () => {
+  const added = await run("ledger add", ["node9", "--dir", nodes.keys]);
+  expect(added).toMatchObject({ code: 69, stderr: expect.stringContaining("node9 must be a running member") });
+  expect((await run("ledger remove", ["node1", "--dir", nodes.keys])).stderr).toContain("last validator");
 });
 
 test("mufakat healthcheck checks only the first address, and says so", async () => {

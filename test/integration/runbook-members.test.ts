@@ -1,8 +1,10 @@
 /** Follows the sections of the runbook that change the members. */
 import { expect, test } from "bun:test";
-import { rmSync } from "node:fs";
+import { readFileSync, rmSync } from "node:fs";
+import { verifyReceipt } from "../../src/client/index.ts";
 import { Deployment } from "../support/docs/runbook/deployment.ts";
 import { HealthCheck, queueOn, served, soon } from "../support/docs/runbook/health-check.ts";
+import type { NodeMachine } from "../support/docs/runbook/machine.ts";
 import { follow, type Section } from "../support/docs/runbook/page.ts";
 
 /** The page says to repeat a change that is refused while shards move. */
@@ -31,6 +33,69 @@ async function addNode(deployment: Deployment, section: Section): Promise<void> 
   await deployment.operator.runUntil(section.command("ring show"), hasFiveNodes);
 }
 
+/** Repeats the status until the ledger has these validators, and all of them sign. */
+async function allSign({ operator }: Deployment, count: number, command = "mufakat ledger status"): Promise<void> {
+  await operator.runUntil(command, (output) => output.includes(`node${count}: ${count} reached`));
+}
+
+async function addAndRemoveValidator(deployment: Deployment, section: Section, check: HealthCheck): Promise<void> {
+  const [{ operator }, node] = [deployment, deployment.node("node5")];
+  await operator.run(section.command("ledger add"));
+  deployment.copyKeys(node, "genesis.json", "node5.secrets.json");
+  await node.stop();
+  const keys = `${section.quote("--genesis")} keys/genesis.json ${section.quote("--secrets")} keys/node5.secrets.json`;
+  await deployment.startNode(node, `mufakat serve --tls keys/node5.tls.pem ${keys}`);
+  await allSign(deployment, 5);
+  check.receipts.push(await submitted(deployment, node));
+  expect(check.receipts.at(-1)?.certificate).toMatchObject({ node: "node5", changes: [{}] });
+
+  await operator.run(section.command("ledger remove"));
+  await allSign(deployment, 4);
+  check.receipts.push(await submitted(deployment, node));
+  expect(check.receipts.at(-1)?.certificate.node).not.toBe("node5");
+}
+
+async function rotateKey(deployment: Deployment, section: Section): Promise<void> {
+  const node = deployment.node("node3");
+  await deployment.operator.run(section.command("ledger rotate"));
+  section.quote("keys/node3.secrets.json");
+  deployment.copyKeys(node, "node3.secrets.json");
+  await allSign(deployment, 4, section.command("ledger status"));
+  node.hasNewKey = true;
+}
+
+function submitted(deployment: Deployment, node: NodeMachine): Promise<HealthCheck["receipts"][number]> {
+  const path = `/pbft/request?client=${crypto.randomUUID()}&timestamp=1`;
+  return served(() => deployment.client(node).call("POST", path, { body: { pay: node.id } }));
+}
+
+/** The ledger needs the rotated key now, because it cannot count on the liar. */
+async function outliveLiar(deployment: Deployment, check: HealthCheck): Promise<void> {
+  const { operator } = deployment;
+  const [node1, node2] = [deployment.node("node1"), deployment.node("node2")];
+  await served(() => deployment.client(node2).call("POST", "/pbft/simulate-byzantine?behavior_type=twoFacedVoter"));
+  await soon(async () => {
+    await submitted(deployment, node1);
+    expect(await check.metric(node1, "mufakat_ledger_liars")).toEqual([1]);
+  });
+  const genesis = readFileSync(operator.path("keys/genesis.json"), "utf8");
+  await soon(async () => {
+    const receipt = await submitted(deployment, node1);
+    expect(receipt.certificate.commit.signatures.map(({ node }) => node).toSorted()).toEqual([
+      "node1",
+      "node3",
+      "node4",
+    ]);
+    check.receipts.push(receipt);
+  });
+  for (const receipt of check.receipts) expect((await verifyReceipt(receipt, genesis)).sequence).toBe(receipt.sequence);
+  const verify = `--url ${node1.url} --json | mufakat ledger verify --genesis keys/genesis.json`;
+  expect((await operator.run(`mufakat ledger get 1 ${verify}`)).stdout).toStartWith("valid: entry 1,");
+  expect((await operator.run(`mufakat ledger submit {} ${verify}`)).stdout).toContain("of validator set 4");
+  expect((await operator.run(`mufakat ledger evidence ${verify}`)).stdout).toContain("node2 signed conflicting");
+  expect((await operator.run("mufakat status")).stdout).toContain("node1, node2, node3, node4 (set 4)");
+}
+
 async function removeNode(deployment: Deployment, section: Section): Promise<void> {
   const node = deployment.node("node5");
   await change(deployment, section.command("cluster remove", { node4: node.id }));
@@ -55,7 +120,7 @@ async function replaceNode(deployment: Deployment, section: Section): Promise<vo
   const node = deployment.node("node3");
   await node.loseDisk();
   const { stderr } = await deployment.operator.run(section.command("cluster replace"));
-  expect(stderr).toMatch(/node3 .*validator/);
+  expect(stderr).toMatch(/node3 .*validator.*mufakat ledger rotate node3/);
   deployment.join(node, deployment.node("node1"));
   await deployment.ready(node);
   await deployment.operator.runUntil(
@@ -64,8 +129,9 @@ async function replaceNode(deployment: Deployment, section: Section): Promise<vo
   );
 }
 
-test("an operator adds, removes, moves and replaces a node", async () => {
+test("an operator adds, removes, moves and replaces a node, and changes the validators", async () => {
   await using deployment = new Deployment();
+  deployment.node("node2").settings["MUFAKAT_CHAOS"] = "true";
   await deployment.start();
   const check = new HealthCheck(deployment);
   await check.everything();
@@ -75,6 +141,7 @@ test("an operator adds, removes, moves and replaces a node", async () => {
     await check.everything();
   };
   await follow("Add a node", checked(addNode));
+  await follow("Add or remove a validator", (section) => addAndRemoveValidator(deployment, section, check));
   await follow("Remove a node", checked(removeNode));
   await follow("Change a node's address", checked(moveNode));
   await follow("Replace a node", checked(replaceNode));
@@ -94,6 +161,9 @@ test("an operator adds, removes, moves and replaces a node", async () => {
   await deployment.operator.runUntil(`mufakat ledger submit '{"pay":"again"}' --json`, (output) =>
     output.includes("certificate"),
   );
+
+  await follow("Rotate a validator's key", checked(rotateKey));
+  await outliveLiar(deployment, check);
 }, 600_000);
 
 // Four nodes would lose their own majority together with a shard's, so this cluster gets a fifth.

@@ -1,4 +1,5 @@
 import { z } from "zod";
+import { CONTINUITY_LEVEL } from "../../kernel/feature-level.ts";
 import { limits } from "../../kernel/limits.ts";
 import { AnyJson } from "../json-text.ts";
 import { integer, text } from "../names.ts";
@@ -176,6 +177,49 @@ export const ledgerStatus = operation({
   access: { role: "reader", scope: "status" },
   retry: "read",
   audit: false,
+});
+
+const ValidatorList = z
+  .array(z.strictObject({ node: text(limits.maxNameBytes), public_key: PublicKeyText }))
+  .min(1)
+  .max(limits.maxValidators)
+  .readonly();
+
+export const listValidators = operation({
+  name: "ledger.validators",
+  summary: "Get the present validators, with the proofs of the changes since the genesis.",
+  input: z.strictObject({}),
+  output: z.strictObject({
+    cluster_id: z.string(),
+    /** 1 for the validators of the genesis file. */
+    validator_set: z.int(),
+    validators: ValidatorList,
+    changes: ChangesText.optional(),
+  }),
+  errors: ["no_ledger"],
+  access: { role: "reader", scope: "status" },
+  retry: "read",
+  audit: false,
+});
+
+export const changeValidators = operation({
+  name: "ledger.changeValidators",
+  summary: "Replace the validators by a set that the operator's key has signed.",
+  input: z.strictObject({
+    /** The number of the present set, so that the change takes effect only once. */
+    replaces_validator_set: Sequence,
+    /** The whole next set. */
+    validators: ValidatorList,
+    timestamp: Sequence,
+    /** The operator signs the first two fields as a client signs an entry. */
+    signature: SignatureText,
+  }),
+  output: z.strictObject({ status: z.literal("changed"), validator_set: z.int(), sequence: z.int() }),
+  errors: ["no_ledger", "no_quorum", "cannot_sign", "disk_full", "outcome_unknown", "bad_signature", "feature_level"],
+  access: { role: "admin", scope: "all" },
+  retry: "unsafe",
+  audit: ["replaces_validator_set", "validator_set", "sequence", "status"],
+  since: CONTINUITY_LEVEL,
 });
 
 export const listEvidence = operation({

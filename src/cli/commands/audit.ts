@@ -3,10 +3,10 @@ import { existsSync, readdirSync } from "node:fs";
 import { join } from "node:path";
 import { buildRouteMap } from "@stricli/core";
 import { unreachable } from "../../kernel/assert.ts";
-import { readAnchors } from "../../server/audit/anchors.ts";
+import { type Anchored, readAnchors } from "../../server/audit/anchors.ts";
 import { AUDIT_FOLDER, fileName } from "../../server/audit/files.ts";
 import type { Trust } from "../../server/audit/keys.ts";
-import { type AuditLine, decodeLine, type DenialSum, type Head } from "../../server/audit/line.ts";
+import { type AuditLine, decodeLine, type DenialSum } from "../../server/audit/line.ts";
 import { AuditTail } from "../../server/audit/tail.ts";
 import { type AuditReport, verifyAudit } from "../../server/audit/verify.ts";
 import { readGenesis } from "../../server/ledger/genesis.ts";
@@ -100,13 +100,15 @@ const verifyFlags = {
   genesis: textFlag("Genesis file, for a ledger validator (default: MUFAKAT_GENESIS)", "FILE"),
   ca: textFlag("The cluster's ca.pem, for any other node", "FILE"),
   ledger: textFlag('Output of "mufakat ledger export"; needs --genesis', "FILE"),
+  earlierLedger: textFlag("Export of the ledger that the genesis continues, if that rotated the node's key", "FILE"),
+  replaced: switchFlag("Ignore the anchors of retired keys, for a node that lost its disk"),
   ...logFlags,
 };
 
 const verifyCommand = command({
   brief: "Verify a node's audit log offline",
   details: [
-    "Detects edited, removed, reordered and re-signed lines. With --ledger it also detects a removed end, and a log that was rewritten with the node's own key.",
+    "Detects edited, removed, reordered and re-signed lines. With --ledger it also detects a removed end, and a log that was rewritten with the node's own key. A rotated or added key needs --ledger too.",
   ],
   json: "{valid, node, first, last, anchored, findings: [{kind, message}]}",
   exitCodes: "0 valid, 65 changed, incomplete or unsigned, 78 unusable genesis or CA file",
@@ -114,9 +116,12 @@ const verifyCommand = command({
   async run(context) {
     const { node, folder } = await locate(context.flags, context.environment);
     const trust = readTrust(context.flags, context.environment);
-    const anchors =
-      context.flags.ledger === undefined ? undefined : await anchorsIn(context, context.flags.ledger, trust, node);
-    const report = await reading(folder, () => verifyAudit(folder, node, trust, anchors));
+    const { ledger: file, earlierLedger, replaced } = context.flags;
+    const ledger = await anchorsIn(context, "--ledger", file, trust, node);
+    const earlier = await anchorsIn(context, "--earlier-ledger", earlierLedger, trust, node);
+    const laterKeys = (ledger ?? earlier) && [ledger, earlier].flatMap((each) => each?.keys ?? []);
+    const anchors = ledger && [...ledger.anchors, ...(replaced ? [] : ledger.retired)];
+    const report = await reading(folder, () => verifyAudit(folder, node, { ...trust, laterKeys }, anchors));
     context.print(report, () => reportText(report, anchors !== undefined));
     if (!report.valid) throw new CliError("not_proven", `the audit log in ${folder} is not valid.`);
   },
@@ -133,9 +138,16 @@ function readTrust(flags: FlagValues<typeof verifyFlags>, environment: Environme
   };
 }
 
-function anchorsIn(context: CliContext, file: string, { genesis }: Trust, node: string): Promise<Head[]> {
-  if (genesis === undefined) throw new CliError("usage", "--ledger needs --genesis.");
-  return reading(file, () => readAnchors(openInput(context, file, "--ledger"), genesis, node));
+async function anchorsIn(
+  context: CliContext,
+  flag: string,
+  file: string | undefined,
+  { genesis }: Trust,
+  node: string,
+): Promise<Anchored | undefined> {
+  if (file === undefined) return undefined;
+  if (genesis === undefined) throw new CliError("usage", `${flag} needs --genesis.`);
+  return reading(file, () => readAnchors(openInput(context, file, flag), genesis, node));
 }
 
 function reportText({ valid, node, first, last, anchored, findings }: AuditReport, hasLedger: boolean): string {

@@ -14,7 +14,7 @@ import { validatorWarning } from "./cluster/validator-warning.ts";
 import { clientCommand } from "../support/definition/client-command.ts";
 
 const LEDGER_COST =
-  "A validator of the ledger never signs again, so the command warns and says what the ledger still tolerates.";
+  "If the node is a validator of the ledger, the command says what the ledger still tolerates, and how to repair it.";
 
 const clusterAddCommand = clientCommand({
   brief: "Add a node to the cluster",
@@ -54,7 +54,7 @@ const clusterRemoveCommand = clientCommand({
   args: [{ brief: "Node to remove", placeholder: "NODE" }],
   async run(context, node) {
     const target = await chooseNode(context.target(), node);
-    const warning = await validatorWarning(target, node);
+    const warning = await validatorWarning(target, node, "remove");
     const removed = await submitChange(target, "cluster.remove", { node_id: node });
     context.process.stderr.write(warning);
     context.print(removed, plain`${removed.node_id} was removed\n`);
@@ -79,7 +79,7 @@ const clusterReplaceCommand = clientCommand({
   },
   async run(context, node) {
     const target = await chooseNode(context.target(), node);
-    const warning = await validatorWarning(target, node);
+    const warning = await validatorWarning(target, node, "replace");
     const replaced = await submitChange(target, "cluster.add", {
       node_id: node,
       replace: true,

@@ -26,8 +26,7 @@ export const initCommand = command({
   details: [
     "Every node needs genesis.json and access.json, and only its own NODE.secrets.json and NODE.tls.pem. " +
       "Clients need ca.pem. Keep ca.key, admin.token and operator.secrets.json off the nodes.",
-    "The nodes become the ledger's validators, which cannot change later. Four tolerate one Byzantine node, and " +
-      "seven tolerate two.",
+    "The nodes become the ledger's first validators. Four tolerate one Byzantine node, and " + "seven tolerate two.",
   ],
   json: "{cluster_id, genesis, ca, ca_key, access, admin_token, nodes: [{node, secrets, tls}]}",
   exitCodes: "0 success, 78 keys already exist or DIR cannot be written",
@@ -59,7 +58,7 @@ function readOwnGenesis(directory: string, nodes: readonly string[]): LedgerGene
   const genesis = readGenesis(join(directory, GENESIS_FILE));
   if (genesis.nodes.join() === nodes.join()) return genesis;
   throw new StartError(
-    `The keys in ${directory} belong to ${genesis.nodes.join(", ")}: a ledger's validators cannot change, so choose another directory.`,
+    `The keys in ${directory} belong to ${genesis.nodes.join(", ")}: choose another directory, or change the validators with "mufakat ledger add".`,
   );
 }
 

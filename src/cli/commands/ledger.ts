@@ -12,6 +12,7 @@ import { limits } from "../../kernel/limits.ts";
 import { readGenesis } from "../../server/ledger/genesis.ts";
 import { NotProvenError, type Proven, TextVerifier } from "../../server/ledger/verify-text.ts";
 import { isPresent, readFault, STANDARD_STREAM } from "../../text/read-file.ts";
+import { validatorRoutes } from "./ledger/validators.ts";
 import { CliError } from "../support/cli-error.ts";
 import { fieldFlag, fieldParser, numberFlag, switchFlag, textFlag } from "../support/definition/flags.ts";
 import { jsonOf, openInput } from "../support/streams/input.ts";
@@ -142,11 +143,15 @@ const ledgerStatusCommand = clientCommand({
   json: "the reply of GET /pbft/status",
   async run(context) {
     const status = await context.call("ledger.status", {});
-    context.print(status, () => statusText(status));
+    // Earlier releases have only the first set, and no operation that tells.
+    const set = context.json
+      ? undefined
+      : await context.call("ledger.validators", {}, { retryMs: 0 }).catch(() => undefined);
+    context.print(status, () => statusText(status, set?.changes?.at(-1)?.sequence, set?.validator_set));
   },
 });
 
-function statusText(status: Output<"ledger.status">): string {
+function statusText(status: Output<"ledger.status">, since: number | undefined, set: number | undefined): string {
   const { validators, byzantine_nodes: liars, suspicions } = status;
   const doubts = Object.entries(suspicions).map(([node, reasons]) => {
     return `${node} (${Object.entries(reasons)
@@ -157,6 +162,7 @@ function statusText(status: Output<"ledger.status">): string {
     `entries     ${status.sequence} in ${status.batch} batches, according to ${status.node_id}`,
     `primary     ${status.primary} in view ${status.view}${status.changing_view ? ", view change in progress" : ""}`,
     `validators  ${validators.join(", ")}: ${status.reachable} reached, ${status.quorum_size} needed`,
+    ...(since === undefined ? [] : [`            set ${set}, since entry ${since}`]),
     `tolerates   ${status.f} Byzantine, ${status.tolerated_silent} unresponsive`,
     `faulty      ${liars.length === 0 ? "none proven" : `${liars.join(", ")}: see "mufakat ledger evidence"`}`,
     `suspected   ${doubts.length === 0 ? "none" : doubts.join("; ")}`,
@@ -224,7 +230,7 @@ function sentence(proven: Proven): string {
   switch (proven.type) {
     case "entry": {
       const { sequence, commit } = proven.proof;
-      return `valid: entry ${sequence}, submitted through ${proven.node}, signed by ${proven.signers.join(", ")} in view ${commit.view}`;
+      return `valid: entry ${sequence}, submitted through ${proven.node}, signed by ${proven.signers.join(", ")} in view ${commit.view}${setText(proven)}`;
     }
     case "evidence":
       return proven.liars.length === 0
@@ -235,6 +241,11 @@ function sentence(proven: Proven): string {
     default:
       return unreachable(proven);
   }
+}
+
+function setText({ proof: { changes = [], commit } }: Proven & { readonly type: "entry" }): string {
+  const earlier = changes.filter((change) => change.commit.batch < commit.batch).length;
+  return earlier === 0 ? "" : ` of validator set ${earlier + 1}`;
 }
 
 function shown(proven: Proven): object {
@@ -252,6 +263,7 @@ export const ledgerRoutes = buildRouteMap({
     verify: verifyCommand,
     status: ledgerStatusCommand,
     evidence: evidenceCommand,
+    ...validatorRoutes,
   },
-  docs: { brief: "Append to the ledger, read it and verify proofs" },
+  docs: { brief: "Append to the ledger, verify proofs and change validators" },
 });

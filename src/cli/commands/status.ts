@@ -8,6 +8,7 @@ import { usesColour } from "../context.ts";
 import { exitCode } from "../support/exit-code.ts";
 import { jsonText, plain, printable } from "../support/streams/output.ts";
 import { backupText } from "./status/backup.ts";
+import { validatorsText } from "./status/ledger.ts";
 import { featureLevelOf, modesText, type NodeModes } from "./status/modes.ts";
 import { type OutsideReport, type TlsReport, tlsText } from "./status/tls.ts";
 import { clientCommand } from "../support/definition/client-command.ts";
@@ -49,7 +50,7 @@ export const statusCommand = clientCommand({
     "Gets the members from one node, then queries each. If a member's client address is not known yet, tries " +
       "its peer port minus 1000. A learner does not vote yet; a leaving node's removal is not yet committed; a " +
       "stopped node serves nothing. Below the table it shows why a node has stopped or is unreachable, the " +
-      "feature level, the modes of TLS and tokens, the certificates, and the last backup.",
+      "feature level, the ledger's validators, the modes of TLS and tokens, the certificates, and the last backup.",
   ],
   json:
     "{cluster_name, cluster_id, leader, feature_level, last_backup_at_ms, shards, nodes: [{node_id, address, peer_address, membership, " +
@@ -63,12 +64,16 @@ export const statusCommand = clientCommand({
     const answers = await Promise.all(asked.members.map((member) => queryMember(member, asked, first)));
     const nodes = answers.map(({ row: each }) => each);
     const shards = shardsOf(answers.map(({ status }) => status));
+    const answering = asked.members.flatMap((member, at) =>
+      answers[at]?.status === undefined ? [] : (memberTarget(first, asked, member) ?? []),
+    );
     const colour = usesColour(context.process.stdout, context.environment);
     context.process.stdout.write(
       context.json
         ? statusJson(asked, leader, nodes, shards)
         : statusText(asked, leader, nodes, colour) +
             modesText(nodes) +
+            (await validatorsText(answering)) +
             tlsText(nodes, Date.now()) +
             backupText(asked.last_backup_at_ms, Date.now()) +
             shards.map(shardText).join(""),

@@ -303,6 +303,54 @@ export interface LedgerOperations {
       notices: readonly string[];
     };
   };
+  /** Get the present validators, with the proofs of the changes since the genesis. */
+  "ledger.validators": {
+    input: Record<string, never>;
+    output: {
+      cluster_id: string;
+      validator_set: number;
+      validators: readonly { node: string; public_key: string }[];
+      changes?: readonly {
+        sequence: number;
+        node: string;
+        bundle: number;
+        client?: string;
+        public_key?: string;
+        signature?: string;
+        timestamp: number;
+        operation: { text: string } | { hex: string };
+        result: { text: string } | { hex: string };
+        time_ms: number;
+        in_bundle: { index: number; size: number; path: readonly string[] };
+        in_batch: { index: number; size: number; path: readonly string[] };
+        in_results: { index: number; size: number; path: readonly string[] };
+        in_history: { index: number; size: number; path: readonly string[] };
+        commit: {
+          view: number;
+          batch: number;
+          digest: string;
+          signatures: readonly { node: string; signature: string }[];
+        };
+        executed: {
+          batch: number;
+          digest: string;
+          result_root: string;
+          chain_hash: string;
+          signatures: readonly { node: string; signature: string }[];
+        };
+      }[];
+    };
+  };
+  /** Replace the validators by a set that the operator's key has signed. */
+  "ledger.changeValidators": {
+    input: {
+      replaces_validator_set: number;
+      validators: readonly { node: string; public_key: string }[];
+      timestamp: number;
+      signature: string;
+    };
+    output: { status: "changed"; validator_set: number; sequence: number };
+  };
   /** List independently verifiable evidence against faulty validators. */
   "ledger.evidence": {
     input: Record<string, never>;
@@ -387,6 +435,8 @@ export const ledgerRoutes: Record<keyof LedgerOperations, Route> = {
   "ledger.batches": { method: "GET", path: "/pbft/batches", isRead: true },
   "ledger.proof": { method: "GET", path: "/pbft/proof/{sequence}", isRead: true },
   "ledger.status": { method: "GET", path: "/pbft/status", isRead: true },
+  "ledger.validators": { method: "GET", path: "/pbft/validators", isRead: true },
+  "ledger.changeValidators": { method: "POST", path: "/pbft/validators" },
   "ledger.evidence": { method: "GET", path: "/pbft/evidence", isRead: true },
   "ledger.misbehave": { method: "POST", path: "/pbft/simulate-byzantine" },
 };

@@ -3,11 +3,12 @@
  * is its validator key, so no other client or node can forge one.
  */
 import { z } from "zod";
-import { Ed25519Checker, ed25519Signer } from "../../io/crypto/ed25519.ts";
+import { ed25519Signer } from "../../io/crypto/ed25519.ts";
+import { keyOf, setOfBatch } from "../../ledger/validator-sets.ts";
 import { requestBytes } from "../../pbft/statement.ts";
-import type { LedgerGenesis, LedgerIdentity } from "../ledger/genesis.ts";
+import type { LedgerGenesis } from "../ledger/genesis.ts";
 import type { LedgerService } from "../ledger/ledger-service.ts";
-import { NotProvenError, TextVerifier } from "../ledger/verify-text.ts";
+import { type LogSource, NotProvenError, TextVerifier } from "../ledger/verify-text.ts";
 import type { Logger } from "../running-node.ts";
 import { Head } from "./line.ts";
 
@@ -22,7 +23,6 @@ export class Anchors {
 
   constructor(
     private readonly ledger: LedgerService,
-    private readonly identity: LedgerIdentity,
     private readonly log: Logger,
   ) {}
 
@@ -44,12 +44,14 @@ export class Anchors {
   }
 
   private async submit(head: Head): Promise<void> {
-    const { genesis, keys } = this.identity;
     await this.ledger.started();
-    if (this.ledger.host.replica.isSilent) return;
+    const { keys } = this.ledger;
+    if (keys === undefined || this.ledger.host.replica.isSilent) return;
     const operation = new TextEncoder().encode(JSON.stringify({ audit: head }));
     const timestamp = this.ledger.host.nextTimestamp();
-    const signature = ed25519Signer(keys)(requestBytes(genesis.clusterId, timestamp, operation));
+    const signature = ed25519Signer(keys)(
+      requestBytes(this.ledger.host.settings.realm.clusterId, timestamp, operation),
+    );
     await this.ledger.submit({
       operation,
       timestamp,
@@ -58,28 +60,42 @@ export class Anchors {
   }
 }
 
-/** Verifies the output of `mufakat ledger export`, and returns one node's anchors. @throws {NotProvenError} */
+/** What a ledger knows about one node's audit log. */
+export interface Anchored {
+  /** Every key that the node has had, in hexadecimal. */
+  readonly keys: readonly string[];
+  /** The anchors under its newest key, and those under earlier ones. */
+  readonly anchors: readonly Head[];
+  readonly retired: readonly Head[];
+}
+
+/** Verifies the output of `mufakat ledger export`, and returns one node's part of it. @throws {NotProvenError} */
 export async function readAnchors(
   chunks: AsyncIterable<Uint8Array | string>,
   genesis: LedgerGenesis,
   node: string,
-): Promise<Head[]> {
-  const key = genesis.keys[genesis.nodes.indexOf(node)];
-  const { isSigned } = new Ed25519Checker();
-  const anchors: Head[] = [];
-  const proven = await new TextVerifier(genesis).verify(chunks, ({ bundles }) => {
-    for (const { public_key: signer, signature = "", timestamp, operation } of bundles.flatMap(
-      ({ requests }) => requests,
-    )) {
-      if (key === undefined || signer?.toLowerCase() !== key.toHex()) continue;
-      const bytes = "text" in operation ? Buffer.from(operation.text) : Buffer.from(operation.hex, "hex");
-      if (!isSigned(key, requestBytes(genesis.clusterId, timestamp, bytes), Uint8Array.fromHex(signature))) continue;
-      const anchor = decodeAnchor(bytes.toString());
-      if (anchor !== undefined) anchors.push(anchor);
+): Promise<Anchored> {
+  const found: { readonly key: string; readonly head: Head }[] = [];
+  let source: LogSource | undefined;
+  const proven = await new TextVerifier(genesis, true).verify(chunks, ({ batch, bundles }, from) => {
+    source = from;
+    // Only the key of the time counts, so that a retired one cannot discredit the log.
+    const set = setOfBatch(from.sets, batch);
+    const key = set && keyOf(set, node)?.toHex();
+    // The verifier has checked each client's signature.
+    for (const { public_key: signer, signature, operation } of bundles.flatMap(({ requests }) => requests)) {
+      if (key === undefined || signer !== key || signature === undefined) continue;
+      const head = decodeAnchor("text" in operation ? operation.text : Buffer.from(operation.hex, "hex").toString());
+      if (head !== undefined) found.push({ key, head });
     }
   });
-  if (proven.type !== "log") throw new NotProvenError('this is not the output of "mufakat ledger export".');
-  return anchors;
+  if (proven.type !== "log" || source === undefined) {
+    throw new NotProvenError('this is not the output of "mufakat ledger export".');
+  }
+  const keys = [...new Set(source.sets.flatMap((set) => keyOf(set, node)?.toHex() ?? []))];
+  const newest = source.genesis === genesis ? keys.at(-1) : undefined;
+  const anchors = found.filter(({ key }) => key === newest).map(({ head }) => head);
+  return { keys, anchors, retired: found.filter(({ key }) => key !== newest).map(({ head }) => head) };
 }
 
 function decodeAnchor(text: string): Head | undefined {

@@ -5,6 +5,7 @@ import type { AccessObserver, AdministrativeAct, Denial } from "../access/observ
 import type { Logger } from "../running-node.ts";
 import { actEvent, DenialSums } from "./events.ts";
 import { UNWRITTEN_MARK } from "./files.ts";
+import type { AuditSigner } from "./keys.ts";
 import type { AuditEvent, Head } from "./line.ts";
 import { AuditWriter, type WriterOptions } from "./writer.ts";
 
@@ -69,6 +70,10 @@ export class AuditLog implements AccessObserver {
   denied(denial: Denial): void {
     this.followMinute();
     this.denials.add(denial);
+  }
+
+  useSigner(signer: AuditSigner): void {
+    if (this.writer.useSigner(signer)) this.flush();
   }
 
   tick(): void {

@@ -1,10 +1,11 @@
 /** The keys that sign an audit log, and the files outside the data directory that vouch for them. */
 import { createPrivateKey, sign, verify, X509Certificate } from "node:crypto";
 import { certifiedNode, issuerAmong } from "../../io/crypto/certificates.ts";
-import { Ed25519Checker, ed25519Signer } from "../../io/crypto/ed25519.ts";
+import { Ed25519Checker, type Ed25519KeyPair, ed25519Signer } from "../../io/crypto/ed25519.ts";
 import { StartError } from "../../kernel/start-error.ts";
+import { keyOf } from "../../ledger/validator-sets.ts";
 import type { NodeConfiguration } from "../configuration.ts";
-import type { LedgerGenesis } from "../ledger/genesis.ts";
+import { type LedgerGenesis, predecessorsOf } from "../ledger/genesis.ts";
 import type { Logger } from "../running-node.ts";
 import { readNodeCertificate } from "../tls/node-certificate.ts";
 import { type AuditKey, type AuditLine, signedBytes } from "./line.ts";
@@ -16,19 +17,23 @@ export interface AuditSigner {
 
 export interface Trust {
   readonly genesis?: LedgerGenesis | undefined;
+  /** The node's keys from changes of validators, in hexadecimal. */
+  readonly laterKeys?: readonly string[] | undefined;
   readonly authorities?: readonly X509Certificate[] | undefined;
 }
 
 export type SignatureCheck = (text: string, line: AuditLine) => boolean;
+
+export function ledgerSigner(keys: Ed25519KeyPair): AuditSigner {
+  return { key: { type: "ledger", value: keys.publicKey.toHex() }, sign: ed25519Signer(keys) };
+}
 
 /** Prefers the ledger key, so that the genesis file verifies both the log and its anchors. */
 export function signerOf(
   { nodeId, ledger, security }: Pick<NodeConfiguration, "nodeId" | "ledger" | "security">,
   log: Logger,
 ): AuditSigner {
-  if (ledger !== undefined) {
-    return { key: { type: "ledger", value: ledger.keys.publicKey.toHex() }, sign: ed25519Signer(ledger.keys) };
-  }
+  if (ledger !== undefined) return ledgerSigner(ledger.keys);
   try {
     if (security?.tlsFile === undefined) throw new StartError("Give the node a key with --tls or --secrets.");
     const { certificate, pem } = readNodeCertificate(security.tlsFile, nodeId);
@@ -61,12 +66,18 @@ export function signatureCheck({ type, value }: AuditKey): SignatureCheck {
 }
 
 /** Says why the key cannot be attributed to the node. An expired certificate still vouches for its old lines. */
-export function distrust({ type, value }: AuditKey, node: string, { genesis, authorities }: Trust): string | undefined {
+export function distrust(
+  { type, value }: AuditKey,
+  node: string,
+  { genesis, laterKeys, authorities }: Trust,
+): string | undefined {
   if (type === "none") return "unsigned: the node had no key, or the signatures were removed";
   if (type === "ledger") {
     if (genesis === undefined) return "signed with a ledger key: pass --genesis to check it";
-    const isListed = genesis.keys[genesis.nodes.indexOf(node)]?.toHex() === value;
-    return isListed ? undefined : `signed with a key that the genesis file does not list for ${node}`;
+    const lineage = [genesis, ...predecessorsOf(genesis).map((earlier) => earlier.genesis)];
+    if (lineage.some((each) => keyOf(each, node)?.toHex() === value) || laterKeys?.includes(value)) return undefined;
+    const others = laterKeys === undefined ? ": pass --ledger if its key was rotated or added" : ", nor the ledger";
+    return `signed with a key that the genesis file does not list for ${node}${others}`;
   }
   if (authorities === undefined) return "signed with a certificate: pass --ca to check it";
   const certificate = parseCertificate(value);

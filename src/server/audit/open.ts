@@ -7,7 +7,7 @@ import type { Logger } from "../running-node.ts";
 import { Anchors } from "./anchors.ts";
 import { AuditLog } from "./audit-log.ts";
 import { AUDIT_FOLDER } from "./files.ts";
-import { signerOf } from "./keys.ts";
+import { ledgerSigner, signerOf } from "./keys.ts";
 import type { Subsystem } from "../subsystem.ts";
 import type { Figure } from "../telemetry/exposition.ts";
 
@@ -21,14 +21,17 @@ export function openAudit(
   ledger: LedgerService | undefined,
   log: Logger,
 ): Subsystem {
-  const { nodeId, dataDirectory, ledger: identity } = configuration;
+  const { nodeId, dataDirectory } = configuration;
   const options = { folder: join(dataDirectory, AUDIT_FOLDER), nodeId, signer: signerOf(configuration, log) };
   const audit = new AuditLog(options, log, () => systemClock.wallMs());
-  const anchors = ledger && identity && new Anchors(ledger, identity, log);
+  const anchors = ledger && new Anchors(ledger, log);
   // An anchor is signed with the validator's key (rule P5).
   const isAnchoring = (): boolean => ledger?.host.replica.isSilent === false;
   access.observer = audit;
   const timer = setInterval(() => {
+    // A rotation changes the key while the node runs.
+    const keys = ledger?.keys;
+    if (keys !== undefined) audit.useSigner(ledgerSigner(keys));
     audit.tick();
     if (isAnchoring()) void anchors?.follow(audit.head);
   }, TICK_MS);

@@ -37,15 +37,25 @@ export class AuditWriter {
   private needsStart = true;
   private tornBytes = 0;
   private damagedFile: number | undefined;
+  private signer: AuditSigner;
 
   constructor(
     private readonly options: WriterOptions,
     private readonly onDamage: (path: string) => void,
-  ) {}
+  ) {
+    this.signer = options.signer;
+  }
+
+  /** The next append begins with a start line that names the key. @returns false if the key is not new */
+  useSigner(signer: AuditSigner): boolean {
+    if (signer.key.value === this.signer.key.value) return false;
+    [this.signer, this.needsStart] = [signer, true];
+    return true;
+  }
 
   /** Makes all events durable, or none. @throws a system error, after which the call can be repeated */
   append(events: readonly AuditEvent[], time: string): void {
-    const { folder, nodeId: node, signer, bounds = limits } = this.options;
+    const { folder, nodeId: node, bounds = limits } = this.options;
     if (mkdirSync(folder, { recursive: true, mode: 0o700 }) !== undefined) syncDirectory(dirname(folder));
     if (this.file === 0) this.resume();
     if (!this.isAsLeft()) this.leaveDamaged();
@@ -53,7 +63,7 @@ export class AuditWriter {
     const { file, needsStart, tornBytes, damagedFile } = this;
     const oldest = Math.max(1, file - bounds.maxAuditFiles + 1);
     const own: AuditEvent[] = [];
-    if (needsStart) own.push({ time, type: "start", format: 1, node, file, oldest_file: oldest, key: signer.key });
+    if (needsStart) own.push({ time, type: "start", format: 1, node, file, oldest_file: oldest, key: this.signer.key });
     if (tornBytes > 0) own.push({ time, type: "torn", bytes: tornBytes });
     if (damagedFile !== undefined) own.push({ time, type: "damage", file: damagedFile });
     this.write([...own, ...events]);
@@ -75,7 +85,7 @@ export class AuditWriter {
     let { head } = this;
     let text = "";
     for (const event of events) {
-      const line = encodeLine(head, event, this.options.signer.sign);
+      const line = encodeLine(head, event, this.signer.sign);
       head = { seq: head.seq + 1, hash: hashLine(line) };
       text += `${line}\n`;
     }

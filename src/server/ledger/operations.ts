@@ -10,7 +10,7 @@ import {
   simulateByzantine,
   submitEntry,
 } from "../../api/ledger/operations.ts";
-import type { OperationOutput } from "../../api/operation.ts";
+import type { OperationInput, OperationOutput } from "../../api/operation.ts";
 import { messageOf } from "../../client/errors.ts";
 import { limits } from "../../kernel/limits.ts";
 import type { EntryProof } from "../../ledger/proof.ts";
@@ -21,6 +21,7 @@ import { SubmitForwarder } from "./forward-submit.ts";
 import type { LedgerService } from "./ledger-service.ts";
 import { statusOf } from "./status.ts";
 import { clientText } from "./texts.ts";
+import { changesText, type SubmitOrForward, validatorOperations } from "./validator-operations.ts";
 import { askMember } from "../cluster/member-requests.ts";
 import type { Register } from "../dispatch/handler.ts";
 import { asStep } from "../telemetry/tracing/trace.ts";
@@ -44,29 +45,14 @@ export interface LedgerParts {
 
 export function ledgerOperations(register: Register, parts: LedgerParts): void {
   const { group, ledger, dial = dialPlainly } = parts;
-  const forwarder = new SubmitForwarder(dial);
   const served = (): LedgerService => {
     if (ledger === undefined) throw new ApiError("no_ledger");
     return ledger;
   };
 
-  register(submitEntry, async (input, { requester }) => {
-    const { operation, client, timestamp, public_key: key, signature } = input;
-    await ledger?.started();
-    const other = otherValidator(parts);
-    if (other !== undefined) return forwarder.submit(other, input, requester?.token);
-    const service = served();
-    const bytes = operation.bytes.slice();
-    if (!isObject(bytes)) throw new ApiError("bad_request", { message: "The body is not a JSON object." });
-    if (bytes.length > limits.maxLedgerOperationBytes) {
-      throw new ApiError("too_large", { details: { max_bytes: limits.maxLedgerOperationBytes } });
-    }
-    const proof = await asStep(
-      "pbft.commit",
-      service.submit({ operation: bytes, client: clientOf(client, key, signature), timestamp }),
-    );
-    return { status: "executed" as const, ...certified(service, proof) };
-  });
+  const submit = submitOrForward(parts, new SubmitForwarder(dial));
+  validatorOperations(register, served, submit);
+  register(submitEntry, (input, { requester }) => submit(input, requester?.token, () => append(served(), input)));
 
   register(readEntry, async ({ sequence }) => {
     const service = served();
@@ -89,14 +75,16 @@ export function ledgerOperations(register: Register, parts: LedgerParts): void {
 
   register(listEvidence, async () => {
     const { host, texts } = served();
-    const evidence = [...host.replica.evidence.values()].map((each) => texts.evidence(each));
-    return { cluster_id: host.settings.realm.clusterId, evidence };
+    const { clusterId, validatorSet } = host.settings.realm;
+    const evidence = [...host.replica.evidence.values()].map((each) => texts.evidence(each, validatorSet));
+    const isOfFirstSet = evidence.every((each) => each.validator_set === undefined);
+    return { cluster_id: clusterId, evidence, ...(!isOfFirstSet && changesText(served())) };
   });
 
   register(simulateByzantine, async ({ behavior_type: wanted, node_id: liar }, { requester }) => {
     const { host, adversaries } = served();
     if (adversaries === undefined) throw new ApiError("chaos_disabled");
-    if (liar !== undefined && liar !== host.settings.validators[host.settings.self]) {
+    if (liar !== undefined && liar !== host.settings.node) {
       return forwardMisbehavior(group, dial, liar, wanted, requester?.token);
     }
     const name = ALIASES[wanted] ?? wanted;
@@ -106,13 +94,41 @@ export function ledgerOperations(register: Register, parts: LedgerParts): void {
       throw new ApiError("bad_request", { message: `behavior_type: must be one of ${known}` });
     }
     host.misbehave(make);
-    const node = host.settings.validators[host.settings.self] ?? "";
     return {
       status: make === undefined ? ("honest" as const) : ("simulated" as const),
-      node_id: node,
+      node_id: host.settings.node,
       behavior_type: wanted,
     };
   });
+}
+
+function submitOrForward(parts: LedgerParts, forwarder: SubmitForwarder): SubmitOrForward {
+  return async (input, token, own) => {
+    await parts.ledger?.started();
+    let other = otherValidator(parts);
+    try {
+      if (other === undefined) return await own();
+    } catch (error) {
+      // A change of validators took this node's key while the request waited, so it had no effect.
+      other = error instanceof ApiError && error.code === "cannot_sign" ? otherValidator(parts) : undefined;
+      if (other === undefined) throw error;
+    }
+    return forwarder.submit(other, input, token);
+  };
+}
+
+async function append(service: LedgerService, input: OperationInput<typeof submitEntry>) {
+  const { operation, client, timestamp, public_key: key, signature } = input;
+  const bytes = operation.bytes.slice();
+  if (!isObject(bytes)) throw new ApiError("bad_request", { message: "The body is not a JSON object." });
+  if (bytes.length > limits.maxLedgerOperationBytes) {
+    throw new ApiError("too_large", { details: { max_bytes: limits.maxLedgerOperationBytes } });
+  }
+  const proof = await asStep(
+    "pbft.commit",
+    service.submit({ operation: bytes, client: clientOf(client, key, signature), timestamp }),
+  );
+  return { status: "executed" as const, ...certified(service, proof) };
 }
 
 /**
@@ -198,7 +214,7 @@ function entriesFrom({ host, texts }: LedgerService, from: number, limit: number
       const bundle = body.bundles[place];
       const request = bundle?.requests[at];
       if (bundle === undefined || request === undefined || entries.length >= limit) break;
-      const about = { sequence, batch, node: texts.nameOf(bundle.replica), time_ms: body.header.timeMs };
+      const about = { sequence, batch, node: texts.nameOf(bundle.replica, batch), time_ms: body.header.timeMs };
       entries.push({ ...about, ...clientText(request), operation: shown(request.operation), result: shown(result) });
       next = sequence + 1;
     }

@@ -119,7 +119,11 @@ function anchors(): Subject {
     samples: [exported(anchor)],
     async run(input) {
       try {
-        assertSame(await readAnchors(streamOf(input), genesis, "node1"), [anchor], "a changed anchor verified");
+        assertSame(
+          (await readAnchors(streamOf(input), genesis, "node1")).anchors,
+          [anchor],
+          "a changed anchor verified",
+        );
         return true;
       } catch (error) {
         if (error instanceof NotProvenError) return false;

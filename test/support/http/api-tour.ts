@@ -123,6 +123,7 @@ const stops: readonly (readonly [string, (earlier: Outputs) => Example["input"]]
   ["ledger.batches", () => ({ from: 1, limit: 1 })],
   ["ledger.proof", () => ({ sequence: 1 })],
   ["ledger.status", () => ({})],
+  ["ledger.validators", () => ({})],
   ["ledger.evidence", () => ({})],
   ["ledger.misbehave", () => ({ behavior_type: "none" })],
   ["cluster.status", () => ({})],
@@ -156,8 +157,17 @@ export async function tourOf(url: string, document: ApiDocument, token?: string)
   return { ...seen, ...fixedExamples };
 }
 
-/** Fixed examples for operations that succeed only after disks are lost. */
+/** Fixed examples for operations that succeed only after disks are lost, or with the operator's key. */
 const fixedExamples: Outputs = {
+  "ledger.changeValidators": {
+    input: {
+      replaces_validator_set: 1,
+      validators: [1, 2, 3].map((node) => ({ node: `node${node}`, public_key: `${node}e`.repeat(32) })),
+      timestamp: 1,
+      signature: "5a".repeat(64),
+    },
+    output: { status: "changed", validator_set: 2, sequence: 2 },
+  },
   "cluster.recoverShard": {
     input: { shard: 4, accept_loss: true },
     output: { status: "recovered", shard: 4, node_id: "node1" },

@@ -118,18 +118,20 @@ describe.each(["replace", "remove"])("cluster %s", (command) => {
   };
 
   test.each<[string, object, string]>([
-    ["node3", {}, "now tolerates no more failures.\n"],
-    ["node3", seven, "now tolerates 1 more failure.\n"],
-    ["node3", without("node3"), "now tolerates no more failures.\n"],
+    ["node3", {}, "now tolerates no more failures."],
+    ["node3", seven, "now tolerates 1 more failure."],
+    ["node3", without("node3"), "now tolerates no more failures."],
     ["node3", without("node2"), "is left without a quorum"],
     ["node3", { reachable: 3 }, "no quorum until more validators are back: it needs 3, and reaches 2."],
-    ["node4", { reachable: 3 }, "now tolerates no more failures.\n"],
+    ["node4", { reachable: 3 }, "now tolerates no more failures."],
   ])("warns that the validator %s never signs again, given %j", async (id, changes, outlook) => {
     const url = node("node1", { ledger: { ...healthy, ...changes } });
     const { code, stdout, stderr } = await cli(["cluster", command, id, "--json", "--url", url]);
     expect([code, JSON.parse(stdout)]).toEqual([0, { node_id: "node3", replica: 5 }]);
     expect(stderr).toStartWith(`warning: ${id} is a validator of the ledger and will never sign again`);
     expect(stderr).toContain(outlook);
+    const step = outlook.includes("left without") ? "continue" : `${command === "replace" ? "rotate" : "remove"} ${id}`;
+    expect(stderr).toEndWith(`"mufakat ledger ${step}".\n`);
   });
 
   test("does not warn of another node, without the ledger's status, or if nothing changed", async () => {

@@ -11,7 +11,11 @@ const BRIEFLY = { attemptMs: 4_000, retryMs: 0, timeoutMs: 8_000 };
  *
  * @returns a line for standard error, or nothing if the node is no validator or the ledger's status is unavailable
  */
-export async function validatorWarning({ url, ...credentials }: NodeTarget, node: string): Promise<string> {
+export async function validatorWarning(
+  { url, ...credentials }: NodeTarget,
+  node: string,
+  change: "replace" | "remove",
+): Promise<string> {
   // Only validators know the ledger, so the client may have to ask other members.
   const client = clusterClient({ urls: [url], ...credentials });
   try {
@@ -19,7 +23,7 @@ export async function validatorWarning({ url, ...credentials }: NodeTarget, node
     if (!ledger.validators.includes(node)) return "";
     const { members } = await client.call("cluster.status", { consistency: "local" }, BRIEFLY);
     const isConnected = members.some(({ node_id: id, connected }) => id === node && connected);
-    return plain`warning: ${node} is a validator of the ledger and will never sign again: its key cannot be replaced yet. ${outlook(ledger, node, isConnected)}\n`;
+    return plain`warning: ${node} is a validator of the ledger and will never sign again with its key. ${outlook(ledger, node, isConnected, change)}\n`;
   } catch {
     // The change matters more than its warning.
     return "";
@@ -28,7 +32,12 @@ export async function validatorWarning({ url, ...credentials }: NodeTarget, node
   }
 }
 
-function outlook(ledger: Output<"ledger.status">, node: string, isConnected: boolean): string {
+function outlook(
+  ledger: Output<"ledger.status">,
+  node: string,
+  isConnected: boolean,
+  change: "replace" | "remove",
+): string {
   const { validators, notices, quorum_size: quorum } = ledger;
   const signs = (id: string): boolean =>
     !ledger.byzantine_nodes.includes(id) &&
@@ -39,9 +48,13 @@ function outlook(ledger: Output<"ledger.status">, node: string, isConnected: boo
   const signers = validators.filter((id) => id !== node && signs(id)).length;
   const spare = Math.min(ledger.tolerated_silent - lost, signers - quorum);
   if (spare < 0)
-    return `The ledger is left without a quorum: it needs ${quorum} validators that sign, and accepts no more entries.`;
+    return `The ledger is left without a quorum: it needs ${quorum} validators that sign, and accepts no more entries until "mufakat ledger continue".`;
   const reachable = ledger.reachable - (isConnected ? lost : 0);
   const tolerates = `The ledger now tolerates ${spare === 0 ? "no" : spare} more ${spare === 1 ? "failure" : "failures"}.`;
-  if (reachable >= quorum) return tolerates;
-  return `${tolerates} It has no quorum until more validators are back: it needs ${quorum}, and reaches ${reachable}.`;
+  const step =
+    change === "replace"
+      ? `Once ${node} runs again, give it a new key with "mufakat ledger rotate ${node}".`
+      : `Take it out of the validators with "mufakat ledger remove ${node}".`;
+  if (reachable >= quorum) return `${tolerates} ${step}`;
+  return `${tolerates} It has no quorum until more validators are back: it needs ${quorum}, and reaches ${reachable}. ${step}`;
 }

@@ -109,7 +109,7 @@ export function nodeStarts(data: ReadonlyMap<string, SurveyedData | undefined>):
 
 /**
  * Adds the ledger flags to each validator's command line. The first start generates the keys in the data directory.
- * Nodes added later have no key and are not validators.
+ * A node without a key file is no validator: it came later, or `ledger remove` has retired its key.
  *
  * @throws {StartError}
  */
@@ -118,10 +118,13 @@ export function withLedger(plan: ClusterPlan, cluster: string): ClusterPlan {
   const path = join(dataDirectory, GENESIS_FILE);
   const addresses = nodes.map(({ id, peerPort }) => [id, { host: "127.0.0.1", port: peerPort }] as const);
   const genesis = existsSync(path) ? readGenesis(path) : writeGenesis(dataDirectory, cluster, new Map(addresses));
+  const withKeys = nodes.map(({ id }) => id).filter((id) => existsSync(join(dataDirectory, secretsFile(id))));
+  // Without any key, the founders report their missing files.
+  const validators = withKeys.length > 0 ? withKeys : genesis.nodes;
   return {
     ...plan,
     nodes: nodes.map((node) => {
-      if (!genesis.nodes.includes(node.id)) return node;
+      if (!validators.includes(node.id)) return node;
       const ledger = ["--genesis", path, "--secrets", join(dataDirectory, secretsFile(node.id))];
       return { ...node, inputs: [...node.inputs, ...ledger] };
     }),

@@ -228,7 +228,7 @@ export class HealthCheck {
       const { signs, byzantine_nodes, notices } = success(await client.call<LedgerStatus>("GET", "/pbft/status"));
       expect([node.id, signs, byzantine_nodes]).toEqual([
         node.id,
-        this.closedBy === undefined && !node.hasLostRecords,
+        this.closedBy === undefined && (!node.hasLostRecords || node.hasNewKey),
         [],
       ]);
       expect(notices.join().includes("closed")).toBe(this.closedBy !== undefined);
@@ -286,8 +286,11 @@ export class HealthCheck {
         `mufakat ledger export --url ${source.url} | tee ledger.jsonl | mufakat ledger verify ${genesis}`,
       );
     }
-    const audits = running.map(({ id, data, isValidator, hasLostRecords }) => {
-      const anchors = this.closedBy === undefined && !hasLostRecords ? "--ledger ledger.jsonl" : "";
+    const audits = running.map(({ id, data, isValidator, hasLostRecords, hasNewKey }) => {
+      const anchors =
+        this.closedBy === undefined && (!hasLostRecords || hasNewKey)
+          ? `--ledger ledger.jsonl${hasNewKey ? " --replaced" : ""}`
+          : "";
       return `mufakat audit verify --id ${id} --data ${data} ${isValidator ? `${genesis} ${anchors}` : "--ca keys/ca.pem"}`;
     });
     await Promise.all([`mufakat ledger verify receipt.json ${genesis}`, ...audits].map((line) => operator.run(line)));

@@ -123,6 +123,8 @@ export class NodeMachine extends Machine {
   peerAddress = "";
   /** A validator that has lost its records stops signing, and the ledger's anchors belong to its former audit log. */
   hasLostRecords = false;
+  /** Its key was rotated after that, so it signs again. */
+  hasNewKey = false;
 
   constructor(
     readonly id: string,
@@ -164,6 +166,6 @@ export class NodeMachine extends Machine {
   async loseDisk(): Promise<void> {
     await this.stop("SIGKILL");
     rmSync(this.data, { recursive: true, force: true });
-    this.hasLostRecords = true;
+    [this.hasLostRecords, this.hasNewKey] = [true, false];
   }
 }

@@ -1,0 +1,91 @@
+/** Reads and changes a ledger's validators in the name of its operator (rule P6). */
+import { existsSync } from "node:fs";
+import { join } from "node:path";
+import { listValidators } from "../../../api/ledger/operations.ts";
+import { parseReply } from "../../../api/parse-reply.ts";
+import { CONTINUITY_LEVEL } from "../../../kernel/feature-level.ts";
+import {
+  GENESIS_FILE,
+  type LedgerGenesis,
+  readGenesis,
+  readSecrets,
+  type Secrets,
+  secretsFile,
+} from "../../../server/ledger/genesis.ts";
+import { type Keys, type KnownSet, provenSets, signedChange } from "../../../server/ledger/signed-change.ts";
+import { NotProvenError } from "../../../server/ledger/verify-text.ts";
+import { isPresent } from "../../../text/read-file.ts";
+import { CliError } from "../../support/cli-error.ts";
+import { firstNode } from "../../support/cluster/choose-node.ts";
+import type { ClientContext } from "../../support/definition/client-command.ts";
+
+/** Exceeds a node's own timeout. */
+const CHANGE_MS = 25_000;
+
+export class Operator {
+  readonly genesis: LedgerGenesis;
+  private readonly secrets: Secrets;
+
+  /** @throws {CliError} without the genesis file and its operator's key */
+  constructor(
+    private readonly context: ClientContext,
+    private readonly directory: string,
+    keyFile = join(directory, secretsFile("operator")),
+  ) {
+    const genesisFile = join(directory, GENESIS_FILE);
+    if (!existsSync(genesisFile)) {
+      throw new CliError("configuration", `there is no ${genesisFile}: pass the directory of the keys with --dir.`);
+    }
+    if (!isPresent(keyFile)) {
+      throw new CliError(
+        "configuration",
+        `there is no ${keyFile}: only the operator's key can change validators. Pass its file with --operator.`,
+      );
+    }
+    this.genesis = readGenesis(genesisFile);
+    this.secrets = readSecrets(keyFile);
+    if (this.secrets.keys.publicKey.toHex() !== this.genesis.operatorKey.toHex()) {
+      throw new CliError("configuration", `${keyFile} is not the operator's key of ${genesisFile}.`);
+    }
+  }
+
+  /** An earlier release does not know the operations at all. @throws {CliError} */
+  async checkLevel(): Promise<void> {
+    const { status } = await firstNode(this.context.target());
+    if ((status.feature_level?.current ?? 0) >= CONTINUITY_LEVEL) return;
+    throw new CliError(
+      "feature_level",
+      `changing validators needs feature level ${CONTINUITY_LEVEL}: upgrade all nodes, and remove --hold-level. "mufakat status" shows the level.`,
+    );
+  }
+
+  /**
+   * Returns every set so far, verified from the genesis. Otherwise a faulty node could report its own keys as the
+   * present set, and the operator would sign them into the next.
+   */
+  async sets(): Promise<KnownSet[]> {
+    const reply = parseReply(listValidators.output, await this.context.call("ledger.validators", {})).data;
+    if (reply === undefined) throw new CliError("not_proven", "the node's list of validators is malformed.");
+    if (reply.cluster_id !== this.genesis.clusterId) {
+      throw new CliError(
+        "configuration",
+        `the keys in ${this.directory} belong to another ledger: check --dir and --url.`,
+      );
+    }
+    try {
+      return provenSets(this.genesis, reply.changes);
+    } catch (error) {
+      if (!(error instanceof NotProvenError)) throw error;
+      throw new CliError(
+        "not_proven",
+        `the node's validators cannot be trusted, so try another --url: ${error.message}`,
+      );
+    }
+  }
+
+  /** Signs and submits the set that replaces the given one. @returns the entry's sequence number */
+  async change(replaces: number, next: Keys): Promise<number> {
+    const input = signedChange(this.genesis, this.secrets, replaces, next, Date.now() * 1000);
+    return (await this.context.call("ledger.changeValidators", input, { attemptMs: CHANGE_MS })).sequence;
+  }
+}

@@ -15,6 +15,7 @@ afterAll(() => rmSync(directory, { recursive: true, force: true }));
 const DEADLINE_MS = 300_000;
 /** The test of `versions` runs these workloads, that of `sizing` the ledger's, and that of `compare` all others. */
 const IDLE = ["idle", "idle-queues"];
+const ON_NODE = ["node-locks", "node-messages"];
 
 async function bench(...words: string[]): Promise<[code: number, errors: string]> {
   const child = Bun.spawn([process.execPath, "bench/load/main.ts", ...words], {
@@ -34,7 +35,7 @@ async function smoke<Results>(command: string, ...flags: string[]): Promise<Resu
 test(
   "compare measures mufakat and every installed peer",
   async () => {
-    const names = WORKLOAD_NAMES.filter((name) => ![...IDLE, "ledger"].includes(name));
+    const names = WORKLOAD_NAMES.filter((name) => ![...IDLE, ...ON_NODE, "ledger"].includes(name));
     const { rows, skipped, versions } = await smoke<Comparison>("compare", "--only", names.join());
     for (const line of skipped) console.warn(`SKIPPED in test/integration/bench-compare.test.ts: ${line}`);
     for (const { title, contenders } of groupsOf(names).flat()) {
@@ -56,6 +57,15 @@ test.if(has("linux") && existsSync(join(root, "dist/mufakat")))(
     for (const { ratio } of changes.filter(({ figure }) => figure === "MiB per node")) {
       expect(ratio.median).toBeWithin(0.5, 2);
     }
+  },
+  DEADLINE_MS,
+);
+
+test.if(has("linux") && existsSync(join(root, "dist/npm")))(
+  "the built package takes loads under Node",
+  async () => {
+    const { rows } = await smoke<Comparison>("compare", "--only", ON_NODE.join());
+    expect(rows.map(({ result }) => result.median > 0)).toEqual([true, true]);
   },
   DEADLINE_MS,
 );

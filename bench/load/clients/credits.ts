@@ -24,8 +24,6 @@ export class Credits {
     const now = Math.min(this.spare, count);
     this.spare -= now;
     if (now === count) return Promise.resolve();
-    const { promise, resolve } = Promise.withResolvers<void>();
-    this.waiting.push({ left: count - now, resolve });
-    return promise;
+    return new Promise((resolve) => this.waiting.push({ left: count - now, resolve }));
   }
 }

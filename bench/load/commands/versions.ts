@@ -12,7 +12,7 @@ import { slowDisk } from "../servers/slow-disk.ts";
 import { groupsOf, WORKLOAD_NAMES } from "../workloads/list.ts";
 import { readOptions, UsageError } from "./options.ts";
 
-/** Measures this checkout's executable beside another one's. This checkout's clients drive both. */
+/** Measures this checkout's executable beside another one's. This checkout's clients drive both, except under Node. */
 export async function versions(flags: readonly string[]): Promise<void> {
   const options = readOptions(flags, {
     known: WORKLOAD_NAMES,
@@ -32,7 +32,7 @@ export async function versions(flags: readonly string[]): Promise<void> {
   const changes: Change[] = [];
   const skipped: string[] = [];
   for (const group of groupsOf(options.only)) {
-    await using before = new Stage(programs.before, disk, options.isQuick);
+    await using before = new Stage(programs.before, disk, options.isQuick, checkout);
     await using after = new Stage(programs.after, disk, options.isQuick);
     for (const workload of group) {
       for (const contender of workload.contenders.filter(({ isOurs }) => isOurs)) {

@@ -3,6 +3,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { jitSettings } from "../../../src/cli/commands/up/jit-settings.ts";
 import { cleanEnvironment, type Program } from "../../../test/support/cluster/process-cluster.ts";
+import { projectRoot } from "../../../test/support/source-files.ts";
 import { onExit } from "../servers/on-exit.ts";
 
 /** A smoke test divides the sizes of states by this number. */
@@ -27,6 +28,7 @@ export class Stage implements AsyncDisposable {
     private readonly program: Program,
     private readonly disk: readonly string[],
     private readonly isQuick: boolean,
+    readonly checkout: string = projectRoot,
   ) {}
 
   /** Calls `start` on the first use of the key, so that turns, contenders and workloads can share its result. */

@@ -6,11 +6,13 @@ import { ledgerWorkloads } from "./ledger.ts";
 import { lockWorkloads } from "./locks.ts";
 import { messageWorkloads, redisStoreWorkloads } from "./messages/workloads.ts";
 import { mixedWorkloads } from "./mixed/crowd.ts";
+import { nodeWorkloads } from "./on-node.ts";
 
 /** The workloads of a group share their servers, which stop before the next group starts. */
 const GROUPS: readonly (readonly Workload[])[] = [
   lockWorkloads,
   messageWorkloads,
+  nodeWorkloads,
   redisStoreWorkloads,
   [...cacheWorkloads, ...mixedWorkloads],
   ledgerWorkloads,

@@ -1,5 +1,4 @@
-import type { Cluster as Client } from "../../../src/client/index.ts";
-import { repeat } from "../clients/closed-loop.ts";
+import { libraryPairs, pair } from "../clients/library.ts";
 import { connectHttpLocks, repeatPairs } from "../clients/lock-client.ts";
 import { arrive } from "../clients/open-loop.ts";
 import { gatewayPairs, grpcPairs } from "../peers/etcd.ts";
@@ -9,16 +8,8 @@ import { clientOf, CONNECTION_SINCE, threeNodes } from "../servers/mufakat.ts";
 
 const ARRIVALS_PER_SECOND = 2_000;
 
-async function pair(client: Client, id: number): Promise<void> {
-  const lock = await client.lock(`bench-${id}`, { ttlMs: 60_000, waitMs: 0 });
-  await lock.release();
-}
-
 function connectionPairs(outstanding: number): Load {
-  return async (stage, seconds) => {
-    const client = await clientOf(stage);
-    return repeat(outstanding, seconds, (id) => pair(client, id));
-  };
+  return async (stage, seconds) => libraryPairs(await clientOf(stage), outstanding, seconds);
 }
 
 function httpPairs(outstanding: number): Load {

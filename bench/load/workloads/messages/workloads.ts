@@ -1,5 +1,5 @@
-import { Credits } from "../../clients/credits.ts";
 import { HttpClients } from "../../clients/http-clients.ts";
+import { libraryMessages } from "../../clients/library.ts";
 import { bullmqMessages } from "../../peers/bullmq.ts";
 import { natsMessages } from "../../peers/nats.ts";
 import { startRedis } from "../../peers/redis.ts";
@@ -9,24 +9,10 @@ import { type Contender, type Load, ours, peer, type Workload } from "../../roun
 import { HOST } from "../../servers/cluster.ts";
 import { clientOf, CONNECTION_SINCE, startMufakat, threeNodes } from "../../servers/mufakat.ts";
 import { httpPass, queueRoutes } from "./http-pass.ts";
-import { DATA, OUTSTANDING, QUEUE, repeatPasses } from "./pass.ts";
+import { OUTSTANDING, repeatPasses } from "./pass.ts";
 
-/** The client library and its worker. A pass ends when the cluster has confirmed the acks, as it does for BullMQ. */
 function workerMessages(batch: number): Load {
-  return async (stage, seconds) => {
-    const queue = (await clientOf(stage)).queue(QUEUE);
-    const messages = Array.from({ length: batch }, () => ({ data: DATA }));
-    const completed = new Credits();
-    const worker = queue.work(() => {}, { concurrency: OUTSTANDING * batch, onCompleted: () => completed.give() });
-    try {
-      return await repeatPasses(batch, seconds, async () => {
-        await (batch === 1 ? queue.publish(DATA) : queue.publishBatch(messages));
-        await completed.take(batch);
-      });
-    } finally {
-      await worker.stop();
-    }
-  };
+  return async (stage, seconds) => libraryMessages(await clientOf(stage), batch, seconds);
 }
 
 function httpMessages(batch: number, portsOf: (stage: Stage) => Promise<readonly number[]>): Load {

@@ -93,7 +93,7 @@ export function connect(
     throw badOption("`ca` needs https:// addresses.");
   if (ca?.includes("-----BEGIN") === false) throw badOption("`ca` must be the text of ca.pem, not its path.");
   if (closeTimeoutMs !== undefined) inRange("closeTimeoutMs", closeTimeoutMs, 0, limits.maxVisibilityMs);
-  const create = (): Cluster => {
+  const create = (): Caller => {
     const caller = new Caller({
       ...options,
       urls,
@@ -106,9 +106,9 @@ export function connect(
       onConnectionChange: options.onConnectionChange && detached(options.onConnectionChange),
     });
     caller.on("replaced", detached(onClusterReplaced));
-    return clusterOver(caller);
+    return caller;
   };
-  return isWorkerd ? perRequest(create) : create();
+  return isWorkerd ? perRequest(create) : clusterOver(create());
 }
 
 function nameOf({ name }: ConnectOptions): string {

@@ -1,50 +1,52 @@
-import type { Cluster } from "./cluster.ts";
+import type { Caller } from "./caller.ts";
+import { type Cluster, clusterOver } from "./cluster.ts";
+import type { Hold } from "./locks/hold.ts";
 
 declare const WebSocketPair: new () => readonly [{ readonly readyState: number }];
-type Members = Record<PropertyKey, unknown>;
+type Members = Record<PropertyKey, (...args: unknown[]) => unknown>;
+type Choose = (options?: { readonly within?: Partial<Hold> }) => Caller;
 
-/** A request that is older than this many others gets a new client for its next call. */
-const MAX_CLIENTS = 64;
-/** These members lead to objects without I/O, which an application may keep in a module's scope too. */
-const HANDLES: readonly PropertyKey[] = ["queue", "cache", "semaphore", "election", "ledger"];
+/** A request gets a new client once this many others have begun. Each of them costs a new request one exception. */
+const MAX_REQUESTS = 16;
+/** These methods return objects without I/O, which an application may keep in a module's scope too. */
+const HANDLES: readonly PropertyKey[] = ["queue", "cache", "semaphore", "election"];
 
 /**
  * Gives each request on workerd its own client behind one shared object. There, sockets and timers belong to the request
  * that made them and end with it. workerd does not name the current request, but only that request can read its socket.
  */
-export function perRequest(create: () => Cluster): Cluster {
+export function perRequest(create: () => Caller): Cluster {
   const atModuleScope = create();
-  const clients: { readonly client: Cluster; readonly socket: { readonly readyState: number } }[] = [];
-  const current = (): Cluster => {
-    const own = clients.find(({ socket }) => unlessRefused(() => socket.readyState) !== undefined);
-    if (own !== undefined) return own.client;
+  const own = new WeakSet<Caller>();
+  const requests: { readonly caller: Caller; readonly socket: { readonly readyState: number } }[] = [];
+  const choose: Choose = (options) => {
+    // A nested lock needs the client of the outer one, however old its request is.
+    const holder = options?.within?.lease?.host.caller;
+    if (holder !== undefined && own.has(holder)) return holder;
+    const known = requests.find(({ socket }) => unlessRefused(() => socket.readyState));
+    if (known !== undefined) return known.caller;
     const socket = unlessRefused(() => new WebSocketPair()[0]);
     if (socket === undefined) return atModuleScope;
-    const client = create();
-    if (clients.unshift({ client, socket }) > MAX_CLIENTS) clients.pop();
-    return client;
+    const caller = create();
+    own.add(caller);
+    if (requests.unshift({ caller, socket }) > MAX_REQUESTS) requests.pop();
+    return caller;
   };
-  return follow(current, (client) => client) as unknown as Cluster;
+  return follow(choose, clusterOver) as unknown as Cluster;
 }
 
-/** @returns an object whose methods call those of `pick(current())` */
-function follow(current: () => Cluster, pick: (client: Cluster) => unknown): Members {
-  const picked = new WeakMap<Cluster, Members>();
-  const target = (): Members => {
-    const client = current();
-    if (!picked.has(client)) picked.set(client, pick(client) as Members);
-    return picked.get(client) as Members;
-  };
-  return new Proxy(target(), {
+/** @returns an object whose methods call those of the object that `make` returns for the current request */
+function follow(choose: Choose, make: (caller: Caller) => unknown): Members {
+  const made = new WeakMap<Caller, unknown>();
+  const of = (caller: Caller): Members => (made.get(caller) ?? made.set(caller, make(caller)).get(caller)) as Members;
+  return new Proxy(of(choose()), {
     get(first, key) {
-      const isMethod = typeof first[key] === "function";
-      const use = (owner: unknown, args: unknown[]): unknown =>
-        isMethod
-          ? (owner as Record<PropertyKey, (...args: unknown[]) => unknown>)[key]?.(...args)
-          : (owner as Members)[key];
-      if (!HANDLES.includes(key)) return isMethod ? (...args: unknown[]) => use(target(), args) : first[key];
-      const handle = (...args: unknown[]): Members => follow(current, (client) => use(client, args));
-      return isMethod ? handle : handle();
+      if (key === "ledger" && key in first) return follow(choose, (caller) => of(caller)[key]);
+      if (typeof first[key] !== "function") return first[key];
+      return (...args: unknown[]): unknown => {
+        const call = (caller: Caller): unknown => of(caller)[key]?.(...args);
+        return HANDLES.includes(key) ? follow(choose, call) : call(choose(args.at(-1) as Parameters<Choose>[0]));
+      };
     },
   });
 }

@@ -171,8 +171,8 @@ describe.each(["Bun", "Deno", "workerd"])("the gateway under %s", (runtime) => {
       runtime === "workerd"
         ? await Server.onWorkerd(await bundle(folder, main), variables)
         : await Server.start((port) => [...program, "--port", String(port), join(projectRoot, main)], variables);
+    stack.use(gateway);
   }, 120_000);
-  afterAll(() => gateway[Symbol.asyncDispose]());
 
   test("forwards requests, also while its first node is down", async () => {
     await relay.start();
@@ -205,6 +205,27 @@ test("the guide's Worker serves requests, in turn and at once, with a client in 
   expect(worker.output).not.toMatch(/error|warning|exception/i);
 });
 
+test("on workerd, shared Hono middleware nests locks in a request that many others have overtaken", async () => {
+  const code = `
+    import { Hono } from "hono";
+    import { connect } from "mufakat";
+    import { cached, withLock } from "mufakat/hono";
+    const cluster = connect("${nodes.url("node1")}");
+    const slow = [withLock(cluster, "outer"), withLock(cluster, "gate"), withLock(cluster, "inner")];
+    export default new Hono()
+      .get("/slow", ...slow, (c) => c.text("nested"))
+      .get("/page", cached(cluster, { ttlMs: 60_000, waitMs: 30_000 }), (c) => c.text(crypto.randomUUID()));`;
+  await using worker = await Server.onWorkerd(write("hono.mjs", code));
+  const text = async (path: string) => (await worker.fetch(path)).text();
+  const gate = await other.lock("gate");
+  const slow = text("/slow");
+  const isWaiting = async () => (await other.call("locks.inspect", { lock_name: "gate" })).queue.length === 1;
+  await eventually(isWaiting, { what: "a request that waits at the gate" });
+  expect(new Set(await Promise.all(Array.from({ length: 20 }, () => text("/page")))).size).toBe(1);
+  await gate.release();
+  expect(await slow, worker.output).toBe("nested");
+});
+
 test("the edge build works where setImmediate throws, as in the Edge runtime of Next.js", async () => {
   const path = await bundle(folder, "test/support/runtimes/scenarios.ts");
   const code = `
@@ -224,6 +245,7 @@ test("a process exits after close() while a node is paused", async () => {
   const ca = readFileSync(nodes.caFile, "utf8");
   const targets = TRANSPORTS.flatMap((transport) => [
     { url: nodes.url(paused), key: "", transport },
+    { url: `${nodes.url(paused)},${nodes.url("node1")}`, key: "", transport },
     { url: tlsUrl(paused), key: "", transport, ca },
   ]);
   const everywhere = (act: (runtime: string) => Promise<unknown>) => Promise.all([...commands.keys()].map(act));
@@ -236,7 +258,7 @@ test("a process exits after close() while a node is paused", async () => {
   await keep(false);
   await everywhere((runtime) => run(runtime, "closeAll"));
   const running = () => [...commands.keys()].filter((runtime) => servers.get(runtime)!.child.exitCode !== 0);
-  // It takes half a second. The runtimes' own limits begin at 10 s.
+  // It takes about a second. The runtimes' own limits begin at 10 s.
   await eventually(() => running().length === 0, { deadlineMs: 7_000, what: () => `the end of ${running().join()}` });
 });
 

@@ -20,8 +20,9 @@ export function nodeNetwork(ca: string | undefined): Network {
 
 /** The part of `fetch` that the client uses. The standard one takes no CA. */
 function fetchTrusting(ca: string): Fetch {
-  // An idle connection ends before the node would close it under a new request.
-  const agent = new Agent({ ca, keepAlive: true, timeout: 4_000 });
+  // An idle connection ends before the node would close it under a new request. Under Deno, a request that is aborted on
+  // a reused connection would keep the process alive.
+  const agent = new Agent({ ca, keepAlive: !("Deno" in globalThis), timeout: 4_000 });
   return async (url, { method, headers, body, signal }) => {
     // Under Deno the body is a stream.
     const content = body ? new Uint8Array(await new Response(body).arrayBuffer()) : undefined;

@@ -16,7 +16,12 @@ export function installedNodes(): Map<string, string> {
     (list) => list?.split(delimiter) ?? [],
   );
   const nodes = new Map<string, string>();
-  for (const path of new Set(folders.map((folder) => join(folder, "node")).filter((file) => existsSync(file)))) {
+  for (const path of new Set(
+    folders
+      .filter(Boolean)
+      .map((folder) => join(folder, "node"))
+      .filter((file) => existsSync(file)),
+  )) {
     const major = Number(/^v(\d+)/.exec(Bun.spawnSync([path, "--version"]).stdout.toString())?.[1]);
     if (major >= 20 && !nodes.has(`Node ${major}`)) nodes.set(`Node ${major}`, path);
   }

@@ -74,19 +74,21 @@ export const scenarios = {
       return outcomeOf(cluster.cache(target.key).set("mine"));
     }),
 
-  failure: (target: Target) => using(target, (cluster) => cluster.status().catch((error: Error) => error.message)),
-
   name: (target: Target) => using(target, async ({ name }) => name),
 
-  /** Keeps a client until `closeAll`. Its call need not end. */
+  /** Keeps a client until `closeAll`, with a worker if it has a node to fail over to. Its calls need not end. */
   async keep(target: Target, isAwaited: boolean): Promise<void> {
     const cluster = clientOf(target);
     clients.push(cluster);
+    if (target.url.includes(",")) cluster.queue("idle").work(() => {}, { onError: () => {} });
     const call = outcomeOf(cluster.status());
     await (isAwaited ? call : new Promise((resolve) => setTimeout(resolve, 100)));
   },
 
+  /** Each client has a call under way. */
   async closeAll(): Promise<void> {
+    for (const cluster of clients) void outcomeOf(cluster.status());
+    await new Promise((resolve) => setTimeout(resolve, 50));
     await Promise.all(clients.map((cluster) => cluster.close()));
   },
 };

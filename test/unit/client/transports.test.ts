@@ -1,0 +1,91 @@
+import { describe, expect, test } from "bun:test";
+import { fetchFailure, openingFailure } from "../../../src/client/fetch-once.ts";
+import { connect } from "../../../src/client/index.ts";
+import { eventually } from "../../support/eventually.ts";
+
+const URL = "https://node:1";
+const failing = (facts: object, message = "failed"): Error =>
+  new TypeError("fetch failed", { cause: Object.assign(new Error(message), facts) });
+
+describe("a failure of fetch", () => {
+  test.each([
+    { code: "ECONNREFUSED" },
+    { code: "ENOTFOUND", syscall: "getaddrinfo" },
+    { code: "EAI_AGAIN", syscall: "getaddrinfo" },
+    { code: "EHOSTUNREACH", syscall: "connect" },
+    { code: "UND_ERR_CONNECT_TIMEOUT" },
+    { code: "CERT_HAS_EXPIRED" },
+  ])("is definite with %j", (facts) => {
+    expect(fetchFailure(URL, failing(facts)).outcome).toBe("definite");
+  });
+
+  test.each([{ code: "ECONNRESET" }, { code: "ECONNREFUSED", syscall: "read" }, { code: "EPROTO" }, { code: 23 }])(
+    "is unknown with %j",
+    (facts) => expect(fetchFailure(URL, failing(facts)).outcome).toBe("unknown"),
+  );
+
+  test.each([
+    ["Connection refused (os error 111)", "connection refused"],
+    ["invalid peer certificate: UnknownIssuer", "not trusted"],
+  ])("is only explained by the words %j", (words, explanation) => {
+    const facts = { retryable: true, message: expect.stringContaining(explanation) };
+    expect(fetchFailure(URL, failing({}, words))).toMatchObject({ ...facts, outcome: "unknown" });
+    expect(openingFailure(URL, failing({}, words))).toMatchObject(facts);
+  });
+});
+
+/** A socket whose node welcomes the client, and then is silent. */
+class SilentSocket extends EventTarget {
+  static last: SilentSocket;
+  readonly ends: string[] = [];
+  isBroken = false;
+
+  constructor() {
+    super();
+    SilentSocket.last = this;
+    const welcome = {
+      type: "welcome",
+      cluster_id: "c",
+      node_id: "n",
+      members: [],
+      groups: [],
+      abilities: ["cache.write"],
+    };
+    queueMicrotask(() => this.dispatchEvent(new MessageEvent("message", { data: JSON.stringify(welcome) })));
+  }
+
+  send(): void {
+    if (this.isBroken) throw new TypeError("The socket is closed.");
+  }
+
+  close(code?: number): void {
+    this.ends.push(`close ${code}`);
+  }
+
+  terminate(): void {
+    this.ends.push("terminate");
+  }
+}
+
+describe("the connection", () => {
+  const options = { transport: "connection", WebSocket: SilentSocket as never } as const;
+
+  test("fails its calls if the socket throws", async () => {
+    await using cluster = connect("http://node:1", options);
+    const write = cluster.call(
+      "cache.write",
+      { key: "a", data: 1 },
+      { onSend: () => (SilentSocket.last.isBroken = true) },
+    );
+    await expect(write).rejects.toThrow("The socket is closed.");
+  });
+
+  test("is destroyed if the node does not complete the closing handshake", async () => {
+    const cluster = connect("http://node:1", options);
+    await expect(cluster.status({ timeoutMs: 50 })).rejects.toThrow();
+    await cluster.close();
+    const { ends } = SilentSocket.last;
+    await eventually(() => ends.length === 2, { what: "the socket's end" });
+    expect(ends).toEqual(["close 1000", "terminate"]);
+  });
+});

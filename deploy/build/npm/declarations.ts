@@ -29,6 +29,7 @@ export function buildDeclarations(folder: string, entries: readonly Entry[] = al
       for (const [, imported = ""] of source.matchAll(RELATIVE_IMPORT)) modules.add(join(dirname(module), imported));
       const text = source
         .replace(IMPORT_FOR_EFFECT, "")
+        .replaceAll("    ", "\t")
         .replace(RELATIVE_IMPORT, "$1.cjs")
         .replace(HONO_IMPORT, `${ESM_ONLY}$1"${relative(dirname(module), HONO_TYPES)}";`);
       const isEntry = entries.some((entry) => entry.module === module);

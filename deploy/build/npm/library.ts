@@ -9,6 +9,7 @@ import { compact } from "./compact.ts";
 import { allEntries, type Entry, LIBRARY } from "./entries.ts";
 import { portable } from "./portable.ts";
 
+const NUMBERED_CLASS = /\b(MufakatError|DeadLetterError|RetryLaterError|RawJson)2\b/g;
 const PACKAGE_NAME = /(?<=node_modules\/)(?:@[^/]+\/)?[^/]+/;
 /** Jest's jsdom environment hides these globals. A `require` would put a module of Node into bundles for browsers. */
 const TEXT_CODERS =
@@ -18,12 +19,11 @@ const TEXT_CODERS =
 export async function buildLibrary(folder: string, entries: readonly Entry[] = allEntries): Promise<void> {
   const sourceOf = (module: string): string => join(root, "src", `${module}.ts`);
   const places = { root: join(root, "src"), outdir: join(folder, LIBRARY) };
-  // Browsers and the edge get a smaller copy. The others keep the names of all methods in their stack traces.
-  const forWeb = entries.flatMap(({ module, onNode }) => (onNode === undefined ? [] : [sourceOf(module)]));
-  const web = await Bun.build({ ...places, entrypoints: forWeb, target: "browser", plugins: [compact] });
   const { outputs, metafile } = await Bun.build({
     ...places,
-    entrypoints: entries.map(({ module, onNode }) => sourceOf(onNode ?? module)),
+    entrypoints: entries
+      .flatMap(({ module, onNode }) => (onNode === undefined ? [module] : [module, onNode]))
+      .map(sourceOf),
     naming: { chunk: "shared-[hash].js" },
     splitting: true,
     metafile: true,
@@ -32,11 +32,21 @@ export async function buildLibrary(folder: string, entries: readonly Entry[] = a
     external: ["node:*"],
     plugins: [portable, bundledWs],
   });
-  for (const { path } of [...web.outputs, ...outputs]) {
+  for (const { path } of outputs) {
     // Bun numbers the exports that a chunk shares, and Node would then report an uncaught "MufakatError2".
-    writeFileSync(path, readFileSync(path, "utf8").replace(/\b(MufakatError|RawJson)2\b/g, "$1"));
+    writeFileSync(path, readFileSync(path, "utf8").replace(NUMBERED_CLASS, "$1"));
     writeFileSync(path.replace(/\.js$/, ".cjs"), await asCommonJs(path));
   }
+  // A smaller copy replaces the ES module for browsers and the edge. The others keep all names in their stack traces.
+  const forWeb = entries.flatMap(({ module, onNode }) => (onNode === undefined ? [] : [sourceOf(module)]));
+  await Bun.build({
+    ...places,
+    entrypoints: forWeb,
+    target: "browser",
+    plugins: [compact],
+    minify: true,
+    emitDCEAnnotations: true,
+  });
   const bundled = Object.keys(metafile?.inputs ?? {}).flatMap((input) => PACKAGE_NAME.exec(input) ?? []);
   const notices = noticesOf(libraries(bundled));
   writeFileSync(join(folder, LIBRARY, "NOTICE"), `These files contain the following libraries.\n\n${notices}`);

@@ -93,14 +93,15 @@ export function connect(
     throw badOption("`ca` needs https:// addresses.");
   if (ca?.includes("-----BEGIN") === false) throw badOption("`ca` must be the text of ca.pem, not its path.");
   if (closeTimeoutMs !== undefined) inRange("closeTimeoutMs", closeTimeoutMs, 0, limits.maxVisibilityMs);
-  const create = (): Caller => {
+  const create = (isShared?: boolean): Caller => {
     const caller = new Caller({
       ...options,
       urls,
       clock,
       name: nameOf(options),
       namesCalls: true,
-      transport: transportOf(options, clock),
+      // On workerd, a WebSocket that is not closed stays open after its request.
+      transport: transportOf(isShared ? { ...options, transport: options.transport ?? "http" } : options, clock),
       // A span needs the context of its call, but what the hook enters must not stay in that context.
       trace: trace && ((operation, call) => bindContext(trace)(operation, call)),
       onConnectionChange: options.onConnectionChange && detached(options.onConnectionChange),

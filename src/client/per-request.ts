@@ -14,8 +14,11 @@ const HANDLES: readonly PropertyKey[] = ["queue", "cache", "semaphore", "electio
 /**
  * Gives each request on workerd its own client behind one shared object. There, sockets and timers belong to the request
  * that made them and end with it. workerd does not name the current request, but only that request can read its socket.
+ *
+ * @param create `isShared` is false only for the request that called `connect`, which can be expected to close its client
  */
-export function perRequest(create: () => Caller): Cluster {
+export function perRequest(create: (isShared?: boolean) => Caller): Cluster {
+  let isShared = false;
   const atModuleScope = create();
   const own = new WeakSet<Caller>();
   const requests: { readonly caller: Caller; readonly socket: { readonly readyState: number } }[] = [];
@@ -27,12 +30,15 @@ export function perRequest(create: () => Caller): Cluster {
     if (known !== undefined) return known.caller;
     const socket = unlessRefused(() => new WebSocketPair()[0]);
     if (socket === undefined) return atModuleScope;
-    const caller = create();
+    const caller = create(isShared);
     own.add(caller);
     if (requests.unshift({ caller, socket }) > MAX_REQUESTS) requests.pop();
     return caller;
   };
-  return follow(choose, clusterOver) as unknown as Cluster;
+  // This chooses the client of the present request, if there is one.
+  const cluster = follow(choose, clusterOver);
+  isShared = true;
+  return cluster as unknown as Cluster;
 }
 
 /** @returns an object whose methods call those of the object that `make` returns for the current request */

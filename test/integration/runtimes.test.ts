@@ -192,7 +192,8 @@ describe.each(["Bun", "Deno", "workerd"])("the gateway under %s", (runtime) => {
 });
 
 test("the guide's Worker serves requests, in turn and at once, with a client in its module's scope", async () => {
-  const variables = { MUFAKAT_URL: nodes.url("node1") };
+  const { url, upgrades } = await relay.start();
+  const variables = { MUFAKAT_URL: url };
   await using worker = await Server.onWorkerd(write("worker.mjs", workerExample!.code), variables);
   const order = async (item: number): Promise<unknown> => {
     const reply = await worker.fetch("/", { method: "POST", body: JSON.stringify({ item: item % 2 }) });
@@ -202,6 +203,8 @@ test("the guide's Worker serves requests, in turn and at once, with a client in 
   const orders = [await order(0), await order(0), ...(await Promise.all([0, 1, 2, 3, 4, 5].map(order)))];
   expect(orders).toEqual(orders.map(() => ({ price: 995, fencingToken: expect.any(Number) })));
   expect((await other.queue("edge-orders").stats()).ready).toBe(orders.length);
+  // The example never closes its client, so each WebSocket would stay open.
+  expect(relay.upgrades).toBe(upgrades);
   expect(worker.output).not.toMatch(/error|warning|exception/i);
 });
 

@@ -3,6 +3,7 @@ import { afterAll, describe } from "bun:test";
 import { join } from "node:path";
 import { compact } from "../../deploy/build/npm/compact.ts";
 import type * as Client from "../../src/client/index.ts";
+import { MemoryClock } from "../../src/testing/memory-clock.ts";
 import { startMemoryNode } from "../../src/testing/memory-node.ts";
 import { socketsTo } from "../../src/testing/memory-socket.ts";
 import { clientSuites } from "../conformance/client/subject.ts";
@@ -12,10 +13,12 @@ import { temporaryDirectory } from "../support/temporary-directory.ts";
 const folder = temporaryDirectory();
 await Bun.build({ entrypoints: [join(projectRoot, "src/client/index.ts")], outdir: folder.path, plugins: [compact] });
 const { connect } = (await import(join(folder.path, "index.js"))) as typeof Client;
-const node = startMemoryNode();
-const network = { transport: "connection", WebSocket: socketsTo(node), token: "", discover: false } as const;
+const clock = new MemoryClock();
+const node = startMemoryNode(clock);
+const network = { transport: "connection", WebSocket: socketsTo(node, clock), token: "", discover: false } as const;
 afterAll(async () => {
   await node.stop();
+  clock.stop();
   folder[Symbol.dispose]();
 });
 

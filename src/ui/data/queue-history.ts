@@ -4,7 +4,7 @@ import { limits } from "../../kernel/limits.ts";
 import { type QueueRates, queueRatesBetween } from "../../kernel/rates.ts";
 import { HISTORY_READ } from "./feed.ts";
 import { type Reading, useReading, useView } from "./hooks.ts";
-import type { Member } from "./live.ts";
+import { type Member, TICK_MS } from "./live.ts";
 import { sum } from "./rates.ts";
 import { isUnsupported } from "./track.ts";
 
@@ -74,7 +74,8 @@ function filled(own: readonly QueuePoint[], other: readonly QueuePoint[]): Queue
   const isMissing = ({ atMs }: QueuePoint): boolean => {
     const beforeMs = own.findLast((point) => point.atMs <= atMs)?.atMs ?? -Infinity;
     const afterMs = own.find((point) => point.atMs >= atMs)?.atMs ?? Infinity;
-    return afterMs - beforeMs > maxHistorySpanMs;
+    // Two nodes' samples of almost the same time would draw a vertical stroke.
+    return afterMs - beforeMs > maxHistorySpanMs && Math.min(atMs - beforeMs, afterMs - atMs) > TICK_MS;
   };
   return [...own, ...other.filter(isMissing)].sort((a, b) => a.atMs - b.atMs);
 }

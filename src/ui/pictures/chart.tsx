@@ -16,7 +16,7 @@ export interface ChartProps<Point> {
   readonly format: Format;
   /** Keeps the usual values readable beside an outlier. They must be positive. */
   readonly isLogarithmic?: boolean;
-  /** The nodes whose share a point does not include. Such points are shaded. */
+  /** The nodes whose share a point does not include. Such points are hatched. */
   readonly lacks?: (point: Point) => readonly string[];
 }
 
@@ -65,7 +65,8 @@ export function Chart<Point extends { readonly atMs: number }>(props: ChartProps
   }, [points, labels, isDark]);
   const pointed = typeof cursor === "number" ? slots[cursor] : undefined;
   const shown = slots.at(cursor ?? -1);
-  const lacking = [...new Set((pointed ? [pointed] : points).flatMap((point) => lacks?.(point) ?? []))];
+  // The first point has no hatching, and nodes that start together can differ in it.
+  const lacking = [...new Set((pointed ? [pointed] : points.slice(1)).flatMap((point) => lacks?.(point) ?? []))];
   const hasData = points.some((point) => series.some(([, read]) => typeof read(point) === "number"));
   const since = points[0] ? `since ${clockTime(points[0].atMs)}` : "over time";
   return (

@@ -29,6 +29,7 @@ export const documentedLimits: Readonly<Record<string, Rows>> = {
     idempotencyKeyKeepMs: ["how long a key is remembered", "a retry executes again"],
     unheardGrantKeepMs: ["how long a grant waits for the retry of a client that disconnected", "the grant is released"],
     maxRetryMs: ["the timeout of one call", "`bad_request`"],
+    maxClientNameBytes: ["the name of a client or a worker", INVALID],
   },
   Locks: {
     maxOwnerBytes: ["an `owner`", INVALID],
@@ -118,6 +119,7 @@ export const documentedLimits: Readonly<Record<string, Rows>> = {
     helloTimeoutMs: ["time until the hello is accepted", "close 4408"],
     maxHelloBytes: ["data until then", "close 1009"],
     maxRequestFrameBytes: ["one frame", "close 1009"],
+    maxReplyFrameLength: ["characters in a frame of several replies", "the next reply starts a new frame"],
     maxConnectionRequests: [
       "requests under way, a tenth of them reserved",
       `${REFUSED}; close 1009 if one frame has more`,

@@ -180,7 +180,8 @@ export class Subscription {
     };
     let since = instant(caller.clock);
     const options: CallOptions = {
-      signal: wait > 0 ? this.epochEnd.signal : this.held.signal,
+      // A request that only takes messages ends with its epoch. Otherwise it could be sent after the worker has stopped.
+      signal: wait > 0 || (credit > 0 && request.acks.length === 0) ? this.epochEnd.signal : this.held.signal,
       attemptMs: this.isDraining ? STOP_ATTEMPT_MS * 1.25 ** this.failures : undefined,
       // A long series of retries would hide an outage from the worker's health.
       retryMs: this.isConfirmed && held === undefined ? 0 : undefined,

@@ -243,7 +243,10 @@ export class QueueWorker<Data> implements Worker {
         return this.advance();
       } catch (refusal) {
         if (!held.all.has(delivery)) return;
-        this.requestFailed(refusal as MufakatError);
+        // On Redis, a newer node may have delivered the message while nodes of release 0.2.0 remain.
+        if (input.dead_letter && (refusal as MufakatError).code === "bad_request") {
+          input = { ...input, dead_letter: undefined };
+        } else this.requestFailed(refusal as MufakatError);
         await sleep(caller.clock, backOffMs(caller.clock, failures));
       }
     }

@@ -25,6 +25,8 @@ export class LossyQueues {
   lateMs = (): number => this.prng.int(3_000);
   /** Time that the client's monotonic clock has missed. */
   sleptMs = 0;
+  /** How long a link takes to open. */
+  openMs = 0;
   timers = 0;
   private clusterId = "c";
   private readonly links: LinkEvents[] = [];
@@ -66,6 +68,7 @@ export class LossyQueues {
 
   connect(options?: ConnectOptions): Cluster {
     const transport = async (_: string, events: LinkEvents) => {
+      if (this.openMs > 0) await this.sleep(this.openMs);
       this.links.push(events);
       return {
         view: { ...view, cluster_id: this.clusterId },

@@ -1,8 +1,8 @@
 import { describe, expect, spyOn, test } from "bun:test";
 import { getEventListeners } from "node:events";
 import { runInNewContext } from "node:vm";
-import { connectionError } from "../../../src/client/errors.ts";
-import type { ConnectOptions, Job, MufakatError } from "../../../src/client/index.ts";
+import { connectionError, refusalError } from "../../../src/client/errors.ts";
+import { type ConnectOptions, DeadLetterError, type Job, type MufakatError } from "../../../src/client/index.ts";
 import { LossyQueues } from "../../support/queues/lossy-queues.ts";
 
 const failure = (call: Promise<unknown>) =>
@@ -85,6 +85,30 @@ describe("the time limit of a stop", () => {
     await world.pass(5_000);
     expect(await stats()).toMatchObject({ returned: 1, ready: 1 });
   });
+});
+
+test("a worker that stops while its client connects takes no message afterwards", async () => {
+  const { world, queue, stats } = setUp();
+  await world.run(world.connect().queue("mails").publish(1));
+  world.openMs = 100;
+  const worker = queue.work(() => {});
+  await world.pass(10);
+  await world.run(worker.stop());
+  await world.pass(1_000);
+  expect(await stats()).toMatchObject({ ready: 1, inFlight: 0 });
+});
+
+test("a worker nacks plainly if a node of release 0.2.0 refuses its DeadLetterError", async () => {
+  const { world, queue, onError, stats } = setUp();
+  await world.run(queue.configure({ maxDeliveries: 1 }));
+  await world.run(queue.publish(1));
+  world.fate = ({ input }) => {
+    if (input["dead_letter"] === undefined) return "served";
+    throw refusalError("http://node.invalid", 400, { code: "bad_request", message: "dead_letter: is unknown" });
+  };
+  const worker = queue.work(() => Promise.reject(new DeadLetterError("no address")), { onError });
+  await world.pass(1_000);
+  expect([worker.health().state, await stats()]).toMatchObject(["working", { nacked: 1, inFlight: 0 }]);
 });
 
 test("a handler that throws the reason of its worker's signal is not counted", async () => {

@@ -32,7 +32,7 @@ export class RemoteNode {
   private avoidUntilMs = Number.NEGATIVE_INFINITY;
   private silentTicks = 0;
   /** On the wall clock, because the monotonic one may stop while the process is frozen. */
-  private heardAtMs = 0;
+  private usedAtMs = 0;
   private stopTicking: (() => void) | undefined;
 
   /** @param admit learns from a view, or throws if the node belongs to another cluster */
@@ -58,7 +58,7 @@ export class RemoteNode {
 
   /** Drops a link that the node may have closed, because a write that is sent on it would have an unknown outcome. */
   dropIfIdle(wallMs: number): void {
-    if (this.isOpen && wallMs - this.heardAtMs > MAX_IDLE_MS) {
+    if (this.isOpen && wallMs - this.usedAtMs > MAX_IDLE_MS) {
       this.drop(connectionError(this.url, "the connection was idle for too long", "unknown"));
     }
   }
@@ -77,6 +77,8 @@ export class RemoteNode {
     return new Promise((resolve, reject) => {
       if (this.link === undefined) throw connectionError(this.url, "the connection closed", "definite");
       if (signal?.aborted === true) throw abortError(signal);
+      // Otherwise the next call could drop the link as idle, and this request with it.
+      if (this.pending.size === 0) this.usedAtMs = this.clock.wallMs();
       const end = (): void => {
         this.pending.delete(giveUp);
         stopTimer();
@@ -132,7 +134,7 @@ export class RemoteNode {
 
   private heard(): void {
     this.silentTicks = 0;
-    this.heardAtMs = this.clock.wallMs();
+    this.usedAtMs = this.clock.wallMs();
   }
 
   /** Each remaining HTTP request reports its own outcome, so the last one closes the link. */

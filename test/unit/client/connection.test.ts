@@ -131,6 +131,18 @@ test.each([false, true])("a frozen process writes on a new link (monotonic clock
   expect([await writeAfter(36_000), links.open]).toEqual([2, 1]);
 });
 
+test("a call after a long silence keeps the link of a write that is under way", async () => {
+  const { cluster, end, clock, links, outputs } = healthy();
+  await end(cluster.status());
+  await end(sleep(clock, 25_900));
+  outputs["cache.write"] = "waits";
+  const failed = mock();
+  cluster.call("cache.write", write).catch(failed);
+  await end(sleep(clock, 200));
+  await end(cluster.status());
+  expect([failed.mock.calls, links.opened]).toEqual([[], 1]);
+});
+
 describe("close", () => {
   test("fails waiting calls while it still finishes other work, but lets a quick one succeed", async () => {
     const { cluster, end, outputs, clock } = healthy();

@@ -12,6 +12,8 @@ import type { HoldOptions, LockOptions } from "./types.ts";
 const DEFAULT_WAIT_MS = 10_000;
 /** Further nested locks get owners of their own. */
 const MAX_OWNER_NAMES = 1_000;
+/** In code points of up to four bytes. It leaves room for a hold's id within the limit on names. */
+const KEPT_NAME_LENGTH = 100;
 
 /** The locks and permits of one client: it chooses their owners, runs their handlers and releases them on close. */
 export class Holds implements LeaseHost {
@@ -54,7 +56,7 @@ export class Holds implements LeaseHost {
     const outer = this.outerOf(options);
     const parts = outer ? requests.map((request) => nestedPart(request, outer, options)) : requests;
     const sent = parts.map((part: Part) =>
-      part.lender ? { name: `${part.lender[0].id}/${part.lender[1]}`, shared: part.shared } : part,
+      part.lender ? { name: privateName(part.name, part.lender), shared: part.shared } : part,
     );
     return await this.acquire(lockClaim(this.caller, sent, options.value), parts, options, isLeadership);
   }
@@ -178,6 +180,11 @@ function revoke(lease: Lease, error: MufakatError): void {
  */
 function canShare({ names }: Owner, claim: Claim): boolean {
   return names.length < MAX_OWNER_NAMES && !claim.names.some((name) => names.includes(name));
+}
+
+/** It starts like the name that it stands for, because a token may be limited to a prefix. */
+function privateName(name: string, [hold, at]: NonNullable<Part["lender"]>): string {
+  return `${Array.from(name).slice(0, KEPT_NAME_LENGTH).join("")}~${hold.id}/${at}`;
 }
 
 function nestedPart(request: LockRequest, outer: Hold, { value }: LockOptions): Part {

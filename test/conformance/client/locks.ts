@@ -175,6 +175,13 @@ function nesting(check: Check): void {
     expect(await codeOf(cluster.lock(name, { within: outer }))).toBe("lock_lost");
   });
 
+  check("a nested lock stays under its name's prefix, to which a token may be limited", async (cluster, name) => {
+    await cluster.lock(name, { within: await cluster.lock(name) });
+    expect(Object.keys((await cluster.call("locks.list", { prefix: name })).locks)).toHaveLength(2);
+    const longest = name + "\u{1F512}".repeat((512 - name.length) / 4);
+    await cluster.lock(longest, { within: await cluster.lock(longest) });
+  });
+
   check("concurrent nested calls exclude each other", async (cluster, name) => {
     const within = await cluster.lock(name);
     for (const inner of [name, uniqueName()]) {

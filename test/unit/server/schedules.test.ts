@@ -80,6 +80,15 @@ describe("schedules fire", () => {
     return { made, look, instants, fired, answers, warned, state, follow: () => (leads = false) };
   }
 
+  test("from a calendar that the node forgets once it no longer fires them", async () => {
+    const { made, look, follow } = firer("once");
+    await look(1_000);
+    expect(made["known"].size).toBe(1);
+    follow();
+    await look(2_000);
+    expect(made["known"].size).toBe(0);
+  });
+
   test("each instant once, on the shards that this node leads", async () => {
     const { look, instants, follow } = firer("once");
     for (const ms of [59_000, 60_000, 60_250, 119_999, 120_100]) await look(ms);

@@ -31,6 +31,8 @@ interface Known {
   /** The cached next instant. */
   notBeforeMs: number;
   firing: boolean;
+  /** The last tick that found the schedule. */
+  seenIn: number;
 }
 
 /**
@@ -41,6 +43,7 @@ export class ScheduleFirer {
   /** When the next schedule is due, as of the last tick. A schedule that is firing does not count. */
   dueAtMs: number = Number.POSITIVE_INFINITY;
   private readonly known = new Map<string, Known>();
+  private ticks = 0;
 
   constructor(
     private readonly shards: readonly FiredShard[],
@@ -49,16 +52,19 @@ export class ScheduleFirer {
 
   tick(wallMs: number): void {
     this.dueAtMs = Number.POSITIVE_INFINITY;
+    this.ticks += 1;
     for (const shard of this.shards) {
       if (!shard.leads()) continue;
       for (const { queue, schedules } of shard.machine.allSchedules()) {
         for (const state of schedules) {
           const known = this.knownOf(queue, state);
+          known.seenIn = this.ticks;
           this.fireIfDue(shard, queue, state, known, wallMs);
           if (!known.firing) this.dueAtMs = Math.min(this.dueAtMs, known.notBeforeMs);
         }
       }
     }
+    for (const [key, { seenIn }] of this.known) if (seenIn < this.ticks) this.known.delete(key);
   }
 
   private fireIfDue(shard: FiredShard, queue: string, state: ScheduleState, known: Known, wallMs: number): void {
@@ -120,7 +126,7 @@ export class ScheduleFirer {
     let known = this.known.get(key);
     const sinceMs = Math.max(setAtMs, firedAtMs);
     if (known?.cron !== cron || known.zone !== zone) {
-      known = { cron, zone, next: readNext(cron, zone), sinceMs, notBeforeMs: 0, firing: false };
+      known = { cron, zone, next: readNext(cron, zone), sinceMs, notBeforeMs: 0, firing: false, seenIn: 0 };
       this.known.set(key, known);
     }
     if (sinceMs > known.sinceMs) {

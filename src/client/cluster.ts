@@ -1,7 +1,7 @@
 import { type CacheMethods, cacheMethods } from "./cache.ts";
 import type { Caller, CallOptions, CloseOptions, RequestOptions } from "./caller.ts";
 import type { ConnectionState } from "./connection-watch.ts";
-import { bindContext } from "./context.ts";
+import { bindContext, detached } from "./context.ts";
 import { asyncDispose } from "./dispose.ts";
 import { type LedgerMethods, ledgerMethods } from "./ledger.ts";
 import { type LockMethods, lockMethods } from "./locks.ts";
@@ -86,7 +86,8 @@ export function clusterOver(caller: Caller): Cluster {
     call(name, input, options) {
       checkOptions("call", options, callOptions);
       const onSend = bindContext(options?.onSend);
-      return caller.callUntilClosing(name, input, { ...options, onSend, onWaiting: bindContext(options?.onWaiting) });
+      const onWaiting = options?.onWaiting && detached(options.onWaiting);
+      return caller.callUntilClosing(name, input, { ...options, onSend, onWaiting });
     },
     // Without the default, `afterAll(cluster.close)` would wait for a `done` callback.
     close(options = {}) {

@@ -3,7 +3,7 @@ import { Caller, type TraceHook } from "./caller.ts";
 import { type Clock, systemClock } from "./clock.ts";
 import { type Cluster, clusterOver } from "./cluster.ts";
 import type { ConnectionState } from "./connection-watch.ts";
-import { bindContext } from "./context.ts";
+import { bindContext, detached } from "./context.ts";
 import { inRange, MufakatError } from "./errors.ts";
 import { httpTransport } from "./http-transport.ts";
 import { encoder } from "./json.ts";
@@ -119,16 +119,6 @@ function nameOf({ name }: ConnectOptions): string {
   const isText = typeof name === "string" && /^[^\p{C}\p{Zl}\p{Zp}]+$/u.test(name);
   if (isText && encoder.encode(name).length <= max) return name;
   throw badOption(`name must be text of 1 to ${max} bytes, without control characters.`);
-}
-
-/** Calls the application's callback in a microtask, so that it cannot disturb the client by throwing or calling back. */
-function detached<Args extends unknown[]>(callback: (...args: Args) => unknown): (...args: Args) => void {
-  const bound = bindContext(callback);
-  return (...args) => {
-    Promise.resolve()
-      .then(() => bound(...args))
-      .catch((error: unknown) => warn("a callback failed:", error));
-  };
 }
 
 function warnOfReplacement(): void {

@@ -1,4 +1,5 @@
 import { type AsyncHooks, runtime } from "./runtime.ts";
+import { warn } from "./warnings.ts";
 
 /**
  * Makes every call of a handler or callback start in the present `AsyncLocalStorage` context. What the function then
@@ -10,6 +11,16 @@ export function bindContext<Handler extends ((...args: never[]) => unknown) | un
   const home = capture(hooks);
   // Before Node 24, `enterWith` changes the captured context itself, so each call gets a copy.
   return ((...args: never[]) => home(() => capture(hooks)(() => handler(...args)))) as Handler;
+}
+
+/** Calls the application's callback in a microtask, so that it cannot disturb the client by throwing or calling back. */
+export function detached<Args extends unknown[]>(callback: (...args: Args) => unknown): (...args: Args) => void {
+  const bound = bindContext(callback);
+  return (...args) => {
+    Promise.resolve()
+      .then(() => bound(...args))
+      .catch((error: unknown) => warn("a callback failed:", error));
+  };
 }
 
 function capture({ AsyncLocalStorage, AsyncResource }: AsyncHooks): (run: () => unknown) => unknown {

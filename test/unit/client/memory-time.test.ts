@@ -1,4 +1,4 @@
-import { afterEach, beforeEach, describe, expect, jest, test } from "bun:test";
+import { afterEach, beforeEach, describe, expect, jest, spyOn, test } from "bun:test";
 import { type MemoryCluster, memoryCluster } from "../../../src/testing/index.ts";
 
 const [SECOND, MINUTE, HOUR, DAY] = [1_000, 60_000, 3_600_000, 86_400_000];
@@ -135,4 +135,16 @@ test("a client that never rests leaves room for real timers, and for its own ren
   while (!hasFired) await cluster.status();
   for (let last = Infinity, now = await expiresInMs(); now <= last + 100; now = await expiresInMs()) last = now;
   expect(held.signal.aborted).toBe(false);
+});
+
+test("an onWaiting that throws leaves the connection open", async () => {
+  using warn = spyOn(console, "warn").mockImplementation(() => {});
+  await cluster.queue("q").publish(1);
+  const { messages } = await cluster.call("queues.subscribe", { queue: "q", subscription: 1, epoch: 1, credit: 1 });
+  const input = { queue: "q", subscription: 1, epoch: 1, credit: 1, wait: 5, ack_tokens: [messages[0]!.ack_token] };
+  const onWaiting = (): void => {
+    throw new Error("failed");
+  };
+  const [reply] = await Promise.all([cluster.call("queues.subscribe", input, { onWaiting }), cluster.advance(6_000)]);
+  expect([reply.results, warn.mock.calls.length]).toEqual([["acknowledged"], 1]);
 });

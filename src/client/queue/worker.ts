@@ -2,7 +2,6 @@ import { ChurnSet } from "../../kernel/churn.ts";
 import { onAbort } from "../abort.ts";
 import { limits } from "../api/limits.ts";
 import type { Caller } from "../caller.ts";
-import { sleep } from "../clock.ts";
 import { bindContext } from "../context.ts";
 import { asyncDispose } from "../dispose.ts";
 import { closedError, inRange, MufakatError } from "../errors.ts";
@@ -247,7 +246,7 @@ export class QueueWorker<Data> implements Worker {
         if (input.dead_letter && (refusal as MufakatError).code === "bad_request") {
           input = { ...input, dead_letter: undefined };
         } else this.requestFailed(refusal as MufakatError);
-        await sleep(caller.clock, backOffMs(caller.clock, failures));
+        await new Promise<void>((resolve) => this.after(backOffMs(caller.clock, failures), resolve));
       }
     }
   }

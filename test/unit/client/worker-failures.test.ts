@@ -111,6 +111,27 @@ test("a worker nacks plainly if a node of release 0.2.0 refuses its DeadLetterEr
   expect([worker.health().state, await stats()]).toMatchObject(["working", { nacked: 1, inFlight: 0 }]);
 });
 
+test("a nack that keeps failing leaves no timer after the client has closed", async () => {
+  const timers = new Set<object>();
+  const world = new LossyQueues();
+  const after = (delayMs: number, run: () => void) => {
+    const timer = {};
+    const stop = world.clock.after(delayMs, () => (timers.delete(timer), run()));
+    timers.add(timer);
+    return () => (timers.delete(timer), stop());
+  };
+  const cluster = world.connect({ clock: { ...world.clock, after } });
+  await world.run(cluster.queue("mails").publish(1));
+  world.fate = ({ name }) => {
+    if (name !== "queues.nack") return "served";
+    throw refusalError("http://node.invalid", 429, { code: "limit", message: "full" });
+  };
+  cluster.queue("mails").work(() => Promise.reject(new Error("no")), { onError() {} });
+  await world.pass(20_000);
+  await world.run(cluster.close({ timeoutMs: 0 }));
+  expect(timers.size).toBe(0);
+});
+
 test("a handler that throws the reason of its worker's signal is not counted", async () => {
   const { world, queue, errors, onError, stats } = setUp();
   await world.run(queue.publish(1));

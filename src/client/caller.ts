@@ -129,8 +129,8 @@ export class Caller {
   }
 
   /** A holder calls this every second, so that it learns of a replaced cluster before its next request. */
-  verifyCluster(): void {
-    this.nodes.verify();
+  verifyCluster(): Promise<void> {
+    return this.nodes.verify();
   }
 
   /** A retry of an operation that waits asks only for the rest of the wait. @throws {MufakatError} */

@@ -106,6 +106,6 @@ export function messageOf(error: unknown): string {
 /** Checks a numeric option, so that the message has the caller's name and unit instead of the API's. */
 export function inRange(name: string, value: number, min: number, max: number): number {
   if (typeof value === "number" && value >= min && value <= max) return value;
-  const shown = typeof value === "number" ? value : `a ${typeof value}`;
+  const shown = typeof value === "number" || value === undefined ? value : `a ${typeof value}`;
   throw new MufakatError("bad_request", `${name} must be a number from ${min} to ${max}, not ${shown}.`);
 }

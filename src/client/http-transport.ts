@@ -23,14 +23,17 @@ const MIN_VIEW_MS = 900;
 /** Sends each attempt as one HTTP request. */
 export function httpTransport(options: HttpOptions): Transport {
   const { clock } = options;
-  return async (url, { signal, onView }) => {
+  return async (url, { signal, onView, onBroken }) => {
     const closing = new AbortController();
     let viewedAtMs = clock.monotonicMs();
     const refresh = (maxAgeMs: number = MIN_VIEW_MS): void => {
       if (clock.monotonicMs() - viewedAtMs < maxAgeMs) return;
       viewedAtMs = clock.monotonicMs();
       // The old view stays good enough, because any node accepts any request.
-      readView(url, options, closing.signal).then(onView, () => {});
+      readView(url, options, closing.signal).then(onView, ({ code }: MufakatError) => {
+        // An idle holder must learn of it. A request gets its own refusal.
+        if (code === "unauthorized" && maxAgeMs < VIEW_MS) onBroken(code);
+      });
     };
     return {
       view: await readView(url, options, signal),

@@ -60,9 +60,9 @@ export class Nodes {
   }
 
   /** Makes a node name its cluster, unless an open connection already shows that it is the same. */
-  verify(): void {
+  async verify(): Promise<void> {
     for (const node of this.nodes) node.refresh();
-    if (!this.nodes.some(({ isOpen }) => isOpen)) this.connect().catch(() => {});
+    if (!this.nodes.some(({ isOpen }) => isOpen)) await this.connect();
   }
 
   /** Why no link is open. A node's own explanation comes before a failed connection. */

@@ -4,7 +4,7 @@ import { AsyncLocalStorage } from "node:async_hooks";
 import { getEventListeners } from "node:events";
 import { hostname } from "node:os";
 import { sleep } from "../../../src/client/clock.ts";
-import { connect, type ConnectOptions, type MufakatError } from "../../../src/client/index.ts";
+import { connect, type ConnectOptions, type Lock, type MufakatError } from "../../../src/client/index.ts";
 import { scripted } from "../../support/client/scripted-nodes.ts";
 
 const healthy = (options?: ConnectOptions) => scripted({ a: "ok", b: "ok", c: "ok" }, options);
@@ -41,6 +41,22 @@ describe("a replaced cluster", () => {
     Object.assign(behaviours, { a: "wiped", c: "down" });
     expect(await end(cluster.status())).toEqual({ node: "b" });
     expect(onClusterReplaced).not.toHaveBeenCalled();
+  });
+
+  test("that has voided the token takes the locks with it", async () => {
+    let isVoid = false;
+    const answer = async (url: string) => {
+      if (isVoid) return Response.json({ error: { code: "unauthorized", message: "void" } }, { status: 401 });
+      const view = { cluster_id: "ours", node_id: "a", members: [], groups: [] };
+      return Response.json(url.includes("/lock") ? { lock_name: "a", fencing_token: 1 } : view);
+    };
+    const { cluster, end, clock } = healthy({ transport: "http", fetch: answer });
+    const lock = (await end(cluster.lock("a", { ttlMs: 3_600_000 }))) as Lock;
+    await end(sleep(clock, 3_000));
+    lock.assertHeld();
+    isVoid = true;
+    await end(sleep(clock, 3_000));
+    expect(lock.signal.reason).toMatchObject({ code: "lock_lost", cause: { code: "unauthorized" } });
   });
 
   test("gets a call that waited for its first leader", async () => {

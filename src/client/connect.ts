@@ -3,7 +3,7 @@ import { Caller, type TraceHook } from "./caller.ts";
 import { type Clock, systemClock } from "./clock.ts";
 import { type Cluster, clusterOver } from "./cluster.ts";
 import type { ConnectionState } from "./connection-watch.ts";
-import { bindContext } from "./context.ts";
+import { bindContext, detached } from "./context.ts";
 import { inRange, MufakatError } from "./errors.ts";
 import { httpTransport } from "./http-transport.ts";
 import { encoder } from "./json.ts";
@@ -93,22 +93,23 @@ export function connect(
     throw badOption("`ca` needs https:// addresses.");
   if (ca?.includes("-----BEGIN") === false) throw badOption("`ca` must be the text of ca.pem, not its path.");
   if (closeTimeoutMs !== undefined) inRange("closeTimeoutMs", closeTimeoutMs, 0, limits.maxVisibilityMs);
-  const create = (): Cluster => {
+  const create = (isShared?: boolean): Caller => {
     const caller = new Caller({
       ...options,
       urls,
       clock,
       name: nameOf(options),
       namesCalls: true,
-      transport: transportOf(options, clock),
+      // On workerd, a WebSocket that is not closed stays open after its request.
+      transport: transportOf(isShared ? { ...options, transport: options.transport ?? "http" } : options, clock),
       // A span needs the context of its call, but what the hook enters must not stay in that context.
       trace: trace && ((operation, call) => bindContext(trace)(operation, call)),
       onConnectionChange: options.onConnectionChange && detached(options.onConnectionChange),
     });
     caller.on("replaced", detached(onClusterReplaced));
-    return clusterOver(caller);
+    return caller;
   };
-  return isWorkerd ? perRequest(create) : create();
+  return isWorkerd ? perRequest(create) : clusterOver(create());
 }
 
 function nameOf({ name }: ConnectOptions): string {
@@ -118,16 +119,6 @@ function nameOf({ name }: ConnectOptions): string {
   const isText = typeof name === "string" && /^[^\p{C}\p{Zl}\p{Zp}]+$/u.test(name);
   if (isText && encoder.encode(name).length <= max) return name;
   throw badOption(`name must be text of 1 to ${max} bytes, without control characters.`);
-}
-
-/** Calls the application's callback in a microtask, so that it cannot disturb the client by throwing or calling back. */
-function detached<Args extends unknown[]>(callback: (...args: Args) => unknown): (...args: Args) => void {
-  const bound = bindContext(callback);
-  return (...args) => {
-    Promise.resolve()
-      .then(() => bound(...args))
-      .catch((error: unknown) => warn("a callback failed:", error));
-  };
 }
 
 function warnOfReplacement(): void {

@@ -235,7 +235,10 @@ export class Lease {
       delayMs = Math.min(this.remainingMs, this.usableMs / 10);
     }
     this.stopTimer = this.caller.clock.after(Math.min(Math.ceil(delayMs), CHECK_MS), () => {
-      this.caller.verifyCluster();
+      this.caller.verifyCluster().catch((error: MufakatError) => {
+        // A restore voids the tokens, so the client cannot learn that its cluster has been replaced.
+        if (error.code === "unauthorized") this.lose(this.error("cannot be renewed", error));
+      });
       this.tick();
     });
   }
@@ -313,8 +316,9 @@ export class Lease {
       if (this.isOrphan) throw this.reason();
       this.unanswered++;
     };
-    const limit = this.caller.isClosing ? { attemptMs: CLOSING_ATTEMPT_MS, retryMs: CLOSING_ATTEMPT_MS } : { retryMs };
-    return this.claim.release(name, this.owner, { ...limit, repeatable: true, onSend });
+    // A spread here would cost a fifth of the client's time per lock under Node 20.
+    const attemptMs = this.caller.isClosing ? CLOSING_ATTEMPT_MS : undefined;
+    return this.claim.release(name, this.owner, { attemptMs, retryMs: attemptMs ?? retryMs, repeatable: true, onSend });
   }
 
   private error(what: string, cause?: unknown): MufakatError {

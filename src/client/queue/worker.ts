@@ -2,7 +2,6 @@ import { ChurnSet } from "../../kernel/churn.ts";
 import { onAbort } from "../abort.ts";
 import { limits } from "../api/limits.ts";
 import type { Caller } from "../caller.ts";
-import { sleep } from "../clock.ts";
 import { bindContext } from "../context.ts";
 import { asyncDispose } from "../dispose.ts";
 import { closedError, inRange, MufakatError } from "../errors.ts";
@@ -243,8 +242,11 @@ export class QueueWorker<Data> implements Worker {
         return this.advance();
       } catch (refusal) {
         if (!held.all.has(delivery)) return;
-        this.requestFailed(refusal as MufakatError);
-        await sleep(caller.clock, backOffMs(caller.clock, failures));
+        // On Redis, a newer node may have delivered the message while nodes of release 0.2.0 remain.
+        if (input.dead_letter && (refusal as MufakatError).code === "bad_request") {
+          input = { ...input, dead_letter: undefined };
+        } else this.requestFailed(refusal as MufakatError);
+        await new Promise<void>((resolve) => this.after(backOffMs(caller.clock, failures), resolve));
       }
     }
   }

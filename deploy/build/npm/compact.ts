@@ -6,11 +6,12 @@ const SHORT_NAMES = "etnrsioaulcdhfpmgybwvkxjqzETNRSIOAULCDHFPMGYBWVKXJQZ";
 /** The transpiler prints each class in this form. A subclass is left alone, because its short names could hide others. */
 const CLASS = /^(?:export )?class (\w+) \{$.*?^\}$/gms;
 /** Members that the client's files share, but that no user, node or other bundle sees. */
-export const INTERNAL = `ageMs askToStop asyncHooks callUntilClosing canStart closeTimedOut closers clusterReplaced
-  deadlineMs dropIfIdle dueMs fillId floorRaised flushSoon generation hasTimer isAbort isAvoided
-  isClosing isConfirmed isDeferred isFinal isLeadership isOpen isPoll keepChecking lender mayTry
-  mustResume nackAgain namesCalls onAcked pauseMs principal publishers releaseInTime remainingMs
-  safeMs stepEndMs stopSweep tokenAt unanswered untilMs validSinceMs verifyCluster withdraw`.split(/\s+/);
+export const INTERNAL = `ageMs askToStop asyncHooks callUntilClosing canStart closeTimedOut closers
+  clusterReplaced deadlineMs dropIfIdle dueMs extension fillId floorRaised flushSoon generation
+  hasTimer isAbort isAvoided isClosing isConfirmed isDeferred isFinal isLeadership isOpen isPoll
+  keepChecking leases lender loss mayTry mustResume nackAgain namesCalls onAcked pauseMs
+  principal publishers releaseInTime remainingMs safeMs stepEndMs stopSweep tokenAt unanswered
+  untilMs validSinceMs verifyCluster watch withdraw`.split(/\s+/);
 
 /**
  * Shrinks the client for browsers and the edge in ways that a minifier does not: it replaces limits and numeric constants
@@ -22,22 +23,29 @@ export const compact: BunPlugin = {
     const transpiler = new Bun.Transpiler({ loader: "ts" });
     // Browsers and workerd do not say why a handshake failed.
     build.onLoad({ filter: /tls-faults\.ts$/ }, () => ({ contents: "export const TLS_FAULTS = [];", loader: "js" }));
+    build.onResolve({ filter: /^compact:nothing$/ }, () => ({ path: "nothing", namespace: "compact" }));
+    build.onLoad({ filter: /./, namespace: "compact" }, () => ({ contents: "export let NOTHING;", loader: "js" }));
     build.onLoad({ filter: /\.ts$/ }, ({ path }) => {
       const source = readFileSync(path, "utf8");
       const contents = withNumbers(transpiler.transformSync(source)).replace(CLASS, (text, name: string) =>
         shortened(text.replace(/^ {2}\w+;\n/gm, ""), privatesOf(name, source)),
       );
-      return { contents: withPureTables(withShortInternals(contents)), loader: "js" };
+      return { contents: withShortUndefined(withPureTables(withShortInternals(contents))), loader: "js" };
     });
   },
 };
 
-/** No name in the source has the form of these short ones. */
+/** No name in the source has the form of these short ones. The names of imported files stay. */
 function withShortInternals(code: string): string {
-  return code.replace(/\w+/g, (word) => {
+  return code.replace(/\b\w+\b(?!\.ts")/g, (word) => {
     const at = INTERNAL.indexOf(word);
     return at < 0 ? word : `${SHORT_NAMES[26 + (at % 26)]}${SHORT_NAMES[Math.floor(at / 26)]}`;
   });
+}
+
+/** A minifier writes `void 0`, and the name of a variable without a value is shorter. */
+function withShortUndefined(code: string): string {
+  return `import { NOTHING } from "compact:nothing";\n${code.replace(/(?<=[=?:,] )undefined\b/g, "NOTHING")}`;
 }
 
 /** The transpiler drops the comments that let a bundler remove an unused table. */

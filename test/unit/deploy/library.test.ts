@@ -25,6 +25,13 @@ test("the compact build shortens no name that the manual, the API, a user's tran
   expect(INTERNAL.filter((name) => new RegExp(`(?:[.\`"]|readonly )${name}\\b`).test(text))).toEqual([]);
 });
 
+test("the compact build shortens no word of a message", async () => {
+  const { outputs } = await Bun.build({ entrypoints: [join(projectRoot, "src/client/index.ts")], minify: true });
+  const code = await outputs[0]!.text();
+  const inProse = (name: string): RegExp => new RegExp(`(?<!get|async) ${name}\\b|["\`]${name} `);
+  expect(INTERNAL.filter((name) => inProse(name).test(code))).toEqual([]);
+});
+
 test("src/client/api is what `npm run openapi` generates", () => {
   for (const [path, text] of clientFiles()) expect(readFileSync(path, "utf8"), path).toBe(text);
 });

@@ -44,10 +44,12 @@ export function clusterRouter(front: Front, { backups, metrics }: ApplicationOpt
 const SILENCE_SECONDS = 240;
 
 function backupRoute({ dispatcher }: Front, backups: NonNullable<ApplicationOptions["backups"]>): Route {
-  return documentRoute("/cluster/backup", downloadBackup, async ({ group }, { request, controls, requester }) => {
+  return documentRoute("/cluster/backup", downloadBackup, async ({ group, part }, { request, controls, requester }) => {
     controls?.timeout?.(request, SILENCE_SECONDS);
     const headers = { "Content-Type": "application/octet-stream", ...NO_STORE };
-    const stream = await backups.open(request.signal, group, requester?.token);
+    // The command of 0.1.0 sends no `User-Agent`. It and that of 0.2.0 read only the first format.
+    const isReleased = /^(mufakat\/0\.2\.|$)/.test(request.headers.get("user-agent") ?? "");
+    const stream = await backups.open(request.signal, group ?? part, requester?.token, !isReleased);
     if (requester?.rights === undefined) return new Response(stream, { headers });
     // A download can outlast its token.
     const whileAllowed = new TransformStream<Uint8Array, Uint8Array>({

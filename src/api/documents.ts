@@ -29,6 +29,8 @@ export const downloadBackup = operation({
   input: z.strictObject({
     /** Back up only this group. A node uses this to fetch the groups that it does not replicate. */
     group: integer(0, limits.maxShards).optional(),
+    /** Back up only this node's ledger or audit log, for another node's backup. */
+    part: z.enum(["ledger", "audit"]).optional(),
   }),
   output: HttpResponse,
   errors: ["backup_under_way", "backup_failed"],
@@ -36,7 +38,7 @@ export const downloadBackup = operation({
   access: { role: "operator", scope: "all", spared: true, forBackups: true },
   // A node makes one backup at a time, and keeps it open until the client has read it.
   retry: "unsafe",
-  audit: ["group"],
+  audit: ["group", "part"],
 });
 
 export const readDocs = operation({

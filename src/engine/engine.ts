@@ -116,6 +116,8 @@ export class Engine implements PeerEvents, GroupServices {
   readonly shards: Shards;
   /** The ledger, if this node runs one. It shares the loop and the log, but is not a Raft group. */
   ledger: LoopComponent | undefined;
+  /** The ledgers that this node's genesis continues, if any. */
+  pastLedgers: Pick<LoopComponent, "receive"> | undefined;
   /** Whether each peer signs, if it has announced itself as a validator. Only a "no" outlasts a disconnect. */
   readonly validators = new Map<ReplicaId, boolean>();
   private readonly groups = new Map<GroupId, AnyGroup>();
@@ -422,6 +424,7 @@ export class Engine implements PeerEvents, GroupServices {
       else if (message.type === "inSync") this.shards.health.heard(message, nowMs);
       else if (message.type === "remnant") this.shards.health.heardRemnant(peer, message, nowMs);
       else if (message.type === "ledger") this.ledger?.receive(peer, message.payload);
+      else if (message.type === "pastLedger") this.pastLedgers?.receive(peer, message.payload);
       else if (message.type === "validator") this.validators.set(peer, message.signs);
       else if (isForCache(message)) this.cache?.receive(peer, message);
       else this.stepGroup(peer, message);

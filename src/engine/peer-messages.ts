@@ -68,6 +68,8 @@ export type PeerMessage =
   | ShardMessage
   /** PBFT traffic (`src/pbft/frames.ts`). The receiver must support `LEDGER_LEVEL`. */
   | { readonly type: "ledger"; readonly payload: Uint8Array }
+  /** Asks for or carries batches of a ledger that was continued. The receiver must support `CONTINUITY_LEVEL`. */
+  | { readonly type: "pastLedger"; readonly payload: Uint8Array }
   /** The sender is a ledger validator. The receiver must support `RESTORE_LEVEL`. */
   | { readonly type: "validator"; readonly signs: boolean }
   /** The state of the sender's disk, which all its groups share. */
@@ -84,22 +86,13 @@ export type PeerMessage =
     };
 
 export type CacheHostMessage = Extract<PeerMessage, { type: "cache" | "leaseRequest" | "leaseGrant" }>;
+type LedgerMessage = Extract<PeerMessage, { type: "ledger" | "pastLedger" | "validator" }>;
 /** The messages that a `GroupHost` handles. */
 export type GroupMessage = Exclude<
   PeerMessage,
   | CacheHostMessage
-  | {
-      type:
-        | "disk"
-        | "memoryShort"
-        | "features"
-        | "places"
-        | "shardReport"
-        | "inSync"
-        | "remnant"
-        | "ledger"
-        | "validator";
-    }
+  | { type: "disk" | "memoryShort" | "features" | "places" | "shardReport" | "inSync" | "remnant" }
+  | LedgerMessage
 >;
 
 export function isForCache(message: PeerMessage): message is CacheHostMessage {
@@ -131,6 +124,7 @@ const PLACES = 27;
 const MEMORY_SHORT = 28;
 const LEDGER = 40;
 const VALIDATOR = 41;
+const PAST_LEDGER = 42;
 const ADD_NODE = 0;
 const REMOVE_REPLICA = 1;
 const REMOVE_LOST = 2;
@@ -193,6 +187,7 @@ export function writePeerMessage(writer: ByteWriter, message: PeerMessage): void
     case "memoryShort":
       return writer.u8(MEMORY_SHORT);
     case "ledger":
+    case "pastLedger":
     case "validator":
       writeLedgerMessage(writer, message);
       return;
@@ -205,10 +200,10 @@ export function writePeerMessage(writer: ByteWriter, message: PeerMessage): void
   }
 }
 
-function writeLedgerMessage(writer: ByteWriter, message: Extract<PeerMessage, { type: "ledger" | "validator" }>): void {
-  writer.u8(message.type === "ledger" ? LEDGER : VALIDATOR);
-  if (message.type === "ledger") writer.blob(message.payload);
-  else writer.u8(Number(message.signs));
+function writeLedgerMessage(writer: ByteWriter, message: LedgerMessage): void {
+  writer.u8(message.type === "ledger" ? LEDGER : message.type === "validator" ? VALIDATOR : PAST_LEDGER);
+  if (message.type === "validator") writer.u8(Number(message.signs));
+  else writer.blob(message.payload);
 }
 
 function writePlaces(writer: ByteWriter, places: readonly ReplicaAddress[]): void {
@@ -308,6 +303,8 @@ function readPeerMessage(reader: ByteReader): PeerMessage {
     }
     case LEDGER:
       return { type: "ledger", payload: reader.blob() };
+    case PAST_LEDGER:
+      return { type: "pastLedger", payload: reader.blob() };
     case VALIDATOR:
       return { type: "validator", signs: readFlag(reader) };
     case FEATURES:

@@ -153,6 +153,8 @@ export const limits = {
   maxValidatorSets: 256,
   /** Bytes kept from one node that has already entered the next validator set. */
   maxEarlyFrameBytes: 1024 * 1024,
+  /** Nodes whose audit logs one backup may hold. */
+  maxBackupAuditLogs: 64,
   /** One operation of the ledger, in bytes. */
   maxLedgerOperationBytes: 64 * 1024,
   /** A client's name in the ledger, in bytes of UTF-8. */

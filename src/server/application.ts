@@ -15,8 +15,13 @@ export interface ApplicationOptions extends DispatcherOptions {
   readonly cache?: CacheApi | undefined;
   /** Enables `/cluster/backup`. */
   readonly backups?: {
-    /** Streams a backup of the cluster, or of one group. @throws {ApiError} */
-    open(signal: AbortSignal, only?: number, token?: string): Promise<ReadableStream<Uint8Array>>;
+    /** Streams a backup of the cluster, or of one group or part. @throws {ApiError} */
+    open(
+      signal: AbortSignal,
+      only?: number | "ledger" | "audit",
+      token?: string,
+      readsParts?: boolean,
+    ): Promise<ReadableStream<Uint8Array>>;
   };
   /** Enables `/docs` by supplying its static files. */
   readonly assets?: (name: string) => Blob | undefined;

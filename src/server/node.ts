@@ -15,6 +15,7 @@ import { nodeStatistics, nodeStatus, type ReportSources } from "./cluster/node-r
 import type { NodeConfiguration } from "./configuration.ts";
 import { type HttpServer, startHttpServer } from "./http-server.ts";
 import { openValidator } from "./ledger/open-validator.ts";
+import { succeedLedger } from "./ledger/succession.ts";
 import type { Logger, OnClose, Reloaded, RunningNode } from "./running-node.ts";
 import { ClusterBootstrap } from "./startup/cluster-bootstrap.ts";
 import { NodeFiles } from "./startup/node-files.ts";
@@ -128,13 +129,14 @@ class Node implements RunningNode {
     const opening = { configuration, directory, founders, log, signal, onClose };
     const storage = await explaining(directory, () => openStorage(opening));
     const engine = this.createEngine(self, directory, peers, storage);
+    const { ledger: keys } = configuration;
+    if (keys !== undefined) await explaining(directory, () => succeedLedger(directory, keys, engine, storage.log));
     const { groups, machine } = await explaining(directory, () => hostControlGroup(opening, engine));
     this.groups = groups;
     await bootstrap.confirm(directory, groups.control.followMembers().configuration);
     const status = () => nodeStatus(this.reportSources(directory, peers, groups, engine));
     const group = new EngineControlGroup(configuration.nodeId, engine, groups.control, machine, status);
 
-    const { ledger: keys } = configuration;
     const chaos = keys && (await configuration.chaos?.());
     const sources = { engine, groups, peers: peers.network.statistics, log: storage.log, loop: this.turns };
     const context = {

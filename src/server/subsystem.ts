@@ -34,7 +34,7 @@ export interface Subsystem extends Partial<Handlers> {
 export interface NodeContext {
   readonly configuration: Pick<
     NodeConfiguration,
-    "nodeId" | "cache" | "insecure" | "security" | "metricsQueues" | "published"
+    "nodeId" | "ledger" | "cache" | "insecure" | "security" | "metricsQueues" | "published"
   >;
   readonly identity: DirectoryIdentity;
   /** The members that the cluster was created with. */

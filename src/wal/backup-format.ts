@@ -5,13 +5,15 @@ import { readU32, readU64, writeU32, writeU64 } from "./integers.ts";
 import { encodeSnapshotHead } from "./snapshot-header.ts";
 
 /**
- * A backup is one file: a header, then each group's snapshot (header and content, as in a snapshot file), then a
- * trailer with a CRC of everything before it. See docs/internals/storage.md.
+ * A backup is one file: a header, then each group's snapshot (header and content, as in a snapshot file), from format 2
+ * on any number of parts, and then a trailer with a CRC of everything before it. See docs/internals/storage.md.
  *
  * The layout of the magic, version, header length and header CRC never changes, so every release can distinguish a
  * newer format from damage.
  */
-export const BACKUP_FORMAT = 1;
+export const BACKUP_FORMAT = 2;
+/** The format without parts, which releases up to 0.2.0 read. */
+export const FIRST_BACKUP_FORMAT = 1;
 const MAGIC = [0x616b756d, 0x6b636162] as const; // "muka", "back"
 const END_MAGIC = [0x616b756d, 0x2e646e65] as const; // "muka", "end."
 /** Magic, format version, length of the fields. */
@@ -22,8 +24,21 @@ const CRC_BYTES = 4;
 /** The trailer: magic, number of preceding bytes, CRC. */
 export const BACKUP_END_BYTES = 20;
 
+/** A part's header: the number of its kind, its length and its CRC. The number 0 ends the parts. */
+export const PART_HEAD_BYTES = 12;
+/** A kind's number is its index plus one: append only. */
+export const partKinds = ["genesis", "batch", "checkpoint", "audit"] as const;
+
+/** A bounded piece of a ledger or an audit log. It is never empty. */
+export interface BackupPart {
+  readonly kind: (typeof partKinds)[number];
+  readonly bytes: Uint8Array;
+}
+
 /** The backup's header. */
 export interface BackupHead {
+  /** Defaults to {@link FIRST_BACKUP_FORMAT}. */
+  readonly format?: typeof BACKUP_FORMAT;
   readonly clusterName: string;
   readonly clusterId: string;
   /** The version of the program that wrote the backup. */
@@ -38,11 +53,13 @@ export interface BackupHead {
 export class BackupWriter {
   private bytes = 0;
   private crc = 0;
+  private hasParts = false;
 
-  head({ groups, wallMs, clusterName, clusterId, version }: BackupHead): Uint8Array {
+  head({ format, groups, wallMs, clusterName, clusterId, version }: BackupHead): Uint8Array {
+    this.hasParts = format !== undefined;
     const writer = new ByteWriter();
     for (const half of MAGIC) writer.u32(half);
-    writer.u32(BACKUP_FORMAT);
+    writer.u32(format ?? FIRST_BACKUP_FORMAT);
     const lengthAt = writer.skip(4);
     writer.varint(groups);
     writer.varint(wallMs);
@@ -61,13 +78,25 @@ export class BackupWriter {
     return this.count(bytes);
   }
 
+  /** Call after the last group. */
+  part({ kind, bytes }: BackupPart): Uint8Array {
+    const part = new Uint8Array(PART_HEAD_BYTES + bytes.length);
+    writeU32(part, 0, partKinds.indexOf(kind) + 1);
+    writeU32(part, 4, bytes.length);
+    writeU32(part, 8, crc32c(bytes));
+    part.set(bytes, PART_HEAD_BYTES);
+    return this.count(part);
+  }
+
   end(): Uint8Array {
-    const end = new Uint8Array(BACKUP_END_BYTES);
+    const whole = new Uint8Array((this.hasParts ? PART_HEAD_BYTES : 0) + BACKUP_END_BYTES);
+    this.count(whole.subarray(0, -BACKUP_END_BYTES));
+    const end = whole.subarray(-BACKUP_END_BYTES);
     writeU32(end, 0, END_MAGIC[0]);
     writeU32(end, 4, END_MAGIC[1]);
     writeU64(end, 8, this.bytes);
     writeU32(end, BACKUP_END_BYTES - CRC_BYTES, crc32c(end, 0, BACKUP_END_BYTES - CRC_BYTES, this.crc));
-    return end;
+    return whole;
   }
 
   private count(bytes: Uint8Array): Uint8Array {
@@ -95,7 +124,10 @@ export function decodeBackupHead(head: Uint8Array): BackupHead | "newer" | undef
     const [groups, wallMs] = [reader.varint(), reader.varint()];
     const [clusterName, clusterId, version] = [reader.string(), reader.string(), reader.string()];
     reader.finish();
-    return groups === 0 ? undefined : { groups, wallMs, clusterName, clusterId, version };
+    const fields = { groups, wallMs, clusterName, clusterId, version };
+    // One node sends another only parts.
+    if (readU32(head, 8) === BACKUP_FORMAT) return { format: BACKUP_FORMAT, ...fields };
+    return groups === 0 ? undefined : fields;
   } catch (error) {
     if (error instanceof DecodeError) return undefined;
     throw error;

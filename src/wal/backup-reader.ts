@@ -1,16 +1,21 @@
 import { assert, unreachable } from "../kernel/assert.ts";
 import { BackupError } from "../kernel/backup-error.ts";
 import { crc32c } from "../kernel/crc32c.ts";
+import { limits } from "../kernel/limits.ts";
 import type { GroupId, Snapshot } from "../raft/types.ts";
 import {
   BACKUP_END_BYTES,
   BACKUP_PREFIX_BYTES,
   type BackupHead,
+  type BackupPart,
   MAX_BACKUP_HEAD_BYTES,
+  PART_HEAD_BYTES,
   backupHeadBytes,
   decodeBackupHead,
   isBackupEnd,
+  partKinds,
 } from "./backup-format.ts";
+import { readU32 } from "./integers.ts";
 import { SNAPSHOT_HEAD_BYTES, decodeSnapshotHead } from "./snapshot-header.ts";
 
 /** Receives the parts of a backup in order. They are verified only once {@link BackupReader.finish} has returned. */
@@ -22,12 +27,14 @@ export interface BackupSink {
   content?(bytes: Uint8Array): void;
   /** The group's content is complete and its CRC matches. */
   groupEnd?(group: GroupId, snapshot: Snapshot): void;
+  /** A whole part whose CRC matches. Its bytes are never overwritten. */
+  part?(part: BackupPart): void;
 }
 
-type Part = "prefix" | "head" | "groupHead" | "content" | "end" | "done";
+type Part = "prefix" | "head" | "groupHead" | "content" | "partHead" | "part" | "end" | "done";
 
 /**
- * A streaming backup parser. It accepts chunks of any size, buffers at most one header, and reports damage as soon as
+ * A streaming backup parser. It accepts chunks of any size, buffers at most one header or part, and reports damage as soon as
  * it is detectable. A backup is complete and valid only once {@link finish} has returned.
  */
 export class BackupReader {
@@ -43,6 +50,8 @@ export class BackupReader {
   private current: { readonly group: GroupId; readonly snapshot: Snapshot } | undefined;
   private contentLeft = 0;
   private contentCrc = 0;
+  private hasParts = false;
+  private announced: { readonly kind: BackupPart["kind"]; readonly crc: number } | undefined;
 
   constructor(private readonly sink: BackupSink) {}
 
@@ -81,6 +90,12 @@ export class BackupReader {
       case "groupHead":
         this.takeGroupHead(part);
         return;
+      case "partHead":
+        this.takePartHead(part);
+        return;
+      case "part":
+        this.takeWholePart(part);
+        return;
       case "end":
         if (!isBackupEnd(part, { bytes: this.bytes, crc: this.crc }))
           throw this.damaged("has a wrong checksum over the whole file");
@@ -114,6 +129,7 @@ export class BackupReader {
       throw new BackupError("other_format", "was written by a newer release: restore it with that release");
     this.passed(bytes);
     this.groupsLeft = head.groups;
+    this.hasParts = head.format !== undefined;
     this.sink.head?.(head);
     this.next();
   }
@@ -164,9 +180,36 @@ export class BackupReader {
     this.next();
   }
 
+  private takePartHead(head: Uint8Array): void {
+    const [kind, length] = [partKinds[readU32(head, 0) - 1], readU32(head, 4)];
+    this.hasParts = head.some((byte) => byte !== 0);
+    if (this.hasParts && (kind === undefined || length === 0 || length > limits.maxFrameBytes))
+      throw this.damaged("has an invalid part header");
+    this.passed(head);
+    if (kind === undefined) return this.next();
+    this.announced = { kind, crc: readU32(head, 8) };
+    this.expect("part", length);
+  }
+
+  private takeWholePart(bytes: Uint8Array): void {
+    const { announced } = this;
+    assert(announced !== undefined, "a backup's part has no header");
+    if (crc32c(bytes) !== announced.crc)
+      throw this.damaged(`has a wrong checksum in ${announced.kind === "audit" ? "an audit log" : "the ledger"}`);
+    this.passed(bytes);
+    this.sink.part?.({ kind: announced.kind, bytes });
+    this.next();
+  }
+
   private next(): void {
-    this.part = this.groupsLeft > 0 ? "groupHead" : "end";
-    this.wanted = new Uint8Array(this.part === "end" ? BACKUP_END_BYTES : SNAPSHOT_HEAD_BYTES);
+    if (this.groupsLeft > 0) this.expect("groupHead", SNAPSHOT_HEAD_BYTES);
+    else if (this.hasParts) this.expect("partHead", PART_HEAD_BYTES);
+    else this.expect("end", BACKUP_END_BYTES);
+  }
+
+  private expect(part: Part, bytes: number): void {
+    this.part = part;
+    this.wanted = new Uint8Array(bytes);
   }
 
   private passed(bytes: Uint8Array): void {

@@ -79,7 +79,7 @@ interface Flush {
  * segments after compaction. `openLog` recovers the log at startup.
  */
 export class SegmentedLog implements WriteAheadLog, LogRoom {
-  readonly recovered: ReadonlyMap<GroupId, GroupLog>;
+  recovered: ReadonlyMap<GroupId, GroupLog>;
   readonly repair: RepairReport | undefined;
   /** Totals since the log was opened. */
   flushes = 0;
@@ -173,6 +173,15 @@ export class SegmentedLog implements WriteAheadLog, LogRoom {
     const fits = this.end + this.unit.length <= this.segment.bytes;
     if (fits && (essential || this.pool.hasReserve)) this.write(flush);
     else this.roll(records, essential, onDurable);
+  }
+
+  /** Discards a group's whole log, as if it had never been recovered. Call before anything else uses the log. */
+  forget(group: GroupId, onDurable: (error?: Error) => void): void {
+    this.recovered = new Map([...this.recovered].filter(([other]) => other !== group));
+    this.flush(
+      [{ type: "logStart", group, point: { index: 0, term: 0, leaseTimeMs: 0 }, keepsRest: false }],
+      onDurable,
+    );
   }
 
   /** Starts a new segment. Its first frame repeats every group's state (rule D6). */

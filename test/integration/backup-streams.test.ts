@@ -2,7 +2,7 @@
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { readBackup } from "../../src/server/backup/restore-backup.ts";
+import { checkBackup } from "../../src/server/backup/restore-backup.ts";
 import { writeCertificates } from "../../src/server/tls/key-directory.ts";
 import { cli } from "../support/cli/cli-context.ts";
 import { eventually } from "../support/eventually.ts";
@@ -56,7 +56,7 @@ describe("backup - with the first node down", () => {
     );
     const file = join(nodes.directory, "piped");
     expect(JSON.parse(stderr)).toMatchObject({ file: "-", cluster: "test", bytes: readFileSync(file).length });
-    expect(() => readBackup(file, () => {})).not.toThrow();
+    await checkBackup({ file }, () => {});
     expect((await audited()).filter((result) => result === "ok")).toHaveLength(1);
   });
 

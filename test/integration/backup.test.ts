@@ -3,7 +3,7 @@ import { describe, expect, test } from "bun:test";
 import { existsSync, readFileSync, readdirSync, rmSync, writeFileSync } from "node:fs";
 import { connect } from "node:net";
 import { join } from "node:path";
-import { readBackup } from "../../src/server/backup/restore-backup.ts";
+import { checkBackup } from "../../src/server/backup/restore-backup.ts";
 import { eventually } from "../support/eventually.ts";
 import { LockLoad } from "../support/locks/lock-load.ts";
 import { success } from "../support/cluster/node-client.ts";
@@ -120,7 +120,7 @@ describe("a backup", () => {
       const later = client.acquireAll([`c-${round}`, `d-${round}`], { owner: "o", ttl: 3_600 });
       const { last_index } = await backup(cluster, of, file, "--force");
       success(await later);
-      const { machine, snapshot } = readBackup(file, () => {});
+      const { machine, snapshot } = await checkBackup({ file }, () => {});
       expect([snapshot.index, machine.appliedIndex]).toEqual([last_index, last_index]);
       const tokens = locks.map((lock) => machine.locks.view(lock).fencingToken);
       expect(tokens).toEqual(granted.locks.map(({ fencing_token }) => fencing_token));

@@ -1,6 +1,6 @@
 /** No repair lets a validator's key sign a second history (rule P5), and none gives an identifier twice (rule M2). */
 import { expect, test } from "bun:test";
-import { cpSync, readdirSync, rmSync, writeFileSync } from "node:fs";
+import { cpSync, readdirSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import type { ledgerStatus } from "../../src/api/ledger/operations.ts";
 import type { OperationOutput } from "../../src/api/operation.ts";
@@ -56,10 +56,10 @@ async function run(cluster: ProcessCluster, ...inputs: string[]): Promise<string
   return stdout;
 }
 
-async function verify(cluster: ProcessCluster, proof: unknown): Promise<string> {
+async function verify(cluster: ProcessCluster, proof: unknown, genesis = cluster.genesis): Promise<string> {
   const file = join(cluster.directory, "proof.json");
   writeFileSync(file, typeof proof === "string" ? proof : JSON.stringify(proof));
-  return run(cluster, "ledger", "verify", file, "--genesis", cluster.genesis);
+  return run(cluster, "ledger", "verify", file, "--genesis", genesis);
 }
 
 /** Makes the cluster give out one identifier of each kind that a client may store or send back. */
@@ -91,6 +91,37 @@ async function expectClosed(cluster: ProcessCluster): Promise<void> {
   }
 }
 
+/** Continues the ledger, moves the earlier keys to `old`, and restarts the running nodes. */
+async function continueLedger(cluster: ProcessCluster, old: string): Promise<{ sequence: number }> {
+  const next = join(cluster.directory, "next");
+  const written = await run(
+    cluster,
+    "ledger",
+    "continue",
+    next,
+    "--dir",
+    cluster.keys,
+    "--url",
+    cluster.url("node1"),
+    "--json",
+  );
+  renameSync(cluster.keys, join(cluster.directory, old));
+  renameSync(next, cluster.keys);
+  const running = [...cluster.runningIds];
+  for (const id of running) await cluster.kill(id);
+  for (const id of running) cluster.startNode(id);
+  for (const id of running) await cluster.ready(id);
+  return (JSON.parse(written) as { cut: { sequence: number } }).cut;
+}
+
+const entryOn = (cluster: ProcessCluster, id: string, sequence: number) =>
+  until(cluster, `${id} has entry ${sequence}`, async () =>
+    success(await cluster.client(id).call("GET", `/pbft/log/${sequence}`)),
+  );
+
+const append = (cluster: ProcessCluster) =>
+  until(cluster, "an entry", async () => (await submit(cluster, "node2", {}, "?client=c&timestamp=1")).body.sequence);
+
 test("after a restore the old keys sign nothing, new keys start a new ledger, and no identifier repeats", async () => {
   await using cluster = await ProcessCluster.start({ size: 4, ledger: true });
   const receipt = success(await submit(cluster, "node1", { pay: "first" }));
@@ -113,6 +144,7 @@ test("after a restore the old keys sign nothing, new keys start a new ledger, an
   await restore();
   await start();
   await expectClosed(cluster);
+  for (const id of cluster.ids) expect(await entryOn(cluster, id, 1)).toMatchObject({ operation: { pay: "first" } });
   for (const id of cluster.ids) await cluster.kill(id);
   for (const id of cluster.ids) cluster.startNode(id);
   for (const id of cluster.ids) await cluster.ready(id);
@@ -145,10 +177,13 @@ test.if(has("history"))("a restored cluster admits no node of a release that wou
   }
 });
 
-test("a recovery keeps the survivor's entries with their proofs, on every node, and closes the ledger", async () => {
+test("a recovery keeps the survivor's entries with their proofs, on every node, and the ledger is continued twice", async () => {
   await using cluster = await ProcessCluster.start({ size: 4, ledger: true });
   // The entries pass a checkpoint, so some are in the database and some only in the log.
-  for (let entry = 1; entry <= 19; entry++) success(await submit(cluster, "node1", { entry }));
+  for (let entry = 1; entry <= 19; entry++)
+    await until(cluster, "an entry", async () =>
+      success(await submit(cluster, "node1", { entry }, `?client=first&timestamp=${entry}`)),
+    );
   const data = cluster.node("node1").dataDirectory;
   const copy = join(cluster.directory, "copy");
   await until(cluster, "the last proof is on disk", async () => {
@@ -178,7 +213,51 @@ test("a recovery keeps the survivor's entries with their proofs, on every node, 
   expect(await verify(cluster, await run(cluster, "ledger", "export", "--url", cluster.url("node4")))).toContain(
     "19 entries",
   );
-}, 240_000);
+
+  expect(await continueLedger(cluster, "first")).toMatchObject({ sequence: 19 });
+  expect(await append(cluster)).toBe(20);
+  const refused = await runCommand([
+    ...cluster.program,
+    "ledger",
+    "continue",
+    copy + 2,
+    "--dir",
+    cluster.keys,
+    "--url",
+    cluster.url("node1"),
+  ]);
+  expect(refused).toMatchObject({ code: 1, stderr: expect.stringContaining("not closed") });
+  await entryOn(cluster, "node3", 20);
+  const backup = join(cluster.directory, "backup");
+  await run(cluster, "backup", backup, "--url", cluster.url("node3"));
+  const lost = success(await submit(cluster, "node1"));
+
+  // Only node1 runs when the ledger is continued again, so the others fetch both earlier ledgers.
+  await destroy(cluster);
+  removeMarks(cluster);
+  await run(cluster, "restore", backup, "--data", data);
+  cluster.startNode("node1");
+  await cluster.ready("node1");
+  await expectClosed(cluster);
+  expect(await continueLedger(cluster, "second")).toMatchObject({ sequence: 20 });
+  await joinAll(cluster, cluster.others("node1"));
+  expect([lost.sequence, await append(cluster)]).toEqual([21, 21]);
+  for (const sequence of [1, 19, 20, 21])
+    expect(await verify(cluster, await entryOn(cluster, "node4", sequence))).toStartWith("valid");
+  expect(await verify(cluster, lost, join(cluster.directory, "second", "genesis.json"))).toStartWith("valid");
+  await expect(verify(cluster, lost)).rejects.toThrow();
+  const listed = await run(cluster, "ledger", "tail", "--from", "1", "--url", cluster.url("node4"));
+  expect(
+    listed
+      .trim()
+      .split("\n")
+      .map((line) => line.split(" ")[0]),
+  ).toEqual(Array.from({ length: 21 }, (_, i) => String(i + 1)));
+
+  await cluster.kill("node1");
+  const earlier = cluster.command("node1").map((word) => word.replace(cluster.keys, join(cluster.directory, "second")));
+  expect(await runCommand(earlier)).toMatchObject({ code: 78, stderr: expect.stringContaining("another genesis") });
+}, 600_000);
 
 test("a new cluster with used keys signs nothing, and repeats no identifier of the old one", async () => {
   await using cluster = await ProcessCluster.start({ size: 3, ledger: true });

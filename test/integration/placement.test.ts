@@ -3,7 +3,7 @@ import { join } from "node:path";
 import type { clusterStatus } from "../../src/api/cluster.ts";
 import type { OperationOutput } from "../../src/api/operation.ts";
 import type { QueueMachine } from "../../src/queue/queue-machine.ts";
-import { readBackup } from "../../src/server/backup/restore-backup.ts";
+import { checkBackup } from "../../src/server/backup/restore-backup.ts";
 import { eventually } from "../support/eventually.ts";
 import { success } from "../support/cluster/node-client.ts";
 import { runCommand } from "../support/cli/run-command.ts";
@@ -107,7 +107,9 @@ describe("five nodes with three replicas of each shard", () => {
     const all = IDS.map((id) => cluster.client(id).call<{ queues: Counted[] }>("GET", "/queues"));
     const lists = (await Promise.all(all)).map((reply) => success(reply).queues);
     const messages = (lists[0] ?? []).reduce((sum, each) => sum + each.ready + each.delayed + each.in_flight, 0);
-    const states = readBackup(file, () => {}).shards.map(({ machine }) => (machine as QueueMachine).counts.messages);
+    const states = (await checkBackup({ file }, () => {})).shards.map(
+      ({ machine }) => (machine as QueueMachine).counts.messages,
+    );
     expect([states.length, states.reduce((sum, each) => sum + each, 0)]).toEqual([SHARDS, messages]);
     const names = lists.map((queues) => queues.map(({ queue }) => queue).join());
     expect(new Set(names).size).toBe(1);

@@ -23,6 +23,25 @@ async function startAsPrinted(deployment: Deployment, first: NodeMachine, output
   }
 }
 
+/** Writes the successor's keys, and restarts each validator with them. The earlier keys stay in `old-keys`. */
+async function continueLedger(deployment: Deployment, check: HealthCheck): Promise<void> {
+  await follow("The ledger after a repair", async (section) => {
+    const { operator, nodes } = deployment;
+    const { stdout } = await operator.run(`${section.command("ledger continue")} --json`);
+    await operator.run("cp -r keys old-keys && cp keys2/* keys");
+    for (const node of nodes) {
+      await node.stop("SIGKILL");
+      deployment.copyKeys(node, "genesis.json", `${node.id}.secrets.json`);
+      node.hasLostRecords = false;
+      await deployment.startNode(node);
+    }
+    check.expectContinued((JSON.parse(stdout) as { cut: { sequence: number } }).cut.sequence);
+    await check.everything();
+    const old = section.command("ledger export", { "keys/genesis.json": "old-keys/genesis.json" });
+    await operator.run(`${old} | mufakat ledger verify --genesis old-keys/genesis.json`);
+  });
+}
+
 test("an operator restores a backup onto the same machines, and again with a floor for fencing tokens", async () => {
   await using deployment = new Deployment();
   await deployment.start();
@@ -47,7 +66,7 @@ test("an operator restores a backup onto the same machines, and again with a flo
     expect((await node1.run(restore, 78)).stderr).toContain("left unchanged");
     for (const node of nodes) renameSync(node.data, node.path("old-data"));
     const { stdout } = await node1.run(restore);
-    check.expectNewCluster(saved, adminTokenIn(stdout), "restore");
+    check.expectNewCluster(saved, adminTokenIn(stdout));
     await startAsPrinted(deployment, node1, stdout);
     const [lock, token] = Object.entries(saved.holds)[0]!;
     await operator.run(`${section.command("lock release")} ${lock} --token ${token}`);
@@ -80,34 +99,51 @@ test("an operator restores a backup onto the same machines, and again with a flo
     check.highestFencingToken += 365 * 2 ** 40;
     const above = section.quote("--tokens-above N", { N: String(check.highestFencingToken) });
     const { stdout } = await node1.run(`mufakat restore backup ${above}`);
-    check.expectNewCluster(saved, adminTokenIn(stdout), "restore");
+    check.expectNewCluster(saved, adminTokenIn(stdout));
     await startAsPrinted(deployment, node1, stdout);
     await check.everything();
   });
 }, 600_000);
 
-test("a backup through a pipe with the first node down restores locks and queues, repeats no id and closes the ledger", async () => {
+test("a backup through a pipe with the first node down restores locks and queues, repeats no id and continues the ledger", async () => {
   await using deployment = new Deployment();
   await deployment.start();
   const { operator, nodes } = deployment;
   const node1 = deployment.node("node1");
   const check = new HealthCheck(deployment);
   await check.everything();
-  await operator.run(`mufakat ledger submit '{"pay":"first"}'`);
+  const receipt = await operator.run(`mufakat ledger submit '{"pay":"first"}' --json | tee first.json`);
+  const { sequence } = JSON.parse(receipt.stdout) as { sequence: number };
 
   await node1.stop("SIGKILL");
   await operator.run("mufakat backup - | gzip > backup.gz");
+  await operator.run("gunzip < backup.gz | mufakat restore - --check --genesis keys/genesis.json");
   const saved = structuredClone(check.state);
   await check.everything();
 
   for (const node of nodes) await node.loseDisk();
   const { stdout } = await node1.run(`gunzip < ${operator.path("backup.gz")} | mufakat restore -`);
-  check.expectNewCluster(saved, adminTokenIn(stdout), "restore");
+  check.expectNewCluster(saved, adminTokenIn(stdout));
   await deployment.startNode(node1);
   for (const node of nodes.slice(1)) deployment.join(node, node1);
   await check.everything();
   expect((await operator.run(`mufakat ledger submit '{"pay":"second"}'`, 69)).stderr).toMatch(/closed.*restore/);
   expect((await operator.run("mufakat ledger status")).stdout).toMatch(/closed.*restore/);
+
+  await operator.run("mufakat ledger export > ledger.jsonl");
+  for (const id of ["node2", "node3", "node4"]) {
+    const trust = "--genesis keys/genesis.json --ledger ledger.jsonl";
+    await operator.run(`mufakat audit verify --id ${id} --data ${node1.data}/restored/${id} ${trust}`);
+  }
+
+  await continueLedger(deployment, check);
+  await operator.run("mufakat ledger verify first.json --genesis old-keys/genesis.json");
+  const get = `mufakat ledger get ${sequence} --json --url ${deployment.node("node4").url}`;
+  for (const keys of ["keys", "old-keys"])
+    await operator.run(`${get} | mufakat ledger verify --genesis ${keys}/genesis.json`);
+  await operator.run(`mufakat ledger submit '{"pay":"second"}' --json > second.json`);
+  await operator.run("mufakat ledger verify second.json --genesis keys/genesis.json");
+  await operator.run("mufakat ledger verify second.json --genesis old-keys/genesis.json", 65);
 
   node1.signal("SIGHUP");
   await node1.logs("SIGHUP");
@@ -143,7 +179,7 @@ test("an operator recovers from the better of two survivors", async () => {
     for (const output of [best!.stdout, stdout])
       expect(output.match(/(?<=^group )\d+(?= +lost)/gm)?.map(Number)).toEqual(lost);
     for (const shard of lost) check.state.messages[queueOn(shard)] = [];
-    check.expectNewCluster(check.state, adminTokenIn(stdout), "recover");
+    check.expectNewCluster(check.state, adminTokenIn(stdout));
     await behind.loseDisk();
     await startAsPrinted(deployment, ahead, stdout);
     await check.everything();

@@ -12,6 +12,7 @@ import {
   EvidenceText,
   PublicKeyText,
   SignatureText,
+  Sha256Text,
 } from "./certificate.ts";
 
 const Sequence = integer(1, Number.MAX_SAFE_INTEGER);
@@ -113,7 +114,12 @@ export const listEntries = operation({
 export const listBatches = operation({
   name: "ledger.batches",
   summary: "List complete batches with their proofs, for verifying the whole ledger.",
-  input: z.strictObject({ from: Sequence.default(1), limit: integer(1, limits.maxListedBatches).default(16) }),
+  input: z.strictObject({
+    from: Sequence.default(1),
+    limit: integer(1, limits.maxListedBatches).default(16),
+    /** The `cluster_id` of an earlier genesis, whose batches are wanted. */
+    ledger: Sha256Text.optional(),
+  }),
   output: z.strictObject({ batches: z.array(BatchText).readonly(), last: Count, next: z.int().optional() }),
   errors: readErrors,
   access: { role: "reader", scope: "ledger" },

@@ -20,6 +20,7 @@ import { exactJson, jsonLine, plain, printable, printExactly } from "../support/
 import { pause } from "../support/pause.ts";
 import { command } from "../support/definition/command.ts";
 import { clientCommand, type ClientContext } from "../support/definition/client-command.ts";
+import { continueCommand } from "./ledger-continue.ts";
 
 const CLIENT = "mufakat-cli";
 /** Allows time for a quorum and a view change. */
@@ -124,11 +125,15 @@ function entryLine({ sequence, time_ms: ms, node, client, operation }: LedgerEnt
 const exportCommand = clientCommand({
   brief: "Print the whole ledger with its proofs",
   details: ['Prints one batch per line, always as JSON. "mufakat ledger verify" checks the output.'],
+  flags: { genesis: textFlag("Print the ledger of this earlier genesis, which the present one continues", "FILE") },
   async run(context) {
+    const { genesis } = context.flags;
+    const ledger = genesis === undefined ? undefined : readGenesis(genesis).clusterId;
     for (let next: number | undefined = 1; next !== undefined;) {
       const page: Output<"ledger.batches"> = await context.call("ledger.batches", {
         from: next,
         limit: limits.maxListedBatches,
+        ledger,
       });
       const { batches } = knownFields(listBatches.output, page);
       printExactly(context, batches.map((batch) => `${JSON.stringify(batch)}\n`).join(""));
@@ -264,6 +269,7 @@ export const ledgerRoutes = buildRouteMap({
     status: ledgerStatusCommand,
     evidence: evidenceCommand,
     ...validatorRoutes,
+    continue: continueCommand,
   },
   docs: { brief: "Append to the ledger, verify proofs and change validators" },
 });

@@ -6,8 +6,12 @@ import { StartError } from "../../kernel/start-error.ts";
 import { type Founded, MAX_EARLIER_TOKEN } from "../../server/backup/found-cluster.ts";
 import type { LedgerExtent } from "../../server/backup/kept-ledger.ts";
 import { recoverSurvivor, type Survey, surveySurvivor } from "../../server/backup/recover-survivor.ts";
-import { restoreBackup } from "../../server/backup/restore-backup.ts";
-import { STANDARD_STREAM } from "../../text/read-file.ts";
+import { type BackupInput, checkBackup, type ReadBackup, restoreBackup } from "../../server/backup/restore-backup.ts";
+import { readGenesis } from "../../server/ledger/genesis.ts";
+import { NotProvenError } from "../../server/ledger/verify-text.ts";
+import { readFault, STANDARD_STREAM } from "../../text/read-file.ts";
+import type { CliContext } from "../context.ts";
+import { openInput } from "../support/streams/input.ts";
 import { CliError } from "../support/cli-error.ts";
 import { listenAddress } from "../../settings/addresses.ts";
 import { loadSettings } from "../../settings/load-settings.ts";
@@ -66,7 +70,7 @@ function foundedText(
   const { clusterName, clusterId, nodeId } = identity;
   const command = (id: string, data: string, ...more: string[]): string =>
     `  ${program} serve ${["--id", id, "--cluster", clusterName, "--data", data, "--listen", ...more].map(shellWord).join(" ")}`;
-  const join = isWildcard(listen.host) ? `HOST:${listen.port}` : formatHostPort(listen);
+  const first = isWildcard(listen.host) ? `HOST:${listen.port}` : formatHostPort(listen);
   return [
     `cluster   ${clusterName}, with a new id ${clusterId}: nodes of the old one are refused`,
     `tokens    generation ${generation}: new tokens start above ${tokenFloor}, which no old token exceeds`,
@@ -80,7 +84,7 @@ function foundedText(
     "The cluster has one node. Start it:",
     command(nodeId, path, formatHostPort(listen)),
     "Then start the others, each with its own empty --data:",
-    command(nodeId === "node2" ? "node1" : "node2", "DIR", "HOST:PORT", "--join", `http://${join}`),
+    command(nodeId === "node2" ? "node1" : "node2", "DIR", "HOST:PORT", "--join", `http://${first}`),
     ...(adminToken === undefined
       ? []
       : [
@@ -95,10 +99,15 @@ function foundedText(
 /** What a restore or recovery does to the ledger. */
 function ledgerLines(ledger: LedgerExtent | undefined): string[] {
   const closed = "ledger    closed: the old keys sign nothing more, and earlier receipts stay valid";
-  if (ledger === undefined) return [closed, "          the new cluster has none of its entries"];
+  const next = '          once the nodes run, "mufakat ledger continue" writes the keys with which it goes on';
+  if (ledger === undefined) return [closed, "          the new cluster has none of its entries", next];
   const { batches, certified } = ledger;
   const unproven = certified < batches ? `; those after batch ${certified} have no proof here` : "";
-  return [closed, `          a node with --genesis and --secrets serves the entries up to batch ${batches}${unproven}`];
+  return [
+    closed,
+    `          a node with --genesis and --secrets serves the entries up to batch ${batches}${unproven}`,
+    next,
+  ];
 }
 
 function ledgerJson(ledger: LedgerExtent | undefined): object {
@@ -139,6 +148,7 @@ function foundedJson({ path, identity, generation, tokenFloor, point, counts, ad
 const remedies: Readonly<Record<BackupError["code"], string>> = {
   damaged_backup: ": restore another backup",
   not_a_backup: ': pass a file that "mufakat backup" wrote',
+  foreign_backup: ": check the file and --genesis",
   other_format: "",
 };
 
@@ -147,46 +157,103 @@ export const restoreCommand = command({
   details: [
     "Verifies the backup, then creates a one-node cluster in an empty data directory. Locks and sessions keep " +
       "their remaining lease time. Changes after the backup are lost, but new fencing tokens and message ids " +
-      "exceed all that the old cluster issued. The ledger is closed: a backup has none of its entries, and its " +
-      "keys sign nothing more. An interrupted restore can be run again.",
+      "exceed all that the old cluster issued. The ledger keeps its entries, and is closed until " +
+      '"mufakat ledger continue". An interrupted restore can be run again.',
   ],
   json:
     "{cluster, cluster_id, node_id, data, generation, token_floor, last_index, last_term, locks, semaphores, " +
-    "holds, waiters, sessions, fences, ledger: {closed, batches, proven_batches}, taken_at, version}, and admin_token if client tokens were voided",
-  exitCodes: "0 restored, 65 not a valid backup for this version, 78 --data is not empty, in use or on a full disk",
+    "holds, waiters, sessions, fences, ledger: {closed, batches, proven_batches}, taken_at, version, audit_logs}, and " +
+    "admin_token if client tokens were voided; with --check, {valid, ledger: {cluster_id, sequence, batches} or null, …}",
+  exitCodes:
+    "0 restored or valid, 65 not a valid backup for this version, 78 --data is not empty, in use or on a full disk",
   args: [{ brief: 'File written by "mufakat backup", or - for standard input', placeholder: "FILE" }],
   flags: {
+    check: switchFlag("Only verify the checksums, the state and the ledger's signatures; write nothing"),
+    genesis: textFlag("Refuse the backup unless it has the ledger of this genesis file", "FILE"),
+    ledger: textFlag('Output of "mufakat ledger export", for a backup without a ledger; needs --genesis', "FILE"),
     ...dataFlags,
     cluster: nameFlag("--cluster", "Name of the new cluster (default: unchanged)", "NAME"),
     tokensAbove: tokensAboveFlag,
     keepAccessTokens: keepAccessTokensFlag,
   },
   async run(context, file) {
-    const { cluster: clusterName, tokensAbove, keepAccessTokens } = context.flags;
-    const { nodeId, dataDirectory, listen } = nodeAndData(context.flags, context.environment);
-    const input = file === STANDARD_STREAM ? context.input() : undefined;
+    const { check, cluster: clusterName, tokensAbove, keepAccessTokens, genesis, ledger } = context.flags;
+    if (ledger !== undefined && genesis === undefined) throw new CliError("usage", "--ledger needs --genesis.");
+    const source: BackupInput = {
+      file,
+      input: file === STANDARD_STREAM ? context.input() : undefined,
+      genesis: genesis === undefined ? undefined : readGenesis(genesis),
+      exported: ledger === undefined ? undefined : readExport(context, ledger),
+    };
     const bar = progressBar(context.process.stderr, "bytes");
     try {
+      if (check) {
+        const checked = await checkBackup(source, bar.update);
+        bar.end();
+        return context.print(checkedJson(checked), checkedText(checked));
+      }
+      const { nodeId, dataDirectory, listen } = nodeAndData(context.flags, context.environment);
       const restored = await restoreBackup(
-        { file, input, dataDirectory, nodeId, clusterName, tokensAbove, keepAccessTokens },
+        { ...source, dataDirectory, nodeId, clusterName, tokensAbove, keepAccessTokens },
         bar.update,
       );
       bar.end();
-      const { backup, counts, point } = restored;
+      const { backup, counts, point, audited, auditPath } = restored;
       const takenAt = new Date(backup.wallMs).toISOString();
       const text = `restored  ${countsText(counts)}, as of ${takenAt}, entry ${point.index} of term ${point.term}\n`;
+      const audit =
+        audited.length === 0 ? "" : plain`audit     the logs of ${audited.join(", ")} are in ${auditPath}\n`;
       context.print(
-        { ...foundedJson(restored), taken_at: takenAt, version: backup.version },
-        text + foundedText(restored, listen, programName(context.selfCommand)),
+        { ...foundedJson(restored), taken_at: takenAt, version: backup.version, audit_logs: audited },
+        text + audit + foundedText(restored, listen, programName(context.selfCommand)),
       );
     } catch (error) {
       bar.end();
+      if (error instanceof NotProvenError) throw new CliError("not_proven", `--ledger ${ledger}: ${error.message}`);
       if (!(error instanceof BackupError)) throw error;
-      const source = input === undefined ? file : "standard input";
-      throw new CliError(error.code, `${source} ${error.message}; nothing was changed${remedies[error.code]}.`);
+      const name = source.input === undefined ? file : "standard input";
+      throw new CliError(error.code, `${name} ${error.message}; nothing was changed${remedies[error.code]}.`);
     }
   },
 });
+
+async function* readExport(context: CliContext, file: string): AsyncGenerator<Uint8Array> {
+  try {
+    yield* openInput(context, file, "--ledger");
+  } catch (error) {
+    if (!(error instanceof Error && "syscall" in error)) throw error;
+    throw new CliError("usage", `--ledger ${file} cannot be read: ${readFault(error)}.`);
+  }
+}
+
+function checkedJson({ head, snapshot, machine, ledger, audited }: ReadBackup): object {
+  return {
+    valid: true,
+    cluster: head.clusterName,
+    cluster_id: head.clusterId,
+    last_index: snapshot.index,
+    last_term: snapshot.term,
+    ...machine.locks.counts,
+    ledger:
+      ledger === undefined
+        ? null
+        : { cluster_id: ledger.clusterId, sequence: ledger.sequence, batches: ledger.batches },
+    audit_logs: audited,
+    taken_at: new Date(head.wallMs).toISOString(),
+    version: head.version,
+  };
+}
+
+function checkedText({ head, machine, shards, ledger, audited }: ReadBackup): string {
+  const lines = [
+    `valid     backup of cluster ${head.clusterName}, as of ${new Date(head.wallMs).toISOString()}, by release ${head.version}`,
+    `has       ${countsText(machine.locks.counts)}, ${shards.length} queue shards`,
+    `ledger    ${ledger === undefined ? "none" : `up to entry ${ledger.sequence}, under the genesis ${ledger.clusterId}`}`,
+    `audit     ${audited.length === 0 ? "none" : `the logs of ${audited.join(", ")}`}`,
+    "",
+  ];
+  return lines.map(printable).join("\n");
+}
 
 const LOSS =
   "Acknowledged operations that had not reached this node are lost, and there is no way to list them.\n" +

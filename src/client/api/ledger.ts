@@ -169,7 +169,7 @@ export interface LedgerOperations {
   };
   /** List complete batches with their proofs, for verifying the whole ledger. */
   "ledger.batches": {
-    input: { from?: number | undefined; limit?: number | undefined };
+    input: { from?: number | undefined; limit?: number | undefined; ledger?: string | undefined };
     output: {
       batches: readonly {
         batch: number;

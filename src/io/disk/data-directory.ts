@@ -57,6 +57,8 @@ export interface DataDirectory {
 
 export const LOG = "wal";
 export const LEDGER_FILE = "ledger.db";
+/** Holds the audit logs from a backup, in one folder for each node. */
+export const RESTORED_AUDIT = "restored";
 export const SNAPSHOTS = "snapshots";
 export const VOTES = "votes";
 /** These files distinguish a directory with a node's state from one whose creation was interrupted. */

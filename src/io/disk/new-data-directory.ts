@@ -1,7 +1,15 @@
-import { existsSync, readdirSync, renameSync, rmSync } from "node:fs";
+import { existsSync, readdirSync, renameSync, rmdirSync, rmSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { StartError } from "../../kernel/start-error.ts";
-import { LEDGER_FILE, LOG, makeDirectory, refuseDirectory, SNAPSHOTS, UNFINISHED_MARK } from "./data-directory.ts";
+import {
+  LEDGER_FILE,
+  LOG,
+  makeDirectory,
+  refuseDirectory,
+  RESTORED_AUDIT,
+  SNAPSHOTS,
+  UNFINISHED_MARK,
+} from "./data-directory.ts";
 import {
   decodeIdentity,
   type DirectoryIdentity,
@@ -24,6 +32,7 @@ export class NewDataDirectory {
   readonly logDirectory: string;
   readonly snapshotDirectory: string;
   private readonly lock: DirectoryLock;
+  private readonly isCreated: boolean;
 
   /**
    * Creates the directory, or reuses an empty or unfinished one.
@@ -31,18 +40,14 @@ export class NewDataDirectory {
    * @throws {StartError} if it contains other files or another process holds its lock
    */
   constructor(private at: string) {
+    this.isCreated = !existsSync(at);
     this.lock = lockFree(at);
     try {
       // Check again under the lock.
       requireFree(at);
       const mark = join(at, UNFINISHED_MARK);
       if (!existsSync(mark)) writeFileDurably(mark, VERSION_TEXT);
-      // Remove the identity first, because its presence means that all other files are complete.
-      rmSync(join(at, IDENTITY_FILE), { force: true });
-      syncDirectory(at);
-      for (const name of readdirSync(at)) {
-        if (isOurs(name)) rmSync(join(at, name), { recursive: true });
-      }
+      removeOurs(at);
       this.logDirectory = join(at, LOG);
       this.snapshotDirectory = join(at, SNAPSHOTS);
       makeDirectory(this.logDirectory);
@@ -73,10 +78,29 @@ export class NewDataDirectory {
     finishDirectory(this.at);
   }
 
+  /** Removes what was written, and releases the lock. */
+  discard(): void {
+    const { at } = this;
+    try {
+      removeOurs(at);
+      for (const name of [UNFINISHED_MARK, ...BEFORE_MARK]) rmSync(join(at, name), { force: true });
+    } finally {
+      this.close();
+    }
+    if (this.isCreated && readdirSync(at).length === 0) rmdirSync(at);
+  }
+
   /** Releases the lock. An unfinished directory stays unfinished. */
   close(): void {
     this.lock.release();
   }
+}
+
+function removeOurs(path: string): void {
+  // Remove the identity first, because its presence means that all other files are complete.
+  rmSync(join(path, IDENTITY_FILE), { force: true });
+  syncDirectory(path);
+  for (const name of readdirSync(path)) if (isOurs(name)) rmSync(join(path, name), { recursive: true });
 }
 
 function lockFree(path: string): DirectoryLock {
@@ -131,7 +155,7 @@ function ownerOf(path: string): string {
 function isOurs(name: string): boolean {
   const finished = name.endsWith(UNFINISHED) ? name.slice(0, -UNFINISHED.length) : name;
   return (
-    [LOG, SNAPSHOTS, IDENTITY_FILE].includes(finished) ||
+    [LOG, SNAPSHOTS, RESTORED_AUDIT, IDENTITY_FILE].includes(finished) ||
     name.startsWith(LEDGER_FILE) ||
     name === UNFINISHED_MARK + UNFINISHED
   );

@@ -1,9 +1,10 @@
 import { ApiError } from "../../api/errors.ts";
 import { messageOf } from "../../client/errors.ts";
 import type { SnapshotFailure, SnapshotMade } from "../../engine/snapshots/snapshot-maker.ts";
+import { ByteWriter } from "../../kernel/bytes.ts";
 import { limits } from "../../kernel/limits.ts";
 import type { GroupId, Snapshot } from "../../raft/types.ts";
-import { BackupWriter } from "../../wal/backup-format.ts";
+import { BACKUP_FORMAT, type BackupPart, BackupWriter } from "../../wal/backup-format.ts";
 import { BackupReader } from "../../wal/backup-reader.ts";
 import type { SnapshotStore } from "../../wal/snapshot-store.ts";
 import { apiErrorOf, type ControlGroup, GroupError } from "../cluster/control-group.ts";
@@ -12,6 +13,7 @@ import { type DialMember, dialPlainly, httpDownload, httpRequest, RefusedDownloa
 import { askMember, type Member, MemberError } from "../cluster/member-requests.ts";
 import type { Logger } from "../running-node.ts";
 import { version } from "../version.ts";
+import type { PartSources } from "./backup-parts.ts";
 
 /** One group's contribution to a backup. */
 export interface BackupSource {
@@ -31,6 +33,11 @@ type Held =
   | { readonly group: GroupId; readonly snapshot: Snapshot; readonly release: () => void }
   | { readonly group: GroupId; readonly peer: Peer; readonly release: () => void };
 
+type PartName = "ledger" | "audit";
+
+/** Parts that this node reads itself, or the node to fetch them from. */
+type HeldParts = Iterable<BackupPart> | { readonly name: PartName; readonly peer: Peer };
+
 /** A member that has answered at this URL with these credentials. */
 interface Peer extends Member, Credentials {}
 
@@ -38,6 +45,7 @@ interface Peer extends Member, Credentials {}
 const PROBE_MS = 5_000;
 /** The idle timeout for fetching a group. The other node has to take a snapshot first. */
 const SILENCE_MS = 120_000;
+const PIECE_BYTES = 64 * 1024;
 
 export interface BackupsOptions {
   readonly log: Pick<Logger, "warn">;
@@ -48,12 +56,14 @@ export interface BackupsOptions {
   readonly store: Pick<SnapshotStore, "pin" | "read">;
   readonly cluster: () => { readonly clusterName: string; readonly clusterId: string };
   readonly wallMs: () => number;
+  /** Without them, backups have the first format. */
+  readonly parts?: PartSources;
 }
 
 /**
  * Streams cluster backups, one at a time. A backup holds an ordinary snapshot of each group that covers all changes
  * acknowledged before the request. It is consistent per group, not across groups (rule M2). Groups that this node does
- * not replicate are fetched from other nodes.
+ * not replicate are fetched from other nodes. The ledger and the audit logs of all reachable nodes follow.
  */
 export class Backups {
   private inProgress = false;
@@ -64,12 +74,18 @@ export class Backups {
 
   /**
    * @param signal aborts when the client disconnects
-   * @param only a single local group, requested for another node's backup; allowed while a full backup is in progress
+   * @param only a single local group or part, requested for another node's backup; allowed while a full backup is in progress
    * @param token the client's token, with which the other nodes are asked
+   * @param readsParts whether the client can read the format with parts
    * @returns a stream that is produced as fast as it is read
    * @throws {ApiError} if no backup can be made now
    */
-  async open(signal: AbortSignal, only?: GroupId, token?: string): Promise<ReadableStream<Uint8Array>> {
+  async open(
+    signal: AbortSignal,
+    only?: GroupId | PartName,
+    token?: string,
+    readsParts = true,
+  ): Promise<ReadableStream<Uint8Array>> {
     const isWhole = only === undefined;
     if (isWhole && this.inProgress) throw new ApiError("backup_under_way");
     if (isWhole) this.inProgress = true;
@@ -81,12 +97,14 @@ export class Backups {
     try {
       const askedAtMs = this.options.wallMs();
       const sources = this.options.sources.filter(({ group }) => isWhole || group === only);
-      if (sources.length === 0 || (!isWhole && sources[0]?.isHere() === false)) throw elsewhere(only ?? 0);
+      if (typeof only === "number" && sources[0]?.isHere() !== true) throw elsewhere(only);
       for (const source of sources) {
         held.push(await this.hold(source, token));
         if (signal.aborted) throw new GroupError("aborted");
       }
-      return streamOf(this.pieces(held, askedAtMs), signal, end);
+      const parts = readsParts && typeof only !== "number" ? await this.holdParts(only, token) : undefined;
+      if (signal.aborted) throw new GroupError("aborted");
+      return streamOf(this.pieces(held, parts, askedAtMs), signal, end);
     } catch (error) {
       end();
       throw error instanceof MemberError ? this.failed(error) : apiErrorOf(error, this.options.group);
@@ -134,19 +152,74 @@ export class Backups {
     return { group, snapshot, release: this.options.store.pin(group, snapshot) };
   }
 
-  private async *pieces(groups: readonly Held[], wallMs: number): AsyncGenerator<Uint8Array, void> {
+  /**
+   * The ledger comes first, so that every line that it anchors is in the audit logs.
+   *
+   * @returns undefined if the backup has the first format
+   */
+  private async holdParts(only: PartName | undefined, token: string | undefined): Promise<HeldParts[] | undefined> {
+    const { parts, group } = this.options;
+    if (only === "ledger") return [(await parts?.ledger?.()) ?? []];
+    if (only === "audit") return [parts?.audit?.() ?? []];
+    if (parts?.areKnown() !== true) return undefined;
+    const { members, nodeId } = group.status();
+    const others = members.filter((member) => member.nodeId !== nodeId);
+    const from = async (name: PartName, { address }: (typeof others)[number]): Promise<HeldParts> => {
+      return { name, peer: await this.reach(`http://${address}`, token) };
+    };
+    const validators = others.filter(({ replica, connected }) => connected && parts.validators.has(replica));
+    const validator = validators.find(({ replica }) => parts.validators.get(replica)) ?? validators[0];
+    const ledger = (await parts.ledger?.()) ?? (validator === undefined ? [] : await from("ledger", validator));
+    if (parts.audit === undefined) return [ledger];
+    const logs = others.map(async (member) => {
+      if (!member.connected) return this.withoutAudit(`${member.nodeId} is not connected.`);
+      return from("audit", member).catch((error: unknown) => this.withoutAudit(messageOf(error)));
+    });
+    return [ledger, parts.audit(), ...(await Promise.all(logs))];
+  }
+
+  /** A node that is down must not prevent a backup. */
+  private withoutAudit(why: string): BackupPart[] {
+    this.options.log.warn({}, `a backup lacks an audit log: ${why}`);
+    return [];
+  }
+
+  private async *partPieces(held: HeldParts, writer: BackupWriter): AsyncGenerator<Uint8Array, void> {
+    if (!("peer" in held)) return yield* joined(held, writer);
+    try {
+      yield* fetchFrom(held.peer, `part=${held.name}`, writer);
+    } catch (error) {
+      const isRefused = error instanceof MemberError && error.cause instanceof RefusedDownload;
+      if (held.name !== "audit" || !isRefused) throw error;
+      this.withoutAudit(error.message);
+    }
+  }
+
+  private async *pieces(
+    groups: readonly Held[],
+    parts: readonly HeldParts[] | undefined,
+    wallMs: number,
+  ): AsyncGenerator<Uint8Array, void> {
     const { clusterName, clusterId } = this.options.cluster();
     const writer = new BackupWriter();
-    yield writer.head({ clusterName, clusterId, version, wallMs, groups: groups.length });
+    yield writer.head({
+      clusterName,
+      clusterId,
+      version,
+      wallMs,
+      groups: groups.length,
+      ...(parts && { format: BACKUP_FORMAT }),
+    });
     try {
       for (const held of groups) {
         if ("peer" in held) {
-          yield* fetchGroupState(held.peer, held.group, writer);
+          yield* fetchFrom(held.peer, `group=${held.group}`, writer);
           continue;
         }
         yield writer.group(held.group, held.snapshot);
         for (const bytes of this.content(held.group, held.snapshot)) yield writer.content(bytes);
       }
+      for (const held of parts ?? []) yield* this.partPieces(held, writer);
     } catch (error) {
       throw this.failed(error);
     }
@@ -161,6 +234,18 @@ export class Backups {
       yield bytes;
     }
   }
+}
+
+/** Joins small parts, because each piece of the stream costs a turn of the event loop. */
+function* joined(parts: Iterable<BackupPart>, writer: BackupWriter): Generator<Uint8Array, void> {
+  const piece = new ByteWriter();
+  for (const part of parts) {
+    piece.raw(writer.part(part));
+    if (piece.length < PIECE_BYTES) continue;
+    yield piece.copy();
+    piece.reset();
+  }
+  if (piece.length > 0) yield piece.copy();
 }
 
 function takeSnapshot(source: BackupSource): Promise<Snapshot> {
@@ -242,20 +327,21 @@ function turn(): Promise<void> {
 }
 
 /**
- * Fetches a single-group backup from another node, verifies it while streaming, and re-encodes it as part of this
+ * Fetches a backup of one group or part from another node, verifies it while streaming, and re-encodes it as part of this
  * node's backup. It reads no faster than its consumer.
  *
  * @throws {MemberError} if the download fails or is incomplete
  */
-async function* fetchGroupState(peer: Peer, group: GroupId, writer: BackupWriter): AsyncGenerator<Uint8Array, void> {
+async function* fetchFrom(peer: Peer, query: string, writer: BackupWriter): AsyncGenerator<Uint8Array, void> {
   const { url, token, ca } = peer;
   let pieces: Uint8Array[] = [];
   const reader = new BackupReader({
     group: (found, snapshot) => pieces.push(writer.group(found, snapshot)),
     content: (bytes) => pieces.push(writer.content(bytes.slice())),
+    part: (part) => pieces.push(writer.part(part)),
   });
   try {
-    for await (const bytes of httpDownload(`${url}/cluster/backup?group=${group}`, { token, ca }, SILENCE_MS)) {
+    for await (const bytes of httpDownload(`${url}/cluster/backup?${query}`, { token, ca }, SILENCE_MS)) {
       reader.take(bytes);
       yield* pieces;
       pieces = [];

@@ -22,7 +22,8 @@ import type { LogRecord } from "../../wal/records.ts";
 import { SnapshotWriter } from "../../wal/snapshot-writer.ts";
 import { adminToken, generateToken } from "../access/secret.ts";
 import { CONTROL_GROUP } from "../cluster/group-kinds.ts";
-import { closedRecords, copyLedgerFiles, type KeptLedger, type LedgerExtent } from "./kept-ledger.ts";
+import { notePresentLedger } from "../ledger/ledger-files.ts";
+import { closedRecords, type KeptLedger, type LedgerExtent } from "./kept-ledger.ts";
 
 /** Reports the progress of a step. `total` may be an estimate. */
 export type Progress = (
@@ -54,6 +55,7 @@ export interface InheritedState extends InheritedGroup {
   readonly nodeId: string;
   /** See `DirectoryIdentity`. */
   readonly shardReplicas?: number | undefined;
+  /** Its databases are already in the new directory. */
   readonly ledger?: KeptLedger | undefined;
 }
 
@@ -83,6 +85,16 @@ interface States {
   readonly shards: readonly { readonly machine: StateMachine<unknown> }[];
 }
 
+/** @throws {StartError} if a newer release wrote the state */
+export function requireKnownLevels({ machine, shards }: States): void {
+  for (const { featureLevel } of [machine, ...shards.map((shard) => shard.machine)]) {
+    if (featureLevel <= FEATURE_LEVEL) continue;
+    throw new StartError(
+      `The state has feature level ${featureLevel} and this release knows levels up to ${FEATURE_LEVEL}: use the newer release.`,
+    );
+  }
+}
+
 /**
  * Moves tokens, message numbers and all other numbers above those that the old cluster issued, including those issued
  * after this state, and records the restore.
@@ -90,12 +102,7 @@ interface States {
  * @throws {StartError} if this release cannot continue from the state
  */
 export function raiseTokens({ machine, shards }: States, wallMs: number, earlier: EarlierTokens): void {
-  for (const { featureLevel } of [machine, ...shards.map((shard) => shard.machine)]) {
-    if (featureLevel <= FEATURE_LEVEL) continue;
-    throw new StartError(
-      `The state has feature level ${featureLevel} and this release knows levels up to ${FEATURE_LEVEL}: use the newer release.`,
-    );
-  }
+  requireKnownLevels({ machine, shards });
   const queues = shards.map((shard) => shard.machine).filter((shard) => shard instanceof QueueMachine);
   const highest = Math.max(earlier.highest ?? 0, ...queues.map(({ lastNumber }) => lastNumber));
   if (machine.raiseGeneration(wallMs, { ...earlier, highest }) !== undefined) {
@@ -135,7 +142,8 @@ export async function foundCluster(
   try {
     await writeStates(directory.snapshotDirectory, inherited, configuration, progress);
     await writeLog(directory.logDirectory, [point, ...shards.map((shard) => shard.point)], ledger);
-    if (ledger !== undefined) copyLedgerFiles(ledger, directory.path);
+    if (ledger !== undefined)
+      notePresentLedger(directory.path, { clusterId: ledger.clusterId, closedAtMs: machine.restoredAtMs });
     const clusterId = randomBytes(16).toString("hex");
     const identity = {
       clusterId,

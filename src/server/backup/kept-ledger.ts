@@ -1,13 +1,13 @@
-/** Carries a survivor's ledger into the recovered directory, where it is readable and closed (rule P5). */
-import { closeSync, constants, copyFileSync, existsSync, fsyncSync, openSync, statSync } from "node:fs";
+/** Carries a ledger into a restored or recovered directory, where it is readable and closed (rule P5). */
+import { closeSync, constants, copyFileSync, fsyncSync, openSync, statSync } from "node:fs";
 import { join } from "node:path";
 import { LEDGER_GROUP } from "../../engine/ledger/ledger-host.ts";
 import { RecordLog } from "../../engine/ledger/record-log.ts";
-import { LEDGER_FILE } from "../../io/disk/data-directory.ts";
 import type { LedgerRecord } from "../../pbft/records.ts";
 import type { SegmentedLog } from "../../wal/log.ts";
 import type { LogRecord } from "../../wal/records.ts";
-import { sha256 } from "../ledger/open-validator.ts";
+import { databaseFiles, ledgerPath, presentLedger } from "../ledger/ledger-files.ts";
+import { sha256 } from "../ledger/sha256.ts";
 
 export interface LedgerExtent {
   /** The last batch that the node executed. */
@@ -18,16 +18,22 @@ export interface LedgerExtent {
 
 /** The batches up to the last checkpoint are in the directory's database, and later ones in the records. */
 export interface KeptLedger extends LedgerExtent {
-  readonly directory: string;
-  /** When the database last changed. The keys are older, whatever this machine's clock says now. */
-  readonly changedAtMs: number;
+  readonly clusterId: string;
   readonly records: readonly LedgerRecord[];
 }
 
+/** A survivor's ledger, whose databases are still in its directory. */
+export interface SurvivingLedger extends KeptLedger {
+  readonly directory: string;
+  /** When the database last changed. The keys are older, whatever this machine's clock says now. */
+  readonly changedAtMs: number;
+}
+
 /** @returns undefined if the node was no validator */
-export function readKeptLedger(directory: string, log: SegmentedLog): KeptLedger | undefined {
-  const database = statSync(join(directory, LEDGER_FILE), { throwIfNoEntry: false });
-  if (database === undefined) return undefined;
+export function readKeptLedger(directory: string, log: SegmentedLog): SurvivingLedger | undefined {
+  const clusterId = presentLedger(directory)?.clusterId;
+  if (clusterId === undefined) return undefined;
+  const changedAtMs = Math.ceil(statSync(ledgerPath(directory, clusterId), { throwIfNoEntry: false })?.mtimeMs ?? 0);
   const records = new RecordLog(log, LEDGER_GROUP).read(sha256);
   let [batches, certified] = [0, 0];
   for (const record of records) {
@@ -35,13 +41,12 @@ export function readKeptLedger(directory: string, log: SegmentedLog): KeptLedger
     batches = Math.max(batches, record.certificate.batch);
     if (record.type !== "decided") certified = Math.max(certified, record.certificate.batch);
   }
-  return { directory, changedAtMs: Math.ceil(database.mtimeMs), records, batches, certified };
+  return { directory, clusterId, changedAtMs, records, batches, certified };
 }
 
-/** Copies the database. The caller syncs the directory. */
-export function copyLedgerFiles({ directory }: KeptLedger, to: string): void {
-  for (const name of [LEDGER_FILE, `${LEDGER_FILE}-wal`]) {
-    if (!existsSync(join(directory, name))) continue;
+/** Copies the databases, also those of earlier ledgers. The caller syncs the directory. */
+export function copyLedgerFiles({ directory }: SurvivingLedger, to: string): void {
+  for (const name of databaseFiles(directory)) {
     copyFileSync(join(directory, name), join(to, name), constants.COPYFILE_FICLONE);
     const descriptor = openSync(join(to, name), "r+");
     try {

@@ -21,7 +21,7 @@ import {
   raiseTokens,
   voidAccessTokens,
 } from "./found-cluster.ts";
-import type { LedgerExtent } from "./kept-ledger.ts";
+import { copyLedgerFiles, type LedgerExtent } from "./kept-ledger.ts";
 import { readSurvivor, type SurvivingGroup, type Survivor } from "./survivor.ts";
 
 /** A read-only summary of a surviving node's data. */
@@ -126,6 +126,7 @@ async function recoverLocked(
     const adminToken = keepAccessTokens ? undefined : voidAccessTokens(survivor.machine, wallMs);
     const directory = new NewDataDirectory(path + ASIDE);
     try {
+      if (survivor.ledger !== undefined) copyLedgerFiles(survivor.ledger, directory.path);
       const founded = await foundCluster(directory, inheritedFrom(survivor), progress);
       const unnoted = noteToken(note, founded.tokenFloor);
       const keptAt = freeName(path + KEPT);

@@ -1,5 +1,8 @@
+import { join } from "node:path";
 import type { StateMachine, StateRestoration } from "../../engine/consensus/state-machine.ts";
 import { systemClock } from "../../io/clocks.ts";
+import { refuseDirectory, RESTORED_AUDIT } from "../../io/disk/data-directory.ts";
+import { errorCode } from "../../io/disk/durable-file.ts";
 import { NewDataDirectory, requireFree } from "../../io/disk/new-data-directory.ts";
 import { assert } from "../../kernel/assert.ts";
 import { BackupError } from "../../kernel/backup-error.ts";
@@ -7,9 +10,10 @@ import { DecodeError } from "../../kernel/bytes.ts";
 import { ControlMachine } from "../../control/control-machine.ts";
 import type { GroupId, Snapshot } from "../../raft/types.ts";
 import { isStoredFile } from "../../text/read-file.ts";
-import type { BackupHead } from "../../wal/backup-format.ts";
+import type { BackupHead, BackupPart } from "../../wal/backup-format.ts";
 import { BackupReader } from "../../wal/backup-reader.ts";
 import { CONTROL_GROUP, kindOf, type MachineFor, machineOf } from "../cluster/group-kinds.ts";
+import type { LedgerGenesis } from "../ledger/genesis.ts";
 import { forEachPiece } from "./file-pieces.ts";
 import {
   foundCluster,
@@ -20,13 +24,24 @@ import {
   noteToken,
   type Progress,
   raiseTokens,
+  requireKnownLevels,
   voidAccessTokens,
 } from "./found-cluster.ts";
+import { type RestoredLedger, RestoredParts } from "./restored-parts.ts";
 
-export interface RestoreOptions {
+export interface BackupInput {
   readonly file: string;
   /** The bytes of the backup, if `file` is standard input. */
   readonly input?: AsyncIterable<Uint8Array> | undefined;
+  /** The genesis that the ledger must have. */
+  readonly genesis?: LedgerGenesis | undefined;
+  /** The output of `ledger export` under `genesis`, for a backup without a ledger. */
+  readonly exported?: AsyncIterable<Uint8Array> | undefined;
+  /** Defaults to the standard machine for each group number. */
+  readonly machineFor?: MachineFor;
+}
+
+export interface RestoreOptions extends BackupInput {
   /** An absolute path. The directory must be empty or not exist. */
   readonly dataDirectory: string;
   readonly nodeId: string;
@@ -38,12 +53,12 @@ export interface RestoreOptions {
   readonly keepAccessTokens?: boolean | undefined;
   /** Defaults to the system clock. */
   readonly wallMs?: number;
-  /** Defaults to the standard machine for each group number. */
-  readonly machineFor?: MachineFor;
 }
 
-export interface Restored extends Founded {
+export interface Restored extends Founded, Pick<ReadBackup, "audited"> {
   readonly backup: BackupHead;
+  /** The folder with the audit logs. */
+  readonly auditPath: string;
 }
 
 /** The suffix of the file that records the token floor: see {@link notedToken}. */
@@ -57,29 +72,41 @@ export interface ReadBackup {
   readonly machine: ControlMachine;
   /** Groups 1, 2, … */
   readonly shards: readonly InheritedGroup[];
+  readonly ledger: RestoredLedger | undefined;
+  /** The nodes whose audit logs it holds. */
+  readonly audited: readonly string[];
 }
 
 /**
- * Creates the data directory of a new single-node cluster from a backup (rule M2). It verifies the whole backup before
- * writing anything.
+ * Creates the data directory of a new single-node cluster from a backup (rule M2). The ledger and the audit logs are
+ * written while they are read, and removed again if the backup turns out to be invalid.
  *
  * @throws {BackupError} if the file is not a complete backup
  * @throws {StartError} if the directory is not empty or a write fails
  */
 export async function restoreBackup(options: RestoreOptions, progress: Progress): Promise<Restored> {
-  const { file, input, dataDirectory, nodeId, clusterName, machineFor } = options;
+  const { file, dataDirectory, nodeId, clusterName } = options;
   const { wallMs = systemClock.wallMs(), tokensAbove = 0 } = options;
   requireFree(dataDirectory);
-  const backup = input === undefined ? readBackup(file, progress, machineFor) : await readStream(input, machineFor);
+  let directory: NewDataDirectory | undefined;
+  const opened = (): NewDataDirectory => (directory ??= new NewDataDirectory(dataDirectory));
   const note = isStoredFile(file) ? file + NOTE : undefined;
-  raiseTokens(backup, wallMs, {
-    highest: Math.max(tokensAbove, note === undefined ? 0 : notedToken(note)),
-    takenAtMs: backup.head.wallMs,
-  });
-  const adminToken = options.keepAccessTokens === true ? undefined : voidAccessTokens(backup.machine, wallMs);
-  const directory = new NewDataDirectory(dataDirectory);
+  let backup: ReadBackup;
   try {
-    const { head, snapshot, machine, shards } = backup;
+    backup = await readBackup(options, progress, () => opened().path);
+    raiseTokens(backup, wallMs, {
+      highest: Math.max(tokensAbove, note === undefined ? 0 : notedToken(note)),
+      takenAtMs: backup.head.wallMs,
+    });
+  } catch (error) {
+    directory?.discard();
+    throw directory !== undefined && /^E[A-Z]+$/.test(errorCode(error) ?? "")
+      ? refuseDirectory(dataDirectory, error)
+      : error;
+  }
+  const adminToken = options.keepAccessTokens === true ? undefined : voidAccessTokens(backup.machine, wallMs);
+  try {
+    const { head, snapshot, machine, shards, ledger, audited } = backup;
     const inherited: InheritedState = {
       ...inheritedFrom(machine, snapshot),
       machine,
@@ -87,39 +114,56 @@ export async function restoreBackup(options: RestoreOptions, progress: Progress)
       nodeId,
       configuration: snapshot.configuration,
       clusterName: clusterName ?? head.clusterName,
+      ledger,
     };
-    const founded = await foundCluster(directory, inherited, progress);
+    const founded = await foundCluster(opened(), inherited, progress);
     // Record the floor before a node can start and issue tokens.
     const unnoted = note === undefined ? "it came through a pipe" : noteToken(note, founded.tokenFloor);
-    directory.finish();
-    return { ...founded, unnoted, adminToken, backup: head };
+    opened().finish();
+    return { ...founded, unnoted, adminToken, backup: head, audited, auditPath: join(founded.path, RESTORED_AUDIT) };
   } finally {
-    directory.close();
+    directory?.close();
   }
 }
 
 /**
- * Reads and verifies a whole backup.
+ * Verifies a backup as a restore would, and writes nothing.
  *
  * @throws {BackupError} {@link StartError}
  */
-export function readBackup(file: string, progress: Progress, machineFor?: MachineFor): ReadBackup {
-  const contents = new BackupContents(machineFor);
-  const reader = new BackupReader(contents);
-  forEachPiece(file, (bytes, done, total) => {
-    reader.take(bytes);
-    progress("reading", done, total);
-  });
-  reader.finish();
-  return contents.read();
+export async function checkBackup(source: BackupInput, progress: Progress): Promise<ReadBackup> {
+  const backup = await readBackup(source, progress);
+  requireKnownLevels(backup);
+  return backup;
 }
 
-async function readStream(input: AsyncIterable<Uint8Array>, machineFor?: MachineFor): Promise<ReadBackup> {
-  const contents = new BackupContents(machineFor);
+/** @param directory see {@link RestoredParts} */
+async function readBackup(source: BackupInput, progress: Progress, directory?: () => string): Promise<ReadBackup> {
+  const { file, input, machineFor, genesis, exported } = source;
+  const parts = new RestoredParts(directory);
+  const contents = new BackupContents(parts, machineFor);
   const reader = new BackupReader(contents);
-  for await (const bytes of input) reader.take(bytes);
-  reader.finish();
-  return contents.read();
+  try {
+    if (input !== undefined) for await (const bytes of input) reader.take(bytes);
+    else {
+      forEachPiece(file, (bytes, done, total) => {
+        reader.take(bytes);
+        progress("reading", done, total);
+      });
+    }
+    reader.finish();
+    const groups = contents.read();
+    if (genesis !== undefined && exported !== undefined) await parts.import(genesis, exported);
+    const ledger = parts.finish();
+    if (genesis !== undefined && ledger?.clusterId !== genesis.clusterId) {
+      const what =
+        ledger === undefined ? "no ledger" : `the ledger of another genesis (cluster id ${ledger.clusterId})`;
+      throw new BackupError("foreign_backup", `holds ${what}`);
+    }
+    return { ...groups, ledger, audited: [...parts.audited] };
+  } finally {
+    parts.close();
+  }
 }
 
 function inheritedFrom(machine: StateMachine<unknown>, snapshot: Snapshot): InheritedGroup {
@@ -137,7 +181,10 @@ class BackupContents {
   /** Reported only after the whole file is read, because only the checksum tells corruption from an unknown format. */
   private refusal: DecodeError | undefined;
 
-  constructor(private readonly machineFor: MachineFor = (group) => machineOf(kindOf(group))) {}
+  constructor(
+    private readonly parts: RestoredParts,
+    private readonly machineFor: MachineFor = (group) => machineOf(kindOf(group)),
+  ) {}
 
   head(head: BackupHead): void {
     this.known = { head };
@@ -164,8 +211,12 @@ class BackupContents {
     this.attempt(() => this.restoration?.finish());
   }
 
+  part(part: BackupPart): void {
+    this.parts.take(part);
+  }
+
   /** @throws {BackupError} if the backup is intact but this release cannot decode it */
-  read(): ReadBackup {
+  read(): Omit<ReadBackup, "ledger" | "audited"> {
     const { machine, shards } = this;
     const { head, snapshot } = this.known;
     assert(head !== undefined, "a backup that was read has a head");

@@ -33,7 +33,7 @@ import {
   openCheckpoints,
 } from "../cluster/group-kinds.ts";
 import type { Progress } from "./found-cluster.ts";
-import { type KeptLedger, readKeptLedger } from "./kept-ledger.ts";
+import { type SurvivingLedger, readKeptLedger } from "./kept-ledger.ts";
 
 const READ_BYTES = 256 * 1024;
 
@@ -56,7 +56,7 @@ export interface Survivor extends SurvivingGroup {
   readonly machine: ControlMachine;
   /** Groups 1, 2, … A shard that this node never replicated is empty. */
   readonly shards: readonly SurvivingGroup[];
-  readonly ledger: KeptLedger | undefined;
+  readonly ledger: SurvivingLedger | undefined;
 }
 
 /** A node's files, opened read-only. */

@@ -185,7 +185,7 @@ export function hasGenesis(directory: string): boolean {
   return existsSync(join(directory, GENESIS_FILE));
 }
 
-function keysAlready(directory: string): StartError {
+export function keysAlready(directory: string): StartError {
   return new StartError(
     `The directory ${directory} already contains ledger keys and was not changed. Choose another directory.`,
   );

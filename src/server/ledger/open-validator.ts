@@ -1,40 +1,37 @@
-import { hash } from "node:crypto";
 import { existsSync, statSync } from "node:fs";
 import { join } from "node:path";
+import type { Engine } from "../../engine/engine.ts";
+import type { Archive } from "../../engine/ledger/archive.ts";
 import { LedgerHost } from "../../engine/ledger/ledger-host.ts";
 import { ledgerTiming } from "../../engine/ledger/ledger-settings.ts";
 import { LEDGER_FILE } from "../../io/disk/data-directory.ts";
 import { type DirectoryIdentity, IDENTITY_FILE } from "../../io/disk/directory-identity.ts";
 import { Ed25519Checks } from "../../io/crypto/ed25519.ts";
-import { OtherLedgerError, ownerOfLedger, SqliteLedger } from "../../io/sqlite/ledger.ts";
-import type { Sha256 } from "../../kernel/digest.ts";
+import { SqliteLedger } from "../../io/sqlite/ledger.ts";
 import { limits } from "../../kernel/limits.ts";
-import { StartError } from "../../kernel/start-error.ts";
 import { appendProgram } from "../../ledger/appending.ts";
 import type { ControlMachine } from "../../control/control-machine.ts";
 import { CONTROL_GROUP } from "../cluster/group-kinds.ts";
 import { clusterId as idOfCluster, firstConfiguration } from "../cluster/membership.ts";
 import type { Logger, OnClose } from "../running-node.ts";
-import type { LedgerIdentity } from "./genesis.ts";
+import type { LedgerGenesis, LedgerIdentity } from "./genesis.ts";
 import { markUsed, USED } from "./key-use.ts";
 import { type Adversaries, LedgerService } from "./ledger-service.ts";
 import { OwnKeys } from "./own-keys.ts";
+import { ledgerPath } from "./ledger-files.ts";
+import { sha256 } from "./sha256.ts";
 import { Silence } from "./silence.ts";
 import { systemClock } from "../../io/clocks.ts";
 import type { NodeContext } from "../subsystem.ts";
 
-export const sha256: Sha256 = (bytes) => hash("sha256", bytes, "buffer");
+const SHARED = { sha256, program: appendProgram, bounds: limits, timing: ledgerTiming };
 
 interface ValidatorParts extends Pick<NodeContext, "engine" | "groups" | "log"> {
   readonly control: ControlMachine;
   readonly onClose: OnClose;
 }
 
-/**
- * Opens a node's ledger and attaches it to the engine loop.
- *
- * @throws {StartError} if the stored ledger belongs to another genesis file
- */
+/** Opens a node's ledger and attaches it to the engine loop. `succeedLedger` must have run. */
 export function openValidator(
   { path: directory, identity: owner }: { readonly path: string; readonly identity: DirectoryIdentity },
   identity: LedgerIdentity,
@@ -42,26 +39,18 @@ export function openValidator(
   { engine, groups, control, log, onClose }: ValidatorParts,
 ): LedgerService {
   const { genesis } = identity;
-  const store = openStore(join(directory, LEDGER_FILE), genesis.clusterId);
+  const store = new SqliteLedger(ledgerPath(directory, genesis.clusterId), genesis.clusterId, sha256);
   onClose(() => store.close());
   const checks = new Ed25519Checks(genesis.keys);
   const ownKeys = new OwnKeys(identity);
-  const settings = {
-    genesis,
-    node: owner.nodeId,
-    signerOf: ownKeys.signerOf,
-    sha256,
-    program: appendProgram,
-    bounds: limits,
-    timing: ledgerTiming,
-  };
+  const settings = { ...SHARED, genesis, node: owner.nodeId, signerOf: ownKeys.signerOf };
   const roomChanged = (refusal: Error | undefined): void => {
     if (refusal === undefined) log.info({}, "the ledger resumed: disk space is available again");
     else log.warn({ error: refusal.message }, `the ledger is paused: the disk of ${directory} is full`);
   };
   // The directory of a node that joined lists no voters, and its log is empty until the node has run.
   const isNewcomer = owner.membership?.voters.length === 0 && !engine.log.recovered.has(CONTROL_GROUP);
-  const silence = new Silence(identity, control, isNewcomer && isFoundedBy(genesis.nodes, owner));
+  const silence = new Silence(identity, control, isNewcomer && isFoundedBy(genesis.nodes, owner), owner.clusterId);
   const signing = marker(identity, log);
   const silenced = (): void => {
     log.error({ ledger: genesis.clusterId }, silence.reason);
@@ -125,24 +114,10 @@ export function missingKeys(
   return `${directory} contains a ledger, but this node was started without --genesis and --secrets: it will not act as a validator`;
 }
 
-/** Checks, read-only, that the stored ledger belongs to the genesis file. @throws {StartError} */
-export function checkLedger(directory: string, { genesis }: LedgerIdentity): void {
-  const path = join(directory, LEDGER_FILE);
-  const owner = existsSync(path) ? ownerOfLedger(path) : undefined;
-  if (owner !== undefined && owner !== genesis.clusterId) throw otherGenesis(path);
-}
-
-function openStore(path: string, clusterId: string): SqliteLedger {
-  try {
-    return new SqliteLedger(path, clusterId, sha256);
-  } catch (error) {
-    if (!(error instanceof OtherLedgerError)) throw error;
-    throw otherGenesis(path);
-  }
-}
-
-function otherGenesis(path: string): StartError {
-  return new StartError(
-    `The ledger in ${path} belongs to another genesis file: use the one that this node was started with before.`,
-  );
+/** Executes a ledger's stored batches and records. Its replica has no key, and never joins the engine's loop. */
+export function readArchive(genesis: LedgerGenesis, store: SqliteLedger, engine: Engine): Archive {
+  const settings = { ...SHARED, genesis, node: "", signerOf: () => undefined };
+  const checks = new Ed25519Checks(genesis.keys);
+  const ports = { engine, nodes: () => new Map(), clock: systemClock, store, checks, maySign: () => false };
+  return new LedgerHost(settings, ports).archive;
 }

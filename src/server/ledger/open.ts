@@ -2,17 +2,36 @@ import type { NodeContext, Subsystem } from "../subsystem.ts";
 import type { LedgerService } from "./ledger-service.ts";
 import { ledgerMetrics } from "./metrics.ts";
 import { ledgerOperations } from "./operations.ts";
+import { PastLedgers } from "./past-ledgers.ts";
 
 export interface LedgerSubsystem extends Subsystem {
   /** Undefined if this node is no validator. It then passes submits on to one. */
   readonly service: LedgerService | undefined;
+  /** Undefined unless this node's genesis continues another. */
+  readonly past: PastLedgers | undefined;
 }
 
-export function openLedger({ engine, group, dial, openValidator }: NodeContext): LedgerSubsystem {
+export function openLedger(context: NodeContext): LedgerSubsystem {
+  const { engine, group, dial, openValidator } = context;
   const ledger = openValidator?.();
+  const past = openPastLedgers(context);
   return {
     service: ledger,
-    handlers: (register) => ledgerOperations(register, { group, ledger, validators: engine.validators, dial }),
+    past,
+    handlers: (register) => ledgerOperations(register, { group, ledger, past, validators: engine.validators, dial }),
     metrics: ledger && ledgerMetrics(ledger),
+    tick: () => past?.tick(),
+    close() {
+      engine.pastLedgers = undefined;
+      past?.close();
+    },
   };
+}
+
+function openPastLedgers({ configuration, directory, engine, clock, log }: NodeContext): PastLedgers | undefined {
+  const genesis = configuration.ledger?.genesis;
+  if (genesis?.predecessor === undefined || directory === undefined) return undefined;
+  const past = new PastLedgers(directory, genesis, { engine, monotonicMs: () => clock.monotonicMs(), log });
+  engine.pastLedgers = past;
+  return past;
 }

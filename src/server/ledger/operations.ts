@@ -12,15 +12,17 @@ import {
 } from "../../api/ledger/operations.ts";
 import type { OperationInput, OperationOutput } from "../../api/operation.ts";
 import { messageOf } from "../../client/errors.ts";
+import type { Archive } from "../../engine/ledger/archive.ts";
 import { limits } from "../../kernel/limits.ts";
 import type { EntryProof } from "../../ledger/proof.ts";
-import type { Client } from "../../pbft/types.ts";
+import type { Client, ExecutedCertificate } from "../../pbft/types.ts";
 import type { ControlGroup, MemberStatus } from "../cluster/control-group.ts";
 import { type DialMember, dialPlainly, httpRequest } from "../outgoing/http-request.ts";
 import { SubmitForwarder } from "./forward-submit.ts";
 import type { LedgerService } from "./ledger-service.ts";
+import type { PastLedger, PastLedgers } from "./past-ledgers.ts";
 import { statusOf } from "./status.ts";
-import { clientText } from "./texts.ts";
+import { clientText, type LedgerTexts } from "./texts.ts";
 import { changesText, type SubmitOrForward, validatorOperations } from "./validator-operations.ts";
 import { askMember } from "../cluster/member-requests.ts";
 import type { Register } from "../dispatch/handler.ts";
@@ -38,13 +40,22 @@ export interface LedgerParts {
   readonly group: ControlGroup;
   /** Undefined if the ledger is disabled. */
   readonly ledger: LedgerService | undefined;
+  readonly past?: PastLedgers | undefined;
   /** Whether each peer signs, by replica id, if it is a validator. */
   readonly validators?: ReadonlyMap<number, boolean>;
   readonly dial?: DialMember | undefined;
 }
 
+/** The present ledger, or one that it continues. */
+interface Readable {
+  readonly archive: Archive;
+  readonly texts: LedgerTexts;
+  /** The certificate that proves every entry of a past ledger. */
+  readonly cut?: ExecutedCertificate | undefined;
+}
+
 export function ledgerOperations(register: Register, parts: LedgerParts): void {
-  const { group, ledger, dial = dialPlainly } = parts;
+  const { group, ledger, past, dial = dialPlainly } = parts;
   const served = (): LedgerService => {
     if (ledger === undefined) throw new ApiError("no_ledger");
     return ledger;
@@ -55,22 +66,27 @@ export function ledgerOperations(register: Register, parts: LedgerParts): void {
   register(submitEntry, (input, { requester }) => submit(input, requester?.token, () => append(served(), input)));
 
   register(readEntry, async ({ sequence }) => {
-    const service = served();
-    const proof = prove(service, sequence);
-    return { ...certified(service, proof), operation: shown(proof.request.operation) };
+    const source = readable(served(), past?.of(sequence));
+    const proof = prove(served(), source, sequence);
+    return { ...certified(source, proof), operation: shown(proof.request.operation) };
   });
 
   register(proveEntry, async ({ sequence }) => {
     const service = served();
-    const { checkpoint } = service.host.replica;
-    const proof = prove(service, sequence, true);
+    const source = readable(service, past?.of(sequence));
+    const checkpoint = source.cut ?? service.host.replica.checkpoint;
+    const proof = prove(service, source, sequence, checkpoint);
     const isCovered = checkpoint !== undefined && proof.executed.batch === checkpoint.batch;
-    const certificate = service.texts.certificate(proof);
+    const certificate = source.texts.certificate(proof);
     return { sequence, checkpoint: isCovered ? checkpoint.batch : null, certificate };
   });
 
-  register(listEntries, async ({ from, limit }) => entriesFrom(served(), from, limit));
-  register(listBatches, async ({ from, limit }) => batchesFrom(served(), from, limit));
+  register(listEntries, async ({ from, limit }) =>
+    entriesFrom(readable(served(), past?.of(from)), served().host.sequence, from, limit),
+  );
+  register(listBatches, async ({ from, limit, ledger: id }) =>
+    batchesFrom(readable(served(), named(parts, id)), from, limit),
+  );
   register(ledgerStatus, async () => statusOf(served()));
 
   register(listEvidence, async () => {
@@ -189,25 +205,40 @@ function clientOf(
   return name === undefined ? undefined : { type: "vouched", name };
 }
 
-function certified({ texts }: LedgerService, proof: EntryProof) {
+function readable({ host, texts }: LedgerService, past: PastLedger | undefined): Readable {
+  if (past === undefined) return { archive: host.archive, texts };
+  if (past.archive !== undefined) return { archive: past.archive, texts: past.texts, cut: past.archive.newest };
+  const message = `This node has not received the entries up to ${past.cut.sequence} from the others yet: use another node.`;
+  throw new ApiError("not_ready", { message });
+}
+
+/** @returns undefined for the present ledger */
+function named({ ledger, past }: LedgerParts, clusterId: string | undefined): PastLedger | undefined {
+  if (clusterId === undefined || clusterId === ledger?.host.settings.realm.clusterId) return undefined;
+  const found = past?.all.find(({ genesis }) => genesis.clusterId === clusterId);
+  if (found !== undefined) return found;
+  throw new ApiError("no_ledger", { message: "This node has no ledger of that genesis." });
+}
+
+function certified({ texts }: Pick<Readable, "texts">, proof: EntryProof) {
   const { sequence, result, commit } = proof;
   const { view, digest } = commit;
   return { sequence, view, digest, result: shown(result), certificate: texts.certificate(proof) };
 }
 
-/** @param byCheckpoint prove against the newest stable checkpoint, if it covers the entry */
-function prove({ host }: LedgerService, sequence: number, byCheckpoint = false): EntryProof {
-  const proof = host.archive.prove(sequence, byCheckpoint ? host.replica.checkpoint : undefined);
+/** @param by proves the entry if it covers it */
+function prove({ host }: LedgerService, { archive, cut }: Readable, sequence: number, by = cut): EntryProof {
+  const proof = archive.prove(sequence, by, cut !== undefined);
   if (proof !== undefined) return proof;
   throw new ApiError("unknown_entry", { details: { last: host.sequence } });
 }
 
-function entriesFrom({ host, texts }: LedgerService, from: number, limit: number) {
-  const last = host.sequence;
+/** A page ends with its ledger. */
+function entriesFrom({ archive, texts }: Readable, last: number, from: number, limit: number) {
   const entries = [];
   let next = from;
-  for (let batch = host.archive.batchOf(from); batch !== undefined; batch = host.archive.batchOf(next)) {
-    const kept = host.archive.find(batch);
+  for (let batch = archive.batchOf(from); batch !== undefined; batch = archive.batchOf(next)) {
+    const kept = archive.find(batch);
     if (kept === undefined || entries.length >= limit) break;
     const { body, results, firstSequence } = kept;
     for (const { sequence, bundle: place, request: at, result } of results.slice(next - firstSequence)) {
@@ -222,12 +253,12 @@ function entriesFrom({ host, texts }: LedgerService, from: number, limit: number
   return { entries, last, ...(next <= last && { next }) };
 }
 
-function batchesFrom({ host, texts }: LedgerService, from: number, limit: number) {
-  const last = host.archive.lastCertified;
+function batchesFrom({ archive, texts }: Readable, from: number, limit: number) {
+  const last = archive.lastCertified;
   const batches = [];
   let next = from;
   for (let bytes = 0; next <= last && batches.length < limit && bytes < MAX_LISTED_BYTES; next++) {
-    const kept = host.archive.find(next);
+    const kept = archive.find(next);
     if (kept === undefined) break;
     bytes += kept.body.bundles.reduce((sum, { size }) => sum + size, 0);
     batches.push(texts.batch(kept));

@@ -3,15 +3,22 @@ import type { ControlMachine } from "../../control/control-machine.ts";
 import type { LedgerIdentity } from "./genesis.ts";
 import { isCreatedAfter, isMarkedUsed, USED } from "./key-use.ts";
 
+/** Begins the notice of a closed ledger. */
+export const CLOSED = "The ledger is closed";
+
 export class Silence {
   private readonly wasUsed: boolean;
   private closure = { restoredAtMs: 0, isClosed: false };
 
-  /** @param isReplacement the node has just joined a cluster that it helped to found */
+  /**
+   * @param isReplacement the node has just joined a cluster that it helped to found
+   * @param clusterId the id of the node's cluster, not of its ledger
+   */
   constructor(
     private readonly identity: LedgerIdentity,
     private readonly control: Pick<ControlMachine, "appliedIndex" | "restoredAtMs">,
     private readonly isReplacement: boolean,
+    private readonly clusterId: string,
   ) {
     this.wasUsed = isMarkedUsed(identity);
   }
@@ -28,6 +35,8 @@ export class Silence {
 
   /** Whether the cluster was restored or recovered, and the old cluster may have used these keys. */
   get isClosed(): boolean {
+    const { predecessor } = this.identity.genesis;
+    if (predecessor !== undefined) return predecessor.runsIn !== this.clusterId;
     const { restoredAtMs } = this.control;
     if (restoredAtMs !== this.closure.restoredAtMs) {
       this.closure = { restoredAtMs, isClosed: restoredAtMs > 0 && !isCreatedAfter(this.identity, restoredAtMs) };
@@ -38,10 +47,12 @@ export class Silence {
   /** Why this node signs nothing, in whole sentences. */
   get reason(): string {
     if (this.isClosed) {
-      const when = new Date(this.control.restoredAtMs).toISOString();
+      const { restoredAtMs } = this.control;
+      const how =
+        restoredAtMs > 0 ? `restored or recovered at ${new Date(restoredAtMs).toISOString()}` : "created again";
       return (
-        `The ledger is closed: this cluster was restored or recovered at ${when}, and its keys may have signed entries ` +
-        "that it lacks. Earlier receipts stay valid. This release cannot continue a closed ledger."
+        `${CLOSED}: this cluster was ${how}, and its keys may have signed entries ` +
+        'that it lacks. Earlier receipts stay valid. Run "mufakat ledger continue" to go on with new keys.'
       );
     }
     const mark = this.wasUsed ? ` (${this.identity.secretsPath}${USED} records its use)` : "";

@@ -14,7 +14,7 @@ import { isSameJson, parseExactly } from "../../text/exact-json.ts";
 import { jsonDocuments } from "../../text/json-stream.ts";
 import { readJson } from "../../text/json.ts";
 import { type Cut, type LedgerGenesis, predecessorsOf } from "./genesis.ts";
-import { sha256 } from "./open-validator.ts";
+import { sha256 } from "./sha256.ts";
 import { LedgerTexts } from "./texts.ts";
 
 /** The input was tampered with or is not a proof. */
@@ -216,7 +216,7 @@ function flawOfForm(value: unknown): string {
 }
 
 /** Yields each JSON document, flattening arrays, because `jq --slurp` turns a log into one array. */
-async function* valuesOf(chunks: AsyncIterable<Uint8Array | string>): AsyncGenerator<unknown> {
+export async function* valuesOf(chunks: AsyncIterable<Uint8Array | string>): AsyncGenerator<unknown> {
   const bounds = { maxDepth: limits.maxJsonDepth, maxFields: limits.maxJsonFields };
   try {
     for await (const { bytes, line } of jsonDocuments(bytesOf(chunks), limits.maxProofBytes)) {
@@ -286,7 +286,7 @@ function flawOfEntry(flaw: Flaw): string {
   }
 }
 
-function flawOfLog(flaw: LogFlaw): string {
+export function flawOfLog(flaw: LogFlaw): string {
   switch (flaw) {
     case "other_batch":
       return "is out of order or was changed";

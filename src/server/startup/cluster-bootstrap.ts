@@ -15,7 +15,8 @@ import type { Configuration, NodeFacts, ReplicaId } from "../../raft/types.ts";
 import { DEFAULT_CLUSTER_NAME, type NodeConfiguration } from "../configuration.ts";
 import { joinCredentials } from "../outgoing/credentials.ts";
 import { type ClusterStatus, ExistingCluster } from "../cluster/join-cluster.ts";
-import { checkLedger, missingKeys } from "../ledger/open-validator.ts";
+import { missingKeys } from "../ledger/open-validator.ts";
+import { checkLedger } from "../ledger/succession.ts";
 import { clusterId, firstConfiguration } from "../cluster/membership.ts";
 import { readMembership } from "../backup/survivor.ts";
 import type { Logger } from "../running-node.ts";
@@ -143,7 +144,7 @@ export class ClusterBootstrap {
       const { membership, clusterName: name } = directory.identity;
       const members = readMembership(directory.path) ?? membership ?? this.first;
       await this.confirm(directory, members);
-      if (ledger !== undefined) checkLedger(directory.path, ledger);
+      if (ledger !== undefined) checkLedger(directory, ledger);
       return { clusterName: name, members: this.addressesOf(members), state: "exists" };
     }
     if (url === undefined) return { clusterName, members: this.addressesOf(this.first), state: "new" };

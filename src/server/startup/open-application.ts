@@ -5,6 +5,7 @@ import { TokenStore } from "../access/token-store.ts";
 import type { ApplicationOptions } from "../application.ts";
 import { openAudit } from "../audit/open.ts";
 import { Backups } from "../backup/backups.ts";
+import { partSources } from "../backup/backup-parts.ts";
 import type { EngineControlGroup } from "../cluster/engine-control-group.ts";
 import type { NodeConfiguration } from "../configuration.ts";
 import { createRun } from "../dispatch/run.ts";
@@ -68,6 +69,7 @@ export function applicationOptions(
       wallMs: () => systemClock.wallMs(),
       cluster: () => context.identity,
       dial: context.dial,
+      parts: partSources(context, ledger),
       log,
     }),
     assets: pageAsset,

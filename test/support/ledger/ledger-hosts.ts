@@ -15,7 +15,7 @@ import { appendProgram } from "../../../src/ledger/appending.ts";
 import type { Bounds, Timing } from "../../../src/pbft/options.ts";
 import type { NodeFacts } from "../../../src/raft/types.ts";
 import { clusterIdOf } from "../../../src/server/ledger/genesis.ts";
-import { sha256 } from "../../../src/server/ledger/open-validator.ts";
+import { sha256 } from "../../../src/server/ledger/sha256.ts";
 import { adversaries } from "../../../src/sim/ledger/adversary/library.ts";
 import { MemoryVolume } from "../../../src/sim/fakes/memory-volume.ts";
 import { LedgerService } from "../../../src/server/ledger/ledger-service.ts";

@@ -9,7 +9,7 @@ import { makeBatch, makeBundle, outcomeDigest } from "../../../src/pbft/content.
 import { requestBytes, type Statement, statementBytes } from "../../../src/pbft/statement.ts";
 import type { Batch, CommitCertificate, ExecutedCertificate, PbftRequest } from "../../../src/pbft/types.ts";
 import { type Continued, readSecrets, secretsFile, writeGenesis } from "../../../src/server/ledger/genesis.ts";
-import { sha256 } from "../../../src/server/ledger/open-validator.ts";
+import { sha256 } from "../../../src/server/ledger/sha256.ts";
 import { LedgerTexts } from "../../../src/server/ledger/texts.ts";
 
 export interface SigningSet {

@@ -70,6 +70,7 @@ describe("every command", () => {
       "ledger rotate",
       "ledger add",
       "ledger remove",
+      "ledger continue",
       "cluster add",
       "cluster remove",
       "cluster recover",

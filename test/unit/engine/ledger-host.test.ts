@@ -6,7 +6,7 @@ import { Ledger } from "../../../src/ledger/ledger.ts";
 import { LogVerifier } from "../../../src/ledger/log-verifier.ts";
 import { Verifier } from "../../../src/ledger/verify.ts";
 import { Ed25519Checker } from "../../../src/io/crypto/ed25519.ts";
-import { sha256 } from "../../../src/server/ledger/open-validator.ts";
+import { sha256 } from "../../../src/server/ledger/sha256.ts";
 import { statusOf } from "../../../src/server/ledger/status.ts";
 import { NO_ROOM } from "../../../src/sim/fakes/memory-volume.ts";
 import { LedgerHosts } from "../../support/ledger/ledger-hosts.ts";

@@ -14,7 +14,7 @@ import { changeBytes, keyOf } from "../../../src/ledger/validator-sets.ts";
 import { Verifier } from "../../../src/ledger/verify.ts";
 import { requestBytes } from "../../../src/pbft/statement.ts";
 import type { PbftRequest } from "../../../src/pbft/types.ts";
-import { sha256 } from "../../../src/server/ledger/open-validator.ts";
+import { sha256 } from "../../../src/server/ledger/sha256.ts";
 import { statusOf } from "../../../src/server/ledger/status.ts";
 import { twoFacedVoter } from "../../../src/sim/ledger/adversary/behaviours.ts";
 import { LedgerHosts } from "../../support/ledger/ledger-hosts.ts";

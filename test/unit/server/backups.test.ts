@@ -260,4 +260,18 @@ describe("GET /cluster/backup", () => {
     const foreign = { headers: { "sec-fetch-site": "cross-site" } };
     expect((await app.request("/cluster/backup", foreign)).status).toBe(403);
   });
+
+  test.each([
+    [undefined, false],
+    ["mufakat/0.2.0", false],
+    ["mufakat/0.3.0", true],
+    ["curl/8.5.0", true],
+  ])("has parts only for a client that can read them: User-Agent %p, %p", async (agent, readsParts) => {
+    const asked: unknown[] = [];
+    const { app } = appOver(new ScriptedControlGroup(), {
+      open: async (_signal, _only, _token, reads) => (asked.push(reads), new Blob([]).stream()),
+    });
+    await app.request("/cluster/backup", { headers: agent === undefined ? {} : { "user-agent": agent } });
+    expect(asked).toEqual([readsParts]);
+  });
 });

@@ -24,6 +24,8 @@ export interface State {
   /** Each session holds one permit of the semaphore. */
   readonly sessions: string[];
   readonly messages: Record<string, Message[]>;
+  /** The digest of each ledger entry's batch, by sequence number. */
+  readonly entries: Record<number, string>;
 }
 
 const SHARDS = 8;
@@ -58,12 +60,18 @@ export async function soon(assertions: () => Promise<void>): Promise<void> {
 }
 
 export class HealthCheck {
-  state: State = { holds: {}, sessions: [], messages: Object.fromEntries(QUEUES.map((queue) => [queue, []])) };
+  state: State = {
+    holds: {},
+    sessions: [],
+    messages: Object.fromEntries(QUEUES.map((queue) => [queue, []])),
+    entries: {},
+  };
   highestFencingToken = 0;
-  /** All receipts that were ever given. */
+  /** All receipts that were given under the present genesis. */
   readonly receipts: Receipt[] = [];
-  /** The command that closed the ledger. A restore leaves it empty, and a recovery keeps the survivor's entries. */
-  private closedBy: "restore" | "recover" | undefined;
+  private isClosed = false;
+  /** The last entry of the ledger that the present one continues. */
+  private cut = 0;
   /** All identifiers that were ever given, including those of lost state. */
   private readonly identifiers = new Set<string>();
   private readonly tokens = { valid: [] as string[], void: [] as string[] };
@@ -72,11 +80,20 @@ export class HealthCheck {
   constructor(private readonly deployment: Deployment) {}
 
   /** Expects a new cluster that was made from this state. */
-  expectNewCluster(state: State, adminToken: string, command: "restore" | "recover"): void {
+  expectNewCluster(state: State, adminToken: string): void {
     this.state = structuredClone(state);
     this.tokens.void.push(...this.tokens.valid.splice(0), this.deployment.adminToken);
     this.deployment.adminToken = adminToken;
-    this.closedBy = command;
+    this.isClosed = true;
+  }
+
+  /** Expects a successor of the closed ledger, whose genesis file is now the operator's. */
+  expectContinued(cut: number): void {
+    this.isClosed = false;
+    this.cut = cut;
+    this.receipts.length = 0;
+    // An entry's number counts together with its genesis.
+    for (const given of this.identifiers) if (given.startsWith("ledger entry")) this.identifiers.delete(given);
   }
 
   /** @param relaysQueues false to use each queue only through the nodes that have a replica of it */
@@ -215,10 +232,12 @@ export class HealthCheck {
     const body = { pay: this.newName("entry") };
     const submit = (): Promise<Reply<Receipt>> =>
       client.call("POST", `/pbft/request?client=${body.pay}&timestamp=1`, { body });
-    if (this.closedBy === undefined) {
+    if (!this.isClosed) {
       const receipt = await served(submit);
       this.expectNew(`ledger entry ${receipt.sequence}`);
+      expect(receipt.sequence).toBeGreaterThan(this.cut);
       this.receipts.push(receipt);
+      this.state.entries[receipt.sequence] = receipt.digest;
     } else {
       const error = { code: "cannot_sign", message: expect.stringMatching(/closed.*(restore|recover)/) };
       expect(await submit()).toMatchObject({ status: 503, body: { error } });
@@ -228,15 +247,14 @@ export class HealthCheck {
       const { signs, byzantine_nodes, notices } = success(await client.call<LedgerStatus>("GET", "/pbft/status"));
       expect([node.id, signs, byzantine_nodes]).toEqual([
         node.id,
-        this.closedBy === undefined && (!node.hasLostRecords || node.hasNewKey),
+        !this.isClosed && (!node.hasLostRecords || node.hasNewKey),
         [],
       ]);
-      expect(notices.join().includes("closed")).toBe(this.closedBy !== undefined);
+      expect(notices.join().includes("closed")).toBe(this.isClosed);
     });
-    if (this.closedBy === "restore") return;
-    for (const { sequence, digest } of this.receipts) {
+    for (const [sequence, digest] of Object.entries(this.state.entries)) {
       const read = (): Promise<Reply<OperationOutput<typeof readEntry>>> => client.call("GET", `/pbft/log/${sequence}`);
-      expect(await served(read, [404, 503])).toMatchObject({ sequence, digest });
+      expect(await served(read, [404, 503])).toMatchObject({ sequence: Number(sequence), digest });
     }
   }
 
@@ -270,9 +288,7 @@ export class HealthCheck {
     const raised = samples.filter(({ name, value }) => faults.includes(name.replace("mufakat_", "")) && value !== 0);
     expect([node.id, raised]).toEqual([node.id, []]);
     expect(valuesOf(samples, "mufakat_raft_has_leader", { group: "0" })).toEqual([1]);
-    expect(valuesOf(samples, "mufakat_ledger_closed").includes(1)).toBe(
-      node.isValidator && this.closedBy !== undefined,
-    );
+    expect(valuesOf(samples, "mufakat_ledger_closed").includes(1)).toBe(node.isValidator && this.isClosed);
   }
 
   /** Verifies the oldest receipt, the whole ledger and the audit logs, with the operator's own keys. */
@@ -280,15 +296,13 @@ export class HealthCheck {
     const { operator, running } = this.deployment;
     const genesis = "--genesis keys/genesis.json";
     await Bun.write(operator.path("receipt.json"), JSON.stringify(this.receipts[0]));
-    if (this.closedBy !== "restore") {
-      const source = running.findLast((node) => node.isValidator)!;
-      await operator.run(
-        `mufakat ledger export --url ${source.url} | tee ledger.jsonl | mufakat ledger verify ${genesis}`,
-      );
-    }
+    const source = running.findLast((node) => node.isValidator)!;
+    await operator.run(
+      `mufakat ledger export --url ${source.url} | tee ledger.jsonl | mufakat ledger verify ${genesis}`,
+    );
     const audits = running.map(({ id, data, isValidator, hasLostRecords, hasNewKey }) => {
       const anchors =
-        this.closedBy === undefined && (!hasLostRecords || hasNewKey)
+        !this.isClosed && (!hasLostRecords || hasNewKey)
           ? `--ledger ledger.jsonl${hasNewKey ? " --replaced" : ""}`
           : "";
       return `mufakat audit verify --id ${id} --data ${data} ${isValidator ? `${genesis} ${anchors}` : "--ca keys/ca.pem"}`;

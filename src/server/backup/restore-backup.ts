@@ -12,7 +12,7 @@ import type { GroupId, Snapshot } from "../../raft/types.ts";
 import { isStoredFile } from "../../text/read-file.ts";
 import type { BackupHead, BackupPart } from "../../wal/backup-format.ts";
 import { BackupReader } from "../../wal/backup-reader.ts";
-import { CONTROL_GROUP, kindOf, type MachineFor, machineOf } from "../cluster/group-kinds.ts";
+import { checkingMachine, CONTROL_GROUP, kindOf, type MachineFor, machineOf } from "../cluster/group-kinds.ts";
 import type { LedgerGenesis } from "../ledger/genesis.ts";
 import { forEachPiece } from "./file-pieces.ts";
 import {
@@ -139,7 +139,11 @@ export async function checkBackup(source: BackupInput, progress: Progress): Prom
 
 /** @param directory see {@link RestoredParts} */
 async function readBackup(source: BackupInput, progress: Progress, directory?: () => string): Promise<ReadBackup> {
-  const { file, input, machineFor, genesis, exported } = source;
+  const { file, input, genesis, exported } = source;
+  // Otherwise a backlog would have to fit into memory.
+  const {
+    machineFor = (group) => (directory === undefined ? checkingMachine() : machineOf(kindOf(group), directory())),
+  } = source;
   const parts = new RestoredParts(directory);
   const contents = new BackupContents(parts, machineFor);
   const reader = new BackupReader(contents);
@@ -183,7 +187,7 @@ class BackupContents {
 
   constructor(
     private readonly parts: RestoredParts,
-    private readonly machineFor: MachineFor = (group) => machineOf(kindOf(group)),
+    private readonly machineFor: MachineFor,
   ) {}
 
   head(head: BackupHead): void {

@@ -73,10 +73,14 @@ interface Files extends FoundStore {
  * included, because the lost nodes may be the only ones that knew an acknowledged entry was committed.
  *
  * @param path a directory that the caller has locked or that is not in use
- * @param machineFor defaults to the standard machine for each group number
+ * @param machineFor defaults to the standard machine for each group number, which pages a backlog to an unlinked file
  * @throws {StartError} if any part cannot be read
  */
-export function readSurvivor(path: string, progress: Progress, machineFor: MachineFor = machineOfGroup): Survivor {
+export function readSurvivor(
+  path: string,
+  progress: Progress,
+  machineFor: MachineFor = (group) => machineOf(kindOf(group), join(path, SNAPSHOTS)),
+): Survivor {
   const identity = identityOf(path);
   const directory = join(path, SNAPSHOTS);
   const snapshots = new DirectoryReads(directory);
@@ -135,10 +139,6 @@ export function readMembership(path: string): Configuration | undefined {
 }
 
 const NONE = { whole: [], damaged: [] };
-
-function machineOfGroup(group: GroupId): StateMachine<unknown> | undefined {
-  return machineOf(kindOf(group));
-}
 
 function readGroup(
   files: Files,

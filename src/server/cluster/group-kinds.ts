@@ -53,3 +53,12 @@ export function machineOf(kind: GroupKind, directory?: string): StateMachine<unk
 export function newQueueMachine(directory: string): QueueMachine {
   return new QueueMachine(limits, () => new FilePages(join(directory, `pages-${randomId()}.tmp`)));
 }
+
+/** Creates a queue machine that verifies a snapshot and discards its pages, so it can deliver nothing afterwards. */
+export function checkingMachine(): QueueMachine {
+  const ignore = (): void => {};
+  const get = (id: number): never => {
+    throw new Error(`page ${id} was discarded`);
+  };
+  return new QueueMachine(limits, () => ({ put: ignore, get, delete: ignore, close: ignore }));
+}

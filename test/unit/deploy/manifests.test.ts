@@ -7,6 +7,7 @@ import packageJson from "../../../package.json" with { type: "json" };
 import { createGuard } from "../../../routes/http/guard.ts";
 import { nodeVariables } from "../../../src/settings/node-configuration.ts";
 import { cli } from "../../support/cli/cli-context.ts";
+import { backupPod } from "../../support/containers/backup-jobs.ts";
 import { kubernetesInitFlags } from "../../support/containers/kubernetes-keys.ts";
 import { projectRoot } from "../../support/source-files.ts";
 import { temporaryDirectory } from "../../support/temporary-directory.ts";
@@ -124,18 +125,40 @@ describe("deploy/kubernetes.yaml", () => {
   });
 });
 
+describe("deploy/kubernetes-backup.yaml", () => {
+  test("matches the Kubernetes API types", () => {
+    expect(faultsOf(Bun.YAML.parse(deploy("kubernetes-backup.yaml")) as Manifest[])).toBe("");
+  });
+
+  test("runs this version as a client, and asks the nodes of kubernetes.yaml", () => {
+    const { metadata, spec } = backupPod();
+    expect(metadata.labels).toEqual({ "app.kubernetes.io/name": "mufakat-backup", "mufakat-client": "true" });
+    for (const { image } of [...spec.initContainers, ...spec.containers]) {
+      expect(image).toBe(`mufakat:${packageJson.version}`);
+    }
+    const urls = spec.containers[0]?.env?.find(({ name }) => name === "MUFAKAT_URL")?.value.split(",") ?? [];
+    expect(urls).toHaveLength(3);
+    for (const url of urls) expect(deploy("kubernetes.yaml")).toContain(`=${new URL(url).hostname}:9001`);
+  });
+});
+
 describe("as shipped", () => {
   const composeFiles = ["compose.yaml", "compose.four.yaml", "compose.five.yaml", "compose.redis.yaml"];
 
-  test.each([...composeFiles, "compose.node.yaml", "kubernetes.yaml", "mufakat.service", "Dockerfile"])(
-    "%s is not insecure, and gives no node the CA's key or the admin token",
-    (name) => {
-      const active = deploy(name)
-        .replaceAll(/#.*/g, "")
-        .replace(/MUFAKAT_INSECURE: \$\{MUFAKAT_INSECURE:-\}/, "");
-      expect(active).not.toMatch(/insecure|ca\.key|admin\.token|httpGet(?!.*HTTPS)/i);
-    },
-  );
+  test.each([
+    ...composeFiles,
+    "compose.node.yaml",
+    "kubernetes.yaml",
+    "kubernetes-backup.yaml",
+    "mufakat.service",
+    "mufakat-backup.service",
+    "Dockerfile",
+  ])("%s is not insecure, and gives no node the CA's key or the admin token", (name) => {
+    const active = deploy(name)
+      .replaceAll(/#.*/g, "")
+      .replace(/MUFAKAT_INSECURE: \$\{MUFAKAT_INSECURE:-\}/, "");
+    expect(active).not.toMatch(/insecure|ca\.key|admin\.token|httpGet(?!.*HTTPS)/i);
+  });
 
   test.each(composeFiles)("%s gives each node only its own keys", (name) => {
     const { services } = Bun.YAML.parse(deploy(name)) as { services: Record<string, { secrets: string[] }> };
@@ -169,19 +192,22 @@ describe("the variables under deploy/", () => {
   );
 });
 
-describe("deploy/mufakat.service", () => {
-  test("prevents restarts after permanent errors", () => {
+describe("the systemd units", () => {
+  test("prevent restarts of a node after permanent errors", () => {
     expect(deploy("mufakat.service")).toContain("\nRestartPreventExitStatus=64 78\n");
     expect(deploy("mufakat.service")).toContain("\nStartLimitIntervalSec=0\n");
   });
 
-  test.if(has("systemd-analyze"))("passes systemd-analyze verify", () => {
-    const { stderr } = Bun.spawnSync(["systemd-analyze", "verify", join(projectRoot, "deploy/mufakat.service")]);
-    const lines = stderr
-      .toString()
-      .trim()
-      .split("\n")
-      .filter((line) => line.includes("mufakat.service"));
-    expect(lines.filter((line) => !line.includes("is not executable: No such file"))).toEqual([]);
-  });
+  test.if(has("systemd-analyze")).each(["mufakat.service", "mufakat-backup.service", "mufakat-backup.timer"])(
+    "%s passes systemd-analyze verify",
+    (name) => {
+      const { stderr } = Bun.spawnSync(["systemd-analyze", "verify", join(projectRoot, "deploy", name)]);
+      const lines = stderr
+        .toString()
+        .trim()
+        .split("\n")
+        .filter((line) => line.includes(name));
+      expect(lines.filter((line) => !line.includes("is not executable: No such file"))).toEqual([]);
+    },
+  );
 });

@@ -54,7 +54,7 @@ test("an operator restores a backup onto the same machines, and again with a flo
   await follow("Back up and restore", async (section) => {
     const { url } = deployment.node("node2");
     await operator.run(section.command("mufakat backup FILE", { FILE: "backup", "http://127.0.0.1:8001": url }));
-    await operator.run(`${section.command("ledger export")} > exported.jsonl`);
+    await operator.run("mufakat ledger export > exported.jsonl");
   });
   // These writes are lost, but their identifiers must not return.
   await check.everything();

@@ -33,6 +33,10 @@ describe("a simulated ledger", () => {
       expect(runLedger({ seed, adversary, changes: true }).figures.changes).toBeGreaterThan(0);
     }
   });
+
+  test("goes on if a flooder's bundle replaces one of its own clients' bundles", () => {
+    expect(runLedger({ seed: 393, changes: true }).figures.changes).toBeGreaterThan(0);
+  });
 });
 
 /** Simulates four replicas for ten seconds, with the given adversary as the only fault. */

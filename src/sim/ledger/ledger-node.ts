@@ -311,7 +311,10 @@ export class LedgerNode {
     this.send(process, effects);
     term.replica.persisted(effects);
     for (const { batch } of effects.certified) {
-      for (const { ticket, end, batch: of } of pending.certify(batch)) ticket.answer(end, of);
+      for (const { ticket, end, batch: of } of pending.certify(batch)) {
+        // An adversary may have given its bundle's number to a shorter bundle. Its client then gets no answer.
+        if (this.isHonest || end !== undefined) ticket.answer(end, of);
+      }
     }
     this.requestTurn();
   }

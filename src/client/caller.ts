@@ -129,8 +129,9 @@ export class Caller {
   }
 
   /** A holder calls this every second, so that it learns of a replaced cluster before its next request. */
-  verifyCluster(): Promise<void> {
-    return this.nodes.verify();
+  verifyCluster(onRefused: (error: MufakatError) => void): void {
+    // A restore voids the tokens, so a refusal may be all that the client learns of it.
+    this.nodes.verify().catch((error: MufakatError) => error.code === "unauthorized" && onRefused(error));
   }
 
   /** A retry of an operation that waits asks only for the rest of the wait. @throws {MufakatError} */

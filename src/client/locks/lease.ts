@@ -235,10 +235,7 @@ export class Lease {
       delayMs = Math.min(this.remainingMs, this.usableMs / 10);
     }
     this.stopTimer = this.caller.clock.after(Math.min(Math.ceil(delayMs), CHECK_MS), () => {
-      this.caller.verifyCluster().catch((error: MufakatError) => {
-        // A restore voids the tokens, so the client cannot learn that its cluster has been replaced.
-        if (error.code === "unauthorized") this.lose(this.error("cannot be renewed", error));
-      });
+      this.caller.verifyCluster((error) => this.lose(this.error("cannot be renewed", error)));
       this.tick();
     });
   }

@@ -75,7 +75,7 @@ export class HeldDeliveries {
     const due: Delivery[] = [];
     let nextMs = Infinity;
     this.checkAtMs = Infinity;
-    if (this.all.size > 0) this.caller.verifyCluster();
+    if (this.all.size > 0) this.caller.verifyCluster(() => this.abandon("the token is refused"));
     for (const delivery of this.all) {
       const { safeMs, extension } = delivery;
       const ageMs = delivery.ageMs(now);

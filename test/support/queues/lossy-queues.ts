@@ -27,6 +27,8 @@ export class LossyQueues {
   sleptMs = 0;
   /** How long a link takes to open. */
   openMs = 0;
+  /** Why no link can be opened. */
+  openError: Error | undefined;
   timers = 0;
   private clusterId = "c";
   private readonly links: LinkEvents[] = [];
@@ -69,6 +71,7 @@ export class LossyQueues {
   connect(options?: ConnectOptions): Cluster {
     const transport = async (_: string, events: LinkEvents) => {
       if (this.openMs > 0) await this.sleep(this.openMs);
+      if (this.openError !== undefined) throw this.openError;
       this.links.push(events);
       return {
         view: { ...view, cluster_id: this.clusterId },

@@ -132,6 +132,21 @@ test("a nack that keeps failing leaves no timer after the client has closed", as
   expect(timers.size).toBe(0);
 });
 
+test.each([
+  [connectionError("http://node.invalid", "refused", "definite"), false],
+  [refusalError("http://node.invalid", 401, { code: "unauthorized", message: "void" }), true],
+])("a busy worker that cannot connect again loses its job only if its token is refused: %#", async (error, isLost) => {
+  const { world, queue, onError } = setUp();
+  await world.run(queue.publish(1));
+  const started = Promise.withResolvers<Job>();
+  queue.work((_, job) => new Promise(() => started.resolve(job)), { onError });
+  const { signal } = await world.run(started.promise);
+  world.openError = error;
+  world.restore();
+  await world.pass(2_000);
+  expect(signal.aborted).toBe(isLost);
+});
+
 test("a handler that throws the reason of its worker's signal is not counted", async () => {
   const { world, queue, errors, onError, stats } = setUp();
   await world.run(queue.publish(1));

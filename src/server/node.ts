@@ -15,6 +15,7 @@ import { nodeStatistics, nodeStatus, type ReportSources } from "./cluster/node-r
 import type { NodeConfiguration } from "./configuration.ts";
 import { type HttpServer, startHttpServer } from "./http-server.ts";
 import { openValidator } from "./ledger/open-validator.ts";
+import { PastLedgers } from "./ledger/past-ledgers.ts";
 import { succeedLedger } from "./ledger/succession.ts";
 import type { Logger, OnClose, Reloaded, RunningNode } from "./running-node.ts";
 import { ClusterBootstrap } from "./startup/cluster-bootstrap.ts";
@@ -152,6 +153,9 @@ class Node implements RunningNode {
       directory: directory.path,
       openValidator:
         keys && (() => openValidator(directory, keys, chaos, { engine, groups, control: machine, log, onClose })),
+      openPastLedgers:
+        keys?.genesis.predecessor &&
+        (() => new PastLedgers(directory.path, keys.genesis, { engine, monotonicMs: () => engine.nowMs(), log })),
       queueConflict: () => peers.stores.conflict(),
       gate: openGate(opening, group, files),
       dial: files.clientPort.dial,

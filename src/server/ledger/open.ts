@@ -2,7 +2,7 @@ import type { NodeContext, Subsystem } from "../subsystem.ts";
 import type { LedgerService } from "./ledger-service.ts";
 import { ledgerMetrics } from "./metrics.ts";
 import { ledgerOperations } from "./operations.ts";
-import { PastLedgers } from "./past-ledgers.ts";
+import type { PastLedgers } from "./past-ledgers.ts";
 
 export interface LedgerSubsystem extends Subsystem {
   /** Undefined if this node is no validator. It then passes submits on to one. */
@@ -14,7 +14,8 @@ export interface LedgerSubsystem extends Subsystem {
 export function openLedger(context: NodeContext): LedgerSubsystem {
   const { engine, group, dial, openValidator } = context;
   const ledger = openValidator?.();
-  const past = openPastLedgers(context);
+  const past = context.openPastLedgers?.();
+  engine.pastLedgers = past;
   return {
     service: ledger,
     past,
@@ -26,12 +27,4 @@ export function openLedger(context: NodeContext): LedgerSubsystem {
       past?.close();
     },
   };
-}
-
-function openPastLedgers({ configuration, directory, engine, clock, log }: NodeContext): PastLedgers | undefined {
-  const genesis = configuration.ledger?.genesis;
-  if (genesis?.predecessor === undefined || directory === undefined) return undefined;
-  const past = new PastLedgers(directory, genesis, { engine, monotonicMs: () => clock.monotonicMs(), log });
-  engine.pastLedgers = past;
-  return past;
 }

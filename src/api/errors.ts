@@ -338,6 +338,9 @@ const adviceByLimit: Readonly<Record<string, LimitAdvice>> = {
   maxNodeClients: persistent(
     `${limits.maxNodeClients} ledger clients have already used this node: reuse a client name, or try another node.`,
   ),
+  maxValidatorSets: persistent(
+    `A genesis allows ${limits.maxValidatorSets} sets of validators: restore a new backup, and run "mufakat ledger continue".`,
+  ),
   maxCacheBytes: persistent(
     "The value is larger than the cache of this node: start the nodes with a larger --cache-mib.",
   ),

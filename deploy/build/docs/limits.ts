@@ -113,6 +113,7 @@ export const documentedLimits: Readonly<Record<string, Rows>> = {
     maxListedEntries: ["entries in one page", INVALID],
     maxListedBatches: ["batches in one page", INVALID],
     maxValidators: ["validators", "the genesis file is refused"],
+    maxValidatorSets: ["sets of validators under one genesis", REFUSED],
     maxProofBytes: ["a file with a proof", "the file is refused"],
   },
   Connections: {

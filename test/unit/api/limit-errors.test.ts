@@ -15,8 +15,8 @@ const used = new Set(
 describe("a limit error", () => {
   test("names the cause and the remedy for every limit", () => {
     expect(used.size).toBeGreaterThan(15);
-    // `maxNodes` has its own message, and `maxGenerations` never fails a request.
-    const elsewhere = ["maxNodes", "maxGenerations"];
+    // `maxNodes` and `memoryBudget` have their own messages, and `maxGenerations` never fails a request.
+    const elsewhere = ["maxNodes", "memoryBudget", "maxGenerations"];
     const unexplained = [...used].filter((limit) => limitAdvice({ limit }) === undefined && !elsewhere.includes(limit));
     expect(unexplained).toEqual([]);
   });

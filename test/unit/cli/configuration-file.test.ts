@@ -70,6 +70,7 @@ describe("a configuration file", () => {
       dataDirectory: "elsewhere",
       security: { peerTls: "off", clientTls: "off", tokens: "off" },
       idleSeconds: 240,
+      memoryMib: 0,
       metricsQueues: 100,
       insecure: true,
       heartbeatIntervalMs: 20,

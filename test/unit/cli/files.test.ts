@@ -146,7 +146,14 @@ test("sim --history - prints only the history on standard output", async () => {
 });
 
 test("no command takes - as a directory", async () => {
-  const values: Readonly<Record<string, string[]>> = { "certs issue": ["node2"], restore: ["file"] };
+  const values: Readonly<Record<string, string[]>> = {
+    "certs issue": ["node2"],
+    restore: ["file"],
+    "ledger rotate": ["node2"],
+    "ledger add": ["node2"],
+    "ledger remove": ["node2"],
+    "ledger continue": ["keys2"],
+  };
   const flagged = commandsUnder(commands).flatMap(({ name, placeholders }) =>
     placeholders.flatMap(([flag, kind]) =>
       kind === "DIR" ? [[name, ...(values[name] ?? []), flag, "-"].join(" ")] : [],

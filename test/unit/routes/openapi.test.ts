@@ -79,7 +79,10 @@ describe("/openapi.json", () => {
       timeout: { type: "number", minimum: 0, maximum: 60, default: 10 },
       ttl: { type: "number", minimum: 0.1, maximum: 86_400 },
     });
-    expect(schemas("/cluster/backup", "get")).toEqual({ group: { type: "integer", minimum: 0, maximum: 64 } });
+    expect(schemas("/cluster/backup", "get")).toEqual({
+      group: { type: "integer", minimum: 0, maximum: 64 },
+      part: { type: "string", enum: ["ledger", "audit"] },
+    });
     expect(schemas("/cache/{key}", "get")).toMatchObject({ raw: { type: "boolean", default: false } });
     const read = served.paths["/cache/{key}"]!["get"]!.responses[200]!;
     expect(Object.keys(read.content)).toEqual(["application/json", "*/*"]);

@@ -130,7 +130,14 @@ const cases: Readonly<Record<string, string | (() => Promise<string[]>)>> = {
 test("every command that takes --url has a case", () => {
   const names = commandsUnder(commands).flatMap(({ name, flags }) => (flags.includes("--url") ? [name] : []));
   expect(names.toSorted()).toEqual(
-    [...Object.keys(cases), "cluster recover", "healthcheck", "ledger add", "ledger remove"].toSorted(),
+    [
+      ...Object.keys(cases),
+      "cluster recover",
+      "healthcheck",
+      "ledger add",
+      "ledger continue",
+      "ledger remove",
+    ].toSorted(),
   );
 });
 
@@ -150,6 +157,11 @@ test("mufakat ledger add and remove get the node's answer", async () => {
   const added = await run("ledger add", ["node9", "--dir", nodes.keys]);
   expect(added).toMatchObject({ code: 69, stderr: expect.stringContaining("node9 must be a running member") });
   expect((await run("ledger remove", ["node1", "--dir", nodes.keys])).stderr).toContain("last validator");
+});
+
+test("mufakat ledger continue gets the node's answer", async () => {
+  const continued = await run("ledger continue", [join(nodes.directory, "successor"), "--dir", nodes.keys]);
+  expect(continued).toMatchObject({ code: 1, stderr: expect.stringContaining("not closed") });
 });
 
 test("mufakat healthcheck checks only the first address, and says so", async () => {

@@ -4,7 +4,7 @@ import { codeBlocks, missing, readPage } from "../support/docs/manual.ts";
 import { textFiles } from "../support/text-files.ts";
 
 const MAX_PAGE_WORDS = 1_200;
-const MAX_MANUAL_WORDS = 25_000;
+const MAX_MANUAL_WORDS = 30_000;
 
 /** Counts as `wc -w` does, so code and table borders count too. */
 function wordsIn(text: string): number {

@@ -7,12 +7,13 @@ import { ByteReader, ByteWriter, DecodeError } from "./bytes.ts";
  * 1: locks, semaphores, sessions and fences. 2: membership changes. 3: shard placement. 4: the cache roster.
  * 5: ledger messages. 6: corrections to locks and queues. 7: request ids, subscriptions and cache fills.
  * 8: identifiers that start from the clock, and the record of a restore. 9: control over failures, named workers and
- * interval schedules. 10: changes of validators, a successor genesis, and paged bodies of all messages.
+ * interval schedules. 10: changes of validators, a successor genesis, and paged bodies of all messages. 11: job queues.
+ * 12: what the SQS protocol needs of a queue.
  *
  * The control group begins at level 1 and shards at level 2. Every release supports at least level 5, so groups rise
  * straight to 5 or higher, and the control group never runs at levels 2–4.
  */
-export const FEATURE_LEVEL = 10;
+export const FEATURE_LEVEL = 12;
 
 /** From this level on, a group's configuration can change and records facts about its nodes. */
 export const MEMBERSHIP_LEVEL = 2;
@@ -55,6 +56,12 @@ export const WORKER_LEVEL = 9;
  * page out the body of any message, and nodes report when they are short of memory.
  */
 export const CONTINUITY_LEVEL = 10;
+
+/** From this level on, shards keep job queues. */
+export const JOBS_LEVEL = 11;
+
+/** From this level on, a queue can have a record and can be deleted, and shards have the late ack. */
+export const SQS_LEVEL = 12;
 
 /** The control group's level until an entry raises it. */
 export const FIRST_FEATURE_LEVEL = 1;

@@ -128,6 +128,30 @@ export const limits = {
   /** A shorter body is paged out only with its message, because the reference to it would save little. */
   minPagedBodyBytes: 128,
 
+  /** A job's name, data and options together, and each of its other values, in bytes. */
+  maxJobBytes: 1_000_000,
+  /** The id of a job or a deduplication, and the token of a lock, in bytes of UTF-8. */
+  maxJobIdBytes: 1024,
+  /** Jobs that one command adds, and so the jobs of a flow. */
+  maxFlowJobs: 1_000,
+  /** Jobs that one command claims, moves or removes, approximately, and items in one answer (rule D10). */
+  maxJobsPerStep: 1_000,
+  /** Per shard: job queues, jobs in any state, and their bytes. */
+  maxJobQueues: 10_000,
+  maxJobs: 2_000_000,
+  maxKeptJobBytes: 16 * 1024 * 1024 * 1024,
+  /** Per shard: log rows, links to children, deduplication ids, schedulers, groups and clients of job queues. */
+  maxJobRecords: 4_000_000,
+  /** Per job: children and log rows. */
+  maxJobChildren: 100_000,
+  maxJobLogRows: 100_000,
+  /** Per job queue: fields of its metadata, schedulers, and listed workers and listeners. */
+  maxJobMetaFields: 64,
+  maxJobSchedulers: 100_000,
+  maxJobClients: 1_000,
+  /** Minutes of metrics that a job queue keeps: 31 days. */
+  maxJobMetricsPoints: 44_640,
+
   /** The TTL of a cached value, in ms. `maxBodyBytes` limits its size. */
   minCacheTtlMs: 1,
   maxCacheTtlMs: 31_536_000_000,

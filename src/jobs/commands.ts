@@ -1,0 +1,201 @@
+import { limits } from "../kernel/limits.ts";
+import {
+  blob,
+  type Fields,
+  flag,
+  list,
+  name,
+  oneOf,
+  optional,
+  string,
+  struct,
+  text,
+  type ValueOf,
+  varint,
+} from "../machine/fields.ts";
+import { type Tagged, union, type Variant, variant } from "../machine/variants.ts";
+import {
+  claim,
+  finishedState,
+  id,
+  jobGroup,
+  jobKey,
+  jobState,
+  ms,
+  newJob,
+  priority,
+  queueName,
+  schedulerFields,
+  sweepCursor,
+} from "./fields.ts";
+
+// What a client can do to the job queues of one prefix, which travels beside the command. `wallMs` is the sender's
+// time of day. Each comment names the command's result; any command may return `refused` or `limit` instead.
+
+/** A command or a question that concerns one queue. */
+export function onQueue<const Type extends string, Named extends Fields>(
+  code: number,
+  type: Type,
+  fields: Named,
+): Variant<Tagged<Type, { queue: typeof queueName } & Named>> {
+  return variant({ type, code, fields: { queue: queueName, ...fields } });
+}
+
+const MAX = limits.maxJobsPerStep;
+
+/** The token "0" overrides any lock, as in BullMQ. */
+const lockFields = { id, token: id };
+const locks = list(struct(lockFields), 0, MAX);
+
+/** What a failed attempt leaves on its job. */
+const failureFields = { failedReason: optional(blob), stacktrace: optional(blob) };
+
+/** The next job of a scheduler. The table chooses its id and delay, which `options` therefore cannot hold. */
+const iterationFields = {
+  id: name,
+  wallMs: ms,
+  /** The due time, unless the scheduler has `everyMs`. */
+  nextMs: ms,
+  options: blob,
+  priority,
+  lifo: flag,
+  group: optional(jobGroup),
+};
+
+export const jobCommand = union([
+  // → `added`. One job, many, or flows with each parent before its children. A `limit` adds none of them.
+  variant({ type: "add", code: 0, fields: { wallMs: ms, jobs: list(newJob, 0, limits.maxFlowJobs) } }),
+
+  // → `claimed`. Promotes the jobs that are due, then takes jobs.
+  onQueue(1, "claim", { wallMs: ms, claim }),
+  // → `ids` of the jobs whose locks were lost.
+  onQueue(2, "extend", { locks, lockMs: ms }),
+  // → `claimed`, which is empty without `next`.
+  onQueue(3, "finish", {
+    ...lockFields,
+    wallMs: ms,
+    state: finishedState,
+    /** The return value, or the reason of the failure. */
+    value: blob,
+    stacktrace: optional(blob),
+    /** The job's `attempts` option, for the event `retries-exhausted`. */
+    attempts: varint,
+    /** How many jobs stay in `state`, and for how long. A count of 0 removes only this job. */
+    keepCount: optional(varint),
+    keepMs: optional(ms),
+    /** The most jobs that `keepMs` removes now. */
+    keepLimit: optional(varint),
+    /** The worker's `metrics.maxDataPoints`, or 0. */
+    metricsPoints: varint,
+    next: optional(claim),
+  }),
+  // → `claimed`. moveToDelayed: the active job is due at `wallMs + delayMs`.
+  onQueue(4, "postpone", {
+    ...lockFields,
+    ...failureFields,
+    wallMs: ms,
+    delayMs: ms,
+    countsAttempt: flag,
+    next: optional(claim),
+  }),
+  // → `count` 0. retryJob: the active job has failed an attempt and waits again.
+  onQueue(5, "requeue", { ...lockFields, ...failureFields, wallMs: ms, lifo: flag }),
+  // → `count`: the ms left of the rate limit's window. moveJobFromActiveToWait: the job goes to the front.
+  onQueue(6, "giveBack", lockFields),
+  // → `ids` of the jobs whose locks were lost. The others never ran: they go to the front in this order, uncounted.
+  onQueue(7, "unclaim", { locks }),
+  // → `count` 1 if the active job now waits, or 0 if it has no unprocessed child, or `child` is not one.
+  onQueue(8, "awaitChildren", { ...lockFields, wallMs: ms, child: optional(jobKey) }),
+  // → `ids` of the active jobs without a lock, which now wait again. Does nothing twice within `intervalMs`.
+  onQueue(9, "recoverStalled", { maxStalls: varint, intervalMs: ms }),
+
+  // → `count` 0, for these five.
+  onQueue(10, "setData", { id, data: blob }),
+  onQueue(11, "setProgress", { id, progress: blob }),
+  onQueue(12, "setDelay", { id, wallMs: ms, delayMs: ms }),
+  onQueue(13, "setPriority", { id, priority, lifo: flag }),
+  onQueue(14, "promote", { id }),
+  // → `count` of rows. Appends `row` if there is one, then keeps the last `keep` rows.
+  onQueue(15, "log", { id, row: optional(blob), keep: optional(varint) }),
+  // → `count` 0. The finished job waits again.
+  onQueue(16, "retry", { id, state: finishedState, lifo: flag, resetsMade: flag, resetsStarted: flag }),
+  // → `count` 1 if the job is active and now marked for its holder (see the question `cancellations`), or 0.
+  onQueue(17, "cancel", { id, reason: text(0, limits.maxReasonBytes) }),
+  // → `ids`, always empty, with `more` for a large tree. Refused as `locked` if it would remove a locked job.
+  onQueue(18, "remove", { id, what: oneOf(["job", "tree", "unprocessedChildren"]) }),
+  // → `count` 1 if `parent` was waiting for the job, or 0. removeChildDependency.
+  onQueue(19, "detach", { id, parent: jobKey }),
+
+  // → `swept`. One step through the jobs that were in `state` at the first step, and are not newer than `untilMs`.
+  // `clean` and `drain` remove them, and `clean` emits an event at the end. `retry` makes finished or delayed jobs wait.
+  onQueue(20, "sweep", {
+    action: oneOf(["clean", "drain", "retry"]),
+    state: jobState,
+    untilMs: optional(ms),
+    /** The most jobs over all steps. */
+    limit: optional(varint),
+    cursor: optional(sweepCursor),
+  }),
+  // → `ids`, always empty, with `more` until the paused queue is gone.
+  onQueue(21, "obliterate", { force: flag }),
+  // → `count` 0.
+  onQueue(22, "pause", { paused: flag }),
+  // → `count` of the fields that were added or removed. A field without a value is removed. The table itself obeys
+  // `paused`, `concurrency`, `max`, `duration` and `opts.maxLenEvents`.
+  onQueue(23, "setMeta", { fields: list(struct({ name, value: optional(id) }), 0, limits.maxJobMetaFields) }),
+  // → `count` 1 if a window was open, or 0. No limited worker gets a job for `forMs`; 0 ends the window.
+  onQueue(24, "throttle", { forMs: ms }),
+  // → `count` 1 if the deduplication id was forgotten, or 0. With `jobId`, only if that job holds it.
+  onQueue(25, "forgetDeduplication", { id, jobId: optional(id) }),
+  // → `count`: the event's number. `fields` are names and values in turn.
+  onQueue(26, "publishEvent", { fields: list(string, 0, 2 * MAX), keep: varint }),
+  // → `count` of the events that were removed.
+  onQueue(27, "trimEvents", { keep: varint }),
+  // → `count` 0. The question `clients` lists `name` for the next `forMs`; 0 ends that. `id` is the client's own.
+  onQueue(28, "announce", { id, name: id, forMs: ms }),
+
+  // → `scheduled`. Creates or replaces a scheduler and its next job.
+  onQueue(29, "setScheduler", { ...iterationFields, ...schedulerFields }),
+  // → `scheduled`, or `count` 0 if `producer` is not the scheduler's latest job or the next one exists.
+  onQueue(30, "advanceScheduler", { ...iterationFields, producer: id }),
+  // → `count` 1 if it existed, or 0.
+  onQueue(31, "removeScheduler", { id }),
+]);
+
+export type JobCommand = ValueOf<typeof jobCommand>;
+export type CommandOf<Type extends JobCommand["type"]> = Extract<JobCommand, { type: Type }>;
+
+/** The queues that a command names, perhaps with repeats. Its sender needs a grant for each. */
+export function queuesOf(command: JobCommand): string[] {
+  if (command.type === "detach") return [command.queue, command.parent.queue];
+  if (command.type !== "add") return [command.queue];
+  return command.jobs.flatMap(({ queue, parent }) => (parent === undefined ? [queue] : [queue, parent.queue]));
+}
+
+type Types = ReadonlySet<JobCommand["type"]>;
+
+/** The commands that an operator gives, and the audit log records. The others are an application's everyday acts. */
+export const OPERATOR_COMMANDS: Types = new Set(["sweep", "obliterate", "pause", "trimEvents"]);
+
+/** The commands that a node refuses when it is short of memory. A scheduler that could not advance would end. */
+export const ADDING_COMMANDS: Types = new Set(["add", "setScheduler"]);
+
+/** Whether the command only renews, ends or removes something, and so may use reserved capacity (rule R9). */
+export function usesReserve(command: JobCommand): boolean {
+  if (command.type === "finish" || command.type === "postpone") return command.next === undefined;
+  if (command.type === "sweep") return command.action !== "retry";
+  return RESERVED.has(command.type);
+}
+
+const RESERVED: Types = new Set([
+  "extend",
+  "requeue",
+  "giveBack",
+  "unclaim",
+  "awaitChildren",
+  "cancel",
+  "remove",
+  "obliterate",
+  "pause",
+  "removeScheduler",
+]);

@@ -1,0 +1,146 @@
+import { limits } from "../kernel/limits.ts";
+import {
+  blob,
+  type Fields,
+  flag,
+  list,
+  optional,
+  string,
+  struct,
+  upTo,
+  type ValueOf,
+  varint,
+} from "../machine/fields.ts";
+import { type Tagged, union, type Variant, variant } from "../machine/variants.ts";
+import { onQueue } from "./commands.ts";
+import { jobEvent } from "./events.ts";
+import {
+  childKind,
+  finishedState,
+  id,
+  jobKey,
+  jobState,
+  jobView,
+  ms,
+  priority,
+  schedulerFields,
+  signed,
+} from "./fields.ts";
+
+// What a client can read of the job queues of one prefix. Each answer has its question's type. An unknown queue
+// appears empty. A list ends after `maxJobsPerStep` items, or with the item that reaches `maxAnswerBytes`.
+
+const MAX = limits.maxJobsPerStep;
+
+/** Ranks as in Redis: both ends count, and −1 is the last. Without `ascending`, rank 0 is the newest. */
+const rangeFields = { start: signed, end: signed, ascending: flag };
+
+/** `total` counts the whole list. If the answer was cut short, `next` is the `start` from which to ask again. */
+const pageFields = { total: varint, next: optional(varint) };
+
+export const jobQuestion = union([
+  // Of all prefixes, by `PREFIX:QUEUE` in code-unit order.
+  variant({ type: "queues", code: 0, fields: { startsWith: string, after: string, limit: upTo(MAX), wallMs: ms } }),
+  // The latest first.
+  onQueue(1, "failures", { limit: upTo(MAX) }),
+  // With `dueBeforeMs`, `delayed` counts only the jobs that are due before it.
+  onQueue(2, "counts", { dueBeforeMs: optional(ms), priorities: list(priority, 0, MAX) }),
+  // `max` is the limit to judge the window by, in place of the queue's.
+  onQueue(3, "settings", { max: optional(varint) }),
+  onQueue(4, "jobs", { ids: list(id, 0, MAX) }),
+  onQueue(5, "state", { id }),
+  // In ascending order, the first job is the next to run, or the one that has been in its state longest.
+  onQueue(6, "range", { state: jobState, ...rangeFields }),
+  onQueue(7, "logs", { id, ...rangeFields }),
+  onQueue(8, "children", { id, kind: childKind, ...rangeFields }),
+  onQueue(9, "deduplication", { id }),
+  // By due time. With `id`, the list has only that scheduler.
+  onQueue(10, "schedulers", { id: optional(id), ...rangeFields }),
+  onQueue(11, "metrics", { state: finishedState }),
+  onQueue(12, "clients", {}),
+
+  // A client can wait for the next three: see `isEmpty`.
+  // Whether a claim at `wallMs` would find something to do, apart from the rate limit, which the claim reports.
+  // `knownDueMs` is the `nextDueMs` that the worker already waits for, or 0.
+  onQueue(13, "work", { wallMs: ms, knownDueMs: varint }),
+  // The events with numbers above `after`. Without it, the answer only has `last`.
+  onQueue(14, "events", { after: optional(varint) }),
+  // The active jobs that were cancelled with a number above `after`. Begin with 0.
+  onQueue(15, "cancellations", { after: varint }),
+]);
+
+const countFields = {
+  waiting: varint,
+  prioritized: varint,
+  delayed: varint,
+  "waiting-children": varint,
+  active: varint,
+  completed: varint,
+  failed: varint,
+};
+
+const queueSummary = struct({
+  /** `PREFIX:QUEUE`. */
+  name: string,
+  paused: flag,
+  counts: struct(countFields),
+  /** Since the queue was created, including the jobs that were removed. */
+  totals: struct({ completed: varint, failed: varint, stalled: varint }),
+  /** How long the first waiting, prioritized or overdue job has been ready to run, whichever is longest, or 0. */
+  oldestWaitingMs: varint,
+});
+export type JobQueueSummary = ValueOf<typeof queueSummary>;
+
+/** The name and the reason are cut to `maxReasonBytes`. */
+const failure = struct({ id, name: string, reason: string, attemptsMade: varint, finishedOn: varint });
+const scheduler = struct({ id, nextMs: varint, iterations: varint, ...schedulerFields });
+
+function answer<const Type extends string, Named extends Fields>(
+  code: number,
+  type: Type,
+  fields: Named,
+): Variant<Tagged<Type, Named>> {
+  return variant({ type, code, fields });
+}
+
+export const jobAnswer = union([
+  answer(0, "queues", { queues: list(queueSummary) }),
+  answer(1, "failures", { failures: list(failure) }),
+  answer(2, "counts", { counts: struct(countFields), priorities: list(varint) }),
+  answer(3, "settings", {
+    meta: list(struct({ name: string, value: string })),
+    isMaxed: flag,
+    /** getRateLimitTtl: the ms left of a window that is used up, or 0. Without any `max`, of any window, or −2. */
+    limitedMs: signed,
+  }),
+  // In the order of `ids`. If the list is shorter, ask again for the rest.
+  answer(4, "jobs", { jobs: list(optional(jobView)) }),
+  // `value` is a finished job's return value or reason.
+  answer(5, "state", { state: optional(jobState), value: optional(blob) }),
+  answer(6, "range", { ids: list(string), ...pageFields }),
+  answer(7, "logs", { rows: list(blob), ...pageFields }),
+  // `value` is the return value of a processed child, or the reason of an ignored one.
+  answer(8, "children", { children: list(struct({ key: jobKey, value: optional(blob) })), ...pageFields }),
+  answer(9, "deduplication", { jobId: optional(string) }),
+  answer(10, "schedulers", { schedulers: list(scheduler), ...pageFields }),
+  // `points` has the jobs of each minute, the latest first. The other fields are BullMQ's count, prevTS and prevCount.
+  answer(11, "metrics", { count: varint, previousMs: varint, previousCount: varint, points: list(varint) }),
+  answer(12, "clients", { names: list(string) }),
+  // `nextDueMs` is as in the result `claimed`. `isSooner` says that it comes before `knownDueMs`.
+  answer(13, "work", { isReady: flag, nextDueMs: varint, isSooner: flag }),
+  // The events have consecutive numbers up to `last`, which is the next `after`.
+  answer(14, "events", { events: list(jobEvent), last: varint }),
+  answer(15, "cancellations", { jobs: list(struct({ id, token: id, reason: string })), last: varint }),
+]);
+
+export type JobQuestion = ValueOf<typeof jobQuestion>;
+export type JobAnswer = ValueOf<typeof jobAnswer>;
+export type QuestionOf<Type extends JobQuestion["type"]> = Extract<JobQuestion, { type: Type }>;
+export type AnswerOf<Type extends JobAnswer["type"]> = Extract<JobAnswer, { type: Type }>;
+
+/** Whether a client that waits goes on waiting. Only an entry that touches the queue can change that. */
+export function isEmpty(given: JobAnswer): boolean {
+  if (given.type === "work") return !given.isReady && !given.isSooner;
+  if (given.type === "events") return given.events.length === 0;
+  return given.type === "cancellations" && given.jobs.length === 0;
+}

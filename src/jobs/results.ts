@@ -1,0 +1,72 @@
+import { flag, list, oneOf, optional, string, type ValueOf, varint } from "../machine/fields.ts";
+import { union, variant } from "../machine/variants.ts";
+import { jobView, sweepCursor } from "./fields.ts";
+
+/** Why a command did nothing. The numbers are BullMQ's `ErrorCode`. */
+const refusalReason = oneOf([
+  "missingJob", // -1
+  "missingLock", // -2
+  "wrongState", // -3
+  "pendingChildren", // -4
+  "missingParent", // -5
+  "lockMismatch", // -6
+  "hasOtherParent", // -7
+  "belongsToScheduler", // -8
+  "failedChildren", // -9
+  "schedulerCollision", // -10
+  "schedulerSlotsBusy", // -11
+  "locked",
+  "notPaused",
+  "hasActiveJobs",
+]);
+export type RefusalReason = ValueOf<typeof refusalReason>;
+
+/** The names in `limits` of those that the table enforces. */
+const jobLimit = oneOf([
+  "maxJobBytes",
+  "maxJobs",
+  "maxKeptJobBytes",
+  "maxJobRecords",
+  "maxJobQueues",
+  "maxJobChildren",
+  "maxJobLogRows",
+  "maxJobMetaFields",
+  "maxJobSchedulers",
+  "maxJobClients",
+]);
+export type JobLimit = ValueOf<typeof jobLimit>;
+
+const refused = variant({ type: "refused", code: 0, fields: { reason: refusalReason } });
+
+export const jobResult = union([
+  refused,
+  // Nothing has changed.
+  variant({ type: "limit", code: 1, fields: { limit: jobLimit } }),
+  variant({ type: "count", code: 2, fields: { count: varint } }),
+  // With `more`, the sender repeats the command.
+  variant({ type: "ids", code: 3, fields: { ids: list(string), more: flag } }),
+  // For each job: its id, the id of the job that it duplicates, or why its parent cannot have it.
+  variant({
+    type: "added",
+    code: 4,
+    fields: { jobs: list(union([refused, variant({ type: "job", code: 1, fields: { id: string } })])) },
+  }),
+  variant({
+    type: "claimed",
+    code: 5,
+    fields: {
+      jobs: list(jobView),
+      /** How long the queue's rate limit holds back the next job, or 0. */
+      limitedMs: varint,
+      /** The sender's wall time at which a delayed job is due or a group's window ends, or 0. */
+      nextDueMs: varint,
+    },
+  }),
+  // With a cursor, the sender repeats the command with it.
+  variant({ type: "swept", code: 6, fields: { ids: list(string), cursor: optional(sweepCursor) } }),
+  // The scheduler's next job.
+  variant({ type: "scheduled", code: 7, fields: { id: string, delayMs: varint } }),
+]);
+
+export type JobResult = ValueOf<typeof jobResult>;
+export type ResultOf<Type extends JobResult["type"]> = Extract<JobResult, { type: Type }>;

@@ -127,6 +127,10 @@ export const limits = {
   pageBytes: 128 * 1024,
   /** A shorter body is paged out only with its message, because the reference to it would save little. */
   minPagedBodyBytes: 128,
+  /** The stored form of a job's data, or of the rest of the job. The limits of commands keep both below it. */
+  maxJobValueBytes: 8 * 1024 * 1024,
+  /** The events that a job queue keeps. The oldest are dropped beyond it. */
+  maxJobEventBytes: 32 * 1024 * 1024,
 
   /** A job's name, data and options together, and each of its other values, in bytes. */
   maxJobBytes: 1_000_000,

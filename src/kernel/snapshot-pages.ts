@@ -1,6 +1,7 @@
 import { assert } from "./assert.ts";
+import { demand } from "./bytes.ts";
 import { limits } from "./limits.ts";
-import { BLOCK_LENGTH_BYTES, type Pieces } from "./snapshot-blocks.ts";
+import { BLOCK_LENGTH_BYTES, type BlockReader, type Pieces, type Steps } from "./snapshot-blocks.ts";
 
 /**
  * An immutable part of a state. Its id is never reused and is equal on all replicas. A page is encoded in its own
@@ -52,6 +53,27 @@ export function pageContent(blocks: Uint8Array): Uint8Array {
     content.set(blocks.subarray(start + BLOCK_LENGTH_BYTES, start + limits.maxSnapshotChunkBytes), i * BLOCK_BYTES);
   }
   return content;
+}
+
+/** @returns undefined for a page passed by reference. It needs no validation: checksums cover it and its metadata. */
+export function* readPageContent(
+  input: BlockReader,
+  page: { id: number; size: number },
+): Steps<Uint8Array | undefined> {
+  yield;
+  if (input.page === page.id) {
+    input.page = undefined;
+    return undefined;
+  }
+  const content = new Uint8Array(page.size);
+  for (let at = 0; ;) {
+    const part = input.bytes.raw(input.bytes.remaining);
+    demand(at + part.length <= page.size, "a page exceeds its declared size");
+    content.set(part, at);
+    at += part.length;
+    if (at === page.size) return content;
+    yield;
+  }
 }
 
 /** Serializes a whole snapshot in chunks of at most `limits.maxSnapshotChunkBytes`. */

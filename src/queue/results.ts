@@ -2,6 +2,7 @@ import { unreachable } from "../kernel/assert.ts";
 import { WORKER_LEVEL } from "../kernel/feature-level.ts";
 import { hashText } from "../kernel/hash-table.ts";
 import { limits } from "../kernel/limits.ts";
+import { readBytes, writeBytes } from "../kernel/snapshot-blocks.ts";
 import {
   blob,
   byte,
@@ -22,7 +23,6 @@ import { decode, encode, union, type Variant, variant, type VariantValue } from 
 import { sentAttributes } from "./attributes.ts";
 import { nonce } from "./fields.ts";
 import { allSettings, hashedSettings } from "./settings.ts";
-import { readBytes, writeBytes } from "./snapshot/bytes.ts";
 import { changes, type Transitions } from "./transitions.ts";
 import type { FailureHistory } from "./types.ts";
 

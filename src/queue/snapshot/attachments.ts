@@ -1,13 +1,19 @@
 import { demand } from "../../kernel/bytes.ts";
 import { limits } from "../../kernel/limits.ts";
-import type { BlockReader, BlockWriter, Pieces, Steps } from "../../kernel/snapshot-blocks.ts";
+import {
+  type BlockReader,
+  type BlockWriter,
+  type Pieces,
+  readBytes,
+  type Steps,
+  writeBytes,
+} from "../../kernel/snapshot-blocks.ts";
 import { readFlag, readPositive, readText, readUpTo, writeOptional } from "../../machine/codec.ts";
 import { makePurgeable } from "../dedupe.ts";
 import { MAX_NONCE, schedule as scheduleField, visibility } from "../fields.ts";
 import type { Queue } from "../queue.ts";
 import { DedupeRecord, Receiver } from "../records.ts";
 import type { QueueState } from "../state.ts";
-import { readBytes, writeBytes } from "./bytes.ts";
 import { readSubscriber, writeSubscriber } from "./clients.ts";
 
 // The snapshot sections for a queue's dedupe ids, schedules and receivers.

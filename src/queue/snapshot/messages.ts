@@ -1,6 +1,13 @@
 import { type ByteReader, demand } from "../../kernel/bytes.ts";
 import { limits } from "../../kernel/limits.ts";
-import type { BlockReader, BlockWriter, Pieces, Steps } from "../../kernel/snapshot-blocks.ts";
+import {
+  type BlockReader,
+  type BlockWriter,
+  type Pieces,
+  readBytes,
+  type Steps,
+  writeBytes,
+} from "../../kernel/snapshot-blocks.ts";
 import type { SnapshotPiece } from "../../kernel/snapshot-pages.ts";
 import { readPositive, readText, readUpTo } from "../../machine/codec.ts";
 import { attributes } from "../attributes.ts";
@@ -12,7 +19,6 @@ import type { Queue } from "../queue.ts";
 import { Group, isUnpageable, Message } from "../records.ts";
 import type { QueueState } from "../state.ts";
 import type { MessageState } from "../types.ts";
-import { readBytes, writeBytes } from "./bytes.ts";
 import { readPages, writePages } from "./pages.ts";
 
 const REASONS = [undefined, "deliveries", "expired"] as const;

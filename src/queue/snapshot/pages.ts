@@ -1,14 +1,19 @@
 import { demand } from "../../kernel/bytes.ts";
 import { limits } from "../../kernel/limits.ts";
-import type { BlockReader, BlockWriter, Pieces, Steps } from "../../kernel/snapshot-blocks.ts";
-import type { SnapshotPiece } from "../../kernel/snapshot-pages.ts";
+import {
+  type BlockReader,
+  type BlockWriter,
+  type Pieces,
+  readBytes,
+  type Steps,
+} from "../../kernel/snapshot-blocks.ts";
+import { readPageContent, type SnapshotPiece } from "../../kernel/snapshot-pages.ts";
 import { readPositive, readUpTo } from "../../machine/codec.ts";
 import { BodyPage } from "../bodies.ts";
 import type { PagedList } from "../paged-list.ts";
 import { decodePage, type Page } from "../pages.ts";
 import type { Queue } from "../queue.ts";
 import type { QueueState } from "../state.ts";
-import { readBytes } from "./bytes.ts";
 
 /** A page includes the message that fills it, and each message has some overhead besides its body. */
 const MAX_PAGE_BYTES = limits.pageBytes + limits.maxBodyBytes + limits.pageMessages * 2048;
@@ -51,7 +56,7 @@ export function* readPages(
     pages.push(readMetadata(input, state));
   }
   for (const page of pages) {
-    const content = yield* readContent(input, page);
+    const content = yield* readPageContent(input, page);
     if (content !== undefined) storeContent(state, where, page, content);
     restorePage(state, queue, list, where, page);
   }
@@ -81,7 +86,7 @@ export function* readBodyPages(input: BlockReader, state: QueueState, { bodies }
     bodies.pages.set(id, new BodyPage(state, id, size));
   }
   for (const page of bodies.pages.values()) {
-    const content = yield* readContent(input, page);
+    const content = yield* readPageContent(input, page);
     if (content !== undefined) state.pages.put(page.id, content);
   }
   if (input.isEmpty) yield;
@@ -107,24 +112,6 @@ function readMetadata(input: BlockReader, state: QueueState): Page {
     maxNumber: readUpTo(bytes, state.messageCounter),
     firstPublishedAtMs: bytes.varint(),
   };
-}
-
-/** @returns undefined for a page passed by reference. It needs no validation: checksums cover it and its metadata. */
-function* readContent(input: BlockReader, page: Pick<Page, "id" | "size">): Steps<Uint8Array | undefined> {
-  yield;
-  if (input.page === page.id) {
-    input.page = undefined;
-    return undefined;
-  }
-  const content = new Uint8Array(page.size);
-  for (let at = 0; ;) {
-    const part = input.bytes.raw(input.bytes.remaining);
-    demand(at + part.length <= page.size, "a page exceeds its declared size");
-    content.set(part, at);
-    at += part.length;
-    if (at === page.size) return content;
-    yield;
-  }
 }
 
 function storeContent(state: QueueState, where: "ready" | "dead", page: Page, content: Uint8Array): void {

@@ -1,0 +1,92 @@
+import { ByteWriter } from "../../kernel/bytes.ts";
+import type { BlockReader, BlockWriter, Pieces, Steps } from "../../kernel/snapshot-blocks.ts";
+import type { SnapshotPiece } from "../../kernel/snapshot-pages.ts";
+import type { Field } from "../../machine/fields.ts";
+import { readCounter } from "../../machine/snapshot.ts";
+import type { StoreHost } from "./host.ts";
+import { type Range, Rows } from "./rows.ts";
+
+/** The most events that one append drops. A ring whose bound was lowered shrinks over several appends. */
+const MAX_DROPS = 128;
+const scratch = new ByteWriter();
+
+export interface Numbered<Event> {
+  readonly number: number;
+  readonly event: Event;
+}
+
+/**
+ * A ring of events for each scope. An event's number is that of the one before it plus its own size, so the difference
+ * of two numbers is the bytes between them. An empty ring continues above every number that any ring has used.
+ */
+export class Events<Event> {
+  /** The size of all events ever appended. */
+  private total = 0;
+  private readonly rows: Rows<Event, "ring">;
+
+  constructor(
+    private readonly host: StoreHost,
+    private readonly field: Field<Event>,
+  ) {
+    this.rows = new Rows(host, field, ["ring"]);
+  }
+
+  get size(): number {
+    return this.rows.size;
+  }
+
+  get bytes(): number {
+    return this.rows.bytes;
+  }
+
+  get pageCount(): number {
+    return this.rows.pageCount;
+  }
+
+  /** Drops the oldest events beyond `maxCount` or `maxJobEventBytes`, but never the new one. @returns its number */
+  append(scope: number, event: Event, maxCount: number): number {
+    scratch.reset();
+    this.field.write(scratch, event);
+    const number = (this.rows.lastScore(ring(scope)) ?? this.total) + scratch.length + 1;
+    this.total += scratch.length + 1;
+    this.rows.put({ scope, id: String(number), list: "ring", score: number, head: event });
+    this.rows.deleteFirst({ scope, list: "ring", maxScore: number - this.host.limits.maxJobEventBytes }, MAX_DROPS);
+    this.trim(scope, Math.max(1, maxCount), MAX_DROPS);
+    return number;
+  }
+
+  after(scope: number, number: number, limit: number): Numbered<Event>[] {
+    const rows = this.rows.range({ scope, list: "ring", minScore: number + 1 }, { limit });
+    return rows.map(({ score, head }) => ({ number: score, event: head }));
+  }
+
+  /** The newest event's number, or 0 if the ring is empty. */
+  last(scope: number): number {
+    return this.rows.lastScore(ring(scope)) ?? 0;
+  }
+
+  count(scope: number): number {
+    return this.rows.count(ring(scope));
+  }
+
+  /** Drops up to `limit` of the oldest events, and leaves at least `keep`. @returns how many it dropped */
+  trim(scope: number, keep: number, limit: number): number {
+    const excess = this.count(scope) - keep;
+    return excess > 0 ? this.rows.deleteFirst(ring(scope), Math.min(excess, limit)) : 0;
+  }
+
+  *write(out: BlockWriter): Pieces<SnapshotPiece> {
+    out.bytes.varint(this.total);
+    yield* this.rows.write(out);
+  }
+
+  *read(input: BlockReader, maxScope: number, pageIds: Set<number>): Steps {
+    if (input.isEmpty) yield;
+    this.total = readCounter(input.bytes);
+    yield* this.rows.read(input, maxScope, pageIds);
+  }
+}
+
+function ring(scope: number): Range<"ring"> {
+  return { scope, list: "ring" };
+}

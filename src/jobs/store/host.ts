@@ -1,0 +1,16 @@
+/** The part of the shard's state that the store uses. */
+export interface StoreHost {
+  readonly limits: { readonly pageBytes: number; readonly maxJobEventBytes: number };
+  /** The id of the newest page. */
+  readonly pageCounter: number;
+  /** Takes the pages that a snapshot brings. */
+  readonly pages: { put(id: number, content: Uint8Array): void };
+  /** Stores a page under an id that was never used before. */
+  store(content: Uint8Array): number;
+  load(id: number): Uint8Array;
+  /** Like `load`, but keeps the last few pages in memory. */
+  loadBodies(id: number): Uint8Array;
+  drop(id: number): void;
+  /** Adds a change to the state hash. */
+  note(a: number, b: number, c: number): void;
+}

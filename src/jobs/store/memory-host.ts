@@ -1,0 +1,23 @@
+import { assert } from "../../kernel/assert.ts";
+import { limits } from "../../kernel/limits.ts";
+import type { StoreHost } from "./host.ts";
+
+/** A host for a store outside of a shard. */
+export function memoryHost(bounds: StoreHost["limits"] = limits): StoreHost {
+  const pages = new Map<number, Uint8Array>();
+  const load = (id: number): Uint8Array => pages.get(id) ?? (assert(false, "no such page") as never);
+  const host = {
+    limits: bounds,
+    pageCounter: 0,
+    pages: { put: (id: number, content: Uint8Array) => void pages.set(id, content) },
+    store(content: Uint8Array): number {
+      pages.set(++host.pageCounter, content);
+      return host.pageCounter;
+    },
+    load,
+    loadBodies: load,
+    drop: (id: number) => void pages.delete(id),
+    note() {},
+  };
+  return host;
+}

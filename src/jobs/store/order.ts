@@ -1,0 +1,130 @@
+import { assert } from "../../kernel/assert.ts";
+import { Column } from "./column.ts";
+import type { Slot } from "./slots.ts";
+
+const CHUNK_BITS = 9;
+/** A chunk splits when it reaches this size, so the position after its last slot is a valid cursor too. */
+const CHUNK_SLOTS = 1 << CHUNK_BITS;
+const INDEX_MASK = CHUNK_SLOTS - 1;
+
+/** A chunk's number and an index into it. It is valid until the order changes. */
+export type Cursor = number;
+
+class Chunk {
+  readonly slots = new Int32Array(CHUNK_SLOTS);
+  size = 0;
+
+  /** Moves the slots of `source` from `start` on to the end of this chunk. */
+  take(source: Chunk, start: number): void {
+    this.slots.set(source.slots.subarray(start, source.size), this.size);
+    this.size += source.size - start;
+    source.size = start;
+  }
+}
+
+/**
+ * The slots of a table, sorted by line, score and sequence. A *line* is one list of one scope, so a list costs nothing
+ * but its rows. The slots lie in chunks that know their sizes, and no result depends on where the chunks split.
+ */
+export class Order {
+  readonly lines = new Column(Float64Array);
+  readonly scores = new Column(Float64Array);
+  readonly sequences = new Column(Float64Array);
+  /** A chunk is empty only if it is the only one. */
+  private readonly chunks = [new Chunk()];
+
+  /** The place of the first slot whose key is not less than this one. */
+  seek(line: number, score: number, sequence: number): Cursor {
+    let low = 0;
+    for (let high = this.chunks.length - 1; low < high;) {
+      const middle = (low + high) >> 1;
+      const { slots, size } = this.chunk(middle);
+      if (this.isBefore(slots[size - 1] ?? 0, line, score, sequence)) low = middle + 1;
+      else high = middle;
+    }
+    const { slots, size } = this.chunk(low);
+    let index = 0;
+    for (let high = size; index < high;) {
+      const middle = (index + high) >> 1;
+      if (this.isBefore(slots[middle] ?? 0, line, score, sequence)) index = middle + 1;
+      else high = middle;
+    }
+    return (low << CHUNK_BITS) | index;
+  }
+
+  /** The place after the last slot. */
+  get end(): Cursor {
+    const last = this.chunks.length - 1;
+    return (last << CHUNK_BITS) | this.chunk(last).size;
+  }
+
+  isBefore(slot: Slot, line: number, score: number, sequence: number): boolean {
+    const ownLine = this.lines.get(slot);
+    if (ownLine !== line) return ownLine < line;
+    const ownScore = this.scores.get(slot);
+    return ownScore === score ? this.sequences.get(slot) < sequence : ownScore < score;
+  }
+
+  insert(slot: Slot, line: number, score: number, sequence: number, at = this.seek(line, score, sequence)): void {
+    this.lines.set(slot, line);
+    this.scores.set(slot, score);
+    this.sequences.set(slot, sequence);
+    const chunk = this.chunk(at >> CHUNK_BITS);
+    const index = at & INDEX_MASK;
+    if (index < chunk.size) chunk.slots.copyWithin(index + 1, index, chunk.size);
+    chunk.slots[index] = slot;
+    chunk.size += 1;
+    if (chunk.size < CHUNK_SLOTS) return;
+    const second = new Chunk();
+    second.take(chunk, CHUNK_SLOTS / 2);
+    this.chunks.splice((at >> CHUNK_BITS) + 1, 0, second);
+  }
+
+  remove(slot: Slot): void {
+    const at = this.seek(this.lines.get(slot), this.scores.get(slot), this.sequences.get(slot));
+    const number = at >> CHUNK_BITS;
+    const chunk = this.chunk(number);
+    const index = at & INDEX_MASK;
+    assert(chunk.slots[index] === slot, "a row is not in its place");
+    chunk.slots.copyWithin(index, index + 1, chunk.size);
+    chunk.size -= 1;
+    const previous = this.chunks[number - 1];
+    if (previous !== undefined && previous.size + chunk.size < CHUNK_SLOTS / 2) previous.take(chunk, 0);
+    if (chunk.size === 0 && this.chunks.length > 1) this.chunks.splice(number, 1);
+  }
+
+  /** The number of slots from `from` up to, but not including, `to`. */
+  count(from: Cursor, to: Cursor): number {
+    if (from >= to) return 0;
+    let count = (to & INDEX_MASK) - (from & INDEX_MASK);
+    for (let number = from >> CHUNK_BITS; number < to >> CHUNK_BITS; number++) count += this.chunk(number).size;
+    return count;
+  }
+
+  /** Up to `limit` slots between two places, after skipping `offset` from the start, or with `reverse` from the end. */
+  slice(from: Cursor, to: Cursor, offset: number, limit: number, reverse: boolean): Slot[] {
+    const found: Slot[] = [];
+    const first = from >> CHUNK_BITS;
+    const last = to >> CHUNK_BITS;
+    let skip = offset;
+    for (let step = 0; from < to && step <= last - first && found.length < limit; step++) {
+      const number = reverse ? last - step : first + step;
+      const { slots, size } = this.chunk(number);
+      const start = number === first ? from & INDEX_MASK : 0;
+      const count = (number === last ? to & INDEX_MASK : size) - start;
+      for (let i = skip; i < count && found.length < limit; i++) {
+        found.push(slots[start + (reverse ? count - 1 - i : i)] ?? 0);
+      }
+      skip = Math.max(0, skip - count);
+    }
+    return found;
+  }
+
+  *all(): Generator<Slot> {
+    for (const { slots, size } of this.chunks) for (let i = 0; i < size; i++) yield slots[i] ?? 0;
+  }
+
+  private chunk(number: number): Chunk {
+    return this.chunks[number] as Chunk;
+  }
+}

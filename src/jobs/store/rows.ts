@@ -1,0 +1,315 @@
+import { assert } from "../../kernel/assert.ts";
+import { ByteReader, ByteWriter, demand } from "../../kernel/bytes.ts";
+import { crc32c } from "../../kernel/crc32c.ts";
+import { hashNumber, hashText } from "../../kernel/hash-table.ts";
+import type { BlockReader, BlockWriter, Pieces, Steps } from "../../kernel/snapshot-blocks.ts";
+import type { SnapshotPiece } from "../../kernel/snapshot-pages.ts";
+import type { Field } from "../../machine/fields.ts";
+import { readCounter } from "../../machine/snapshot.ts";
+import type { StoreHost } from "./host.ts";
+import { type Cursor, Order } from "./order.ts";
+import { type Slot, Slots } from "./slots.ts";
+import { Values } from "./values.ts";
+
+/** A line is a scope times this, plus the index of a list. */
+const MAX_LISTS = 16;
+/** Heads are read in any order, so their pages are this much smaller than those of bodies. */
+const HEAD_PAGE_SHARE = 1 / 8;
+const scratch = new ByteWriter();
+
+/** What a row is found by. */
+export interface RowKey {
+  readonly scope: number;
+  readonly id: string;
+}
+
+/** A copy of a row. Later changes of the table do not reach it. */
+export interface Row<Head, List extends string = string> extends RowKey {
+  readonly list: List;
+  readonly score: number;
+  /** Counts the arrivals in the table's lists. It is negative for a row that went to the front. */
+  readonly sequence: number;
+  readonly head: Head;
+}
+
+export interface NewRow<Head, List extends string = string> extends RowKey {
+  readonly list: List;
+  /** An integer in 0…2⁵³−1. The default is 0. */
+  readonly score?: number | undefined;
+  /** Places it before the rows of equal score, and not behind them. */
+  readonly front?: boolean | undefined;
+  readonly head: Head;
+  /** A replaced row keeps its body if this is omitted. */
+  readonly body?: Uint8Array | undefined;
+}
+
+/** All lists of a scope, one list, or its rows between two scores, which are included. */
+export interface Range<List extends string = string> {
+  readonly scope: number;
+  readonly list?: List | undefined;
+  readonly minScore?: number | undefined;
+  readonly maxScore?: number | undefined;
+}
+
+export interface Slice {
+  readonly offset?: number | undefined;
+  readonly limit: number;
+  /** Starts at the range's end. */
+  readonly reverse?: boolean | undefined;
+}
+
+/**
+ * A table. Each row is found by its scope and id, and stands in one list of that scope, sorted by score and arrival. It
+ * has a *head*, which is rewritten whole at each change, and may have a *body* for what is large and rarely changes.
+ *
+ * Ids, heads and bodies lie in pages. Memory holds about 70 bytes of numbers for each row, and no object.
+ */
+export class Rows<Head, List extends string = string> {
+  /** The latest arrival. */
+  sequence = 0;
+  private readonly slots = new Slots();
+  private readonly order = new Order();
+  /** Each is the row's id and then its head. */
+  private readonly heads: Values;
+  private readonly bodies: Values;
+
+  constructor(
+    private readonly host: StoreHost,
+    private readonly field: Field<Head>,
+    private readonly lists: readonly List[],
+  ) {
+    assert(lists.length <= MAX_LISTS, "a table has too many lists");
+    this.heads = new Values(host, this.slots, host.limits.pageBytes * HEAD_PAGE_SHARE);
+    this.bodies = new Values(host, this.slots, host.limits.pageBytes);
+  }
+
+  get size(): number {
+    return this.slots.size;
+  }
+
+  /** The size of all ids, heads and bodies. */
+  get bytes(): number {
+    return this.heads.bytes + this.bodies.bytes;
+  }
+
+  get pageCount(): number {
+    return this.heads.pageCount + this.bodies.pageCount;
+  }
+
+  get(scope: number, id: string): Row<Head, List> | undefined {
+    const slot = this.find(scope, id);
+    return slot === 0 ? undefined : this.rowAt(slot);
+  }
+
+  /** Empty if the row has none. */
+  body(row: RowKey): Uint8Array {
+    return new Uint8Array(this.bodies.get(this.slotOf(row)) ?? []);
+  }
+
+  /** Adds a row, or replaces and moves the one with its key. */
+  put({ scope, id, list, score = 0, front = false, head, body }: NewRow<Head, List>): void {
+    let slot = this.find(scope, id);
+    if (slot === 0) slot = this.slots.add(hashOf(scope, id));
+    else this.order.remove(slot);
+    this.place(slot, this.lineOf(scope, list), score, front);
+    this.fill(slot, id, head, body);
+  }
+
+  /** Changes a row, which keeps its place. */
+  update(row: RowKey, head: Head, body?: Uint8Array): void {
+    this.fill(this.slotOf(row), row.id, head, body);
+  }
+
+  /** Gives a row a new place, as `put` does. */
+  move(row: RowKey, list: List, score = 0, front = false): void {
+    const slot = this.slotOf(row);
+    this.order.remove(slot);
+    this.place(slot, this.lineOf(row.scope, list), score, front);
+  }
+
+  /** @returns whether the row existed */
+  delete(scope: number, id: string): boolean {
+    const slot = this.find(scope, id);
+    if (slot !== 0) this.remove(slot);
+    return slot !== 0;
+  }
+
+  /** Deletes up to `limit` rows from the start of a range, without reading them. @returns how many */
+  deleteFirst(range: Range<List>, limit: number): number {
+    const slots = this.slice(range, 0, limit, false);
+    for (const slot of slots) this.remove(slot);
+    return slots.length;
+  }
+
+  count(range: Range<List>): number {
+    return this.order.count(this.startOf(range), this.endOf(range));
+  }
+
+  range(range: Range<List>, { offset = 0, limit, reverse = false }: Slice): Row<Head, List>[] {
+    return this.slice(range, offset, limit, reverse).map((slot) => this.rowAt(slot));
+  }
+
+  first(range: Range<List>): Row<Head, List> | undefined {
+    return this.range(range, { limit: 1 })[0];
+  }
+
+  last(range: Range<List>): Row<Head, List> | undefined {
+    return this.range(range, { limit: 1, reverse: true })[0];
+  }
+
+  /** Reads no page. */
+  firstScore(range: Range<List>): number | undefined {
+    const [slot] = this.slice(range, 0, 1, false);
+    return slot === undefined ? undefined : this.order.scores.get(slot);
+  }
+
+  lastScore(range: Range<List>): number | undefined {
+    const [slot] = this.slice(range, 0, 1, true);
+    return slot === undefined ? undefined : this.order.scores.get(slot);
+  }
+
+  /** Writes the rows in their order, so neither slots nor chunks show. */
+  *write(out: BlockWriter): Pieces<SnapshotPiece> {
+    const { order, heads, bodies } = this;
+    const { bytes } = out;
+    yield* heads.writePages(out);
+    yield* bodies.writePages(out);
+    bytes.varint(this.sequence);
+    bytes.varint(this.size);
+    for (const slot of order.all()) {
+      if (out.isFull) yield out.take();
+      const sequence = order.sequences.get(slot);
+      bytes.varint(order.lines.get(slot));
+      bytes.varint(order.scores.get(slot));
+      bytes.varint(2 * Math.abs(sequence) + (sequence < 0 ? 1 : 0));
+      bytes.u32(this.slots.hashOf(slot));
+      heads.writeReference(bytes, slot);
+      bodies.writeReference(bytes, slot);
+    }
+    yield* heads.writeContents(out);
+    yield* bodies.writeContents(out);
+  }
+
+  /** Fills an empty table. @param pageIds collects the ids of all tables' pages */
+  *read(input: BlockReader, maxScope: number, pageIds: Set<number>): Steps {
+    const { order, heads, bodies } = this;
+    yield* heads.readPages(input, pageIds);
+    yield* bodies.readPages(input, pageIds);
+    this.sequence = readCounter(input.bytes);
+    let slot: Slot = 0;
+    for (let left = input.bytes.varint(); left > 0; left--) {
+      if (input.isEmpty) yield;
+      const { bytes } = input;
+      const line = bytes.varint();
+      demand(scopeOf(line) <= maxScope && line % MAX_LISTS < this.lists.length, "a row is in an unknown list");
+      const score = bytes.varint();
+      const signed = bytes.varint();
+      const sequence = signed % 2 === 0 ? signed / 2 : (1 - signed) / 2;
+      demand(sequence !== 0 && Math.abs(sequence) <= this.sequence, "a row's sequence is out of range");
+      demand(slot === 0 || order.isBefore(slot, line, score, sequence), "rows are out of order");
+      slot = this.slots.add(bytes.u32() | 0);
+      order.insert(slot, line, score, sequence, order.end);
+      demand(heads.readReference(bytes, slot), "a row has no head");
+      bodies.readReference(bytes, slot);
+    }
+    const sharedHashKeys = new Set<string>();
+    yield* heads.readContents(input, (owner, value) => this.checkHead(owner, value, sharedHashKeys));
+    yield* bodies.readContents(input, () => {});
+  }
+
+  /** @param keys of the checked rows that share their hash with another row */
+  private checkHead(slot: Slot, value: Uint8Array, keys: Set<string>): void {
+    const reader = new ByteReader(value);
+    const scope = scopeOf(this.order.lines.get(slot));
+    const id = reader.string();
+    this.field.read(reader);
+    reader.finish();
+    const hash = hashOf(scope, id);
+    demand(hash === this.slots.hashOf(slot), "a row has the hash of another key");
+    if (this.slots.find(hash, this.slots.find(hash)) === 0) return;
+    demand(!keys.has(`${scope}:${id}`), "two rows have one key");
+    keys.add(`${scope}:${id}`);
+  }
+
+  /** Reads a page only if a row has the key's hash, so a new key almost never costs a read. */
+  private find(scope: number, id: string): Slot {
+    const hash = hashOf(scope, id);
+    for (let slot = this.slots.find(hash); slot !== 0; slot = this.slots.find(hash, slot)) {
+      if (scopeOf(this.order.lines.get(slot)) !== scope) continue;
+      if (new ByteReader(this.heads.get(slot) as Uint8Array).string() === id) return slot;
+    }
+    return 0;
+  }
+
+  private slotOf({ scope, id }: RowKey): Slot {
+    const slot = this.find(scope, id);
+    assert(slot !== 0, "the row does not exist");
+    return slot;
+  }
+
+  private rowAt(slot: Slot): Row<Head, List> {
+    const { lines, scores, sequences } = this.order;
+    // The bytes are copied, because a field may return a view of them.
+    const reader = new ByteReader(new Uint8Array(this.heads.get(slot) as Uint8Array));
+    const line = lines.get(slot);
+    return {
+      scope: scopeOf(line),
+      id: reader.string(),
+      list: this.lists[line % MAX_LISTS] as List,
+      score: scores.get(slot),
+      sequence: sequences.get(slot),
+      head: this.field.read(reader),
+    };
+  }
+
+  private place(slot: Slot, line: number, score: number, front: boolean): void {
+    assert(Number.isSafeInteger(score) && score >= 0, "a score must be an integer in 0…2^53-1");
+    this.sequence += 1;
+    this.order.insert(slot, line, score, front ? -this.sequence : this.sequence);
+    this.host.note(this.slots.hashOf(slot), front ? ~line : line, score);
+  }
+
+  private fill(slot: Slot, id: string, head: Head, body: Uint8Array | undefined): void {
+    scratch.reset();
+    scratch.string(id);
+    this.field.write(scratch, head);
+    const value = scratch.written();
+    this.heads.set(slot, value);
+    if (body !== undefined) this.bodies.set(slot, body);
+    this.host.note(this.slots.hashOf(slot), crc32c(value) | 0, body?.length ?? -1);
+  }
+
+  private remove(slot: Slot): void {
+    this.host.note(this.slots.hashOf(slot), -1, -1);
+    this.heads.delete(slot);
+    this.bodies.delete(slot);
+    this.order.remove(slot);
+    this.slots.remove(slot);
+  }
+
+  private slice(range: Range<List>, offset: number, limit: number, reverse: boolean): Slot[] {
+    return this.order.slice(this.startOf(range), this.endOf(range), offset, limit, reverse);
+  }
+
+  private startOf({ scope, list, minScore = 0 }: Range<List>): Cursor {
+    return this.order.seek(list === undefined ? scope * MAX_LISTS : this.lineOf(scope, list), minScore, -Infinity);
+  }
+
+  private endOf({ scope, list, maxScore = Infinity }: Range<List>): Cursor {
+    const line = list === undefined ? (scope + 1) * MAX_LISTS - 1 : this.lineOf(scope, list);
+    return this.order.seek(line, maxScore, Infinity);
+  }
+
+  private lineOf(scope: number, list: List): number {
+    return scope * MAX_LISTS + this.lists.indexOf(list);
+  }
+}
+
+function scopeOf(line: number): number {
+  return Math.floor(line / MAX_LISTS);
+}
+
+/** Snapshots and pages hold this hash, so it never changes. */
+function hashOf(scope: number, id: string): number {
+  return hashText(id) ^ hashNumber(scope);
+}

@@ -1,0 +1,68 @@
+import type { BlockReader, BlockWriter, Pieces, Steps } from "../../kernel/snapshot-blocks.ts";
+import type { SnapshotPiece } from "../../kernel/snapshot-pages.ts";
+import { readUpTo } from "../../machine/codec.ts";
+import type { Field } from "../../machine/fields.ts";
+import { Events } from "./events.ts";
+import type { StoreHost } from "./host.ts";
+import { Rows } from "./rows.ts";
+
+export type { StoreHost };
+
+/** More than any real serial reaches, and low enough that a scope with its list is an exact number. */
+const MAX_SERIAL = 2 ** 48;
+
+type Part = Pick<Rows<unknown>, "size" | "bytes" | "pageCount" | "write" | "read">;
+
+/**
+ * All job state of a shard: a counter and some tables. The store pages their rows, notes their changes in the state
+ * hash and writes their snapshot. The order in which the tables are declared is part of the snapshot's format.
+ */
+export class JobStore {
+  private serial = 0;
+  private readonly parts: Part[] = [];
+
+  constructor(private readonly host: StoreHost) {}
+
+  get rows(): number {
+    return this.parts.reduce((sum, { size }) => sum + size, 0);
+  }
+
+  get bytes(): number {
+    return this.parts.reduce((sum, { bytes }) => sum + bytes, 0);
+  }
+
+  get pageCount(): number {
+    return this.parts.reduce((sum, { pageCount }) => sum + pageCount, 0);
+  }
+
+  /** A scope that was never used before. Scope 0 exists from the start. */
+  nextSerial(): number {
+    return ++this.serial;
+  }
+
+  /** @param lists append only */
+  table<Head, const List extends string>(head: Field<Head>, lists: readonly List[]): Rows<Head, List> {
+    const rows = new Rows(this.host, head, lists);
+    this.parts.push(rows);
+    return rows;
+  }
+
+  events<Event>(event: Field<Event>): Events<Event> {
+    const events = new Events(this.host, event);
+    this.parts.push(events);
+    return events;
+  }
+
+  *write(out: BlockWriter): Pieces<SnapshotPiece> {
+    out.bytes.varint(this.serial);
+    for (const part of this.parts) yield* part.write(out);
+  }
+
+  /** Fills an empty store that has the same tables. */
+  *read(input: BlockReader): Steps {
+    if (input.isEmpty) yield;
+    this.serial = readUpTo(input.bytes, MAX_SERIAL);
+    const pageIds = new Set<number>();
+    for (const part of this.parts) yield* part.read(input, this.serial, pageIds);
+  }
+}

@@ -1,0 +1,269 @@
+import { assert } from "../../kernel/assert.ts";
+import { ByteReader, ByteWriter, demand } from "../../kernel/bytes.ts";
+import { Heap, type HeapElement } from "../../kernel/heap.ts";
+import { limits } from "../../kernel/limits.ts";
+import {
+  type BlockReader,
+  type BlockWriter,
+  type Pieces,
+  readBytes,
+  type Steps,
+  writeBytes,
+} from "../../kernel/snapshot-blocks.ts";
+import { readPageContent, type SnapshotPiece } from "../../kernel/snapshot-pages.ts";
+import { Column } from "./column.ts";
+import type { StoreHost } from "./host.ts";
+import type { Slot, Slots } from "./slots.ts";
+
+/** A position is a page's number times this, plus an offset. A value starts below `pageBytes`, so its offset fits. */
+const PAGE_SPAN = limits.pageBytes;
+const HASH_BYTES = 4;
+/** A page includes the value that fills it. */
+const MAX_PAGE_BYTES = limits.pageBytes + limits.maxJobValueBytes + 2 * HASH_BYTES;
+/** Pages are rewritten only while their dead bytes exceed the live ones by this many pages. */
+const SLACK_PAGES = 4;
+
+class Page implements HeapElement {
+  heapIndex = -1;
+  /** The host's id. Both are 0 while the page is open. */
+  id = 0;
+  size = 0;
+  liveBytes = 0;
+
+  /** @param number differs between replicas, as slots do */
+  constructor(readonly number: number) {}
+}
+
+/**
+ * At most one value for each row of a table. A new value is appended to the open page, which is sealed when it is full.
+ * A sealed page never changes, so checkpoints share it. It is dropped with its last value, or rewritten if it is mostly
+ * dead. All of that follows from the order of the changes, so the replicas have equal pages.
+ *
+ * In a page, a value follows the hash of its row's key and its length. The hash leads a rewrite to the row.
+ */
+export class Values {
+  /** The size of the live values, with their hashes and lengths. */
+  bytes = 0;
+  /** The size of the sealed pages. */
+  private sealedBytes = 0;
+  private readonly positions = new Column(Float64Array);
+  /** 0 for a row without a value. */
+  private readonly sizes = new Column(Int32Array);
+  /** By number, oldest first. */
+  private readonly sealed = new Map<number, Page>();
+  private readonly emptiest = new Heap<Page>(isEmptier);
+  private open = new Page(0);
+  private readonly writer = new ByteWriter();
+
+  constructor(
+    private readonly host: StoreHost,
+    private readonly slots: Slots,
+    private readonly pageBytes: number,
+  ) {
+    assert(pageBytes <= PAGE_SPAN, "pages are too large");
+  }
+
+  get pageCount(): number {
+    return this.sealed.size;
+  }
+
+  /** A view that is valid until the next change. */
+  get(slot: Slot): Uint8Array | undefined {
+    if (this.sizes.get(slot) === 0) return undefined;
+    const position = this.positions.get(slot);
+    const page = this.pageAt(position);
+    const content = page === this.open ? this.writer.written() : this.host.loadBodies(page.id);
+    return new ByteReader(content, position - page.number * PAGE_SPAN + HASH_BYTES).blob();
+  }
+
+  set(slot: Slot, value: Uint8Array): void {
+    assert(value.length <= limits.maxJobValueBytes, "a value is too large");
+    this.delete(slot);
+    if (value.length > 0) this.append(slot, value);
+  }
+
+  delete(slot: Slot): void {
+    if (this.sizes.get(slot) === 0) return;
+    const page = this.pageAt(this.positions.get(slot));
+    this.release(slot, page);
+    if (page === this.open) return;
+    if (page.liveBytes === 0) this.drop(page);
+    else this.emptiest.update(page);
+    // A rewrite frees more than it copies, so an entry's work is in proportion to what it deletes (rule D10).
+    if (this.sealedBytes <= 2 * (this.bytes - this.open.liveBytes) + SLACK_PAGES * this.pageBytes) return;
+    const emptiest = this.emptiest.peek() as Page;
+    const content = this.host.load(emptiest.id);
+    this.drop(emptiest);
+    this.rewrite(emptiest, content);
+  }
+
+  /** The sizes of the sealed pages. A snapshot has these, then the rows with their references, then the contents. */
+  *writePages(out: BlockWriter): Pieces {
+    out.bytes.varint(this.writer.length);
+    out.bytes.varint(this.sealed.size);
+    for (const { id, size } of this.sealed.values()) {
+      if (out.isFull) yield out.take();
+      out.bytes.varint(id);
+      out.bytes.varint(size);
+    }
+  }
+
+  /** @param ids of the pages that other tables have */
+  *readPages(input: BlockReader, ids: Set<number>): Steps {
+    if (input.isEmpty) yield;
+    const openBytes = input.bytes.varint();
+    demand(openBytes < this.pageBytes, "the open page is too large");
+    let lastId = 0;
+    for (let left = input.bytes.varint(); left > 0; left--) {
+      if (input.isEmpty) yield;
+      const id = input.bytes.varint();
+      demand(id > lastId && id <= this.host.pageCounter && !ids.has(id), "a page's id is out of order or taken");
+      demand(Number.isSafeInteger(2 * id * PAGE_SPAN), "a page's id is too large");
+      const page = new Page(id);
+      page.id = lastId = id;
+      page.size = input.bytes.varint();
+      demand(page.size >= this.pageBytes && page.size <= MAX_PAGE_BYTES, "a page has an impossible size");
+      ids.add(id);
+      this.sealed.set(id, page);
+      this.sealedBytes += page.size;
+    }
+    this.open = new Page(lastId + 1);
+    this.writer.skip(openBytes);
+  }
+
+  writeReference(bytes: ByteWriter, slot: Slot): void {
+    const size = this.sizes.get(slot);
+    bytes.varint(size);
+    if (size === 0) return;
+    const position = this.positions.get(slot);
+    const page = this.pageAt(position);
+    bytes.varint(page.id);
+    bytes.varint(position - page.number * PAGE_SPAN);
+  }
+
+  /** @returns whether the row has a value */
+  readReference(bytes: ByteReader, slot: Slot): boolean {
+    const size = bytes.varint();
+    if (size === 0) return false;
+    const id = bytes.varint();
+    const offset = bytes.varint();
+    const page = id === 0 ? this.open : this.sealed.get(id);
+    demand(page !== undefined && offset < this.pageBytes, "a row refers to no page");
+    demand(offset + size <= (id === 0 ? this.writer.length : page.size), "a value ends outside of its page");
+    this.hold(slot, page, offset, size);
+    return true;
+  }
+
+  *writeContents(out: BlockWriter): Pieces<SnapshotPiece> {
+    yield* writeBytes(out, this.writer.written());
+    if (this.sealed.size === 0) return;
+    yield out.take();
+    for (const { id } of this.sealed.values()) yield { id, load: () => this.host.load(id) };
+    // Otherwise the snapshot's last block could be empty.
+    out.bytes.u8(0);
+  }
+
+  /** @param check validates a value. It is not called for pages that the snapshot passes by reference */
+  *readContents(input: BlockReader, check: (slot: Slot, value: Uint8Array) => void): Steps {
+    const verify = (page: Page, content: Uint8Array): void => {
+      let liveBytes = 0;
+      this.forEachLive(page, content, (slot, value, size) => {
+        demand(size === this.sizes.get(slot) && value.length > 0, "a value does not match its reference");
+        liveBytes += size;
+        check(slot, value);
+      });
+      demand(liveBytes === page.liveBytes, "a row refers to no value");
+    };
+    if (input.isEmpty) yield;
+    const open = yield* readBytes(input, this.writer.length);
+    demand(open.length === this.writer.length, "the open page is too short");
+    this.writer.written().set(open);
+    verify(this.open, open);
+    for (const page of this.sealed.values()) {
+      demand(page.liveBytes > 0, "no row refers to a page");
+      this.emptiest.push(page);
+      const content = yield* readPageContent(input, page);
+      if (content === undefined) continue;
+      verify(page, content);
+      this.host.pages.put(page.id, content);
+    }
+    if (this.sealed.size === 0) return;
+    yield;
+    demand(input.bytes.u8() === 0, "the pages do not end");
+  }
+
+  private pageAt(position: number): Page {
+    const number = Math.floor(position / PAGE_SPAN);
+    return number === this.open.number ? this.open : (this.sealed.get(number) as Page);
+  }
+
+  private hold(slot: Slot, page: Page, offset: number, size: number): void {
+    this.positions.set(slot, page.number * PAGE_SPAN + offset);
+    this.sizes.set(slot, size);
+    page.liveBytes += size;
+    this.bytes += size;
+  }
+
+  private release(slot: Slot, page: Page): void {
+    const size = this.sizes.get(slot);
+    this.sizes.set(slot, 0);
+    page.liveBytes -= size;
+    this.bytes -= size;
+  }
+
+  private append(slot: Slot, value: Uint8Array): void {
+    const { writer, open } = this;
+    const offset = writer.length;
+    writer.u32(this.slots.hashOf(slot));
+    writer.blob(value);
+    this.hold(slot, open, offset, writer.length - offset);
+    if (writer.length < this.pageBytes) return;
+    const content = writer.copy();
+    writer.reset();
+    this.open = new Page(open.number + 1);
+    // Values that die young never reach the disk.
+    if (2 * open.liveBytes < content.length) return this.rewrite(open, content);
+    open.id = this.host.store(content);
+    open.size = content.length;
+    this.sealed.set(open.number, open);
+    this.sealedBytes += open.size;
+    this.emptiest.push(open);
+  }
+
+  private drop(page: Page): void {
+    this.sealed.delete(page.number);
+    this.sealedBytes -= page.size;
+    this.emptiest.remove(page);
+    this.host.drop(page.id);
+  }
+
+  private rewrite(page: Page, content: Uint8Array): void {
+    this.forEachLive(page, content, (slot, value) => {
+      this.release(slot, page);
+      this.append(slot, value);
+    });
+  }
+
+  private forEachLive(
+    page: Page,
+    content: Uint8Array,
+    visit: (slot: Slot, value: Uint8Array, size: number) => void,
+  ): void {
+    const { slots, sizes, positions } = this;
+    for (const reader = new ByteReader(content); reader.remaining > 0;) {
+      const offset = reader.position;
+      const hash = reader.u32() | 0;
+      const value = reader.blob();
+      for (let slot = slots.find(hash); slot !== 0; slot = slots.find(hash, slot)) {
+        if (sizes.get(slot) === 0 || positions.get(slot) !== page.number * PAGE_SPAN + offset) continue;
+        visit(slot, value, reader.position - offset);
+        break;
+      }
+    }
+  }
+}
+
+function isEmptier(a: Page, b: Page): boolean {
+  const difference = a.liveBytes * b.size - b.liveBytes * a.size;
+  return difference === 0 ? a.id < b.id : difference < 0;
+}

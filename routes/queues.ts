@@ -1,5 +1,6 @@
 import {
   changeSettings,
+  deleteQueue,
   pauseQueue,
   purgeQueue,
   readSettings,
@@ -38,6 +39,7 @@ export const queueRoutes: readonly Route[] = [
   route("GET", "/queue/:name/settings", readSettings, ["queue"]),
   route("PUT", "/queue/:name/settings", changeSettings, ["queue"]),
   route("POST", "/queue/:name/purge", purgeQueue, ["queue"]),
+  route("POST", "/queue/:name/delete", deleteQueue, ["queue"]),
   route("POST", "/queue/:name/redrive", redriveQueue, ["queue"]),
   route("POST", "/queue/:name/pause", pauseQueue, ["queue"]),
   route("POST", "/queue/:name/resume", resumeQueue, ["queue"]),

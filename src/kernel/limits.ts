@@ -112,6 +112,8 @@ export const limits = {
   /** Messages in flight per queue. */
   maxInFlight: 100_000,
   maxSchedulesPerQueue: 100,
+  /** The SQS attributes and tags of one queue, in bytes of JSON. */
+  maxQueueRecordBytes: 16 * 1024,
   /** A schedule's interval. Nodes look for due schedules four times a second. */
   minScheduleIntervalMs: 500,
   maxScheduleIntervalMs: 365 * 86_400_000,

@@ -2,11 +2,14 @@ import { pageOut } from "./page-out.ts";
 import type { Queue } from "./queue.ts";
 import { allowedAtMs } from "./rate-limit.ts";
 import { available, serveReceivers } from "./receive.ts";
+import { dropOverdue, overdueAtMs } from "./retention.ts";
 import type { QueueState } from "./state.ts";
 
-/** Serves waiting receivers, pages out and resets the timer, once for each queue that the entry changed. */
+/** Applies retention, serves receivers, pages out and resets the timer, once for each queue that the entry changed. */
 export function afterEntry(state: QueueState): void {
+  let budget = state.limits.maxExpiriesPerEntry;
   for (const queue of state.touched) {
+    budget -= dropOverdue(state, queue, budget);
     serveReceivers(state, queue);
     pageOut(state, queue);
     setTimer(state, queue);
@@ -18,7 +21,7 @@ export function afterEntry(state: QueueState): void {
 function setTimer(state: QueueState, queue: Queue): void {
   const delayedMs = queue.delayed.peek()?.deadlineMs ?? Number.POSITIVE_INFINITY;
   const expiryMs = queue.expiries.peek()?.message.expiresAtMs ?? Number.POSITIVE_INFINITY;
-  const dueMs = Math.min(delayedMs, expiryMs, allowedMs(state, queue));
+  const dueMs = Math.min(delayedMs, expiryMs, allowedMs(state, queue), overdueAtMs(state, queue));
   if (dueMs === Number.POSITIVE_INFINITY) state.deadlines.cancel(queue);
   else state.deadlines.schedule(queue, dueMs);
 }

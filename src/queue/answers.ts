@@ -14,7 +14,7 @@ import {
 } from "../machine/fields.ts";
 import { decode, encode, union, variant } from "../machine/variants.ts";
 import { sentAttributes } from "./attributes.ts";
-import { schedule } from "./fields.ts";
+import { schedule, storedRecord } from "./fields.ts";
 import { COUNTERS } from "./queue.ts";
 import { allSettings } from "./settings.ts";
 import type { MessageState, WorkerView } from "./types.ts";
@@ -95,6 +95,8 @@ const answers = union([
   messagesAnswer(3, true),
   variant({ type: "level", code: 4, fields: { level: varint } }),
   variant({ type: "workers", code: 5, fields: { workers: list(workerView) } }),
+  variant({ type: "record", code: 32, fields: { record: optional(storedRecord), isUsed: flag, view: queueView } }),
+  variant({ type: "names", code: 33, fields: { names: list(string) } }),
 ]);
 
 export type QueueAnswer = ValueOf<typeof answers>;

@@ -3,10 +3,12 @@ import { type CommonCommand, type Envelope, isReserved } from "../machine/types.
 import type { VariantValue } from "../machine/variants.ts";
 import type { QueueContext } from "./command.ts";
 import { configureCommands } from "./configure.ts";
+import { deleteCommands } from "./delete.ts";
 import { nodeId } from "./fields.ts";
 import { publish } from "./publish.ts";
 import { purgeCommands } from "./purge.ts";
-import { receive } from "./receive.ts";
+import { setRecord } from "./queue-record.ts";
+import { receive, receiveRuns } from "./receive.ts";
 import { numbered, type NumberedCommand } from "./request-ids.ts";
 import type { QueueResult } from "./results.ts";
 import { scheduleCommands } from "./schedules.ts";
@@ -14,10 +16,13 @@ import { settleCommands } from "./settle.ts";
 import { singleMessageCommands } from "./single.ts";
 import { endsDeliveries, type Subscribe, subscribe, subscribeWithReport } from "./subscribe.ts";
 
-/** The commands that do one thing to one queue. Codes up to 18 are taken; a duplicate code fails at start. */
+/** The commands that do one thing to one queue. Codes up to 24 are taken; a duplicate code fails at start. */
 const basicCommands = [
   publish,
   receive,
+  receiveRuns,
+  setRecord,
+  ...deleteCommands,
   ...settleCommands,
   ...configureCommands,
   ...purgeCommands,

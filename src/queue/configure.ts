@@ -1,8 +1,11 @@
+import type { QueueSettings } from "../kernel/queue-settings.ts";
 import { flag, name } from "../machine/fields.ts";
 import { changeQueue, command } from "./command.ts";
+import type { Queue } from "./queue.ts";
 import { adjustRate } from "./rate-limit.ts";
 import { configured, done } from "./results.ts";
 import { hashedSettings, levelOfChanges, someSettings } from "./settings.ts";
+import type { QueueState } from "./state.ts";
 import { changes } from "./transitions.ts";
 
 export const configure = command({
@@ -14,12 +17,7 @@ export const configure = command({
   result: configured,
   execute: (state, request) =>
     changeQueue(state, request.queue, (queue) => {
-      const before = queue.settings;
-      queue.settings = { ...before, ...request.changes };
-      adjustRate(state, queue, before);
-      for (const { value, mark } of hashedSettings(queue.settings)) {
-        state.transitions.note(changes.configured, queue.serial, value, mark);
-      }
+      changeSettings(state, queue, request.changes);
       return { type: "configured", settings: queue.settings };
     }),
 });
@@ -39,3 +37,12 @@ export const pause = command({
 });
 
 export const configureCommands = [configure, pause];
+
+export function changeSettings(state: QueueState, queue: Queue, changed: Partial<QueueSettings>): void {
+  const before = queue.settings;
+  queue.settings = { ...before, ...changed };
+  adjustRate(state, queue, before);
+  for (const { value, mark } of hashedSettings(queue.settings)) {
+    state.transitions.note(changes.configured, queue.serial, value, mark);
+  }
+}

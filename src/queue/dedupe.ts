@@ -13,7 +13,7 @@ import { changes } from "./transitions.ts";
 export function publishedUnder(state: QueueState, queue: Queue, id: string): number | undefined {
   const record = queue.dedupe.get(id);
   if (record === undefined) return undefined;
-  if (!wasPurged(state, record)) return record.message;
+  if (record.serial > queue.deletedAt && !wasPurged(state, record)) return record.message;
   endWindow(state, record);
   return undefined;
 }

@@ -6,9 +6,9 @@ import type { Hash } from "../kernel/hash.ts";
 import { limits } from "../kernel/limits.ts";
 import { withAttributes } from "../kernel/message-attributes.ts";
 import { readPositive, readUpTo, writePositive, writeUpTo } from "../machine/codec.ts";
-import { between, type Field, flag, joined, name, optional, struct, text, upTo } from "../machine/fields.ts";
+import { between, type Field, flag, joined, name, optional, positive, struct, text, upTo } from "../machine/fields.ts";
 import { attributes, hashAttributes } from "./attributes.ts";
-import type { NewMessage, Schedule, WorkerReport } from "./types.ts";
+import type { NewMessage, QueueRecord, Schedule, StoredRecord, WorkerReport } from "./types.ts";
 
 // Fields that several commands, results and snapshot sections share.
 
@@ -24,6 +24,14 @@ export const workerReport: Field<WorkerReport> = struct({
   capacity: between(1, limits.maxWorkerMessages),
   isStopping: flag,
 });
+
+const recordFields = {
+  content: text(0, limits.maxQueueRecordBytes),
+  retentionMs: upTo(limits.maxExpiresMs),
+  deadLetterQueue: optional(name),
+};
+export const queueRecord: Field<QueueRecord> = struct(recordFields);
+export const storedRecord: Field<StoredRecord> = struct({ ...recordFields, version: positive });
 
 /** A receipt within its shard and queue: see {@link import("./types.ts").Receipt}. */
 export interface DeliveryId {

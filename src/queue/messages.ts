@@ -4,6 +4,7 @@ import { setState } from "./bodies.ts";
 import { noteAck, noteMove } from "./dedupe.ts";
 import type { Queue } from "./queue.ts";
 import { type DeliveryBatch, Expiry, Group, isUnpageable, type Message, type Subscriber } from "./records.ts";
+import { leaveRun, returnToRun } from "./runs.ts";
 import type { QueueState } from "./state.ts";
 import { changes } from "./transitions.ts";
 import type { DeadReason } from "./types.ts";
@@ -44,18 +45,29 @@ export function makeDelayed(state: QueueState, message: Message, delayMs: number
   trackExpiry(message);
 }
 
-/** Delivers the next ready message. @param nonce the nonce of the receive */
-export function deliverNext(
+/** Takes the next ready message. The caller delivers it. */
+export function takeNext(queue: Queue): Message {
+  const message = queue.ready.shift();
+  assert(message !== undefined, "a delivery needs a ready message");
+  leaveReady(message);
+  return message;
+}
+
+/** Call for a message that was shifted from `Queue.ready`. */
+export function leaveReady(message: Message): void {
+  if (isUnpageable(message)) message.queue.records.remove(message);
+  untrackExpiry(message);
+}
+
+/** Puts a message in flight that has left its container. @param nonce the nonce of the receive */
+export function deliver(
   state: QueueState,
-  queue: Queue,
+  message: Message,
   nonce: number,
   visibilityMs: number,
   batch: DeliveryBatch,
-): Message {
-  const message = queue.ready.shift();
-  assert(message !== undefined, "a delivery needs a ready message");
-  if (isUnpageable(message)) queue.records.remove(message);
-  untrackExpiry(message);
+): void {
+  const { queue } = message;
   message.attempt += 1;
   message.nonce = deliveryNonce(nonce, message.number);
   setState(message, "in_flight");
@@ -69,7 +81,6 @@ export function deliverNext(
   queue.liveBytes -= message.body.length;
   queue.flightBytes += message.body.length;
   queue.counters.delivered += 1;
-  return message;
 }
 
 /** Records the subscription, if any, to which a message is in flight. */
@@ -92,6 +103,7 @@ export function requeue(state: QueueState, message: Message, delayMs: number): v
   endDelivery(state, message);
   noteMove(state, message, "live");
   message.queue.liveBytes += message.body.length;
+  if (returnToRun(state, message)) return;
   if (delayMs > 0) makeDelayed(state, message, delayMs);
   else makeReady(state, message, false);
 }
@@ -147,7 +159,7 @@ function joinGroup(queue: Queue, message: Message): boolean {
 export function advanceGroup(state: QueueState, message: Message): void {
   const { group, queue } = message;
   message.group = undefined;
-  if (group?.head !== message) return;
+  if (group === undefined || leaveRun(group, message) || group.head !== message) return;
   const next = group.waiting.first;
   group.head = next;
   if (next === undefined) {

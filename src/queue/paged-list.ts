@@ -71,9 +71,14 @@ export class PagedList {
     else this.pushTail(message);
   }
 
-  shift(): Message | undefined {
+  /** The first message. It is read from its page if need be. */
+  peek(): Message | undefined {
     if (this.head.first === undefined) this.refill();
-    const { first } = this.head;
+    return this.head.first;
+  }
+
+  shift(): Message | undefined {
+    const first = this.peek();
     if (first === undefined) return undefined;
     this.head.remove(first);
     this.size -= 1;

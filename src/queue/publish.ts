@@ -11,6 +11,7 @@ import { makeDelayed, makeReady } from "./messages.ts";
 import type { Queue } from "./queue.ts";
 import { Message } from "./records.ts";
 import { published, type PublishedMessage, type QueueRefusal } from "./results.ts";
+import { markPublished } from "./retention.ts";
 import type { QueueState } from "./state.ts";
 import { changes } from "./transitions.ts";
 import type { NewMessage } from "./types.ts";
@@ -100,6 +101,7 @@ export function publishNew(state: QueueState, queue: Queue, message: NewMessage,
   queue.bodies.add(record);
   queue.liveBytes += body.length;
   queue.counters.published += 1;
+  markPublished(state, queue);
   if (delayMs > 0) makeDelayed(state, record, delayMs);
   else makeReady(state, record, true);
   return number;

@@ -43,7 +43,7 @@ export const purgeCommands = [purge, redrive];
  *
  * @returns the number of messages dropped
  */
-function purgeLive(state: QueueState, queue: Queue): number {
+export function purgeLive(state: QueueState, queue: Queue): number {
   const count = queue.readyCount + queue.delayed.size;
   const { liveBytes } = queue;
   const { paged, pagedBytes } = queue.ready.clear();
@@ -63,7 +63,7 @@ function purgeLive(state: QueueState, queue: Queue): number {
 }
 
 /** Drops the dead letters. @returns their number */
-function purgeDead(state: QueueState, queue: Queue): number {
+export function purgeDead(state: QueueState, queue: Queue): number {
   const { size: count } = queue.dead;
   const { deadBytes } = queue;
   const { paged, pagedBytes } = queue.dead.clear();

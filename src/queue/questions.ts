@@ -1,9 +1,9 @@
-import { CORRECTIONS_LEVEL, WORKER_LEVEL } from "../kernel/feature-level.ts";
+import { CORRECTIONS_LEVEL, SQS_LEVEL, WORKER_LEVEL } from "../kernel/feature-level.ts";
 import { limits } from "../kernel/limits.ts";
-import { constant, string, type ValueOf, varint } from "../machine/fields.ts";
+import { constant, optional, string, type ValueOf, varint } from "../machine/fields.ts";
 import { decode, encode, union, variant } from "../machine/variants.ts";
 import { messageState, type QueueAnswer } from "./answers.ts";
-import type { MessageState, WorkerView } from "./types.ts";
+import type { MessageState, StoredRecord, WorkerView } from "./types.ts";
 import type { QueueView, ScheduleState, StoredMessageView } from "./views.ts";
 
 /** See `QueueMachine.messages`. `withReasons` includes nack reasons. */
@@ -30,6 +30,14 @@ const questions = union([
   // The shard's feature level.
   variant({ type: "level", code: 6, since: CORRECTIONS_LEVEL, fields: {} }),
   variant({ type: "workers", code: 7, since: WORKER_LEVEL, fields: { queue: string } }),
+  variant({ type: "record", code: 32, since: SQS_LEVEL, fields: { queue: string } }),
+  // Like `queues`, for those that have a record.
+  variant({
+    type: "recorded",
+    code: 33,
+    since: SQS_LEVEL,
+    fields: { prefix: string, after: string, limit: varint, deadLetterQueue: optional(string) },
+  }),
 ]);
 
 /** A read-only query of a shard. Nodes without a replica send it over the network. */
@@ -59,6 +67,8 @@ interface ShardReader {
   message(name: string, number: number): StoredMessageView | undefined;
   workers(name: string, nowMs: number): WorkerView[];
   schedules(name: string): ScheduleState[];
+  describe(name: string): { record: StoredRecord | undefined; isUsed: boolean };
+  recorded(options: { prefix: string; after: string; limit: number }, target: string | undefined): string[];
 }
 
 /** Answers as of the last applied entry. @param nowMs the latest known lease time */
@@ -87,6 +97,10 @@ export function answerTo(machine: ShardReader, question: QueueQuestion, nowMs: n
     }
     case "workers":
       return { type: "workers", workers: machine.workers(question.queue, leaseTimeMs) };
+    case "record":
+      return { type: "record", ...machine.describe(question.queue), view: machine.view(question.queue) };
+    case "recorded":
+      return { type: "names", names: machine.recorded(question, question.deadLetterQueue) };
     case "level":
       return { type: "level", level: machine.featureLevel };
   }

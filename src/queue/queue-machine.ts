@@ -11,12 +11,13 @@ import { queueCommands, usesReserve } from "./commands.ts";
 import { expire } from "./expiry.ts";
 import { MemoryPages, PagesOverSnapshot, type PageStore } from "./pages.ts";
 import { answerTo, decodeQuestion } from "./questions.ts";
+import type { Queue } from "./queue.ts";
 import { adoptRateLog } from "./rate-limit.ts";
 import { findMessage } from "./single.ts";
 import { queueSnapshot } from "./snapshot/content.ts";
 import { type QueueLimits, QueueState, type QueueTypes } from "./state.ts";
 import { changes, QUEUE_FORMULA } from "./transitions.ts";
-import type { MessageState, WorkerView } from "./types.ts";
+import type { MessageState, StoredRecord, WorkerView } from "./types.ts";
 import {
   loadOf,
   type QueueLoad,
@@ -50,7 +51,7 @@ const rules: MachineRules<QueueTypes, QueueState> = {
 };
 
 /**
- * The state machine of one shard of queues (rules U1–U5). {@link ReplicatedMachine} deduplicates each request, and
+ * The state machine of one shard of queues (rules U1–U6). {@link ReplicatedMachine} deduplicates each request, and
  * `commands.ts` lists what it can be.
  *
  * A published message is *delayed* or *ready*, and a receive puts it *in flight*. An ack removes it. A nack or a
@@ -134,12 +135,31 @@ export class QueueMachine extends ReplicatedMachine<QueueTypes, QueueState> {
 
   /** By name in code-unit order, after `after`, at most `limit`. */
   page(options: { prefix: string; after: string; limit: number }): QueueView[] {
-    return this.state.queues.page(options).map((queue) => viewOf(queue.key, queue));
+    return this.state.queues.page(options, (queue) => !queue.isDeleted).map((queue) => viewOf(queue.key, queue));
+  }
+
+  describe(name: string): { record: StoredRecord | undefined; isUsed: boolean } {
+    const queue = this.state.queues.find(name);
+    return { record: queue?.record, isUsed: queue?.isUsed === true };
+  }
+
+  /** Like {@link page}, for the queues that have a record, and this dead-letter queue if one is given. */
+  recorded(options: { prefix: string; after: string; limit: number }, target: string | undefined): string[] {
+    const accepts = ({ record }: Queue): boolean =>
+      record !== undefined && (target === undefined || record.deadLetterQueue === target);
+    return this.state.queues.page(options, accepts).map(({ key }) => key);
+  }
+
+  /** The queues that have dead letters for the leader to move. */
+  *dueMoves(): Generator<{ readonly queue: string; readonly target: string }> {
+    for (const { key, dead, record } of this.state.moving) {
+      if (dead.size > 0 && record?.deadLetterQueue !== undefined) yield { queue: key, target: record.deadLetterQueue };
+    }
   }
 
   /** Reads all present queues, one page at a time. Entries may be applied between pages. */
   *loads(pageSize: number, wallMs: number): Generator<QueueLoad[]> {
-    const queues = [...this.state.queues.values()];
+    const queues = [...this.state.queues.values()].filter((queue) => !queue.isDeleted);
     for (let start = 0; start < queues.length; start += pageSize) {
       yield queues.slice(start, start + pageSize).map((queue) => loadOf(queue, wallMs));
     }

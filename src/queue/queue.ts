@@ -8,9 +8,10 @@ import type { PagedMessage } from "./pages.ts";
 import { RateLog } from "./rate-log.ts";
 import { ReadyMessages } from "./ready.ts";
 import { type DedupeRecord, type Expiry, type Group, Message, type Receiver, type Subscription } from "./records.ts";
+import type { Retention } from "./retention.ts";
 import { DEFAULT_SETTINGS, isDefault } from "./settings.ts";
 import type { QueueSettings } from "../kernel/queue-settings.ts";
-import type { MessageState, Schedule } from "./types.ts";
+import type { MessageState, Schedule, StoredRecord } from "./types.ts";
 
 /** Totals since the queue was created. */
 export interface QueueCounters {
@@ -52,8 +53,8 @@ interface ScheduleRecord {
 }
 
 /**
- * One queue. Its deadline is the next time at which a delay ends, a message expires or the rate limit allows a
- * delivery.
+ * One queue. Its deadline is the next time at which a delay ends, a message expires, its retention ends or the rate
+ * limit allows a delivery.
  */
 export class Queue implements Hashed<Queue>, Timed, Linked<Queue> {
   readonly kind = "queue";
@@ -68,6 +69,11 @@ export class Queue implements Hashed<Queue>, Timed, Linked<Queue> {
 
   settings: QueueSettings = DEFAULT_SETTINGS;
   paused = false;
+  record: StoredRecord | undefined = undefined;
+  /** Set if the record has a retention. */
+  retention: Retention | undefined = undefined;
+  /** The serial that its last deletion took, or 0. Dedupe ids with lower serials are void. */
+  deletedAt = 0;
   readonly ready: ReadyMessages;
   /** Ready messages that are never paged out, by number: see `isUnpageable`. */
   records = new HashTable<Message, number>();
@@ -146,7 +152,21 @@ export class Queue implements Hashed<Queue>, Timed, Linked<Queue> {
   /** Whether evicting the queue would lose only its counters. */
   get isIdle(): boolean {
     if (this.messageCount > 0 || this.receivers.size > 0 || this.dedupe.size > 0) return false;
-    return this.schedules.size === 0 && this.subscriptions.size === 0 && !this.paused && isDefault(this.settings);
+    return this.subscriptions.size === 0 && !this.isConfigured;
+  }
+
+  /** Whether a client has done more with the queue than to wait for its messages. */
+  get isUsed(): boolean {
+    return this.counters.published > 0 || this.isConfigured;
+  }
+
+  /** Whether it was deleted, and only receivers, workers or void dedupe ids keep it. No list shows such a queue. */
+  get isDeleted(): boolean {
+    return this.deletedAt > 0 && !this.isUsed;
+  }
+
+  private get isConfigured(): boolean {
+    return this.record !== undefined || this.schedules.size > 0 || this.paused || !isDefault(this.settings);
   }
 }
 

@@ -23,6 +23,7 @@ class Lane {
   }
 
   find(number: number): Message | PagedMessage | undefined {
+    if (number < this.firstNumber) return undefined;
     for (const message of this.returned.values()) if (message.number === number) return message;
     return this.fresh.find(number);
   }
@@ -69,6 +70,18 @@ export class ReadyMessages {
       return message;
     }
     return undefined;
+  }
+
+  /** A lane that has a message with at most this number. */
+  laneUpTo(number: number): Lane | undefined {
+    return this.lanes.find((lane) => lane !== undefined && lane.firstNumber <= number);
+  }
+
+  /** Removes a message with at most this number, whatever its priority. */
+  shiftUpTo(number: number): Message | undefined {
+    const message = this.laneUpTo(number)?.shift();
+    if (message !== undefined) this.size -= 1;
+    return message;
   }
 
   /** Whether {@link shift} would return a suspect. */

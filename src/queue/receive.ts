@@ -1,15 +1,17 @@
+import { SQS_LEVEL } from "../kernel/feature-level.ts";
 import { limits } from "../kernel/limits.ts";
 import { withAttributes } from "../kernel/message-attributes.ts";
-import { between, name, optional, upTo } from "../machine/fields.ts";
+import { between, name, optional, upTo, type Values } from "../machine/fields.ts";
 import { limitReached } from "../machine/types.ts";
 import { bytesOf } from "./bodies.ts";
 import { command } from "./command.ts";
 import { nonce as nonceField, visibility } from "./fields.ts";
-import { assignDelivery, deliverNext } from "./messages.ts";
+import { assignDelivery, deliver, takeNext } from "./messages.ts";
 import type { Queue } from "./queue.ts";
 import { allowance, countDelivery } from "./rate-limit.ts";
-import { DeliveryBatch, type QueueOperation, Receiver, type Subscriber } from "./records.ts";
+import { DeliveryBatch, type Message, type QueueOperation, Receiver, type Subscriber } from "./records.ts";
 import { type QueueRefusal, type QueueResult, received, type Received, type TakenMessage } from "./results.ts";
+import { takeFollower } from "./runs.ts";
 import { DEFAULT_SETTINGS, isLastAttempt } from "./settings.ts";
 import type { QueueState } from "./state.ts";
 import { isHeldBack, needsNewRequest } from "./suspects.ts";
@@ -52,13 +54,30 @@ export const receive = command({
     }),
   },
   result: received,
-  execute(state, { queue: key, max, waitMs, visibilityMs, nonce }, operation) {
-    const queue = waitMs > 0 ? state.queues.findOrAdd(key) : state.queues.find(key);
-    if (queue === undefined)
-      return waitMs > 0 ? limitReached("maxQueues") : emptyResult(visibilityMs, DEFAULT_SETTINGS);
-    return takeOrWait(state, queue, { operation, max, visibilityMs, nonce, subscriber: undefined }, waitMs);
-  },
+  execute: (state, request, operation) => executeReceive(state, request, operation, false),
 });
+
+/** A receive that may take several messages of one group: see `runs.ts`. */
+export const receiveRuns = command({
+  type: "receiveRuns",
+  code: 22,
+  since: SQS_LEVEL,
+  keyed: false,
+  fields,
+  result: received,
+  execute: (state, request, operation) => executeReceive(state, request, operation, true),
+});
+
+function executeReceive(
+  state: QueueState,
+  { queue: key, max, waitMs, visibilityMs, nonce }: Values<typeof fields>,
+  operation: QueueOperation,
+  takesRuns: boolean,
+): Received | QueueRefusal | undefined {
+  const queue = waitMs > 0 ? state.queues.findOrAdd(key) : state.queues.find(key);
+  if (queue === undefined) return waitMs > 0 ? limitReached("maxQueues") : emptyResult(visibilityMs, DEFAULT_SETTINGS);
+  return takeOrWait(state, queue, { operation, max, visibilityMs, nonce, subscriber: undefined, takesRuns }, waitMs);
+}
 
 /** @returns undefined if the operation waits */
 export function takeOrWait(
@@ -67,7 +86,7 @@ export function takeOrWait(
   parameters: ReceiveParameters,
   waitMs: number,
 ): Received | QueueRefusal | undefined {
-  const { operation, max, visibilityMs, nonce, subscriber } = parameters;
+  const { operation, max, visibilityMs, nonce, subscriber, takesRuns } = parameters;
   state.touched.add(queue);
   // Waiting receivers go first, even if what they wait for is due and the time entry has not been applied yet.
   const isFirst = firstInLine(queue) === undefined;
@@ -78,7 +97,7 @@ export function takeOrWait(
   const deadlineMs = state.nowMs + waitMs;
   addReceiver(
     state,
-    new Receiver(state.nextSerial(), queue, operation, max, visibilityMs, nonce, deadlineMs, subscriber),
+    new Receiver(state.nextSerial(), queue, operation, max, visibilityMs, nonce, deadlineMs, subscriber, takesRuns),
   );
   return undefined;
 }
@@ -112,10 +131,15 @@ export function emptyResult(visibilityMs: number | undefined, settings: QueueSet
 
 /** The number of messages that the queue may deliver now (rule U3). */
 export function available(state: QueueState, queue: Queue): number {
+  return Math.min(queue.ready.size, allowed(state, queue));
+}
+
+/** The number of deliveries that the queue's limits allow now. */
+function allowed(state: QueueState, queue: Queue): number {
   if (queue.paused) return 0;
   const { maxInFlight } = queue.settings;
   const room = (maxInFlight > 0 ? maxInFlight : state.limits.maxInFlight) - queue.inFlight;
-  return Math.max(0, Math.min(queue.ready.size, room, allowance(state, queue)));
+  return Math.max(0, Math.min(room, allowance(state, queue)));
 }
 
 interface ReceiveParameters {
@@ -124,6 +148,7 @@ interface ReceiveParameters {
   readonly visibilityMs: number | undefined;
   readonly nonce: number;
   readonly subscriber: Subscriber | undefined;
+  readonly takesRuns: boolean;
 }
 
 /** @returns undefined if no message is available */
@@ -135,8 +160,12 @@ function takeUpTo(state: QueueState, queue: Queue, parameters: ReceiveParameters
   const batch = new DeliveryBatch(ingress, sequence);
   const messages: TakenMessage[] = [];
   let bytes = 0;
-  while (messages.length < parameters.max && bytes < state.limits.maxReceiveBytes && mayTake()) {
-    const message = deliverNext(state, queue, parameters.nonce, visibilityMs, batch);
+  let message: Message | undefined;
+  while (messages.length < parameters.max && bytes < state.limits.maxReceiveBytes) {
+    message = message && parameters.takesRuns && allowed(state, queue) > 0 ? takeFollower(message) : undefined;
+    if (message === undefined && !mayTake()) break;
+    message ??= takeNext(queue);
+    deliver(state, message, parameters.nonce, visibilityMs, batch);
     assignDelivery(message, parameters.subscriber);
     countDelivery(state, queue);
     bytes += message.body.length;

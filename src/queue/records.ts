@@ -195,6 +195,7 @@ export class Receiver implements Timed, Linked<Receiver> {
     readonly nonce: number,
     public deadlineMs: number,
     readonly subscriber: Subscriber | undefined,
+    readonly takesRuns: boolean,
   ) {}
 }
 
@@ -301,6 +302,8 @@ export type QueueIngress = IngressRecord<QueueResult, Receiver, DeliveryBatch>;
 export class Group {
   /** Undefined only briefly within a step. */
   head: Message | undefined = undefined;
+  /** The other messages in flight, oldest first, if there are any: see `runs.ts`. */
+  followers: Message[] | undefined = undefined;
   /** In the order in which they became ready. */
   waiting = new LinkedList<Message>();
 

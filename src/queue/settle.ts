@@ -14,7 +14,7 @@ import { isInCompany } from "./suspects.ts";
 import { changes } from "./transitions.ts";
 import type { Settlement, SettlementResult } from "./types.ts";
 
-const someReceipts = list(deliveryId, 1, limits.maxReceiveMessages);
+export const someReceipts = list(deliveryId, 1, limits.maxReceiveMessages);
 const nackDelay = optional(upTo(limits.maxDelayMs));
 const nackReason = text(0, limits.maxReasonBytes);
 

@@ -1,16 +1,19 @@
-import { CORRECTIONS_LEVEL } from "../kernel/feature-level.ts";
-import { name, positive } from "../machine/fields.ts";
+import { CORRECTIONS_LEVEL, SQS_LEVEL } from "../kernel/feature-level.ts";
+import { limits } from "../kernel/limits.ts";
+import { list, name, positive, struct, varint } from "../machine/fields.ts";
 import { command } from "./command.ts";
-import { forgetIdOf } from "./dedupe.ts";
+import { forgetIdOf, noteAck } from "./dedupe.ts";
+import type { DeliveryId } from "./fields.ts";
 import { advanceGroup, subtractFromTotals, takeOut } from "./messages.ts";
 import type { PagedMessage } from "./pages.ts";
 import { redriveOne } from "./purge.ts";
 import type { Queue } from "./queue.ts";
 import { Message } from "./records.ts";
-import { single } from "./results.ts";
+import { counted, settled, single } from "./results.ts";
+import { settleOne, someReceipts } from "./settle.ts";
 import type { QueueState } from "./state.ts";
 import { changes } from "./transitions.ts";
-import type { DropResult, MessageState, RedriveResult } from "./types.ts";
+import type { DropResult, MessageState, RedriveResult, SettlementResult } from "./types.ts";
 
 // Operations on a single message, addressed by number.
 
@@ -34,7 +37,63 @@ export const redriveMessage = command({
   execute: (state, request) => changeMessage(state, request, redrive),
 });
 
-export const singleMessageCommands = [dropMessage, redriveMessage];
+/** An ack that also removes a message whose delivery has ended, unless a later one has begun (rule U1). */
+export const ackLate = command({
+  type: "ackLate",
+  code: 23,
+  since: SQS_LEVEL,
+  keyed: false,
+  reserved: true,
+  fields: { queue: name, receipts: someReceipts },
+  result: settled,
+  execute: (state, { queue, receipts }) => ({
+    type: "settled",
+    ends: receipts.map((receipt) => ackOneLate(state, queue, receipt)),
+  }),
+});
+
+/** Drops the oldest dead letters, for as long as they are among those that the leader has moved (rule U6). */
+export const dropMoved = command({
+  type: "dropMoved",
+  code: 24,
+  since: SQS_LEVEL,
+  keyed: false,
+  fields: { queue: name, messages: list(struct({ message: positive, attempt: varint }), 1, limits.maxPublishMessages) },
+  result: counted,
+  execute(state, request) {
+    const queue = state.queues.find(request.queue);
+    if (queue === undefined) return { type: "counted", count: 0 };
+    state.touched.add(queue);
+    const attempts = new Map(request.messages.map(({ message, attempt }) => [message, attempt]));
+    let count = 0;
+    for (let next; (next = queue.dead.peek()) !== undefined && attempts.get(next.number) === next.attempt; count++) {
+      queue.dead.shift();
+      queue.deadBytes -= next.body.length;
+      discard(state, next);
+    }
+    return { type: "counted", count };
+  },
+});
+
+export const singleMessageCommands = [dropMessage, redriveMessage, ackLate, dropMoved];
+
+function ackOneLate(state: QueueState, key: string, receipt: DeliveryId): SettlementResult {
+  const end = settleOne(state, key, receipt, { type: "ack" });
+  const queue = end === "stale_attempt" ? state.queues.find(key) : undefined;
+  const found = queue && findLive(state, queue, receipt.message);
+  // The attempt alone names the delivery, because a page does not keep the nonce.
+  if (queue === undefined || found?.message.attempt !== receipt.attempt || found.state === "in_flight") return end;
+  const message = takeLive(queue, found.message);
+  if (message === undefined) return end;
+  state.touched.add(queue);
+  queue.liveBytes -= message.body.length;
+  queue.counters.acked += 1;
+  noteAck(state, message);
+  advanceGroup(state, message);
+  state.transitions.note(changes.left, message.number);
+  subtractFromTotals(state, message);
+  return "done";
+}
 
 function changeMessage<Result>(
   state: QueueState,
@@ -72,11 +131,16 @@ function drop(state: QueueState, queue: Queue, number: number): DropResult {
     queue.liveBytes -= message.body.length;
     advanceGroup(state, message);
   }
-  state.transitions.note(changes.dropped, number);
-  queue.counters.purged += 1;
+  discard(state, message);
+  return "done";
+}
+
+/** Counts a message as dropped that has left its container and its group. */
+export function discard(state: QueueState, message: Message): void {
+  state.transitions.note(changes.dropped, message.number);
+  message.queue.counters.purged += 1;
   forgetIdOf(state, message);
   subtractFromTotals(state, message);
-  return "done";
 }
 
 function redrive(state: QueueState, queue: Queue, number: number): RedriveResult {

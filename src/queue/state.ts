@@ -4,6 +4,7 @@ import {
   CONTINUITY_LEVEL,
   CORRECTIONS_LEVEL,
   MEMBERSHIP_LEVEL,
+  SQS_LEVEL,
   WORKER_LEVEL,
 } from "../kernel/feature-level.ts";
 import { HashTable } from "../kernel/hash-table.ts";
@@ -96,6 +97,8 @@ export class QueueState extends MachineState<QueueTypes> implements PageHost {
   readonly purgeable = new HashTable<DedupeRecord, number>();
   /** The queues that have schedules. */
   readonly scheduled = new Set<Queue>();
+  /** The queues whose record names a dead-letter queue. */
+  readonly moving = new Set<Queue>();
   /** By number. */
   readonly inFlight = new ChurnMap<number, Message>();
 
@@ -145,6 +148,11 @@ export class QueueState extends MachineState<QueueTypes> implements PageHost {
   /** Whether the body of any message can be paged out. Paging then stays out of the state hash. */
   get pagesBodies(): boolean {
     return this.featureLevel >= CONTINUITY_LEVEL;
+  }
+
+  /** Whether the shard has reached {@link SQS_LEVEL}. */
+  get keepsRecords(): boolean {
+    return this.featureLevel >= SQS_LEVEL;
   }
 
   get minPagedBodyBytes(): number {
@@ -279,10 +287,12 @@ class Queues {
 
   /** Call after changing a queue, to keep the idle list current. */
   updateIdle(queue: Queue): void {
-    if (queue.isIdle === queue.isEvictable) return;
-    queue.isEvictable = !queue.isEvictable;
-    if (queue.isEvictable) this.evictable.push(queue);
-    else this.evictable.remove(queue);
+    if (queue.isIdle !== queue.isEvictable) {
+      queue.isEvictable = !queue.isEvictable;
+      if (queue.isEvictable) this.evictable.push(queue);
+      else this.evictable.remove(queue);
+    }
+    if (queue.isEvictable && queue.isDeleted) this.evict(queue);
   }
 
   /** Longest idle first. */
@@ -301,14 +311,17 @@ class Queues {
   }
 
   /** By name in code-unit order, after `after`, at most `limit`. */
-  page({ prefix, after, limit }: { prefix: string; after: string; limit: number }): Queue[] {
+  page(
+    { prefix, after, limit }: { prefix: string; after: string; limit: number },
+    accepts: (queue: Queue) => boolean,
+  ): Queue[] {
     let found: Queue[] = [];
     const first = (): Queue[] => found.sort((a, b) => (a.key < b.key ? -1 : 1)).slice(0, limit);
     // Sorting all queues would stall the loop, so the candidates are cut back whenever they have doubled.
     let last: string | undefined;
     for (const queue of this.byName.values()) {
       const { key } = queue;
-      if ((last !== undefined && key > last) || key <= after || !key.startsWith(prefix)) continue;
+      if ((last !== undefined && key > last) || key <= after || !key.startsWith(prefix) || !accepts(queue)) continue;
       if (found.push(queue) < 2 * limit) continue;
       found = first();
       last = found.at(-1)?.key;

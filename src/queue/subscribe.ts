@@ -134,7 +134,8 @@ function resumeAndTake(
   const { queue } = subscription;
   // The acks and the resume may have freed messages. Waiting receivers go first, and this request gets the rest.
   serveReceivers(state, queue);
-  return takeOrWait(state, queue, { operation, max, visibilityMs, nonce, subscriber: { subscription, epoch } }, waitMs);
+  const subscriber = { subscription, epoch };
+  return takeOrWait(state, queue, { operation, max, visibilityMs, nonce, subscriber, takesRuns: false }, waitMs);
 }
 
 function findOrAdd(state: QueueState, request: Subscribe): Subscription | QueueRefusal {

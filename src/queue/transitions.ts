@@ -48,6 +48,8 @@ export const changes = {
   reported: 41,
   suspected: 42,
   instantSkipped: 50,
+  recorded: 51,
+  deleted: 52,
 } as const;
 export type Change = (typeof changes)[keyof typeof changes];
 export type Transitions = TransitionHash<Change>;

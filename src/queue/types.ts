@@ -164,6 +164,21 @@ export interface QueueStatistics {
   readonly purged: number;
 }
 
+/** What the SQS protocol keeps about a queue. A queue that has a record is never forgotten. */
+export interface QueueRecord {
+  /** Opaque to the queue. At most `maxQueueRecordBytes` bytes. */
+  readonly content: string;
+  /** A message that has been in the queue for this long is dropped. 0 keeps it. */
+  readonly retentionMs: number;
+  /** The queue to which its dead letters are moved (rule U6). */
+  readonly deadLetterQueue: string | undefined;
+}
+
+export interface StoredRecord extends QueueRecord {
+  /** Changes whenever the record is set. */
+  readonly version: number;
+}
+
 /** A message that is published on a schedule. */
 export interface Schedule<Body extends Uint8Array = Uint8Array> {
   /** Chosen by the client: 1…`maxNameBytes` bytes. */

@@ -212,7 +212,7 @@ function deadMessages(list: PagedList, after: number, limit: number): Listed[] {
   return found;
 }
 
-function* inFlightOf(state: QueueState, queue: Queue): Generator<Message> {
+export function* inFlightOf(state: QueueState, queue: Queue): Generator<Message> {
   for (const message of state.inFlight.values()) if (message.queue === queue) yield message;
 }
 

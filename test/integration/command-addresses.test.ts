@@ -93,6 +93,7 @@ const cases: Readonly<Record<string, string | (() => Promise<string[]>)>> = {
   "queue workers": "q",
   "queue ls": "",
   "queue purge": "q",
+  "queue delete": "q",
   "queue redrive": "q",
   "queue settings": "q --visibility 5",
   "queue pause": "q",

@@ -69,6 +69,7 @@ export const documentedLimits: Readonly<Record<string, Rows>> = {
     maxRateIntervalMs: ["`rate_interval`", INVALID],
     maxInFlight: ["messages in flight per queue, and `max_in_flight`", "the queue behaves as if empty"],
     maxSchedulesPerQueue: ["schedules per queue", REFUSED],
+    maxQueueRecordBytes: ["the SQS attributes and tags of a queue", INVALID],
     minScheduleIntervalMs: ["the shortest interval of a schedule", INVALID],
     maxScheduleIntervalMs: ["the longest interval of a schedule", INVALID],
     maxCronBytes: ["a cron expression", INVALID],

@@ -1,4 +1,5 @@
 import { z } from "zod";
+import { SQS_LEVEL } from "../../kernel/feature-level.ts";
 import { integer } from "../names.ts";
 import { operation } from "../operation.ts";
 import { confirmed, numbered, numberedErrors, QueueName, readErrors } from "./fields.ts";
@@ -41,6 +42,20 @@ export const purgeQueue = operation({
   access: { role: "operator", scope: "queues", names: ({ queue }) => [queue] },
   retry: "request_id",
   audit: ["queue", "part", "status", "purged"],
+});
+
+export const deleteQueue = operation({
+  name: "queues.delete",
+  summary:
+    "Delete a queue with all its messages, dedupe ids, settings and schedules. A later publish starts a new one.",
+  input: z.strictObject({ queue: QueueName, ...numbered }),
+  /** `purged` counts the messages. Deleting a queue that does not exist succeeds. */
+  output: z.strictObject({ status: z.literal("deleted"), ...confirmed, purged: z.int() }),
+  errors: numberedErrors,
+  access: { role: "operator", scope: "queues", names: ({ queue }) => [queue] },
+  retry: "request_id",
+  audit: ["queue", "status", "purged"],
+  since: SQS_LEVEL,
 });
 
 const DEFAULT_REDRIVE = 1000;

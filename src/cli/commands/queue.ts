@@ -1,5 +1,6 @@
 import { buildRouteMap } from "@stricli/core";
 import {
+  deleteCommand,
   dropCommand,
   pauseCommand,
   purgeCommand,
@@ -26,6 +27,7 @@ export const queueRoutes = buildRouteMap({
     ls: queueLsCommand,
     drop: dropCommand,
     purge: purgeCommand,
+    delete: deleteCommand,
     redrive: redriveCommand,
     settings: settingsCommand,
     pause: pauseCommand,

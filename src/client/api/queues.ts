@@ -445,6 +445,17 @@ export interface QueueOperations {
       purged: number;
     };
   };
+  /** Delete a queue with all its messages, dedupe ids, settings and schedules. A later publish starts a new one. */
+  "queues.delete": {
+    input: { queue: string; request_id?: string | undefined };
+    output: {
+      status: "deleted";
+      queue: string;
+      node: string;
+      durability: "majority_disk" | "redis_always" | "redis_everysec" | "redis_memory";
+      purged: number;
+    };
+  };
   /** Make the oldest dead letters ready again, as if they had never been delivered. */
   "queues.redrive": {
     input: { queue: string; max?: number | undefined; request_id?: string | undefined };
@@ -682,6 +693,7 @@ export const queueRoutes: Record<keyof QueueOperations, Route> = {
   "queues.settings": { method: "GET", path: "/queue/{queue}/settings", isRead: true },
   "queues.configure": { method: "PUT", path: "/queue/{queue}/settings", takesId: true },
   "queues.purge": { method: "POST", path: "/queue/{queue}/purge", takesId: true },
+  "queues.delete": { method: "POST", path: "/queue/{queue}/delete", takesId: true },
   "queues.redrive": { method: "POST", path: "/queue/{queue}/redrive", takesId: true },
   "queues.pause": { method: "POST", path: "/queue/{queue}/pause", takesId: true },
   "queues.resume": { method: "POST", path: "/queue/{queue}/resume", takesId: true },

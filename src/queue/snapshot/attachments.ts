@@ -108,6 +108,7 @@ export function* writeReceivers(out: BlockWriter, state: QueueState, queue: Queu
     writeOptional(bytes, next.visibilityMs, (ms) => bytes.varint(ms));
     bytes.varint(next.nonce);
     if (state.tracksClients) writeSubscriber(bytes, next.subscriber);
+    if (state.keepsRecords) bytes.u8(next.takesRuns ? 1 : 0);
     bytes.varint(next.deadlineMs);
   }
 }
@@ -124,7 +125,8 @@ export function* readReceivers(input: BlockReader, state: QueueState, queue: Que
     const visibilityMs = readFlag(bytes) ? visibility.read(bytes) : undefined;
     const nonce = readUpTo(bytes, MAX_NONCE);
     const subscriber = state.tracksClients ? readSubscriber(bytes, queue) : undefined;
-    const receiver = new Receiver(serial, queue, operation, max, visibilityMs, nonce, 0, subscriber);
+    const takesRuns = state.keepsRecords && readFlag(bytes);
+    const receiver = new Receiver(serial, queue, operation, max, visibilityMs, nonce, 0, subscriber, takesRuns);
     const waiting = state.ingresses.find(operation.ingress)?.waiting;
     demand(
       waiting !== undefined && !waiting.has(operation.sequence),

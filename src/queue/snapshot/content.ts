@@ -12,7 +12,8 @@ import type { QueueState, QueueTypes } from "../state.ts";
 import { readClients, writeClients } from "./clients.ts";
 import { readQueues, writeQueues } from "./queues.ts";
 
-const FORMAT = 6;
+const FORMAT = 8;
+const CONTINUITY_FORMAT = 6;
 const WORKER_FORMAT = 5;
 const CLIENT_FORMAT = 4;
 const CORRECTIONS_FORMAT = 3;
@@ -32,7 +33,8 @@ export const queueSnapshot: SnapshotCodec<QueueTypes, QueueState> = {
 
 /** A shard writes the format of its feature level, so that every replica's release can read it. */
 function formatOf(state: QueueState): number {
-  if (state.pagesBodies) return FORMAT;
+  if (state.keepsRecords) return FORMAT;
+  if (state.pagesBodies) return CONTINUITY_FORMAT;
   if (state.knowsWorkers) return WORKER_FORMAT;
   if (state.tracksClients) return CLIENT_FORMAT;
   return state.featureLevel >= CORRECTIONS_LEVEL ? CORRECTIONS_FORMAT : LEGACY_FORMAT;

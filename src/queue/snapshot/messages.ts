@@ -137,11 +137,16 @@ function count(state: QueueState, queue: Queue, { state: where, body }: Message)
   else queue.liveBytes += body.length;
 }
 
-/** Adds the message to its group, as the head or as a waiting member. */
+/** Adds the message to its group, as the head, a follower or a waiting member. */
 function joinGroup(queue: Queue, message: Message, waits: boolean): void {
   const { groupKey } = message;
   demand(groupKey !== undefined, "a grouped message has no group key");
   let group = queue.groups.get(groupKey);
+  if (message.state === "in_flight" && group?.head?.state === "in_flight" && queue.record !== undefined) {
+    group.admit(message);
+    (group.followers ??= []).push(message);
+    return;
+  }
   demand(waits === (group !== undefined), "a group must have one head, stored before its other messages");
   if (group === undefined) queue.groups.set(groupKey, (group = new Group(groupKey)));
   group.admit(message);

@@ -19,12 +19,14 @@ import {
 import { readSubscriber, readSubscriptions, writeSubscriber, writeSubscriptions } from "./clients.ts";
 import { readPagedList, readStoredMessage, writePagedList, writeStoredMessage } from "./messages.ts";
 import { readBodyPages, writeBodyPages } from "./pages.ts";
+import { readRecord, writeRecord } from "./queue-record.ts";
 
 export function* writeQueues(out: BlockWriter, state: QueueState): Pieces<SnapshotPiece> {
   out.bytes.varint(state.queues.size);
   for (const queue of state.queues.ordered()) {
     if (out.isFull) yield out.take();
     writeMetadata(out, state, queue);
+    if (state.keepsRecords) yield* writeRecord(out, queue);
     if (state.tracksClients) yield* writeSubscriptions(out, state, queue);
     if (state.pagesBodies) yield* writeBodyPages(out, state, queue);
     yield* writeReady(out, state, queue);
@@ -50,6 +52,7 @@ export function* readQueues(input: BlockReader, state: QueueState): Steps {
   for (let i = 0; i < count; i++) {
     if (input.isEmpty) yield;
     const queue = readMetadata(input, state);
+    if (state.keepsRecords) yield* readRecord(input, state, queue);
     if (state.tracksClients) yield* readSubscriptions(input, state, queue);
     if (state.pagesBodies) yield* readBodyPages(input, state, queue);
     yield* readReady(input, state, queue);

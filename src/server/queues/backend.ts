@@ -12,6 +12,7 @@ import type {
   MessageView,
   NewMessage,
   Published,
+  QueueRecord,
   QueueStatistics,
   Receipt,
   RedriveResult,
@@ -20,6 +21,7 @@ import type {
   ScheduleView,
   Settlement,
   SettlementResult,
+  StoredRecord,
   WorkerReport,
   WorkerView,
 } from "../../queue/types.ts";
@@ -112,6 +114,32 @@ export interface QueueCapabilities {
   readonly level: number;
   /** Only the embedded store has them. */
   readonly commands?: QueueCommands;
+  readonly records?: QueueRecords;
+}
+
+export interface QueueDescription {
+  readonly record: StoredRecord | undefined;
+  /** Whether the queue has had a message or has anything set. */
+  readonly isUsed: boolean;
+  readonly settings: QueueSettings;
+  readonly statistics: QueueStatistics;
+}
+
+/** What the SQS protocol needs of a store. The methods throw {@link QueueError}, and need `SQS_LEVEL`. */
+export interface QueueRecords {
+  describe(queue: string): Promise<QueueDescription>;
+  /** Sets the record and the settings in one step. @returns false unless the record had `version`, or 0 for none */
+  setRecord(queue: string, version: number, record: QueueRecord, changes: Partial<QueueSettings>): Promise<boolean>;
+  /** Like {@link QueueBackend.list}, for the queues that have a record, and this dead-letter queue if one is given. */
+  names(request: { prefix: string; after: string; limit: number; deadLetterQueue?: string }): Promise<string[]>;
+  /** Drops the messages that are ready, delayed or in flight. @returns how many */
+  purgeAll(queue: string): Promise<number>;
+  /** Drops the queue's messages, dedupe ids, settings, schedules and record. @returns the number of messages */
+  delete(queue: string, options?: ChangeOptions): Promise<number>;
+  /** A receive that may take several messages of a group, in order. The group then waits until none is in flight. */
+  receiveRuns(queue: string, request: ReceiveRequest, options?: QueryOptions): Promise<readonly Delivery[]>;
+  /** An ack that also removes a message whose delivery has ended, unless a later one has begun (rule U1). */
+  ackLate(queue: string, receipts: readonly Receipt[]): Promise<readonly SettlementResult[]>;
 }
 
 /** Runs any declared command or question on the shard of its queue. The methods throw {@link QueueError}. */

@@ -1,7 +1,7 @@
 import { ApiError } from "../../api/errors.ts";
 import { MESSAGE_ATTRIBUTES, type MessageAttributes } from "../../kernel/message-attributes.ts";
 import { QUEUE_SETTINGS, type QueueSettings, settingKey } from "../../kernel/queue-settings.ts";
-import type { QueueCapabilities, QueueCommands } from "./backend.ts";
+import type { QueueCapabilities, QueueCommands, QueueRecords } from "./backend.ts";
 
 // Refuses what a queue store lacks, and names it.
 
@@ -16,6 +16,13 @@ export function commandsFor(backend: { readonly capabilities: QueueCapabilities 
   const { commands } = backend.capabilities;
   if (commands === undefined) throw lacking("operation", operation);
   return commands;
+}
+
+/** The same for what the SQS protocol needs. @throws {ApiError} `bad_request` on another store */
+export function recordsFor(backend: { readonly capabilities: QueueCapabilities }, operation: string): QueueRecords {
+  const { records } = backend.capabilities;
+  if (records === undefined) throw lacking("operation", operation);
+  return records;
 }
 
 /** @throws {ApiError} `bad_request` */

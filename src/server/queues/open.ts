@@ -28,6 +28,7 @@ export function* openQueues(context: NodeContext): Steps<Subsystem> {
   };
   const queues = redis ?? shards.queues(engine, groups, wallMs, admit);
   const firer = shards.firer(engine, context.log);
+  const mover = queues && shards.mover(engine, queues, context.log);
   const source = redis === undefined ? shards.metricsSource(engine, wallMs) : redisSource(redis);
   const workerLevel = redis && clusterLevel(context, WORKER_LEVEL);
   return {
@@ -38,7 +39,10 @@ export function* openQueues(context: NodeContext): Steps<Subsystem> {
       () => shards.count(),
       metricsQueues === 0 ? undefined : new QueueSurvey(source, metricsQueues),
     ),
-    tick: () => firer.tick(wallMs()),
+    tick() {
+      firer.tick(wallMs());
+      mover?.tick();
+    },
     dueAtMs: () => firer.dueAtMs,
     refuse: () => queues?.close(),
     close: () => shards.close(),

@@ -85,6 +85,7 @@ const stops: readonly (readonly [string, (earlier: Outputs) => Example["input"]]
   ],
   ["queues.workers", () => ({ queue: "mail" })],
   ["queues.purge", () => ({ queue: "mail" })],
+  ["queues.delete", () => ({ queue: "mail" })],
   [
     "schedules.set",
     () => ({ queue: "mail", schedule: "daily", cron: "0 9 * * *", zone: "Asia/Jakarta", data: "report" }),

@@ -23,6 +23,16 @@ export const purgeCommand = clientCommand({
   },
 });
 
+export const deleteCommand = clientCommand({
+  brief: "Delete a queue with all its messages, settings and schedules",
+  details: ["Messages in flight and dead letters are deleted too. A later publish starts a new queue."],
+  args: [queueParameter],
+  async run(context, queue) {
+    const result = await change(context, "queues.delete", { queue });
+    context.print(result, plain`deleted ${queue} with ${result.purged} messages\n`);
+  },
+});
+
 export const dropCommand = clientCommand({
   brief: "Delete one ready, delayed or dead message",
   details: ["A message in flight cannot be deleted."],

@@ -5,21 +5,24 @@ import type {
   QueueBackend,
   QueueCapabilities,
   QueueCommands,
+  QueueRecords,
   ReceiveRequest,
   Subscribed,
   SubscribeOptions,
   SubscribeRequest,
 } from "../backend.ts";
 import { assert } from "../../../kernel/assert.ts";
-import { WORKER_LEVEL } from "../../../kernel/feature-level.ts";
+import { SQS_LEVEL, WORKER_LEVEL } from "../../../kernel/feature-level.ts";
 import { withAttributes } from "../../../kernel/message-attributes.ts";
 import { configure, pause } from "../../../queue/configure.ts";
+import { deleteQueue, purgeAll } from "../../../queue/delete.ts";
 import { publish } from "../../../queue/publish.ts";
 import { purge, redrive } from "../../../queue/purge.ts";
-import { receive } from "../../../queue/receive.ts";
+import { setRecord } from "../../../queue/queue-record.ts";
+import { receive, receiveRuns } from "../../../queue/receive.ts";
 import { removeSchedule, setSchedule } from "../../../queue/schedules.ts";
 import { giveBack, hasReason, settle } from "../../../queue/settle.ts";
-import { dropMessage, redriveMessage } from "../../../queue/single.ts";
+import { ackLate, dropMessage, redriveMessage } from "../../../queue/single.ts";
 import { subscribe, subscribeWithReport } from "../../../queue/subscribe.ts";
 import type { TakenMessage } from "../../../queue/results.ts";
 import { ageMs, type QueueView, type StoredMessageView, viewSchedule } from "../../../queue/views.ts";
@@ -39,7 +42,16 @@ import type {
   SettlementResult,
   WorkerView,
 } from "../../../queue/types.ts";
-import { endsOf, query, type QueueShard, reachLevel, storesReasons, storesReports, submit } from "./shard-client.ts";
+import {
+  endsOf,
+  idOf,
+  query,
+  type QueueShard,
+  reachLevel,
+  storesReasons,
+  storesReports,
+  submit,
+} from "./shard-client.ts";
 
 export interface EmbeddedQueuesOptions {
   /** At least one. */
@@ -66,7 +78,32 @@ export class EmbeddedQueues implements QueueBackend {
     query: (question, answer) => query(this.shard(question.queue), question, answer),
     messageNumber: (queue, id) => numberOf(this.shard(queue), id),
   };
-  readonly capabilities: QueueCapabilities = { level: Infinity, commands: this.commands };
+  private readonly records: QueueRecords = {
+    describe: async (queue) => {
+      await reachLevel(this.shard(queue), SQS_LEVEL);
+      const { record, isUsed, view } = await this.commands.query({ type: "record", queue }, "record");
+      return { record, isUsed, settings: view.settings, statistics: this.statisticsOf(view) };
+    },
+    setRecord: async (queue, version, record, changes) =>
+      (await this.commands.execute(setRecord, { queue, version, record, changes })).count > 0,
+    names: async ({ prefix, after, limit, deadLetterQueue }) => {
+      const asked = this.options.shards.map(async (shard) => {
+        await reachLevel(shard, SQS_LEVEL);
+        return (await query(shard, { type: "recorded", prefix, after, limit, deadLetterQueue }, "names")).names;
+      });
+      return (await Promise.all(asked)).flat().sort().slice(0, limit);
+    },
+    purgeAll: async (queue) => (await this.commands.execute(purgeAll, { queue })).count,
+    delete: async (queue, options) => (await this.commands.execute(deleteQueue, { queue }, options)).count,
+    receiveRuns: (queue, request, options) => this.take(receiveRuns, queue, request, options),
+    ackLate: async (queue, receipts) => {
+      const isOwn = ownedBy(this.shard(queue), queue);
+      const own = receipts.filter(isOwn);
+      const ends = own.length === 0 ? [] : (await this.commands.execute(ackLate, { queue, receipts: own })).ends;
+      return endsOf(receipts, isOwn, ends);
+    },
+  };
+  readonly capabilities: QueueCapabilities = { level: Infinity, commands: this.commands, records: this.records };
 
   constructor(private readonly options: EmbeddedQueuesOptions) {}
 
@@ -81,18 +118,14 @@ export class EmbeddedQueues implements QueueBackend {
     return published.messages.map(({ message, duplicate }) => ({ id: idOf(shard, message), duplicate }));
   }
 
-  async receive(queue: string, request: ReceiveRequest, { signal }: QueryOptions = {}): Promise<readonly Delivery[]> {
-    const shard = this.shard(queue);
-    const { max, waitMs, visibilityMs } = request;
-    const fields = { queue, max, waitMs, visibilityMs, nonce: this.options.nonce() };
-    const received = await submit(shard, receive, fields, { signal });
-    return received.messages.map((taken) => deliveryOf(shard, queue, taken, received.visibilityMs));
+  receive(queue: string, request: ReceiveRequest, options?: QueryOptions): Promise<readonly Delivery[]> {
+    return this.take(receive, queue, request, options);
   }
 
   async subscribe(queue: string, request: SubscribeRequest, options?: SubscribeOptions): Promise<Subscribed> {
     const shard = this.shard(queue);
     const { subscription, epoch, max, visibilityMs, report } = request;
-    const isOwn = (receipt: Receipt): boolean => receipt.queue === queue && receipt.shard === shard.group;
+    const isOwn = ownedBy(shard, queue);
     const acks = request.acks.filter(isOwn);
     const held = request.held?.filter(isOwn);
     const waitMs = acks.length === request.acks.length ? request.waitMs : 0;
@@ -127,7 +160,7 @@ export class EmbeddedQueues implements QueueBackend {
     options: ChangeOptions = {},
   ): Promise<readonly SettlementResult[]> {
     const shard = this.shard(queue);
-    const isOwn = (receipt: Receipt): boolean => receipt.queue === queue && receipt.shard === shard.group;
+    const isOwn = ownedBy(shard, queue);
     const own = receipts.filter(isOwn);
     if (own.length === 0) return receipts.map(() => "unknown_receipt");
     // Drop the reason if the shard's feature level cannot store it yet.
@@ -245,6 +278,19 @@ export class EmbeddedQueues implements QueueBackend {
     for (const { client } of this.options.shards) client.close();
   }
 
+  private async take(
+    command: typeof receive | typeof receiveRuns,
+    queue: string,
+    { max, waitMs, visibilityMs }: ReceiveRequest,
+    { signal }: QueryOptions = {},
+  ): Promise<readonly Delivery[]> {
+    const shard = this.shard(queue);
+    const fields = { queue, max, waitMs, visibilityMs, nonce: this.options.nonce() };
+    // Both commands have the same fields and the same result.
+    const received = await submit(shard, command as typeof receive, fields, { signal });
+    return received.messages.map((taken) => deliveryOf(shard, queue, taken, received.visibilityMs));
+  }
+
   private shard(queue: string): QueueShard {
     const shard = this.options.shards[this.options.shardOf(queue)];
     if (shard === undefined) throw new RangeError(`no shard for a queue`);
@@ -264,13 +310,12 @@ export class EmbeddedQueues implements QueueBackend {
   }
 }
 
-function viewOf(shard: QueueShard, { message, dueAtMs, ...view }: StoredMessageView, nowMs: number): MessageView {
-  return { ...view, id: idOf(shard, message), dueInMs: Math.max(0, dueAtMs - nowMs) };
+function ownedBy({ group }: QueueShard, queue: string): (receipt: Receipt) => boolean {
+  return (receipt) => receipt.queue === queue && receipt.shard === group;
 }
 
-/** Message numbers are unique only within a shard. */
-function idOf({ group }: QueueShard, message: number): string {
-  return `${group}-${message}`;
+function viewOf(shard: QueueShard, { message, dueAtMs, ...view }: StoredMessageView, nowMs: number): MessageView {
+  return { ...view, id: idOf(shard, message), dueInMs: Math.max(0, dueAtMs - nowMs) };
 }
 
 /** @returns undefined if the id is malformed or belongs to another shard */

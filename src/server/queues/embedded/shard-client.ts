@@ -110,6 +110,11 @@ export function endsOf(
   return receipts.map((receipt) => (isOwn(receipt) ? ends[next++] : undefined) ?? "unknown_receipt");
 }
 
+/** Message numbers are unique only within a shard. */
+export function idOf({ group }: QueueShard, message: number): string {
+  return `${group}-${message}`;
+}
+
 function rethrow(error: unknown): never {
   if (error instanceof GroupError) throw new QueueError(error.code satisfies QueueFailure);
   throw error;

@@ -10,6 +10,8 @@ import { answerTo, encodeQuestion, levelOfQuestion, type QueueQuestion } from ".
 import { QueueMachine } from "../../../queue/queue-machine.ts";
 import type { Configuration, GroupId } from "../../../raft/types.ts";
 import { shardOf } from "../../../ring/shard-of.ts";
+import type { QueueBackend } from "../backend.ts";
+import { DeadLetterMover } from "./dead-letter-mover.ts";
 import { EmbeddedQueues } from "./embedded-queues.ts";
 import { GroupClient } from "../../cluster/group-client.ts";
 import { CONTROL_GROUP, newQueueMachine } from "../../cluster/group-kinds.ts";
@@ -68,6 +70,11 @@ export class QueueShards {
   /** Creates the firer for the schedules of the shards that this node leads. */
   firer(engine: Engine, log: Logger): ScheduleFirer {
     return new ScheduleFirer(this.withLeadership(engine), log);
+  }
+
+  /** Creates the mover for the dead letters of the shards that this node leads. */
+  mover(engine: Engine, queues: QueueBackend, log: Logger): DeadLetterMover {
+    return new DeadLetterMover(this.withLeadership(engine), queues, log);
   }
 
   metricsSource(engine: Engine, wallMs: () => number): QueueSource {

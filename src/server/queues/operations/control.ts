@@ -1,5 +1,6 @@
 import {
   changeSettings,
+  deleteQueue,
   pauseQueue,
   purgeQueue,
   readSettings,
@@ -7,6 +8,7 @@ import {
   resumeQueue,
 } from "../../../api/queues/control.ts";
 import type { Register } from "../../dispatch/handler.ts";
+import { recordsFor } from "../capabilities.ts";
 import { changeOptions, type QueueStore } from "./store.ts";
 import { settingFields, settingsOf } from "../../../api/queues/declared.ts";
 
@@ -23,6 +25,10 @@ export function queueControlOperations(register: Register, store: QueueStore): v
   register(purgeQueue, async ({ queue, part, request_id }, context) => {
     const purged = await store.backend.purge(queue, part, changeOptions(request_id, context));
     return { status: "purged" as const, queue, ...store.confirmed(), purged };
+  });
+  register(deleteQueue, async ({ queue, request_id }, context) => {
+    const purged = await recordsFor(store.backend, deleteQueue.name).delete(queue, changeOptions(request_id, context));
+    return { status: "deleted" as const, queue, ...store.confirmed(), purged };
   });
   register(redriveQueue, async ({ queue, max, request_id }, context) => {
     const redriven = await store.backend.redrive(queue, max, changeOptions(request_id, context));

@@ -1,0 +1,41 @@
+import { SQS_LEVEL } from "../kernel/feature-level.ts";
+import { hashText } from "../kernel/hash-table.ts";
+import { name, varint } from "../machine/fields.ts";
+import { changeQueue, command } from "./command.ts";
+import { changeSettings } from "./configure.ts";
+import { queueRecord } from "./fields.ts";
+import { counted } from "./results.ts";
+import { markPublished, Retention } from "./retention.ts";
+import { levelOfChanges, someSettings } from "./settings.ts";
+import { changes } from "./transitions.ts";
+
+/** Sets a queue's record and changes its settings, if the record still has `version`. 0 stands for no record. */
+export const setRecord = command({
+  type: "setRecord",
+  code: 19,
+  since: SQS_LEVEL,
+  keyed: false,
+  fields: { queue: name, version: varint, record: queueRecord, changes: someSettings },
+  levelOf: (request) => levelOfChanges(request.changes),
+  result: counted,
+  execute(state, request) {
+    if ((state.queues.find(request.queue)?.record?.version ?? 0) !== request.version) {
+      return { type: "counted", count: 0 };
+    }
+    return changeQueue(state, request.queue, (queue) => {
+      const { content, retentionMs, deadLetterQueue = "" } = request.record;
+      // A serial never repeats, so a version from before a deletion does not match a later record.
+      queue.record = { ...request.record, version: state.nextSerial() };
+      state.transitions.note(changes.recorded, hashText(content), retentionMs, hashText(deadLetterQueue));
+      if (retentionMs === 0) queue.retention = undefined;
+      else if (queue.retention === undefined) {
+        queue.retention = new Retention();
+        markPublished(state, queue);
+      }
+      if (deadLetterQueue === "") state.moving.delete(queue);
+      else state.moving.add(queue);
+      changeSettings(state, queue, request.changes);
+      return { type: "counted", count: 1 };
+    });
+  },
+});

@@ -1,0 +1,71 @@
+import { advanceGroup, leaveReady } from "./messages.ts";
+import type { Queue } from "./queue.ts";
+import { discard } from "./single.ts";
+import type { QueueState } from "./state.ts";
+
+/*
+ * Retention drops the messages that have been in a queue for longer than its record allows. A message carries no lease
+ * time, and a wall clock that is ahead must not drop any. So the queue notes now and then which number it has reached.
+ */
+
+/** The marks within one period. A message is dropped late by at most the time between two of them. */
+const MARKS = 256;
+
+/** Every message up to `number` was published by the lease time `atMs`. */
+interface Mark {
+  readonly atMs: number;
+  readonly number: number;
+}
+
+export class Retention {
+  constructor(
+    /** Oldest first. */
+    readonly marks: Mark[] = [],
+    /** The messages up to this number are overdue. Each is dropped as soon as it could be delivered. */
+    public overdue: number = 0,
+  ) {}
+}
+
+/** Call after a publish. */
+export function markPublished({ nowMs, messageCounter }: QueueState, queue: Queue): void {
+  if (queue.retention === undefined) return;
+  const { marks } = queue.retention;
+  const stepMs = periodMs(queue) / MARKS;
+  const last = marks.at(-1);
+  if (last !== undefined && Math.floor(last.atMs / stepMs) === Math.floor(nowMs / stepMs)) marks.pop();
+  marks.push({ atMs: nowMs, number: messageCounter });
+}
+
+/** Drops up to `budget` overdue messages. @returns their number */
+export function dropOverdue(state: QueueState, queue: Queue, budget: number): number {
+  const { retention } = queue;
+  if (retention === undefined) return 0;
+  const { marks } = retention;
+  while (marks[0] !== undefined && marks[0].atMs + periodMs(queue) <= state.nowMs) {
+    retention.overdue = marks[0].number;
+    marks.shift();
+  }
+  let count = 0;
+  for (; count < budget; count++) {
+    const message = queue.ready.shiftUpTo(retention.overdue);
+    if (message === undefined) break;
+    leaveReady(message);
+    queue.liveBytes -= message.body.length;
+    advanceGroup(state, message);
+    discard(state, message);
+  }
+  if (queue.messageCount === 0) marks.length = 0;
+  return count;
+}
+
+/** When {@link dropOverdue} next has work, or infinity. */
+export function overdueAtMs(state: QueueState, queue: Queue): number {
+  const { retention } = queue;
+  if (retention === undefined) return Number.POSITIVE_INFINITY;
+  if (queue.ready.laneUpTo(retention.overdue) !== undefined) return state.nowMs;
+  return (retention.marks[0]?.atMs ?? Number.POSITIVE_INFINITY) + periodMs(queue);
+}
+
+function periodMs({ record }: Queue): number {
+  return record?.retentionMs ?? 0;
+}

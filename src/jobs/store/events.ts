@@ -8,7 +8,16 @@ import { type Range, Rows } from "./rows.ts";
 
 /** The most events that one append drops. A ring whose bound was lowered shrinks over several appends. */
 const MAX_DROPS = 128;
+/** A ring may exceed its count by this share, so that it drops many events at a time. */
+const SLACK = 1 / 128;
 const scratch = new ByteWriter();
+
+/** What the rows say about a ring that is not empty: its count, and the numbers of its ends. */
+interface Extent {
+  count: number;
+  readonly first: number;
+  last: number;
+}
 
 export interface Numbered<Event> {
   readonly number: number;
@@ -23,6 +32,8 @@ export class Events<Event> {
   /** The size of all events ever appended. */
   private total = 0;
   private readonly rows: Rows<Event, "ring">;
+  /** By scope. It spares most appends the searches. */
+  private readonly extents = new Map<number, Extent>();
 
   constructor(
     private readonly host: StoreHost,
@@ -43,15 +54,21 @@ export class Events<Event> {
     return this.rows.pageCount;
   }
 
-  /** Drops the oldest events beyond `maxCount` or `maxJobEventBytes`, but never the new one. @returns its number */
+  /** Drops the oldest events beyond about `maxCount` or `maxJobEventBytes`, but never the new one. @returns its number */
   append(scope: number, event: Event, maxCount: number): number {
+    const { rows } = this;
     scratch.reset();
     this.field.write(scratch, event);
-    const number = (this.rows.lastScore(ring(scope)) ?? this.total) + scratch.length + 1;
+    const extent = this.extentOf(scope);
+    const number = (extent?.last ?? this.total) + scratch.length + 1;
     this.total += scratch.length + 1;
-    this.rows.put({ scope, id: String(number), list: "ring", score: number, head: event });
-    this.rows.deleteFirst({ scope, list: "ring", maxScore: number - this.host.limits.maxJobEventBytes }, MAX_DROPS);
-    this.trim(scope, Math.max(1, maxCount), MAX_DROPS);
+    rows.put({ scope, id: String(number), list: "ring", score: number, head: event });
+    if (extent === undefined) return number;
+    extent.count += 1;
+    extent.last = number;
+    if (extent.count > maxCount * (1 + SLACK)) this.trim(scope, Math.max(1, maxCount), MAX_DROPS);
+    const maxScore = number - this.host.limits.maxJobEventBytes;
+    if (extent.first <= maxScore) this.drop({ scope, list: "ring", maxScore }, MAX_DROPS);
     return number;
   }
 
@@ -62,17 +79,17 @@ export class Events<Event> {
 
   /** The newest event's number, or 0 if the ring is empty. */
   last(scope: number): number {
-    return this.rows.lastScore(ring(scope)) ?? 0;
+    return this.extentOf(scope)?.last ?? 0;
   }
 
   count(scope: number): number {
-    return this.rows.count(ring(scope));
+    return this.extentOf(scope)?.count ?? 0;
   }
 
   /** Drops up to `limit` of the oldest events, and leaves at least `keep`. @returns how many it dropped */
   trim(scope: number, keep: number, limit: number): number {
     const excess = this.count(scope) - keep;
-    return excess > 0 ? this.rows.deleteFirst(ring(scope), Math.min(excess, limit)) : 0;
+    return excess > 0 ? this.drop({ scope }, Math.min(excess, limit)) : 0;
   }
 
   *write(out: BlockWriter): Pieces<SnapshotPiece> {
@@ -85,8 +102,20 @@ export class Events<Event> {
     this.total = readCounter(input.bytes);
     yield* this.rows.read(input, maxScope, pageIds);
   }
-}
 
-function ring(scope: number): Range<"ring"> {
-  return { scope, list: "ring" };
+  private drop(range: Range<"ring">, limit: number): number {
+    this.extents.delete(range.scope);
+    return this.rows.deleteFirst(range, limit);
+  }
+
+  private extentOf(scope: number): Extent | undefined {
+    const { rows, extents } = this;
+    const known = extents.get(scope);
+    if (known !== undefined) return known;
+    const first = rows.firstScore({ scope });
+    if (first === undefined) return undefined;
+    const extent = { count: rows.count({ scope }), first, last: rows.lastScore({ scope }) ?? first };
+    extents.set(scope, extent);
+    return extent;
+  }
 }

@@ -1,5 +1,5 @@
 import { assert } from "../../kernel/assert.ts";
-import { Column } from "./column.ts";
+import { FloatColumn } from "./columns.ts";
 import type { Slot } from "./slots.ts";
 
 const CHUNK_BITS = 9;
@@ -27,9 +27,9 @@ class Chunk {
  * but its rows. The slots lie in chunks that know their sizes, and no result depends on where the chunks split.
  */
 export class Order {
-  readonly lines = new Column(Float64Array);
-  readonly scores = new Column(Float64Array);
-  readonly sequences = new Column(Float64Array);
+  readonly lines = new FloatColumn();
+  readonly scores = new FloatColumn();
+  readonly sequences = new FloatColumn();
   /** A chunk is empty only if it is the only one. */
   private readonly chunks = [new Chunk()];
 
@@ -43,6 +43,9 @@ export class Order {
       else high = middle;
     }
     const { slots, size } = this.chunk(low);
+    // Most changes are at the ends of a table.
+    if (size === 0 || !this.isBefore(slots[0] ?? 0, line, score, sequence)) return low << CHUNK_BITS;
+    if (this.isBefore(slots[size - 1] ?? 0, line, score, sequence)) return (low << CHUNK_BITS) | size;
     let index = 0;
     for (let high = size; index < high;) {
       const middle = (index + high) >> 1;

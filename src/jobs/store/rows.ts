@@ -1,6 +1,5 @@
 import { assert } from "../../kernel/assert.ts";
 import { ByteReader, ByteWriter, demand } from "../../kernel/bytes.ts";
-import { crc32c } from "../../kernel/crc32c.ts";
 import { hashNumber, hashText } from "../../kernel/hash-table.ts";
 import type { BlockReader, BlockWriter, Pieces, Steps } from "../../kernel/snapshot-blocks.ts";
 import type { SnapshotPiece } from "../../kernel/snapshot-pages.ts";
@@ -72,6 +71,9 @@ export class Rows<Head, List extends string = string> {
   /** Each is the row's id and then its head. */
   private readonly heads: Values;
   private readonly bodies: Values;
+  /** The row that was read last, or 0. It is usually the next to change. */
+  private recentSlot: Slot = 0;
+  private recentId = "";
 
   constructor(
     private readonly host: StoreHost,
@@ -101,9 +103,10 @@ export class Rows<Head, List extends string = string> {
     return slot === 0 ? undefined : this.rowAt(slot);
   }
 
-  /** Empty if the row has none. */
+  /** Empty if the row has none. Like the blobs of a head, it is a view that keeps its page in memory. */
   body(row: RowKey): Uint8Array {
-    return new Uint8Array(this.bodies.get(this.slotOf(row)) ?? []);
+    const reader = this.bodies.read(this.slotOf(row));
+    return reader.raw(reader.remaining);
   }
 
   /** Adds a row, or replaces and moves the one with its key. */
@@ -233,10 +236,14 @@ export class Rows<Head, List extends string = string> {
 
   /** Reads a page only if a row has the key's hash, so a new key almost never costs a read. */
   private find(scope: number, id: string): Slot {
+    const { recentSlot } = this;
+    if (recentSlot !== 0 && id === this.recentId && scopeOf(this.order.lines.get(recentSlot)) === scope) {
+      return recentSlot;
+    }
     const hash = hashOf(scope, id);
     for (let slot = this.slots.find(hash); slot !== 0; slot = this.slots.find(hash, slot)) {
       if (scopeOf(this.order.lines.get(slot)) !== scope) continue;
-      if (new ByteReader(this.heads.get(slot) as Uint8Array).string() === id) return slot;
+      if (this.heads.read(slot).string() === id) return slot;
     }
     return 0;
   }
@@ -249,12 +256,13 @@ export class Rows<Head, List extends string = string> {
 
   private rowAt(slot: Slot): Row<Head, List> {
     const { lines, scores, sequences } = this.order;
-    // The bytes are copied, because a field may return a view of them.
-    const reader = new ByteReader(new Uint8Array(this.heads.get(slot) as Uint8Array));
+    const reader = this.heads.read(slot);
     const line = lines.get(slot);
+    this.recentSlot = slot;
+    this.recentId = reader.string();
     return {
       scope: scopeOf(line),
-      id: reader.string(),
+      id: this.recentId,
       list: this.lists[line % MAX_LISTS] as List,
       score: scores.get(slot),
       sequence: sequences.get(slot),
@@ -276,11 +284,12 @@ export class Rows<Head, List extends string = string> {
     const value = scratch.written();
     this.heads.set(slot, value);
     if (body !== undefined) this.bodies.set(slot, body);
-    this.host.note(this.slots.hashOf(slot), crc32c(value) | 0, body?.length ?? -1);
+    this.host.note(this.slots.hashOf(slot), checksum(value), body?.length ?? -1);
   }
 
   private remove(slot: Slot): void {
     this.host.note(this.slots.hashOf(slot), -1, -1);
+    if (slot === this.recentSlot) this.recentSlot = 0;
     this.heads.delete(slot);
     this.bodies.delete(slot);
     this.order.remove(slot);
@@ -307,6 +316,13 @@ export class Rows<Head, List extends string = string> {
 
 function scopeOf(line: number): number {
   return Math.floor(line / MAX_LISTS);
+}
+
+/** FNV-1a, which is faster than CRC32C for a short head. */
+function checksum(bytes: Uint8Array): number {
+  let hash = 0x811c9dc5 | 0;
+  for (let i = 0; i < bytes.length; i++) hash = Math.imul(hash ^ (bytes[i] ?? 0), 0x01000193);
+  return hash;
 }
 
 /** Snapshots and pages hold this hash, so it never changes. */

@@ -1,5 +1,5 @@
 import { bucketOf } from "../../kernel/hash-table.ts";
-import { Column } from "./column.ts";
+import { IntColumn } from "./columns.ts";
 
 /** A row's index in the columns of its table, or 0 for no row. Slots differ between replicas. */
 export type Slot = number;
@@ -10,10 +10,10 @@ export type Slot = number;
  */
 export class Slots {
   size = 0;
-  private readonly hashes = new Column(Int32Array);
+  private readonly hashes = new IntColumn();
   /** The next slot in the same bucket, or the next free one. */
-  private readonly links = new Column(Int32Array);
-  private readonly buckets = new Column(Int32Array);
+  private readonly links = new IntColumn();
+  private readonly buckets = new IntColumn();
   private bucketCount = 8;
   /** Buckets at the start of this round of splitting. */
   private level = 8;

@@ -1,5 +1,5 @@
 import { assert } from "../../kernel/assert.ts";
-import { ByteReader, ByteWriter, demand } from "../../kernel/bytes.ts";
+import { ByteReader, type ByteWriter, demand } from "../../kernel/bytes.ts";
 import { Heap, type HeapElement } from "../../kernel/heap.ts";
 import { limits } from "../../kernel/limits.ts";
 import {
@@ -11,21 +11,22 @@ import {
   writeBytes,
 } from "../../kernel/snapshot-blocks.ts";
 import { readPageContent, type SnapshotPiece } from "../../kernel/snapshot-pages.ts";
-import { Column } from "./column.ts";
+import { FloatColumn, IntColumn } from "./columns.ts";
 import type { StoreHost } from "./host.ts";
 import type { Slot, Slots } from "./slots.ts";
 
 /** A position is a page's number times this, plus an offset. A value starts below `pageBytes`, so its offset fits. */
 const PAGE_SPAN = limits.pageBytes;
-const HASH_BYTES = 4;
+/** A value follows the hash of its row's key, which leads a rewrite to the row, and its length: a u32 each. */
+const HEADER_BYTES = 8;
 /** A page includes the value that fills it. */
-const MAX_PAGE_BYTES = limits.pageBytes + limits.maxJobValueBytes + 2 * HASH_BYTES;
+const MAX_PAGE_BYTES = limits.pageBytes + limits.maxJobValueBytes + HEADER_BYTES;
 /** Pages are rewritten only while their dead bytes exceed the live ones by this many pages. */
 const SLACK_PAGES = 4;
 
 class Page implements HeapElement {
   heapIndex = -1;
-  /** The host's id. Both are 0 while the page is open. */
+  /** The host's id, or 0 while the page is open. */
   id = 0;
   size = 0;
   liveBytes = 0;
@@ -38,22 +39,21 @@ class Page implements HeapElement {
  * At most one value for each row of a table. A new value is appended to the open page, which is sealed when it is full.
  * A sealed page never changes, so checkpoints share it. It is dropped with its last value, or rewritten if it is mostly
  * dead. All of that follows from the order of the changes, so the replicas have equal pages.
- *
- * In a page, a value follows the hash of its row's key and its length. The hash leads a rewrite to the row.
  */
 export class Values {
-  /** The size of the live values, with their hashes and lengths. */
+  /** The size of the live values, with their headers. */
   bytes = 0;
   /** The size of the sealed pages. */
   private sealedBytes = 0;
-  private readonly positions = new Column(Float64Array);
+  private readonly positions = new FloatColumn();
   /** 0 for a row without a value. */
-  private readonly sizes = new Column(Int32Array);
+  private readonly sizes = new IntColumn();
   /** By number, oldest first. */
   private readonly sealed = new Map<number, Page>();
   private readonly emptiest = new Heap<Page>(isEmptier);
   private open = new Page(0);
-  private readonly writer = new ByteWriter();
+  /** The content of the open page, and room for more. A written byte never changes, so views of it stay valid. */
+  private buffer: Uint8Array = new Uint8Array(0);
 
   constructor(
     private readonly host: StoreHost,
@@ -67,13 +67,15 @@ export class Values {
     return this.sealed.size;
   }
 
-  /** A view that is valid until the next change. */
-  get(slot: Slot): Uint8Array | undefined {
-    if (this.sizes.get(slot) === 0) return undefined;
+  /** Reads the value in its page, without a copy. A row without a value reads as empty. */
+  read(slot: Slot): ByteReader {
+    const size = this.sizes.get(slot);
+    if (size === 0) return new ByteReader(this.buffer, 0, 0);
     const position = this.positions.get(slot);
     const page = this.pageAt(position);
-    const content = page === this.open ? this.writer.written() : this.host.loadBodies(page.id);
-    return new ByteReader(content, position - page.number * PAGE_SPAN + HASH_BYTES).blob();
+    const offset = (position - page.number * PAGE_SPAN) | 0;
+    const content = page === this.open ? this.buffer : this.host.loadBodies(page.id);
+    return new ByteReader(content, offset + HEADER_BYTES, offset + size);
   }
 
   set(slot: Slot, value: Uint8Array): void {
@@ -99,7 +101,7 @@ export class Values {
 
   /** The sizes of the sealed pages. A snapshot has these, then the rows with their references, then the contents. */
   *writePages(out: BlockWriter): Pieces {
-    out.bytes.varint(this.writer.length);
+    out.bytes.varint(this.open.size);
     out.bytes.varint(this.sealed.size);
     for (const { id, size } of this.sealed.values()) {
       if (out.isFull) yield out.take();
@@ -128,7 +130,7 @@ export class Values {
       this.sealedBytes += page.size;
     }
     this.open = new Page(lastId + 1);
-    this.writer.skip(openBytes);
+    this.open.size = openBytes;
   }
 
   writeReference(bytes: ByteWriter, slot: Slot): void {
@@ -149,13 +151,13 @@ export class Values {
     const offset = bytes.varint();
     const page = id === 0 ? this.open : this.sealed.get(id);
     demand(page !== undefined && offset < this.pageBytes, "a row refers to no page");
-    demand(offset + size <= (id === 0 ? this.writer.length : page.size), "a value ends outside of its page");
+    demand(offset + size <= page.size, "a value ends outside of its page");
     this.hold(slot, page, offset, size);
     return true;
   }
 
   *writeContents(out: BlockWriter): Pieces<SnapshotPiece> {
-    yield* writeBytes(out, this.writer.written());
+    yield* writeBytes(out, this.buffer.subarray(0, this.open.size));
     if (this.sealed.size === 0) return;
     yield out.take();
     for (const { id } of this.sealed.values()) yield { id, load: () => this.host.load(id) };
@@ -175,10 +177,9 @@ export class Values {
       demand(liveBytes === page.liveBytes, "a row refers to no value");
     };
     if (input.isEmpty) yield;
-    const open = yield* readBytes(input, this.writer.length);
-    demand(open.length === this.writer.length, "the open page is too short");
-    this.writer.written().set(open);
-    verify(this.open, open);
+    this.buffer = yield* readBytes(input, this.open.size);
+    demand(this.buffer.length === this.open.size, "the open page is too short");
+    verify(this.open, this.buffer);
     for (const page of this.sealed.values()) {
       demand(page.liveBytes > 0, "no row refers to a page");
       this.emptiest.push(page);
@@ -212,22 +213,31 @@ export class Values {
   }
 
   private append(slot: Slot, value: Uint8Array): void {
-    const { writer, open } = this;
-    const offset = writer.length;
-    writer.u32(this.slots.hashOf(slot));
-    writer.blob(value);
-    this.hold(slot, open, offset, writer.length - offset);
-    if (writer.length < this.pageBytes) return;
-    const content = writer.copy();
-    writer.reset();
+    const { open } = this;
+    const offset = open.size;
+    open.size += HEADER_BYTES + value.length;
+    if (open.size > this.buffer.length) this.grow(open.size);
+    putU32(this.buffer, offset, this.slots.hashOf(slot));
+    putU32(this.buffer, offset + 4, value.length);
+    this.buffer.set(value, offset + HEADER_BYTES);
+    this.hold(slot, open, offset, open.size - offset);
+    if (open.size < this.pageBytes) return;
+    const content = this.buffer.subarray(0, open.size);
+    this.buffer = new Uint8Array(0);
     this.open = new Page(open.number + 1);
     // Values that die young never reach the disk.
     if (2 * open.liveBytes < content.length) return this.rewrite(open, content);
     open.id = this.host.store(content);
-    open.size = content.length;
     this.sealed.set(open.number, open);
     this.sealedBytes += open.size;
     this.emptiest.push(open);
+  }
+
+  /** Leaves room for the value that fills the page, which is usually small. */
+  private grow(size: number): void {
+    const { buffer, pageBytes } = this;
+    this.buffer = new Uint8Array(Math.max(size, pageBytes + (pageBytes >> 4)));
+    this.buffer.set(buffer);
   }
 
   private drop(page: Page): void {
@@ -253,7 +263,7 @@ export class Values {
     for (const reader = new ByteReader(content); reader.remaining > 0;) {
       const offset = reader.position;
       const hash = reader.u32() | 0;
-      const value = reader.blob();
+      const value = reader.raw(reader.u32());
       for (let slot = slots.find(hash); slot !== 0; slot = slots.find(hash, slot)) {
         if (sizes.get(slot) === 0 || positions.get(slot) !== page.number * PAGE_SPAN + offset) continue;
         visit(slot, value, reader.position - offset);
@@ -261,6 +271,10 @@ export class Values {
       }
     }
   }
+}
+
+function putU32(bytes: Uint8Array, offset: number, value: number): void {
+  for (let i = 0; i < 4; i++) bytes[offset + i] = value >> (8 * i);
 }
 
 function isEmptier(a: Page, b: Page): boolean {

@@ -1,20 +1,102 @@
+import { edenGC } from "bun:jsc";
+
+const MIB = 2 ** 20;
+/** The growth of the process after which new objects are collected. */
+const YOUNG_BYTES = 16 * MIB;
+/** The growth of the heap after which all objects are collected. A large heap takes longer, so it may grow more. */
+const MIN_OLD_BYTES = 48 * MIB;
+const OLD_SHARE = 1 / 4;
+
+/** The garbage collector of one thread. */
+export interface Collector {
+  residentBytes(): number;
+  /** What the last collection left, with the buffers that it refers to. */
+  heapBytes(): number;
+  collectYoung(): void;
+  collectAll(): void;
+}
+
 /**
- * Collects this thread's garbage whenever the process has grown by some bytes. On its own, the runtime lets garbage
- * grow to the size of the live heap, so a backlog's records would count twice.
+ * Bounds a thread's garbage. On its own, the runtime lets a heap grow to four times its live size. A backlog reaches
+ * that, because every entry stays in the log's cache for long enough to count as old.
  */
 export class GarbageLimit {
-  private lowestBytes = Number.POSITIVE_INFINITY;
+  private lowestResidentBytes = Number.POSITIVE_INFINITY;
+  private lowestHeapBytes = Number.POSITIVE_INFINITY;
 
-  constructor(
-    private readonly growthBytes: number,
-    private readonly collect: () => void,
-  ) {}
+  constructor(private readonly collector: Collector) {}
 
   check(): void {
-    const bytes = process.memoryUsage.rss();
-    this.lowestBytes = Math.min(this.lowestBytes, bytes);
-    if (bytes < this.lowestBytes + this.growthBytes) return;
-    this.collect();
-    this.lowestBytes = process.memoryUsage.rss();
+    const { collector } = this;
+    const heapBytes = collector.heapBytes();
+    const residentBytes = collector.residentBytes();
+    this.lowestHeapBytes = Math.min(this.lowestHeapBytes, heapBytes);
+    this.lowestResidentBytes = Math.min(this.lowestResidentBytes, residentBytes);
+    if (heapBytes >= this.lowestHeapBytes + Math.max(MIN_OLD_BYTES, OLD_SHARE * this.lowestHeapBytes)) {
+      collector.collectAll();
+      this.lowestHeapBytes = collector.heapBytes();
+    } else if (residentBytes >= this.lowestResidentBytes + YOUNG_BYTES) collector.collectYoung();
+    else return;
+    this.lowestResidentBytes = collector.residentBytes();
+  }
+}
+
+/** For a thread that may stand still. A full collection takes about half a second for a million records. */
+export const blockingCollector: Collector = {
+  residentBytes: () => process.memoryUsage.rss(),
+  heapBytes: () => process.memoryUsage().heapUsed,
+  collectYoung: edenGC,
+  collectAll: () => Bun.gc(true),
+};
+
+/** The runtime collects everything once the old objects have grown by this multiple of the live ones. */
+const CLAIM_FACTOR = 3;
+const MAX_BUFFER_BYTES = 2 ** 31;
+
+/** For the loop, which keeps running while another thread collects. */
+export class BackgroundCollector implements Collector {
+  /** The heap is at least this large until the last claim has been collected. */
+  private claimedBytes = Number.POSITIVE_INFINITY;
+
+  /** @param limitBytes the memory that the process may use. The runtime refuses buffers far beyond it */
+  constructor(private readonly limitBytes: number) {}
+
+  residentBytes(): number {
+    return blockingCollector.residentBytes();
+  }
+
+  heapBytes(): number {
+    return blockingCollector.heapBytes();
+  }
+
+  collectYoung(): void {
+    Bun.gc(false);
+  }
+
+  /**
+   * No call starts a full collection in the background. So this makes the heap look large enough for the runtime to
+   * choose one. A resizable buffer takes only addresses until it is written to.
+   */
+  collectAll(): void {
+    // Otherwise `edenGC` would wait for the end of that collection.
+    if (this.isCollecting()) return;
+    const bytes = Math.min(CLAIM_FACTOR * this.heapBytes(), this.limitBytes);
+    const count = Math.ceil(bytes / MAX_BUFFER_BYTES);
+    const each = Math.ceil(bytes / count);
+    try {
+      const claims = Array.from({ length: count }, () => new ArrayBuffer(each, { maxByteLength: each }));
+      edenGC();
+      for (const claim of claims) claim.resize(0);
+      this.claimedBytes = this.heapBytes() - bytes / 2;
+      Bun.gc(false);
+    } catch {
+      // The system can limit addresses too.
+      blockingCollector.collectAll();
+    }
+  }
+
+  isCollecting(): boolean {
+    if (this.heapBytes() < this.claimedBytes) this.claimedBytes = Number.POSITIVE_INFINITY;
+    return this.claimedBytes < Number.POSITIVE_INFINITY;
   }
 }

@@ -1,11 +1,13 @@
 import { describe, expect, test } from "bun:test";
 import { readdirSync, readFileSync, statSync, writeFileSync } from "node:fs";
+import { getPriority } from "node:os";
 import { join } from "node:path";
 import { HttpConnection } from "../../bench/load/clients/http-connection.ts";
 import { limits } from "../../src/kernel/limits.ts";
 import { eventually } from "../support/eventually.ts";
+import { has } from "../support/needs.ts";
 import { success } from "../support/cluster/node-client.ts";
-import { ProcessCluster, sourceProgram } from "../support/cluster/process-cluster.ts";
+import { defaultProgram, ProcessCluster, sourceProgram } from "../support/cluster/process-cluster.ts";
 
 /** Large values grow the log with few requests. */
 const VALUE = "v".repeat(limits.maxValueBytes);
@@ -165,3 +167,18 @@ describe("snapshots of a cluster under load", () => {
     expect(cluster.outputs()).toMatch(/captured\W+true/);
   }, 600_000);
 });
+
+// Only root may raise a priority. For other users the attempt would fail every snapshot.
+test.if(has("linux"))(
+  "the snapshot worker of a node with a low priority keeps that priority",
+  async () => {
+    await using cluster = await ProcessCluster.start({ size: 1, program: ["nice", "-n", "11", ...defaultProgram()] });
+    await cluster.ready("node1");
+    // A backup takes a snapshot.
+    const backup = await fetch(`${cluster.url("node1")}/cluster/backup`);
+    expect([backup.status, (await backup.bytes()).length > 0]).toEqual([200, true]);
+    const threads = readdirSync(`/proc/${cluster.node("node1").process?.pid}/task`);
+    expect(Math.min(...threads.map((thread) => getPriority(Number(thread))))).toBeGreaterThan(10);
+  },
+  120_000,
+);

@@ -5,15 +5,15 @@ const RECOVERED_SHARE = 0.7;
 const URGENT_SHARE = 0.9;
 /** The runtime returns freed memory to the system within this time after a collection. */
 const SETTLE_MS = 500;
-/** A collection stops the loop, so it is followed by a pause of this length, or of many times its own duration. */
+/** A collection takes a core, so it is followed by a pause of this length, or of several times its own duration. */
 const MIN_PAUSE_MS = 1_000;
-const PAUSE_FACTOR = 20;
+const PAUSE_FACTOR = 4;
 
 export interface ProcessMemory {
   residentBytes(): number;
-  /** Frees all garbage. */
-  collect(): void;
-  monotonicMs(): number;
+  /** Starts to free all garbage. */
+  collectAll(): void;
+  isCollecting(): boolean;
 }
 
 /**
@@ -22,6 +22,8 @@ export interface ProcessMemory {
  */
 export class MemoryBudget {
   isShort = false;
+  /** The start of the collection that is running. */
+  private startedAtMs: number | undefined;
   private collectAtMs = Number.NEGATIVE_INFINITY;
   private settledAtMs = Number.NEGATIVE_INFINITY;
 
@@ -31,19 +33,23 @@ export class MemoryBudget {
   ) {}
 
   /** Call a few times a second. */
-  check(): void {
+  check(nowMs: number): void {
     const { memory } = this;
+    if (this.startedAtMs !== undefined && !memory.isCollecting()) {
+      this.settledAtMs = nowMs + SETTLE_MS;
+      this.collectAtMs = nowMs + Math.max(MIN_PAUSE_MS, PAUSE_FACTOR * (nowMs - this.startedAtMs));
+      this.startedAtMs = undefined;
+    }
     const share = memory.residentBytes() / this.bytes;
     if (share < (this.isShort ? RECOVERED_SHARE : SHORT_SHARE)) {
       this.isShort = false;
       return;
     }
-    const nowMs = memory.monotonicMs();
     if (nowMs >= this.collectAtMs) {
-      memory.collect();
-      const endMs = memory.monotonicMs();
-      this.settledAtMs = endMs + SETTLE_MS;
-      this.collectAtMs = endMs + Math.max(MIN_PAUSE_MS, PAUSE_FACTOR * (endMs - nowMs));
+      memory.collectAll();
+      this.startedAtMs = nowMs;
+      this.collectAtMs = Number.POSITIVE_INFINITY;
+      this.settledAtMs = Number.POSITIVE_INFINITY;
     }
     if (share >= URGENT_SHARE || nowMs >= this.settledAtMs) this.isShort = true;
   }

@@ -1,5 +1,4 @@
-import { edenGC } from "bun:jsc";
-import { GarbageLimit } from "../../io/garbage-limit.ts";
+import { BackgroundCollector, GarbageLimit } from "../../io/garbage-limit.ts";
 import { DEFAULT_CACHE, type NodeConfiguration } from "../configuration.ts";
 import type { NodeContext, Subsystem } from "../subsystem.ts";
 import { MemoryBudget } from "./budget.ts";
@@ -14,19 +13,17 @@ export function openMemory(
   { engine, clock, log }: Pick<NodeContext, "engine" | "clock" | "log">,
   configuration: MemoryConfiguration,
 ): Subsystem {
-  const residentBytes = (): number => process.memoryUsage.rss();
-  const memory = { residentBytes, collect: () => Bun.gc(true), monotonicMs: () => clock.monotonicMs() };
-  const budget = new MemoryBudget(budgetBytesOf(configuration), memory);
-  // Only young objects: a full collection would stop the loop for too long.
-  const garbage = new GarbageLimit(16 * MIB, edenGC);
+  const collector = new BackgroundCollector(memoryLimitBytes());
+  const budget = new MemoryBudget(budgetBytesOf(configuration), collector);
+  const garbage = new GarbageLimit(collector);
   for (const warning of memoryWarnings(configuration)) log.warn({}, warning);
   return {
     tick() {
       garbage.check();
-      budget.check();
+      budget.check(clock.monotonicMs());
       if (budget.isShort === engine.memory.isShort) return;
       engine.memory.isShort = budget.isShort;
-      const fields = { resident_bytes: residentBytes(), budget_bytes: budget.bytes };
+      const fields = { resident_bytes: collector.residentBytes(), budget_bytes: budget.bytes };
       if (budget.isShort) log.warn(fields, "memory is short; refusing publishes and new locks");
       else log.info(fields, "memory is no longer short");
     },

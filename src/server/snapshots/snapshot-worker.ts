@@ -2,13 +2,13 @@
  * The worker thread that builds snapshots, one at a time. It reads the previous snapshot and the log, both pinned, and
  * writes a new file. It is the executable's second entry point, next to `main.ts`.
  */
-import { setPriority } from "node:os";
+import { getPriority, setPriority } from "node:os";
 import { SnapshotBuild } from "../../engine/snapshots/snapshot-build.ts";
 import type { SnapshotFailure, SnapshotOrder } from "../../engine/snapshots/snapshot-maker.ts";
 import { FileReads } from "../../io/disk/file-reads.ts";
 import { SnapshotDirectory } from "../../io/disk/snapshot-directory.ts";
 import { SqliteCheckpoints } from "../../io/sqlite/checkpoints.ts";
-import { GarbageLimit } from "../../io/garbage-limit.ts";
+import { blockingCollector, GarbageLimit } from "../../io/garbage-limit.ts";
 import type { Snapshot } from "../../raft/types.ts";
 import { ExcerptReader } from "../../wal/entry-source.ts";
 import { type GroupKind, machineOf, openCheckpoints } from "../cluster/group-kinds.ts";
@@ -35,7 +35,6 @@ const NICE = 10;
 /** A long build rests after each stretch of work, since niceness does not help against a neighbour on the same core. */
 const WORK_MS = 12;
 const REST_MS = 4;
-const MAX_GARBAGE_BYTES = 32 * 1024 * 1024;
 
 /**
  * The lock table of the last build, so that the next one only applies the new entries. It is freed when the idle
@@ -48,7 +47,8 @@ function identityOf(group: number, snapshot: Snapshot | undefined): string {
 }
 
 self.onmessage = ({ data }: MessageEvent<WorkerOrder>): void => {
-  if (process.platform === "linux") setPriority(0, NICE);
+  // A node that was started with an even lower priority may not raise it.
+  if (process.platform === "linux" && getPriority(0) < NICE) setPriority(0, NICE);
   const { kind, logDirectory, snapshotDirectory } = data;
   const { group, base, captured } = data.order;
   const loaded = captured === undefined && kept?.of === identityOf(group, base) ? kept.machine : undefined;
@@ -71,7 +71,7 @@ self.onmessage = ({ data }: MessageEvent<WorkerOrder>): void => {
       Bun.gc(true);
     });
   });
-  const garbage = new GarbageLimit(MAX_GARBAGE_BYTES, () => Bun.gc(true));
+  const garbage = new GarbageLimit(blockingCollector);
   for (let restAtMs = performance.now() + WORK_MS; build.step();) {
     if (performance.now() < restAtMs) continue;
     garbage.check();

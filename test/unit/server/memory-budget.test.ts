@@ -1,31 +1,32 @@
 import { describe, expect, test } from "bun:test";
 import { MemoryBudget } from "../../../src/server/memory/budget.ts";
 
-/** A process with a budget of 100 bytes, whose memory falls one check after a collection. */
+/** A process with a budget of 100 bytes, whose memory falls when a collection ends. */
 class Process {
   live = 0;
   garbage = 0;
   collections = 0;
   collectionMs = 1;
   private nowMs = 0;
-  private isCollected = false;
+  private collectedAtMs = Number.POSITIVE_INFINITY;
   private readonly budget = new MemoryBudget(100, {
     residentBytes: () => this.live + this.garbage,
-    monotonicMs: () => this.nowMs,
-    collect: () => {
+    collectAll: () => {
       this.collections += 1;
-      this.nowMs += this.collectionMs;
-      this.isCollected = true;
+      this.collectedAtMs = this.nowMs + this.collectionMs;
     },
+    isCollecting: () => this.collectedAtMs < Number.POSITIVE_INFINITY,
   });
 
   /** @returns whether it was short at each check */
   checks(count: number): boolean[] {
     return Array.from({ length: count }, () => {
       this.nowMs += 250;
-      if (this.isCollected) this.garbage = 0;
-      this.isCollected = false;
-      this.budget.check();
+      if (this.nowMs >= this.collectedAtMs) {
+        this.garbage = 0;
+        this.collectedAtMs = Number.POSITIVE_INFINITY;
+      }
+      this.budget.check(this.nowMs);
       return this.budget.isShort;
     });
   }
@@ -41,10 +42,10 @@ describe("a memory budget", () => {
 
   test("is short from 80 %, and until a collection leaves less than 70 %", () => {
     const node = Object.assign(new Process(), { live: 80 });
-    expect(node.checks(3)).toEqual([false, false, true]);
+    expect(node.checks(4)).toEqual([false, false, false, true]);
     node.live = 70;
     expect(node.checks(8)).not.toContain(false);
-    Object.assign(node, { live: 30, garbage: 40, isCollected: false });
+    Object.assign(node, { live: 30, garbage: 40 });
     expect(node.checks(8).at(-1)).toBe(false);
   });
 
@@ -52,8 +53,13 @@ describe("a memory budget", () => {
     expect(Object.assign(new Process(), { garbage: 90 }).checks(2)).toEqual([true, false]);
   });
 
+  test("waits for a long collection before it refuses work", () => {
+    const node = Object.assign(new Process(), { live: 50, garbage: 35, collectionMs: 3_000 });
+    expect(node.checks(20)).not.toContain(true);
+  });
+
   test("collects less often if that takes long", () => {
-    const node = Object.assign(new Process(), { live: 85, collectionMs: 500 });
+    const node = Object.assign(new Process(), { live: 85, collectionMs: 2_000 });
     node.checks(40);
     expect(node.collections).toBe(1);
   });

@@ -5,6 +5,9 @@ import type { Message } from "./records.ts";
 /** The part of a queue that a message counts towards. A purge drops a whole part. */
 type Part = "live" | "flight" | "dead";
 
+/** A body that is too short to be paged out gets a copy, if it would keep a larger buffer alive: its batch or page. */
+const MAX_SHARED_BYTES = 512;
+
 /** Bodies of one queue, end to end. The page is dropped when the last of them leaves. */
 export class BodyPage {
   /** The bytes that the messages of each part still have here. */
@@ -69,7 +72,7 @@ export class Bodies {
       message.hotBody = new HotBody(message);
       this.hot.push(message.hotBody);
       this.hotBytes += body.length;
-    }
+    } else if (body.buffer.byteLength > MAX_SHARED_BYTES) message.body = new Uint8Array(body);
   }
 
   /** Call when a `Message` leaves memory. @returns the body bytes that it had in memory */

@@ -192,6 +192,14 @@ describe("the bodies of waiting messages", () => {
     expect(harness.bodies("q", "ready")).toEqual(taken.map(bodyOf));
   });
 
+  test("do not keep their batch in memory if they are too short for a page", () => {
+    const harness = new Harness();
+    harness.publish("q", message("short", { delayMs: 100 }), ...BODIES);
+    expect(harness.machine["state"].queues.find("q")?.delayed.peek()?.body).toMatchObject({
+      buffer: { byteLength: 5 },
+    });
+  });
+
   test("stay in memory below their feature level, and leave once it has risen", () => {
     const harness = filled("delayed", CONTINUITY_LEVEL - 1);
     expect([hotBytes(harness), storedPages(harness)]).toEqual([100_000, 0]);

@@ -7,7 +7,8 @@ import { ProcessCluster, sourceProgram } from "../support/cluster/process-cluste
 
 const CONNECTIONS = 4;
 const BATCH_SIZE = 200;
-const TEXT = "x".repeat(40);
+/** The first messages are so large that their bodies are paged out, although their options keep them in memory. */
+const LARGE_MESSAGES = 6_000;
 /** The backlog is long enough that most messages are paged out. */
 const MESSAGES = 30_000;
 /** The preload triggers checkpoints and compaction after a few requests. */
@@ -18,6 +19,12 @@ interface Received {
     readonly ack_token: string;
     readonly data: { readonly n: number; readonly text: string };
   }[];
+}
+
+function messageOf(n: number): { readonly data: { readonly n: number; readonly text: string } } {
+  if (n >= LARGE_MESSAGES) return { data: { n, text: "x".repeat(40) } };
+  const options = [{ delay: 1 }, { expires: 3_600 }, { group: `g${n}` }][n % 3];
+  return { data: { n, text: `${n}`.padEnd(4_500, "x") }, ...options };
 }
 
 /** Reads a metric of shard `group`, or of the node if `group` is empty. */
@@ -55,7 +62,7 @@ test("a long backlog survives kill -9 of all nodes, a lost database and a node t
   let published = 0;
   let shard = "";
   const publish = async (connection: HttpConnection): Promise<void> => {
-    const messages = Array.from({ length: BATCH_SIZE }, () => ({ data: { n: published++, text: TEXT } }));
+    const messages = Array.from({ length: BATCH_SIZE }, () => messageOf(published++));
     const reply = await connection.request("POST", "/queue/long/batch", JSON.stringify({ messages }));
     expect([reply.status, reply.body.slice(0, 200)]).toMatchObject([200, expect.any(String)]);
     shard = /"ids":\["(\d+)-/.exec(reply.body)?.[1] ?? "";
@@ -103,7 +110,7 @@ test("a long backlog survives kill -9 of all nodes, a lost database and a node t
       const { messages } = JSON.parse(body) as Received;
       if (messages.length === 0) return;
       for (const { data } of messages) {
-        expect(data.text === TEXT && !seen.has(data.n)).toBe(true);
+        expect(data.text === messageOf(data.n).data.text && !seen.has(data.n)).toBe(true);
         seen.add(data.n);
       }
       const tokens = JSON.stringify({ ack_tokens: messages.map(({ ack_token }) => ack_token) });

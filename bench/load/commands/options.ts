@@ -13,9 +13,10 @@ export const USAGE = `npm run bench:load -- COMMAND [FLAGS]
   --warm S      unmeasured load before the first turn
   --disk-ms MS  delay added to every server's syncs, like a cloud volume
   --mb MB       the size of the backlogs of 10 kB messages (only for sizing; default 5000)
+  --busy        leave out the restart times, because the machine has other work (only for sizing)
   --quick       a smoke test, whose figures mean nothing
   --json FILE   also save the results
-  --write       update the tables and pictures in docs/`;
+  --write       update the tables and pictures in docs/; sizing keeps the rows that --only leaves out`;
 
 /** A mistake on the command line, which is printed without a stack trace. */
 export class UsageError extends Error {}
@@ -24,6 +25,7 @@ export interface Options extends Effort {
   readonly only: readonly string[];
   readonly diskMs: number;
   readonly megabytes: number;
+  readonly isBusy: boolean;
   readonly isQuick: boolean;
   readonly json: string | undefined;
   readonly write: boolean;
@@ -35,19 +37,22 @@ interface Defaults extends Effort {
   readonly known: readonly string[];
   readonly only: readonly string[];
   /** The command's own flags, besides the common ones. */
-  readonly flags: readonly ("rounds" | "write" | "before" | "mb")[];
+  readonly flags: readonly ("rounds" | "write" | "before" | "mb" | "busy")[];
+  /** Whether `--write` can replace single rows. */
+  readonly writesRows?: boolean;
 }
 
 const QUICK: Effort = { warmSeconds: 0, rounds: 1, seconds: 0.1 };
 
 export function readOptions(args: readonly string[], defaults: Defaults): Options {
   const values = parse(args);
-  for (const flag of ["rounds", "write", "before", "mb"] as const) {
+  for (const flag of ["rounds", "write", "before", "mb", "busy"] as const) {
     if (flag in values && !defaults.flags.includes(flag)) throw new UsageError(`This command has no --${flag}.`);
   }
   const { quick = false, write = false } = values;
-  if (write && (quick || values.only !== undefined)) {
-    throw new UsageError("--write replaces the whole table, so it cannot be used with --quick or --only.");
+  if (write && quick) throw new UsageError("--write cannot be used with --quick, whose figures mean nothing.");
+  if (write && values.only !== undefined && defaults.writesRows !== true) {
+    throw new UsageError("--write replaces the whole table, so it cannot be used with --only.");
   }
   const effort = quick ? QUICK : defaults;
   return {
@@ -57,6 +62,7 @@ export function readOptions(args: readonly string[], defaults: Defaults): Option
     warmSeconds: numberOf("warm", values.warm, 0) ?? effort.warmSeconds,
     diskMs: numberOf("disk-ms", values["disk-ms"], 0) ?? 0,
     megabytes: numberOf("mb", values.mb, 1) ?? (quick ? 100 : 5_000),
+    isBusy: values.busy === true,
     isQuick: quick,
     json: values.json,
     write,
@@ -71,6 +77,7 @@ const FLAGS = {
   warm: { type: "string" },
   "disk-ms": { type: "string" },
   mb: { type: "string" },
+  busy: { type: "boolean" },
   quick: { type: "boolean" },
   json: { type: "string" },
   write: { type: "boolean" },

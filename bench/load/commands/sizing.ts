@@ -1,7 +1,8 @@
+import { readFileSync } from "node:fs";
 import { defaultProgram } from "../../../test/support/cluster/process-cluster.ts";
 import { circumstancesOf, versionOfBuild } from "../report/circumstances.ts";
 import { writeJson, writeMeasured, writePicture } from "../report/files.ts";
-import { type Size, sizesText } from "../report/sizes.ts";
+import { joinedSizes, type Size, type Sizes, sizesText } from "../report/sizes.ts";
 import { Stage } from "../rounds/stage.ts";
 import { slowDisk } from "../servers/slow-disk.ts";
 import { sizeBacklog } from "../sizing/backlog.ts";
@@ -25,13 +26,17 @@ const SIZERS: Readonly<Record<string, Sizer>> = {
   mixed: sizeMixed,
 };
 
+/** The published rows of each sizer. */
+const RESULTS = `${import.meta.dir}/../../results/sizing.json`;
+
 /** Measures what a node needs in each of several states. Each state has the machine to itself. */
 export async function sizing(flags: readonly string[]): Promise<void> {
   const known = Object.keys(SIZERS);
   const options = readOptions(flags, {
     known,
     only: known,
-    flags: ["write", "mb"],
+    flags: ["write", "mb", "busy"],
+    writesRows: true,
     warmSeconds: 4,
     rounds: 1,
     seconds: 6,
@@ -40,19 +45,28 @@ export async function sizing(flags: readonly string[]): Promise<void> {
   const disk = slowDisk(options.diskMs);
   const circumstances = circumstancesOf({ mufakat: versionOfBuild(program) }, options);
 
-  const sizes: Size[] = [];
+  const measured: Record<string, Sizes> = {};
   const pictures = new Map<string, string>();
   for (const [name, measure] of Object.entries(SIZERS)) {
     if (!options.only.includes(name)) continue;
     console.log(name);
     await using stage = new Stage(program, disk, options.isQuick);
-    sizes.push(...(await measure(stage, options, pictures)));
+    const sizes = await measure(stage, options, pictures);
+    measured[name] = { ...circumstances, sizes: options.isBusy ? sizes.map(withoutRestart) : sizes };
   }
 
-  const results = { ...circumstances, sizes };
+  const results = joinedSizes(Object.values(measured));
   console.log(`\n${sizesText(results)}`);
   if (options.json !== undefined) writeJson(options.json, results);
   if (!options.write) return;
   for (const [name, svg] of pictures) writePicture(name, svg);
-  writeMeasured("operating/checklist.md", "sizing", sizesText(results));
+  const stored = JSON.parse(readFileSync(RESULTS, "utf8")) as Record<string, Sizes>;
+  const all = Object.fromEntries(known.map((name) => [name, measured[name] ?? stored[name]]));
+  writeJson(RESULTS, all);
+  const parts = Object.values(all).filter((part) => part !== undefined);
+  writeMeasured("operating/checklist.md", "sizing", sizesText(joinedSizes(parts)));
+}
+
+function withoutRestart({ restartSeconds: _, ...size }: Size): Size {
+  return size;
 }

@@ -12,6 +12,8 @@ const MESSAGE_BYTES = 10_000;
 const BATCH = 50;
 const CLIENTS = 4;
 const PATH = `/queue/${QUEUE}`;
+/** On a busy machine, a node can take minutes to work off gigabytes. */
+const PATIENCE_MS = 900_000;
 
 /** The options of each kind of message. A delayed one waits a second for each 100 MB. */
 const KINDS: Readonly<Record<string, (number: number, megabytes: number) => object>> = {
@@ -36,18 +38,30 @@ function sizerOf(kind: string, optionsOf: (typeof KINDS)[string]): Sizer {
     await publishers.share(batches, (connection, batch) => {
       const numbers = Array.from({ length: BATCH }, (_, i) => batch * BATCH + i);
       const messages = numbers.map((number) => ({ data: dataOf(number), ...optionsOf(number, megabytes) }));
-      return connection.call("POST", `${PATH}/batch`, JSON.stringify({ messages }));
+      const client = publishers.connections.indexOf(connection) + 1;
+      return post(connection, `${PATH}/batch`, { messages, request_id: `${client}:${batch + 1}:${batch + 1}` });
     });
     const size = sizeOf(`${figure(megabytes)} MB of ${kind} 10 kB messages, 1 node`, node);
     const fillMiB = peakMiBOf(node.pids);
+    console.log(`${kind}: peak ${figure(fillMiB)} MiB while filling`);
 
-    const restartSeconds = await restartAll(node, (port) => fetch(`${urlOf(port)}${PATH}/stats`));
+    const restartSeconds = await restartAll(node, (port) => fetch(`${urlOf(port)}${PATH}/stats`), PATIENCE_MS);
     using consumers = await HttpClients.open(node.ports, CLIENTS);
     if (kind === "dead") await redrive(consumers.at(0), batches * BATCH);
     const seen = new Set<number>();
     await consumers.share(CLIENTS, (connection) => consume(connection, seen, batches * BATCH));
     return [{ ...size, restartSeconds, note: `peak ${figure(Math.max(fillMiB, peakMiBOf(node.pids)))} MiB` }];
   };
+}
+
+/** Repeats a request while the node is too busy to answer it. */
+async function post(connection: HttpConnection, path: string, fields: object): Promise<string> {
+  const text = JSON.stringify(fields);
+  for (const endMs = performance.now() + PATIENCE_MS; ; await Bun.sleep(100)) {
+    const { status, body } = await connection.request("POST", path, text);
+    if (status === 200) return body;
+    if (status < 503 || performance.now() > endMs) throw new Error(`${path}: ${status} ${body.slice(0, 300)}`);
+  }
 }
 
 function dataOf(number: number): string {
@@ -57,23 +71,28 @@ function dataOf(number: number): string {
 async function redrive(connection: HttpConnection, count: number): Promise<void> {
   const dead = async (): Promise<number> =>
     (JSON.parse(await connection.call("GET", `${PATH}/stats`)) as { dead: number }).dead;
-  await eventually(async () => (await dead()) === count, { what: "every message to expire" });
-  while ((await dead()) > 0) await connection.call("POST", `${PATH}/redrive`, JSON.stringify({ max: 1_000 }));
+  await eventually(async () => (await dead()) === count, { deadlineMs: PATIENCE_MS, what: "every message to expire" });
+  for (let redriven = 1; redriven > 0;) {
+    ({ redriven } = JSON.parse(await post(connection, `${PATH}/redrive`, { max: 1_000 })) as { redriven: number });
+  }
 }
 
 /** Receives and acks until all messages have been seen. @throws if a body is wrong, or none arrives for two minutes */
 async function consume(connection: HttpConnection, seen: Set<number>, count: number): Promise<void> {
   for (let empty = 0; seen.size < count;) {
-    const reply = await connection.call("POST", `${PATH}/receive`, JSON.stringify({ max: BATCH, wait: 1 }));
+    const reply = await post(connection, `${PATH}/receive`, { max: BATCH, wait: 1 });
     const { messages } = JSON.parse(reply) as { messages: readonly { data: string; ack_token: string }[] };
     empty = messages.length === 0 ? empty + 1 : 0;
-    if (empty === 120) throw new Error(`${count - seen.size} confirmed messages were not delivered`);
+    if (empty === 120) {
+      const statistics = await connection.call("GET", `${PATH}/stats`);
+      throw new Error(`${count - seen.size} confirmed messages were not delivered: ${statistics}`);
+    }
     for (const { data } of messages) {
       const number = Number.parseInt(data, 10);
       if (data !== dataOf(number)) throw new Error(`the body of message ${number} has changed`);
       seen.add(number);
     }
     const tokens = messages.map((message) => message.ack_token);
-    if (tokens.length > 0) await connection.call("POST", "/queue/ack", JSON.stringify({ ack_tokens: tokens }));
+    if (tokens.length > 0) await post(connection, "/queue/ack", { ack_tokens: tokens });
   }
 }

@@ -20,13 +20,17 @@ export function sizeOf(state: string, { pids, members }: Cluster): Size {
 }
 
 /** Kills all nodes and starts them at once. Resolves with the seconds until each is ready and answers the request. */
-export async function restartAll(cluster: Cluster, request: (port: number) => Promise<Response>): Promise<number> {
+export async function restartAll(
+  cluster: Cluster,
+  request: (port: number) => Promise<Response>,
+  deadlineMs: number = 120_000,
+): Promise<number> {
   await cluster.killAll();
   const startMs = performance.now();
   for (const member of cluster.members) cluster.startNode(member);
   for (const port of cluster.ports) {
     const serves = async (): Promise<boolean> => (await fetch(`${urlOf(port)}/readyz`)).ok && (await request(port)).ok;
-    await eventually(serves, { deadlineMs: 120_000, what: "a restarted node serves" });
+    await eventually(serves, { deadlineMs, what: "a restarted node serves" });
   }
   return (performance.now() - startMs) / 1000;
 }

@@ -149,7 +149,7 @@ export const jobCommand = union([
   onQueue(25, "forgetDeduplication", { id, jobId: optional(id) }),
   // → `count`: the event's number. `fields` are names and values in turn.
   onQueue(26, "publishEvent", { fields: list(string, 0, 2 * MAX), keep: varint }),
-  // → `count` of the events that were removed.
+  // → `count` of the events that were removed. The sender repeats it until that is 0.
   onQueue(27, "trimEvents", { keep: varint }),
   // → `count` 0. The question `clients` lists `name` for the next `forMs`; 0 ends that. `id` is the client's own.
   onQueue(28, "announce", { id, name: id, forMs: ms }),

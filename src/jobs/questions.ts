@@ -128,8 +128,8 @@ export const jobAnswer = union([
   answer(12, "clients", { names: list(string) }),
   // `nextDueMs` is as in the result `claimed`. `isSooner` says that it comes before `knownDueMs`.
   answer(13, "work", { isReady: flag, nextDueMs: varint, isSooner: flag }),
-  // The events have consecutive numbers up to `last`, which is the next `after`.
-  answer(14, "events", { events: list(jobEvent), last: varint }),
+  // The numbers rise with gaps. `last` is the next `after`.
+  answer(14, "events", { events: list(struct({ number: varint, event: jobEvent })), last: varint }),
   answer(15, "cancellations", { jobs: list(struct({ id, token: id, reason: string })), last: varint }),
 ]);
 

@@ -24,6 +24,7 @@ export type RefusalReason = ValueOf<typeof refusalReason>;
 /** The names in `limits` of those that the table enforces. */
 const jobLimit = oneOf([
   "maxJobBytes",
+  "maxJobNoteBytes",
   "maxJobs",
   "maxKeptJobBytes",
   "maxJobRecords",
@@ -70,3 +71,15 @@ export const jobResult = union([
 
 export type JobResult = ValueOf<typeof jobResult>;
 export type ResultOf<Type extends JobResult["type"]> = Extract<JobResult, { type: Type }>;
+
+export function refuse(reason: RefusalReason): ResultOf<"refused"> {
+  return { type: "refused", reason };
+}
+
+export function beyond(limit: JobLimit): ResultOf<"limit"> {
+  return { type: "limit", limit };
+}
+
+export function counted(count: number): ResultOf<"count"> {
+  return { type: "count", count };
+}

@@ -1,0 +1,185 @@
+import { countId, insert } from "./add.ts";
+import { claimJobs, mayStart, NOTHING_CLAIMED, promoteDue } from "./claim.ts";
+import type { CommandOf } from "./commands.ts";
+import { passDeduplication } from "./deduplicate.ts";
+import { hasChildren, kindOf, tellParent } from "./flows.ts";
+import { uncountStart } from "./groups.ts";
+import { countFinished } from "./metrics.ts";
+import { byOption, type Changes, delay, enqueue, erase, isLocked, place } from "./moves.ts";
+import type { Queue } from "./queue.ts";
+import type { Job } from "./records.ts";
+import { leaveParent, retain } from "./remove.ts";
+import { beyond, counted, type JobResult, type RefusalReason, refuse, type ResultOf } from "./results.ts";
+import { withoutStart } from "./windows.ts";
+
+// What the holder of a lock does with its job, and what happens if the lock ends first (rule J2).
+
+/** BullMQ's token for a caller that holds no lock. */
+const ANY_TOKEN = "0";
+
+/** Why the token's holder may not move the job. */
+export function lockFault(queue: Queue, job: Job, token: string): RefusalReason | undefined {
+  if (token === ANY_TOKEN) return job.list === "active" ? undefined : "wrongState";
+  if (!isLocked(queue, job)) return "missingLock";
+  return job.head.token === token ? undefined : "lockMismatch";
+}
+
+function held(queue: Queue, { id, token }: { id: string; token: string }): Job | undefined {
+  const job = queue.job(id);
+  return job !== undefined && isLocked(queue, job) && job.head.token === token ? job : undefined;
+}
+
+export function extend(queue: Queue, { locks, lockMs }: CommandOf<"extend">): JobResult {
+  const ids: string[] = [];
+  for (const lock of locks) {
+    const job = held(queue, lock);
+    if (job === undefined) ids.push(lock.id);
+    else queue.tables.jobs.move(job, "active", queue.nowMs + lockMs);
+  }
+  return { type: "ids", ids, more: false };
+}
+
+export function finish(queue: Queue, job: Job, command: CommandOf<"finish">): JobResult {
+  const { state, wallMs } = command;
+  const fault = (state === "completed" ? childrenFault(queue, job) : undefined) ?? lockFault(queue, job, command.token);
+  if (fault !== undefined) return refuse(fault);
+  if (state === "completed" && command.value.length > queue.limits.maxJobBytes) return beyond("maxJobBytes");
+
+  const failure = state === "failed" ? failureOf(queue, job, command.value, command.stacktrace) : undefined;
+  const value = failure?.failedReason ?? command.value;
+  const outcome = failure === undefined ? { returnValue: value } : { ...failure, deferredFailure: undefined };
+  const attemptsMade = job.head.attemptsMade + 1;
+  if (command.keepCount === 0) erase(queue, job);
+  else place(queue, job, { list: state, score: wallMs }, { ...outcome, attemptsMade, finishedOn: wallMs });
+
+  const successor = passDeduplication(queue, job);
+  if (successor !== undefined) {
+    countId(queue);
+    insert(queue, { ...successor, timestamp: wallMs, waitsForChildren: false }, successor.id);
+  }
+  tellParent(queue, job, state, value, wallMs);
+  if (command.keepCount === 0) leaveParent(queue, job);
+  else retain(queue, command);
+
+  const jobId = job.id;
+  if (state === "completed") queue.emit({ event: state, jobId, returnvalue: value, prev: "active" });
+  else {
+    queue.emit({ event: state, jobId, failedReason: value, prev: "active" });
+    if (attemptsMade >= command.attempts) queue.emit({ event: "retries-exhausted", jobId, attemptsMade });
+  }
+  countFinished(queue, command);
+  const claimed = command.next && claimJobs(queue, command.next, wallMs);
+  if (isDrained(queue, claimed)) queue.emit({ event: "drained" });
+  return claimed ?? NOTHING_CLAIMED;
+}
+
+function childrenFault(queue: Queue, job: Job): RefusalReason | undefined {
+  if (hasChildren(queue, job, "unprocessed")) return "pendingChildren";
+  return hasChildren(queue, job, "failed") ? "failedChildren" : undefined;
+}
+
+/** BullMQ says nothing if a claim was held back or has a time to wait for. */
+function isDrained(queue: Queue, claimed: ResultOf<"claimed"> | undefined): boolean {
+  if (claimed !== undefined && (claimed.limitedMs > 0 || claimed.nextDueMs > 0 || !mayStart(queue))) return false;
+  return queue.count("active") === 0 && queue.count("waiting") === 0 && queue.count("prioritized") === 0;
+}
+
+/** Failing must always be possible, so a long reason is cut. A stack is JSON, so a long one is left out. */
+function failureOf(queue: Queue, job: Job, reason: Uint8Array | undefined, stack: Uint8Array | undefined): Changes {
+  const { maxJobNoteBytes } = queue.limits;
+  return {
+    failedReason: reason?.subarray(0, maxJobNoteBytes) ?? job.head.failedReason,
+    stacktrace: stack !== undefined && stack.length <= maxJobNoteBytes ? stack : job.head.stacktrace,
+  };
+}
+
+export function postpone(queue: Queue, job: Job, command: CommandOf<"postpone">): JobResult {
+  const fault = lockFault(queue, job, command.token);
+  if (fault !== undefined) return refuse(fault);
+  const failure = failureOf(queue, job, command.failedReason, command.stacktrace);
+  const attemptsMade = job.head.attemptsMade + (command.countsAttempt ? 1 : 0);
+  delay(queue, job, command.wallMs, command.delayMs, { ...failure, attemptsMade });
+  return command.next === undefined ? NOTHING_CLAIMED : claimJobs(queue, command.next, command.wallMs);
+}
+
+export function requeue(queue: Queue, job: Job, command: CommandOf<"requeue">): JobResult {
+  const fault = lockFault(queue, job, command.token);
+  if (fault !== undefined) return refuse(fault);
+  promoteDue(queue, command.wallMs);
+  const failure = failureOf(queue, job, command.failedReason, command.stacktrace);
+  enqueue(queue, job, byOption(job, command.lifo), { ...failure, attemptsMade: job.head.attemptsMade + 1 });
+  return counted(0);
+}
+
+export function giveBack(queue: Queue, job: Job, { token }: CommandOf<"giveBack">): JobResult {
+  const fault = lockFault(queue, job, token);
+  if (fault !== undefined && fault !== "wrongState") return refuse(fault);
+  if (fault === undefined) enqueue(queue, job, { front: true }, { deferredFailure: deferredFailureOf(queue, job) });
+  return counted(Math.max(0, queue.head.window.endsMs - queue.nowMs));
+}
+
+export function unclaim(queue: Queue, { locks }: CommandOf<"unclaim">): JobResult {
+  const ids: string[] = [];
+  for (const lock of locks.toReversed()) {
+    const job = held(queue, lock);
+    if (job === undefined) {
+      ids.unshift(lock.id);
+      continue;
+    }
+    const { head } = job;
+    if (head.deferredFailure === undefined) queue.change({ window: withoutStart(queue.head.window, head.sinceMs) });
+    uncountStart(queue, job);
+    const attemptsStarted = head.attemptsStarted - 1;
+    const unstarted = attemptsStarted === 0 ? { processedOn: undefined, processedBy: undefined } : {};
+    const deferredFailure = deferredFailureOf(queue, job);
+    enqueue(queue, job, { front: true }, { ...unstarted, attemptsStarted, deferredFailure });
+  }
+  return { type: "ids", ids, more: false };
+}
+
+export function awaitChildren(queue: Queue, job: Job, { token, child, wallMs }: CommandOf<"awaitChildren">): JobResult {
+  if (hasChildren(queue, job, "failed")) return refuse("failedChildren");
+  const waits = child ? kindOf({ queue, job }, child) === "unprocessed" : hasChildren(queue, job, "unprocessed");
+  if (!waits) return counted(0);
+  const fault = lockFault(queue, job, token);
+  if (fault !== undefined) return refuse(fault);
+  place(queue, job, { list: "waiting-children", score: wallMs });
+  queue.emit({ event: "waiting-children", jobId: job.id, prev: "active" });
+  return counted(1);
+}
+
+export function recoverStalled(queue: Queue, { maxStalls, intervalMs }: CommandOf<"recoverStalled">): JobResult {
+  const ids: string[] = [];
+  const { scope, nowMs, tables } = queue;
+  if (nowMs < queue.head.nextCheckMs) return { type: "ids", ids, more: false };
+  queue.deleteExpired();
+  for (const isSpent = queue.table.budget(); !isSpent();) {
+    const job = queue.first("active", nowMs);
+    if (job === undefined) break;
+    const { scheduler } = job.head;
+    const stalls = job.head.stalls + 1;
+    const isScheduled = scheduler !== undefined && tables.schedulers.get(scope, scheduler) !== undefined;
+    const deferredFailure =
+      stalls > maxStalls && !isScheduled ? "job stalled more than allowable limit" : deferredFailureOf(queue, job);
+    enqueue(queue, job, { front: true, ignoresPriority: true }, { stalls, deferredFailure });
+    queue.emit({ event: "stalled", jobId: job.id });
+    ids.push(job.id);
+  }
+  const more = queue.count("active", nowMs) > 0;
+  queue.change({ stalled: queue.head.stalled + ids.length, nextCheckMs: more ? nowMs : nowMs + intervalMs });
+  return { type: "ids", ids, more };
+}
+
+export function cancel(queue: Queue, job: Job, { reason }: CommandOf<"cancel">): JobResult {
+  const { token } = job.head;
+  if (token === undefined) return counted(0);
+  const score = queue.table.store.nextSerial();
+  queue.tables.cancellations.put({ scope: queue.scope, id: job.id, list: "all", score, head: { token, reason } });
+  return counted(1);
+}
+
+/** Otherwise a cancelled job whose holder never heard of that would run again as if nothing had happened. */
+function deferredFailureOf(queue: Queue, job: Job): string | undefined {
+  const cancellation = queue.tables.cancellations.get(queue.scope, job.id)?.head;
+  return cancellation === undefined ? job.head.deferredFailure : cancellation.reason || "job was cancelled";
+}

@@ -1,0 +1,143 @@
+import { ByteWriter } from "../kernel/bytes.ts";
+import { utf8Length } from "../kernel/utf8.ts";
+import type { CommandOf } from "./commands.ts";
+import { deduplicate } from "./deduplicate.ts";
+import type { JobKey, NewJob } from "./fields.ts";
+import { isReleasable, isSame, link, linkId, locate, release } from "./flows.ts";
+import { byOption, delay, enqueue, place, type Unplaced, update } from "./moves.ts";
+import type { Queue, Queues } from "./queue.ts";
+import { type Job, jobBody, type JobHead } from "./records.ts";
+import { beyond, type JobResult, refuse, type ResultOf } from "./results.ts";
+
+type Added = ResultOf<"added">["jobs"][number];
+
+const scratch = new ByteWriter();
+
+export function add(queues: Queues, { jobs, wallMs }: CommandOf<"add">): JobResult {
+  const opened = new Set(jobs.map((job) => queues.open(job.queue)));
+  if (!queues.fit) return beyond("maxJobQueues");
+  for (const queue of opened) queue.deleteExpired();
+  const refusal = checkLimits(queues, jobs);
+  if (refusal !== undefined) return refusal;
+
+  const results: Added[] = [];
+  // A parent may have got only children that had already completed. It is released once all of them are attached.
+  const parents = new Map<string, { from: Queue; key: JobKey; isWhole: boolean }>();
+  for (const job of jobs) {
+    const from = queues.open(job.queue);
+    const result = addOne(from, job);
+    results.push(result);
+    if (job.parent === undefined) continue;
+    const isWhole = result.type === "job" && (parents.get(linkId(job.parent))?.isWhole ?? true);
+    parents.set(linkId(job.parent), { from, key: job.parent, isWhole });
+  }
+  for (const { from, key, isWhole } of parents.values()) {
+    const parent = locate(from, key);
+    if (isWhole && parent !== undefined && isReleasable(parent)) release(parent, wallMs);
+  }
+  return { type: "added", jobs: results };
+}
+
+export function sizeOf({ name, data, options }: Pick<NewJob, "name" | "data" | "options">): number {
+  return utf8Length(name) + data.length + options.length;
+}
+
+/** Checks every limit before the first change (rule J4). A duplicate counts as a new job. */
+function checkLimits(queues: Queues, jobs: readonly NewJob[]): JobResult | undefined {
+  const { table } = queues;
+  const { maxJobBytes, maxJobChildren } = table.host.limits;
+  const children = new Map<string, number>();
+  let bytes = 0;
+  let records = 0;
+  for (const job of jobs) {
+    const size = sizeOf(job);
+    if (size > maxJobBytes) return beyond("maxJobBytes");
+    bytes += size;
+    for (const record of [job.parent, job.group, job.deduplication]) if (record !== undefined) records += 1;
+    if (job.parent === undefined) continue;
+    const count = (children.get(linkId(job.parent)) ?? countChildren(queues.open(job.queue), job.parent)) + 1;
+    if (count > maxJobChildren) return beyond("maxJobChildren");
+    children.set(linkId(job.parent), count);
+  }
+  return table.lacksRoom({ jobs: jobs.length, records, bytes });
+}
+
+function countChildren(from: Queue, key: JobKey): number {
+  const parent = locate(from, key);
+  return parent === undefined ? 0 : from.tables.children.count({ scope: parent.job.head.serial });
+}
+
+function addOne(queue: Queue, job: NewJob): Added {
+  if (job.parent !== undefined && locate(queue, job.parent) === undefined) return refuse("missingParent");
+  queue.create();
+  countId(queue);
+  const existing = job.id === "" ? undefined : queue.job(job.id);
+  if (existing !== undefined) return addAgain(queue, existing, job);
+  // BullMQ refuses an id that is a number, but another client might have used one.
+  if (job.id === "") while (queue.job(String(queue.head.lastId)) !== undefined) countId(queue);
+  const id = job.id === "" ? String(queue.head.lastId) : job.id;
+  const standIn = job.deduplication && deduplicate(queue, job, id, job.deduplication);
+  if (standIn === undefined) insert(queue, job, id);
+  return { type: "job", id: standIn ?? id };
+}
+
+/** Every job uses up a number, as in BullMQ, even if it has an id of its own. */
+export function countId(queue: Queue): void {
+  queue.change({ lastId: queue.head.lastId + 1 });
+}
+
+/** An id that exists adds nothing (rule J1), but its job may get a parent. */
+function addAgain(queue: Queue, existing: Job, job: NewJob): Added {
+  const parent = locate(queue, job.parent);
+  if (parent !== undefined && job.parent !== undefined) {
+    const { head, id, list } = existing;
+    if (!isSame(head.parent, job.parent) && locate(queue, head.parent) !== undefined) return refuse("hasOtherParent");
+    if (list === "completed") link(parent, { queue: queue.name, id }, "processed", head.returnValue);
+    else link(parent, { queue: queue.name, id }, "unprocessed");
+    update(queue, existing, { parent: job.parent });
+  }
+  queue.emit({ event: "duplicated", jobId: existing.id });
+  return { type: "job", id: existing.id };
+}
+
+/** Stores a job under an id that is free. */
+export function insert(queue: Queue, job: NewJob, id: string): void {
+  scratch.reset();
+  jobBody.write(scratch, job);
+  const added: Unplaced = { id, head: headOf(queue, job), body: scratch.written() };
+  const parent = locate(queue, job.parent);
+  if (parent !== undefined) link(parent, { queue: queue.name, id }, "unprocessed");
+  queue.table.work += 1;
+  queue.emit({ event: "added", jobId: id, name: job.name });
+  if (job.waitsForChildren) {
+    place(queue, added, { list: "waiting-children", score: job.timestamp });
+    queue.emit({ event: "waiting-children", jobId: id, prev: undefined });
+  } else if (job.delayMs > 0) delay(queue, added, job.timestamp, job.delayMs);
+  else enqueue(queue, added, byOption(added, job.lifo));
+}
+
+function headOf(queue: Queue, job: NewJob): JobHead {
+  return {
+    serial: queue.table.store.nextSerial(),
+    timestamp: job.timestamp,
+    delayMs: job.delayMs,
+    priority: job.priority,
+    sinceMs: queue.nowMs,
+    attemptsStarted: 0,
+    attemptsMade: 0,
+    stalls: 0,
+    token: undefined,
+    processedOn: undefined,
+    finishedOn: undefined,
+    processedBy: undefined,
+    progress: undefined,
+    returnValue: undefined,
+    failedReason: undefined,
+    stacktrace: undefined,
+    deferredFailure: undefined,
+    parent: job.parent,
+    group: job.group,
+    deduplicationId: job.deduplication?.id,
+    scheduler: job.scheduler,
+  };
+}

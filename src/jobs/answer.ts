@@ -1,0 +1,230 @@
+import { limits } from "../kernel/limits.ts";
+import { readUtf8, utf8Prefix } from "../kernel/utf8.ts";
+import { hasWork, nextDue } from "./claim.ts";
+import { findDeduplication } from "./deduplicate.ts";
+import { JOB_STATES, type JobState } from "./fields.ts";
+import { keyOfLink } from "./flows.ts";
+import { readMetrics } from "./metrics.ts";
+import { GROUPED } from "./moves.ts";
+import type { AnswerOf, JobAnswer, JobQuestion, JobQueueSummary, QuestionOf } from "./questions.ts";
+import { noteBytes, type Queue, Queues } from "./queue.ts";
+import type { Range, Row, Rows } from "./store/rows.ts";
+import type { JobTable } from "./table.ts";
+import { viewBytes, viewOf } from "./views.ts";
+import { limitedMs } from "./windows.ts";
+
+/** Redis's answer for the TTL of a key that does not exist. */
+const NO_TTL = -2;
+
+/** Reads the table and changes nothing. @param nowMs lease time */
+export function answer(table: JobTable, prefix: string, question: JobQuestion, nowMs: number): JobAnswer {
+  if (question.type === "queues") return listQueues(table, question, nowMs);
+  const read = readers[question.type] as (queue: Queue, question: JobQuestion) => JobAnswer;
+  return read(new Queues(table, prefix, nowMs).open(question.queue), question);
+}
+
+const readers: {
+  readonly [Type in Exclude<JobQuestion["type"], "queues">]: (queue: Queue, asked: QuestionOf<Type>) => AnswerOf<Type>;
+} = {
+  failures(queue, { type, limit }) {
+    const ranks = { start: 0, end: limit - 1, ascending: false };
+    const { items } = page(queue, queue.tables.jobs, { scope: queue.scope, list: "failed" }, ranks, (job) => {
+      const view = viewOf(queue, job);
+      const { id, attemptsMade, finishedOn = 0 } = view;
+      const name = utf8Prefix(view.name, limits.maxReasonBytes);
+      return [{ id, name, reason: startOfText(view.failedReason), attemptsMade, finishedOn }, viewBytes(view) / 16];
+    });
+    return { type, failures: items.slice(0, limit) };
+  },
+
+  counts(queue, { type, dueBeforeMs, priorities }) {
+    const withScore = (list: JobState, score: number): number =>
+      queue.tables.jobs.count({ scope: queue.scope, list, minScore: score, maxScore: score });
+    const counts = countsOf(queue);
+    if (dueBeforeMs !== undefined) counts.delayed = queue.count("delayed", dueBeforeMs - 1);
+    const withPriority = (priority: number): number =>
+      priority === 0
+        ? counts.waiting
+        : withScore("prioritized", priority) + withScore("prioritized", GROUPED + priority);
+    return { type, counts, priorities: priorities.map(withPriority) };
+  },
+
+  settings(queue, { type, max = queue.head.rateMax }) {
+    const { scope, nowMs, head } = queue;
+    const rows = queue.tables.meta.range({ scope }, { limit: Infinity });
+    return {
+      type,
+      meta: rows.map((row) => ({ name: row.id, value: row.head })),
+      isMaxed: queue.isMaxed,
+      limitedMs: max === undefined ? limitedMs(head.window, 0, nowMs) || NO_TTL : limitedMs(head.window, max, nowMs),
+    };
+  },
+
+  jobs(queue, { type, ids }) {
+    const jobs = collect(queue, ids.length, (index) => {
+      const job = queue.job(ids[index] ?? "");
+      const view = job && viewOf(queue, job);
+      return [view, view === undefined ? 0 : viewBytes(view)];
+    });
+    return { type, jobs };
+  },
+
+  state(queue, { type, id }) {
+    const job = queue.job(id);
+    if (job?.list === "completed") return { type, state: job.list, value: job.head.returnValue };
+    return { type, state: job?.list, value: job?.list === "failed" ? job.head.failedReason : undefined };
+  },
+
+  range(queue, question) {
+    const range = { scope: queue.scope, list: question.state };
+    const { items, total, next } = page(queue, queue.tables.jobs, range, question, (job) => [
+      job.id,
+      3 * job.id.length + noteBytes(job.head) / 16,
+    ]);
+    return { type: "range", ids: items, total, next };
+  },
+
+  logs(queue, question) {
+    const { logs } = queue.tables;
+    const { items, total, next } = page(queue, logs, { scope: scopeOfJob(queue, question.id) }, question, (row) => {
+      const body = logs.body(row);
+      return [body, body.length];
+    });
+    return { type: "logs", rows: items, total, next };
+  },
+
+  children(queue, question) {
+    const { children } = queue.tables;
+    const { id, kind } = question;
+    const range = { scope: scopeOfJob(queue, id), list: kind };
+    const { items, total, next } = page(queue, children, range, question, (row) => {
+      const value = kind === "processed" || kind === "ignored" ? children.body(row) : undefined;
+      return [{ key: keyOfLink(row.id), value }, 3 * row.id.length + (value?.length ?? 0)];
+    });
+    return { type: "children", children: items, total, next };
+  },
+
+  deduplication: (queue, { type, id }) => ({ type, jobId: findDeduplication(queue, id)?.jobId }),
+
+  schedulers(queue, question) {
+    const { scope, tables } = queue;
+    type Scheduler = AnswerOf<"schedulers">["schedulers"][number];
+    const show = (row: NonNullable<ReturnType<typeof tables.schedulers.get>>): Sized<Scheduler> => {
+      const { id, score: nextMs, head } = row;
+      const data = tables.schedulers.body(row);
+      return [{ ...head, id, nextMs, data }, 3 * (id.length + head.name.length) + head.details.length + data.length];
+    };
+    if (question.id === undefined) {
+      const { items, total, next } = page(queue, tables.schedulers, { scope }, question, show);
+      return { type: "schedulers", schedulers: items, total, next };
+    }
+    const row = tables.schedulers.get(scope, question.id);
+    const schedulers = row === undefined ? [] : [show(row)[0]];
+    return { type: "schedulers", schedulers, total: schedulers.length, next: undefined };
+  },
+
+  metrics: (queue, { state }) => readMetrics(queue, state),
+
+  clients({ scope, nowMs, tables }, { type }) {
+    const rows = tables.clients.range({ scope, list: "all", minScore: nowMs + 1 }, { limit: Infinity });
+    return { type, names: rows.map((row) => row.head) };
+  },
+
+  work(queue, { type, wallMs, knownDueMs }) {
+    const nextDueMs = nextDue(queue, wallMs);
+    const isSooner = nextDueMs > 0 && (knownDueMs === 0 || nextDueMs < knownDueMs);
+    return { type, isReady: hasWork(queue, wallMs), nextDueMs, isSooner };
+  },
+
+  events(queue, { type, after }) {
+    const { scope, tables, limits: bounds } = queue;
+    if (after === undefined) return { type, events: [], last: tables.events.last(scope) };
+    const read = tables.events.after(scope, after, bounds.maxJobsPerStep);
+    // The difference of two numbers is the bytes between their events.
+    const events = read.filter(({ number }) => number - (read[0]?.number ?? 0) < bounds.maxAnswerBytes);
+    return { type, events, last: events.at(-1)?.number ?? after };
+  },
+
+  cancellations(queue, { type, after }) {
+    const range = { scope: queue.scope, list: "all", minScore: after + 1 } as const;
+    const rows = queue.tables.cancellations.range(range, { limit: queue.limits.maxJobsPerStep });
+    return { type, jobs: rows.map(({ id, head }) => ({ id, ...head })), last: rows.at(-1)?.score ?? after };
+  },
+};
+
+/** An item, and the bytes that it counts as. */
+type Sized<Item> = readonly [item: Item, bytes: number];
+
+/** Up to `count` items, within the bounds of one answer. */
+function collect<Item>(queue: Queue, count: number, read: (index: number) => Sized<Item>): Item[] {
+  const { maxJobsPerStep, maxAnswerBytes } = queue.limits;
+  const items: Item[] = [];
+  for (let bytes = 0; items.length < Math.min(count, maxJobsPerStep) && bytes < maxAnswerBytes;) {
+    const [item, size] = read(items.length);
+    items.push(item);
+    bytes += size;
+  }
+  return items;
+}
+
+function page<Head, List extends string, Item>(
+  queue: Queue,
+  rows: Rows<Head, List>,
+  range: Range<List>,
+  { start, end, ascending }: { start: number; end: number; ascending: boolean },
+  show: (row: Row<Head, List>) => Sized<Item>,
+): { items: Item[]; total: number; next: number | undefined } {
+  const total = rows.count(range);
+  const first = start < 0 ? Math.max(0, total + start) : start;
+  const count = Math.min(end < 0 ? total + end : end, total - 1) - first + 1;
+  const items = collect(queue, count, (index) => {
+    const [row] = rows.range(range, { offset: first + index, limit: 1, reverse: !ascending });
+    return show(row as Row<Head, List>);
+  });
+  return { items, total, next: items.length < count ? first + items.length : undefined };
+}
+
+/** A job that does not exist has the empty scope 0. */
+function scopeOfJob(queue: Queue, id: string): number {
+  return queue.job(id)?.head.serial ?? 0;
+}
+
+function countsOf(queue: Queue): Record<JobState, number> {
+  return Object.fromEntries(JOB_STATES.map((state) => [state, queue.count(state)])) as Record<JobState, number>;
+}
+
+/** The whole characters in the first `maxReasonBytes`, or nothing if they are not UTF-8. */
+function startOfText(bytes: Uint8Array = new Uint8Array()): string {
+  let end = Math.min(bytes.length, limits.maxReasonBytes);
+  while (end > 0 && ((bytes[end] ?? 0) & 0xc0) === 0x80) end -= 1;
+  return readUtf8(bytes, 0, end) ?? "";
+}
+
+function listQueues(table: JobTable, question: QuestionOf<"queues">, nowMs: number): JobAnswer {
+  const { startsWith, after, limit, wallMs } = question;
+  const all = table.tables.queues.range({ scope: 0 }, { limit: Infinity }).map(({ id }) => id);
+  const names = all.filter((name) => name > after && name.startsWith(startsWith)).toSorted();
+  const queues = names.slice(0, limit).map((name) => {
+    const colon = name.lastIndexOf(":");
+    return summaryOf(new Queues(table, name.slice(0, colon), nowMs).open(name.slice(colon + 1)), wallMs);
+  });
+  return { type: "queues", queues };
+}
+
+function summaryOf(queue: Queue, wallMs: number): JobQueueSummary {
+  const { scope, nowMs, tables } = queue;
+  const { isPaused, completed, failed, stalled } = queue.head;
+  const firsts = [
+    queue.first("waiting"),
+    queue.first("prioritized"),
+    tables.jobs.first({ scope, list: "waiting", minScore: GROUPED }),
+  ];
+  const overdueMs = wallMs - (tables.jobs.firstScore({ scope, list: "delayed" }) ?? wallMs);
+  return {
+    name: queue.key,
+    paused: isPaused,
+    counts: countsOf(queue),
+    totals: { completed, failed, stalled },
+    oldestWaitingMs: Math.max(0, overdueMs, ...firsts.map((job) => nowMs - (job?.head.sinceMs ?? nowMs))),
+  };
+}

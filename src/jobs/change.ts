@@ -1,0 +1,86 @@
+import { decode, encode } from "../machine/variants.ts";
+import { sizeOf } from "./add.ts";
+import type { CommandOf } from "./commands.ts";
+import { relink } from "./flows.ts";
+import { byOption, type Changes, delay, enqueue, line, update } from "./moves.ts";
+import type { Queue } from "./queue.ts";
+import { type Job, jobBody } from "./records.ts";
+import { beyond, counted, type JobResult, refuse } from "./results.ts";
+
+// What any client can do to one job, without its lock.
+
+export function setData(queue: Queue, job: Job, { data }: CommandOf<"setData">): JobResult {
+  const old = decode(jobBody, queue.tables.jobs.body(job));
+  const body = { ...old, data };
+  if (sizeOf(body) > queue.limits.maxJobBytes) return beyond("maxJobBytes");
+  const refusal = lacksRoomToGrow(queue, old.data, data);
+  if (refusal === undefined) queue.tables.jobs.update(job, job.head, encode(jobBody, body));
+  return refusal ?? counted(0);
+}
+
+export function setProgress(queue: Queue, job: Job, { progress }: CommandOf<"setProgress">): JobResult {
+  if (progress.length > queue.limits.maxJobNoteBytes) return beyond("maxJobNoteBytes");
+  const refusal = lacksRoomToGrow(queue, job.head.progress, progress);
+  if (refusal !== undefined) return refusal;
+  update(queue, job, { progress });
+  queue.emit({ event: "progress", jobId: job.id, data: progress });
+  return counted(0);
+}
+
+/** A running job may use the reserve. Otherwise it would fail on a full shard only because it reports. */
+function lacksRoomToGrow(queue: Queue, old: Uint8Array | undefined, value: Uint8Array): JobResult | undefined {
+  const bytes = value.length - (old?.length ?? 0);
+  return bytes > 0 ? queue.table.lacksRoom({ bytes }, true) : undefined;
+}
+
+export function log(queue: Queue, job: Job, { row, keep = Infinity }: CommandOf<"log">): JobResult {
+  const { table, tables, limits } = queue;
+  const scope = job.head.serial;
+  let count = tables.logs.count({ scope });
+  if (row !== undefined) {
+    if (row.length > limits.maxJobNoteBytes) return beyond("maxJobNoteBytes");
+    if (Math.min(count + 1, keep) > limits.maxJobLogRows) return beyond("maxJobLogRows");
+    const refusal = table.lacksRoom({ records: 1, bytes: row.length }, true);
+    if (refusal !== undefined) return refusal;
+    tables.logs.put({ scope, id: String(table.store.nextSerial()), list: "all", head: {}, body: row });
+    count += 1;
+  }
+  if (count > keep) table.work += tables.logs.deleteFirst({ scope }, count - keep);
+  return counted(Math.min(count, keep));
+}
+
+export function setDelay(queue: Queue, job: Job, { wallMs, delayMs }: CommandOf<"setDelay">): JobResult {
+  if (job.list !== "delayed") return refuse("wrongState");
+  delay(queue, job, wallMs, delayMs);
+  return counted(0);
+}
+
+export function setPriority(queue: Queue, job: Job, { priority, lifo }: CommandOf<"setPriority">): JobResult {
+  const isWaiting = job.list === "waiting" || job.list === "prioritized";
+  if (isWaiting) line(queue, job, { front: lifo }, { priority, sinceMs: job.head.sinceMs });
+  else update(queue, job, { priority });
+  return counted(0);
+}
+
+export function promote(queue: Queue, job: Job | undefined): JobResult {
+  if (job?.list !== "delayed") return refuse("wrongState");
+  enqueue(queue, job, {}, { delayMs: 0 });
+  return counted(0);
+}
+
+export function retry(queue: Queue, job: Job, command: CommandOf<"retry">): JobResult {
+  if (job.list !== command.state) return refuse("wrongState");
+  relink(queue, job);
+  enqueue(queue, job, byOption(job, command.lifo), {
+    ...unfinished(job),
+    attemptsMade: command.resetsMade ? 0 : job.head.attemptsMade,
+    attemptsStarted: command.resetsStarted ? 0 : job.head.attemptsStarted,
+  });
+  return counted(0);
+}
+
+/** What a finished job loses when it is retried. */
+export function unfinished({ list }: Job): Changes {
+  const outcome = list === "failed" ? { failedReason: undefined } : { returnValue: undefined };
+  return { ...outcome, processedOn: undefined, finishedOn: undefined };
+}

@@ -1,0 +1,85 @@
+import type { Claim, JobView } from "./fields.ts";
+import { countStart, nextInGroups } from "./groups.ts";
+import { enqueue, GROUPED, place } from "./moves.ts";
+import type { Queue } from "./queue.ts";
+import type { Job } from "./records.ts";
+import type { ResultOf } from "./results.ts";
+import { viewBytes, viewOf } from "./views.ts";
+import { limitedMs, withStart } from "./windows.ts";
+
+export const NOTHING_CLAIMED: ResultOf<"claimed"> = { type: "claimed", jobs: [], limitedMs: 0, nextDueMs: 0 };
+
+/** Takes the jobs without a priority first, then the prioritized ones, then those of groups. */
+export function claimJobs(queue: Queue, claim: Claim, wallMs: number): ResultOf<"claimed"> {
+  promoteDue(queue, wallMs);
+  const { nowMs } = queue;
+  const max = queue.head.rateMax ?? claim.limiter?.max;
+  const isSpent = queue.table.budget();
+  const jobs: JobView[] = [];
+  let bytes = 0;
+  for (const token of claim.tokens) {
+    if (!mayStart(queue) || limitedMs(queue.head.window, max, nowMs) > 0) break;
+    const job =
+      queue.first("waiting", GROUPED - 1) ??
+      queue.first("prioritized", GROUPED - 1) ??
+      nextInGroups(queue, claim.groups, isSpent);
+    if (job === undefined) break;
+    // A job that is only taken to be failed does not count against the rate limit.
+    if (max !== undefined && job.head.deferredFailure === undefined) {
+      const durationMs = claim.limiter?.durationMs ?? queue.head.rateMs ?? 0;
+      queue.change({ window: withStart(queue.head.window, durationMs, nowMs) });
+    }
+    const view = start(queue, job, { claim, token, wallMs });
+    jobs.push(view);
+    bytes += viewBytes(view);
+    if (bytes >= queue.limits.maxAnswerBytes) break;
+  }
+  const nextDueMs = nextDue(queue, wallMs);
+  return { type: "claimed", jobs, limitedMs: limitedMs(queue.head.window, max, nowMs), nextDueMs };
+}
+
+function start(queue: Queue, job: Job, by: { claim: Claim; token: string; wallMs: number }): JobView {
+  countStart(queue, job, by.claim.groups);
+  const head = place(
+    queue,
+    job,
+    { list: "active", score: queue.nowMs + by.claim.lockMs },
+    {
+      token: by.token,
+      processedOn: by.wallMs,
+      processedBy: by.claim.worker ?? job.head.processedBy,
+      attemptsStarted: job.head.attemptsStarted + 1,
+    },
+  );
+  queue.emit({ event: "active", jobId: job.id, prev: "waiting" });
+  return viewOf(queue, { ...job, list: "active", head });
+}
+
+export function mayStart(queue: Queue): boolean {
+  return !queue.head.isPaused && !queue.isMaxed;
+}
+
+/** Only the sender's time decides what is due, and the table does not remember it (rule T3). */
+export function promoteDue(queue: Queue, wallMs: number): void {
+  for (const isSpent = queue.table.budget(); !isSpent();) {
+    const job = queue.first("delayed", wallMs);
+    if (job === undefined) return;
+    enqueue(queue, job, {}, { delayMs: 0 });
+  }
+}
+
+/** The wall time at which a delayed job is due or a group's window ends, or 0 if there is none. */
+export function nextDue({ scope, nowMs, tables }: Queue, wallMs: number): number {
+  const dueMs = tables.jobs.firstScore({ scope, list: "delayed" }) ?? Infinity;
+  const endsMs = tables.groups.firstScore({ scope, list: "ready", minScore: nowMs + 1 }) ?? Infinity;
+  const nextMs = Math.min(dueMs, wallMs + endsMs - nowMs);
+  return nextMs === Infinity ? 0 : nextMs;
+}
+
+/** Whether a claim would promote or take a job, or move a group. */
+export function hasWork(queue: Queue, wallMs: number): boolean {
+  const { scope, nowMs, tables } = queue;
+  if (queue.count("delayed", wallMs) > 0) return true;
+  const ungrouped = queue.count("waiting", GROUPED - 1) + queue.count("prioritized", GROUPED - 1);
+  return mayStart(queue) && ungrouped + tables.groups.count({ scope, list: "ready", maxScore: nowMs }) > 0;
+}

@@ -1,0 +1,86 @@
+import {
+  awaitChildren,
+  cancel,
+  extend,
+  finish,
+  giveBack,
+  postpone,
+  recoverStalled,
+  requeue,
+  unclaim,
+} from "./active.ts";
+import { add } from "./add.ts";
+import { log, promote, retry, setData, setDelay, setPriority, setProgress } from "./change.ts";
+import { claimJobs } from "./claim.ts";
+import type { CommandOf, JobCommand } from "./commands.ts";
+import { type Queue, Queues } from "./queue.ts";
+import type { Job } from "./records.ts";
+import { detach, remove } from "./remove.ts";
+import { beyond, type JobResult, refuse } from "./results.ts";
+import { advanceScheduler, removeScheduler, setScheduler } from "./schedulers.ts";
+import { announce, forgetDeduplication, pause, publishEvent, setMeta, throttle, trimEvents } from "./settings.ts";
+import { obliterate, sweep } from "./sweep.ts";
+import type { JobTable } from "./table.ts";
+
+type Handler<Command> = (queue: Queue, command: Command) => JobResult;
+
+/** For a command that needs its job to exist. */
+function onJob<Command extends { readonly id: string }>(
+  handle: (queue: Queue, job: Job, command: Command) => JobResult,
+): Handler<Command> {
+  return (queue, command) => {
+    const job = queue.job(command.id);
+    return job === undefined ? refuse("missingJob") : handle(queue, job, command);
+  };
+}
+
+/** For a command that may create its queue. */
+function creating<Command>(handle: Handler<Command>): Handler<Command> {
+  return (queue, command) => (queue.siblings.fit ? handle(queue, command) : beyond("maxJobQueues"));
+}
+
+const handlers: { readonly [Type in Exclude<JobCommand["type"], "add">]: Handler<CommandOf<Type>> } = {
+  claim: (queue, { claim, wallMs }) => claimJobs(queue, claim, wallMs),
+  extend,
+  finish: onJob(finish),
+  postpone: onJob(postpone),
+  requeue: onJob(requeue),
+  giveBack: onJob(giveBack),
+  unclaim,
+  awaitChildren: onJob(awaitChildren),
+  recoverStalled,
+  setData: onJob(setData),
+  setProgress: onJob(setProgress),
+  setDelay: onJob(setDelay),
+  setPriority: onJob(setPriority),
+  promote: (queue, { id }) => promote(queue, queue.job(id)),
+  log: onJob(log),
+  retry: onJob(retry),
+  cancel: onJob(cancel),
+  remove,
+  detach: onJob(detach),
+  sweep,
+  obliterate,
+  pause: creating(pause),
+  setMeta: creating(setMeta),
+  throttle: creating(throttle),
+  forgetDeduplication,
+  publishEvent: creating(publishEvent),
+  trimEvents,
+  announce: creating(announce),
+  setScheduler: creating(setScheduler),
+  advanceScheduler,
+  removeScheduler,
+};
+
+/** Applies a command at the host's lease time. It never throws for a command that `jobCommand` can decode (rule J4). */
+export function execute(table: JobTable, prefix: string, command: JobCommand): JobResult {
+  const queues = new Queues(table, prefix, table.host.nowMs);
+  table.work += 1;
+  const result =
+    command.type === "add"
+      ? add(queues, command)
+      : (handlers[command.type] as Handler<JobCommand>)(queues.open(command.queue), command);
+  queues.save();
+  return result;
+}

@@ -1,0 +1,103 @@
+import type { ChildKind, FinishedState, JobKey } from "./fields.ts";
+import { type Changes, delay, line, update } from "./moves.ts";
+import type { Queue } from "./queue.ts";
+import type { Job } from "./records.ts";
+
+// What a child does to its parent (rule J3). A child names its parent, and the parent has a link to each child. Either
+// may be removed before the other, and its id may then be used again, so only the two together make a dependency.
+
+export interface Located {
+  readonly queue: Queue;
+  readonly job: Job;
+}
+
+export const NO_VALUE = new Uint8Array();
+
+export function locate(from: Queue, key: JobKey | undefined): Located | undefined {
+  if (key === undefined) return undefined;
+  const queue = from.siblings.open(key.queue);
+  const job = queue.job(key.id);
+  return job && { queue, job };
+}
+
+export function isSame(a: JobKey | undefined, b: JobKey): boolean {
+  return a?.queue === b.queue && a.id === b.id;
+}
+
+/** The id of a link. The name of a queue has no colon. */
+export function linkId({ queue, id }: JobKey): string {
+  return `${queue}:${id}`;
+}
+
+export function keyOfLink(link: string): JobKey {
+  const colon = link.indexOf(":");
+  return { queue: link.slice(0, colon), id: link.slice(colon + 1) };
+}
+
+/** How a parent regards a job. */
+export function kindOf({ queue, job }: Located, child: JobKey): ChildKind | undefined {
+  return queue.tables.children.get(job.head.serial, linkId(child))?.list;
+}
+
+export function link({ queue, job }: Located, child: JobKey, list: ChildKind, body: Uint8Array = NO_VALUE): void {
+  queue.tables.children.put({ scope: job.head.serial, id: linkId(child), list, head: {}, body });
+}
+
+export function unlink({ queue, job }: Located, child: JobKey): void {
+  queue.tables.children.delete(job.head.serial, linkId(child));
+}
+
+export function hasChildren(queue: Queue, job: Job, list: ChildKind): boolean {
+  return queue.tables.children.count({ scope: job.head.serial, list }) > 0;
+}
+
+/** Whether a parent waits although no child is left to wait for. */
+export function isReleasable({ queue, job }: Located): boolean {
+  return job.list === "waiting-children" && !hasChildren(queue, job, "unprocessed");
+}
+
+/** Lets a parent run, after its own delay. */
+export function release({ queue, job }: Located, wallMs: number, changes?: Changes): void {
+  const delayMs = changes?.delayMs ?? job.head.delayMs;
+  if (delayMs > 0) return delay(queue, job, wallMs, delayMs, changes);
+  line(queue, job, { front: job.head.priority === 0 }, changes);
+  queue.emit({ event: "waiting", jobId: job.id, prev: "waiting-children" });
+}
+
+export function tellParent(queue: Queue, job: Job, state: FinishedState, value: Uint8Array, wallMs: number): void {
+  const parent = locate(queue, job.head.parent);
+  const child = { queue: queue.name, id: job.id };
+  const effect = state === "completed" ? state : job.head.parent?.onFailure;
+  if (parent === undefined || effect === "wait" || kindOf(parent, child) !== "unprocessed") return;
+  if (effect === "fail") {
+    link(parent, child, "failed");
+    return failParent(parent, `child ${queue.key}:${job.id} failed`, wallMs);
+  }
+  if (effect === "remove") unlink(parent, child);
+  else link(parent, child, effect === "completed" ? "processed" : "ignored", value);
+  if (effect === "continue" ? parent.job.list === "waiting-children" : isReleasable(parent)) release(parent, wallMs);
+}
+
+/** A worker fails the parent when it takes it, and that tells the next ancestor. So no entry has a cascade to do. */
+function failParent(parent: Located, deferredFailure: string, wallMs: number): void {
+  const { list } = parent.job;
+  if (list === "waiting-children") release(parent, wallMs, { deferredFailure });
+  else if (list === "delayed") release(parent, wallMs, { deferredFailure, delayMs: 0 });
+  else if (list !== "failed") update(parent.queue, parent.job, { deferredFailure });
+}
+
+/** Makes a parent wait again for a finished child that is retried. */
+export function relink(queue: Queue, job: Job): void {
+  const parent = locate(queue, job.head.parent);
+  const child = { queue: queue.name, id: job.id };
+  if (parent !== undefined && kindOf(parent, child) !== undefined) link(parent, child, "unprocessed");
+}
+
+/** Ends a parent's wait for a job. @returns the parent, if it was waiting for the job */
+export function dropDependency(queue: Queue, job: Job, key: JobKey | undefined): Located | undefined {
+  const parent = locate(queue, key);
+  const child = { queue: queue.name, id: job.id };
+  if (parent === undefined || kindOf(parent, child) !== "unprocessed") return undefined;
+  unlink(parent, child);
+  return parent;
+}

@@ -1,0 +1,73 @@
+import type { GroupLimits } from "./fields.ts";
+import { NO_WINDOW, type Queue } from "./queue.ts";
+import { FOREVER, type GroupHead, type Job } from "./records.ts";
+import { limitedMs, withoutStart, withStart } from "./windows.ts";
+
+// Groups (rule J6). A group has a line of waiting jobs, and stands in one of three lists:
+// - `ready`, by the lease time from which it may deliver. It goes to the back after each job, which is the round-robin.
+// - `full`, until one of its active jobs ends.
+// - `idle` if its line is empty, until it has no active job and its window has ended.
+// The limits come with a claim, so it is a claim that finds a group full or limited, and moves it.
+
+/** Notes that a job of a group has entered its state (`+1`) or has left it (`-1`). */
+export function noteInGroup(queue: Queue, job: Placed, change: 1 | -1, front = false): void {
+  const id = job.head.group?.id;
+  const isWaiting = job.list === "waiting" || job.list === "prioritized";
+  if (id === undefined || (!isWaiting && job.list !== "active")) return;
+  const { scope, nowMs } = queue;
+  const { groups, lines } = queue.tables;
+  const group = groups.get(scope, id);
+  let head: GroupHead = group?.head ?? { serial: queue.table.store.nextSerial(), active: 0, window: NO_WINDOW };
+  if (!isWaiting) head = { ...head, active: head.active + change };
+  else if (change < 0) lines.delete(head.serial, job.id);
+  else {
+    const score = job.list === "waiting" ? 0 : job.head.priority;
+    lines.put({ scope: head.serial, id: job.id, list: "all", score, front, head: {} });
+  }
+
+  const hasFreedPlace = !isWaiting && change < 0;
+  if (lines.count({ scope: head.serial }) === 0) {
+    groups.put({ scope, id, list: "idle", score: head.active > 0 ? FOREVER : head.window.endsMs, head });
+  } else if (group === undefined || group.list === "idle" || (group.list === "full" && hasFreedPlace)) {
+    groups.put({ scope, id, list: "ready", score: nowMs, head });
+  } else if (head !== group.head) groups.update(group, head);
+}
+
+type Placed = Pick<Job, "id" | "list" | "head">;
+
+/** The next job of the first group that may deliver. */
+export function nextInGroups(queue: Queue, defaults: GroupLimits | undefined, isSpent: () => boolean): Job | undefined {
+  const { scope, nowMs } = queue;
+  const { groups, lines } = queue.tables;
+  while (!isSpent()) {
+    const group = groups.first({ scope, list: "ready", maxScore: nowMs });
+    const next = group && lines.first({ scope: group.head.serial });
+    const job = next && queue.job(next.id);
+    if (group === undefined || job === undefined) return undefined;
+    const { concurrency = Infinity, rate } = job.head.group?.limits ?? defaults ?? {};
+    const { active, window } = group.head;
+    if (active >= concurrency) groups.move(group, "full");
+    else if (limitedMs(window, rate?.max, nowMs) > 0) groups.move(group, "ready", window.endsMs);
+    else return job;
+  }
+  return undefined;
+}
+
+/** Counts a job that {@link nextInGroups} has returned, and ends its group's turn. */
+export function countStart(queue: Queue, job: Job, defaults: GroupLimits | undefined): void {
+  const { scope, nowMs, tables } = queue;
+  const group = job.head.group && tables.groups.get(scope, job.head.group.id);
+  if (group === undefined) return;
+  const rate = (job.head.group?.limits ?? defaults)?.rate;
+  const window = rate === undefined ? group.head.window : withStart(group.head.window, rate.durationMs, nowMs);
+  tables.groups.put({ scope, id: group.id, list: "ready", score: nowMs, head: { ...group.head, window } });
+}
+
+/** Takes back the start of an active job. */
+export function uncountStart(queue: Queue, job: Job): void {
+  const { scope, nowMs, tables } = queue;
+  const group = job.head.group && tables.groups.get(scope, job.head.group.id);
+  if (group === undefined) return;
+  tables.groups.update(group, { ...group.head, window: withoutStart(group.head.window, job.head.sinceMs) });
+  if (group.list === "ready" && group.score > nowMs) tables.groups.move(group, "ready", nowMs);
+}

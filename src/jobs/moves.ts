@@ -1,0 +1,92 @@
+import type { JobState } from "./fields.ts";
+import { noteInGroup } from "./groups.ts";
+import type { Queue } from "./queue.ts";
+import type { Job, JobHead } from "./records.ts";
+
+// Every change of a job's state passes through this file. A job's score depends on its state:
+// - `waiting` and `prioritized`: its priority, plus `GROUPED` if it has a group
+// - `delayed`: the wall time at which it is due
+// - `active`: the lease time at which its lock ends
+// - the others: the wall time at which it entered the state
+
+/** It is above every priority, so a claim finds the jobs without a group by their score. */
+export const GROUPED = 2 ** 32;
+
+/** A job that is not stored yet. */
+export interface Unplaced {
+  readonly id: string;
+  readonly list?: undefined;
+  readonly head: JobHead;
+  readonly body: Uint8Array;
+}
+
+export type Changes = Partial<JobHead>;
+
+interface Place {
+  readonly list: JobState;
+  readonly score: number;
+  readonly front?: boolean | undefined;
+}
+
+/** `job` must be current: nothing has changed it since it was read. @returns its new head */
+export function place(queue: Queue, job: Job | Unplaced, { list, score, front }: Place, changes?: Changes): JobHead {
+  const { id } = job;
+  const head: JobHead = { ...job.head, token: undefined, sinceMs: queue.nowMs, ...changes };
+  if (job.list !== undefined) leave(queue, job);
+  const body = job.list === undefined ? job.body : undefined;
+  queue.tables.jobs.put({ scope: queue.scope, id, list, score, front, head, body });
+  noteInGroup(queue, { id, list, head }, 1, front);
+  return head;
+}
+
+interface Entrance {
+  readonly front?: boolean | undefined;
+  /** BullMQ lets some jobs wait as if they had no priority: those that stalled, and those that many move at once. */
+  readonly ignoresPriority?: boolean;
+}
+
+/** Makes a job wait, without an event. */
+export function line(queue: Queue, job: Job | Unplaced, entrance: Entrance, changes?: Changes): void {
+  const priority = entrance.ignoresPriority ? 0 : (changes?.priority ?? job.head.priority);
+  const score = priority + (job.head.group === undefined ? 0 : GROUPED);
+  place(queue, job, { list: priority > 0 ? "prioritized" : "waiting", score, front: entrance.front }, changes);
+}
+
+/** Makes a job wait. */
+export function enqueue(queue: Queue, job: Job | Unplaced, entrance: Entrance, changes?: Changes): void {
+  line(queue, job, entrance, changes);
+  queue.emit({ event: "waiting", jobId: job.id, prev: job.list });
+}
+
+/** The entrance of a job with the option `lifo`, which BullMQ ignores beside a priority. */
+export function byOption(job: Job | Unplaced, lifo: boolean): Entrance {
+  return { front: lifo && job.head.priority === 0 };
+}
+
+export function delay(queue: Queue, job: Job | Unplaced, fromMs: number, delayMs: number, changes?: Changes): void {
+  place(queue, job, { list: "delayed", score: fromMs + delayMs }, { ...changes, delayMs });
+  queue.emit({ event: "delayed", jobId: job.id, delay: fromMs + delayMs });
+}
+
+/** Changes a job that keeps its place. */
+export function update(queue: Queue, job: Job, changes: Changes): void {
+  queue.tables.jobs.update(job, { ...job.head, ...changes });
+}
+
+/** Deletes a job with its logs and its links to children. `remove.ts` also tells its parent. */
+export function erase(queue: Queue, job: Job): void {
+  const { table, tables } = queue;
+  leave(queue, job);
+  tables.jobs.delete(job.scope, job.id);
+  table.work += tables.logs.deleteFirst({ scope: job.head.serial }, Infinity);
+  table.work += tables.children.deleteFirst({ scope: job.head.serial }, Infinity);
+}
+
+function leave(queue: Queue, job: Job): void {
+  if (job.list === "active") queue.tables.cancellations.delete(job.scope, job.id);
+  noteInGroup(queue, job, -1);
+}
+
+export function isLocked(queue: Queue, job: Job): boolean {
+  return job.list === "active" && job.score > queue.nowMs;
+}

@@ -1,0 +1,156 @@
+import type { JobEvent } from "./events.ts";
+import type { JobState } from "./fields.ts";
+import type { Job, JobHead, QueueHead, Window } from "./records.ts";
+import type { JobLimits, JobTable, Tables } from "./table.ts";
+
+/** BullMQ's default for `opts.maxLenEvents`. */
+const DEFAULT_EVENTS = 10_000;
+/** Redis trims only whole blocks of 100 events, and listeners rely on that under a smaller bound. */
+const MIN_EVENTS = 100;
+/** Reading or writing this many bytes counts as much work as a job. */
+const BYTES_PER_WORK = 4096;
+
+export const NO_WINDOW: Window = { openedMs: 0, endsMs: 0, count: 0 };
+
+/** No row but a queue's own is ever in scope 0, so a queue that does not exist appears empty. */
+const MISSING: QueueHead = {
+  serial: 0,
+  lastId: 0,
+  window: NO_WINDOW,
+  nextCheckMs: 0,
+  completed: 0,
+  failed: 0,
+  stalled: 0,
+  isPaused: false,
+  concurrency: undefined,
+  rateMax: undefined,
+  rateMs: undefined,
+  maxEvents: undefined,
+};
+
+/** The queues of one prefix, as one command or question sees them. It reads each queue's row once. */
+export class Queues {
+  private readonly opened = new Map<string, Queue>();
+
+  /** @param nowMs lease time */
+  constructor(
+    readonly table: JobTable,
+    readonly prefix: string,
+    readonly nowMs: number,
+  ) {}
+
+  open(name: string): Queue {
+    let queue = this.opened.get(name);
+    if (queue === undefined) this.opened.set(name, (queue = new Queue(this, name)));
+    return queue;
+  }
+
+  /** Whether the shard has room for those of the opened queues that do not exist yet. */
+  get fit(): boolean {
+    let missing = 0;
+    for (const queue of this.opened.values()) if (!queue.exists) missing += 1;
+    return missing === 0 || this.table.tables.queues.size + missing <= this.table.host.limits.maxJobQueues;
+  }
+
+  /** Ends a command. */
+  save(): void {
+    for (const queue of this.opened.values()) queue.save();
+  }
+}
+
+export class Queue {
+  /** `PREFIX:QUEUE`. */
+  readonly key: string;
+  readonly table: JobTable;
+  readonly tables: Tables;
+  readonly limits: JobLimits;
+  /** Lease time. */
+  readonly nowMs: number;
+  head: QueueHead;
+  private stored: QueueHead;
+
+  constructor(
+    readonly siblings: Queues,
+    readonly name: string,
+  ) {
+    this.key = `${siblings.prefix}:${name}`;
+    this.table = siblings.table;
+    this.tables = this.table.tables;
+    this.limits = this.table.host.limits;
+    this.nowMs = siblings.nowMs;
+    this.head = this.stored = this.tables.queues.get(0, this.key)?.head ?? MISSING;
+  }
+
+  get scope(): number {
+    return this.head.serial;
+  }
+
+  get exists(): boolean {
+    return this.scope !== 0;
+  }
+
+  get isMaxed(): boolean {
+    return this.head.concurrency !== undefined && this.count("active") >= this.head.concurrency;
+  }
+
+  /** The caller has checked `Queues.fit`. */
+  create(): void {
+    if (!this.exists) this.change({ serial: this.table.store.nextSerial() });
+  }
+
+  destroy(): void {
+    this.head = MISSING;
+  }
+
+  change(changes: Partial<QueueHead>): void {
+    this.head = { ...this.head, ...changes };
+  }
+
+  save(): void {
+    const { head, stored, key } = this;
+    if (!this.exists && stored.serial === 0) return;
+    this.table.touched.add(key);
+    if (!this.exists) this.tables.queues.delete(0, key);
+    else if (stored.serial === 0) this.tables.queues.put({ scope: 0, id: key, list: "all", head });
+    else if (head !== stored) this.tables.queues.update({ scope: 0, id: key }, head);
+  }
+
+  job(id: string): Job | undefined {
+    return this.visit(this.tables.jobs.get(this.scope, id));
+  }
+
+  /** The first job of a state, if its score is not above `maxScore`. */
+  first(list: JobState, maxScore?: number): Job | undefined {
+    return this.visit(this.tables.jobs.first({ scope: this.scope, list, maxScore }));
+  }
+
+  /** Counts the reading of a job as work. */
+  visit(job: Job | undefined): Job | undefined {
+    if (job !== undefined) this.table.work += 1 + Math.floor(noteBytes(job.head) / BYTES_PER_WORK);
+    return job;
+  }
+
+  count(list: JobState, maxScore?: number): number {
+    return this.tables.jobs.count({ scope: this.scope, list, maxScore });
+  }
+
+  /** @returns the event's number */
+  emit(event: JobEvent, keep = this.head.maxEvents ?? DEFAULT_EVENTS): number {
+    return this.exists ? this.tables.events.append(this.scope, event, Math.max(keep, MIN_EVENTS)) : 0;
+  }
+
+  /** Nothing has a deadline. Readers ignore what has expired, and the commands that add such rows delete some. */
+  deleteExpired(): void {
+    const { scope, nowMs: maxScore, table } = this;
+    const limit = this.limits.maxJobsPerStep;
+    table.work += this.tables.deduplications.deleteFirst({ scope, list: "all", maxScore }, limit);
+    table.work += this.tables.groups.deleteFirst({ scope, list: "idle", maxScore }, limit);
+    table.work += this.tables.clients.deleteFirst({ scope, list: "all", maxScore }, limit);
+  }
+}
+
+/** The size of the values in a job's head. */
+export function noteBytes(head: Pick<JobHead, "progress" | "returnValue" | "failedReason" | "stacktrace">): number {
+  const { progress, returnValue, failedReason, stacktrace } = head;
+  return (progress?.length ?? 0) + (returnValue?.length ?? 0) + (failedReason?.length ?? 0) + (stacktrace?.length ?? 0);
+}

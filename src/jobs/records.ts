@@ -1,0 +1,77 @@
+import { blob, flag, optional, string, struct, type ValueOf, varint } from "../machine/fields.ts";
+import { jobGroup, type JobState, parentLink, priority } from "./fields.ts";
+import type { Row } from "./store/rows.ts";
+
+// The heads and bodies of the rows that `table.ts` lists. They are stored data: a change needs a new format.
+
+/** The score of what never expires. */
+export const FOREVER = Number.MAX_SAFE_INTEGER;
+
+/** A rate limit's window, in lease time, and the jobs that have started in it. */
+const window = struct({ openedMs: varint, endsMs: varint, count: varint });
+export type Window = ValueOf<typeof window>;
+
+export const queueHead = struct({
+  /** The scope of the queue's rows. */
+  serial: varint,
+  lastId: varint,
+  window,
+  /** The lease time before which no check for stalled jobs runs. */
+  nextCheckMs: varint,
+  completed: varint,
+  failed: varint,
+  stalled: varint,
+  // These follow from the metadata.
+  isPaused: flag,
+  concurrency: optional(varint),
+  rateMax: optional(varint),
+  rateMs: optional(varint),
+  maxEvents: optional(varint),
+});
+export type QueueHead = ValueOf<typeof queueHead>;
+
+export const jobHead = struct({
+  /** The scope of the job's log rows and of its links to children. */
+  serial: varint,
+  timestamp: varint,
+  delayMs: varint,
+  priority,
+  /** The lease time at which the job entered its state. */
+  sinceMs: varint,
+  attemptsStarted: varint,
+  attemptsMade: varint,
+  stalls: varint,
+  /** Set while the job is active. */
+  token: optional(string),
+  processedOn: optional(varint),
+  finishedOn: optional(varint),
+  processedBy: optional(string),
+  progress: optional(blob),
+  returnValue: optional(blob),
+  failedReason: optional(blob),
+  stacktrace: optional(blob),
+  deferredFailure: optional(string),
+  parent: optional(parentLink),
+  group: optional(jobGroup),
+  deduplicationId: optional(string),
+  scheduler: optional(string),
+});
+export type JobHead = ValueOf<typeof jobHead>;
+export type Job = Row<JobHead, JobState>;
+
+export const jobBody = struct({ name: string, data: blob, options: blob });
+
+/** `serial` is the scope of the group's line. */
+export const groupHead = struct({ serial: varint, active: varint, window });
+export type GroupHead = ValueOf<typeof groupHead>;
+
+export const schedulerHead = struct({
+  name: string,
+  details: blob,
+  everyMs: optional(varint),
+  offsetMs: optional(varint),
+  startMs: optional(varint),
+  iterations: varint,
+});
+
+export const metricsHead = struct({ count: varint, previousMs: varint, previousCount: varint });

@@ -1,0 +1,141 @@
+import type { CommandOf } from "./commands.ts";
+import { freeDeduplication } from "./deduplicate.ts";
+import type { JobKey } from "./fields.ts";
+import { dropDependency, isReleasable, isSame, keyOfLink, locate, type Located, unlink } from "./flows.ts";
+import { enqueue, erase, isLocked, line, update } from "./moves.ts";
+import type { Queue } from "./queue.ts";
+import type { Job } from "./records.ts";
+import { counted, type JobResult, refuse } from "./results.ts";
+
+/** A parent that has lost its last child runs next, whatever its priority and delay, as in BullMQ. */
+const ORPHANED = { front: true, ignoresPriority: true };
+
+/** Ends a parent's wait for a job that is gone or detached. @returns whether it was waiting for the job */
+export function leaveParent(queue: Queue, job: Job, key: JobKey | undefined = job.head.parent): boolean {
+  const parent = dropDependency(queue, job, key);
+  if (parent !== undefined && isReleasable(parent)) enqueue(parent.queue, parent.job, ORPHANED);
+  return parent !== undefined;
+}
+
+/** Removes a job without an event, and each ancestor in its queue that then has nothing left to wait for. */
+export function discard(queue: Queue, first: Job): void {
+  const isSpent = queue.table.budget();
+  for (let job = first; ;) {
+    erase(queue, job);
+    freeDeduplication(queue, job);
+    const parent = dropDependency(queue, job, job.head.parent);
+    if (parent === undefined || !isReleasable(parent)) return;
+    if (parent.queue !== queue || isSpent()) return line(parent.queue, parent.job, ORPHANED);
+    job = parent.job;
+  }
+}
+
+/** Removes finished jobs by age, then by count. What exceeds one entry's work is left to the next finishes. */
+export function retain(queue: Queue, { state, wallMs, keepMs, keepLimit, keepCount }: CommandOf<"finish">): void {
+  const isSpent = queue.table.budget();
+  const drop = (job: Job | undefined): boolean => {
+    if (job === undefined) return false;
+    erase(queue, job);
+    leaveParent(queue, job);
+    return !isSpent();
+  };
+  if (keepMs !== undefined) {
+    const expired = { scope: queue.scope, list: state, maxScore: wallMs - keepMs };
+    for (let left = keepLimit ?? Infinity; left > 0 && drop(queue.visit(queue.tables.jobs.last(expired)));) left -= 1;
+  }
+  if (keepCount !== undefined)
+    for (let left = queue.count(state) - keepCount; left > 0 && drop(queue.first(state));) left -= 1;
+}
+
+/** Whether a job is the one that its scheduler waits for. The scheduler would end without it. */
+export function isSchedulersNext(queue: Queue, { id, head }: Job): boolean {
+  const scheduler = head.scheduler === undefined ? undefined : queue.tables.schedulers.get(queue.scope, head.scheduler);
+  return scheduler !== undefined && id === iterationId(scheduler.id, scheduler.score);
+}
+
+export function iterationId(scheduler: string, dueMs: number): string {
+  return `repeat:${scheduler}:${dueMs}`;
+}
+
+export function detach(queue: Queue, job: Job, { parent }: CommandOf<"detach">): JobResult {
+  if (locate(queue, parent) === undefined) return refuse("missingParent");
+  if (!leaveParent(queue, job, parent)) return counted(0);
+  // The job may have been its own parent, and so have moved.
+  update(queue, queue.job(job.id) ?? job, { parent: undefined });
+  return counted(1);
+}
+
+export function remove(queue: Queue, { id, what }: CommandOf<"remove">): JobResult {
+  const job = queue.job(id);
+  if (job === undefined) return { type: "ids", ids: [], more: false };
+  if (what !== "unprocessedChildren") {
+    if (isSchedulersNext(queue, job)) return refuse("belongsToScheduler");
+    if (isLocked(queue, job)) return refuse("locked");
+  }
+  const plan = what === "job" ? { links: [], more: false } : planRemoval({ queue, job }, what === "tree");
+  if (plan === undefined) return refuse("locked");
+  for (const { parent, child, isOwn } of plan.links) {
+    if (isOwn) removeOne(queue, child);
+    unlink(parent, child);
+  }
+  if (what !== "unprocessedChildren" && !plan.more) removeOne(queue, { queue: queue.name, id });
+  return { type: "ids", ids: [], more: plan.more };
+}
+
+/** It reads the job anew, because the removal of its children may have moved it. */
+function removeOne(from: Queue, key: JobKey): void {
+  const found = locate(from, key);
+  if (found === undefined) return;
+  const { queue, job } = found;
+  erase(queue, job);
+  freeDeduplication(queue, job);
+  leaveParent(queue, job);
+  queue.emit({ event: "removed", jobId: job.id, prev: job.list === "waiting" ? "wait" : job.list });
+}
+
+interface Link {
+  readonly parent: Located;
+  readonly child: JobKey;
+  /** False if the child is gone or has another parent by now. Then only the link is removed. */
+  readonly isOwn: boolean;
+}
+
+/**
+ * Lists the descendants that one entry removes, each before its parent, so that the next entry finds the rest (rule
+ * J5). A parent's unprocessed children come last: it would be released with the last of them.
+ *
+ * @param isWhole if not, it lists only unprocessed children, and passes over the locked and the failed ones
+ * @returns undefined if it meets a locked job that it may not pass over
+ */
+function planRemoval(root: Located, isWhole: boolean): { links: Link[]; more: boolean } | undefined {
+  const { tables, limits } = root.queue;
+  const list = isWhole ? undefined : "unprocessed";
+  const links: Link[] = [];
+  const path: { parent: Located; offset: number; link?: Link }[] = [{ parent: root, offset: 0 }];
+  for (let step = path.at(-1); step !== undefined; step = path.at(-1)) {
+    const { parent } = step;
+    const [row] = tables.children.range({ scope: parent.job.head.serial, list }, { offset: step.offset++, limit: 1 });
+    // A parent whose children are all listed goes with them, unless the chain of such parents is too long.
+    if (links.length >= (row === undefined ? 2 : 1) * limits.maxJobsPerStep) return { links, more: true };
+    if (row === undefined) {
+      if (step.link !== undefined) links.push(step.link);
+      path.pop();
+      continue;
+    }
+    const child = keyOfLink(row.id);
+    const found = locate(root.queue, child);
+    const isRoot = found?.job.head.serial === root.job.head.serial;
+    if (
+      found === undefined ||
+      isRoot ||
+      !isSame(found.job.head.parent, { queue: parent.queue.name, id: parent.job.id })
+    ) {
+      links.push({ parent, child, isOwn: false });
+    } else if (isLocked(found.queue, found.job)) {
+      if (isWhole) return undefined;
+    } else if (isWhole || found.job.list !== "failed") {
+      path.push({ parent: found, offset: 0, link: { parent, child, isOwn: true } });
+    }
+  }
+  return { links, more: false };
+}

@@ -1,0 +1,102 @@
+import { unfinished } from "./change.ts";
+import type { CommandOf } from "./commands.ts";
+import { JOB_STATES, type JobState, MAX_MS } from "./fields.ts";
+import { relink } from "./flows.ts";
+import { enqueue, isLocked } from "./moves.ts";
+import type { Queue } from "./queue.ts";
+import type { Job } from "./records.ts";
+import { discard, isSchedulersNext } from "./remove.ts";
+import { type JobResult, refuse } from "./results.ts";
+import type { Range } from "./store/rows.ts";
+
+// The commands for many jobs. Each does one entry's work and tells its sender to go on (rule J5).
+
+const BEFORE_ALL = -(2 ** 52);
+
+export function sweep(queue: Queue, command: CommandOf<"sweep">): JobResult {
+  const { action, state: list, untilMs = Infinity, limit = Infinity } = command;
+  const { jobs } = queue.tables;
+  const isFinished = list === "completed" || list === "failed";
+  if (action === "retry" && !isFinished && list !== "delayed") return refuse("wrongState");
+  const isByScore = action === "retry" || isFinished || list === "waiting-children";
+  const maxScore = isByScore ? untilMs : undefined;
+  const { lastOrder = jobs.sequence, count: before = 0 } = command.cursor ?? {};
+  let { key = 0, order = BEFORE_ALL } = command.cursor ?? {};
+  const ids: string[] = [];
+  for (const isSpent = queue.table.budget(); before + ids.length < limit;) {
+    if (isSpent())
+      return { type: "swept", ids, cursor: { key, order, lastOrder, count: Math.min(before + ids.length, MAX_MS) } };
+    const job = queue.visit(firstFrom(queue, { scope: queue.scope, list, minScore: key, maxScore }, order));
+    if (job === undefined) break;
+    // The jobs behind a newcomer are newer still. Otherwise a sweep could follow a busy producer for ever.
+    [key, order] = job.sequence > lastOrder ? [job.score + 1, BEFORE_ALL] : [job.score, job.sequence + 1];
+    if (Math.abs(job.sequence) > lastOrder) continue;
+    if (action === "retry") retrySwept(queue, job);
+    else if (isSpared(queue, job, isByScore ? Infinity : untilMs)) continue;
+    else discard(queue, job);
+    ids.push(job.id);
+  }
+  if (action === "clean") queue.emit({ event: "cleaned", count: before + ids.length });
+  return { type: "swept", ids, cursor: undefined };
+}
+
+/** The first job of a range, apart from those that have its lowest score and a sequence below `order`. */
+function firstFrom({ tables: { jobs } }: Queue, range: Range<JobState>, order: number): Job | undefined {
+  const isPassed = (job: Job | undefined): boolean =>
+    job !== undefined && job.score === range.minScore && job.sequence < order;
+  const at = (offset: number): Job | undefined => jobs.range(range, { offset, limit: 1 })[0];
+  let [low, high] = [0, isPassed(at(0)) ? jobs.count(range) : 0];
+  while (low < high) {
+    const middle = (low + high) >> 1;
+    if (isPassed(at(middle))) low = middle + 1;
+    else high = middle;
+  }
+  return at(low);
+}
+
+function retrySwept(queue: Queue, job: Job): void {
+  const isFinished = job.list !== "delayed";
+  if (isFinished) relink(queue, job);
+  enqueue(queue, job, { ignoresPriority: true }, isFinished ? unfinished(job) : undefined);
+}
+
+function isSpared(queue: Queue, job: Job, untilMs: number): boolean {
+  const { list, head } = job;
+  if (list === "completed" || list === "failed") return false;
+  const lastMs = list === "prioritized" ? head.timestamp : (head.processedOn ?? head.timestamp);
+  return lastMs > untilMs || isLocked(queue, job) || isSchedulersNext(queue, job);
+}
+
+/** Parents come last, so that those with children in this queue go with them. */
+const OBLITERATION_ORDER = [...JOB_STATES.filter((state) => state !== "waiting-children"), "waiting-children"] as const;
+
+export function obliterate(queue: Queue, { force }: CommandOf<"obliterate">): JobResult {
+  if (queue.exists && !queue.head.isPaused) return refuse("notPaused");
+  if (!force && queue.count("active") > 0) return refuse("hasActiveJobs");
+  const more = queue.exists && !deleteSome(queue);
+  if (!more) queue.destroy();
+  return { type: "ids", ids: [], more };
+}
+
+/** @returns whether the queue is empty */
+function deleteSome(queue: Queue): boolean {
+  const { scope, table, tables } = queue;
+  const isSpent = table.budget();
+  for (const state of OBLITERATION_ORDER) {
+    for (let job = queue.first(state); job !== undefined; job = queue.first(state)) {
+      discard(queue, job);
+      if (isSpent()) return false;
+    }
+  }
+  const limit = queue.limits.maxJobsPerStep;
+  const { schedulers, deduplications, successors, groups, metrics, clients, events, meta } = tables;
+  for (const rows of [schedulers, deduplications, successors, groups, metrics, clients]) {
+    table.work += rows.deleteFirst({ scope }, limit);
+    if (isSpent()) return false;
+  }
+  table.work += events.trim(scope, 0, limit);
+  // A released parent may have entered a list that was already empty.
+  if (events.count(scope) > 0 || tables.jobs.count({ scope }) > 0) return false;
+  meta.deleteFirst({ scope }, Infinity);
+  return true;
+}

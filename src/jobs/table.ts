@@ -1,0 +1,96 @@
+import type { limits } from "../kernel/limits.ts";
+import { string, struct } from "../machine/fields.ts";
+import { jobEvent } from "./events.ts";
+import { CHILD_KINDS, JOB_STATES, newJob } from "./fields.ts";
+import { groupHead, jobHead, metricsHead, queueHead, schedulerHead } from "./records.ts";
+import { beyond, type JobLimit, type ResultOf } from "./results.ts";
+import { JobStore, type StoreHost } from "./store/store.ts";
+
+export type JobLimits = Readonly<
+  Record<JobLimit | keyof Pick<typeof limits, "maxJobsPerStep" | "maxAnswerBytes" | "maxJobMetricsPoints">, number>
+>;
+
+export interface JobHost extends StoreHost {
+  readonly limits: StoreHost["limits"] & JobLimits;
+  /** The lease time of the entry that is being applied. */
+  readonly nowMs: number;
+}
+
+const noHead = struct({});
+
+/** The order of these tables is part of the snapshot's format. Unless a comment says otherwise, a scope is a queue. */
+function declareTables(store: JobStore) {
+  return {
+    /** In scope 0, by `PREFIX:QUEUE`. */
+    queues: store.table(queueHead, ["all"]),
+    meta: store.table(string, ["all"]),
+    /** A job's list is its state. `moves.ts` says what its score is. */
+    jobs: store.table(jobHead, JOB_STATES),
+    /** In the scope of a job. The body is the row. */
+    logs: store.table(noHead, ["all"]),
+    /** In the scope of a parent, by `QUEUE:ID`. The body is the child's return value or reason. */
+    children: store.table(noHead, CHILD_KINDS),
+    /** The head is the id of the job that holds the deduplication id, and the score is when that ends. */
+    deduplications: store.table(string, ["all"]),
+    /** By deduplication id: the job that is added when the active one finishes. */
+    successors: store.table(newJob, ["all"]),
+    /** The score is the due time of the latest job, and the body is the jobs' data. */
+    schedulers: store.table(schedulerHead, ["all"]),
+    /** `groups.ts` explains the lists. */
+    groups: store.table(groupHead, ["ready", "full", "idle"]),
+    /** In the scope of a group: its waiting jobs, by id. The score is the priority. */
+    lines: store.table(noHead, ["all"]),
+    /** By the id of an active job. The score is the cancellation's number. */
+    cancellations: store.table(struct({ token: string, reason: string }), ["all"]),
+    /** By finished state. The body has the points. */
+    metrics: store.table(metricsHead, ["all"]),
+    /** The head is the client's name, and the score is when it leaves the list. */
+    clients: store.table(string, ["all"]),
+    events: store.events(jobEvent),
+  };
+}
+
+export type Tables = ReturnType<typeof declareTables>;
+
+/**
+ * The job queues of one shard (rules J1–J6). `execute` changes them and `answer` reads them. All state is rows in the
+ * store, which pages them, hashes their changes and writes their snapshot.
+ */
+export class JobTable {
+  readonly store: JobStore;
+  readonly tables: Tables;
+  /** Grows with each job that a command visits. It is not part of the state: only differences have a meaning. */
+  work = 0;
+  /** The `PREFIX:QUEUE` of each queue that a command may have changed. The host clears it. */
+  readonly touched = new Set<string>();
+
+  constructor(readonly host: JobHost) {
+    this.store = new JobStore(host);
+    this.tables = declareTables(this.store);
+  }
+
+  /** Returns a function that tells whether the work since this call is as much as one entry may do (rule J5). */
+  budget(): () => boolean {
+    const end = this.work + this.host.limits.maxJobsPerStep;
+    return () => this.work >= end;
+  }
+
+  /**
+   * Refuses an addition for which the shard has no room (rule J4).
+   *
+   * @param usesReserve lets work that is under way go on, up to a tenth beyond the limits
+   */
+  lacksRoom(
+    adds: { jobs?: number; records?: number; bytes: number },
+    usesReserve = false,
+  ): ResultOf<"limit"> | undefined {
+    const share = usesReserve ? 1.1 : 1;
+    const { maxJobs, maxJobRecords, maxKeptJobBytes } = this.host.limits;
+    const { jobs, events, lines } = this.tables;
+    if (adds.jobs && jobs.size + adds.jobs > maxJobs * share) return beyond("maxJobs");
+    if (this.store.bytes + adds.bytes > maxKeptJobBytes * share) return beyond("maxKeptJobBytes");
+    if (!adds.records) return undefined;
+    const records = this.store.rows - jobs.size - events.size - lines.size;
+    return records + adds.records > maxJobRecords * share ? beyond("maxJobRecords") : undefined;
+  }
+}

@@ -1,0 +1,139 @@
+import { answer } from "../../../src/jobs/answer.ts";
+import { type CommandOf, type JobCommand, jobCommand } from "../../../src/jobs/commands.ts";
+import { execute } from "../../../src/jobs/execute.ts";
+import type { Claim, JobState, JobView, NewJob } from "../../../src/jobs/fields.ts";
+import { type AnswerOf, jobAnswer, type JobQuestion, jobQuestion } from "../../../src/jobs/questions.ts";
+import { type JobResult, jobResult, type ResultOf } from "../../../src/jobs/results.ts";
+import { memoryHost } from "../../../src/jobs/store/memory-host.ts";
+import { type JobHost, JobTable } from "../../../src/jobs/table.ts";
+import { BlockRestoration, encodeHead } from "../../../src/kernel/block-restoration.ts";
+import { limits } from "../../../src/kernel/limits.ts";
+import { BlockWriter } from "../../../src/kernel/snapshot-blocks.ts";
+import { snapshotBytes } from "../../../src/kernel/snapshot-pages.ts";
+import type { Field } from "../../../src/machine/fields.ts";
+import { TransitionHash } from "../../../src/machine/transition-hash.ts";
+import { decode, encode } from "../../../src/machine/variants.ts";
+
+const FORMAT = { magic: "MUFATEST", format: 1, of: "a test" };
+export const WALL_MS = 1_700_000_000_000;
+
+export function bytes(text: string): Uint8Array {
+  return new TextEncoder().encode(text);
+}
+
+export function newJob(id: string, changes: Partial<NewJob> = {}): NewJob {
+  return {
+    queue: "q",
+    id,
+    name: "send",
+    data: bytes("{}"),
+    options: bytes("{}"),
+    timestamp: WALL_MS,
+    delayMs: 0,
+    priority: 0,
+    lifo: false,
+    waitsForChildren: false,
+    parent: undefined,
+    group: undefined,
+    scheduler: undefined,
+    deduplication: undefined,
+    ...changes,
+  };
+}
+
+/** Every job is locked with the token `t`, for a second. */
+export function claimOf(count: number, changes: Partial<Claim> = {}): Claim {
+  const tokens = Array.from({ length: count }, () => "t");
+  return { tokens, lockMs: 1000, worker: undefined, limiter: undefined, groups: undefined, ...changes };
+}
+
+export function finishOf(id: string, changes: Partial<CommandOf<"finish">> = {}): CommandOf<"finish"> {
+  return {
+    type: "finish",
+    queue: "q",
+    id,
+    token: "t",
+    wallMs: WALL_MS,
+    state: "completed",
+    value: bytes("1"),
+    stacktrace: undefined,
+    attempts: 0,
+    keepCount: undefined,
+    keepMs: undefined,
+    keepLimit: undefined,
+    metricsPoints: 0,
+    next: undefined,
+    ...changes,
+  };
+}
+
+function carried<Value>(field: Field<Value>, value: Value): Value {
+  return decode(field, encode(field, value));
+}
+
+/** A job table under the prefix `bull`. Everything that enters or leaves it passes through its encoding. */
+export class TestTable {
+  readonly hash = new TransitionHash<0>();
+  readonly host: JobHost & { nowMs: number; pageCounter: number };
+  readonly table: JobTable;
+
+  constructor(private readonly bounds: Partial<JobHost["limits"]> = {}) {
+    const all = { ...limits, ...bounds };
+    const note = (a: number, b: number, c: number): void => this.hash.note(0, a, b, c);
+    this.host = Object.assign(memoryHost(all), { limits: all, nowMs: 1, note });
+    this.table = new JobTable(this.host);
+  }
+
+  run(command: JobCommand): JobResult {
+    return carried(jobResult, execute(this.table, "bull", carried(jobCommand, command)));
+  }
+
+  ask<Question extends JobQuestion>(question: Question): AnswerOf<Question["type"]> {
+    const given = answer(this.table, "bull", carried<JobQuestion>(jobQuestion, question), this.host.nowMs);
+    return carried(jobAnswer, given) as AnswerOf<Question["type"]>;
+  }
+
+  add(...jobs: NewJob[]): JobResult {
+    return this.run({ type: "add", wallMs: WALL_MS, jobs });
+  }
+
+  /** @returns the ids of the jobs that it took */
+  claim(count: number, changes?: Partial<Claim>, wallMs = WALL_MS): string[] {
+    const result = this.run({ type: "claim", queue: "q", wallMs, claim: claimOf(count, changes) });
+    return (result as ResultOf<"claimed">).jobs.map(({ id }) => id);
+  }
+
+  job(id: string, queue = "q"): JobView | undefined {
+    return this.ask({ type: "jobs", queue, ids: [id] }).jobs[0];
+  }
+
+  ids(state: JobState, queue = "q"): string[] {
+    const ids: string[] = [];
+    for (let start: number | undefined = 0; start !== undefined;) {
+      const page: AnswerOf<"range"> = this.ask({ type: "range", queue, state, start, end: -1, ascending: true });
+      ids.push(...page.ids);
+      start = page.next;
+    }
+    return ids;
+  }
+
+  snapshot(): Buffer {
+    const out = new BlockWriter();
+    return Buffer.concat([encodeHead(FORMAT), ...snapshotBytes(this.table.store.write(out)), out.take()]);
+  }
+
+  restored(): TestTable {
+    const copy = new TestTable(this.bounds);
+    copy.host.pageCounter = this.host.pageCounter;
+    copy.host.nowMs = this.host.nowMs;
+    copy.hash.resume(this.hash.lanes);
+    const restoration = new BlockRestoration(
+      FORMAT,
+      (input) => copy.table.store.read(input),
+      () => {},
+    );
+    restoration.take(this.snapshot());
+    restoration.finish();
+    return copy;
+  }
+}

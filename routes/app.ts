@@ -19,6 +19,7 @@ import { lockRouter } from "./locks.ts";
 import { ledgerRouter } from "./pbft.ts";
 import { queueRouter } from "./queues.ts";
 import { registry } from "./registry.ts";
+import { sqsPath, sqsRouter } from "./sqs.ts";
 import { tokenRouter } from "./tokens.ts";
 
 /**
@@ -30,9 +31,11 @@ import { tokenRouter } from "./tokens.ts";
 export function createApp(options: ApplicationOptions): Router {
   const dispatcher = new Dispatcher(options);
   const front: Front = { dispatcher, guard: createGuard(options.allowedHosts), withoutHead: new Set() };
-  const app = new Hono<HttpEnv>({ getPath: versionedPath });
+  const { sqs } = options;
+  const app = new Hono<HttpEnv>({ getPath: sqs === undefined ? versionedPath : pathWithSqs });
   const routers = routersOf(front, options);
   for (const base of ["/", "/v1"]) for (const router of routers) app.route(base, router);
+  if (sqs !== undefined) app.route("/", sqsRouter(front, sqs));
 
   const unmatched = dispatcher.statistics.route("*", "(none)");
   app.notFound((c) => {
@@ -86,6 +89,11 @@ function routersOf(front: Front, options: ApplicationOptions): Router[] {
 function versionedPath(request: Request): string {
   const path = routedPath(request);
   return path === "/v1/" ? "/v1" : path;
+}
+
+function pathWithSqs(request: Request): string {
+  const path = versionedPath(request);
+  return sqsPath(request, path) ?? path;
 }
 
 const METHODS = ["DELETE", "GET", "POST", "PUT"];

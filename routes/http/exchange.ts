@@ -80,7 +80,7 @@ export class HttpEndpoint implements Endpoint {
 /** Translates one HTTP request. It reads headers and creates the abort signal lazily, since many requests need neither. */
 export class HttpExchange implements Exchange<Response> {
   readonly startMs: number = performance.now();
-  readonly token: string | undefined;
+  token: string | undefined;
   requester: Requester | undefined;
   /** Only for a wait that must also end with its token. */
   private controller: AbortController | undefined;
@@ -209,7 +209,7 @@ export class HttpExchange implements Exchange<Response> {
     return shortened;
   }
 
-  private limitSockets(response: Response): Response {
+  protected limitSockets(response: Response): Response {
     if (this.requester?.rights !== undefined) return response;
     return closeIfSurplus(this.endpoint.front.dispatcher, this.request, this.controls, response);
   }

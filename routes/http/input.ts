@@ -173,10 +173,13 @@ export function hasBody(request: Request): boolean {
   return length === null ? request.body !== null : length !== "0";
 }
 
-/** Reads the whole body. @throws {ApiError} if it exceeds `maxBodyBytes` */
-export async function bodyBytes(request: Request): Promise<Uint8Array<ArrayBuffer>> {
+/** Reads the whole body. @throws {ApiError} if it exceeds `maxBytes` */
+export async function bodyBytes(
+  request: Request,
+  maxBytes: number = limits.maxBodyBytes,
+): Promise<Uint8Array<ArrayBuffer>> {
   const length = request.headers.get("content-length");
-  if (Number(length) > limits.maxBodyBytes) throw tooLarge();
+  if (Number(length) > maxBytes) throw tooLarge(maxBytes);
   if (length !== null) return new Uint8Array(await request.arrayBuffer());
   // A chunked body has no declared length, so enforce the limit while reading.
   const chunks: Uint8Array[] = [];
@@ -185,9 +188,9 @@ export async function bodyBytes(request: Request): Promise<Uint8Array<ArrayBuffe
   if (reader === undefined) return new Uint8Array(0);
   for (let part = await reader.read(); !part.done; part = await reader.read()) {
     size += part.value.length;
-    if (size > limits.maxBodyBytes) {
+    if (size > maxBytes) {
       await reader.cancel();
-      throw tooLarge();
+      throw tooLarge(maxBytes);
     }
     chunks.push(part.value);
   }
@@ -200,8 +203,8 @@ export async function bodyBytes(request: Request): Promise<Uint8Array<ArrayBuffe
   return bytes;
 }
 
-export function tooLarge(): ApiError {
-  return new ApiError("too_large", { details: { max_bytes: limits.maxBodyBytes } });
+export function tooLarge(maxBytes: number = limits.maxBodyBytes): ApiError {
+  return new ApiError("too_large", { details: { max_bytes: maxBytes } });
 }
 
 /** @throws {ApiError} if the field is already set */

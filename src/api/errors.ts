@@ -285,6 +285,7 @@ const adviceByLimit: Readonly<Record<string, LimitAdvice>> = {
   maxTokenRequests: transient(
     `The token has ${limits.maxTokenRequests} requests under way on this node: wait for replies, or use more tokens.`,
   ),
+  maxUnverifiedBytes: transient("Too many signed requests with this key id are still arriving: retry shortly."),
   maxTokenConnections: transient(
     `The token has ${limits.maxTokenConnections} connections to this node: share one client, or use more tokens.`,
   ),

@@ -11,6 +11,9 @@ export const limits = {
   maxIdempotencyKeyBytes: 256,
   /** A request body over HTTP, in bytes. */
   maxBodyBytes: 1024 * 1024,
+  /** The body of an SQS request, in bytes. JSON escapes can triple the size of a message. */
+  maxSqsRequestBytes: 4 * 1024 * 1024,
+  maxSqsBatchEntries: 10,
   /** Nesting depth of incoming JSON. Parsers in other languages stop between 100 and 10,000. */
   maxJsonDepth: 1_000,
   /** Fields per object in incoming JSON. */
@@ -370,6 +373,10 @@ export const limits = {
   maxTokenRate: 1_000_000,
   /** Requests with an unknown token that wait for a read barrier. */
   maxTokenLookups: 1000,
+  /** The bodies that are arriving under one SQS key id before their signatures can be checked, in bytes. */
+  maxUnverifiedBytes: 64 * 1024 * 1024,
+  /** How far the time of an SQS signature may be from the node's, in ms. */
+  maxSignatureAgeMs: 900_000,
   /** Such requests per second from one address, and its requests for the dashboard or API pages without a token. */
   maxAddressLookups: 50,
   maxAddressPageRequests: 50,

@@ -3,6 +3,7 @@ import type { NodeStatus } from "./cluster/control-group.ts";
 import type { DispatcherOptions } from "./dispatch/dispatcher.ts";
 import type { DashboardPage } from "./pages/dashboard.ts";
 import type { RequestControls } from "./request-controls.ts";
+import type { SqsCredentials } from "./sqs/credentials.ts";
 import type { Metrics } from "./telemetry/metrics.ts";
 
 /** The dependencies of the HTTP application. */
@@ -13,6 +14,8 @@ export interface ApplicationOptions extends DispatcherOptions {
   readonly metrics?: Metrics;
   /** Enables `/cache`. */
   readonly cache?: CacheApi | undefined;
+  /** Enables the protocol of SQS. */
+  readonly sqs?: SqsCredentials | undefined;
   /** Enables `/cluster/backup`. */
   readonly backups?: {
     /** Streams a backup of the cluster, or of one group or part. @throws {ApiError} */

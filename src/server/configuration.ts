@@ -37,6 +37,8 @@ export interface SecurityConfiguration {
   readonly tlsFile?: string | undefined;
   /** The path of the first admin token's hash. The file need not exist. */
   readonly accessFile?: string | undefined;
+  /** The path of the key from which SQS secrets derive. The file need not exist. */
+  readonly sqsKeyFile?: string | undefined;
   /** A second client port, which serves TLS. */
   readonly tlsPort?: number | undefined;
   /** Replaces the node's certificate on the client port. */
@@ -55,6 +57,7 @@ export function isProtected({ peerTls, clientTls, tokens }: SecurityConfiguratio
 }
 
 export const ACCESS_FILE = "access.json";
+export const SQS_KEY_FILE = "sqs.key";
 
 export function tlsFileName(nodeId: string): string {
   return `${nodeId}.tls.pem`;
@@ -75,6 +78,8 @@ export interface NodeConfiguration {
   readonly hostNames?: readonly string[] | undefined;
   /** The client addresses at which browsers reach members, where they differ from the advertised ones. */
   readonly published?: ReadonlyMap<string, HostPort> | undefined;
+  /** The scheme and host in the URLs of SQS queues. By default they are those of the request. */
+  readonly sqsUrl?: string | undefined;
   /** The idle timeout of client connections, or 0 for none. Defaults to {@link DEFAULT_IDLE_SECONDS}. */
   readonly idleSeconds?: number;
   /** The peer address announced to other nodes. */

@@ -164,7 +164,7 @@ class Node implements RunningNode {
     const open = () => runWithPauses(subsystems.open(context), signal);
     // The subsystems close before the stores that they open, also after a failed start.
     const opened = await explaining(directory, open).finally(() => onClose(() => subsystems.close()));
-    const app = this.parts.createApp(applicationOptions(context, subsystems, opened, { files, tracer }));
+    const app = this.parts.createApp(applicationOptions(context, subsystems, opened, { files, peers, tracer }));
 
     this.started = { directory, peers, http, groups, group, monitor: opened.dashboard.monitor };
     http.answerWith((request, server) => app.fetch(request, server));

@@ -6,11 +6,13 @@ import { openCluster } from "./cluster/open.ts";
 import { type LedgerSubsystem, openLedger } from "./ledger/open.ts";
 import { openLocks } from "./locks/open.ts";
 import { openQueues } from "./queues/open.ts";
+import type { QueueStore } from "./queues/operations/store.ts";
 import type { NodeContext, Subsystem } from "./subsystem.ts";
 import { type MonitorSubsystem, openMonitor } from "./telemetry/monitor/open.ts";
 
 /** The subsystems that other parts of a node use directly. */
 export interface OpenSubsystems {
+  readonly queues: { readonly store: QueueStore };
   readonly cache: CacheSubsystem;
   readonly ledger: LedgerSubsystem;
   readonly dashboard: MonitorSubsystem;
@@ -25,13 +27,13 @@ export class Subsystems {
   *open(context: NodeContext): Steps<OpenSubsystems> {
     this.add(openCluster(context));
     this.add(openLocks(context));
-    this.add(yield* openQueues(context));
+    const queues = this.add(yield* openQueues(context));
     const cache = this.add(openCache(context));
     const ledger = this.add(openLedger(context));
     this.add(openAccess(context));
     this.add(openLastBackup(context));
     const dashboard = this.add(openMonitor(context, cache, ledger.service));
-    return { cache, ledger, dashboard };
+    return { queues, cache, ledger, dashboard };
   }
 
   add<Opened extends Subsystem>(subsystem: Opened): Opened {

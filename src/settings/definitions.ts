@@ -48,6 +48,12 @@ export const nodeSettings = {
     brief: "Additional host names to accept, such as a load balancer's",
     note: "The node also knows the names in its client port's certificate, except wildcards. It refuses other names.",
   },
+  sqsUrl: {
+    type: "text",
+    placeholder: "URL",
+    unset: "that of the request",
+    brief: "Scheme and host in the URLs of SQS queues, behind a proxy that ends TLS",
+  },
   idleTimeout: {
     type: "integer",
     placeholder: "SECONDS",
@@ -188,6 +194,13 @@ export const nodeSettings = {
     placeholder: "FILE",
     unset: "access.json beside --secrets or --tls",
     brief: "Hash of the first admin token",
+  },
+  sqsKey: {
+    type: "text",
+    placeholder: "FILE",
+    unset: "sqs.key beside --access",
+    brief: "Key from which the secrets of SQS clients derive",
+    note: "All nodes need the same one. Without it, SQS clients need session tokens.",
   },
   peerTls: {
     type: "choice",

@@ -81,6 +81,7 @@ export function nodeConfiguration(flags: NodeFlags, environment: Environment): C
     advertise,
     hostNames: readHosts(settings),
     published: readPublished(settings),
+    sqsUrl: readSqsUrl(settings),
     peerAddress,
     members,
     join: readJoin(settings, security.clientTls === "require"),
@@ -140,6 +141,14 @@ function readHosts(settings: NodeSettings): string[] | undefined {
   const odd = names.find((name) => !/^[A-Za-z0-9]([A-Za-z0-9.-]*[A-Za-z0-9])?\.?$/.test(name));
   if (odd === undefined) return names;
   throw new StartError(`${setting.source} must be names without ports, such as locks.example.com, not "${odd}".`);
+}
+
+function readSqsUrl(settings: NodeSettings): string | undefined {
+  const setting = settings.find("sqsUrl");
+  if (setting === undefined || setting.text === "") return undefined;
+  const url = URL.parse(setting.text);
+  if (url !== null && /^https?:$/.test(url.protocol) && url.href === `${url.origin}/`) return url.origin;
+  throw new StartError(`${setting.source} must be a URL without a path, such as https://queues.example.com.`);
 }
 
 /** The list may name nodes that have not joined yet, so two entries may have the same address. */

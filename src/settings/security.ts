@@ -3,7 +3,7 @@ import { existsSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { formatHostPort, type HostPort, isLoopback } from "../kernel/addresses.ts";
 import { StartError } from "../kernel/start-error.ts";
-import { ACCESS_FILE, type SecurityConfiguration, tlsFileName } from "../server/configuration.ts";
+import { ACCESS_FILE, type SecurityConfiguration, SQS_KEY_FILE, tlsFileName } from "../server/configuration.ts";
 import { checkToken, readTokenFile } from "../server/outgoing/credentials.ts";
 import { shellWord } from "../text/shell-word.ts";
 import { listenAddress } from "./addresses.ts";
@@ -32,13 +32,15 @@ export function readSecurity(
 ): SecurityConfiguration {
   const isExposed = exposure !== undefined;
   const fallback = isExposed ? "require" : "off";
+  const accessFile =
+    pathOf(settings, "access") ?? beside(pathOf(settings, "secrets") ?? pathOf(settings, "tls"), ACCESS_FILE);
   const security: SecurityConfiguration = {
     peerTls: settings.value("peerTls") ?? fallback,
     clientTls: settings.value("clientTls") ?? fallback,
     tokens: settings.value("tokens") ?? fallback,
     tlsFile: tlsFileOf(settings, nodeId),
-    accessFile:
-      pathOf(settings, "access") ?? beside(pathOf(settings, "secrets") ?? pathOf(settings, "tls"), ACCESS_FILE),
+    accessFile,
+    sqsKeyFile: pathOf(settings, "sqsKey") ?? beside(accessFile, SQS_KEY_FILE),
     tlsPort: settings.value("tlsPort") || undefined,
     outsideFiles: readOutsideFiles(settings),
     caFile: pathOf(settings, "ca"),

@@ -74,6 +74,7 @@ const BENCH = "--duration 0.05 --outstanding 1 --transport http";
 /** Each command's arguments. A command may rely on those before it. */
 const cases: Readonly<Record<string, string | (() => Promise<string[]>)>> = {
   status: "",
+  "token env": "",
   "lock run": "job -- true",
   "lock release": () => held("/lock/held?owner=a"),
   "lock ls": async () => ["--prefix", await field("lock_name", "POST /lock/listed?owner=a")],

@@ -60,6 +60,7 @@ ${table(["status", "code", "meaning"], rows)}
 | 401 \`unauthorized\` | \`missing\`, \`malformed\` | No access token, or an incomplete one. |
 | 401 \`unauthorized\` | \`unknown\` | A revoked token, or one of another cluster. |
 | 401 \`unauthorized\` | \`expired\` | The message shows the expiry and the node's clock. |
+| 403 \`SignatureDoesNotMatch\` | \`signature\` | An SQS request has a wrong or expired signature. |
 | 403 \`forbidden\` | \`role\`, \`grant\` | The message names the missing role or grant. |
 | 429 \`limit\` | \`rate\` | The token is over its \`--rate\`. Retry later. |
 | 503 \`no_leader\` | \`unverified\` | The node cannot verify the token. Try another node. |

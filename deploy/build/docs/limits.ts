@@ -19,6 +19,8 @@ const OVERLOADED = 'mufakat_peer_refusals_total{reason="overloaded"}';
 export const documentedLimits: Readonly<Record<string, Rows>> = {
   Requests: {
     maxBodyBytes: ["a body, and so a message or a cached value", `${TOO_LARGE}; above 16 MiB without a JSON body`],
+    maxSqsRequestBytes: ["the body of an SQS request", "400 `InvalidParameterValue`"],
+    maxSqsBatchEntries: ["entries of an SQS batch", "400 `TooManyEntriesInBatchRequest`"],
     maxNameBytes: ["the name of a lock, queue or resource, or a cache key", INVALID],
     maxJsonDepth: ["levels of nesting in JSON", INVALID],
     maxJsonFields: ["fields of one JSON object", INVALID],
@@ -145,6 +147,16 @@ export const documentedLimits: Readonly<Record<string, Rows>> = {
     reservedTokenRequests: ["its further reserved requests", REFUSED],
     maxTokenConnections: ["its connections to one node", `${REFUSED}, then close 4429`],
     maxTokenHeldBackBytes: ["requests held back by all these connections", "close 4429"],
+    maxUnverifiedBytes: [
+      "SQS bodies under one key id that await the check of their signatures; each counts at least 64 KiB",
+      "403 `RequestThrottled`",
+      'mufakat_access_denials_total{reason="unverified"}',
+    ],
+    maxSignatureAgeMs: [
+      "the distance of an SQS signature's time from the node's",
+      "403 `SignatureDoesNotMatch`",
+      'mufakat_access_denials_total{reason="signature"}',
+    ],
     maxTokenLookups: [
       "unknown tokens that a node is checking with the leader",
       "503 `no_leader`",

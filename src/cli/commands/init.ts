@@ -2,7 +2,7 @@ import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { StartError } from "../../kernel/start-error.ts";
 import { TOKEN_FILE, writeFirstToken } from "../../server/access/first-token.ts";
-import { ACCESS_FILE, DEFAULT_CLUSTER_NAME, tlsFileName } from "../../server/configuration.ts";
+import { ACCESS_FILE, DEFAULT_CLUSTER_NAME, SQS_KEY_FILE, tlsFileName } from "../../server/configuration.ts";
 import {
   GENESIS_FILE,
   hasGenesis,
@@ -12,6 +12,7 @@ import {
   writeGenesis,
 } from "../../server/ledger/genesis.ts";
 import { CREATED } from "../../server/ledger/key-use.ts";
+import { writeSqsKey } from "../../server/sqs/key.ts";
 import { CA_FILE, CA_KEY_FILE, writeCertificates, writing } from "../../server/tls/key-directory.ts";
 import { certificateFlags, warnOfDays } from "./certs.ts";
 import { parsePeers, splitList } from "../../settings/addresses.ts";
@@ -25,10 +26,11 @@ export const initCommand = command({
   brief: "Generate a cluster's keys, certificates and first token",
   details: [
     "Every node needs genesis.json and access.json, and only its own NODE.secrets.json and NODE.tls.pem. " +
+      "For SQS clients it also needs sqs.key. " +
       "Clients need ca.pem. Keep ca.key, admin.token and operator.secrets.json off the nodes.",
     "The nodes become the ledger's first validators. Four tolerate one Byzantine node, and " + "seven tolerate two.",
   ],
-  json: "{cluster_id, genesis, ca, ca_key, access, admin_token, nodes: [{node, secrets, tls}]}",
+  json: "{cluster_id, genesis, ca, ca_key, access, sqs_key, admin_token, nodes: [{node, secrets, tls}]}",
   exitCodes: "0 success, 78 keys already exist or DIR cannot be written",
   args: [{ brief: "Output directory", placeholder: "DIR" }],
   flags: {
@@ -48,6 +50,8 @@ export const initCommand = command({
     if (![ACCESS_FILE, TOKEN_FILE].some((file) => existsSync(join(directory, file)))) {
       writing(directory, () => writeFirstToken(directory));
     }
+    const sqsKey = join(directory, SQS_KEY_FILE);
+    if (!existsSync(sqsKey)) writing(directory, () => writeSqsKey(sqsKey));
     warnOfDays(context, days);
     const written = filesOf(directory, genesis);
     context.print(written, textOf(written, programName(context.selfCommand)));
@@ -63,7 +67,7 @@ function readOwnGenesis(directory: string, nodes: readonly string[]): LedgerGene
 }
 
 /** The paths of the files. A path is null if the file was moved away before a run with `--if-missing`. */
-interface WrittenKeys extends Readonly<Record<"ca" | "ca_key" | "access" | "admin_token", string | null>> {
+interface WrittenKeys extends Readonly<Record<"ca" | "ca_key" | "access" | "sqs_key" | "admin_token", string | null>> {
   readonly cluster_id: string;
   readonly genesis: string;
   readonly nodes: readonly { readonly node: string; readonly secrets: string; readonly tls: string | null }[];
@@ -77,6 +81,7 @@ function filesOf(directory: string, { clusterId, nodes }: LedgerGenesis): Writte
     ca: found(CA_FILE),
     ca_key: found(CA_KEY_FILE),
     access: found(ACCESS_FILE),
+    sqs_key: found(SQS_KEY_FILE),
     admin_token: found(TOKEN_FILE),
     nodes: nodes.map((node) => ({ node, secrets: join(directory, secretsFile(node)), tls: found(tlsFileName(node)) })),
   };
@@ -89,6 +94,7 @@ function textOf({ genesis, nodes }: WrittenKeys, program: string): string {
   );
   const lines = [
     `Give each node ${GENESIS_FILE} and ${ACCESS_FILE}, and only its own ${secretsFile("NODE")} and ${tlsFileName("NODE")}.`,
+    `To serve SQS clients that sign their requests, give each node ${SQS_KEY_FILE} too.`,
     `A cluster that was ever restored or recovered also needs ${GENESIS_FILE}${CREATED} on each node, from the first start.`,
     `Give clients ${CA_FILE}. Keep ${CA_KEY_FILE}, ${TOKEN_FILE} and ${secretsFile("operator")} off the nodes.`,
     `${genesis} lists the ledger's validators. Start each node with its own key:`,

@@ -26,6 +26,7 @@ import { shellWord } from "../../text/shell-word.ts";
 import { plain, tableText } from "../support/streams/output.ts";
 import { command } from "../support/definition/command.ts";
 import { clientCommand, type ClientContext } from "../support/definition/client-command.ts";
+import { envCommand, sqsKeyCommand } from "./token-sqs.ts";
 
 const { shape } = createToken.input;
 const DAY_SECONDS = 86_400;
@@ -173,6 +174,13 @@ const bootstrapCommand = command({
 });
 
 export const tokenRoutes = buildRouteMap({
-  routes: { create: createCommand, ls: lsCommand, revoke: revokeCommand, bootstrap: bootstrapCommand },
+  routes: {
+    create: createCommand,
+    ls: lsCommand,
+    revoke: revokeCommand,
+    bootstrap: bootstrapCommand,
+    env: envCommand,
+    "sqs-key": sqsKeyCommand,
+  },
   docs: { brief: "Create, list and revoke the tokens of clients" },
 });

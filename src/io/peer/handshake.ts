@@ -41,6 +41,7 @@ export function encodeGreeting(greeting: Greeting): Uint8Array {
     writer.varint(address?.port ?? 0);
   }
   writer.string(greeting.queueStore ?? EMBEDDED);
+  writer.string(greeting.sqsKey ?? "");
   return writer.copy();
 }
 
@@ -61,8 +62,9 @@ export function decodeGreeting(body: Uint8Array, self: PeerIdentity): Greeting |
     if (peerAddress === undefined) return undefined;
     // The field is optional and defaults to the embedded store.
     const queueStore = reader.remaining > 0 ? printable(reader.string(), MAX_SENTENCE_CHARACTERS) : EMBEDDED;
+    const sqsKey = (reader.remaining > 0 && printable(reader.string(), MAX_NAME_CHARACTERS)) || undefined;
     // Ignore trailing bytes, so later versions can add fields.
-    return { clusterId, nodeId, replica, incarnation, targetNodeId, peerAddress, clientAddress, queueStore };
+    return { clusterId, nodeId, replica, incarnation, targetNodeId, peerAddress, clientAddress, queueStore, sqsKey };
   });
 }
 

@@ -245,7 +245,9 @@ export class TcpPeerNetwork implements PeerNetwork {
     assert(member !== undefined, "admitted peer is not a member");
     member.admitted = greeting.incarnation;
     member.queueStore = greeting.queueStore;
+    member.sqsKey = greeting.sqsKey;
     this.learnAddress(member, greeting.peerAddress);
+    this.options.host.onSqsKey?.(greeting.nodeId, greeting.sqsKey);
     if (greeting.queueStore !== undefined) this.options.host.onQueueStore?.(greeting.nodeId, greeting.queueStore);
     return member;
   }

@@ -78,6 +78,8 @@ export interface PeerIdentity {
   readonly clientAddress: PeerAddress | undefined;
   /** Describes the queue store; peers compare this text with their own. Defaults to the embedded store. */
   readonly queueStore?: string;
+  /** The fingerprint of the node's SQS key, if it has one. */
+  readonly sqsKey?: string | undefined;
 }
 
 /** Another node of the cluster. Its addresses are read at every dial, and change when the node moves. */
@@ -94,9 +96,10 @@ export interface PeerMember {
   told?: PeerAddress | undefined;
   /** The incarnation recorded in the log, if any. */
   incarnation?: string | undefined;
-  /** The incarnation of the most recently admitted process. `queueStore` also comes from that process. */
+  /** The incarnation of the most recently admitted process. The fields below also come from that process. */
   admitted?: string | undefined;
   queueStore?: string | undefined;
+  sqsKey?: string | undefined;
 }
 
 /** The network's interface to the node that hosts it. */
@@ -118,6 +121,8 @@ export interface PeerHost {
   onRefused(nodeId: string, code: RefusalCode, sentence: string): void;
   /** Reports the queue store of an admitted peer. */
   onQueueStore?(nodeId: string, queueStore: string): void;
+  /** Reports the fingerprint of an admitted peer's SQS key. */
+  onSqsKey?(nodeId: string, fingerprint: string | undefined): void;
 }
 
 /** The part of pino's logger that is used here. */

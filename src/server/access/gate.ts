@@ -1,11 +1,12 @@
 import type { ApiError } from "../../api/errors.ts";
 import type { Operation } from "../../api/operation.ts";
 import { limits } from "../../kernel/limits.ts";
-import type { Requester, Run } from "../dispatch/handler.ts";
+import type { Requester, Run, TokenProof } from "../dispatch/handler.ts";
 import { AddressRate, TokenlessSockets } from "./addresses.ts";
 import { guardedRun, type RunGate } from "./guarded-run.ts";
 import { type AccessObserver, DENIAL_REASONS, type DenialReason } from "./observer.ts";
 import {
+  badSignature,
   badToken,
   expired,
   lacksGrant,
@@ -21,6 +22,9 @@ import { hashToken, isWellFormed } from "./secret.ts";
 import type { TokenShare } from "./token-share.ts";
 import type { TokenStore, TokenStoreOptions } from "./token-store.ts";
 import { Watches } from "./watches.ts";
+
+/** What a small body counts towards `maxUnverifiedBytes`, which so bounds the number of requests too. */
+const MIN_UNVERIFIED_BYTES = 64 * 1024;
 
 /**
  * Decides requests by the `access` of their operations. The dispatcher calls {@link authenticate} before any input is
@@ -66,10 +70,30 @@ export class AccessGate implements RunGate {
     const requester = { token, rights: this.store.find(hash), address };
     if (requester.rights !== undefined) return this.recheck(operation, requester);
     if (!isWellFormed(token)) throw this.denied(operation, requester, badToken("malformed"));
-    if (!this.isWithin(this.lookupRate, address)) {
-      throw this.denied(operation, requester, overLimit("maxAddressLookups", "unverified"));
+    const isUnadopted = (): boolean => this.store.unadopted?.hash === hash;
+    return this.lookUp(operation, requester, () => this.store.find(hash), isUnadopted).then((rights) =>
+      this.recheck(operation, { ...requester, rights }),
+    );
+  }
+
+  /**
+   * {@link authenticate} for a signed request. A token's id is public, so the request uses neither the token's rate nor
+   * its share, and learns nothing of its rights, until the signature has matched.
+   */
+  async authenticateProof(operation: Operation, proof: TokenProof, address: Requester["address"]): Promise<Requester> {
+    const unproven = { token: undefined, rights: undefined, address };
+    if ("fault" in proof) throw this.denied(operation, unproven, badSignature(proof.fault));
+    const find = (): Rights | undefined => this.store.findById(proof.id);
+    const rights = find() ?? (await this.lookUp(operation, unproven, find, () => false));
+    const { share } = rights;
+    const bytes = Math.max(proof.maxBytes, MIN_UNVERIFIED_BYTES);
+    if (share.unverifiedBytes + bytes > limits.maxUnverifiedBytes) {
+      throw this.denied(operation, unproven, overLimit("maxUnverifiedBytes", "unverified"));
     }
-    return this.lookUp(operation, requester, hash);
+    share.unverifiedBytes += bytes;
+    const fault = await proof.verify(rights.token).finally(() => (share.unverifiedBytes -= bytes));
+    if (fault !== undefined) throw this.denied(operation, unproven, badSignature(fault));
+    return this.recheck(operation, { token: undefined, rights, address });
   }
 
   /** Repeats the checks of {@link authenticate}. @throws {ApiError} */
@@ -153,19 +177,26 @@ export class AccessGate implements RunGate {
   }
 
   /** Another node may have created the token a moment ago, so only a read barrier proves that it is unknown. */
-  private async lookUp(operation: Operation, requester: Requester, hash: string): Promise<Requester> {
+  private async lookUp(
+    operation: Operation,
+    requester: Requester,
+    find: () => Rights | undefined,
+    isUnadopted: () => boolean,
+  ): Promise<Rights> {
     const { store } = this;
+    if (!this.isWithin(this.lookupRate, requester.address)) {
+      throw this.denied(operation, requester, overLimit("maxAddressLookups", "unverified"));
+    }
     if (this.lookups >= limits.maxTokenLookups) {
       throw this.denied(operation, requester, unverified("too many unknown tokens are being checked: retry shortly"));
     }
     this.lookups++;
     const isVerified = store.isCurrent(this.clock.monotonicMs()) && (await store.verify());
     this.lookups--;
-    const rights = store.find(hash);
-    if (rights !== undefined) return this.recheck(operation, { ...requester, rights });
+    const rights = find();
+    if (rights !== undefined) return rights;
     if (!isVerified) throw this.denied(operation, requester, unverified(store.fault));
-    const isEarly = store.unadopted?.hash === hash;
-    throw this.denied(operation, requester, isEarly ? unverified(store.obstacle) : unknownToken(store.hasAdmin));
+    throw this.denied(operation, requester, isUnadopted() ? unverified(store.obstacle) : unknownToken(store.hasAdmin));
   }
 
   private refusalOf(

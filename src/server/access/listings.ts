@@ -41,7 +41,7 @@ export async function grantedQueues(
 }
 
 /** Reads each granted range in turn. Filtering a page of all names instead would reveal a foreign one as `next`. */
-async function readRanges<Reply extends { readonly next?: string | undefined }, Item>(
+export async function readRanges<Reply extends { readonly next?: string | undefined }, Item>(
   granted: readonly NameRange[],
   { prefix, after, limit }: Page,
   read: (page: Page) => Promise<Reply>,

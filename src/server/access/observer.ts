@@ -5,6 +5,7 @@ export const DENIAL_REASONS = [
   "malformed",
   "unknown",
   "expired",
+  "signature",
   "role",
   "grant",
   "rate",

@@ -21,6 +21,10 @@ export function badToken(reason: keyof typeof UNAUTHORIZED): ApiError {
   return new ApiError("unauthorized", { message: UNAUTHORIZED[reason], details: { reason } });
 }
 
+export function badSignature(message: string): ApiError {
+  return new ApiError("unauthorized", { message, details: { reason: "signature" } });
+}
+
 export function unknownToken(hasAdmin: boolean): ApiError {
   const message = `The token is revoked or belongs to another cluster: ${newToken(hasAdmin)}.`;
   return new ApiError("unauthorized", { message, details: { reason: "unknown" } });

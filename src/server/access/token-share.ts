@@ -8,6 +8,8 @@ export class TokenShare {
   connections = 0;
   /** The frames that its connections hold back because their clients do not read. */
   heldBackBytes = 0;
+  /** The bodies of requests that name the token, and have not proven it yet. They count nowhere else. */
+  unverifiedBytes = 0;
 
   /** Whether only the reserve is left (rule R9). */
   get isBusy(): boolean {

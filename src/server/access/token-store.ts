@@ -45,6 +45,7 @@ export class TokenStore {
   /** Why the last read barrier failed, if the cause is on this node. */
   fault: string | undefined;
   private byHash = new Map<string, Rights>();
+  private byId = new Map<string, Rights>();
   private revision = 0;
   private savedRevision = 0;
   private verifiedAtMs = Number.NEGATIVE_INFINITY;
@@ -89,6 +90,11 @@ export class TokenStore {
   find(hash: string): Rights | undefined {
     this.follow();
     return this.byHash.get(hash);
+  }
+
+  findById(id: string): Rights | undefined {
+    this.follow();
+    return this.byId.get(id);
   }
 
   /** Catches up with the applied state, and marks the rights of revoked tokens. */
@@ -210,6 +216,7 @@ export class TokenStore {
   private index({ revision, tokens }: SavedTokens): void {
     const before = this.byHash;
     this.byHash = new Map(tokens.map((token) => [token.hash, before.get(token.hash) ?? new Rights(token)]));
+    this.byId = new Map(this.byHash.values().map((rights) => [rights.token.id, rights]));
     for (const [hash, rights] of before) rights.isRevoked = !this.byHash.has(hash);
     this.revision = revision;
   }

@@ -131,13 +131,16 @@ export class Dispatcher {
   private authenticate(exchange: AnyExchange, trace?: RequestTrace): Requester | Promise<Requester> | undefined {
     if (trace !== undefined) return trace.run(this.authenticate.bind(this, exchange, undefined));
     const { operation } = exchange.endpoint;
-    const { token } = exchange;
+    const { token, proof } = exchange;
     // A health check over HTTP needs neither a token nor TLS, so it does not count. Every request of a connection does.
     if (exchange.address === undefined || operation.access.role !== "none") {
-      this.statistics.insecureRequests.add(token !== undefined, exchange.hasTls);
+      this.statistics.insecureRequests.add((token ?? proof) !== undefined, exchange.hasTls);
     }
     if (exchange.address === undefined) return exchange.requester;
-    return this.access?.authenticate(operation, token, exchange.address.bind(exchange));
+    const address = exchange.address.bind(exchange);
+    return proof === undefined
+      ? this.access?.authenticate(operation, token, address)
+      : this.access?.authenticateProof(operation, proof, address);
   }
 
   private execute(exchange: AnyExchange, input: unknown, trace?: RequestTrace): unknown {

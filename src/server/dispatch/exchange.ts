@@ -2,7 +2,7 @@ import type { ApiError } from "../../api/errors.ts";
 import type { Operation } from "../../api/operation.ts";
 import type { RouteStatistics } from "../telemetry/http-statistics.ts";
 import type { Attributes } from "../telemetry/tracing/trace.ts";
-import type { Requester, Run, RunContext } from "./handler.ts";
+import type { Requester, Run, RunContext, TokenProof } from "./handler.ts";
 import type { RawInput } from "./validate.ts";
 
 /** An operation as one transport offers it. */
@@ -27,6 +27,8 @@ export interface Exchange<Reply extends { readonly status: number }> extends Run
   readonly traceparent: unknown;
   readonly tracestate: unknown;
   readonly token: string | undefined;
+  /** Takes the place of `token`. */
+  readonly proof?: TokenProof | undefined;
   readonly hasTls: boolean;
   /** The client's IP address. Absent if the transport authenticates once for all requests, and sets `requester`. */
   address?(): string | undefined;

@@ -1,17 +1,31 @@
 import type { z } from "zod";
 import type { CancelSignal } from "../../kernel/interrupt.ts";
 import type { Operation, OperationInput, OperationOutput } from "../../api/operation.ts";
+import type { AccessToken } from "../../control/access/table.ts";
 import type { Rights } from "../access/rights.ts";
 
 // The transports, the gate and every handler import these types, so this file imports none of them.
 
 /** The sender of an HTTP request, or the client of a connection. */
 export interface Requester {
+  /** Undefined also if the request has only proven that its sender knows the token's secret. */
   readonly token: string | undefined;
   /** Undefined without a token. */
   readonly rights: Rights | undefined;
   readonly address: () => string | undefined;
 }
+
+/** A signature, with which a request acts as a token without sending it. A `fault` has the cause and the remedy. */
+export type TokenProof =
+  | { readonly fault: string }
+  | {
+      /** The token's public id. */
+      readonly id: string;
+      /** The most bytes that `verify` reads. */
+      readonly maxBytes: number;
+      /** Reads the body. @returns the fault, if there is one */
+      verify(token: AccessToken): Promise<string | undefined>;
+    };
 
 /** What the transport knows about a request besides its input. `signal` may be created lazily. */
 export interface RunContext {

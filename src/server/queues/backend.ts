@@ -131,7 +131,12 @@ export interface QueueRecords {
   /** Sets the record and the settings in one step. @returns false unless the record had `version`, or 0 for none */
   setRecord(queue: string, version: number, record: QueueRecord, changes: Partial<QueueSettings>): Promise<boolean>;
   /** Like {@link QueueBackend.list}, for the queues that have a record, and this dead-letter queue if one is given. */
-  names(request: { prefix: string; after: string; limit: number; deadLetterQueue?: string }): Promise<string[]>;
+  names(request: {
+    prefix: string;
+    after: string;
+    limit: number;
+    deadLetterQueue?: string | undefined;
+  }): Promise<string[]>;
   /** Drops the messages that are ready, delayed or in flight. @returns how many */
   purgeAll(queue: string): Promise<number>;
   /** Drops the queue's messages, dedupe ids, settings, schedules and record. @returns the number of messages */

@@ -10,14 +10,14 @@ import { queueMetrics } from "./metrics/queue-metrics.ts";
 import { redisSource } from "./metrics/queue-sources.ts";
 import { QueueSurvey } from "./metrics/queue-survey.ts";
 import { queueOperations } from "./operations.ts";
-import { queueApiError } from "./operations/store.ts";
+import { queueApiError, type QueueStore, queueStore } from "./operations/store.ts";
 
 /**
  * Queues and schedules. A node hosts its shards even if its queues are in Redis.
  *
  * @throws {SnapshotFormatError} if this version cannot read a shard's snapshot
  */
-export function* openQueues(context: NodeContext): Steps<Subsystem> {
+export function* openQueues(context: NodeContext): Steps<Subsystem & { readonly store: QueueStore }> {
   const { engine, groups, queueStore: redis } = context;
   const { nodeId, metricsQueues = DEFAULT_METRICS_QUEUES } = context.configuration;
   const shards = yield* loadShards(context);
@@ -31,9 +31,10 @@ export function* openQueues(context: NodeContext): Steps<Subsystem> {
   const mover = queues && shards.mover(engine, queues, context.log);
   const source = redis === undefined ? shards.metricsSource(engine, wallMs) : redisSource(redis);
   const workerLevel = redis && clusterLevel(context, WORKER_LEVEL);
+  const parts = { nodeId, queues, conflict: context.queueConflict, workerLevel, wallMs };
   return {
-    handlers: (register) =>
-      queueOperations(register, { nodeId, queues, conflict: context.queueConflict, workerLevel, wallMs }),
+    store: queueStore(parts),
+    handlers: (register) => queueOperations(register, parts),
     apiError: queueApiError,
     metrics: queueMetrics(
       () => shards.count(),

@@ -2,15 +2,17 @@ import type { AccessToken } from "../../control/access/table.ts";
 import { firstTokenOf } from "../access/first-token.ts";
 import type { NodeConfiguration } from "../configuration.ts";
 import type { Logger, Reloaded } from "../running-node.ts";
+import { type SqsKey, sqsKeyOf } from "../sqs/key.ts";
 import { ClientPort } from "../tls/client-port.ts";
 import { DAY_MS } from "../tls/expiry.ts";
 import { NodeTls } from "../tls/node-tls.ts";
 
 const REFRESH_MS = 1_000;
 
-/** The access file and the certificates of a node. A start and `serve --check` both read them through this class. */
+/** The access file, the SQS key and the certificates of a node. A start and `serve --check` both read them through this class. */
 export class NodeFiles {
   readonly firstToken: AccessToken | undefined;
+  readonly sqsKey: SqsKey | undefined;
   readonly tls: NodeTls | undefined;
   readonly clientPort: ClientPort;
   private readonly hasCaFile: boolean;
@@ -23,6 +25,7 @@ export class NodeFiles {
     private readonly log: Logger,
   ) {
     this.firstToken = configuration.security && firstTokenOf(configuration.security, log);
+    this.sqsKey = configuration.security && sqsKeyOf(configuration.security, log);
     this.tls = NodeTls.open(configuration);
     this.clientPort = new ClientPort(configuration, this.tls);
     this.hasCaFile = configuration.security?.caFile !== undefined;

@@ -11,6 +11,7 @@ import type { HostedGroups } from "../cluster/hosted-groups.ts";
 import type { NodeConfiguration } from "../configuration.ts";
 import { StoreAgreement } from "../queues/store-agreement.ts";
 import type { Logger } from "../running-node.ts";
+import { KeyAgreement } from "../sqs/key.ts";
 import { whileRunning } from "../telemetry/logging.ts";
 import type { NodeFiles } from "./node-files.ts";
 
@@ -33,6 +34,7 @@ export interface PeerOwner {
 export class NodePeers {
   readonly network: TcpPeerNetwork;
   readonly stores: StoreAgreement;
+  readonly sqsKeys: KeyAgreement;
   private listensAt: HostPort | undefined;
 
   constructor(
@@ -42,6 +44,7 @@ export class NodePeers {
   ) {
     const { peerListen, members, redis } = configuration;
     this.stores = new StoreAgreement(redis?.shown ?? EMBEDDED, owner.log, () => this.network.connectedPeers());
+    this.sqsKeys = new KeyAgreement(owner.files.sqsKey, owner.log, () => this.network.connectedPeers());
     this.network = new TcpPeerNetwork({
       self: () => this.identity(),
       ...(members !== undefined && { addresses: members }),
@@ -54,6 +57,7 @@ export class NodePeers {
         knownAddress: (peer) => directory.knownAddress(peer),
         rememberAddress: (peer, address) => this.rememberAddress(peer, address),
         onQueueStore: (peer, store) => this.stores.heard(peer, store),
+        onSqsKey: (peer, fingerprint) => this.sqsKeys.heard(peer, fingerprint),
         onRefused: (peer, code, sentence) => this.refused(peer, code, sentence),
       },
       random: systemRandom,
@@ -86,6 +90,7 @@ export class NodePeers {
       peerAddress: peerAddress.port === 0 ? { host: peerAddress.host, port: this.address.port } : peerAddress,
       clientAddress: advertised.port === 0 ? undefined : advertised,
       queueStore: this.stores.own,
+      sqsKey: this.owner.files.sqsKey?.fingerprint,
     };
   }
 

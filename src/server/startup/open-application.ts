@@ -13,11 +13,13 @@ import { openMemory } from "../memory/open.ts";
 import { dashboardPage } from "../pages/dashboard.ts";
 import { pageAsset } from "../pages/page-assets.ts";
 import type { Logger } from "../running-node.ts";
+import { openSqs } from "../sqs/open.ts";
 import type { NodeContext } from "../subsystem.ts";
 import type { OpenSubsystems, Subsystems } from "../subsystems.ts";
 import { Metrics } from "../telemetry/metrics.ts";
 import type { OtlpTracer } from "../telemetry/tracing/otlp-tracer.ts";
 import type { NodeFiles } from "./node-files.ts";
+import type { NodePeers } from "./node-peers.ts";
 import type { Opening } from "./open-storage.ts";
 
 type ProcessContext = NodeContext &
@@ -46,22 +48,35 @@ export function logInternalError(log: Logger): (error: unknown, route?: string, 
 export function applicationOptions(
   context: ProcessContext,
   subsystems: Subsystems,
-  { cache, ledger, dashboard }: OpenSubsystems,
-  { files, tracer }: { readonly files: NodeFiles; readonly tracer: OtlpTracer | undefined },
+  { queues, cache, ledger, dashboard }: OpenSubsystems,
+  {
+    files,
+    peers,
+    tracer,
+  }: { readonly files: NodeFiles; readonly peers: NodePeers; readonly tracer: OtlpTracer | undefined },
 ): ApplicationOptions {
   const { configuration, group, groups, gate, counters, log } = context;
   const { advertise, listen, hostNames = [] } = configuration;
   subsystems.add(openMemory(context, configuration));
   if (gate !== undefined) subsystems.add(openAudit(configuration, gate, ledger.service, log));
+  const sqs = openSqs({
+    store: queues.store,
+    clusterId: context.identity.clusterId,
+    gate,
+    key: files.sqsKey,
+    keyConflict: () => peers.sqsKeys.conflict(),
+    publicUrl: configuration.sqsUrl,
+  });
   const unlabelledRequests = (): number => gate?.unlabelledRequests ?? 0;
   return {
-    run: createRun(subsystems.all),
+    run: createRun([...subsystems.all, sqs]),
     metrics: new Metrics(
       { ...counters, status: group.status, spans: tracer?.counts, unlabelledRequests },
       subsystems.all.flatMap(({ metrics }) => metrics ?? []),
     ),
     statistics: counters.http,
     cache: cache.api,
+    sqs: sqs.credentials,
     backups: new Backups({
       group,
       sources: groups.backupSources(group),

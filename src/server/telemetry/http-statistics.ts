@@ -19,6 +19,7 @@ export const CLIENT_LIMITS = [
   "maxTokenRequests",
   "maxTokenConnections",
   "maxTokenHeldBackBytes",
+  "maxUnverifiedBytes",
   "maxConnections",
   "maxPendingRequests",
 ] as const satisfies readonly (keyof typeof limits)[];

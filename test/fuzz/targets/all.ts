@@ -10,6 +10,7 @@ const groups = [
   async () => (await import("./settings.ts")).settingsTargets,
   async () => (await import("./access.ts")).accessTargets,
   async () => (await import("./audit.ts")).auditTargets,
+  async () => (await import("./sqs.ts")).sqsTargets,
 ];
 
 /** Returns all targets, or the named one. It stops at that one, since loading all takes longer than a short run. */

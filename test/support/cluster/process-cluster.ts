@@ -4,9 +4,10 @@ import { join } from "node:path";
 import { CACHE_LEVEL } from "../../../src/kernel/feature-level.ts";
 import { writeFirstToken } from "../../../src/server/access/first-token.ts";
 import { bearerHeaders } from "../../../src/server/access/secret.ts";
-import { type SecurityConfiguration, tlsFileName } from "../../../src/server/configuration.ts";
+import { type SecurityConfiguration, SQS_KEY_FILE, tlsFileName } from "../../../src/server/configuration.ts";
 import type { Credentials } from "../../../src/server/outgoing/credentials.ts";
 import { GENESIS_FILE, secretsFile, writeGenesis } from "../../../src/server/ledger/genesis.ts";
+import { writeSqsKey } from "../../../src/server/sqs/key.ts";
 import { writeCertificates } from "../../../src/server/tls/key-directory.ts";
 import { type ClusterNetwork, LoopbackNetwork, type NetworkFactory, ProxyNetwork } from "./cluster-network.ts";
 import { eventually } from "../eventually.ts";
@@ -368,6 +369,7 @@ export class ProcessCluster implements AsyncDisposable {
     if (ledger === true) writeGenesis(this.keys, "test", new Map(addresses));
     if (this.options.tokens !== undefined) {
       this.adminToken = readFileSync(writeFirstToken(this.directory).token, "utf8").trim();
+      writeSqsKey(join(this.directory, SQS_KEY_FILE));
     }
     if (network !== undefined) this.network = network(this.nodes);
     else if (proxied === true) this.network = new ProxyNetwork(this.nodes);

@@ -6,6 +6,9 @@ import type { AdministrativeAct, Denial } from "../../../src/server/access/obser
 import { adminToken, bearerHeaders, generateToken } from "../../../src/server/access/secret.ts";
 import { TokenStore, type TokenStoreOptions } from "../../../src/server/access/token-store.ts";
 import { CacheApi } from "../../../src/server/cache/cache-api.ts";
+import { queueStore } from "../../../src/server/queues/operations/store.ts";
+import { SqsKey } from "../../../src/server/sqs/key.ts";
+import { openSqs } from "../../../src/server/sqs/open.ts";
 import { HttpStatistics } from "../../../src/server/telemetry/http-statistics.ts";
 import { LocalControlGroup } from "../engine/local-control-group.ts";
 import { localQueues } from "../queues/local-queues.ts";
@@ -38,8 +41,11 @@ export class GuardedApp implements AsyncDisposable {
     access.observer = { acted: (act) => void this.acts.push(act), denied: (denial) => this.denials.push(denial) };
     const cache = new CacheApi(new MemoryCache());
     const http = new HttpStatistics();
+    const store = queueStore({ nodeId: group.nodeId, queues, wallMs: clock.wallMs });
+    const sqs = openSqs({ store, clusterId: "test", gate: access, key: new SqsKey("5e".repeat(32)) });
     this.app = createApp({
-      run: runOver({ group, queues, cache, tokens: access.store }),
+      run: runOver({ group, queues, cache, tokens: access.store }, sqs),
+      sqs: sqs.credentials,
       access,
       cache,
       status: () => group.status(),

@@ -49,7 +49,7 @@ export function metricsOver({ group, cache, ledger }: Backends, http: HttpStatis
 }
 
 /** Runs the handlers of every subsystem over backends that a test supplies in place of an engine. */
-export function runOver({ group, queues, cache, ledger, tokens }: Backends) {
+export function runOver({ group, queues, cache, ledger, tokens }: Backends, ...more: Handlers[]) {
   const { nodeId } = group;
   const all: Handlers = {
     handlers(register, run) {
@@ -64,5 +64,5 @@ export function runOver({ group, queues, cache, ledger, tokens }: Backends) {
     },
     apiError: (error) => queueApiError(apiErrorOf(error, group)),
   };
-  return createRun([all]);
+  return createRun([all, ...more]);
 }

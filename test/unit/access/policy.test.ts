@@ -7,11 +7,13 @@ let node: GuardedApp;
 beforeEach(async () => void (node = await GuardedApp.start()));
 afterEach(() => node[Symbol.asyncDispose]());
 
-/** A request line for each route of the router. */
+/** A request line for each route of the router. The actions of SQS have no path, and tests of their own. */
 function everyRoute(): string[] {
   return [
     ...new Set(
-      node.app.routes.map(({ method, path }) => `${method} ${path.replace(" ", "/").replaceAll(/:\w+/g, "1")}`),
+      node.app.routes
+        .filter(({ path }) => !path.startsWith("/sqs "))
+        .map(({ method, path }) => `${method} ${path.replace(" ", "/").replaceAll(/:\w+/g, "1")}`),
     ),
   ];
 }

@@ -85,6 +85,8 @@ describe("every command", () => {
       "token ls",
       "token revoke",
       "token bootstrap",
+      "token env",
+      "token sqs-key",
       "audit tail",
       "audit verify",
       "backup",

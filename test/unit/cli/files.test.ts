@@ -159,7 +159,7 @@ test("no command takes - as a directory", async () => {
       kind === "DIR" ? [[name, ...(values[name] ?? []), flag, "-"].join(" ")] : [],
     ),
   );
-  for (const line of [...flagged, "init - --nodes node1=127.0.0.1:9001", "token bootstrap -"]) {
+  for (const line of [...flagged, "init - --nodes node1=127.0.0.1:9001", "token bootstrap -", "token sqs-key -"]) {
     const { code, stderr } = await cli(line.split(" "));
     expect([line, code, stderr]).toEqual([line, 64, expect.stringContaining("needs a directory")]);
   }

@@ -40,7 +40,7 @@ describe("a peer's greeting", () => {
     const greeting = greetingOf({
       nodeId: "knoten-ü",
       incarnation: "9007199254740991",
-
+      sqsKey: "0123456789abcdef",
       clientAddress,
     });
     expect(decodeGreeting(encodeGreeting(greeting), self)).toEqual(greeting);
@@ -61,7 +61,11 @@ describe("a peer's greeting", () => {
 
   test("without a queue store defaults to the embedded store", () => {
     const bytes = encodeGreeting(greetingOf({ queueStore: "" }));
-    expect(decodeGreeting(bytes.slice(0, -1), self)).toEqual(greetingOf({ queueStore: "embedded" }));
+    expect(decodeGreeting(bytes.slice(0, -2), self)).toEqual(greetingOf({ queueStore: "embedded" }));
+  });
+
+  test("of a release without SQS has no key", () => {
+    expect(decodeGreeting(encodeGreeting(greetingOf()).slice(0, -1), self)).toEqual(greetingOf());
   });
 
   test("may have unknown trailing fields", () => {

@@ -29,11 +29,12 @@ export class Reloader {
     private readonly log: AdjustableLogger,
   ) {
     const { settings, configuration } = started;
-    const { tokens = "off", accessFile } = configuration.security ?? {};
+    const { tokens = "off", accessFile, sqsKeyFile } = configuration.security ?? {};
     const paths = {
       genesis: settings.find("genesis")?.text,
       secrets: settings.find("secrets")?.text,
       access: tokens === "off" ? undefined : accessFile,
+      "sqs-key": tokens === "off" ? undefined : sqsKeyFile,
     };
     this.startFiles = Object.entries(paths).flatMap(([name, path]) => (path ? [[name, path, digestOf(path)]] : []));
     this.applied = settings;

@@ -1,0 +1,57 @@
+import type { ApiError } from "../../src/api/errors.ts";
+import { inSqsTerms } from "../../src/api/sqs/errors.ts";
+import { limits } from "../../src/kernel/limits.ts";
+import type { TokenProof } from "../../src/server/dispatch/handler.ts";
+import type { RawInput } from "../../src/server/dispatch/validate.ts";
+import type { SqsCredentials } from "../../src/server/sqs/credentials.ts";
+import { type HttpEndpoint, HttpExchange } from "../http/exchange.ts";
+import { bodyBytes, bodyFields } from "../http/input.ts";
+import type { Controls } from "../http/route.ts";
+
+const CONTENT_TYPE = { "Content-Type": "application/x-amz-json-1.0" };
+const SUCCESS: ResponseInit = { headers: new Headers(CONTENT_TYPE) };
+const NO_CREDENTIALS = "This request needs the credentials of a token: `mufakat token env` prints them.";
+
+/** Translates one SQS request. Its `path` is the one that the client has signed. */
+export class SqsExchange extends HttpExchange {
+  readonly proof: TokenProof | undefined;
+  private bytes: Promise<Uint8Array> | undefined;
+
+  constructor(endpoint: HttpEndpoint, request: Request, path: string, controls: Controls, credentials: SqsCredentials) {
+    super(endpoint, request, path, controls);
+    const { headers } = request;
+    this.token ??= credentials.sessionToken(headers);
+    if (this.token !== undefined || endpoint.front.dispatcher.access === undefined) return;
+    const declared = Number(headers.get("content-length") ?? Infinity);
+    const maxBytes = declared <= limits.maxSqsRequestBytes ? declared : limits.maxSqsRequestBytes;
+    this.proof = credentials.proof({ path, headers, maxBytes, body: () => this.body() });
+  }
+
+  override async read(): Promise<RawInput> {
+    const bytes = await this.body();
+    return bytes.length === 0 ? {} : bodyFields(bytes);
+  }
+
+  override succeed(output: unknown): Response {
+    return new Response(JSON.stringify(output), SUCCESS);
+  }
+
+  override fail(error: ApiError): Response {
+    // The dispatcher counts this status as a client that has left, and not as a failure of the node.
+    if (error.status === 504 && this.isAbandoned) return new Response(null, { status: 504 });
+    const { type, status, code } = inSqsTerms(error);
+    const message = error.details?.["reason"] === "missing" ? NO_CREDENTIALS : error.message;
+    const headers = {
+      ...CONTENT_TYPE,
+      "x-amzn-query-error": `${code};${status < 500 ? "Sender" : "Receiver"}`,
+      // The rest of the body is unread, so the connection cannot be reused.
+      ...(error.code === "too_large" && { Connection: "close" }),
+    };
+    const body = JSON.stringify({ __type: `com.amazonaws.sqs#${type}`, message });
+    return this.limitSockets(new Response(body, { status, headers }));
+  }
+
+  private body(): Promise<Uint8Array> {
+    return (this.bytes ??= bodyBytes(this.request, limits.maxSqsRequestBytes));
+  }
+}

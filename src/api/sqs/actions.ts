@@ -1,0 +1,141 @@
+/** The actions of the SQS protocol. Their inputs ignore unknown fields, as those of SQS do. */
+import { z } from "zod";
+import { SQS_LEVEL } from "../../kernel/feature-level.ts";
+import { limits } from "../../kernel/limits.ts";
+import type { RankedRole } from "../../kernel/roles.ts";
+import { NamePart } from "../names.ts";
+import { type Operation, operation } from "../operation.ts";
+import {
+  AnyMap,
+  between,
+  checkedEntries,
+  Entries,
+  MAX_DELAY_SECONDS,
+  MAX_VISIBILITY_SECONDS,
+  MAX_WAIT_SECONDS,
+  queueAt,
+  Text,
+  TextMap,
+  Texts,
+} from "./fields.ts";
+import { parseAttributes, type QueueAttributes } from "./queue-attributes.ts";
+
+interface Named {
+  readonly queue?: string;
+  readonly attributes?: QueueAttributes;
+}
+
+/** A redrive policy writes to its target, so it needs a grant for that queue too. */
+function queuesOf({ queue, attributes }: Named): string[] {
+  return [queue, attributes?.RedrivePolicy?.deadLetterTargetArn].filter((name) => name !== undefined);
+}
+
+const Reply = z.custom<object>();
+
+/** @param isSettlement it ends or extends a delivery, which neither a rate limit nor a busy node refuses (rule R9) */
+function action<Input extends z.ZodType>(
+  name: string,
+  role: RankedRole,
+  input: Input,
+  isSettlement: boolean = false,
+): Operation<Input, typeof Reply> {
+  return {
+    name: `sqs.${name}`,
+    summary: `The action ${name} of Amazon SQS.`,
+    input,
+    output: Reply,
+    errors: [],
+    access: { role, scope: "queues", names: queuesOf, ...(isSettlement && { spared: true }) },
+    retry: role === "reader" ? "read" : "unsafe",
+    audit: role === "operator" && ["queue", "seconds"],
+    since: SQS_LEVEL,
+    ...(isSettlement && { reserved: true }),
+  };
+}
+
+/** Adds `QueueUrl` to the fields, and gives the handler its last segment as `queue`. */
+function onQueue<Shape extends z.ZodRawShape>(shape: Shape) {
+  return z
+    .object({ ...shape, QueueUrl: Text })
+    .transform((input) => Object.assign(input, { queue: queueAt((input as { QueueUrl: string }).QueueUrl) }));
+}
+
+const page = { NextToken: NamePart.default(""), MaxResults: between(1, 1000).optional() };
+const batch = onQueue({ Entries }).transform(({ queue, Entries: all }) => ({ queue, entries: checkedEntries(all) }));
+
+const Token = Text.regex(/^[!-~]{1,128}$/, { error: "must be 1 to 128 letters, digits or punctuation marks" });
+export const Sending = z.object({
+  MessageBody: Text,
+  DelaySeconds: between(0, MAX_DELAY_SECONDS).optional(),
+  MessageAttributes: AnyMap.optional(),
+  MessageSystemAttributes: AnyMap.optional(),
+  MessageDeduplicationId: Token.optional(),
+  MessageGroupId: Token.optional(),
+});
+export const Deletion = z.object({ ReceiptHandle: Text });
+export const VisibilityChange = Deletion.extend({ VisibilityTimeout: between(0, MAX_VISIBILITY_SECONDS) });
+
+const Creation = z
+  .object({ QueueName: Text, Attributes: TextMap.default({}), tags: TextMap.default({}) })
+  .transform(({ QueueName: queue, Attributes, tags }) => ({
+    queue,
+    attributes: parseAttributes(queue, Attributes),
+    tags,
+  }));
+const AttributeChange = onQueue({ Attributes: TextMap }).transform(({ queue, Attributes }) => ({
+  queue,
+  attributes: parseAttributes(queue, Attributes),
+}));
+const Lookup = z.object({ QueueName: Text }).transform(({ QueueName }) => ({ queue: QueueName }));
+const Receiving = onQueue({
+  AttributeNames: Texts.default([]),
+  MessageSystemAttributeNames: Texts.default([]),
+  MessageAttributeNames: Texts.default([]),
+  MaxNumberOfMessages: between(1, limits.maxSqsBatchEntries).default(1),
+  VisibilityTimeout: between(0, MAX_VISIBILITY_SECONDS).optional(),
+  WaitTimeSeconds: between(0, MAX_WAIT_SECONDS).optional(),
+  // `wait` is what the dispatcher must allow for, in ms. The queue's own default is not known yet.
+}).transform((input) => Object.assign(input, { wait: (input.WaitTimeSeconds ?? MAX_WAIT_SECONDS) * 1000 }));
+
+export const actions = {
+  CreateQueue: action("CreateQueue", "writer", Creation),
+  GetQueueUrl: action("GetQueueUrl", "reader", Lookup),
+  ListQueues: action("ListQueues", "reader", z.object({ QueueNamePrefix: NamePart.default(""), ...page })),
+  ListDeadLetterSourceQueues: action("ListDeadLetterSourceQueues", "reader", onQueue(page)),
+  GetQueueAttributes: action("GetQueueAttributes", "reader", onQueue({ AttributeNames: Texts.default([]) })),
+  SetQueueAttributes: action("SetQueueAttributes", "writer", AttributeChange),
+  ListQueueTags: action("ListQueueTags", "reader", onQueue({})),
+  TagQueue: action("TagQueue", "writer", onQueue({ Tags: TextMap })),
+  UntagQueue: action("UntagQueue", "writer", onQueue({ TagKeys: Texts })),
+  PurgeQueue: action("PurgeQueue", "operator", onQueue({})),
+  DeleteQueue: action("DeleteQueue", "operator", onQueue({})),
+  SendMessage: action("SendMessage", "writer", onQueue(Sending.shape)),
+  SendMessageBatch: action("SendMessageBatch", "writer", batch),
+  ReceiveMessage: action("ReceiveMessage", "writer", Receiving),
+  DeleteMessage: action("DeleteMessage", "writer", onQueue(Deletion.shape), true),
+  DeleteMessageBatch: action("DeleteMessageBatch", "writer", batch, true),
+  ChangeMessageVisibility: action("ChangeMessageVisibility", "writer", onQueue(VisibilityChange.shape), true),
+  ChangeMessageVisibilityBatch: action("ChangeMessageVisibilityBatch", "writer", batch, true),
+};
+
+/** Stands for every other target, so that its refusal comes after the check of the credentials. */
+export const otherAction = action("Other", "reader", z.object({}));
+
+/** A step of CreateQueue and SetQueueAttributes. It drops messages, so it needs the role of a purge. */
+export const shortenRetention = action(
+  "ShortenRetention",
+  "operator",
+  z.object({ queue: z.string(), seconds: z.int() }),
+);
+
+/** It is no action of SQS, so a key id and a secret cannot call it. */
+export const readCredentials = operation({
+  name: "sqs.credentials",
+  summary: "Get the access key id and the secret with which SQS clients act as the request's token.",
+  input: z.strictObject({}),
+  output: z.strictObject({ access_key_id: z.string(), secret_access_key: z.string() }),
+  errors: ["forbidden"],
+  access: { role: "reader", scope: "queues", names: () => [], alwaysNeedsToken: true },
+  retry: "read",
+  audit: false,
+});

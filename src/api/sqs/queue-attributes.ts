@@ -1,0 +1,95 @@
+import { z } from "zod";
+import { limits } from "../../kernel/limits.ts";
+import { shownName } from "../names.ts";
+import { sqsError } from "./errors.ts";
+import { isFifo, isQueueName, MAX_DELAY_SECONDS, MAX_VISIBILITY_SECONDS, MAX_WAIT_SECONDS } from "./fields.ts";
+
+function whole(min: number, max: number) {
+  const error = `must be an integer from ${min} to ${max}`;
+  const digits = z
+    .string()
+    .regex(/^\d{1,9}$/)
+    .transform(Number);
+  return z.union([z.int(), digits], { error }).refine((value) => value >= min && value <= max, { error });
+}
+
+function oneOf<const Value extends string>(...values: [Value, ...Value[]]) {
+  return z.enum(values, { error: `must be ${values.join(" or ")}` });
+}
+
+const Truth = z.stringbool({ truthy: ["true"], falsy: ["false"], error: "must be true or false" });
+
+/** Gives the queue's name, because neither the region nor the account separates queues. */
+const Arn = z
+  .string({ error: "must be the ARN of a queue" })
+  .transform((arn) => /^arn:[^:]+:sqs:[^:]*:[^:]*:(.+)$/.exec(arn)?.[1] ?? "")
+  .refine(isQueueName, { error: "must be the ARN of a queue" });
+
+/** JSON within a string. The empty string removes the policy, and gives null. */
+function policy<Schema extends z.ZodType>(schema: Schema) {
+  const parsed = z.string().transform((text, context): unknown => {
+    try {
+      return text === "" ? null : JSON.parse(text);
+    } catch {
+      context.issues.push({ code: "custom", message: "must be a JSON object", input: text });
+      return z.NEVER;
+    }
+  });
+  return parsed.pipe(schema.nullable());
+}
+
+const UNENFORCED = "is not supported: mufakat has no IAM or KMS, and does not encrypt stored messages";
+
+const Settable = z
+  .object({
+    DelaySeconds: whole(0, MAX_DELAY_SECONDS),
+    MaximumMessageSize: whole(1024, limits.maxBodyBytes),
+    MessageRetentionPeriod: whole(60, 1_209_600),
+    ReceiveMessageWaitTimeSeconds: whole(0, MAX_WAIT_SECONDS),
+    VisibilityTimeout: whole(0, MAX_VISIBILITY_SECONDS),
+    RedrivePolicy: policy(
+      z.strictObject({ deadLetterTargetArn: Arn, maxReceiveCount: whole(1, limits.maxDeliveries).default(10) }),
+    ),
+    RedriveAllowPolicy: policy(
+      z
+        .strictObject({
+          redrivePermission: oneOf("allowAll", "denyAll", "byQueue"),
+          sourceQueueArns: z.array(Arn).min(1).max(10).optional(),
+        })
+        .refine((given) => (given.redrivePermission === "byQueue") === (given.sourceQueueArns !== undefined), {
+          error: "must have sourceQueueArns with byQueue, and only then",
+        }),
+    ),
+    FifoQueue: Truth,
+    ContentBasedDeduplication: Truth,
+    DeduplicationScope: oneOf("queue", "messageGroup"),
+    FifoThroughputLimit: oneOf("perQueue", "perMessageGroupId"),
+    Policy: z.literal("", { error: UNENFORCED }),
+    KmsMasterKeyId: z.literal("", { error: UNENFORCED }),
+    KmsDataKeyReusePeriodSeconds: whole(60, 86_400),
+    SqsManagedSseEnabled: Truth.refine((isOn) => !isOn, { error: UNENFORCED }),
+  })
+  .partial();
+
+/** Attributes of a queue, parsed. An ARN in them is only the name of its queue. */
+export type QueueAttributes = z.output<typeof Settable>;
+
+const FIFO_ONLY = ["ContentBasedDeduplication", "DeduplicationScope", "FifoThroughputLimit"];
+
+export function isSettable(name: string): boolean {
+  return Object.hasOwn(Settable.shape, name);
+}
+
+export function unknownAttribute(name: string): Error {
+  return sqsError("InvalidAttributeName", `This request takes no attribute ${shownName(name)} for this queue.`);
+}
+
+/** @throws {ApiError} */
+export function parseAttributes(queue: string, given: Readonly<Record<string, string>>): QueueAttributes {
+  const odd = Object.keys(given).find((name) => !isSettable(name) || (FIFO_ONLY.includes(name) && !isFifo(queue)));
+  if (odd !== undefined) throw unknownAttribute(odd);
+  const { data, error } = Settable.safeParse(given);
+  if (data !== undefined) return data;
+  const faults = error.issues.map(({ path, message }) => `${path.join(".")}: ${message.slice(0, 200)}`);
+  throw sqsError("InvalidAttributeValue", faults.slice(0, 10).join("; "));
+}

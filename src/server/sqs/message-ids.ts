@@ -1,0 +1,16 @@
+import { hash } from "node:crypto";
+
+/** A UUID for a native id, since Spring Cloud AWS refuses any other form. A duplicate gets the first message's. */
+export function messageIdOf(clusterId: string, nativeId: string): string {
+  const hex = hash("md5", `${clusterId} ${nativeId}`, "hex");
+  return `${hex.slice(0, 8)}-${hex.slice(8, 12)}-3${hex.slice(13, 16)}-8${hex.slice(17, 20)}-${hex.slice(20)}`;
+}
+
+/** A native id is `SHARD-NUMBER`, and the numbers of a queue rise. */
+export function sequenceNumberOf(nativeId: string): string {
+  return nativeId.slice(nativeId.indexOf("-") + 1).padStart(20, "0");
+}
+
+export function nativeIdOf({ shard, message }: { readonly shard: number; readonly message: number }): string {
+  return `${shard}-${message}`;
+}

@@ -1,0 +1,81 @@
+import { hash } from "node:crypto";
+import { encodeAckToken } from "../../api/ack-token.ts";
+import type { OperationInput } from "../../api/operation.ts";
+import { actions } from "../../api/sqs/actions.ts";
+import { ACCOUNT, isFifo } from "../../api/sqs/fields.ts";
+import type { Delivery } from "../../queue/types.ts";
+import type { Register, RunContext } from "../dispatch/handler.ts";
+import { decodeEnvelope, type Envelope } from "../queues/envelope.ts";
+import { abandon } from "../queues/operations/messages.ts";
+import { arnOf } from "./addresses.ts";
+import { digestOf, isAskedFor } from "./message-attributes.ts";
+import { messageIdOf, sequenceNumberOf } from "./message-ids.ts";
+import { mapOf } from "./queue-views.ts";
+import { NO_VISIBILITY_MS, type SqsQueues, visibilityMsOf } from "./records.ts";
+
+type Input = OperationInput<typeof actions.ReceiveMessage>;
+
+export function receiveAction(register: Register, queues: SqsQueues, clusterId: string): void {
+  const { store } = queues;
+  register(actions.ReceiveMessage, async (input, context) => {
+    const deliveries = await receive(queues, input, context);
+    if (deliveries.length === 0) return {};
+    const systemNames = [...input.AttributeNames, ...input.MessageSystemAttributeNames];
+    const Messages = deliveries.map((delivery) => {
+      const envelope = decodeEnvelope(delivery.body);
+      const { body, attributes = {}, moved } = envelope;
+      const asked = Object.entries(attributes).filter(([name]) => isAskedFor(name, input.MessageAttributeNames));
+      const system = systemNames.length === 0 ? [] : systemAttributes(delivery, envelope, store.wallMs(), context);
+      return {
+        MessageId: messageIdOf(clusterId, moved?.id ?? delivery.id),
+        ReceiptHandle: encodeAckToken(delivery.receipt),
+        MD5OfBody: hash("md5", body, "hex"),
+        Body: body,
+        Attributes: mapOf(system.filter(([name]) => isAskedFor(name, systemNames))),
+        MD5OfMessageAttributes: digestOf(asked),
+        MessageAttributes: mapOf(asked),
+      };
+    });
+    return { Messages };
+  });
+}
+
+async function receive(queues: SqsQueues, input: Input, { signal }: RunContext): Promise<readonly Delivery[]> {
+  const { queue, MaxNumberOfMessages: max, VisibilityTimeout: visibility } = input;
+  const { attributes } = await queues.recent(queue);
+  const { backend } = queues.store;
+  const waitMs = (input.WaitTimeSeconds ?? attributes.ReceiveMessageWaitTimeSeconds ?? 0) * 1000;
+  const request = { max, waitMs, visibilityMs: visibility === undefined ? undefined : visibilityMsOf(visibility) };
+  const deliveries = await (isFifo(queue)
+    ? queues.records.receiveRuns(queue, request, { signal })
+    : backend.receive(queue, request, { signal }));
+  if (signal?.aborted === true) return abandon(backend, deliveries);
+  if (deliveries[0]?.visibilityMs === NO_VISIBILITY_MS) {
+    const receipts = deliveries.map(({ receipt }) => receipt);
+    await backend.settle(queue, receipts, { type: "nack", delayMs: 0 });
+  }
+  return deliveries;
+}
+
+function systemAttributes(
+  { id, attempt, publishedAtMs, groupKey, receipt }: Delivery,
+  { body, moved, group, dedupe_id, trace_header }: Envelope,
+  nowMs: number,
+  context: RunContext,
+): (readonly [string, string])[] {
+  const isOrdered = isFifo(receipt.queue);
+  const all = {
+    SenderId: ACCOUNT,
+    // A FIFO queue's dead letter counts as sent when it was moved.
+    SentTimestamp: isOrdered ? publishedAtMs : (moved?.sent_at_ms ?? publishedAtMs),
+    ApproximateReceiveCount: attempt + (moved?.receives ?? 0),
+    // The store does not keep the time of the first delivery.
+    ApproximateFirstReceiveTimestamp: Math.floor(nowMs),
+    MessageGroupId: groupKey ?? group,
+    MessageDeduplicationId: isOrdered ? (dedupe_id ?? hash("sha256", body, "hex")) : undefined,
+    SequenceNumber: isOrdered ? sequenceNumberOf(id) : undefined,
+    AWSTraceHeader: trace_header,
+    DeadLetterQueueSourceArn: moved && arnOf(moved.source, context),
+  };
+  return Object.entries(all).flatMap(([name, value]) => (value === undefined ? [] : [[name, String(value)] as const]));
+}

@@ -1,0 +1,161 @@
+/** The record that makes a queue exist for SQS, and a node's short memory of it. */
+import { isDeepStrictEqual } from "node:util";
+import { invalidValue } from "../../api/sqs/errors.ts";
+import { isFifo, noSuchQueue } from "../../api/sqs/fields.ts";
+import type { QueueAttributes } from "../../api/sqs/queue-attributes.ts";
+import { limits } from "../../kernel/limits.ts";
+import type { QueueSettings } from "../../kernel/queue-settings.ts";
+import { utf8Length } from "../../kernel/utf8.ts";
+import type { QueueRecord, QueueStatistics } from "../../queue/types.ts";
+import type { QueueRecords } from "../queues/backend.ts";
+import { recordsFor } from "../queues/capabilities.ts";
+import type { QueueStore } from "../queues/operations/store.ts";
+
+/** The content of a record, which is stored as JSON. It omits the attributes that the store keeps itself. */
+interface Content {
+  readonly attributes: QueueAttributes;
+  readonly tags: Readonly<Record<string, string>>;
+  readonly createdAtMs: number;
+  readonly modifiedAtMs: number;
+}
+
+/** A queue as SQS sees it. `attributes` has all that have a value, also the defaults. */
+export interface SqsQueue extends Content {
+  readonly name: string;
+  /** 0 if the queue has no record, and so does not exist for SQS. */
+  readonly version: number;
+  /** Whether it has been used, through either protocol. */
+  readonly isUsed: boolean;
+  readonly statistics: QueueStatistics;
+}
+
+/** Tags replace the former ones, and attributes are merged with them. */
+export interface QueueChange {
+  readonly attributes?: QueueAttributes;
+  readonly tags?: Content["tags"];
+}
+
+/** The store has no visibility timeout of 0, so its shortest one stands for that. */
+export const NO_VISIBILITY_MS: number = limits.minVisibilityMs;
+const DEFAULT_RETENTION_SECONDS = 345_600;
+const CACHE_MS = 1_000;
+
+const DEFAULTS: QueueAttributes = {
+  DelaySeconds: 0,
+  MaximumMessageSize: limits.maxBodyBytes,
+  ReceiveMessageWaitTimeSeconds: 0,
+  SqsManagedSseEnabled: false,
+};
+const FIFO_DEFAULTS: QueueAttributes = {
+  ...DEFAULTS,
+  FifoQueue: true,
+  ContentBasedDeduplication: false,
+  DeduplicationScope: "queue",
+  FifoThroughputLimit: "perQueue",
+};
+
+export class SqsQueues {
+  private cache = new Map<string, SqsQueue>();
+  private cacheEndMs = 0;
+
+  constructor(readonly store: QueueStore) {}
+
+  /** @throws {ApiError} if the queues are in Redis */
+  get records(): QueueRecords {
+    return recordsFor(this.store.backend, "SQS");
+  }
+
+  /** The queue as it is now, also if it has no record. */
+  async read(name: string): Promise<SqsQueue> {
+    const { record, isUsed, settings, statistics } = await this.records.describe(name);
+    const nowMs = this.store.wallMs();
+    const content: Content =
+      record === undefined
+        ? { attributes: {}, tags: {}, createdAtMs: nowMs, modifiedAtMs: nowMs }
+        : (JSON.parse(record.content) as Content);
+    const defaults = isFifo(name) ? FIFO_DEFAULTS : DEFAULTS;
+    const attributes = { ...defaults, ...content.attributes, ...storeAttributes(settings, record) };
+    return { ...content, attributes, name, version: record?.version ?? 0, isUsed, statistics };
+  }
+
+  /** @throws {ApiError} if the queue has no record */
+  async existing(name: string): Promise<SqsQueue> {
+    const queue = await this.read(name);
+    if (queue.version === 0) throw noSuchQueue(name);
+    return queue;
+  }
+
+  /** Like {@link existing}, but it may miss a change that another node made within the last second. */
+  async recent(name: string): Promise<SqsQueue> {
+    if (performance.now() >= this.cacheEndMs) this.forget();
+    // A read that a change overtakes fills only the map that the change has discarded.
+    const { cache } = this;
+    const known = cache.get(name);
+    if (known !== undefined) return known;
+    const queue = await this.existing(name);
+    cache.set(name, queue);
+    return queue;
+  }
+
+  /** Creates or changes the record. @returns false if it has changed since `queue` was read */
+  async write(queue: SqsQueue, { attributes: given, tags = queue.tags }: QueueChange): Promise<boolean> {
+    const isNew = queue.version === 0 && !queue.isUsed;
+    // A native queue would drop nothing and give up after five deliveries. It keeps both when SQS adopts it.
+    const changes = isNew
+      ? { MessageRetentionPeriod: DEFAULT_RETENTION_SECONDS, RedrivePolicy: null, ...given }
+      : given;
+    const all = { ...queue.attributes, ...changes };
+    const { VisibilityTimeout: _, MessageRetentionPeriod = 0, RedrivePolicy, ...attributes } = all;
+    const modifiedAtMs = given === undefined ? queue.modifiedAtMs : this.store.wallMs();
+    const content = JSON.stringify({
+      attributes,
+      tags,
+      createdAtMs: queue.createdAtMs,
+      modifiedAtMs,
+    } satisfies Content);
+    if (utf8Length(content) > limits.maxQueueRecordBytes) {
+      throw invalidValue(`The queue's tags and attributes exceed ${limits.maxQueueRecordBytes} bytes: use fewer tags.`);
+    }
+    const deadLetterQueue = RedrivePolicy?.deadLetterTargetArn;
+    const record = { content, retentionMs: MessageRetentionPeriod * 1000, deadLetterQueue };
+    return this.records.setRecord(queue.name, queue.version, record, settingsOf(changes)).finally(() => this.forget());
+  }
+
+  async delete(name: string): Promise<void> {
+    await this.records.delete(name).finally(() => this.forget());
+  }
+
+  private forget(): void {
+    this.cache = new Map();
+    this.cacheEndMs = performance.now() + CACHE_MS;
+  }
+}
+
+export function visibilityMsOf(seconds: number): number {
+  return seconds === 0 ? NO_VISIBILITY_MS : seconds * 1000;
+}
+
+/** The first of the attributes that has another value in the queue. An empty value equals an absent one. */
+export function differingAttribute(queue: SqsQueue, given: QueueAttributes): string | undefined {
+  const names = Object.keys(given) as (keyof QueueAttributes)[];
+  return names.find((name) => !isDeepStrictEqual(given[name] || undefined, queue.attributes[name] || undefined));
+}
+
+/** The attributes that are the queue's own settings, which the native API may change too. */
+function storeAttributes({ visibilityMs, maxDeliveries }: QueueSettings, record?: QueueRecord): QueueAttributes {
+  const { retentionMs = 0, deadLetterQueue } = record ?? {};
+  return {
+    VisibilityTimeout: visibilityMs === NO_VISIBILITY_MS ? 0 : Math.ceil(visibilityMs / 1000),
+    ...(retentionMs > 0 && { MessageRetentionPeriod: retentionMs / 1000 }),
+    ...(deadLetterQueue !== undefined && {
+      RedrivePolicy: { deadLetterTargetArn: deadLetterQueue, maxReceiveCount: maxDeliveries },
+    }),
+  };
+}
+
+function settingsOf({ VisibilityTimeout, RedrivePolicy }: QueueAttributes = {}): Partial<QueueSettings> {
+  return {
+    ...(VisibilityTimeout !== undefined && { visibilityMs: visibilityMsOf(VisibilityTimeout) }),
+    ...(RedrivePolicy !== undefined && { maxDeliveries: RedrivePolicy?.maxReceiveCount ?? 0 }),
+  };
+}

@@ -1,0 +1,110 @@
+/* The requests and signatures of SQS clients. */
+import { createApp } from "../../../routes/app.ts";
+import { createRun } from "../../../src/server/dispatch/run.ts";
+import { queueApiError, queueStore } from "../../../src/server/queues/operations/store.ts";
+import { SqsCredentials } from "../../../src/server/sqs/credentials.ts";
+import { SqsKey } from "../../../src/server/sqs/key.ts";
+import { openSqs } from "../../../src/server/sqs/open.ts";
+import { localQueues } from "../../support/queues/local-queues.ts";
+import { signed, sqsHeaders } from "../../support/sqs/signer.ts";
+import { postSqs } from "../../support/sqs/sqs-requests.ts";
+import { bytesOf, textOf } from "../inputs.ts";
+import { TOKENS } from "../machine-logs.ts";
+import { assertSame, type Subject, type Target } from "../target.ts";
+
+const ARN = "arn:aws:sqs:us-east-1:000000000000:";
+const MESSAGE = {
+  MessageBody: '{"n":1}',
+  DelaySeconds: 0,
+  MessageAttributes: {
+    a: { DataType: "Number.int", StringValue: "1" },
+    b: { DataType: "Binary", BinaryValue: "AP8=" },
+  },
+  MessageSystemAttributes: { AWSTraceHeader: { DataType: "String", StringValue: "Root=1" } },
+};
+const ATTRIBUTES = {
+  VisibilityTimeout: "5",
+  MessageRetentionPeriod: "60",
+  RedrivePolicy: JSON.stringify({ deadLetterTargetArn: `${ARN}dead`, maxReceiveCount: 2 }),
+  RedriveAllowPolicy: JSON.stringify({ redrivePermission: "byQueue", sourceQueueArns: [`${ARN}q`] }),
+};
+const REQUESTS: readonly (readonly [action: string, input: object])[] = [
+  ["CreateQueue", { QueueName: "new", Attributes: ATTRIBUTES, tags: { a: "b" } }],
+  ["SetQueueAttributes", { Attributes: ATTRIBUTES }],
+  ["GetQueueAttributes", { AttributeNames: ["All", "QueueArn"] }],
+  ["GetQueueUrl", { QueueName: "q" }],
+  ["ListQueues", { QueueNamePrefix: "d", MaxResults: 1, NextToken: "a" }],
+  ["ListDeadLetterSourceQueues", { MaxResults: 1 }],
+  ["TagQueue", { Tags: { a: "b" } }],
+  ["UntagQueue", { TagKeys: ["a"] }],
+  ["SendMessage", MESSAGE],
+  ["SendMessage", { ...MESSAGE, QueueUrl: "f.fifo", MessageGroupId: "g", MessageDeduplicationId: "d" }],
+  ["SendMessageBatch", { Entries: ["a", "b"].map((Id) => ({ Id, ...MESSAGE })) }],
+  [
+    "ReceiveMessage",
+    { AttributeNames: ["All"], MessageAttributeNames: ["a.*"], VisibilityTimeout: 0, WaitTimeSeconds: 1 },
+  ],
+  ["DeleteMessageBatch", { Entries: [{ Id: "a", ReceiptHandle: "AQEBAQEBcQ" }] }],
+  ["ChangeMessageVisibilityBatch", { Entries: [{ Id: "a", ReceiptHandle: "AQEBAQEBcQ", VisibilityTimeout: 1 }] }],
+];
+
+/** No request may cause an internal error, or store a message that cannot be received. The action is in its body. */
+async function servesRequest(input: Uint8Array): Promise<boolean> {
+  const queues = localQueues(1);
+  const sqs = openSqs({ store: queueStore({ nodeId: "node1", queues }), clusterId: "fuzz" });
+  const errors: unknown[] = [];
+  const run = createRun([sqs, { apiError: queueApiError }]);
+  const app = createApp({
+    run,
+    sqs: sqs.credentials,
+    allowedHosts: [],
+    onInternalError: (error) => errors.push(error),
+  });
+  const post = (action: string, body: BodyInit) => postSqs(app, { "x-amz-target": `AmazonSQS.${action}` }, body);
+  for (const QueueName of ["q", "dead", "f.fifo"]) {
+    await post("CreateQueue", JSON.stringify({ QueueName, Attributes: { FifoQueue: String(QueueName === "f.fifo") } }));
+    // A receive then never waits.
+    await queues.publish(QueueName, [
+      { body: bytesOf("1"), delayMs: 0, priority: 0, dedupeId: undefined, expiresMs: 0, groupKey: undefined },
+    ]);
+  }
+  const { error } = await post(/"Action":"(\w+)"/.exec(textOf(input))?.[1] ?? "", input.slice());
+  await post("ReceiveMessage", '{"QueueUrl":"q","MaxNumberOfMessages":10,"MessageAttributeNames":["All"]}');
+  await queues.close();
+  if (errors.length > 0) throw errors[0];
+  return error === undefined;
+}
+
+/** The input is a request's lines. Only those that the signer made may pass, apart from spaces between their parts. */
+function signatures(): Subject {
+  const [key, token, nowMs] = [new SqsKey("5e".repeat(32)), TOKENS[0]!, Date.UTC(2027, 0)];
+  const pair = { accessKeyId: `mfk_${token.id}`, secretAccessKey: key.secretOf(token.hash) };
+  const sample = [...Object.values(signed(sqsHeaders("ListQueues", "localhost", nowMs), "{}", pair)), "/", "{}"].join(
+    "\n",
+  );
+  const credentials = new SqsCredentials(key, () => nowMs);
+  return {
+    format: "text",
+    samples: [bytesOf(sample)],
+    async run(input) {
+      const lines = textOf(input).split("\n");
+      const [host = "", time = "", target = "", authorization = "", path = "", ...body] = lines;
+      const given = Object.entries({ host, "x-amz-date": time, "x-amz-target": target, authorization });
+      const headers = new Headers(
+        given.map(([name, value]): [string, string] => [name, value.replaceAll(/[^ -~]/g, "?")]),
+      );
+      const proof = credentials.proof({ path, headers, maxBytes: 0, body: async () => bytesOf(body.join("\n")) });
+      if (proof === undefined || "fault" in proof || proof.id !== token.id) return false;
+      if ((await proof.verify(token)) !== undefined) return false;
+      assertSame(lines.join("\n").replaceAll(" ", ""), sample.replaceAll(" ", ""), "a changed request has passed");
+      return true;
+    },
+  };
+}
+
+const samples = REQUESTS.map(([Action, input]) => bytesOf(JSON.stringify({ Action, QueueUrl: "q", ...input })));
+
+export const sqsTargets: readonly Target[] = [
+  { name: "sqs-requests", weight: 2, open: () => ({ format: "json", samples, run: servesRequest }) },
+  { name: "sqs-signatures", weight: 10, open: signatures },
+];

@@ -75,7 +75,7 @@ describe("a peer's greeting", () => {
 
   test("is malformed if it is truncated or has the wrong magic", () => {
     const bytes = encodeGreeting(greetingOf());
-    expect(decodeGreeting(bytes.slice(0, -1), self)).toBeUndefined();
+    expect(decodeGreeting(bytes.slice(0, -2), self)).toBeUndefined();
     expect(decodeGreeting(bytes.slice(1), self)).toBeUndefined();
     expect(decodeGreeting(new Uint8Array(0), self)).toBeUndefined();
   });

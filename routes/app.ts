@@ -15,6 +15,7 @@ import { routedPath, shownPattern } from "./http/input.ts";
 import { closeIfSurplus, errorResponse, withContentLength } from "./http/replies.ts";
 import type { Controls } from "./http/route.ts";
 import type { HttpEnv, Router } from "./http/router.ts";
+import { jobRouter } from "./jobs.ts";
 import { lockRouter } from "./locks.ts";
 import { ledgerRouter } from "./pbft.ts";
 import { queueRouter } from "./queues.ts";
@@ -74,6 +75,7 @@ function routersOf(front: Front, options: ApplicationOptions): Router[] {
   return [
     lockRouter(front),
     queueRouter(front),
+    jobRouter(front),
     cache && cacheRouter(front, cache),
     ledgerRouter(front),
     clusterRouter(front, options),

@@ -72,7 +72,7 @@ function metricsRoute({ dispatcher }: Front, metrics: Metrics): Route {
       const figures = metrics.json((key) => rights === undefined || (isVerified && rights.allows("cache", key)));
       return new Response(JSON.stringify(figures), { headers: { "Content-Type": "application/json", ...NO_STORE } });
     }
-    const text = await metrics.text(chosen, (queue) => rights?.allows("queues", queue) ?? true);
+    const text = await metrics.text(chosen, (queue, scope) => rights?.allows(scope ?? "queues", queue) ?? true);
     return new Response(text, { headers: { "Content-Type": contentTypes[chosen], ...NO_STORE } });
   });
 }

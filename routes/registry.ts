@@ -2,6 +2,7 @@ import { cacheRoutes } from "./cache.ts";
 import { clusterRoutes, nodeRoutes } from "./cluster.ts";
 import { monitorRoutes } from "./dashboard.ts";
 import type { Route } from "./http/route.ts";
+import { jobRoutes } from "./jobs.ts";
 import { lockRoutes } from "./locks.ts";
 import { ledgerRoutes } from "./pbft.ts";
 import { queueRoutes } from "./queues.ts";
@@ -11,6 +12,7 @@ const all = [
   ...nodeRoutes,
   ...lockRoutes,
   ...queueRoutes,
+  ...jobRoutes,
   ...cacheRoutes,
   ...ledgerRoutes,
   ...clusterRoutes,

@@ -17,7 +17,7 @@ import { QUEUE_SETTINGS } from "../../src/kernel/queue-settings.ts";
 /** The operations of each generated file, by the prefix of their names. */
 const FILES = {
   locks: /^(locks|semaphores|sessions|fences)\./,
-  queues: /^(queues|schedules)\./,
+  queues: /^(queues|schedules|jobs)\./,
   cache: /^cache\./,
   ledger: /^ledger\./,
   cluster: /^(cluster|node|tokens)\./,

@@ -69,7 +69,16 @@ for (const [kind, outstanding] of Object.entries({ queue: "16", locks: "2", cach
 await serveOrders(load, urls);
 await Bun.sleep(CHART_MS);
 await page.goto(`${cluster.url("node1")}/ui#queues`);
-for (const hash of ["queues", "cluster", "locks", "cache", "ledger", "performance", "queues?name=orders"]) {
+for (const hash of [
+  "queues",
+  "cluster",
+  "locks",
+  "jobs?name=bull:invoices",
+  "cache",
+  "ledger",
+  "performance",
+  "queues?name=orders",
+]) {
   await visit(page, hash);
   if (hash === "cache") await page.getByRole("searchbox").fill("user:7");
   await Bun.sleep(2_500);

@@ -111,8 +111,26 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "Queue {{ $labels.queue }} has dead letters."
+      - alert: MufakatJobsWaiting
+        expr: max by (job, queue) (mufakat_job_queue_oldest_waiting_age_seconds unless mufakat_job_queue_paused == 1) > 900
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "Job queue {{ $labels.queue }} has a job that has waited for more than 15 minutes."
+      - alert: MufakatJobsFailing
+        expr: max by (job, queue) (increase(mufakat_job_queue_failed_total[5m])) > 0
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "Jobs of {{ $labels.queue }} keep failing."
+      - alert: MufakatJobsNearLimit
+        expr: max by (job) (mufakat_jobs_fill_ratio) > 0.8
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "A shard has used more than 80 % of its room for jobs."
       - alert: MufakatQueuesOmitted
-        expr: max by (job) (mufakat_queues_omitted) > 0
+        expr: max by (job) (mufakat_queues_omitted + mufakat_job_queues_omitted or mufakat_queues_omitted) > 0
         for: 1h
         labels: { severity: info }
         annotations:

@@ -32,6 +32,7 @@ import { ledgerRoutes } from "./commands/ledger.ts";
 import { splitAtSeparator } from "./commands/lock-run.ts";
 import { lockRoutes, semaphoreRoutes, sessionRoutes } from "./commands/lock.ts";
 import { guarded } from "./support/streams/output.ts";
+import { jobRoutes } from "./commands/jobs.ts";
 import { queueRoutes } from "./commands/queue.ts";
 import { recoverCommand, restoreCommand } from "./commands/recovery.ts";
 import { ringShowCommand } from "./commands/ring-show.ts";
@@ -52,6 +53,7 @@ export const commands = buildRouteMap({
     session: sessionRoutes,
     semaphore: semaphoreRoutes,
     queue: queueRoutes,
+    jobs: jobRoutes,
     cache: cacheRoutes,
     ledger: ledgerRoutes,
     cluster: clusterRoutes,

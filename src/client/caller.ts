@@ -191,7 +191,8 @@ export class Caller {
           if (this.isClosed) throw closedError();
           if (signal?.aborted === true) throw abortError(signal);
           node =
-            nodes.choose(name, input["queue"] ?? options.queue) ?? (await this.connect(budgetMs - elapsedMs, signal));
+            nodes.choose(name, input["queue"] ?? input["key_prefix"] ?? options.queue) ??
+            (await this.connect(budgetMs - elapsedMs, signal));
           elapsedMs = clock.monotonicMs() - startMs;
           if (retries !== undefined) {
             // After a long sleep of this machine, the cluster would have forgotten the request and would execute it again.

@@ -69,6 +69,17 @@ export class JobTable {
     this.tables = declareTables(this.store);
   }
 
+  /** The used share of the nearest of the shard's limits. */
+  get fill(): number {
+    const { maxJobs, maxJobRecords, maxKeptJobBytes } = this.host.limits;
+    return Math.max(this.tables.jobs.size / maxJobs, this.records / maxJobRecords, this.store.bytes / maxKeptJobBytes);
+  }
+
+  private get records(): number {
+    const { jobs, events, lines } = this.tables;
+    return this.store.rows - jobs.size - events.size - lines.size;
+  }
+
   /** Returns a function that tells whether the work since this call is as much as one entry may do (rule J5). */
   budget(): () => boolean {
     const end = this.work + this.host.limits.maxJobsPerStep;
@@ -86,11 +97,9 @@ export class JobTable {
   ): ResultOf<"limit"> | undefined {
     const share = usesReserve ? 1.1 : 1;
     const { maxJobs, maxJobRecords, maxKeptJobBytes } = this.host.limits;
-    const { jobs, events, lines } = this.tables;
-    if (adds.jobs && jobs.size + adds.jobs > maxJobs * share) return beyond("maxJobs");
+    if (adds.jobs && this.tables.jobs.size + adds.jobs > maxJobs * share) return beyond("maxJobs");
     if (this.store.bytes + adds.bytes > maxKeptJobBytes * share) return beyond("maxKeptJobBytes");
     if (!adds.records) return undefined;
-    const records = this.store.rows - jobs.size - events.size - lines.size;
-    return records + adds.records > maxJobRecords * share ? beyond("maxJobRecords") : undefined;
+    return this.records + adds.records > maxJobRecords * share ? beyond("maxJobRecords") : undefined;
   }
 }

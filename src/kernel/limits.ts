@@ -138,9 +138,11 @@ export const limits = {
   maxJobEventBytes: 32 * 1024 * 1024,
 
   /** A job's name, data and options together, and its return value, in bytes. */
-  maxJobBytes: 1_000_000,
+  maxJobBytes: 750_000,
   /** A job's progress, a log row, and the reason and the stack of a failure, in bytes. */
   maxJobNoteBytes: 256 * 1024,
+  /** The job commands of one request, and so a whole flow, in bytes. As base64 they fit into `maxBodyBytes`. */
+  maxJobRequestBytes: 780_000,
   /** The id of a job or a deduplication, and the token of a lock, in bytes of UTF-8. */
   maxJobIdBytes: 1024,
   /** Jobs that one command adds, and so the jobs of a flow. */

@@ -19,6 +19,7 @@ import { COUNTERS } from "./queue.ts";
 import { allSettings } from "./settings.ts";
 import type { MessageState, WorkerView } from "./types.ts";
 import type { QueueView, ScheduleState, StoredMessageView } from "./views.ts";
+import { jobAnswer } from "../jobs/questions.ts";
 
 // The answers to read queries, and their wire format.
 
@@ -97,6 +98,7 @@ const answers = union([
   variant({ type: "workers", code: 5, fields: { workers: list(workerView) } }),
   variant({ type: "record", code: 32, fields: { record: optional(storedRecord), isUsed: flag, view: queueView } }),
   variant({ type: "names", code: 33, fields: { names: list(string) } }),
+  variant({ type: "jobs", code: 64, fields: { answer: jobAnswer } }),
 ]);
 
 export type QueueAnswer = ValueOf<typeof answers>;

@@ -15,6 +15,7 @@ import { scheduleCommands } from "./schedules.ts";
 import { settleCommands } from "./settle.ts";
 import { singleMessageCommands } from "./single.ts";
 import { endsDeliveries, type Subscribe, subscribe, subscribeWithReport } from "./subscribe.ts";
+import { isReservedBatch, type JobBatch, runJobs } from "./jobs.ts";
 
 /** The commands that do one thing to one queue. Codes up to 24 are taken; a duplicate code fails at start. */
 const basicCommands = [
@@ -32,12 +33,12 @@ const basicCommands = [
 
 export type BasicCommand = VariantValue<(typeof basicCommands)[number]>;
 /** The commands that this subsystem executes. */
-export type OwnQueueCommand = BasicCommand | Subscribe | NumberedCommand;
+export type OwnQueueCommand = BasicCommand | Subscribe | JobBatch | NumberedCommand;
 export type QueueCommand = CommonCommand | OwnQueueCommand;
 export type QueueEnvelope = Envelope<QueueCommand>;
 
 export const queueCommands = commandTable<QueueContext, OwnQueueCommand, QueueResult>(
-  [...basicCommands, subscribe, subscribeWithReport, numbered(basicCommands)],
+  [...basicCommands, subscribe, subscribeWithReport, runJobs, numbered([...basicCommands, runJobs])],
   { registerIngress: 0, cancel: 5, node: nodeId },
 );
 
@@ -49,5 +50,6 @@ export const { encode: encodeCommand, decode: decodeCommand, fingerprint } = que
  */
 export function usesReserve(command: QueueCommand): boolean {
   if (command.type === "subscribe") return command.max === 0 && endsDeliveries(command);
-  return isReserved(queueCommands.traits, command.type === "numbered" ? command.command : command);
+  const inner = command.type === "numbered" ? command.command : command;
+  return inner.type === "jobs" ? isReservedBatch(inner) : isReserved(queueCommands.traits, inner);
 }

@@ -1,10 +1,11 @@
-import { CORRECTIONS_LEVEL, SQS_LEVEL, WORKER_LEVEL } from "../kernel/feature-level.ts";
+import { CORRECTIONS_LEVEL, JOBS_LEVEL, SQS_LEVEL, WORKER_LEVEL } from "../kernel/feature-level.ts";
 import { limits } from "../kernel/limits.ts";
 import { constant, optional, string, type ValueOf, varint } from "../machine/fields.ts";
 import { decode, encode, union, variant } from "../machine/variants.ts";
 import { messageState, type QueueAnswer } from "./answers.ts";
 import type { MessageState, StoredRecord, WorkerView } from "./types.ts";
 import type { QueueView, ScheduleState, StoredMessageView } from "./views.ts";
+import { type JobAnswer, type JobQuestion, jobQuestion } from "../jobs/questions.ts";
 
 /** See `QueueMachine.messages`. `withReasons` includes nack reasons. */
 function messagesQuestion(code: number, since: number, withReasons: boolean) {
@@ -38,6 +39,7 @@ const questions = union([
     since: SQS_LEVEL,
     fields: { prefix: string, after: string, limit: varint, deadLetterQueue: optional(string) },
   }),
+  variant({ type: "jobs", code: 64, since: JOBS_LEVEL, fields: { prefix: string, question: jobQuestion } }),
 ]);
 
 /** A read-only query of a shard. Nodes without a replica send it over the network. */
@@ -69,6 +71,7 @@ interface ShardReader {
   schedules(name: string): ScheduleState[];
   describe(name: string): { record: StoredRecord | undefined; isUsed: boolean };
   recorded(options: { prefix: string; after: string; limit: number }, target: string | undefined): string[];
+  askJobs(prefix: string, question: JobQuestion, nowMs: number): JobAnswer;
 }
 
 /** Answers as of the last applied entry. @param nowMs the latest known lease time */
@@ -101,6 +104,8 @@ export function answerTo(machine: ShardReader, question: QueueQuestion, nowMs: n
       return { type: "record", ...machine.describe(question.queue), view: machine.view(question.queue) };
     case "recorded":
       return { type: "names", names: machine.recorded(question, question.deadLetterQueue) };
+    case "jobs":
+      return { type: "jobs", answer: machine.askJobs(question.prefix, question.question, leaseTimeMs) };
     case "level":
       return { type: "level", level: machine.featureLevel };
   }

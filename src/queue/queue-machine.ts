@@ -1,9 +1,13 @@
+import { answer as answerJobs } from "../jobs/answer.ts";
+import type { AnswerOf, JobQuestion } from "../jobs/questions.ts";
 import type { BlockRestoration } from "../kernel/block-restoration.ts";
 import { crc32c } from "../kernel/crc32c.ts";
 import { CORRECTIONS_LEVEL } from "../kernel/feature-level.ts";
 import { limits } from "../kernel/limits.ts";
 import { type KeptPages, snapshotBytes } from "../kernel/snapshot-pages.ts";
 import { type MachineRules, ReplicatedMachine } from "../machine/replicated-machine.ts";
+import type { Emit } from "../machine/state.ts";
+import type { MachineEntry } from "../machine/types.ts";
 import { afterEntry } from "./after-entry.ts";
 import { encodeAnswer } from "./answers.ts";
 import { cancelWait, retire, revokeGrant } from "./cancel.ts";
@@ -30,6 +34,9 @@ import {
   viewOf,
   workersOf,
 } from "./views.ts";
+
+/** The rows of jobs are in pages, and a snapshot has only a few numbers for each. */
+const JOB_ROWS_PER_RECORD = 8;
 
 const rules: MachineRules<QueueTypes, QueueState> = {
   hashFormula: QUEUE_FORMULA,
@@ -63,6 +70,8 @@ const rules: MachineRules<QueueTypes, QueueState> = {
  * machine.apply(entry, ({ ingress, sequence, result }) => { … });
  */
 export class QueueMachine extends ReplicatedMachine<QueueTypes, QueueState> {
+  /** Is called after an entry with the `PREFIX:QUEUE` of each job queue that it may have changed. */
+  onJobQueueChanged: ((queue: string) => void) | undefined;
   /** The state being restored. Its pages must be released if the restore is abandoned. */
   private restoring: QueueState | undefined;
 
@@ -74,13 +83,22 @@ export class QueueMachine extends ReplicatedMachine<QueueTypes, QueueState> {
     super(rules, new QueueState(bounds, newPages()));
   }
 
+  override apply(entry: MachineEntry, emit: Emit<QueueTypes>): void {
+    super.apply(entry, emit);
+    const { touched } = this.state.jobs;
+    if (touched.size === 0) return;
+    for (const queue of touched) this.onJobQueueChanged?.(queue);
+    touched.clear();
+  }
+
   /** See `StateMachine.records`. A page counts as one record, and a queue with its many lists as four. */
   get records(): number {
     const { state } = this;
     const pages = Math.ceil((state.messages - state.hotMessages) / this.bounds.pageMessages);
     const remembered = state.ingresses.results + state.keys.size + state.dedupeIds + state.requestResults;
     const consumers = state.clients.size + state.subscriptions + state.receivers;
-    return 4 * state.queues.size + state.hotMessages + pages + remembered + consumers;
+    const jobs = state.jobs.store.pageCount + Math.ceil(state.jobs.store.rows / JOB_ROWS_PER_RECORD);
+    return 4 * state.queues.size + state.hotMessages + pages + remembered + consumers + jobs;
   }
 
   /** Checksums the snapshot, which holds exactly what later entries can depend on. */
@@ -190,6 +208,20 @@ export class QueueMachine extends ReplicatedMachine<QueueTypes, QueueState> {
   /** The schedules of all queues, for the leader to fire. */
   *allSchedules(): Generator<{ readonly queue: string; readonly schedules: readonly ScheduleState[] }> {
     for (const queue of this.state.scheduled) yield { queue: queue.key, schedules: schedulesOf(queue) };
+  }
+
+  /** @param nowMs lease time */
+  askJobs<Asked extends JobQuestion>(
+    prefix: string,
+    question: Asked,
+    nowMs: number = this.leaseTimeMs,
+  ): AnswerOf<Asked["type"]> {
+    return answerJobs(this.state.jobs, prefix, question, nowMs) as AnswerOf<Asked["type"]>;
+  }
+
+  /** The used share of the limit on jobs that is nearest. */
+  get jobsFill(): number {
+    return this.state.jobs.fill;
   }
 
   /**

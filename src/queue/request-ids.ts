@@ -12,19 +12,22 @@ import type { QueueRefusal, QueueResult } from "./results.ts";
 import type { QueueState } from "./state.ts";
 import { changes } from "./transitions.ts";
 import type { RequestId } from "./types.ts";
+import { isReservedBatch, type JobBatch } from "./jobs.ts";
 
 /** This many messages or receipts in a result count as one result, so that `maxRequestResults` bounds memory. */
 const ITEMS_PER_RESULT = 10;
+/** So do this many bytes of the results of job commands. */
+const BYTES_PER_RESULT = 256;
 
 /** A command that executes once per request id (rule Q1). */
 export interface NumberedCommand {
   readonly type: "numbered";
   readonly id: RequestId;
   /** It must be `keyed`. */
-  readonly command: BasicCommand;
+  readonly command: BasicCommand | JobBatch;
 }
 
-type Basic = Declared<BasicCommand, QueueResult>;
+type Basic = Declared<NumberedCommand["command"], QueueResult>;
 
 const requestId: Field<RequestId> = {
   write(writer, { client, sequence, floor }) {
@@ -43,7 +46,7 @@ const requestId: Field<RequestId> = {
 export function numbered(commands: readonly Basic[]): Declared<NumberedCommand, QueueResult> {
   const keyedTypes = new Set(commands.filter((each) => each.keyed).map(({ type }) => type));
   const keyed = union(commands.filter(({ type }) => keyedTypes.has(type)));
-  const fields = { id: requestId, command: keyed as Field<BasicCommand> };
+  const fields = { id: requestId, command: keyed as Field<NumberedCommand["command"]> };
 
   return declareCommand<"numbered", typeof fields, Variant<QueueResult>>({
     type: "numbered",
@@ -72,8 +75,9 @@ function executeOnce(
   state: QueueState,
   operation: QueueOperation,
   { id, command }: NumberedCommand,
-  { execute, reserved }: Basic,
+  declared: Basic,
 ): QueueResult {
+  const reserved = command.type === "jobs" ? isReservedBatch(command) : declared.reserved;
   state.transitions.note(changes.request, id.client, id.sequence, id.floor);
   const client = findOrAdd(state, id.client, reserved);
   if (!(client instanceof RequestClient)) return client;
@@ -86,7 +90,7 @@ function executeOnce(
   const kept = window.result(id.sequence);
   if (kept !== undefined) return kept.shape === shape ? kept.result : { type: "error", code: "request_id_reused" };
   if (isFull(state.requestResults, state.limits.maxRequestResults, reserved)) return limitReached("maxRequestResults");
-  const result = execute(state, command, operation);
+  const result = declared.execute(state, command, operation);
   assert(result !== undefined, "a command with a request id does not wait");
   // A refused command had no effect, so a retry executes it again.
   if (result.type !== "error") keepResult(state, client, id.sequence, { shape, result });
@@ -97,7 +101,8 @@ function executeOnce(
  * A 31-bit hash of a command's kind, queue and number of items. It tells whether a stored result fits a command and,
  * unlike a fingerprint, reads no message.
  */
-export function shapeOf(command: BasicCommand): number {
+export function shapeOf(command: NumberedCommand["command"]): number {
+  if (command.type === "jobs") return (hashText(command.prefix) + command.commands.length) & 0x7fff_ffff;
   const kind = command.type === "settle" ? command.settlement.type : command.type;
   const items =
     command.type === "publish" ? command.messages.length : command.type === "settle" ? command.receipts.length : 0;
@@ -135,6 +140,7 @@ function addWeight(state: QueueState, client: RequestClient, weight: number): vo
 }
 
 function weightOf(result: QueueResult): number {
+  if (result.type === "jobResults") return Math.ceil(result.bytes.length / BYTES_PER_RESULT);
   if (result.type === "published") return Math.ceil(result.messages.length / ITEMS_PER_RESULT);
   return result.type === "settled" ? Math.ceil(result.ends.length / ITEMS_PER_RESULT) : 1;
 }

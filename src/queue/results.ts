@@ -1,5 +1,5 @@
 import { unreachable } from "../kernel/assert.ts";
-import { WORKER_LEVEL } from "../kernel/feature-level.ts";
+import { JOBS_LEVEL, WORKER_LEVEL } from "../kernel/feature-level.ts";
 import { hashText } from "../kernel/hash-table.ts";
 import { limits } from "../kernel/limits.ts";
 import { readBytes, writeBytes } from "../kernel/snapshot-blocks.ts";
@@ -62,10 +62,11 @@ const refused: Variant<QueueRefusal> = {
   },
 };
 
-const body: Field<Uint8Array> = {
-  ...blob,
-  stored: { write: writeBytes, read: (input) => readBytes(input, limits.maxBodyBytes) },
-};
+function bytesUpTo(maxBytes: number): Field<Uint8Array> {
+  return { ...blob, stored: { write: writeBytes, read: (input) => readBytes(input, maxBytes) } };
+}
+
+const body = bytesUpTo(limits.maxBodyBytes);
 
 const takenHead = {
   message: varint,
@@ -113,6 +114,14 @@ export const partlyAcked = variant({
   when: lacksHistory,
 });
 
+/** The encoded results of the job commands that ran. */
+export const jobResults = variant({
+  type: "jobResults",
+  code: 64,
+  since: JOBS_LEVEL,
+  fields: { bytes: bytesUpTo(limits.maxFrameBytes) },
+});
+
 const results = union([
   refused,
   registered,
@@ -125,6 +134,7 @@ const results = union([
   counted,
   single,
   partlyAcked,
+  jobResults,
   variant({ type: "received", code: 11, since: WORKER_LEVEL, fields: withHistory }),
   variant({ type: "partlyAcked", code: 12, since: WORKER_LEVEL, fields: { ...withHistory, ends } }),
 ]);
@@ -180,6 +190,8 @@ function noteFields(notes: Transitions, result: QueueResult): void {
       return;
     case "counted":
       return notes.note(changes.result, result.count);
+    case "jobResults":
+      return notes.note(changes.result, result.bytes.length);
     case "single":
       return notes.note(changes.result, 1 + SINGLE_RESULTS.indexOf(result.end));
     case "error":

@@ -1,8 +1,10 @@
+import { type JobHost, JobTable } from "../jobs/table.ts";
 import { ChurnMap } from "../kernel/churn.ts";
 import {
   CLIENT_LEVEL,
   CONTINUITY_LEVEL,
   CORRECTIONS_LEVEL,
+  JOBS_LEVEL,
   MEMBERSHIP_LEVEL,
   SQS_LEVEL,
   WORKER_LEVEL,
@@ -31,25 +33,26 @@ import {
 } from "./records.ts";
 import { type Change, changes, type Transitions } from "./transitions.ts";
 
-export type QueueLimits = MachineLimits<
-  | "maxQueues"
-  | "maxMessages"
-  | "maxQueuedBytes"
-  | "maxReceivers"
-  | "maxReceiveBytes"
-  | "maxDedupeIds"
-  | "maxInFlight"
-  | "maxRequestClients"
-  | "maxRequestResults"
-  | "requestClientKeepMs"
-  | "maxSchedulesPerQueue"
-  | "maxHotMessages"
-  | "maxHotBytes"
-  | "headMessages"
-  | "pageMessages"
-  | "pageBytes"
-  | "minPagedBodyBytes"
->;
+export type QueueLimits = JobHost["limits"] &
+  MachineLimits<
+    | "maxQueues"
+    | "maxMessages"
+    | "maxQueuedBytes"
+    | "maxReceivers"
+    | "maxReceiveBytes"
+    | "maxDedupeIds"
+    | "maxInFlight"
+    | "maxRequestClients"
+    | "maxRequestResults"
+    | "requestClientKeepMs"
+    | "maxSchedulesPerQueue"
+    | "maxHotMessages"
+    | "maxHotBytes"
+    | "headMessages"
+    | "pageMessages"
+    | "pageBytes"
+    | "minPagedBodyBytes"
+  >;
 
 /** The pages of bodies that a shard keeps after reading them. */
 const RECENT_PAGES = 8;
@@ -69,7 +72,7 @@ export interface QueueTypes extends MachineTypes {
 }
 
 /** The whole state of one shard. The other files in this folder are mostly functions over it. */
-export class QueueState extends MachineState<QueueTypes> implements PageHost {
+export class QueueState extends MachineState<QueueTypes> implements PageHost, JobHost {
   /**
    * Shards start at this level, which every release that has shards supports (rule R7). At level 1, a shard that lost
    * a replica before it had reported its level could never rise, and so could never remove that replica.
@@ -102,6 +105,8 @@ export class QueueState extends MachineState<QueueTypes> implements PageHost {
   /** By number. */
   readonly inFlight = new ChurnMap<number, Message>();
 
+  readonly jobs: JobTable;
+
   /** The queues that the current entry has changed, for `afterEntry`. Empty between entries. */
   readonly touched = new Set<Queue>();
 
@@ -113,6 +118,7 @@ export class QueueState extends MachineState<QueueTypes> implements PageHost {
     readonly pages: PageStore,
   ) {
     super();
+    this.jobs = new JobTable(this);
   }
 
   /** Whether the dedupe id of a purged or dropped message can be used again. */
@@ -148,6 +154,11 @@ export class QueueState extends MachineState<QueueTypes> implements PageHost {
   /** Whether the body of any message can be paged out. Paging then stays out of the state hash. */
   get pagesBodies(): boolean {
     return this.featureLevel >= CONTINUITY_LEVEL;
+  }
+
+  /** Whether the shard has reached {@link JOBS_LEVEL}. */
+  get keepsJobs(): boolean {
+    return this.featureLevel >= JOBS_LEVEL;
   }
 
   /** Whether the shard has reached {@link SQS_LEVEL}. */
@@ -189,6 +200,10 @@ export class QueueState extends MachineState<QueueTypes> implements PageHost {
     if (!this.pagesBodies) this.transitions.note(changes.unpaged, id);
     this.recentPages.delete(id);
     this.pages.delete(id);
+  }
+
+  note(a: number, b: number, c: number): void {
+    this.transitions.note(changes.jobs, a, b, c);
   }
 
   countHot(messages: number, bytes: number): void {

@@ -50,6 +50,7 @@ export const changes = {
   instantSkipped: 50,
   recorded: 51,
   deleted: 52,
+  jobs: 64,
 } as const;
 export type Change = (typeof changes)[keyof typeof changes];
 export type Transitions = TransitionHash<Change>;

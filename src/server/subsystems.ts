@@ -3,6 +3,7 @@ import { openAccess } from "./access/open.ts";
 import { openLastBackup } from "./backup/last-backup.ts";
 import { type CacheSubsystem, openCache } from "./cache/open.ts";
 import { openCluster } from "./cluster/open.ts";
+import { openJobs } from "./jobs/open.ts";
 import { type LedgerSubsystem, openLedger } from "./ledger/open.ts";
 import { openLocks } from "./locks/open.ts";
 import { openQueues } from "./queues/open.ts";
@@ -28,6 +29,7 @@ export class Subsystems {
     this.add(openCluster(context));
     this.add(openLocks(context));
     const queues = this.add(yield* openQueues(context));
+    this.add(openJobs(context, queues.shards));
     const cache = this.add(openCache(context));
     const ledger = this.add(openLedger(context));
     this.add(openAccess(context));

@@ -5,6 +5,7 @@ import { useEvent, ViewContext } from "./data/hooks.ts";
 import { Live, type View } from "./data/live.ts";
 import { CachePage } from "./pages/cache.tsx";
 import { ClusterPage } from "./pages/cluster.tsx";
+import { JobsPage } from "./pages/jobs.tsx";
 import { LedgerPage } from "./pages/ledger.tsx";
 import { LocksPage } from "./pages/locks.tsx";
 import { PerformancePage } from "./pages/performance.tsx";
@@ -20,6 +21,7 @@ const PAGES = [
   { title: "Cluster", Page: ClusterPage, icon: "M9 3h6v6H9zM2 16h6v5H2zM16 16h6v5h-6zM12 9v3M5 16v-4h14v4" },
   { title: "Locks", Page: LocksPage, icon: "M5 11h14v10H5zM8 11V7a4 4 0 0 1 8 0v4M12 15v2" },
   { title: "Queues", Page: QueuesPage, icon: "M3 6v12M8 6v12M13 6v12M18 8l4 4-4 4" },
+  { title: "Jobs", Page: JobsPage, icon: "M3 8h18v12H3zM9 8V4h6v4M3 13h18" },
   { title: "Cache", Page: CachePage, icon: "M14 2 5 14h6l-1 8 9-12h-6z" },
   { title: "Ledger", Page: LedgerPage, icon: "M5 3h14v18H5zM9 8h6M9 14l2 2 4-4" },
   { title: "Performance", Page: PerformancePage, icon: "M3 4v16h18M7 15l4-5 4 3 5-7" },
@@ -70,7 +72,9 @@ function App(): VNode {
         ) : (
           <ViewContext.Provider value={view}>
             <Faults view={view} />
-            <Boundary key={hash}>{Page === QueuesPage && name ? <QueuePage name={name} /> : <Page />}</Boundary>
+            <Boundary key={hash}>
+              {Page === QueuesPage && name ? <QueuePage name={name} /> : <Page name={name} />}
+            </Boundary>
           </ViewContext.Provider>
         )}
       </main>

@@ -102,6 +102,8 @@ const cases: Readonly<Record<string, string | (() => Promise<string[]>)>> = {
   "queue schedule set": async () => ["q", "daily", "1", "--cron", "0 0 * * *"],
   "queue schedule ls": "q",
   "queue schedule rm": "q daily",
+  "jobs ls": "",
+  "jobs failures": "q",
   "cache set": "k 1",
   "cache get": "k",
   "cache watch": "k",

@@ -11,6 +11,7 @@ import { eventually } from "../support/eventually.ts";
 import { ProcessCluster } from "../support/cluster/process-cluster.ts";
 import { addSampleData, deadLetter } from "../support/telemetry/sample-data.ts";
 import { has } from "../support/needs.ts";
+import { failJob } from "../support/jobs/sample-jobs.ts";
 
 const ODD = `<img src=x onerror=alert(1)>"'&amp;%2F#?🎉\u202e`;
 const LONG = ODD.padEnd(500, "w");
@@ -248,6 +249,17 @@ describe.if(has("chromium"))("the dashboard in Chromium", () => {
     expect(await page.evaluate(() => String(Reflect.get(WebSocket.prototype, "send")))).toContain("native code");
     const { messages } = await client.call("queues.browse", { queue: "typed", state: "delayed" });
     expect(messages.map((each) => [each.data.text, each.priority, each.group])).toEqual([[data, 7, ODD]]);
+  });
+
+  test("shows the counts and the failures of a job queue as text", async () => {
+    await failJob(client, ODD, ODD, ESCAPES);
+    await visit(page, "jobs");
+    await shows(card(page, "Job queues").locator("tr"), /^bull:invoices 0–00001$/);
+    await card(page, "Job queues")
+      .getByText(visible(`bull:${ODD}`))
+      .click();
+    await shows(page.locator("section tr"), visible(ESCAPES));
+    await expectAccessible();
   });
 
   test("shows a key on every node without changing its state", async () => {

@@ -25,7 +25,7 @@ const allowed: Readonly<Record<string, readonly string[]>> = {
   engine: ["kernel", "raft", "wal", "machine", "locks", "control", "queue", "cache", "ring", "pbft", "ledger"],
   text: ["kernel"],
   client: ["kernel", "text", "ring", "api"],
-  api: ["kernel", "text"],
+  api: ["kernel", "text", "machine", "jobs"],
   io: ["kernel", "text", "raft", "wal", "queue", "pbft", "ledger", "engine"],
   server: [
     "kernel",
@@ -34,6 +34,8 @@ const allowed: Readonly<Record<string, readonly string[]>> = {
     "wal",
     "locks",
     "control",
+    "machine",
+    "jobs",
     "queue",
     "cache",
     "ring",
@@ -68,6 +70,7 @@ const allowed: Readonly<Record<string, readonly string[]>> = {
     "server",
     "routes",
   ],
+  bullmq: ["kernel", "text", "machine", "jobs", "client"],
   ui: ["kernel", "text", "ring", "client"],
   main: ["cli", "server", "routes"],
 };

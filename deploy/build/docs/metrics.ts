@@ -9,6 +9,7 @@ import { freePorts } from "../../../test/support/free-ports.ts";
 import { samplesOf } from "../../../test/support/telemetry/metrics-text.ts";
 import { MockCollector } from "../../../test/support/telemetry/mock-collector.ts";
 import { code, generatedFrom, table } from "./markdown.ts";
+import { failJob } from "../../../test/support/jobs/sample-jobs.ts";
 
 /** A metric belongs to the first section whose pattern matches its name. */
 const SECTIONS: readonly (readonly [title: string, names: RegExp, text?: string])[] = [
@@ -41,6 +42,11 @@ failed survey the node reports no queues.
 | up to 100 | each scrape waits for one, for at most 250 ms | current |
 | more, embedded | in the background, at most every 10 s; only the first scrape waits | current, for the last survey's choice |
 | more, in Redis | the same | as old as \`mufakat_queue_survey_age_seconds\` |`,
+  ],
+  [
+    "Jobs",
+    /^mufakat_job/,
+    "`queue` is `PREFIX:NAME`. Job queues are reported and chosen as queues are, so aggregate them with `max` too.",
   ],
   [
     "Cache",
@@ -82,11 +88,12 @@ async function scrapeEverything(): Promise<string> {
   await using cluster = connect(nodes.url("node1"), { transport: "http", token: nodes.adminToken });
   await cluster.call("tokens.create", { role: "reader", expires: 3600 });
   await cluster.queue("example").publish(1);
+  await failJob(cluster, "example", "", "");
   const scrape = async (): Promise<string | false> => {
     const text = await (
       await fetch(`${nodes.url("node1")}/metrics`, { headers: bearerHeaders(nodes.adminToken) })
     ).text();
-    return text.includes('queue="example"') && text;
+    return text.includes('queue="example"') && text.includes('queue="bull:example"') && text;
   };
   return await eventually(scrape, { what: "the series of a queue" });
 }

@@ -594,6 +594,48 @@ export interface QueueOperations {
       id: string;
     };
   };
+  /** List job queues by `PREFIX:NAME`, with their counts, a page at a time. */
+  "jobs.list": {
+    input: { prefix?: string | undefined; after?: string | undefined; limit?: number | undefined };
+    output: {
+      queues: readonly {
+        queue: string;
+        paused: boolean;
+        waiting: number;
+        delayed: number;
+        waiting_children: number;
+        active: number;
+        completed: number;
+        failed: number;
+        oldest_waiting_ms: number;
+        totals: { completed: number; failed: number; stalled: number };
+      }[];
+      next?: string;
+    };
+  };
+  /** List the failed jobs that a job queue keeps, latest first. */
+  "jobs.failures": {
+    input: { queue: string; limit?: number | undefined };
+    output: {
+      queue: string;
+      failures: readonly { id: string; name: string; reason: string; attempts: number; failed_at_ms: number }[];
+    };
+  };
+  /** Run commands of `mufakat/bullmq` in order. The reply has the results of the first, and at least one. */
+  "jobs.execute": {
+    input: { key_prefix: string; commands: string; request_id?: string | undefined };
+    output: { results: string };
+  };
+  /** Answer a question of `mufakat/bullmq`. With `wait`, wait until there is work, an event or a cancellation. */
+  "jobs.ask": {
+    input: {
+      key_prefix: string;
+      question: string;
+      /** In seconds. */
+      wait?: number | undefined;
+    };
+    output: { answer: string };
+  };
   /** Get the first page of queues, as sampled within the last half second. */
   "queues.overview": {
     input: Record<string, never>;
@@ -708,6 +750,10 @@ export const queueRoutes: Record<keyof QueueOperations, Route> = {
   "queues.message": { method: "GET", path: "/queue/{queue}/messages/{id}", isRead: true, returns: { data: true } },
   "queues.drop": { method: "DELETE", path: "/queue/{queue}/messages/{id}", takesId: true },
   "queues.redriveMessage": { method: "POST", path: "/queue/{queue}/messages/{id}/redrive", takesId: true },
+  "jobs.list": { method: "GET", path: "/jobs", isRead: true },
+  "jobs.failures": { method: "GET", path: "/jobs/{queue}/failures", isRead: true },
+  "jobs.execute": { method: "POST", path: "/jobs/execute", takesId: true },
+  "jobs.ask": { method: "POST", path: "/jobs/ask", wait: ["wait", 0], isRead: true },
   "queues.overview": { method: "GET", path: "/monitor/queues", isRead: true },
   "queues.history": { method: "GET", path: "/monitor/queues/history", isRead: true },
 };

@@ -13,6 +13,7 @@ import { readClients, writeClients } from "./clients.ts";
 import { readQueues, writeQueues } from "./queues.ts";
 
 const FORMAT = 8;
+const JOBS_FORMAT = 7;
 const CONTINUITY_FORMAT = 6;
 const WORKER_FORMAT = 5;
 const CLIENT_FORMAT = 4;
@@ -34,6 +35,7 @@ export const queueSnapshot: SnapshotCodec<QueueTypes, QueueState> = {
 /** A shard writes the format of its feature level, so that every replica's release can read it. */
 function formatOf(state: QueueState): number {
   if (state.keepsRecords) return FORMAT;
+  if (state.keepsJobs) return JOBS_FORMAT;
   if (state.pagesBodies) return CONTINUITY_FORMAT;
   if (state.knowsWorkers) return WORKER_FORMAT;
   if (state.tracksClients) return CLIENT_FORMAT;
@@ -44,12 +46,14 @@ function* writeTables(out: BlockWriter, state: QueueState): Pieces<SnapshotPiece
   yield* writeKeys(out, state);
   if (state.tracksClients) yield* writeClients(out, state);
   yield* writeQueues(out, state);
+  if (state.keepsJobs) yield* state.jobs.store.write(out);
 }
 
 function* readTables(input: BlockReader, state: QueueState): Steps {
   yield* readKeys(input, state);
   if (state.tracksClients) yield* readClients(input, state);
   yield* readQueues(input, state);
+  if (state.keepsJobs) yield* state.jobs.store.read(input);
 }
 
 function writeCounters({ bytes }: BlockWriter, state: QueueState): void {

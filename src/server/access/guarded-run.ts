@@ -14,6 +14,7 @@ import { overLimit, overRate } from "./refusals.ts";
 import type { Rights } from "./rights.ts";
 import type { TokenStore } from "./token-store.ts";
 import type { Watch, Watches } from "./watches.ts";
+import { listJobQueues } from "../../api/jobs.ts";
 
 /** What a guarded run needs of the gate. */
 export interface RunGate {
@@ -67,7 +68,9 @@ async function runConfined(
 ): Promise<unknown> {
   const { rights } = context;
   if (rights.isRestricted && operation === listLocks) return grantedLocks(run, rights, input as never, context);
-  if (rights.isRestricted && operation === listQueues) return grantedQueues(run, rights, input as never, context);
+  if (rights.isRestricted && (operation === listQueues || operation === listJobQueues)) {
+    return grantedQueues(run, operation as typeof listQueues, rights, input as never, context);
+  }
   const mayWait = waitMsOf(input) > 0;
   if (mayWait) gate.watches.add(context);
   try {

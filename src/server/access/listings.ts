@@ -4,6 +4,7 @@ import type { OperationInput, OperationOutput } from "../../api/operation.ts";
 import { listQueues } from "../../api/queues/views.ts";
 import type { Run, RunContext } from "../dispatch/handler.ts";
 import { covers, type NameRange, type Rights } from "./rights.ts";
+import type { listJobQueues } from "../../api/jobs.ts";
 
 // These functions keep names outside a token's grants out of its replies.
 
@@ -29,12 +30,14 @@ export async function grantedLocks(
 
 export async function grantedQueues(
   run: Run,
+  operation: typeof listQueues | typeof listJobQueues,
   rights: Rights,
-  input: OperationInput<typeof listQueues>,
+  input: Page,
   context: RunContext,
-): Promise<OperationOutput<typeof listQueues>> {
-  const read = (page: Page) => run(listQueues, page, context);
-  const { reply, items } = await readRanges(rights.rangesOf("queues"), input, read, (page) =>
+): Promise<object> {
+  const read = (page: Page) => run(operation, page, context);
+  const granted = rights.rangesOf(operation === listQueues ? "queues" : "jobs");
+  const { reply, items } = await readRanges(granted, input, read, (page) =>
     page.queues.map((each) => [each.queue, each] as const),
   );
   return { ...reply, queues: items.map(([, queue]) => queue) };

@@ -19,7 +19,7 @@ import {
 } from "./control-group.ts";
 import { GroupClient } from "./group-client.ts";
 import { type NodeClock, systemClock } from "../../io/clocks.ts";
-import { LockObservers } from "../locks/observers.ts";
+import { Observers } from "./observers.ts";
 import { memoryRefusal } from "../memory/refusal.ts";
 import { stoppedError } from "./stopped-group.ts";
 
@@ -32,7 +32,7 @@ interface WaitingKeepalive {
 export class EngineControlGroup implements ControlGroup {
   private readonly client: GroupClient<ControlCommand, ControlResult>;
   private keepalives = new Map<string, WaitingKeepalive[]>();
-  private readonly observers: LockObservers;
+  private readonly observers: Observers;
 
   constructor(
     readonly nodeId: string,
@@ -42,7 +42,7 @@ export class EngineControlGroup implements ControlGroup {
     readonly status: () => NodeStatus,
     private readonly clock: NodeClock = systemClock,
   ) {
-    this.observers = new LockObservers(state.locks, clock);
+    this.observers = new Observers(state.locks, clock);
     this.client = new GroupClient(engine, host.group, {
       optionsOf: (command, key) => operationOptions(command, key, state.isRenewal(command, key)),
       stoppedError: () => {

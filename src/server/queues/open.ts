@@ -5,19 +5,25 @@ import { clusterLevel } from "../cluster/level-gate.ts";
 import { DEFAULT_METRICS_QUEUES } from "../configuration.ts";
 import { memoryRefusal } from "../memory/refusal.ts";
 import type { NodeContext, Subsystem } from "../subsystem.ts";
-import { QueueShards } from "./embedded/shard-machines.ts";
+import { type HostedShard, QueueShards } from "./embedded/shard-machines.ts";
 import { queueMetrics } from "./metrics/queue-metrics.ts";
-import { redisSource } from "./metrics/queue-sources.ts";
+import { redisSource, type ReportedShard } from "./metrics/queue-sources.ts";
 import { QueueSurvey } from "./metrics/queue-survey.ts";
 import { queueOperations } from "./operations.ts";
 import { queueApiError, type QueueStore, queueStore } from "./operations/store.ts";
+
+export interface QueueSubsystem extends Subsystem {
+  readonly store: QueueStore;
+  /** They keep the jobs too. */
+  readonly shards: readonly (HostedShard & ReportedShard)[];
+}
 
 /**
  * Queues and schedules. A node hosts its shards even if its queues are in Redis.
  *
  * @throws {SnapshotFormatError} if this version cannot read a shard's snapshot
  */
-export function* openQueues(context: NodeContext): Steps<Subsystem & { readonly store: QueueStore }> {
+export function* openQueues(context: NodeContext): Steps<QueueSubsystem> {
   const { engine, groups, queueStore: redis } = context;
   const { nodeId, metricsQueues = DEFAULT_METRICS_QUEUES } = context.configuration;
   const shards = yield* loadShards(context);
@@ -35,6 +41,7 @@ export function* openQueues(context: NodeContext): Steps<Subsystem & { readonly 
   return {
     store: queueStore(parts),
     handlers: (register) => queueOperations(register, parts),
+    shards: shards.withLeadership(engine),
     apiError: queueApiError,
     metrics: queueMetrics(
       () => shards.count(),

@@ -1,5 +1,5 @@
 import type { Prng } from "../../kernel/prng.ts";
-import type { BasicCommand, QueueCommand } from "../../queue/commands.ts";
+import type { QueueCommand } from "../../queue/commands.ts";
 import type { DeliveryId } from "../../queue/fields.ts";
 import type { NumberedCommand } from "../../queue/request-ids.ts";
 import type { QueueResult } from "../../queue/results.ts";
@@ -81,7 +81,7 @@ export class WorkerClient implements CommandSource {
     }
   }
 
-  private numbered(command: BasicCommand, sequence = ++this.requests): NumberedCommand {
+  private numbered(command: NumberedCommand["command"], sequence = ++this.requests): NumberedCommand {
     this.unfinished.add(sequence);
     return { type: "numbered", id: { client: this.id, sequence, floor: Math.min(...this.unfinished) }, command };
   }

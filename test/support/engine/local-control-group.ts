@@ -10,7 +10,7 @@ import {
   type ObserveOptions,
   type SubmitOptions,
 } from "../../../src/server/cluster/control-group.ts";
-import { LockObservers } from "../../../src/server/locks/observers.ts";
+import { Observers } from "../../../src/server/cluster/observers.ts";
 import { ScriptedControlGroup } from "./scripted-control-group.ts";
 
 const INGRESS = 1;
@@ -19,7 +19,7 @@ const INGRESS = 1;
 export class LocalControlGroup implements ControlGroup {
   readonly nodeId = "node1";
   private readonly machine = new ControlMachine();
-  readonly observers = new LockObservers(this.machine.locks);
+  readonly observers = new Observers(this.machine.locks);
   private readonly waiting = new Map<number, (result: ControlResult) => void>();
   private readonly startMs = performance.now();
   private index = 0;

@@ -1,5 +1,6 @@
 import { bearerHeaders } from "../../../src/server/access/secret.ts";
 import { eventually } from "../eventually.ts";
+import { failingJob, question } from "../jobs/sample-jobs.ts";
 
 /** The parts of an OpenAPI operation that a client needs. */
 interface Described {
@@ -92,6 +93,10 @@ const stops: readonly (readonly [string, (earlier: Outputs) => Example["input"]]
   ],
   ["schedules.list", () => ({ queue: "mail" })],
   ["schedules.remove", () => ({ queue: "mail", schedule: "daily" })],
+  ["jobs.execute", () => failingJob("mail", "welcome", "no such address")],
+  ["jobs.ask", () => question({ type: "state", queue: "mail", id: "1" })],
+  ["jobs.list", () => ({})],
+  ["jobs.failures", () => ({ queue: "bull:mail" })],
   ["cache.write", () => ({ key: "user:7", data: { name: "Ayu" }, ttl: 300 })],
   ["cache.line", () => ({ key: "user:7" })],
   ["cache.read", () => ({ key: "user:7" })],

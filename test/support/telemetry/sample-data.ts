@@ -1,4 +1,5 @@
 import type { Cluster } from "../../../src/client/cluster.ts";
+import { failJob } from "../jobs/sample-jobs.ts";
 
 /** Gives each page of the dashboard something to show. The waiters stay until the client closes. */
 export async function addSampleData(client: Cluster): Promise<void> {
@@ -33,6 +34,7 @@ export async function addSampleData(client: Cluster): Promise<void> {
   }
   await deadLetter(client, "emails", 3, "550 mailbox unavailable");
   await client.call("queues.pause", { queue: "webhooks" });
+  await failJob(client, "invoices", "render", "The template is missing.");
   await client.call("cache.write", { key: "user:7", data: { name: "Ayu" } });
   await client.ledger.submit({ transfer: 100, from: "ayu", to: "budi" });
 }

@@ -55,6 +55,8 @@ describe("every command", () => {
       "queue schedule set",
       "queue schedule ls",
       "queue schedule rm",
+      "jobs ls",
+      "jobs failures",
       "cache get",
       "cache set",
       "cache del",

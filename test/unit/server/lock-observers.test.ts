@@ -1,7 +1,7 @@
 import { describe, expect, test } from "bun:test";
 import type { ApiError } from "../../../src/api/errors.ts";
 import { limits } from "../../../src/kernel/limits.ts";
-import { LockObservers } from "../../../src/server/locks/observers.ts";
+import { Observers } from "../../../src/server/cluster/observers.ts";
 
 const LONG_MS = 60_000;
 
@@ -9,7 +9,7 @@ const LONG_MS = 60_000;
 function observed() {
   const revisions = new Map<string, number>();
   const listeners = new Map<string, () => void>();
-  const observers = new LockObservers({
+  const observers = new Observers({
     revision: (lock) => revisions.get(lock) ?? 0,
     observe: (lock, listener) => {
       expect(listeners.has(lock)).toBe(false);

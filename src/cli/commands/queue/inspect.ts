@@ -171,10 +171,10 @@ function widthOf(rows: object): number {
 }
 
 /** Reasons are often stack traces. */
-function onOneLine(text: string): string {
+export function onOneLine(text: string): string {
   return text.replaceAll(/\s+/g, " ").trim();
 }
 
-function cut(data: string): string {
+export function cut(data: string): string {
   return data.length > SHOWN_CHARACTERS ? `${data.slice(0, SHOWN_CHARACTERS)}…` : data;
 }

@@ -13,6 +13,7 @@ import type { Receipt, RequestId, SettlementResult } from "../../../queue/types.
 import type { GroupId } from "../../../raft/types.ts";
 import { GroupError, type SubmitOptions } from "../../cluster/control-group.ts";
 import type { GroupClient } from "../../cluster/group-client.ts";
+import type { JobBatch } from "../../../queue/jobs.ts";
 
 /** A queue shard, which this node may or may not replicate. */
 export interface QueueShard {
@@ -38,7 +39,7 @@ export interface QueueShard {
 }
 
 /** Submits a command once the shard has the level for it. @returns its declared result @throws {QueueError} */
-export async function submit<Command extends BasicCommand | Subscribe, Result>(
+export async function submit<Command extends BasicCommand | Subscribe | JobBatch, Result>(
   shard: QueueShard,
   declared: Declared<Command, Result>,
   fields: NoInfer<Omit<Command, "type">>,

@@ -30,7 +30,7 @@ import { stoppedError } from "../../cluster/stopped-group.ts";
 const SHARD_BOUNDS = { maxLogCacheBytes: 4 * 1024 * 1024 };
 
 /** A shard with its local state machine, which may be empty. */
-interface HostedShard extends QueueShard {
+export interface HostedShard extends QueueShard {
   readonly machine: QueueMachine;
   /** True if this node is not a replica, in which case the local machine is stale. */
   isElsewhere(): boolean;
@@ -85,7 +85,7 @@ export class QueueShards {
     for (const machine of this.machines.values()) machine.close();
   }
 
-  private withLeadership(engine: Engine): (HostedShard & ReportedShard)[] {
+  withLeadership(engine: Engine): (HostedShard & ReportedShard)[] {
     return this.shards.map((shard) => ({
       ...shard,
       leads: () => engine.group(shard.group)?.raft.established === true,

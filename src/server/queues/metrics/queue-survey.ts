@@ -4,15 +4,15 @@ import { within } from "../../within.ts";
 import { QueueRanking } from "./queue-ranking.ts";
 
 /** The queues that a node reports. */
-export interface QueueSource<Load extends QueueLoad = QueueLoad> {
+export interface QueueSource<Load extends QueueLoad = QueueLoad, Statistics = QueueStatistics> {
   /** Each page is small enough not to delay the loop. */
   pages(): Iterable<readonly Load[]> | AsyncIterable<readonly Load[]>;
   /** The newest figures that need no I/O, or undefined if the node no longer reports the queue. */
-  statistics(load: Load): QueueStatistics | undefined;
+  statistics(load: Load): Statistics | undefined;
 }
 
-export interface QueueReport {
-  readonly queues: readonly QueueStatistics[];
+export interface QueueReport<Statistics = QueueStatistics> {
+  readonly queues: readonly Statistics[];
   readonly omitted: number;
   /** The time since the survey ended. */
   readonly ageMs: number;
@@ -30,19 +30,19 @@ const STALE_MS = 300_000;
  * Finds the queues that get series of their own. Only a scrape starts a survey, so a node that is not scraped does no
  * work. With many queues the survey runs in the background, one page per turn, and the next scrape gets its result.
  */
-export class QueueSurvey {
+export class QueueSurvey<Statistics = QueueStatistics> {
   private last: { readonly chosen: readonly QueueLoad[]; readonly endedMs: number } | undefined;
   private queueCount = 0;
   private running: Promise<void> | undefined;
 
   constructor(
-    private readonly source: QueueSource,
+    private readonly source: QueueSource<QueueLoad, Statistics>,
     private readonly limit: number,
     private readonly nowMs: () => number = () => performance.now(),
   ) {}
 
   /** @returns undefined if the last survey failed, or none has ended recently */
-  async report(): Promise<QueueReport | undefined> {
+  async report(): Promise<QueueReport<Statistics> | undefined> {
     if (this.queueCount <= FEW_QUEUES || this.ageMs > STALE_MS) await within(WAIT_MS, this.refresh());
     else if (this.ageMs >= PAUSE_MS) void this.refresh();
     const { last, ageMs } = this;

@@ -1,7 +1,7 @@
 import { ApiError } from "../../api/errors.ts";
 import { type NodeClock, systemClock } from "../../io/clocks.ts";
 import { limits } from "../../kernel/limits.ts";
-import { GroupError, type ObserveOptions } from "../cluster/control-group.ts";
+import { GroupError, type ObserveOptions } from "./control-group.ts";
 
 interface Observer {
   readonly after: number;
@@ -9,15 +9,14 @@ interface Observer {
   readonly end: () => void;
 }
 
-/** The lock table of this node. */
-interface ObservedLocks {
-  /** 0 while the lock is free. */
-  revision(lock: string): number;
-  /** Calls `listener` after each change of the lock's revision. @returns a function that unsubscribes */
-  observe(lock: string, listener: () => void): () => void;
+/** The locks or the job queues of this node. */
+interface Observed {
+  revision(name: string): number;
+  /** Calls `listener` after each change of the name's revision. @returns a function that unsubscribes */
+  observe(name: string, listener: () => void): () => void;
 }
 
-/** The observers of one lock. */
+/** The observers of one name. */
 interface Watch {
   readonly observers: Set<Observer>;
   readonly stopListening: () => void;
@@ -27,22 +26,22 @@ interface Watch {
 const PER_TURN = 256;
 
 /**
- * Long-poll requests that wait for a lock to change. Locally applied entries wake them, so an observer needs no log
+ * Long-poll requests that wait for a lock or a job queue to change. Locally applied entries wake them, so an observer needs no log
  * entry, survives a leader change and works on any node.
  */
-export class LockObservers {
-  /** Invariant: each lock has an observer. */
+export class Observers {
+  /** Invariant: each name has an observer. */
   private readonly watches = new Map<string, Watch>();
-  /** Locks whose observers need checking. */
-  private readonly changedLocks = new Set<string>();
-  /** The pass over `changedLocks` that is in progress. */
+  /** Names whose observers need checking. */
+  private readonly changedNames = new Set<string>();
+  /** The pass over `changedNames` that is in progress. */
   private pass: Iterator<unknown> | undefined;
   private observerCount = 0;
   private closed = false;
   private broken = false;
 
   constructor(
-    private readonly locks: ObservedLocks,
+    private readonly observed: Observed,
     private readonly clock: NodeClock = systemClock,
   ) {}
 
@@ -52,16 +51,16 @@ export class LockObservers {
   }
 
   /**
-   * Resolves when the lock's revision differs from `after`, the wait times out, or the node stops.
+   * Resolves when the name's revision differs from `after`, the wait times out, or the node stops.
    *
    * @throws {ApiError} `limit`
    * @throws {GroupError} `aborted`, or `no_leader` after {@link break}
    */
-  wait(lock: string, { after, waitMs, signal }: ObserveOptions): Promise<void> {
+  wait(name: string, { after, waitMs, signal }: ObserveOptions): Promise<void> {
     const { promise, resolve, reject } = Promise.withResolvers<void>();
     if (signal?.aborted === true) reject(new GroupError("aborted"));
     else if (this.broken) reject(new GroupError("no_leader"));
-    else if (this.closed || waitMs <= 0 || this.locks.revision(lock) !== after) resolve();
+    else if (this.closed || waitMs <= 0 || this.observed.revision(name) !== after) resolve();
     else if (this.observerCount >= limits.maxObservers) reject(tooMany());
     else {
       const aborted = (): void => {
@@ -78,10 +77,10 @@ export class LockObservers {
       const leave = (): void => {
         stopTimer();
         signal?.removeEventListener("abort", aborted);
-        this.remove(lock, observer);
+        this.remove(name, observer);
       };
       signal?.addEventListener("abort", aborted, { once: true });
-      this.add(lock, observer);
+      this.add(name, observer);
     }
     return promise;
   }
@@ -89,24 +88,24 @@ export class LockObservers {
   /** Wakes all observers. Later waits return immediately. */
   close(): void {
     this.closed = true;
-    for (const lock of this.watches.keys()) this.changedLocks.add(lock);
+    for (const name of this.watches.keys()) this.changedNames.add(name);
     this.schedule();
   }
 
-  /** Fails all observers, because an entry may be half applied and the locks must not be read. */
+  /** Fails all observers, because an entry may be half applied and the state must not be read. */
   break(): void {
     this.broken = true;
     this.close();
   }
 
-  private changed(lock: string): void {
-    this.changedLocks.add(lock);
+  private changed(name: string): void {
+    this.changedNames.add(name);
     this.schedule();
   }
 
   private schedule(): void {
-    if (this.pass !== undefined || this.changedLocks.size === 0) return;
-    this.pass = this.overChangedLocks();
+    if (this.pass !== undefined || this.changedNames.size === 0) return;
+    this.pass = this.overChangedNames();
     this.clock.defer(this.continuePass);
   }
 
@@ -121,40 +120,40 @@ export class LockObservers {
   };
 
   /** Yields after each observer. Each step sees the changes made since the previous one. */
-  private *overChangedLocks(): Generator<void> {
-    for (const lock of this.changedLocks) {
-      this.changedLocks.delete(lock);
-      for (const observer of this.watches.get(lock)?.observers ?? []) {
+  private *overChangedNames(): Generator<void> {
+    for (const name of this.changedNames) {
+      this.changedNames.delete(name);
+      for (const observer of this.watches.get(name)?.observers ?? []) {
         // A free lock may have been acquired and released in the meantime, which leaves its revision at 0.
-        if (this.closed || this.locks.revision(lock) !== observer.after) observer.end();
+        if (this.closed || this.observed.revision(name) !== observer.after) observer.end();
         yield;
       }
     }
   }
 
-  private add(lock: string, observer: Observer): void {
-    let watch = this.watches.get(lock);
+  private add(name: string, observer: Observer): void {
+    let watch = this.watches.get(name);
     if (watch === undefined) {
-      const stopListening = this.locks.observe(lock, () => this.changed(lock));
-      this.watches.set(lock, (watch = { observers: new Set(), stopListening }));
+      const stopListening = this.observed.observe(name, () => this.changed(name));
+      this.watches.set(name, (watch = { observers: new Set(), stopListening }));
     }
     watch.observers.add(observer);
     this.observerCount++;
   }
 
-  private remove(lock: string, observer: Observer): void {
-    const watch = this.watches.get(lock);
+  private remove(name: string, observer: Observer): void {
+    const watch = this.watches.get(name);
     if (watch?.observers.delete(observer) !== true) return;
     this.observerCount--;
     if (watch.observers.size > 0) return;
     watch.stopListening();
-    this.watches.delete(lock);
+    this.watches.delete(name);
   }
 }
 
 function tooMany(): ApiError {
   return new ApiError("limit", {
-    message: "Too many requests on this node are waiting for a lock to change: retry later, or try another node.",
+    message: "Too many requests on this node are waiting for a change: retry later, or try another node.",
     details: { limit: "maxObservers" },
   });
 }

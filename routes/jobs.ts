@@ -1,0 +1,15 @@
+import { askJobs, executeJobs, listJobFailures, listJobQueues } from "../src/api/jobs.ts";
+import type { Front } from "./http/exchange.ts";
+import { type Route, route } from "./http/route.ts";
+import { type Router, routerOf } from "./http/router.ts";
+
+export const jobRoutes: readonly Route[] = [
+  route("GET", "/jobs", listJobQueues),
+  route("GET", "/jobs/:queue/failures", listJobFailures, ["queue"]),
+  route("POST", "/jobs/execute", executeJobs),
+  route("POST", "/jobs/ask", askJobs),
+];
+
+export function jobRouter(front: Front): Router {
+  return routerOf(front, jobRoutes);
+}

@@ -1,0 +1,167 @@
+import { z } from "zod";
+import { jobCommands } from "../jobs/batch.ts";
+import { OPERATOR_COMMANDS, queuesOf } from "../jobs/commands.ts";
+import { jobQuestion } from "../jobs/questions.ts";
+import { DecodeError } from "../kernel/bytes.ts";
+import { JOBS_LEVEL } from "../kernel/feature-level.ts";
+import { limits } from "../kernel/limits.ts";
+import type { Field } from "../machine/fields.ts";
+import { decode } from "../machine/variants.ts";
+import { duration, Name, NamePart, PageLimit, text } from "./names.ts";
+import { operation } from "./operation.ts";
+import { numbered, numberedErrors, readErrors } from "./queues/fields.ts";
+
+// `mufakat/bullmq` sends commands and questions in the formats of src/jobs, as base64, so
+// the log's declarations serve the API too.
+
+const DEFAULT_PAGE = 100;
+const DEFAULT_FAILURES = 20;
+
+/** BullMQ's `prefix`. It decides the shard. */
+const KeyPrefix = Name;
+const Base64 = z.string({ error: "must be base64" }).max(Math.ceil(limits.maxJobRequestBytes / 3) * 4);
+
+function encoded<Value>(field: Field<Value>) {
+  return Base64.transform((base64, context) => {
+    try {
+      return decode(field, Buffer.from(base64, "base64"));
+    } catch (error) {
+      if (!(error instanceof DecodeError)) throw error;
+      context.issues.push({ code: "custom", message: `is not from mufakat/bullmq: ${error.message}`, input: base64 });
+      return z.NEVER;
+    }
+  });
+}
+
+export const executeJobs = operation({
+  name: "jobs.execute",
+  summary: "Run commands of `mufakat/bullmq` in order. The reply has the results of the first, and at least one.",
+  input: z
+    .strictObject({ key_prefix: KeyPrefix, commands: encoded(jobCommands), ...numbered })
+    .transform(({ key_prefix: prefix, commands, request_id }) => ({
+      prefix,
+      commands,
+      request_id,
+      queues: [...new Set(commands.flatMap(queuesOf))].map((queue) => `${prefix}:${queue}`),
+      /** What only an operator may do. */
+      acts: commands
+        .filter(({ type }) => OPERATOR_COMMANDS.has(type))
+        .map((act) => (act.type === "sweep" ? `${act.action} ${act.state}` : actName(act))),
+    })),
+  output: z.strictObject({ results: z.string() }),
+  errors: numberedErrors,
+  access: {
+    role: "writer",
+    scope: "jobs",
+    names: ({ queues }) => queues,
+    raised: {
+      role: "operator",
+      what: "Pausing a job queue, or changing its jobs or events in bulk,",
+      when: ({ acts }) => acts.length > 0,
+    },
+    spared: "renewals",
+  },
+  retry: "request_id",
+  audit: ["queues", "acts"],
+  since: JOBS_LEVEL,
+  reserved: "renewals",
+});
+
+function actName(act: { readonly type: string; readonly paused?: boolean }): string {
+  return act.paused === false ? "resume" : act.type;
+}
+
+export const askJobs = operation({
+  name: "jobs.ask",
+  summary: "Answer a question of `mufakat/bullmq`. With `wait`, wait until there is work, an event or a cancellation.",
+  input: z.strictObject({
+    key_prefix: KeyPrefix,
+    // Without a queue, no grant could be checked. An empty page only shows that the shard serves jobs.
+    question: encoded(jobQuestion).refine((question) => question.type !== "queues" || question.limit === 0, {
+      error: "must name a queue: use jobs.list",
+    }),
+    wait: duration(0, limits.maxWaitMs).default(0),
+  }),
+  output: z.strictObject({ answer: z.string() }),
+  errors: [...readErrors, "feature_level"],
+  access: {
+    role: "reader",
+    scope: "jobs",
+    names: ({ key_prefix, question }) => ("queue" in question ? [`${key_prefix}:${question.queue}`] : []),
+  },
+  retry: "read",
+  audit: false,
+  since: JOBS_LEVEL,
+});
+
+export const listJobQueues = operation({
+  name: "jobs.list",
+  summary: "List job queues by `PREFIX:NAME`, with their counts, a page at a time.",
+  input: z.strictObject({
+    /** The start of the names. */
+    prefix: NamePart.default(""),
+    /** The last name of the previous page. */
+    after: z
+      .string()
+      .max(2 * limits.maxNameBytes + 1)
+      .default(""),
+    limit: PageLimit.default(DEFAULT_PAGE),
+  }),
+  output: z.strictObject({
+    queues: z
+      .array(
+        z.strictObject({
+          queue: z.string(),
+          paused: z.boolean(),
+          /** Includes the jobs that have a priority. */
+          waiting: z.int(),
+          delayed: z.int(),
+          waiting_children: z.int(),
+          active: z.int(),
+          completed: z.int(),
+          failed: z.int(),
+          /** How long the oldest waiting job has been ready to run, or 0. */
+          oldest_waiting_ms: z.int(),
+          /** Since the queue was created, including the jobs that were removed. */
+          totals: z.strictObject({ completed: z.int(), failed: z.int(), stalled: z.int() }),
+        }),
+      )
+      .readonly(),
+    /** The `after` of the next page, if there is one. */
+    next: z.string().optional(),
+  }),
+  errors: [...readErrors, "feature_level"],
+  // The reply is limited to the granted names instead.
+  access: { role: "reader", scope: "jobs", names: () => [] },
+  retry: "read",
+  audit: false,
+  since: JOBS_LEVEL,
+});
+
+export const listJobFailures = operation({
+  name: "jobs.failures",
+  summary: "List the failed jobs that a job queue keeps, latest first.",
+  input: z.strictObject({
+    queue: text(2 * limits.maxNameBytes + 1).regex(/:[^:]+$/, { error: "must be PREFIX:NAME, such as bull:mail" }),
+    limit: PageLimit.default(DEFAULT_FAILURES),
+  }),
+  output: z.strictObject({
+    queue: z.string(),
+    failures: z
+      .array(
+        z.strictObject({
+          id: z.string(),
+          name: z.string(),
+          reason: z.string(),
+          attempts: z.int(),
+          failed_at_ms: z.int(),
+        }),
+      )
+      .readonly(),
+  }),
+  errors: [...readErrors, "feature_level"],
+  access: { role: "reader", scope: "jobs", names: ({ queue }) => [queue] },
+  retry: "read",
+  audit: false,
+  since: JOBS_LEVEL,
+});

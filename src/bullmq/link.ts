@@ -1,0 +1,131 @@
+import { systemClock } from "../client/clock.ts";
+import type { Cluster } from "../client/cluster.ts";
+import { MufakatError } from "../client/errors.ts";
+import { ADDING_COMMANDS, type JobCommand, jobCommand, OPERATOR_COMMANDS } from "../jobs/commands.ts";
+import { type AnswerOf, jobAnswer, type JobQuestion, jobQuestion } from "../jobs/questions.ts";
+import { type JobResult, jobResult } from "../jobs/results.ts";
+import { ByteReader, ByteWriter } from "../kernel/bytes.ts";
+import { limits } from "../kernel/limits.ts";
+import { decode, encode } from "../machine/variants.ts";
+import { base64Of } from "../text/base64.ts";
+
+/** The most that the encoded commands of a request may take. Their count takes the rest. */
+export const MAX_COMMAND_BYTES: number = limits.maxJobRequestBytes - 2;
+
+interface Pending {
+  readonly resolve: (result: JobResult) => void;
+  readonly reject: (error: unknown) => void;
+  command: JobCommand;
+  bytes: Uint8Array;
+  /** It shares no request, because a request that it shared was refused. */
+  isAlone: boolean;
+}
+
+/**
+ * The way to the job queues of one prefix. Like a Redis connection, a link keeps the order of its calls, and here also
+ * across a fail-over: it has one request under way, and the commands that arrive meanwhile share the next.
+ *
+ * Every method rejects with a `MufakatError`.
+ */
+export class JobLink {
+  private readonly pending: Pending[] = [];
+  private last: Promise<unknown> | undefined;
+  private isSending = false;
+  private readonly options: { readonly signal?: AbortSignal; readonly timeoutMs?: number };
+
+  /** @param until makes calls outlast an outage of up to `maxRetryMs` instead of the client's timeout, unless it aborts */
+  constructor(
+    private readonly cluster: Pick<Cluster, "call">,
+    private readonly prefix: string,
+    until?: AbortSignal,
+  ) {
+    this.options = until === undefined ? {} : { signal: until, timeoutMs: limits.maxRetryMs };
+  }
+
+  /** The command takes effect at most once, however often its request is repeated (rule Q1). */
+  async execute(command: JobCommand): Promise<JobResult> {
+    const bytes = encode(jobCommand, command);
+    if (bytes.length > MAX_COMMAND_BYTES) {
+      const message = `The request has ${bytes.length} bytes, and the limit is ${MAX_COMMAND_BYTES}: store large data elsewhere, and put a reference into the job.`;
+      throw new MufakatError("too_large", message, { details: { max_bytes: MAX_COMMAND_BYTES } });
+    }
+    const promise = new Promise<JobResult>((resolve, reject) => {
+      this.pending.push({ command, bytes, isAlone: false, resolve, reject });
+    });
+    this.last = promise;
+    if (!this.isSending) this.sendSoon();
+    return await promise;
+  }
+
+  /** The answer covers this link's earlier commands, and everything that was confirmed before the call (rule R4). */
+  async ask<Asked extends JobQuestion>(question: Asked): Promise<AnswerOf<Asked["type"]>> {
+    if (this.isSending) await this.last?.catch(() => {});
+    return await this.wait(question, 0);
+  }
+
+  /** Returns as soon as the answer is not empty, or with the empty answer after `timeoutMs`. */
+  async wait<Asked extends JobQuestion>(
+    question: Asked,
+    timeoutMs: number,
+    signal: AbortSignal | undefined = this.options.signal,
+  ): Promise<AnswerOf<Asked["type"]>> {
+    const wait = Math.ceil(Math.min(Math.max(timeoutMs, 0), limits.maxWaitMs)) / 1000;
+    const input = { key_prefix: this.prefix, question: base64Of(encode(jobQuestion, question)), wait };
+    const { answer } = await this.cluster.call("jobs.ask", input, { timeoutMs: this.options.timeoutMs, signal });
+    return decode(jobAnswer, Buffer.from(answer, "base64")) as AnswerOf<Asked["type"]>;
+  }
+
+  /** Waits for the end of the turn, in which the handlers of the last results give their next commands. */
+  private sendSoon(): void {
+    this.isSending = this.pending.length > 0;
+    if (this.isSending) systemClock.defer(() => void this.send().finally(() => this.sendSoon()));
+  }
+
+  private async send(): Promise<void> {
+    const batch = this.pending.slice(0, batchLength(this.pending));
+    const writer = new ByteWriter(batch.reduce((sum, { bytes }) => sum + bytes.length, 16));
+    writer.varint(batch.length);
+    for (const { bytes } of batch) writer.raw(bytes);
+    try {
+      const input = { key_prefix: this.prefix, commands: base64Of(writer.copy()) };
+      const reply = await this.cluster.call("jobs.execute", input, this.options);
+      const reader = new ByteReader(Buffer.from(reply.results, "base64"));
+      const results: JobResult[] = [];
+      while (reader.remaining > 0) results.push(jobResult.read(reader));
+      // The shard may stop early (rule D10). The other commands stay pending.
+      this.pending.splice(0, results.length).forEach(({ resolve }, at) => resolve(results[at] as JobResult));
+    } catch (error) {
+      if (!prepareRetry(batch, error)) for (const { reject } of this.pending.splice(0, batch.length)) reject(error);
+    }
+  }
+}
+
+/** A node refuses a request as a whole, so only commands of one kind share it. */
+function batchLength(pending: readonly Pending[]): number {
+  const [first] = pending;
+  if (first === undefined || first.isAlone || OPERATOR_COMMANDS.has(first.command.type)) return 1;
+  const adds = ADDING_COMMANDS.has(first.command.type);
+  let size = 0;
+  const end = pending.findIndex(({ command: { type }, bytes }, at) => {
+    size += bytes.length;
+    const isAlike = ADDING_COMMANDS.has(type) === adds && !OPERATOR_COMMANDS.has(type);
+    return !isAlike || size > MAX_COMMAND_BYTES || at === limits.maxJobsPerStep;
+  });
+  return end < 0 ? pending.length : end;
+}
+
+/** @returns whether a refused batch was changed so that some of it may pass */
+function prepareRetry(batch: readonly Pending[], error: unknown): boolean {
+  if (!(error instanceof MufakatError) || error.outcome !== "definite") return false;
+  const isFull = error.code === "disk_full";
+  if (batch.length > 1 && (isFull || error.code === "forbidden")) {
+    for (const each of batch) each.isAlone = true;
+    return true;
+  }
+  // A full disk still takes the end of a job, but not the claim of the next (rule R9).
+  const [only] = batch;
+  if (!isFull || only === undefined || !("next" in only.command) || only.command.next === undefined) return false;
+  only.command = { ...only.command, next: undefined };
+  only.bytes = encode(jobCommand, only.command);
+  return true;
+}

@@ -1,0 +1,63 @@
+import { buildRouteMap } from "@stricli/core";
+import { listJobFailures, listJobQueues } from "../../api/jobs.ts";
+import type { Output } from "../../client/operations.ts";
+import type { CliContext } from "../context.ts";
+import { allPages } from "../support/cluster/cluster-client.ts";
+import { clientCommand } from "../support/definition/client-command.ts";
+import { fieldFlag, numberFlag } from "../support/definition/flags.ts";
+import { plain, shortDuration, tableText } from "../support/streams/output.ts";
+import { cut, onOneLine } from "./queue/inspect.ts";
+
+const PAGE = 500;
+
+const lsCommand = clientCommand({
+  brief: "List job queues with their counts",
+  flags: { prefix: fieldFlag(listJobQueues.input, "prefix", "List only names that start so, such as bull:", "TEXT") },
+  async run(context) {
+    const { prefix } = context.flags;
+    const pages = await allPages((after = "") => context.call("jobs.list", { prefix, after, limit: PAGE }));
+    const queues = pages.flatMap((page) => page.queues);
+    context.print({ queues }, () => queuesText(context, queues));
+  },
+});
+
+const failuresCommand = clientCommand({
+  brief: "List a job queue's latest failures",
+  details: ["Lists the failed jobs that the queue keeps. Use bull-board to see a job's data, or to retry it."],
+  args: [{ brief: "The job queue: PREFIX:NAME, or NAME if its prefix is bull", placeholder: "QUEUE" }],
+  flags: { limit: numberFlag(listJobFailures.input, "limit", "Maximum number of jobs, up to 1000 (default 20)", "N") },
+  async run(context, name) {
+    const queue = name.includes(":") ? name : `bull:${name}`;
+    const output = await context.call("jobs.failures", { queue, limit: context.flags.limit });
+    context.print(output, () => failuresText(context, output));
+  },
+});
+
+export const jobRoutes = buildRouteMap({
+  routes: { ls: lsCommand, failures: failuresCommand },
+  docs: { brief: "Inspect the job queues of BullMQ applications" },
+});
+
+function queuesText(context: CliContext, queues: Output<"jobs.list">["queues"]): string {
+  if (queues.length === 0) return "there are no job queues\n";
+  const counts = ["waiting", "active", "delayed", "waiting_children", "completed", "failed"] as const;
+  const rows = queues.map((each) => [
+    each.queue,
+    ...counts.map((state) => String(each[state])),
+    each.oldest_waiting_ms === 0 ? "" : shortDuration(each.oldest_waiting_ms),
+    each.paused ? "paused" : "",
+  ]);
+  return tableText(context, ["queue", ...counts.map((state) => state.replace("_", " ")), "oldest", ""], rows);
+}
+
+function failuresText(context: CliContext, { queue, failures }: Output<"jobs.failures">): string {
+  if (failures.length === 0) return plain`${queue} has no failed jobs\n`;
+  const rows = failures.map(({ id, name, attempts, failed_at_ms: atMs, reason }) => [
+    id,
+    cut(name),
+    String(attempts),
+    new Date(atMs).toISOString(),
+    cut(onOneLine(reason)),
+  ]);
+  return tableText(context, ["id", "name", "attempts", "failed at", "reason"], rows);
+}

@@ -1,0 +1,39 @@
+import { jobCommands } from "../jobs/batch.ts";
+import { usesReserve } from "../jobs/commands.ts";
+import { execute } from "../jobs/execute.ts";
+import { jobResult } from "../jobs/results.ts";
+import { ByteWriter } from "../kernel/bytes.ts";
+import { JOBS_LEVEL } from "../kernel/feature-level.ts";
+import { limits } from "../kernel/limits.ts";
+import { name } from "../machine/fields.ts";
+import type { VariantValue } from "../machine/variants.ts";
+import { command } from "./command.ts";
+import { jobResults } from "./results.ts";
+
+const scratch = new ByteWriter(64 * 1024);
+
+/** Runs job commands in order, until they have done the work or made the results that an entry may (rule D10). */
+export const runJobs = command({
+  type: "jobs",
+  code: 64,
+  since: JOBS_LEVEL,
+  keyed: true,
+  fields: { prefix: name, commands: jobCommands },
+  result: jobResults,
+  execute({ jobs }, { prefix, commands }) {
+    const lastWork = jobs.work + limits.maxJobsPerStep;
+    scratch.reset();
+    for (const each of commands) {
+      jobResult.write(scratch, execute(jobs, prefix, each));
+      if (jobs.work >= lastWork || scratch.length >= limits.maxAnswerBytes) break;
+    }
+    return { type: "jobResults" as const, bytes: scratch.copy() };
+  },
+});
+
+export type JobBatch = VariantValue<typeof runJobs>;
+
+/** Whether the commands may use reserved capacity (rule R9). */
+export function isReservedBatch({ commands }: Pick<JobBatch, "commands">): boolean {
+  return commands.every(usesReserve);
+}

@@ -1,0 +1,75 @@
+import { askJobs, executeJobs, listJobFailures, listJobQueues } from "../../api/jobs.ts";
+import type { OperationOutput } from "../../api/operation.ts";
+import { ADDING_COMMANDS } from "../../jobs/commands.ts";
+import { jobAnswer, type JobQueueSummary } from "../../jobs/questions.ts";
+import { encode } from "../../machine/variants.ts";
+import { isReservedBatch } from "../../queue/jobs.ts";
+import type { Register } from "../dispatch/handler.ts";
+import { QueueError } from "../queues/backend.ts";
+import { changeOptions } from "../queues/operations/store.ts";
+import type { JobShards } from "./job-shards.ts";
+import { base64Of } from "../../text/base64.ts";
+
+export interface JobParts {
+  /** Throws if the cluster keeps no jobs. */
+  readonly shards: () => JobShards;
+  /** Throws if the nodes have no memory for further jobs. */
+  readonly admit: () => void;
+  readonly wallMs: () => number;
+}
+
+export function jobOperations(register: Register, { shards, admit, wallMs }: JobParts): void {
+  register(executeJobs, async ({ prefix, commands, request_id }, context) => {
+    if (context.isBusy === true && !isReservedBatch({ commands })) throw new QueueError("limit");
+    if (commands.some(({ type }) => ADDING_COMMANDS.has(type))) admit();
+    return { results: base64Of(await shards().execute({ prefix, commands }, changeOptions(request_id, context))) };
+  });
+
+  register(askJobs, async ({ key_prefix: prefix, question, wait }, context) => {
+    const answer =
+      wait > 0 && "queue" in question
+        ? await shards().wait(prefix, question, wait, context.signal)
+        : await shards().ask(prefix, question);
+    return { answer: base64Of(encode(jobAnswer, answer)) };
+  });
+
+  register(listJobQueues, async ({ prefix, after, limit }) => {
+    const answers = await shards().askAll({ type: "queues", startsWith: prefix, after, limit, wallMs: wallMs() });
+    const found = answers.flatMap(({ queues }) => queues).sort((a, b) => (a.name < b.name ? -1 : 1));
+    return { queues: found.slice(0, limit).map(figuresOf), next: found[limit - 1]?.name };
+  });
+
+  register(listJobFailures, async ({ queue, limit }) => {
+    const colon = queue.lastIndexOf(":");
+    const answer = await shards().ask(queue.slice(0, colon), {
+      type: "failures",
+      queue: queue.slice(colon + 1),
+      limit,
+    });
+    const failures = answer.failures.map(({ id, name, reason, attemptsMade, finishedOn }) => ({
+      id,
+      name,
+      reason,
+      attempts: attemptsMade,
+      failed_at_ms: finishedOn,
+    }));
+    return { queue, failures };
+  });
+}
+
+export type JobQueueFigures = OperationOutput<typeof listJobQueues>["queues"][number];
+
+export function figuresOf({ name, paused, counts, oldestWaitingMs, totals }: JobQueueSummary): JobQueueFigures {
+  return {
+    queue: name,
+    paused,
+    waiting: counts.waiting + counts.prioritized,
+    delayed: counts.delayed,
+    waiting_children: counts["waiting-children"],
+    active: counts.active,
+    completed: counts.completed,
+    failed: counts.failed,
+    oldest_waiting_ms: oldestWaitingMs,
+    totals,
+  };
+}

@@ -1,0 +1,44 @@
+/** Requests to the job queues of the prefix `bull`, without BullMQ. */
+import type { Cluster } from "../../../src/client/cluster.ts";
+import { jobCommands } from "../../../src/jobs/batch.ts";
+import type { JobCommand } from "../../../src/jobs/commands.ts";
+import type { NewJob } from "../../../src/jobs/fields.ts";
+import { type JobQuestion, jobQuestion } from "../../../src/jobs/questions.ts";
+import { encode } from "../../../src/machine/variants.ts";
+import { base64Of } from "../../../src/text/base64.ts";
+
+export function add(queue: string, job: Partial<NewJob> = {}): JobCommand {
+  const [wallMs, empty] = [Date.now(), Buffer.from("{}")];
+  const plain = { queue, id: "", name: "", data: empty, options: empty, timestamp: wallMs, delayMs: 0, priority: 0 };
+  return { type: "add", wallMs, jobs: [{ ...plain, lifo: false, waitsForChildren: false, ...job } as NewJob] };
+}
+
+export function claim(queue: string, token = "t"): JobCommand {
+  const unset = { worker: undefined, limiter: undefined, groups: undefined };
+  return { type: "claim", queue, wallMs: Date.now(), claim: { tokens: [token], lockMs: 30_000, ...unset } };
+}
+
+/** Ends a job that {@link claim} has taken. */
+export function finish(queue: string, id: string, state: "completed" | "failed", value = "null"): JobCommand {
+  const end = { state, value: Buffer.from(value) as Uint8Array, attempts: 1, metricsPoints: 0 };
+  return { type: "finish", queue, id, token: "t", wallMs: Date.now(), ...end } as JobCommand;
+}
+
+/** The input of `jobs.execute`. */
+export function commands(...all: JobCommand[]): { key_prefix: string; commands: string } {
+  return { key_prefix: "bull", commands: base64Of(encode(jobCommands, all)) };
+}
+
+/** The input of `jobs.ask`. */
+export function question(asked: JobQuestion): { key_prefix: string; question: string } {
+  return { key_prefix: "bull", question: base64Of(encode(jobQuestion, asked)) };
+}
+
+/** Adds the first job of a queue, and fails it. */
+export function failingJob(queue: string, name: string, reason: string): ReturnType<typeof commands> {
+  return commands(add(queue, { name }), claim(queue), finish(queue, "1", "failed", reason));
+}
+
+export async function failJob(cluster: Cluster, queue: string, name: string, reason: string): Promise<void> {
+  await cluster.call("jobs.execute", failingJob(queue, name, reason));
+}

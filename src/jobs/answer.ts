@@ -142,7 +142,7 @@ const readers: {
     const read = tables.events.after(scope, after, bounds.maxJobsPerStep);
     // The difference of two numbers is the bytes between their events.
     const events = read.filter(({ number }) => number - (read[0]?.number ?? 0) < bounds.maxAnswerBytes);
-    return { type, events, last: events.at(-1)?.number ?? after };
+    return { type, events, last: events.at(-1)?.number ?? tables.events.last(scope) };
   },
 
   cancellations(queue, { type, after }) {

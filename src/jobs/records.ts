@@ -66,6 +66,8 @@ export const groupHead = struct({ serial: varint, active: varint, window });
 export type GroupHead = ValueOf<typeof groupHead>;
 
 export const schedulerHead = struct({
+  /** Its latest job. */
+  jobId: string,
   name: string,
   details: blob,
   everyMs: optional(varint),

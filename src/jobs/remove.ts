@@ -49,12 +49,7 @@ export function retain(queue: Queue, { state, wallMs, keepMs, keepLimit, keepCou
 
 /** Whether a job is the one that its scheduler waits for. The scheduler would end without it. */
 export function isSchedulersNext(queue: Queue, { id, head }: Job): boolean {
-  const scheduler = head.scheduler === undefined ? undefined : queue.tables.schedulers.get(queue.scope, head.scheduler);
-  return scheduler !== undefined && id === iterationId(scheduler.id, scheduler.score);
-}
-
-export function iterationId(scheduler: string, dueMs: number): string {
-  return `repeat:${scheduler}:${dueMs}`;
+  return head.scheduler !== undefined && queue.tables.schedulers.get(queue.scope, head.scheduler)?.head.jobId === id;
 }
 
 export function detach(queue: Queue, job: Job, { parent }: CommandOf<"detach">): JobResult {
@@ -82,7 +77,7 @@ export function remove(queue: Queue, { id, what }: CommandOf<"remove">): JobResu
   return { type: "ids", ids: [], more: plan.more };
 }
 
-/** It reads the job anew, because the removal of its children may have moved it. */
+/** It reads the job again, because the removal of its children may have moved it. */
 function removeOne(from: Queue, key: JobKey): void {
   const found = locate(from, key);
   if (found === undefined) return;

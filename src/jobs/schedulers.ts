@@ -4,12 +4,12 @@ import { MAX_MS, type NewJob } from "./fields.ts";
 import { erase } from "./moves.ts";
 import type { Queue } from "./queue.ts";
 import type { Job } from "./records.ts";
-import { discard, iterationId } from "./remove.ts";
+import { discard } from "./remove.ts";
 import { beyond, counted, type JobResult, refuse } from "./results.ts";
 
 // A scheduler has one next job. The worker that takes it asks for the one after it, so nothing here has a timer.
 
-/** How many later intervals a new job tries if its id is taken. */
+/** How many later times a new job tries if its id is taken. */
 const MAX_SLOTS = 32;
 
 type Iteration = CommandOf<"setScheduler"> | CommandOf<"advanceScheduler">;
@@ -27,8 +27,8 @@ export function setScheduler(queue: Queue, command: CommandOf<"setScheduler">): 
   const refusal = queue.table.lacksRoom({ jobs: 1, records: 1, bytes: 2 * bytes }, old !== undefined);
   if (refusal !== undefined) return refusal;
 
-  const latest = old && queue.job(iterationId(id, old.score));
-  const replaced = latest !== undefined && isUnstarted(latest) ? latest : undefined;
+  const latest = old && queue.job(old.head.jobId);
+  const replaced = latest !== undefined && isReplaceable(queue, latest) ? latest : undefined;
   let { nextMs, offsetMs = 0 } = command;
   if (everyMs !== undefined) {
     const previousMs = old?.head.everyMs === everyMs ? old.score : undefined;
@@ -37,24 +37,19 @@ export function setScheduler(queue: Queue, command: CommandOf<"setScheduler">): 
     offsetMs ||= nextMs % everyMs;
     if (replaced !== undefined) nextMs = previousMs ?? nextMs;
   }
-  const occupant = (): Job | undefined => {
-    const job = queue.job(iterationId(id, nextMs));
-    return job?.id === replaced?.id ? undefined : job;
-  };
-  for (let tries = 0; everyMs !== undefined && occupant() !== undefined; tries++) {
-    if (tries === MAX_SLOTS) return refuse("schedulerSlotsBusy");
-    nextMs = Math.min(nextMs + everyMs, MAX_MS);
+  let jobId = iterationId(id, nextMs);
+  for (let tries = 1; jobId !== replaced?.id && queue.job(jobId) !== undefined; tries++) {
+    if (everyMs === undefined && replaced === undefined) return refuse("schedulerCollision");
+    if (tries > MAX_SLOTS) return refuse("schedulerSlotsBusy");
+    if (everyMs !== undefined) nextMs = Math.min(nextMs + everyMs, MAX_MS);
+    // A pattern's instant is taken if its job was promoted. Redis overwrites that job. Here the new one gets another id.
+    jobId = iterationId(id, everyMs === undefined ? nextMs + tries : nextMs);
   }
-  // The job that was promoted and has run ahead of its time gives way, unless it is still running.
-  const early = occupant();
-  if (early !== undefined && (replaced === undefined || early.list === "active")) return refuse("schedulerCollision");
 
   queue.create();
-  for (const each of [replaced, early]) {
-    const current = each && queue.job(each.id);
-    if (current !== undefined) discard(queue, current);
-  }
+  if (replaced !== undefined) discard(queue, replaced);
   const head = {
+    jobId,
     name,
     details,
     everyMs,
@@ -63,22 +58,28 @@ export function setScheduler(queue: Queue, command: CommandOf<"setScheduler">): 
     iterations: old?.head.iterations ?? 1,
   };
   schedulers.put({ scope: queue.scope, id, list: "all", score: nextMs, head, body: data });
-  return addIteration(queue, command, { name, data }, nextMs);
+  return addIteration(queue, command, { id: jobId, name, data }, nextMs);
 }
 
-function isUnstarted({ list }: Job): boolean {
-  return list === "delayed" || list === "waiting" || list === "prioritized";
+function iterationId(scheduler: string, dueMs: number): string {
+  return `repeat:${scheduler}:${dueMs}`;
+}
+
+/** BullMQ leaves the waiting job of a paused queue beside the new one, and its tests insist on that. */
+function isReplaceable(queue: Queue, { list }: Job): boolean {
+  return list === "delayed" || list === "prioritized" || (list === "waiting" && !queue.head.isPaused);
 }
 
 export function advanceScheduler(queue: Queue, command: CommandOf<"advanceScheduler">): JobResult {
   const { id, wallMs } = command;
   const { schedulers } = queue.tables;
   const scheduler = schedulers.get(queue.scope, id);
-  if (scheduler === undefined || command.producer !== iterationId(id, scheduler.score)) return counted(0);
+  if (scheduler?.head.jobId !== command.producer) return counted(0);
   const { name, everyMs, offsetMs = 0, iterations } = scheduler.head;
   const nextMs = everyMs === undefined ? command.nextMs : laterDue(scheduler.score, wallMs, everyMs, offsetMs);
-  if (queue.job(iterationId(id, nextMs)) !== undefined) {
-    queue.emit({ event: "duplicated", jobId: iterationId(id, nextMs) });
+  const jobId = iterationId(id, nextMs);
+  if (queue.job(jobId) !== undefined) {
+    queue.emit({ event: "duplicated", jobId });
     return counted(0);
   }
   const data = schedulers.body(scheduler);
@@ -87,16 +88,16 @@ export function advanceScheduler(queue: Queue, command: CommandOf<"advanceSchedu
   if (bytes > queue.limits.maxJobBytes + queue.limits.maxJobNoteBytes) return beyond("maxJobBytes");
   const refusal = queue.table.lacksRoom({ jobs: 1, bytes }, true);
   if (refusal !== undefined) return refusal;
-  const head = { ...scheduler.head, iterations: iterations + 1 };
+  const head = { ...scheduler.head, jobId, iterations: iterations + 1 };
   schedulers.put({ scope: queue.scope, id, list: "all", score: nextMs, head });
-  return addIteration(queue, command, { name, data }, nextMs);
+  return addIteration(queue, command, { id: jobId, name, data }, nextMs);
 }
 
 export function removeScheduler(queue: Queue, { id }: CommandOf<"removeScheduler">): JobResult {
   const scheduler = queue.tables.schedulers.get(queue.scope, id);
   if (scheduler === undefined) return counted(0);
   queue.tables.schedulers.delete(queue.scope, id);
-  const job = queue.job(iterationId(id, scheduler.score));
+  const job = queue.job(scheduler.head.jobId);
   if (job?.list === "delayed") {
     erase(queue, job);
     queue.emit({ event: "removed", jobId: job.id, prev: "delayed" });
@@ -122,15 +123,14 @@ function nextSlot(wallMs: number, everyMs: number, offsetMs: number): number {
 function addIteration(
   queue: Queue,
   command: Iteration,
-  template: Pick<NewJob, "name" | "data">,
+  template: Pick<NewJob, "id" | "name" | "data">,
   dueMs: number,
 ): JobResult {
-  const id = iterationId(command.id, dueMs);
+  const { id } = template;
   const delayMs = Math.max(0, dueMs - command.wallMs);
   const job: NewJob = {
     ...template,
     queue: queue.name,
-    id,
     options: command.options,
     timestamp: command.wallMs,
     delayMs,

@@ -28,7 +28,7 @@ export function sweep(queue: Queue, command: CommandOf<"sweep">): JobResult {
       return { type: "swept", ids, cursor: { key, order, lastOrder, count: Math.min(before + ids.length, MAX_MS) } };
     const job = queue.visit(firstFrom(queue, { scope: queue.scope, list, minScore: key, maxScore }, order));
     if (job === undefined) break;
-    // The jobs behind a newcomer are newer still. Otherwise a sweep could follow a busy producer for ever.
+    // The jobs behind a later job are later too. Otherwise a sweep could follow a busy producer without end.
     [key, order] = job.sequence > lastOrder ? [job.score + 1, BEFORE_ALL] : [job.score, job.sequence + 1];
     if (Math.abs(job.sequence) > lastOrder) continue;
     if (action === "retry") retrySwept(queue, job);

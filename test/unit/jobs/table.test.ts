@@ -8,6 +8,18 @@ import { bytes, claimOf, finishOf, newJob, TestTable, WALL_MS } from "../../supp
 const queue = "q";
 const CHECK_STALLS = { type: "recoverStalled", queue, maxStalls: 1, intervalMs: 0 } as const;
 
+const ITERATION = {
+  queue,
+  id: "s",
+  wallMs: WALL_MS,
+  nextMs: WALL_MS + 10,
+  options: bytes("{}"),
+  priority: 0,
+  lifo: false,
+  group: undefined,
+};
+const TEMPLATE = { name: "tick", data: bytes("{}"), details: bytes("{}"), offsetMs: undefined, startMs: undefined };
+
 function many(count: number, changes?: Partial<NewJob>, stem = "j"): NewJob[] {
   return Array.from({ length: count }, (_, index) => newJob(`${stem}${index}`, changes));
 }
@@ -252,20 +264,9 @@ describe("limits (rule J4)", () => {
 
   test("a scheduler goes on when the shard is full", () => {
     const jobs = new TestTable({ maxJobs: 10 });
-    const next = {
-      queue,
-      id: "s",
-      wallMs: WALL_MS,
-      nextMs: 0,
-      options: bytes("{}"),
-      priority: 0,
-      lifo: false,
-      group: undefined,
-    };
-    const template = { name: "tick", data: bytes("{}"), details: bytes("{}"), offsetMs: undefined, startMs: undefined };
-    jobs.run({ type: "setScheduler", ...next, ...template, everyMs: 100 });
+    jobs.run({ type: "setScheduler", ...ITERATION, ...TEMPLATE, everyMs: 100 });
     jobs.add(...many(9));
-    const advanced = jobs.run({ type: "advanceScheduler", ...next, producer: `repeat:s:${WALL_MS}` });
+    const advanced = jobs.run({ type: "advanceScheduler", ...ITERATION, producer: `repeat:s:${WALL_MS}` });
     expect(advanced).toEqual({ type: "scheduled", id: `repeat:s:${WALL_MS + 100}`, delayMs: 100 });
   });
 
@@ -446,4 +447,17 @@ test("a listener misses no event of a queue that was obliterated and used again"
     "added",
     "waiting",
   ]);
+});
+
+test("a scheduler that is replaced while its promoted job runs keeps that job, and its next one is due in time", () => {
+  const jobs = new TestTable();
+  const set = { type: "setScheduler", ...ITERATION, ...TEMPLATE, everyMs: undefined } as const;
+  const [first, second] = [`repeat:s:${WALL_MS + 10}`, `repeat:s:${WALL_MS + 11}`];
+  jobs.run(set);
+  jobs.run({ type: "promote", queue, id: first });
+  jobs.claim(1);
+  jobs.run({ type: "advanceScheduler", ...ITERATION, nextMs: WALL_MS + 20, producer: first });
+  expect(jobs.run(set)).toEqual({ type: "scheduled", id: second, delayMs: 10 });
+  expect([jobs.ids("active"), jobs.ids("delayed")]).toEqual([[first], [second]]);
+  expect(jobs.run({ type: "remove", queue, id: second, what: "job" })).toEqual(refuse("belongsToScheduler"));
 });

@@ -1,0 +1,221 @@
+import type { JobCommand } from "../../../src/jobs/commands.ts";
+import {
+  CHILD_KINDS,
+  type Claim,
+  type GroupLimits,
+  JOB_STATES,
+  type JobState,
+  MAX_MS,
+  type NewJob,
+} from "../../../src/jobs/fields.ts";
+import type { JobQuestion } from "../../../src/jobs/questions.ts";
+import type { Prng } from "../../../src/kernel/prng.ts";
+import { bytes, newJob, type TestTable } from "./test-table.ts";
+
+const HUGE = Number.MAX_SAFE_INTEGER;
+
+/** Well-formed commands and questions that no BullMQ would send: cycles of parents, reused ids and extreme numbers. */
+export class RandomJobs {
+  constructor(
+    private readonly prng: Prng,
+    private readonly jobs: TestTable,
+  ) {}
+
+  command(): JobCommand {
+    const { prng } = this;
+    const [queue, wallMs, roll] = [this.queue(), this.ms(), prng.int(100)];
+    if (roll < 22) return { type: "add", wallMs, jobs: Array.from({ length: prng.int(4) }, () => this.job()) };
+    if (roll < 40) return { type: "claim", queue, wallMs, claim: this.claim() };
+    if (roll < 68) return this.ofHolder(queue, wallMs);
+    return roll < 84 ? this.ofJob(queue, wallMs) : this.ofQueue(queue, wallMs);
+  }
+
+  question(): JobQuestion {
+    const { prng } = this;
+    const [queue, id, wallMs] = [this.queue(), this.id(), this.ms()];
+    const rank = (): number => prng.pick([0, 1, 3, -1, -3, 2 ** 52 - 1, -(2 ** 52)]);
+    const ranks = { start: rank(), end: rank(), ascending: this.flag() };
+    return prng.pick<JobQuestion>([
+      { type: "queues", startsWith: "", after: "", limit: prng.int(3), wallMs },
+      { type: "failures", queue, limit: prng.int(3) },
+      { type: "counts", queue, dueBeforeMs: this.maybe(wallMs), priorities: [0, 2 ** 31] },
+      { type: "settings", queue, max: this.maybe(this.count()) },
+      { type: "jobs", queue, ids: [id, this.id()] },
+      { type: "state", queue, id },
+      { type: "range", queue, state: prng.pick(JOB_STATES), ...ranks },
+      { type: "logs", queue, id, ...ranks },
+      { type: "children", queue, id, kind: prng.pick(CHILD_KINDS), ...ranks },
+      { type: "deduplication", queue, id },
+      { type: "schedulers", queue, id: this.maybe("s"), ...ranks },
+      { type: "metrics", queue, state: "completed" },
+      { type: "clients", queue },
+      { type: "work", queue, wallMs, knownDueMs: this.ms() },
+      { type: "events", queue, after: this.maybe(this.count()) },
+      { type: "cancellations", queue, after: this.count() },
+    ]);
+  }
+
+  private ofHolder(queue: string, wallMs: number): JobCommand {
+    const lock = { id: this.idIn(queue, "active"), token: this.prng.pick(["t", "t", "t", "0", "other"]) };
+    const failure = { failedReason: this.maybe(bytes("no")), stacktrace: this.maybe(bytes("[]")) };
+    const next = this.maybe(this.claim());
+    const finish: JobCommand = {
+      type: "finish",
+      queue,
+      ...lock,
+      wallMs,
+      state: this.flag() ? "completed" : "failed",
+      value: bytes("1"),
+      stacktrace: failure.stacktrace,
+      attempts: this.count(),
+      keepCount: this.maybe(this.count()),
+      keepMs: this.maybe(this.ms()),
+      keepLimit: this.maybe(this.count()),
+      metricsPoints: this.prng.int(3),
+      next,
+    };
+    if (this.flag()) return finish;
+    return this.prng.pick<JobCommand>([
+      { type: "extend", queue, locks: [lock, lock], lockMs: this.ms() },
+      { type: "postpone", queue, ...lock, ...failure, wallMs, delayMs: this.ms(), countsAttempt: this.flag(), next },
+      { type: "requeue", queue, ...lock, ...failure, wallMs, lifo: this.flag() },
+      { type: "giveBack", queue, ...lock },
+      { type: "unclaim", queue, locks: [lock, lock] },
+      { type: "awaitChildren", queue, ...lock, wallMs, child: this.maybe({ queue, id: this.id() }) },
+      { type: "recoverStalled", queue, maxStalls: this.count(), intervalMs: this.prng.int(20) },
+      { type: "cancel", queue, id: lock.id, reason: "" },
+    ]);
+  }
+
+  private ofJob(queue: string, wallMs: number): JobCommand {
+    const { prng } = this;
+    const id = this.idIn(queue, prng.pick(JOB_STATES));
+    const state = this.flag() ? "completed" : "failed";
+    const [lifo, resets] = [this.flag(), this.flag()];
+    return prng.pick<JobCommand>([
+      { type: "setData", queue, id, data: bytes("[1]") },
+      { type: "setProgress", queue, id, progress: bytes("50") },
+      { type: "setDelay", queue, id, wallMs, delayMs: this.ms() },
+      { type: "setPriority", queue, id, priority: prng.pick([0, 1, 2 ** 31]), lifo },
+      { type: "promote", queue, id: this.idIn(queue, "delayed") },
+      { type: "log", queue, id, row: bytes("row"), keep: this.maybe(this.count()) },
+      { type: "retry", queue, id: this.idIn(queue, state), state, lifo, resetsMade: resets, resetsStarted: resets },
+      { type: "remove", queue, id, what: "tree" },
+      { type: "remove", queue, id, what: this.flag() ? "job" : "unprocessedChildren" },
+      { type: "detach", queue, id, parent: this.jobs.job(id, queue)?.parent ?? { queue, id } },
+    ]);
+  }
+
+  private ofQueue(queue: string, wallMs: number): JobCommand {
+    const { prng } = this;
+    const { options, priority, lifo, group, name, data } = this.job();
+    const iteration = { queue, id: "s", wallMs, nextMs: this.ms(), options, priority, lifo, group };
+    const timing = {
+      everyMs: this.maybe(this.ms() || 1),
+      offsetMs: this.maybe(this.ms()),
+      startMs: this.maybe(this.ms()),
+    };
+    const [scheduler] = this.jobs.ask({
+      type: "schedulers",
+      queue,
+      id: "s",
+      start: 0,
+      end: 0,
+      ascending: true,
+    }).schedulers;
+    const field = prng.pick(["concurrency", "max", "duration", "opts.maxLenEvents"]);
+    const sweep: JobCommand = {
+      type: "sweep",
+      queue,
+      action: prng.pick(["clean", "drain", "retry"] as const),
+      state: prng.pick(JOB_STATES),
+      untilMs: this.maybe(wallMs),
+      limit: this.maybe(this.count()),
+      cursor: this.maybe({ key: this.count(), order: -(2 ** 52), lastOrder: HUGE, count: this.ms() }),
+    };
+    return prng.pick<JobCommand>([
+      sweep,
+      sweep,
+      { type: "obliterate", queue, force: this.flag() },
+      { type: "pause", queue, paused: prng.chance(0.2) },
+      {
+        type: "setMeta",
+        queue,
+        fields: [{ name: field, value: this.maybe(prng.pick(["3", "2.5", "x", "1e99", "-0"])) }],
+      },
+      { type: "throttle", queue, forMs: this.ms() },
+      { type: "forgetDeduplication", queue, id: "d", jobId: this.maybe(this.id()) },
+      { type: "publishEvent", queue, fields: ["event"], keep: this.count() },
+      { type: "trimEvents", queue, keep: this.count() },
+      { type: "announce", queue, id: this.id(), name: "worker", forMs: this.ms() },
+      { type: "setScheduler", ...iteration, ...timing, name, data, details: data },
+      { type: "advanceScheduler", ...iteration, producer: `repeat:s:${scheduler?.nextMs}` },
+      { type: "removeScheduler", queue, id: "s" },
+    ]);
+  }
+
+  private job(): NewJob {
+    const { prng } = this;
+    const queue = this.queue();
+    const onFailure = prng.pick(["wait", "fail", "continue", "ignore", "remove"] as const);
+    const rule = { extend: this.flag(), replace: this.flag(), reschedule: this.flag(), keepLastIfActive: this.flag() };
+    return newJob(this.id(), {
+      queue,
+      timestamp: this.ms(),
+      delayMs: prng.chance(0.2) ? this.ms() : 0,
+      priority: prng.pick([0, 0, 1, 2 ** 31]),
+      lifo: this.flag(),
+      waitsForChildren: prng.chance(0.25),
+      parent: this.maybe({ queue: this.queue(), id: this.idIn(queue, prng.pick(JOB_STATES)), onFailure }),
+      group: this.maybe({ id: prng.pick(["g", "h"]), limits: this.maybe(this.groupLimits()) }),
+      scheduler: this.maybe("s"),
+      deduplication: this.maybe({ id: "d", ttlMs: this.ms(), ...rule }),
+    });
+  }
+
+  private claim(): Claim {
+    const { rate } = this.groupLimits();
+    const lockMs = this.prng.pick([0, 100, 100, MAX_MS]);
+    return {
+      tokens: ["t", "t"],
+      lockMs,
+      worker: this.maybe("w"),
+      limiter: rate,
+      groups: this.maybe(this.groupLimits()),
+    };
+  }
+
+  private groupLimits(): GroupLimits {
+    const rate = { max: this.count() || 1, durationMs: this.prng.int(50) };
+    return { concurrency: this.maybe(this.count() || 1), rate: this.maybe(rate) };
+  }
+
+  private idIn(queue: string, state: JobState): string {
+    const { ids } = this.jobs.ask({ type: "range", queue, state, start: 0, end: 1, ascending: this.flag() });
+    return ids.length > 0 ? this.prng.pick(ids) : this.id();
+  }
+
+  private id(): string {
+    return this.prng.pick(["", "", "a", "b", "c", "d", "e:f", "7", `repeat:s:${MAX_MS}`]);
+  }
+
+  private queue(): string {
+    return this.prng.chance(0.75) ? "q" : this.prng.pick(["r", "r", "s"]);
+  }
+
+  private ms(): number {
+    return this.prng.chance(0.05) ? MAX_MS : this.prng.pick([0, 1, 20, 50, 120_000]);
+  }
+
+  private count(): number {
+    return this.prng.pick([0, 1, 2, 5, HUGE]);
+  }
+
+  private flag(): boolean {
+    return this.prng.chance(0.5);
+  }
+
+  private maybe<Value>(value: Value): Value | undefined {
+    return this.prng.chance(0.4) ? value : undefined;
+  }
+}

@@ -1,0 +1,108 @@
+/** Random commands with few names so that they collide (rules J1, J3, J4, J6). */
+import { expect, test } from "bun:test";
+import type { JobCommand } from "../../../src/jobs/commands.ts";
+import { GROUPED } from "../../../src/jobs/moves.ts";
+import type { Job } from "../../../src/jobs/records.ts";
+import { Prng } from "../../../src/kernel/prng.ts";
+import { RandomJobs } from "../../support/jobs/random-jobs.ts";
+import { TestTable } from "../../support/jobs/test-table.ts";
+
+const BOUNDS = {
+  maxJobsPerStep: 4,
+  maxJobs: 24,
+  maxJobChildren: 6,
+  maxJobLogRows: 3,
+  maxJobQueues: 2,
+  pageBytes: 1024,
+};
+const SEEDS = 3;
+const STEPS = 500;
+const ALL = { limit: Infinity };
+
+/** What is wrong with the rows, if anything. */
+function faultsOf({ table: { tables, store } }: TestTable): string[] {
+  const faults: string[] = [];
+  const check = (holds: boolean, fault: string): unknown => holds || faults.push(fault);
+  let reached = 0;
+  for (const { id: key, head } of tables.queues.range({ scope: 0 }, ALL)) {
+    const range = { scope: head.serial };
+    const jobs = tables.jobs.range(range, ALL);
+    const { meta, deduplications, successors, schedulers, groups, cancellations, metrics, clients } = tables;
+    reached += 1 + jobs.length + tables.events.count(head.serial);
+    for (const rows of [meta, deduplications, successors, schedulers, groups, cancellations, metrics, clients]) {
+      reached += rows.count(range);
+    }
+    for (const { id, list, score, head: job } of jobs) {
+      reached += tables.logs.count({ scope: job.serial }) + tables.children.count({ scope: job.serial });
+      check((job.token !== undefined) === (list === "active"), `${key}:${id} is ${list}, and its token disagrees`);
+      check(
+        (job.finishedOn !== undefined) === (list === "completed" || list === "failed"),
+        `${key}:${id} has a wrong end`,
+      );
+      check(!isWaiting({ list }) || score >= GROUPED === (job.group !== undefined), `${key}:${id} has a wrong score`);
+      const hasGroup = job.group === undefined || groups.get(head.serial, job.group.id) !== undefined;
+      check(hasGroup || (list !== "active" && !isWaiting({ list })), `${key}:${id} has lost its group`);
+    }
+    for (const { id } of cancellations.range(range, ALL)) {
+      check(tables.jobs.get(head.serial, id)?.list === "active", `${key}:${id} is cancelled but not active`);
+    }
+    for (const group of groups.range(range, ALL)) {
+      const members = jobs.filter((job) => job.head.group?.id === group.id);
+      const line = tables.lines.range({ scope: group.head.serial }, ALL).map(({ id }) => id);
+      const active = members.filter(({ list }) => list === "active").length;
+      reached += line.length;
+      check(String(line) === String(members.filter(isWaiting).map(({ id }) => id)), `the line of ${group.id} is wrong`);
+      check(group.head.active === active, `${group.id} miscounts its active jobs`);
+      check((group.list === "idle") === (line.length === 0), `${group.id} is ${group.list} with ${line.length} jobs`);
+      check(group.list !== "full" || active > 0, `${group.id} is full forever`);
+    }
+  }
+  check(reached === store.rows, `${store.rows - reached} rows belong to nothing`);
+  return faults;
+}
+
+function isWaiting({ list }: Pick<Job, "list">): boolean {
+  return list === "waiting" || list === "prioritized";
+}
+
+/** Whether a command would complete a job that has an unprocessed child. */
+function completesEarly(jobs: TestTable, command: JobCommand): boolean {
+  if (command.type !== "finish" || command.state !== "completed") return false;
+  const { queue, id } = command;
+  return jobs.ask({ type: "children", queue, id, kind: "unprocessed", start: 0, end: 0, ascending: true }).total > 0;
+}
+
+test.each(Array.from({ length: SEEDS }, (_, seed) => seed))(
+  "seed %d keeps the rows sound, also after a restore",
+  (seed) => {
+    const prng = new Prng(seed);
+    const jobs = new TestTable(BOUNDS);
+    const random = new RandomJobs(prng, jobs);
+    let copy: TestTable | undefined;
+    for (let step = 0; step < STEPS; step++) {
+      if (step === STEPS / 2) copy = jobs.restored();
+      jobs.host.nowMs += prng.int(10);
+      // Only one of the two is asked, so a question that changed something would show.
+      jobs.ask(random.question());
+      const command = random.command();
+      const isEarly = completesEarly(jobs, command);
+      const result = jobs.run(command);
+      if (isEarly) expect(result).toEqual({ type: "refused", reason: "pendingChildren" });
+      if (step % 5 === 0) expect(faultsOf(jobs)).toEqual([]);
+      if (copy === undefined) continue;
+      copy.host.nowMs = jobs.host.nowMs;
+      expect(copy.run(command)).toEqual(result);
+      expect(copy.hash.hash).toBe(jobs.hash.hash);
+    }
+    expect(copy?.snapshot()).toEqual(jobs.snapshot());
+
+    for (const { id } of jobs.table.tables.queues.range({ scope: 0 }, ALL)) {
+      const queue = id.slice("bull:".length);
+      jobs.run({ type: "pause", queue, paused: true });
+      for (let step = 0; step < STEPS && jobs.table.tables.queues.get(0, id); step++) {
+        jobs.run({ type: "obliterate", queue, force: true });
+      }
+    }
+    expect(jobs.table.store.rows).toBe(0);
+  },
+);

@@ -12,6 +12,7 @@ type Rows = Partial<Readonly<Record<Name, Row>>>;
 const INVALID = "400 `bad_request`";
 const TOO_LARGE = "413 `too_large`";
 const REFUSED = "429 `limit`";
+const THROWS = "the call throws";
 const CUT = "the rest is left out";
 const OVERLOADED = 'mufakat_peer_refusals_total{reason="overloaded"}';
 
@@ -92,6 +93,24 @@ export const documentedLimits: Readonly<Record<string, Rows>> = {
     maxListedWorkers: ["listed workers per queue", "the reply says `truncated`"],
     maxUnconfirmedMessages: ["messages that one client is still publishing", "the client throws `limit`"],
     maxUnconfirmedBytes: ["their size", "the client throws `limit`"],
+  },
+  Jobs: {
+    maxJobBytes: ["a job's name, data and options, or its return value", THROWS],
+    maxJobNoteBytes: ["progress, a log row, or a failure", `${THROWS}; a reason is truncated, a stack left out`],
+    maxJobIdBytes: ["a job's id or deduplication id", THROWS],
+    maxFlowJobs: ["jobs in one flow", THROWS],
+    maxJobRequestBytes: ["their size", THROWS],
+    maxJobChildren: ["children of a job", THROWS],
+    maxJobLogRows: ["log rows of a job", THROWS],
+    maxJobs: ["jobs per shard, including finished ones", THROWS],
+    maxKeptJobBytes: ["their size", THROWS],
+    maxJobRecords: ["log rows, children, deduplication ids, schedulers and groups per shard", THROWS],
+    maxJobQueues: ["job queues per shard", THROWS],
+    maxJobSchedulers: ["schedulers per job queue", THROWS],
+    maxJobMetaFields: ["fields of its metadata", THROWS],
+    maxJobClients: ["its listed workers and listeners", CUT],
+    maxJobEventBytes: ["its events", "the oldest are dropped"],
+    maxJobMetricsPoints: ["`maxDataPoints`", CUT],
   },
   Cache: {
     minCacheTtlMs: ["the shortest `ttl`", INVALID],

@@ -52,7 +52,6 @@ function numbered(letter: string, count: number): string[] {
 /** Rules without a planted fault, with the reason. */
 export const unplantedRules: Readonly<Record<string, string>> = {
   D6: "Runs with queues share a log between two groups, but no fault deletes a segment that one still needs.",
-  P5: "The ledger simulation never rolls back a disk; test/unit/pbft/restarts.test.ts covers that.",
   R3: "Runs with queues share frames between two groups, but no fault credits a heartbeat to the wrong one.",
 };
 

@@ -226,6 +226,19 @@ export const ledgerPlants: Plants = {
     ledger: {},
     patches: [patch(ClientWindow.prototype, ClientWindow.prototype.find, () => () => undefined)],
   },
+  "signs-without-its-records": {
+    rules: ["P5"],
+    breaks: "a replica that lost its votes, as after a restore, signs with its old key",
+    check: "P4 an honest replica never contradicts itself",
+    ledger: { changes: true },
+    patches: [
+      patchGetter(Signer.prototype, "isSilent", () => {
+        return function isSilent() {
+          return this.key === undefined;
+        };
+      }),
+    ],
+  },
   "orders-past-its-change": {
     rules: ["P6"],
     breaks: "a validator set goes on executing batches after the one that replaces it",

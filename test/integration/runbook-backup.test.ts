@@ -3,10 +3,12 @@ import { afterAll, beforeAll, expect, test } from "bun:test";
 import { existsSync, mkdirSync, readdirSync, readFileSync, truncateSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { cli } from "../support/cli/cli-context.ts";
+import { backupFile, backupHead } from "../support/cluster/backup-file.ts";
 import { cleanEnvironment, ProcessCluster, SLOW_HEARTBEATS } from "../support/cluster/process-cluster.ts";
 import { type JobPlaces, type JobStep, kubernetesSteps, systemdSteps } from "../support/containers/backup-jobs.ts";
 import { follow } from "../support/docs/runbook/page.ts";
 import { eventually } from "../support/eventually.ts";
+import { temporaryDirectory } from "../support/temporary-directory.ts";
 
 let nodes: ProcessCluster;
 let places: JobPlaces;
@@ -101,6 +103,17 @@ test("the systemd unit keeps the newest 14 backups of its cluster, and touches n
   expect(stored()).toEqual(expect.arrayContaining([...old.slice(2), ...foreign, newest]));
   expect(stored()).toHaveLength(14 + foreign.length);
   expect(await lastSuccess()).toBeGreaterThan(first);
+});
+
+test("a backup of another cluster is not confirmed, and replaces none of that cluster's", async () => {
+  using directory = temporaryDirectory();
+  const earlier = `mufakat-${backupHead.clusterId.slice(0, 16)}-20000101T000000000Z.backup`;
+  const file = join(directory.path, "new.backup");
+  writeFileSync(file, backupFile([Uint8Array.of(1)]));
+  writeFileSync(join(directory.path, earlier), "");
+  const { code, stderr } = await cli(["backup", file, "--confirm", "--keep", "1", ...target()]);
+  expect(readdirSync(directory.path)).toContain(earlier);
+  expect([code, stderr]).toEqual([65, expect.stringContaining("another cluster")]);
 });
 
 test("a target that fails, a damaged file and kill -9 delete nothing and record nothing", async () => {

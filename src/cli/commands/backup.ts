@@ -3,7 +3,7 @@ import { BackupError } from "../../kernel/backup-error.ts";
 import { CONTINUITY_LEVEL } from "../../kernel/feature-level.ts";
 import type { NodeTarget } from "../../server/outgoing/node-client.ts";
 import type { Progress } from "../../server/backup/found-cluster.ts";
-import { type Rotated, rotateBackups } from "../../server/backup/retention.ts";
+import { deleteOlderBackups, nameBackup } from "../../server/backup/retention.ts";
 import {
   NoBackupError,
   refuseFile,
@@ -51,7 +51,7 @@ export const backupCommand = clientCommand({
   json: "{file, bytes, cluster, cluster_id, last_index, last_term, taken_at, version, recorded, deleted}",
   exitCodes:
     "0 saved, 1 refused (for example during another backup) or the reader has gone, 64 the output is a terminal, " +
-    "65 damaged download, 69 node unavailable, 78 the file exists or cannot be written",
+    "65 damaged, or of another cluster, 69 node unavailable, 78 the file exists or cannot be written",
   args: [{ brief: "Backup file to write, or - for standard output", placeholder: "FILE" }],
   flags,
   async run(context, file) {
@@ -66,9 +66,10 @@ export const backupCommand = clientCommand({
       refuseStream(context, file, stream);
       const saved = await obtain(context, target, file, stream, bar.update);
       bar.end();
-      const rotated = keep === undefined ? { file, deleted: [] } : rotateBackups(file, saved.head, keep);
+      const named = keep === undefined ? file : nameBackup(file, saved.head);
       const isRecorded = stream === undefined && !unconfirmed && (await record(context, saved));
-      const text = statusText(context, rotated, saved, isRecorded);
+      const deleted = keep === undefined ? [] : deleteOlderBackups(named, keep);
+      const text = statusText(context, named, deleted, saved, isRecorded);
       context.process[stream?.isStandard === true ? "stderr" : "stdout"].write(text);
     } catch (error) {
       throw explained(error, file, confirm);
@@ -112,6 +113,9 @@ async function record(context: Context, { head }: SavedBackup): Promise<boolean>
     return true;
   } catch (error) {
     if (!(error instanceof CliError)) throw error;
+    if (context.flags.confirm && error.code === "bad_request" && error.message.includes("cluster_id")) {
+      throw new BackupError("foreign_backup", "is a backup of another cluster");
+    }
     // An earlier release has no such route.
     const isTooOld = error.code === "not_found" || error.code === "feature_level";
     const why = isTooOld
@@ -152,7 +156,8 @@ function sendBackup(node: NodeTarget, stream: OutputStream, progress: Progress):
 
 function statusText(
   context: Context,
-  { file, deleted }: Rotated,
+  file: string,
+  deleted: readonly string[],
   { head, snapshot, bytes }: SavedBackup,
   recorded: boolean,
 ): string {
@@ -171,6 +176,7 @@ function statusText(
 function explained(error: unknown, file: string, isStored: boolean): unknown {
   if (error instanceof BackupError) {
     const source = file === STANDARD_STREAM ? "standard input" : file;
+    if (error.code === "foreign_backup") return new CliError(error.code, `${source} ${error.message}: check --url.`);
     if (isStored) return new CliError(error.code, `${source} ${error.message}; it is no backup: take another.`);
     return new CliError(
       error.code,

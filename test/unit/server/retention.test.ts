@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import { readdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { rotateBackups } from "../../../src/server/backup/retention.ts";
+import { deleteOlderBackups, nameBackup } from "../../../src/server/backup/retention.ts";
 import { temporaryDirectory } from "../../support/temporary-directory.ts";
 
 test("rotation keeps the new backup even if its clock was behind, and those of other clusters", () => {
@@ -10,7 +10,7 @@ test("rotation keeps the new backup even if its clock was behind, and those of o
   const rotate = (clusterId: string, year: number): void => {
     writeFileSync(file, "");
     const head = { clusterName: "test", clusterId, version: "0.3.0", wallMs: Date.UTC(year, 0), groups: 1 };
-    rotateBackups(file, head, 2);
+    deleteOlderBackups(nameBackup(file, head), 2);
   };
   rotate("../b", 2000);
   for (const year of [2030, 2031, 2032, 1999]) rotate("a", year);

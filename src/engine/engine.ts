@@ -120,6 +120,8 @@ export class Engine implements PeerEvents, GroupServices {
   pastLedgers: Pick<LoopComponent, "receive"> | undefined;
   /** Whether each peer signs, if it has announced itself as a validator. Only a "no" outlasts a disconnect. */
   readonly validators = new Map<ReplicaId, boolean>();
+  /** The peers that have disconnected as validators since this process started. */
+  readonly pastValidators = new Set<ReplicaId>();
   private readonly groups = new Map<GroupId, AnyGroup>();
   private inbox: { readonly peer: ReplicaId; readonly message: PeerMessage }[] = [];
   private readonly frames = new Map<ReplicaId, ByteWriter>();
@@ -263,6 +265,7 @@ export class Engine implements PeerEvents, GroupServices {
     this.chunks.forget(peer);
     this.disk.forget(peer);
     this.features.forget(peer);
+    if (this.validators.has(peer)) this.pastValidators.add(peer);
     if (this.validators.get(peer) === true) this.validators.delete(peer);
     if (this.members?.replicas.has(peer) === false) this.frames.delete(peer);
     for (const group of this.groups.values()) group.peerDisconnected(peer);

@@ -31,6 +31,8 @@ export interface PartSources {
   readonly ledger: (() => Promise<Iterable<BackupPart>>) | undefined;
   /** Whether each peer signs, if it is a validator. */
   readonly validators: ReadonlyMap<ReplicaId, boolean>;
+  /** The peers that have disconnected as validators. */
+  readonly pastValidators: ReadonlySet<ReplicaId>;
   /** Undefined if this node keeps no audit log. */
   readonly audit: (() => Iterable<BackupPart>) | undefined;
 }
@@ -42,6 +44,7 @@ export function partSources(context: NodeContext, { service, past }: LedgerSubsy
     areKnown: () => group.state.featureLevel >= CONTINUITY_LEVEL,
     ledger: service && genesis && (() => holdLedger({ genesis, host: service.host, past }, log)),
     validators: engine.validators,
+    pastValidators: engine.pastValidators,
     audit:
       gate === undefined || directory === undefined
         ? undefined

@@ -169,6 +169,8 @@ export class Backups {
     };
     const validators = others.filter(({ replica, connected }) => connected && parts.validators.has(replica));
     const validator = validators.find(({ replica }) => parts.validators.get(replica)) ?? validators[0];
+    const away = others.find(({ replica, connected }) => !connected && parts.pastValidators.has(replica));
+    if (parts.ledger === undefined && validator === undefined && away !== undefined) throw withoutLedger(away.nodeId);
     const ledger = (await parts.ledger?.()) ?? (validator === undefined ? [] : await from("ledger", validator));
     if (parts.audit === undefined) return [ledger];
     const logs = others.map(async (member) => {
@@ -261,6 +263,12 @@ function takeSnapshot(source: BackupSource): Promise<Snapshot> {
 function elsewhere(group: GroupId): ApiError {
   const message = `This node has no replica of group ${group} and does not know its leader: retry later.`;
   return new ApiError("backup_failed", { message, details: { reason: "elsewhere", group } });
+}
+
+/** Otherwise a night without validators would count as a success, and replace a backup that has the ledger. */
+function withoutLedger(nodeId: string): ApiError {
+  const message = `This node has no ledger and reaches no validator: start ${nodeId}, or remove it from the cluster.`;
+  return new ApiError("backup_failed", { message, details: { reason: "peer" } });
 }
 
 function refusal(failure: SnapshotFailure | undefined): ApiError {

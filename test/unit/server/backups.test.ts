@@ -2,6 +2,7 @@ import { describe, expect, test } from "bun:test";
 import { ApiError } from "../../../src/api/errors.ts";
 import type { SnapshotMade } from "../../../src/engine/snapshots/snapshot-maker.ts";
 import type { Snapshot } from "../../../src/raft/types.ts";
+import type { PartSources } from "../../../src/server/backup/backup-parts.ts";
 import { Backups } from "../../../src/server/backup/backups.ts";
 import { GroupError } from "../../../src/server/cluster/control-group.ts";
 import { BackupReader } from "../../../src/wal/backup-reader.ts";
@@ -29,7 +30,7 @@ class Node {
   readonly backups: Backups;
 
   /** @param groups the number of groups, including the control group */
-  constructor(groups = 1) {
+  constructor(groups = 1, parts?: PartSources) {
     this.backups = new Backups({
       group: this.group,
       log: { warn: (_fields, message) => void this.warnings.push(message) },
@@ -52,6 +53,7 @@ class Node {
       },
       cluster: () => ({ clusterName: "orders", clusterId: "c1" }),
       wallMs: () => 1_760_000_000_000,
+      ...(parts && { parts }),
     });
   }
 
@@ -102,6 +104,20 @@ describe("a backup of a node", () => {
       [0, node.snapshot],
     ]);
     expect(node.pins).toBe(0);
+  });
+
+  test("that is no validator fails while the validators are away, because it would lack the ledger", async () => {
+    const pastValidators = new Set<number>();
+    const parts = { areKnown: () => true, ledger: undefined, audit: undefined, validators: new Map(), pastValidators };
+    const node = new Node(1, parts);
+    const status = node.group.status();
+    const members = status.members.map((member) => ({ ...member, connected: member.replica !== 3 }));
+    node.group.status = () => ({ ...status, members });
+    // A connected node that no longer announces itself has given up its ledger.
+    pastValidators.add(2);
+    await (await node.open()).cancel();
+    pastValidators.add(3);
+    expect([await codeOf(node.open()), node.pins]).toEqual(["backup_failed", 0]);
   });
 
   // Rule M2.

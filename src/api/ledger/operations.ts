@@ -17,6 +17,8 @@ import {
 
 const Sequence = integer(1, Number.MAX_SAFE_INTEGER);
 const Count = z.int().min(0);
+/** A change of validators has only one form, which begins like this (rule P6). */
+const CHANGE_START = new TextEncoder().encode('{"replaces_validator_set":');
 /** An entry's result with the certificate that proves it. */
 const certified = {
   sequence: z.int(),
@@ -62,9 +64,18 @@ export const submitEntry = operation({
     }),
   output: z.strictObject({ status: z.literal("executed"), ...certified }),
   errors: changeErrors,
-  access: { role: "writer", scope: "ledger" },
+  access: {
+    role: "writer",
+    scope: "ledger",
+    raised: {
+      role: "operator",
+      what: "A signed change of validators",
+      when: ({ public_key: key, operation: { bytes } }) =>
+        key !== undefined && CHANGE_START.every((byte, i) => byte === bytes[i]),
+    },
+  },
   retry: { insteadOfKey: "`client` and `timestamp`" },
-  audit: false,
+  audit: ["public_key", "sequence", "status"],
   payload: { whole: "operation" },
   returnsPayload: true,
 });

@@ -157,6 +157,19 @@ test("the observer learns of administrative acts only, without secrets", async (
   expect(JSON.stringify(node.acts)).not.toContain("mfk_");
 });
 
+test("a change of validators needs an operator and is audited, also as a plain entry", async () => {
+  const line = `POST /pbft/request?timestamp=1&public_key=${"a".repeat(64)}&signature=${"b".repeat(128)}`;
+  const change = { replaces_validator_set: 1, validators: [] };
+  const [writer, operator] = [await node.token("writer"), await node.token("operator")];
+  await node.ask(operator, line, { pay: 1 });
+  await node.ask(operator, line, change);
+  expect(node.acts.filter(({ operation }) => operation === "ledger.submit")).toMatchObject([
+    { tokenId: idOf(operator), input: { public_key: "a".repeat(64) } },
+  ]);
+  expect(await node.status(writer, line, change)).toBe(403);
+  expect(await node.status(writer, "POST /pbft/request", change)).not.toBe(403);
+});
+
 test.each(["cancelled", "unauthorized"])("a download that ends as %s is reported so, once", async (result) => {
   const token = await node.token("operator");
   const { response } = await node.ask(token, "GET /cluster/backup");

@@ -2,7 +2,7 @@ import type { Sha256 } from "../kernel/digest.ts";
 import type { Adversary } from "../pbft/adversary.ts";
 import type { Outgoing } from "../pbft/outbox.ts";
 import type { Replica } from "../pbft/replica.ts";
-import { RequiredSignatures, type SignatureCheck } from "../pbft/required-signatures.ts";
+import { RequiredSignatures, type Claim } from "../pbft/required-signatures.ts";
 import type { Realm } from "../pbft/statement.ts";
 import type { Message, ReplicaId } from "../pbft/types.ts";
 import { Validators } from "../pbft/validators.ts";
@@ -60,7 +60,7 @@ export class Term {
   }
 
   /** The signatures in a message, each with its public key. */
-  claimsOf(message: Message): SignatureCheck[] {
+  claimsOf(message: Message): Claim[] {
     return this.required.of(message).map(({ signer, bytes, signature }) => {
       return { signer: typeof signer === "number" ? (this.set.keys[signer] ?? NO_KEY) : signer, bytes, signature };
     });

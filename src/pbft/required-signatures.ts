@@ -25,6 +25,11 @@ export interface SignatureCheck {
   readonly signature: Uint8Array;
 }
 
+/** A signature to verify, with its signer's public key. */
+export interface Claim extends SignatureCheck {
+  readonly signer: Uint8Array;
+}
+
 /**
  * Lists every signature in a message, including those in its certificates. The host verifies them together, possibly
  * off the event loop (rule D10), before it delivers the message, so the protocol never sees an invalid signature.

@@ -32,7 +32,7 @@ export function openMemoryLedger(
   const validators = [{ node, public_key: key, address: formatHostPort(peerAddress) }];
   const genesis = JSON.stringify({ format: 1, cluster, cluster_id: clusterId, validators, operator_key: key });
 
-  const checks = new Ed25519Checks([publicKey]);
+  const checks = new Ed25519Checks();
   const settings = {
     genesis: { clusterId, nodes: [node], keys: [publicKey] },
     node,

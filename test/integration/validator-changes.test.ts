@@ -1,17 +1,19 @@
 /** Validators change under load, and no submit is lost (rule P6). */
 import { expect, test } from "bun:test";
-import { rmSync, writeFileSync } from "node:fs";
+import { rmSync, utimesSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import type { ledgerStatus } from "../../src/api/ledger/operations.ts";
 import type { OperationOutput } from "../../src/api/operation.ts";
 import { ed25519Signer, newEd25519KeyPair } from "../../src/io/crypto/ed25519.ts";
+import { decodeIdentity, IDENTITY_FILE } from "../../src/io/disk/directory-identity.ts";
+import { readFileIfThere } from "../../src/io/disk/durable-file.ts";
 import { changeBytes, type Members } from "../../src/ledger/validator-sets.ts";
 import { requestBytes } from "../../src/pbft/statement.ts";
 import { readGenesis, readSecrets, secretsFile, secretsText } from "../../src/server/ledger/genesis.ts";
 import { TextVerifier } from "../../src/server/ledger/verify-text.ts";
 import { runCommand } from "../support/cli/run-command.ts";
 import { success } from "../support/cluster/node-client.ts";
-import { ProcessCluster, SLOW_HEARTBEATS } from "../support/cluster/process-cluster.ts";
+import { cleanEnvironment, ProcessCluster, SLOW_HEARTBEATS } from "../support/cluster/process-cluster.ts";
 import { eventually } from "../support/eventually.ts";
 
 const submit = (cluster: ProcessCluster, id: string, body: unknown, query = "") =>
@@ -39,6 +41,18 @@ function rotator(cluster: ProcessCluster): (node: string) => Promise<void> {
     writeFileSync(join(cluster.keys, secretsFile(node)), secretsText(node, genesis.clusterId, pair));
     present = { ...change, replaces: change.replaces + 1 };
   };
+}
+
+/** Joins without the ledger, and makes the new directory look older than every change of validators. */
+async function joinWithEarlyClock(cluster: ProcessCluster, id: string): Promise<void> {
+  const command = cluster.command(id, { "--join": cluster.url("node1") });
+  const withoutKeys = command.toSpliced(command.indexOf("--genesis"), 4);
+  await using child = Bun.spawn(withoutKeys, { env: cleanEnvironment(), stdout: "ignore", stderr: "ignore" });
+  const file = join(cluster.node(id).dataDirectory, IDENTITY_FILE);
+  await until(cluster, `${id} has joined`, async () => decodeIdentity(readFileIfThere(file) ?? "")?.replica);
+  child.kill("SIGKILL");
+  await child.exited;
+  utimesSync(file, 1, 1);
 }
 
 /** Submits anonymous entries through node4. They are never sent twice, so each must succeed at once. */
@@ -94,24 +108,27 @@ test("keys rotate under load, while a validator is killed, and after a lost disk
   await cluster.ready("node1");
   await allSign();
 
-  await cluster.kill("node3");
-  rmSync(cluster.node("node3").dataDirectory, { recursive: true });
-  await until(cluster, "node3 is replaced", async () => {
-    const replace = ["cluster", "replace", "node3", "--url", cluster.url("node1")];
+  await cluster.kill("node2");
+  rmSync(cluster.node("node2").dataDirectory, { recursive: true });
+  await until(cluster, "node2 is replaced", async () => {
+    const replace = ["cluster", "replace", "node2", "--url", cluster.url("node1")];
     return (await runCommand([...cluster.program, ...replace])).code === 0;
   });
-  cluster.startNode("node3", { "--join": cluster.url("node1") });
-  await cluster.ready("node3");
+  await joinWithEarlyClock(cluster, "node2");
+  cluster.startNode("node2", { "--join": cluster.url("node1") });
+  await cluster.ready("node2");
   await until(
     cluster,
-    "node3 has caught up",
-    async () => (await statusOf(cluster, "node3")).sequence > load.receipts.length,
+    "node2 has caught up",
+    async () => (await statusOf(cluster, "node2")).sequence > load.receipts.length,
   );
-  expect(await statusOf(cluster, "node3")).toMatchObject({ signs: false });
-  await rotate("node3");
+  expect(await statusOf(cluster, "node2")).toMatchObject({ signs: false });
+  // A node that signed again would meet its own earlier votes, and say a second time that it has stopped.
+  expect(cluster.node("node2").output.match(/signs nothing/g)).toHaveLength(1);
+  await rotate("node2");
   await allSign();
-  await cluster.kill("node2");
-  const last = success(await submit(cluster, "node3", { pay: "last" }));
+  await cluster.kill("node3");
+  const last = success(await submit(cluster, "node2", { pay: "last" }));
 
   expect(last.sequence).toBe(load.receipts.length + 3 + 1);
   expect(new Set(load.receipts.map(({ sequence }) => sequence)).size).toBe(load.receipts.length);

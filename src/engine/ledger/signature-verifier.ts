@@ -1,13 +1,13 @@
 import { limits } from "../../kernel/limits.ts";
-import type { SignatureCheck } from "../../pbft/required-signatures.ts";
+import type { Claim } from "../../pbft/required-signatures.ts";
 import type { Message, ReplicaId } from "../../pbft/types.ts";
 
 /** The port for verifying signatures. */
 export interface SignatureChecks {
   /** Whether all signatures are valid. Runs on this thread, at about 0.1 ms each. */
-  hold(claims: readonly SignatureCheck[]): boolean;
+  hold(claims: readonly Claim[]): boolean;
   /** Verifies on other threads and calls `done` asynchronously. */
-  check(claims: readonly SignatureCheck[], done: (hold: boolean) => void): void;
+  check(claims: readonly Claim[], done: (hold: boolean) => void): void;
 }
 
 /** The most messages of one lane that are offloaded to other threads at a time. */
@@ -15,7 +15,7 @@ const OFFLOAD_MESSAGES = 16;
 
 interface Arrival {
   readonly message: Message;
-  readonly claims: readonly SignatureCheck[];
+  readonly claims: readonly Claim[];
 }
 
 interface Lane {
@@ -53,7 +53,7 @@ export class SignatureVerifier {
   }
 
   /** @returns false if the sender's lane is full; the message is then dropped, as the network might drop it */
-  receive(from: ReplicaId, message: Message, claims: readonly SignatureCheck[]): boolean {
+  receive(from: ReplicaId, message: Message, claims: readonly Claim[]): boolean {
     // Nodes outside the validator set have the ids after it.
     while (this.lanes.length <= from) this.lanes.push({ from: this.lanes.length, waiting: [], isOffloaded: false });
     const lane = this.lanes[from] as Lane;

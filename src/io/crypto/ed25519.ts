@@ -1,6 +1,6 @@
 import { createPrivateKey, createPublicKey, generateKeyPairSync, type KeyObject, sign, verify } from "node:crypto";
 import type { SignatureChecks } from "../../engine/ledger/signature-verifier.ts";
-import type { SignatureCheck } from "../../pbft/required-signatures.ts";
+import type { Claim } from "../../pbft/required-signatures.ts";
 
 /** Raw keys of 32 bytes each, as stored in the genesis file and a node's secrets. */
 export interface Ed25519KeyPair {
@@ -96,35 +96,22 @@ function bytesOf(text: string): Uint8Array {
   return new Uint8Array(Buffer.from(text, "base64url"));
 }
 
-/** Verifies signatures. Replicas are identified by validator index, clients by public key. */
+/** Verifies the signatures of a message or request together. */
 export class Ed25519Checks implements SignatureChecks {
   private readonly checker = new Ed25519Checker();
 
-  constructor(private readonly validators: readonly Uint8Array[]) {}
-
-  hold(claims: readonly SignatureCheck[]): boolean {
-    return claims.every(({ signer, bytes, signature }) => {
-      const key = this.keyOf(signer);
-      return key !== undefined && this.checker.isSigned(key, bytes, signature);
-    });
+  hold(claims: readonly Claim[]): boolean {
+    return claims.every(({ signer, bytes, signature }) => this.checker.isSigned(signer, bytes, signature));
   }
 
-  check(claims: readonly SignatureCheck[], done: (hold: boolean) => void): void {
+  check(claims: readonly Claim[], done: (hold: boolean) => void): void {
     let left = claims.length;
     let hold = true;
     const judged = (isSigned: boolean): void => {
       hold &&= isSigned;
       if (--left === 0) done(hold);
     };
-    for (const { signer, bytes, signature } of claims) {
-      const key = this.keyOf(signer);
-      if (key === undefined) judged(false);
-      else this.checker.check(key, bytes, signature, judged);
-    }
+    for (const { signer, bytes, signature } of claims) this.checker.check(signer, bytes, signature, judged);
     if (claims.length === 0) done(true);
-  }
-
-  private keyOf(signer: SignatureCheck["signer"]): Uint8Array | undefined {
-    return typeof signer === "number" ? this.validators[signer] : signer;
   }
 }

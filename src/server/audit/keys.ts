@@ -76,7 +76,9 @@ export function distrust(
     if (genesis === undefined) return "signed with a ledger key: pass --genesis to check it";
     const lineage = [genesis, ...predecessorsOf(genesis).map((earlier) => earlier.genesis)];
     if (lineage.some((each) => keyOf(each, node)?.toHex() === value) || laterKeys?.includes(value)) return undefined;
-    const others = laterKeys === undefined ? ": pass --ledger if its key was rotated or added" : ", nor the ledger";
+    const earlier = lineage.length > 1 ? ": pass --earlier-ledger if the earlier ledger changed its key" : "";
+    const others =
+      laterKeys === undefined ? ": pass --ledger if its key was rotated or added" : `, nor the ledger${earlier}`;
     return `signed with a key that the genesis file does not list for ${node}${others}`;
   }
   if (authorities === undefined) return "signed with a certificate: pass --ca to check it";

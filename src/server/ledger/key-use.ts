@@ -6,7 +6,7 @@ import { errorCode, readFileIfThere, writeFileDurably } from "../../io/disk/dura
 import { isStoredFile } from "../../text/read-file.ts";
 import type { LedgerIdentity } from "./genesis.ts";
 
-/** Beside a secrets file: the public key, once it has signed. */
+/** Beside a secrets file: each public key that has signed. */
 export const USED = ".used";
 /** Beside a genesis file: its cluster id and when its keys were generated. */
 export const CREATED = ".created";
@@ -21,16 +21,17 @@ export function isCreatedAfter({ genesis, genesisPath }: LedgerIdentity, wallMs:
   return clusterId === genesis.clusterId && Date.parse(time) > wallMs;
 }
 
-export function isMarkedUsed({ keys, secretsPath }: LedgerIdentity): boolean {
-  return wordsOf(secretsPath + USED).includes(keys.publicKey.toHex());
+export function isMarkedUsed(secretsPath: string, key: Uint8Array): boolean {
+  return wordsOf(secretsPath + USED).includes(key.toHex());
 }
 
 /** @returns the system error code if the mark could not be written, for example on a read-only mount */
-export function markUsed(identity: LedgerIdentity): string | undefined {
+export function markUsed(secretsPath: string, key: Uint8Array): string | undefined {
   try {
-    if (!isStoredFile(identity.secretsPath)) return "ESPIPE";
-    if (!isMarkedUsed(identity))
-      writeFileDurably(identity.secretsPath + USED, `${identity.keys.publicKey.toHex()}\n`, 0o644);
+    if (!isStoredFile(secretsPath)) return "ESPIPE";
+    const marked = wordsOf(secretsPath + USED).filter((word) => word !== "");
+    if (!marked.includes(key.toHex()))
+      writeFileDurably(secretsPath + USED, `${[...marked, key.toHex()].join("\n")}\n`, 0o644);
     return undefined;
   } catch (error) {
     return errorCode(error) ?? String(error);

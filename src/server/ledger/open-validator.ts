@@ -10,12 +10,13 @@ import { Ed25519Checks } from "../../io/crypto/ed25519.ts";
 import { SqliteLedger } from "../../io/sqlite/ledger.ts";
 import { limits } from "../../kernel/limits.ts";
 import { appendProgram } from "../../ledger/appending.ts";
+import { keyOf, type ValidatorSet } from "../../ledger/validator-sets.ts";
 import type { ControlMachine } from "../../control/control-machine.ts";
 import { CONTROL_GROUP } from "../cluster/group-kinds.ts";
 import { clusterId as idOfCluster, firstConfiguration } from "../cluster/membership.ts";
 import type { Logger, OnClose } from "../running-node.ts";
 import type { LedgerGenesis, LedgerIdentity } from "./genesis.ts";
-import { markUsed, USED } from "./key-use.ts";
+import { isMarkedUsed, markUsed, USED } from "./key-use.ts";
 import { type Adversaries, LedgerService } from "./ledger-service.ts";
 import { OwnKeys } from "./own-keys.ts";
 import { ledgerPath } from "./ledger-files.ts";
@@ -41,7 +42,7 @@ export function openValidator(
   const { genesis } = identity;
   const store = new SqliteLedger(ledgerPath(directory, genesis.clusterId), genesis.clusterId, sha256);
   onClose(() => store.close());
-  const checks = new Ed25519Checks(genesis.keys);
+  const checks = new Ed25519Checks();
   const ownKeys = new OwnKeys(identity);
   const settings = { ...SHARED, genesis, node: owner.nodeId, signerOf: ownKeys.signerOf };
   const roomChanged = (refusal: Error | undefined): void => {
@@ -51,15 +52,23 @@ export function openValidator(
   // The directory of a node that joined lists no voters, and its log is empty until the node has run.
   const isNewcomer = owner.membership?.voters.length === 0 && !engine.log.recovered.has(CONTROL_GROUP);
   const silence = new Silence(identity, control, isNewcomer && isFoundedBy(genesis.nodes, owner), owner.clusterId);
-  const signing = marker(identity, log);
+  const mark = marker(identity.secretsPath, log);
+  const signing = (): void => mark(ownKeys.present.publicKey);
   const silenced = (): void => {
     log.error({ ledger: genesis.clusterId }, silence.reason);
-    // The key may have signed before it had a mark, and the mark outlasts this directory.
-    signing();
+    // The key may have signed before it had a mark, and the mark outlasts this directory. A later key may still be new.
+    const { publicKey } = identity.keys;
+    if (genesis.keys.some((key) => key.toHex() === publicKey.toHex())) mark(publicKey);
   };
   const { maySign } = silence;
   // A directory that is older than a key has seen all that the key signed here. A copy of a directory looks younger.
   const createdAtMs = statSync(join(directory, IDENTITY_FILE)).mtimeMs;
+  const mayUseNewKey = (set: ValidatorSet): boolean => {
+    const key = keyOf(set, owner.nodeId);
+    // The mark holds whatever the clocks say, but a read-only key has none.
+    const isUsed = key === undefined || isMarkedUsed(identity.secretsPath, key);
+    return !isUsed && !silence.isClosed && createdAtMs < set.sinceMs;
+  };
   const nodes = () => groups.control.followMembers().replicas;
   const host = new LedgerHost(settings, {
     engine,
@@ -69,7 +78,7 @@ export function openValidator(
     checks,
     roomChanged,
     maySign,
-    mayUseNewKey: ({ sinceMs }) => !silence.isClosed && createdAtMs < sinceMs,
+    mayUseNewKey,
     changed: ({ number, nodes: validators }) =>
       log.info({ set: number, validators }, "the ledger's validators changed"),
     signing,
@@ -89,19 +98,15 @@ function isFoundedBy(
   return idOfCluster(clusterName, founders, shards, shardReplicas) === clusterId;
 }
 
-/** Returns a function that marks the key as used the first time it is called. */
-function marker(identity: LedgerIdentity, log: Logger): () => void {
-  // Only a key of the genesis file can start a second history.
-  let isDone = !identity.genesis.keys.some((key) => key.toHex() === identity.keys.publicKey.toHex());
-  return () => {
-    if (isDone) return;
-    isDone = true;
-    const error = markUsed(identity);
+/** Returns a function that marks a key as used. It is cheap to repeat for the same key. */
+function marker(secretsPath: string, log: Logger): (key: Uint8Array) => void {
+  let marked: Uint8Array | undefined;
+  return (key) => {
+    if (key === marked) return;
+    marked = key;
+    const error = markUsed(secretsPath, key);
     if (error === undefined) return;
-    log.info(
-      { error },
-      `cannot write ${identity.secretsPath}${USED}: never start a new cluster with these ledger keys`,
-    );
+    log.info({ error }, `cannot write ${secretsPath}${USED}: never start a new cluster with these ledger keys`);
   };
 }
 
@@ -117,7 +122,7 @@ export function missingKeys(
 /** Executes a ledger's stored batches and records. Its replica has no key, and never joins the engine's loop. */
 export function readArchive(genesis: LedgerGenesis, store: SqliteLedger, engine: Engine): Archive {
   const settings = { ...SHARED, genesis, node: "", signerOf: () => undefined };
-  const checks = new Ed25519Checks(genesis.keys);
+  const checks = new Ed25519Checks();
   const ports = { engine, nodes: () => new Map(), clock: systemClock, store, checks, maySign: () => false };
   return new LedgerHost(settings, ports).archive;
 }

@@ -20,7 +20,7 @@ export class Silence {
     private readonly isReplacement: boolean,
     private readonly clusterId: string,
   ) {
-    this.wasUsed = isMarkedUsed(identity);
+    this.wasUsed = isMarkedUsed(identity.secretsPath, identity.keys.publicKey);
   }
 
   /**
@@ -29,8 +29,9 @@ export class Silence {
    * @returns undefined until then
    */
   readonly maySign = (): boolean | undefined => {
-    if (this.isReplacement || this.wasUsed) return false;
-    return this.control.appliedIndex === 0 ? undefined : !this.isClosed;
+    if (this.isReplacement) return false;
+    // A used key waits too. Otherwise the node of a closed ledger would log that a rotation helps.
+    return this.control.appliedIndex === 0 ? undefined : !this.wasUsed && !this.isClosed;
   };
 
   /** Whether the cluster was restored or recovered, and the old cluster may have used these keys. */

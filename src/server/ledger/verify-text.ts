@@ -280,7 +280,7 @@ function flawOfEntry(flaw: Flaw): string {
     case "other_result":
       return "does not have the position or result that the validators signed: its text was changed afterwards";
     case "other_validators":
-      return "has changes of validators that do not follow from this genesis file: its text was changed";
+      return "has changes of validators that do not follow from this genesis file: its text was changed, or it is from another ledger";
     default:
       return unreachable(flaw);
   }

@@ -88,7 +88,7 @@ export class LedgerHosts {
       addresses: nodes,
       operatorKey: this.operator.publicKey,
     };
-    this.checks = options.runs === true ? new Ed25519Checks(publicKeys) : new SynchronousChecks(publicKeys);
+    this.checks = options.runs === true ? new Ed25519Checks() : new SynchronousChecks();
     for (const [place, nodeId] of nodes.entries()) {
       const peerAddress = { host: "127.0.0.1", port: 1 };
       this.facts.set(place + 1, { nodeId, incarnation: 1, peerAddress, clientAddress: undefined });

@@ -111,7 +111,7 @@ async function expectServedAndSilent(data: string): Promise<void> {
       nodes: () => new Map(),
       clock: { monotonicMs: () => 0, wallMs: () => 0 },
       store,
-      checks: new Ed25519Checks(genesis.keys),
+      checks: new Ed25519Checks(),
       maySign: () => true,
     },
   );
@@ -201,6 +201,15 @@ describe("a restored replica", () => {
     const broken = await cli(["restore", fileWith(backupWith([])), "--check", ...flags(lines.slice(1).join("\n"))]);
     expect(broken).toMatchObject({ code: 65, stderr: expect.stringContaining("--ledger") });
   });
+});
+
+test("the receipt of an entry that a restore lost is not called a forgery under the successor", async () => {
+  const [cut, successor] = [{ sequence: 1, batch: 1, chainHash: "0".repeat(64) }, newPath()];
+  const nodes = new Map([["node1", { host: "127.0.0.1", port: 1 }]]);
+  writeGenesis(successor, "test", nodes, { genesis, cut, runsIn: "", operator: hosts.operator });
+  const receipt = new LedgerTexts(genesis.nodes, host.sets).certificate(host.archive.prove(LAST)!);
+  const inputs = ["ledger", "verify", fileWith(JSON.stringify(receipt)), "--genesis", join(successor, "genesis.json")];
+  expect(await cli(inputs)).toMatchObject({ code: 65, stderr: expect.stringContaining("from another ledger") });
 });
 
 test("a node fetches an earlier ledger past a peer that lies, and proves its entries against the cut", async () => {

@@ -3,13 +3,17 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { newEd25519KeyPair } from "../../../src/io/crypto/ed25519.ts";
+import { distrust } from "../../../src/server/audit/keys.ts";
 import {
   genesisOf,
   type LedgerGenesis,
   predecessorsOf,
+  readLedgerIdentity,
   readSecrets,
   writeGenesis,
 } from "../../../src/server/ledger/genesis.ts";
+import { markUsed } from "../../../src/server/ledger/key-use.ts";
+import { Silence } from "../../../src/server/ledger/silence.ts";
 
 const root = mkdtempSync(join(tmpdir(), "mufakat-successor-"));
 afterAll(() => rmSync(root, { recursive: true }));
@@ -46,4 +50,22 @@ test("a successor is refused if its cut, cluster or predecessor was changed, or 
   ] as const;
   for (const [from, to] of edits) expect(() => genesisOf(JSON.parse(text.replace(from, to)), "g")).toThrow("changed");
   expect(() => successor("stranger", first, 7, newEd25519KeyPair())).toThrow("not signed by the operator");
+});
+
+test("an audit key that the successor's ledger does not know points to the earlier ledger", () => {
+  const key = { type: "ledger", value: "11".repeat(32) } as const;
+  expect(distrust(key, "a", { genesis: second, laterKeys: [] })).toContain("--earlier-ledger");
+  expect(distrust(key, "a", { genesis: first, laterKeys: [] })).not.toContain("--earlier-ledger");
+});
+
+test("a node with a used key falls silent only once it can tell whether its ledger is closed", () => {
+  const identity = readLedgerIdentity(join(root, "first/genesis.json"), join(root, "first/a.secrets.json"), "a");
+  markUsed(identity.secretsPath, identity.keys.publicKey);
+  const control = { appliedIndex: 0, restoredAtMs: 0 };
+  const silence = new Silence(identity, control, false, "cluster");
+  expect(silence.maySign()).toBeUndefined();
+  control.appliedIndex = 1;
+  expect([silence.maySign(), silence.reason]).toEqual([false, expect.stringContaining("ledger rotate")]);
+  control.restoredAtMs = Date.UTC(3000);
+  expect([silence.maySign(), silence.reason]).toEqual([false, expect.stringContaining("ledger continue")]);
 });

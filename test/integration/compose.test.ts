@@ -65,7 +65,12 @@ describe.skipIf(!available)("Compose brings up", () => {
       expect(success(await project.client(1).cluster()).members).toHaveLength(nodes);
 
       const body = { order_id: 123 };
-      const published = await project.client(1).call<{ durability: string }>("POST", "/queue/orders", { body });
+      // The queue's shard may still be electing its leader, and then refuses the message.
+      const publish = async () => {
+        const reply = await project.client(1).call<{ durability: string }>("POST", "/queue/orders", { body });
+        return reply.status === 503 && reply.body.error.code === "no_leader" ? undefined : reply;
+      };
+      const published = await eventually(publish, { deadlineMs: 60_000, what: "a leader of the queue's shard" });
       expect(success(published).durability).toBe(durability);
       const received = await project.client(nodes).call<{ ack_token: string }>("GET", "/queue/orders?wait=10");
       expect(success(received)).toMatchObject({ message: body });

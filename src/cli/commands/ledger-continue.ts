@@ -31,7 +31,7 @@ import { printable } from "../support/streams/output.ts";
 
 const STATUS_MS = 10_000;
 
-interface Validator {
+export interface Validator {
   readonly target: NodeTarget;
   readonly status: Output<"ledger.status">;
 }
@@ -115,8 +115,8 @@ async function validatorsOf(first: NodeTarget, cluster: ClusterStatus): Promise<
   return answers.flatMap((answer) => (answer.status === "fulfilled" ? [answer.value] : []));
 }
 
-/** A validator that does not answer may still sign, so only those that say that they never will count. */
-function longestClosed(validators: readonly Validator[], genesis: LedgerGenesis): Validator {
+/** A validator that does not answer may still sign, so only those count that say that they do not, or are convicted. */
+export function longestClosed(validators: readonly Validator[], genesis: LedgerGenesis): Validator {
   if (validators.length === 0) {
     throw new CliError("no_ledger", "no validator answers: start the nodes with their usual --genesis and --secrets.");
   }
@@ -129,8 +129,12 @@ function longestClosed(validators: readonly Validator[], genesis: LedgerGenesis)
   }
   const longest = validators.reduce((a, b) => (b.status.batch > a.status.batch ? b : a));
   const { validators: names, quorum_size: quorum, notices } = longest.status;
-  const silent = validators.filter(({ status }) => !status.signs && names.includes(status.node_id));
-  if (notices.some((notice) => notice.startsWith(CLOSED)) || names.length - silent.length < quorum) return longest;
+  const lost = validators.flatMap(({ status }) => [
+    ...status.byzantine_nodes,
+    ...(status.signs ? [] : [status.node_id]),
+  ]);
+  const left = names.filter((name) => !lost.includes(name));
+  if (notices.some((notice) => notice.startsWith(CLOSED)) || left.length < quorum) return longest;
   throw new CliError(
     "refused",
     "the ledger is not closed, and a quorum of its validators may still sign: start those that are down.",

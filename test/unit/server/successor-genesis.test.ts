@@ -2,6 +2,7 @@ import { afterAll, expect, test } from "bun:test";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { longestClosed, type Validator } from "../../../src/cli/commands/ledger-continue.ts";
 import { newEd25519KeyPair } from "../../../src/io/crypto/ed25519.ts";
 import { distrust } from "../../../src/server/audit/keys.ts";
 import {
@@ -68,4 +69,16 @@ test("a node with a used key falls silent only once it can tell whether its ledg
   expect([silence.maySign(), silence.reason]).toEqual([false, expect.stringContaining("ledger rotate")]);
   control.restoredAtMs = Date.UTC(3000);
   expect([silence.maySign(), silence.reason]).toEqual([false, expect.stringContaining("ledger continue")]);
+});
+
+test("ledger continue does not count on a convicted validator, whatever that one says of itself", () => {
+  const validators = ["a", "b", "wiped", "liar"];
+  const asked = (convicted: readonly string[]): Validator[] =>
+    validators.map((node) => {
+      const common = { cluster_id: first.clusterId, validators, quorum_size: 3, batch: 1, notices: [] };
+      const own = { node_id: node, signs: node !== "wiped", byzantine_nodes: node === "liar" ? [] : convicted };
+      return { status: { ...common, ...own } } as unknown as Validator;
+    });
+  expect(() => longestClosed(asked([]), first)).toThrow("may still sign");
+  expect(longestClosed(asked(["liar"]), first).status.node_id).toBe("a");
 });

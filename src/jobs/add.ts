@@ -107,7 +107,7 @@ export function insert(queue: Queue, job: NewJob, id: string): void {
   const added: Unplaced = { id, head: headOf(queue, job), body: scratch.written() };
   const parent = locate(queue, job.parent);
   if (parent !== undefined) link(parent, { queue: queue.name, id }, "unprocessed");
-  queue.table.work += 1;
+  queue.countWork(added.body.length);
   queue.emit({ event: "added", jobId: id, name: job.name });
   if (job.waitsForChildren) {
     place(queue, added, { list: "waiting-children", score: job.timestamp });

@@ -12,7 +12,9 @@ import { beyond, counted, type JobResult, refuse } from "./results.ts";
 export function setData(queue: Queue, job: Job, { data }: CommandOf<"setData">): JobResult {
   const old = decode(jobBody, queue.tables.jobs.body(job));
   const body = { ...old, data };
-  if (sizeOf(body) > queue.limits.maxJobBytes) return beyond("maxJobBytes");
+  const bytes = sizeOf(body);
+  queue.countWork(bytes);
+  if (bytes > queue.limits.maxJobBytes) return beyond("maxJobBytes");
   const refusal = lacksRoomToGrow(queue, old.data, data);
   if (refusal === undefined) queue.tables.jobs.update(job, job.head, encode(jobBody, body));
   return refusal ?? counted(0);

@@ -24,6 +24,7 @@ export function countFinished(queue: Queue, { state, wallMs, metricsPoints }: Co
   if (minutes <= 0) return tables.metrics.update(row, { ...row.head, count: count + 1 });
   const idle = Array.from({ length: minutes - 1 }, () => 0);
   const points = [...idle, count - previousCount, ...decode(pointList, tables.metrics.body(row))].slice(0, maxPoints);
+  queue.countWork(points.length);
   tables.metrics.update(row, { count: count + 1, previousMs: wallMs, previousCount: count }, encode(pointList, points));
 }
 

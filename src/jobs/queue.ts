@@ -126,8 +126,13 @@ export class Queue {
 
   /** Counts the reading of a job as work. */
   visit(job: Job | undefined): Job | undefined {
-    if (job !== undefined) this.table.work += 1 + Math.floor(noteBytes(job.head) / BYTES_PER_WORK);
+    if (job !== undefined) this.countWork(noteBytes(job.head));
     return job;
+  }
+
+  /** Counts the reading or writing of a value. A short command can make the table copy a long one. */
+  countWork(bytes: number): void {
+    this.table.work += 1 + Math.floor(bytes / BYTES_PER_WORK);
   }
 
   count(list: JobState, maxScore?: number): number {

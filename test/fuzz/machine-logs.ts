@@ -1,14 +1,20 @@
 /* Valid logs for both state machines, at each feature level. */
-import { CLIENT_LEVEL, CORRECTIONS_LEVEL, FEATURE_LEVEL, WORKER_LEVEL } from "../../src/kernel/feature-level.ts";
+import {
+  CLIENT_LEVEL,
+  CORRECTIONS_LEVEL,
+  FEATURE_LEVEL,
+  SQS_LEVEL,
+  WORKER_LEVEL,
+} from "../../src/kernel/feature-level.ts";
 import { Prng } from "../../src/kernel/prng.ts";
 import type { AccessChange, AccessToken } from "../../src/control/access/table.ts";
 import type { ControlCommand } from "../../src/control/types.ts";
 import type { MachineEntry } from "../../src/machine/types.ts";
 import type { QueueCommand } from "../../src/queue/commands.ts";
 import { adminToken } from "../../src/server/access/secret.ts";
-import { COMMANDS } from "../support/queues/queue-commands.ts";
+import { COMMANDS, SQS_COMMANDS } from "../support/queues/queue-commands.ts";
 import { type RandomEntry, randomLog, encodeEntry } from "../unit/locks/random-log.ts";
-import { Harness, small, subscribing } from "../unit/queue/harness.ts";
+import { Harness, message, small, subscribing } from "../unit/queue/harness.ts";
 import { type Given, queueCommand } from "./random-queue-command.ts";
 
 const LENGTH = 40;
@@ -68,10 +74,16 @@ export function queueRun(level: number, seed: number, length: number = LENGTH): 
     if (result?.type === "received") receipts.push(...result.messages.map((each) => ({ ...each, queue })));
   };
   harness.publish("a", ..."12345678".split(""));
+  if (level >= SQS_LEVEL) {
+    // A record, and a run in flight.
+    harness.publish("a", ...["x", "y", "z"].map((body) => message(body, { groupKey: "g0", priority: 9 })));
+    for (const command of SQS_COMMANDS.slice(0, 2)) ask({ ...command, queue: "a" } as QueueCommand, "a");
+  }
+  const fixed = [...COMMANDS.slice(1), ...(level >= SQS_LEVEL ? SQS_COMMANDS : [])];
   while (harness.index < length) {
     const isFixed = level >= CORRECTIONS_LEVEL && random.chance(0.2);
     const command = isFixed
-      ? { ...random.pick(COMMANDS.slice(1)), queue: "a" }
+      ? { ...random.pick(fixed), queue: "a" }
       : queueCommand(random, harness.sequence, harness.nowMs, receipts, level);
     const queue = "queue" in command ? command.queue : "a";
     const dice = level >= CLIENT_LEVEL ? random.int(5) : -1;

@@ -18,14 +18,17 @@ describe("a simulated cluster with queues", () => {
     });
   }
 
-  test("executes each request id once, and resumes return exactly the lost deliveries (rules Q1, U4, U5)", () => {
+  test("executes each request id once, resumes return exactly the lost deliveries, and SQS queues lose nothing (rules Q1, U4–U6)", () => {
     const covered = new Set<string>();
     for (let seed = 1; seed <= Math.max(WORKER_SEEDS, seeds / 20); seed++) {
       const simulation = new Simulation(seed, undefined, {}, { workers: true });
       const replay = `npm run sim -- --seed ${seed} --events ${WORKER_EVENTS} --workers`;
       expect(() => simulation.run(WORKER_EVENTS), replay).not.toThrow();
-      const { requestIds, subscriptions } = simulation.shardJudge;
-      const counts = [...Object.entries({ ...requestIds.counts, ...subscriptions.counts }), ...simulation.queues!.ends];
+      const { requestIds, subscriptions, sqs } = simulation.shardJudge;
+      const counts = [
+        ...Object.entries({ ...requestIds.counts, ...subscriptions.counts, ...sqs }),
+        ...simulation.queues!.ends,
+      ];
       for (const [name, count] of counts) if (count > 0) covered.add(name);
     }
     const wanted = [
@@ -37,6 +40,11 @@ describe("a simulated cluster with queues", () => {
       "timedOutInCompany",
       "partlyAcked",
       "relayed to a worker",
+      "followers",
+      "lateAcks",
+      "overdue",
+      "moved",
+      "emptied",
     ];
     expect(wanted.filter((name) => !covered.has(name))).toEqual([]);
   });

@@ -33,9 +33,11 @@ interface LiveMessage {
   /** The message may have been redriven, which exempts it from group order. */
   redriven: boolean;
   hasTimedOut: boolean;
+  /** Lease time. */
+  readonly publishedMs: number;
 }
 
-type Receive = Extract<QueueCommand, { type: "receive" | "subscribe" }>;
+type Receive = Extract<QueueCommand, { type: "receive" | "receiveRuns" | "subscribe" }>;
 type Settle = Extract<QueueCommand, { type: "settle" }>;
 
 /** Entries between two full counts of the messages. */
@@ -59,6 +61,10 @@ export class ShardJudge {
   /** The last message published below `CORRECTIONS_LEVEL`. A purge keeps the dedupe ids of messages up to it. */
   private lastEarlier = 0;
   private lastNumber = 0;
+  /** The retention of each queue that has a record. */
+  private readonly retentions = new Map<string, number>();
+  /** How often each feature of `SQS_LEVEL` had an effect. */
+  readonly sqs = { followers: 0, lateAcks: 0, overdue: 0, moved: 0, emptied: 0 };
   readonly requestIds = new RequestIdChecks();
   readonly subscriptions = new SubscriptionChecks();
   /** The shard's feature level after the last committed entry. */
@@ -87,6 +93,7 @@ export class ShardJudge {
       const own = envelope?.ingress === ingress && envelope.sequence === sequence ? envelope : undefined;
       if (command !== undefined) this.ends(operation, command, result, own, nowMs, machine);
     }
+    this.retain(machine);
     if (machine.featureLevel < CORRECTIONS_LEVEL) this.lastEarlier = this.lastNumber;
     this.level = machine.featureLevel;
     this.subscriptions.afterEntry(machine, (request) => this.mayBeHeldBack(request));
@@ -170,7 +177,10 @@ export class ShardJudge {
     if (key !== undefined && this.keys.has(key)) return;
     if (key !== undefined) this.keys.add(key);
     if (command.type === "publish" && result.type === "published") this.publishes(command, result, nowMs);
-    else if ((command.type === "receive" || command.type === "subscribe") && isReceived) {
+    else if (
+      (command.type === "receive" || command.type === "receiveRuns" || command.type === "subscribe") &&
+      isReceived
+    ) {
       for (const taken of result.messages)
         this.delivers(operation, command, taken, nowMs + result.visibilityMs, nowMs, machine);
     } else if (command.type === "settle" && result.type === "settled") this.settles(command, result.ends, nowMs);
@@ -181,6 +191,71 @@ export class ShardJudge {
       }
     } else if (command.type === "redrive") this.redriven(command.queue);
     else if (command.type === "purge" && result.type === "counted") this.purges(command.queue, result.count, machine);
+    else if (command.type === "ackLate" && result.type === "settled") this.acksLate(command, result.ends);
+    else if (result.type === "counted") this.counts(command, result.count, machine);
+  }
+
+  private counts(command: QueueCommand, count: number, machine: QueueMachine): void {
+    if (command.type === "setRecord") {
+      const { queue, record } = command;
+      // The workload sets only first records.
+      check(this.retentions.has(queue) === (count === 0), "a queue gets one first record", () => queue);
+      this.retentions.set(queue, record.retentionMs);
+    } else if (command.type === "dropMoved") {
+      const named = command.messages.flatMap(({ message: number, attempt }) => {
+        const message = this.live.get(number);
+        const isEnded = message?.attempt === attempt && message.inFlight === undefined;
+        return isEnded && !this.isOverdue(message, machine) && !machine.message(message.queue, number) ? [message] : [];
+      });
+      check(new Set(named).size <= count, "U6 only moved dead letters are dropped", () => `${count} were reported`);
+      this.dropped(named);
+      this.sqs.moved += count;
+    } else if (command.type === "purgeAll" || command.type === "deleteQueue") {
+      const { queue } = command;
+      const dead = new Set(machine.messages(queue, "dead", 0, ALL).map(({ message }) => message));
+      const gone = [...this.live.values()].filter((message) => message.queue === queue && !dead.has(message.number));
+      check(gone.length === count, "a purge reports the right count", () => `${count} of ${gone.length} of ${queue}`);
+      this.dropped(gone);
+      this.sqs.emptied += count;
+      if (command.type === "purgeAll") return;
+      this.retentions.delete(queue);
+      this.dedupe.deleted(queue);
+    }
+  }
+
+  private acksLate({ receipts }: Extract<QueueCommand, { type: "ackLate" }>, ends: readonly SettlementResult[]): void {
+    for (const [i, receipt] of receipts.entries()) {
+      if (ends[i] !== "done") continue;
+      const message = this.current(receipt);
+      check(message !== undefined, "U1 a late ack spares a later attempt", () => JSON.stringify(receipt));
+      if (message.inFlight === undefined) this.sqs.lateAcks++;
+      this.ackedOne(message);
+    }
+  }
+
+  /** Accepts the absence of messages whose retention has ended. */
+  private retain(machine: QueueMachine): void {
+    if (this.retentions.size === 0) return;
+    const gone = [...this.live.values()].filter((message) => {
+      const mayGo = message.inFlight === undefined && this.isOverdue(message, machine);
+      return mayGo && machine.message(message.queue, message.number) === undefined;
+    });
+    this.dropped(gone);
+    this.sqs.overdue += gone.length;
+  }
+
+  private isOverdue({ queue, publishedMs }: LiveMessage, machine: QueueMachine): boolean {
+    return publishedMs + (this.retentions.get(queue) ?? Number.POSITIVE_INFINITY) <= machine.leaseTimeMs;
+  }
+
+  /** From feature level 6 on, the dedupe ids of dropped messages are forgotten. */
+  private dropped(messages: readonly LiveMessage[]): void {
+    const numbers = messages.map(({ number }) => number);
+    for (const number of numbers) {
+      this.live.delete(number);
+      this.gone.add(number);
+    }
+    if (this.level >= CORRECTIONS_LEVEL) this.dedupe.purged(new Set(numbers.filter((each) => each > this.lastEarlier)));
   }
 
   private publishes(
@@ -203,6 +278,7 @@ export class ShardJudge {
         group: asked.groupKey,
         redriven: false,
         hasTimedOut: false,
+        publishedMs: nowMs,
       };
       this.live.set(number, { ...known, attempt: 0, nonce: 0, inFlight: undefined });
     }
@@ -229,22 +305,30 @@ export class ShardJudge {
     check(inFlight === undefined || inFlight.untilMs <= nowMs, "U1 no redelivery before the visibility timeout", () => {
       return `message ${taken.message} is delivered at ${nowMs} ms, but is in flight until ${inFlight?.untilMs}`;
     });
-    this.inTurn(message, machine);
+    this.inTurn(message, operation, machine);
     message.attempt = taken.attempt;
     message.nonce = taken.nonce;
     message.inFlight = { operation, untilMs };
     this.deliveries++;
   }
 
-  /** Checks that a group delivers one message at a time, in publish order. */
-  private inTurn({ group, queue, number, redriven }: LiveMessage, machine: QueueMachine): void {
+  /** Checks that a group delivers to one receive at a time, in publish order. */
+  private inTurn({ group, queue, number, redriven }: LiveMessage, operation: number, machine: QueueMachine): void {
     if (group === undefined) return;
     for (const other of this.live.values()) {
       if (other.group !== group || other.queue !== queue || other.number === number) continue;
+      if (
+        other.inFlight?.operation === operation &&
+        other.number < number &&
+        this.asked.get(operation)?.type === "receiveRuns"
+      ) {
+        this.sqs.followers++;
+        continue;
+      }
       check(other.inFlight === undefined, "U1 one message per group is in flight", () => {
         return `message ${number} of ${queue} is delivered while ${other.number} of group ${group} is in flight`;
       });
-      if (other.number > number || other.redriven || redriven) continue;
+      if (other.number > number || other.redriven || redriven || this.isOverdue(other, machine)) continue;
       const isDead = machine.messages(queue, "dead", 0, ALL).some(({ message }) => message === other.number);
       check(isDead, "U1 a group keeps its order", () => {
         return `message ${number} of ${queue} is delivered before ${other.number} of group ${group}`;
@@ -284,13 +368,7 @@ export class ShardJudge {
       return message.queue === queue && message.inFlight === undefined && !dead.has(message.number);
     });
     check(purged.length === count, "a purge reports the right count", () => `${count} of ${purged.length} of ${queue}`);
-    for (const { number } of purged) {
-      this.live.delete(number);
-      this.gone.add(number);
-    }
-    if (machine.featureLevel < CORRECTIONS_LEVEL) return;
-    const forgotten = purged.map(({ number }) => number).filter((number) => number > this.lastEarlier);
-    this.dedupe.purged(new Set(forgotten));
+    this.dropped(purged);
   }
 
   /** The result does not say which messages were redriven, so mark all of them. */
@@ -370,7 +448,10 @@ class DedupeChecks {
     this.firsts.set(key, { number, atMs: nowMs });
   }
 
-  /** From feature level 6 on, a purge forgets the dedupe ids of the purged messages. */
+  deleted(queue: string): void {
+    for (const key of this.firsts.keys()) if (key.startsWith(`${queue}\n`)) this.firsts.delete(key);
+  }
+
   purged(numbers: ReadonlySet<number>): void {
     for (const [key, { number }] of this.firsts) if (numbers.has(number)) this.firsts.delete(key);
   }

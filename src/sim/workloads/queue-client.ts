@@ -66,12 +66,15 @@ export class QueueClient implements CommandSource {
     return this.publish(queue);
   }
 
-  publish(queue: string): BasicCommand {
+  /** @param isGrouped whether bulk messages share a group */
+  publish(queue: string, isGrouped = false): BasicCommand {
     const { random } = this;
     // Bulk publishes build a backlog whose middle is paged out.
-    const isBulk = random.chance(0.1);
+    const isBulk = random.chance(isGrouped ? 0.5 : 0.1);
     const count = isBulk ? 4 + random.int(10) : 1 + random.int(3);
-    const messages = Array.from({ length: count }, () => (isBulk ? this.plain() : this.message()));
+    const messages = Array.from({ length: count }, () =>
+      isBulk ? this.plain(isGrouped ? "bulk" : undefined) : this.message(),
+    );
     return { type: "publish", queue, wallMs: 1, messages };
   }
 
@@ -115,13 +118,13 @@ export class QueueClient implements CommandSource {
     return { type: "extend", visibilityMs: random.pick([100, 400, 2_000]) };
   }
 
-  private plain(): NewMessage {
+  private plain(groupKey?: string): NewMessage {
     return {
       body: utf8.encode(`${this.id}/${this.requests}/${this.random.int(1_000)}`),
       delayMs: 0,
       priority: 0,
       dedupeId: undefined,
-      groupKey: undefined,
+      groupKey,
       expiresMs: 0,
     };
   }

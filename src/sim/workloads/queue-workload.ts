@@ -11,6 +11,7 @@ import { type CommandSource, QueueClient, simQueues } from "./queue-client.ts";
 import type { SimNode } from "../nodes/sim-node.ts";
 import type { SimShard } from "../nodes/sim-process.ts";
 import { check } from "../checks/violation.ts";
+import { SqsClient } from "./sqs-client.ts";
 import { WorkerClient } from "./worker-client.ts";
 import type { World } from "../world.ts";
 
@@ -60,12 +61,13 @@ export class QueueWorkload {
     for (let id = 1; id <= clients; id++) this.add(new QueueClient(id, random), 1);
   }
 
-  /** Starts the workers, if the run has any. Call it once the shard has reached `WORKER_LEVEL`. */
+  /** Starts the workers and the SQS client, if the run has any. Call it once the shard has reached `SQS_LEVEL`. */
   admitWorkers(): void {
     if (!this.awaitsWorkers) return;
     this.awaitsWorkers = false;
     for (let i = 0; i < WORKERS; i++)
       this.add(new WorkerClient(this.clients.length + 1, this.random), REQUESTS_PER_WORKER);
+    this.add(new SqsClient(this.clients.length + 1, this.random), REQUESTS_PER_WORKER);
   }
 
   /** Number of requests in flight. */

@@ -15,7 +15,7 @@ import { answerTo, decodeQuestion, encodeQuestion, type QueueQuestion } from "..
 import { QueueMachine } from "../../../src/queue/queue-machine.ts";
 import { decodeResult, encodeResult } from "../../../src/queue/results.ts";
 import { joined } from "../../support/cluster/backup-file.ts";
-import { COMMANDS } from "../../support/queues/queue-commands.ts";
+import { COMMANDS, SQS_COMMANDS } from "../../support/queues/queue-commands.ts";
 import { joinParts, splitParts } from "../inputs.ts";
 import { LEVELS, lockLog, QUEUE_LIMITS, queueRun } from "../machine-logs.ts";
 import { assertSame, encoderOf, roundTrip, type Subject, type Target, unlessRefused } from "../target.ts";
@@ -112,7 +112,7 @@ function lockCommands(): Subject {
 
 function queueCommands(): Subject {
   const values = payloads(queueLogs()).map((payload) => queueCodec.decodeCommand(payload));
-  values.push(...COMMANDS.map((command) => ({ ...values[0]!, command })));
+  values.push(...[...COMMANDS, ...SQS_COMMANDS].map((command) => ({ ...values[0]!, command })));
   return roundTrip({ values, encode: queueCodec.encodeCommand, decode: queueCodec.decodeCommand });
 }
 
@@ -153,6 +153,8 @@ const QUESTIONS: readonly QueueQuestion[] = [
   })),
   { type: "schedules", queue: "a", after: "" },
   { type: "message", queue: "a", message: 7 },
+  { type: "record", queue: "a" },
+  { type: "recorded", prefix: "", after: "", limit: 5, deadLetterQueue: "b" },
   { type: "level" },
 ];
 

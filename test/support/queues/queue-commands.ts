@@ -43,3 +43,19 @@ export const COMMANDS: readonly QueueCommand[] = [
   { type: "removeSchedule", queue: "q", id: "s" },
   { type: "fireSchedule", queue: "q", id: "s", instantMs: 5 },
 ];
+
+/** Those of `SQS_LEVEL`. */
+export const SQS_COMMANDS: readonly QueueCommand[] = [
+  {
+    type: "setRecord",
+    queue: "q",
+    version: 0,
+    record: { content: '{"tägs":{}}', retentionMs: 400, deadLetterQueue: "b" },
+    changes: { maxDeliveries: 1 },
+  },
+  { type: "receiveRuns", queue: "q", max: 10, waitMs: 500, visibilityMs: 200, nonce: 3 },
+  { type: "ackLate", queue: "q", receipts },
+  { type: "dropMoved", queue: "q", messages: [{ message: 1, attempt: 1 }] },
+  { type: "purgeAll", queue: "q" },
+  { type: "deleteQueue", queue: "q" },
+];

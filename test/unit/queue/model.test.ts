@@ -1,5 +1,11 @@
 import { describe, expect, test } from "bun:test";
-import { CONTINUITY_LEVEL, CORRECTIONS_LEVEL, FEATURE_LEVEL, WORKER_LEVEL } from "../../../src/kernel/feature-level.ts";
+import {
+  CONTINUITY_LEVEL,
+  CORRECTIONS_LEVEL,
+  FEATURE_LEVEL,
+  SQS_LEVEL,
+  WORKER_LEVEL,
+} from "../../../src/kernel/feature-level.ts";
 import { limits } from "../../../src/kernel/limits.ts";
 import { Prng } from "../../../src/kernel/prng.ts";
 import type { QueueCommand } from "../../../src/queue/commands.ts";
@@ -8,11 +14,12 @@ import type { QueueResult } from "../../../src/queue/results.ts";
 import { QueueMachine } from "../../../src/queue/queue-machine.ts";
 import type { MessageState, NewMessage } from "../../../src/queue/types.ts";
 import { bodyOf, Harness, message, small, snapshotOf, subscribing } from "./harness.ts";
-import { Model } from "./model.ts";
+import { Model, STALE_VERSION } from "./model.ts";
 
 const STATES: readonly MessageState[] = ["ready", "delayed", "in_flight", "dead"];
 /**
- * The third queue may have a rate limit but no expiries, because the model cannot order the two at the same instant.
+ * The third queue may have a rate limit and a retention but no expiries, because the model cannot order those at the
+ * same instant.
  */
 const QUEUES = ["a", "b", "limited"];
 
@@ -33,7 +40,7 @@ class RandomCommands {
   }
 
   learn(sequence: number, command: QueueCommand, result: QueueResult | undefined): void {
-    if (command.type !== "receive" && command.type !== "subscribe") return;
+    if (command.type !== "receive" && command.type !== "receiveRuns" && command.type !== "subscribe") return;
     if (result === undefined) this.waiting.push(sequence);
     else if (result.type === "received") {
       for (const { message: number, attempt, nonce } of result.messages) {
@@ -43,9 +50,10 @@ class RandomCommands {
     }
   }
 
-  next(sequence: number): QueueCommand {
+  next(sequence: number, machine: QueueMachine): QueueCommand {
     const { random } = this;
     const queue = random.pick(QUEUES);
+    if (this.level >= SQS_LEVEL && random.chance(0.25)) return this.forSqs(queue, machine);
     if (this.isCorrected && random.chance(0.1)) {
       // Pick a recent message, which may still be in any state.
       const message = Math.max(1, this.bodies - random.int(random.chance(0.5) ? 8 : 40));
@@ -84,6 +92,38 @@ class RandomCommands {
     if (draw < 0.94) return { type: "pause", queue, paused: random.chance(0.4) };
     if (draw < 0.96) return { type: "purge", queue, part: random.chance(0.5) ? "live" : "dead" };
     return { type: "redrive", queue, max: 1 + random.int(5) };
+  }
+
+  private forSqs(queue: string, machine: QueueMachine): QueueCommand {
+    const { random } = this;
+    const draw = random.next();
+    if (draw < 0.02) return { type: "deleteQueue", queue };
+    if (draw < 0.05) return { type: "purgeAll", queue };
+    if (draw < 0.2 || machine.describe(queue).record === undefined) {
+      const version = random.pick([0, STALE_VERSION, machine.describe(queue).record?.version ?? 1]);
+      // Up to 256 ms, a retention is exact.
+      const retentionMs = queue === "limited" ? random.pick([0, 150, 256]) : 0;
+      const record = { content: `${draw}`, retentionMs, deadLetterQueue: random.pick([undefined, "a"]) };
+      return { type: "setRecord", queue, version, record, changes: this.changes(queue) };
+    }
+    if (draw < 0.3) {
+      const dead = machine.messages(queue, "dead", 0, 3);
+      const messages = dead.map(({ message, attempt }) => ({
+        message,
+        attempt: attempt + (random.chance(0.2) ? 1 : 0),
+      }));
+      if (messages.length > 0) return { type: "dropMoved", queue, messages };
+    }
+    if (draw > 0.85) {
+      const messages = [1, 2, 3].map(() => ({ ...this.message(queue), groupKey: "run" }));
+      return { type: "publish", queue, wallMs: 9_000, messages };
+    }
+    const receipt = draw < 0.45 ? this.receipts.at(-1 - random.int(12)) : undefined;
+    if (receipt !== undefined) return { type: "ackLate", queue: receipt.queue, receipts: [receipt, receipt] };
+    const receipts = this.receipts.slice(-4).filter((each) => each.queue === queue && random.chance(0.6));
+    if (draw < 0.65 && receipts.length > 0) return { type: "giveBack", queue, receipts };
+    const wait = { waitMs: random.pick([0, 300]), visibilityMs: 100 + random.int(400) };
+    return { type: "receiveRuns", queue, max: 2 + random.int(5), ...wait, nonce: random.int(2 ** 31) };
   }
 
   private message(queue: string): NewMessage {
@@ -160,7 +200,7 @@ function run(seed: number, commands: number, level = FEATURE_LEVEL): { harness: 
       // The model sees only the time of the last entry.
       model.nowMs = harness.nowMs;
       const sequence = ++harness.sequence;
-      const command = source.next(sequence);
+      const command = source.next(sequence, harness.machine);
       asked.set(sequence, command);
       harness.entry({ ingress: 1, sequence, floor: 1, idempotencyKey: undefined, command });
       model.apply(sequence, command);
@@ -213,8 +253,9 @@ describe("the queue machine matches the reference model", () => {
     run(seed, 400);
   });
 
-  test("in runs that isolate suspects", () => {
-    expect(run(50, 1_000).model.isolations).toBeGreaterThan(5);
+  test("in runs that isolate suspects, and reach all that SQS needs", () => {
+    const { isolations, effects } = run(50, 1_500).model;
+    for (const [name, count] of Object.entries({ isolations, ...effects })) expect(count, name).toBeGreaterThan(1);
   });
 
   test.each([0, 1, 2, 3, 4])("below WORKER_LEVEL, with seed %i", (seed) => {
@@ -262,20 +303,23 @@ describe("the queue machine matches the reference model", () => {
   });
 });
 
-describe.each([CORRECTIONS_LEVEL, WORKER_LEVEL, CONTINUITY_LEVEL])("a group that reaches feature level %i", (level) => {
-  test("has the same state on replicas that were restored before, meanwhile and never", () => {
-    for (let seed = 200; seed < 215; seed++) {
-      const random = new Prng(seed);
-      const source = new RandomCommands(random, level - 1);
-      const harness = new Harness(seed % 2 === 0 ? CRAMPED : small, 1, level - 1);
-      for (let i = 0; i < 300; i++) {
-        if (i === 150) harness.raise((source.level = level));
-        if (random.chance(0.1)) harness.pass(random.int(200));
-        const command = source.next(harness.sequence + 1);
-        source.learn(harness.sequence + 1, command, harness.ask(command));
-        if (random.chance(0.03)) harness.machine = harness.restored();
+describe.each([CORRECTIONS_LEVEL, WORKER_LEVEL, CONTINUITY_LEVEL, SQS_LEVEL])(
+  "a group that reaches feature level %i",
+  (level) => {
+    test("has the same state on replicas that were restored before, meanwhile and never", () => {
+      for (let seed = 200; seed < 215; seed++) {
+        const random = new Prng(seed);
+        const source = new RandomCommands(random, level - 1);
+        const harness = new Harness(seed % 2 === 0 ? CRAMPED : small, 1, level - 1);
+        for (let i = 0; i < 300; i++) {
+          if (i === 150) harness.raise((source.level = level));
+          if (random.chance(0.1)) harness.pass(random.int(200));
+          const command = source.next(harness.sequence + 1, harness.machine);
+          source.learn(harness.sequence + 1, command, harness.ask(command));
+          if (random.chance(0.03)) harness.machine = harness.restored();
+        }
+        expectSameAfterReplay(harness);
       }
-      expectSameAfterReplay(harness);
-    }
-  });
-});
+    });
+  },
+);

@@ -1,6 +1,7 @@
 import { CORRECTIONS_LEVEL, WORKER_LEVEL } from "../../../src/kernel/feature-level.ts";
 import { backOffMs, deliveryNonce } from "../../../src/queue/back-off.ts";
 import type { QueueCommand } from "../../../src/queue/commands.ts";
+import type { DeliveryId } from "../../../src/queue/fields.ts";
 import type { QueueResult, TakenMessage } from "../../../src/queue/results.ts";
 import { DEFAULT_SETTINGS } from "../../../src/queue/settings.ts";
 import type { QueueLimits } from "../../../src/queue/state.ts";
@@ -31,9 +32,13 @@ interface ModelMessage {
   turn: number;
   /** The order in which it was dead-lettered. */
   died: number;
+  /** When its retention began, and whether it has ended. */
+  keptSinceMs: number;
+  isOverdue: boolean;
 }
 
 interface ModelReceiver {
+  readonly type: string;
   readonly sequence: number;
   readonly queue: string;
   readonly max: number;
@@ -46,12 +51,17 @@ interface ModelReceiver {
 interface ModelQueue {
   settings: QueueSettings;
   paused: boolean;
+  /** Undefined without a record. */
+  retentionMs?: number | undefined;
   /** State of the legacy rate limiter. */
   arrivalUs: number;
   /** Delivery times within the rate limit's interval. */
   given: number[];
   readonly dedupe: Map<string, { readonly message: number; readonly untilMs: number }>;
 }
+
+/** The model does not know versions. Any other version above 0 stands for the present one. */
+export const STALE_VERSION = Number.MAX_SAFE_INTEGER;
 
 type Told = (sequence: number, result: QueueResult | undefined) => void;
 
@@ -68,6 +78,8 @@ export class Model {
   private readonly isCorrected: boolean;
   /** How often a suspect was delivered alone. */
   isolations = 0;
+  /** How often each feature of `SQS_LEVEL` had an effect. */
+  readonly effects = { followers: 0, returnsToRun: 0, lateAcks: 0, overdue: 0, moved: 0 };
   private readonly cancelled = new Set<number>();
   /** The queues changed in this step. Only their receivers are served. */
   private readonly touched = new Set<string>();
@@ -119,7 +131,7 @@ export class Model {
   }
 
   private execute(sequence: number, command: QueueCommand): QueueResult | undefined {
-    const isOfMessages = command.type === "giveBack" || command.type === "settle" || command.type === "cancel";
+    const isOfMessages = ["giveBack", "settle", "cancel", "ackLate", "setRecord"].includes(command.type);
     if (!isOfMessages && "queue" in command) this.touched.add(command.queue);
     switch (command.type) {
       case "publish":
@@ -128,10 +140,11 @@ export class Model {
           messages: command.messages.map((each) => this.publish(command.queue, each, command.wallMs)),
         };
       case "receive":
+      case "receiveRuns":
         return this.receive({ ...command, sequence, deadlineMs: this.nowMs + command.waitMs }, command.waitMs);
       case "subscribe":
         if (command.report !== undefined) this.capacities.set(command.subscription, command.report.capacity);
-        this.fill();
+        this.fill(false);
         return this.receive({ ...command, sequence, deadlineMs: this.nowMs + command.waitMs }, command.waitMs);
       case "giveBack":
         return this.giveBack(command);
@@ -140,16 +153,8 @@ export class Model {
       case "cancel":
         this.cancel(command.sequence);
         return { type: "cancelled" };
-      case "configure": {
-        const queue = this.queue(command.queue);
-        const before = queue.settings;
-        queue.settings = { ...before, ...command.changes };
-        queue.arrivalUs = Math.min(queue.arrivalUs, (this.nowMs + queue.settings.rateIntervalMs) * 1000);
-        // Deliveries within the old interval still count.
-        queue.given = queue.given.filter((atMs) => atMs > this.nowMs - before.rateIntervalMs);
-        if (queue.settings.rateLimit === 0) queue.given = [];
-        return { type: "configured", settings: queue.settings };
-      }
+      case "configure":
+        return { type: "configured", settings: this.configure(command.queue, command.changes) };
       case "pause":
         this.queue(command.queue).paused = command.paused;
         return { type: "done" };
@@ -179,8 +184,108 @@ export class Model {
         return { type: "counted", count: back.length };
       }
       default:
+        return this.executeForSqs(command);
+    }
+  }
+
+  private executeForSqs(command: QueueCommand): QueueResult {
+    switch (command.type) {
+      case "setRecord":
+        return { type: "counted", count: this.setRecord(command) ? 1 : 0 };
+      case "purgeAll":
+      case "deleteQueue": {
+        const isWhole = command.type === "deleteQueue";
+        const gone = this.messages.filter(
+          ({ queue, state }) => queue === command.queue && (isWhole || state !== "dead"),
+        );
+        this.drop(gone);
+        if (isWhole) this.queues.delete(command.queue);
+        return { type: "counted", count: gone.length };
+      }
+      case "ackLate":
+        return { type: "settled", ends: command.receipts.map((receipt) => this.ackLate(command.queue, receipt)) };
+      case "dropMoved": {
+        const dead = this.where(command.queue, "dead");
+        const end = dead.findIndex(({ number, attempt }) => {
+          return !command.messages.some((moved) => moved.message === number && moved.attempt === attempt);
+        });
+        const gone = end === -1 ? dead : dead.slice(0, end);
+        this.drop(gone);
+        this.effects.moved += gone.length;
+        return { type: "counted", count: gone.length };
+      }
+      default:
         throw new Error(`the model does not support ${command.type}`);
     }
+  }
+
+  private configure(name: string, changes: Partial<QueueSettings>): QueueSettings {
+    const queue = this.queue(name);
+    const before = queue.settings;
+    queue.settings = { ...before, ...changes };
+    queue.arrivalUs = Math.min(queue.arrivalUs, (this.nowMs + queue.settings.rateIntervalMs) * 1000);
+    // Deliveries within the old interval still count.
+    queue.given = queue.given.filter((atMs) => atMs > this.nowMs - before.rateIntervalMs);
+    if (queue.settings.rateLimit === 0) queue.given = [];
+    return queue.settings;
+  }
+
+  private setRecord({ queue: name, version, record, changes }: Extract<QueueCommand, { type: "setRecord" }>): boolean {
+    const queue = this.queue(name);
+    if (version === STALE_VERSION || (version === 0) !== (queue.retentionMs === undefined)) return false;
+    for (const message of this.messages) {
+      if (message.queue !== name || (queue.retentionMs ?? 0) > 0) continue;
+      message.keptSinceMs = this.nowMs;
+      message.isOverdue = false;
+    }
+    queue.retentionMs = record.retentionMs;
+    this.configure(name, changes);
+    this.touched.add(name);
+    return true;
+  }
+
+  private ackLate(queue: string, receipt: DeliveryId): SettlementResult {
+    const end = this.settle({ type: "settle", queue, receipts: [], settlement: { type: "ack" } }, receipt);
+    const message = this.find({ queue, message: receipt.message });
+    if (message?.attempt !== receipt.attempt || !["ready", "delayed"].includes(message.state)) return end;
+    this.messages = this.messages.filter((each) => each !== message);
+    this.touched.add(queue);
+    this.effects.lateAcks += 1;
+    return "done";
+  }
+
+  /** Drops the deliverable messages whose retention has ended. */
+  private retain(queue: string): void {
+    const { retentionMs = 0 } = this.queue(queue);
+    if (retentionMs === 0) return;
+    for (const message of this.messages) {
+      if (message.queue === queue && message.keptSinceMs + retentionMs <= this.nowMs) message.isOverdue = true;
+    }
+    for (;;) {
+      const gone = this.where(queue, "ready").filter((message) => message.isOverdue && this.isTurn(message));
+      if (gone.length === 0) return;
+      this.drop(gone);
+      this.effects.overdue += gone.length;
+    }
+  }
+
+  /** The other members of the message's group in this state, in their order. */
+  private members(message: ModelMessage, state: MessageState): ModelMessage[] {
+    const { queue, groupKey } = message;
+    if (groupKey === undefined || this.queue(queue).retentionMs === undefined) return [];
+    const found = this.where(queue, state).filter((other) => other !== message && other.groupKey === groupKey);
+    return found.sort((a, b) => a.turn - b.turn);
+  }
+
+  /** In a queue with a record, a message returns behind the older ones that have returned. @returns whether it waits */
+  private returnToRun(message: ModelMessage): boolean {
+    const waiting = this.members(message, "ready");
+    let place = 0;
+    while (place < waiting.length && waiting[place]!.attempt > 0 && waiting[place]!.number < message.number) place++;
+    const waits = place > 0 || this.members(message, "in_flight").length > 0;
+    if (waiting.length > 0) for (const each of waiting.toSpliced(place, 0, message)) each.turn = ++this.turns;
+    if (waits) this.effects.returnsToRun += 1;
+    return waits;
   }
 
   private giveBack({ queue, receipts }: Extract<QueueCommand, { type: "giveBack" }>): QueueResult {
@@ -237,6 +342,8 @@ export class Model {
       isSuspect: false,
       turn: 0,
       died: 0,
+      keptSinceMs: this.nowMs,
+      isOverdue: false,
       reason: undefined,
     };
     this.messages.push(message);
@@ -260,7 +367,7 @@ export class Model {
     message.dueAtMs = this.nowMs + delayMs;
   }
 
-  /** The message of a group that became ready first blocks the others. */
+  /** The message of a group that became ready first blocks the others, and so does one in flight. */
   private isTurn({ queue, groupKey, turn }: ModelMessage): boolean {
     if (groupKey === undefined) return true;
     return !this.messages.some((other) => {
@@ -269,7 +376,7 @@ export class Model {
         other.groupKey === groupKey &&
         other.state !== "dead" &&
         other.turn > 0 &&
-        other.turn < turn
+        (other.turn < turn || other.state === "in_flight")
       );
     });
   }
@@ -309,15 +416,17 @@ export class Model {
     return this.receivers.find((receiver) => receiver.queue === queue && !this.isHeldBack(receiver));
   }
 
-  private mayDeliver(name: string): boolean {
+  private mayDeliver(name: string, next: ModelMessage | undefined = this.next(name)): boolean {
     const queue = this.queues.get(name);
-    if (queue === undefined || queue.paused || !this.hasAllowance(queue) || this.next(name) === undefined) return false;
+    if (queue === undefined || queue.paused || !this.hasAllowance(queue) || next === undefined) return false;
     const { maxInFlight } = queue.settings;
     return maxInFlight === 0 || this.where(name, "in_flight").length < maxInFlight;
   }
 
-  private fill(): void {
+  /** @param isLast whether the entry ends with this */
+  private fill(isLast = true): void {
     for (const queue of this.touched) {
+      if (isLast) this.retain(queue);
       for (let first = this.firstInLine(queue); first && this.mayDeliver(queue); first = this.firstInLine(queue)) {
         const mustAskAgain = this.holdsSeveral(first.subscription) && this.next(queue)!.isSuspect;
         const result = mustAskAgain ? this.nothingFor(first) : this.takeUpTo(first);
@@ -334,10 +443,14 @@ export class Model {
     if (queue === undefined) return undefined;
     const visibilityMs = receiver.visibilityMs ?? queue.settings.visibilityMs;
     let bytes = 0;
+    let follower: ModelMessage | undefined;
     while (messages.length < receiver.max && bytes < this.bounds.maxReceiveBytes) {
       const { settings } = queue;
-      if (!this.mayDeliver(receiver.queue) || this.isHeldBack(receiver)) break;
-      const message = this.next(receiver.queue)!;
+      if (!this.mayDeliver(receiver.queue, follower) || this.isHeldBack(receiver)) break;
+      if (follower !== undefined) this.effects.followers += 1;
+      const message = follower ?? this.next(receiver.queue)!;
+      const [behind] = receiver.type === "receiveRuns" ? this.members(message, "ready") : [];
+      follower = behind !== undefined && behind.number > message.number ? behind : undefined;
       if (message.isSuspect && this.holdsSeveral(receiver.subscription)) this.isolations += 1;
       message.worker = receiver.subscription ?? 0;
       message.attempt += 1;
@@ -436,7 +549,7 @@ export class Model {
 
   private requeue(message: ModelMessage, delayMs: number): void {
     if (message.expiresAtMs > 0 && message.expiresAtMs <= this.nowMs) this.deadLetter(message);
-    else if (delayMs > 0) this.delay(message, delayMs);
+    else if (!this.returnToRun(message) && delayMs > 0) this.delay(message, delayMs);
     else this.makeReady(message);
   }
 

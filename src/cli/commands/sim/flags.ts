@@ -29,7 +29,7 @@ export const simFlags = {
   nodes: optionalFlag("1, 3, 5 or 7; with --pbft 1 to 10 (default: chosen by the seed)", "COUNT", parseNodes),
   events: optionalFlag("Events to run before healing all faults", "COUNT", parseCount),
   queues: switchFlag("Add a queue shard and its clients"),
-  workers: switchFlag("Like --queues, with request ids and subscriptions"),
+  workers: switchFlag("Like --queues, with request ids, subscriptions and what SQS needs"),
   cache: switchFlag("Add the cache and its clients"),
   losses: switchFlag("With --queues: finally destroy a majority of the shard's replicas"),
   pbft: switchFlag("Simulate the ledger instead, with Byzantine replicas"),

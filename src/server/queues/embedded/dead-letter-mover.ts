@@ -68,13 +68,19 @@ export class DeadLetterMover {
   private async movePage(shard: MovedShard, queue: string, target: string): Promise<boolean> {
     const { record } = await recordsFor(this.backend, "move").describe(target);
     if (record === undefined) return false;
-    const page = shard.machine.messages(queue, "dead", 0, PAGE_MESSAGES);
-    if (page.length === 0) return false;
-    await this.backend.publish(
-      target,
-      page.map((letter) => movedMessage(queue, idOf(shard, letter.message), letter)),
-    );
-    return (await submit(shard, dropMoved, { queue, messages: page })).count > 0;
+    const letters = shard.machine.messages(queue, "dead", 0, PAGE_MESSAGES);
+    const moved: NewMessage[] = [];
+    let bytes = 0;
+    for (const letter of letters) {
+      const message = movedMessage(queue, idOf(shard, letter.message), letter);
+      bytes += message.body.length;
+      // Otherwise the publish could exceed `maxProposalBytes`.
+      if (bytes > limits.maxBodyBytes) break;
+      moved.push(message);
+    }
+    if (moved.length === 0) return false;
+    await this.backend.publish(target, moved);
+    return (await submit(shard, dropMoved, { queue, messages: letters.slice(0, moved.length) })).count > 0;
   }
 }
 

@@ -1,0 +1,56 @@
+import type { Prng } from "../../kernel/prng.ts";
+import type { QueueCommand } from "../../queue/commands.ts";
+import type { DeliveryId } from "../../queue/fields.ts";
+import type { QueueResult } from "../../queue/results.ts";
+import { type CommandSource, QueueClient } from "./queue-client.ts";
+
+const queue = "tasks.fifo";
+/** Short enough that messages outlive it within a run. */
+const RECORD = { content: "{}", retentionMs: 2_000, deadLetterQueue: "dead.fifo" } as const;
+/** How many receipts the client keeps, whether or not it has used them. */
+const RECEIPTS = 100;
+/** It settles some of the latest ones. */
+const LATEST = 8;
+
+/** Generates the commands that the SQS protocol and the dead-letter mover send, on a queue of its own. */
+export class SqsClient implements CommandSource {
+  private readonly plain: QueueClient;
+  private receipts: DeliveryId[] = [];
+
+  constructor(
+    readonly id: number,
+    private readonly random: Prng,
+  ) {
+    this.plain = new QueueClient(id, random);
+  }
+
+  get requests(): number {
+    return this.plain.requests;
+  }
+
+  next(): QueueCommand {
+    const { random, plain } = this;
+    const dice = random.next();
+    if (++plain.requests === 1 || dice < 0.08) {
+      return { type: "setRecord", queue, version: 0, record: RECORD, changes: { maxDeliveries: 1 + random.int(2) } };
+    }
+    if (dice < 0.1) return { type: random.pick(["purgeAll", "deleteQueue"] as const), queue };
+    if (dice < 0.35) return plain.publish(queue, true);
+    const receipts = this.receipts.slice(-LATEST).filter(() => random.chance(0.5));
+    if (dice < 0.6 || receipts.length === 0) return this.drain();
+    if (dice < 0.75) return { type: "ackLate", queue, receipts };
+    if (dice < 0.85) return { type: "dropMoved", queue, messages: this.receipts };
+    return { type: "settle", queue, receipts, settlement: { type: "nack", delayMs: 0 } };
+  }
+
+  drain(): QueueCommand {
+    const { random } = this;
+    return { ...this.plain.receive(queue, random.pick([0, 400]), random.pick([100, 300])), type: "receiveRuns" };
+  }
+
+  learn(_: QueueCommand, result: QueueResult): void {
+    if (result.type !== "received") return;
+    const taken = result.messages.map(({ message, attempt, nonce }) => ({ message, attempt, nonce }));
+    this.receipts = [...this.receipts, ...taken].slice(-RECEIPTS);
+  }
+}

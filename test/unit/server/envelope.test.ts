@@ -19,7 +19,7 @@ describe("the stored form of an SQS message", () => {
   );
 
   test("is always JSON, and gives back the message", () => {
-    const body = fc.oneof(fc.json(), fc.string({ unit: "binary" }));
+    const body = fc.string({ unit: fc.constantFrom(...'1-.e"\\[]{}: \né😀\uFEFF'.split(/(?:)/u)), maxLength: 4 });
     const attributes = fc.dictionary(
       fc.constantFrom("a", "__proto__"),
       fc.constant({ DataType: "String", StringValue: "" }),

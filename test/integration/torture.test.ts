@@ -58,6 +58,17 @@ test(
   LIMIT_MS,
 );
 
+// Rule U6.
+test(
+  "SQS clients under faults lose no message, and see each FIFO group in order",
+  async () => {
+    const faults = ["kill", "pause", "partition"] as const;
+    const wanted = { "sqs.send": 30, "sqs.delete": 50, "sqs.release": 20 };
+    await survive({ minutes: 0.15, network: "proxy", faults, seed: 5, load: ["sqs"] }, wanted);
+  },
+  LIMIT_MS,
+);
+
 test(
   "cache clients under faults never read a value older than one already read or written",
   async () => {

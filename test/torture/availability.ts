@@ -44,6 +44,7 @@ function gapsOf(records: readonly HistoryRecord[], load: Load): Gap[] {
 
 function loadOf(operation: OperationName): Load {
   if (operation.startsWith("cache.")) return "cache";
+  if (operation.startsWith("sqs.")) return "sqs";
   return operation.startsWith("queues.") ? "queues" : "locks";
 }
 
@@ -51,7 +52,7 @@ function loadOf(operation: OperationName): Load {
 function subjectOf({ operation, input }: OperationRecord): unknown {
   const load = loadOf(operation);
   if (load === "cache") return input["key"];
-  return load === "queues" ? (input["queue"] ?? UNNAMED) : "locks";
+  return load === "locks" ? "locks" : (input["queue"] ?? UNNAMED);
 }
 
 function between(changes: readonly OperationRecord[]): Gap[] {

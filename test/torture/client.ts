@@ -2,7 +2,7 @@ import { errorCodes, type ErrorMeaning } from "../../src/api/errors.ts";
 import { Prng } from "../../src/kernel/prng.ts";
 import type { NodeChoice } from "../support/cluster/node-choice.ts";
 import { call, query, segment } from "../support/cluster/node-client.ts";
-import type { Fields, History, OperationName, OperationRecord } from "./history.ts";
+import type { Fields, History, NativeOperationName, OperationName, OperationRecord } from "./history.ts";
 import { isDecided } from "./requests.ts";
 
 export interface TargetNode {
@@ -25,11 +25,13 @@ export interface SendOptions {
   readonly abortAfterMs?: number | undefined;
 }
 
+export type OtherReply = Pick<OperationRecord, "outcome" | "code" | "output">;
+
 /** Where the fields outside the path go. With `data`, that field is the body and the rest go in the query. */
 type Place = "query" | "body" | "data";
 
 /** The HTTP route of each operation. */
-const routes: Readonly<Record<OperationName, readonly [method: string, pattern: string, rest?: Place]>> = {
+const routes: Readonly<Record<NativeOperationName, readonly [method: string, pattern: string, rest?: Place]>> = {
   "locks.acquire": ["POST", "/lock/:lock_name"],
   "locks.acquireAll": ["POST", "/locks", "body"],
   "locks.release": ["DELETE", "/lock/:lock_name"],
@@ -102,7 +104,7 @@ export class TortureClient {
   }
 
   /** Sends one request to one node, without retries. */
-  async send(operation: OperationName, input: Fields, options: SendOptions = {}): Promise<OperationRecord> {
+  async send(operation: NativeOperationName, input: Fields, options: SendOptions = {}): Promise<OperationRecord> {
     const { history, nodes } = this.context;
     const { key } = options;
     const node = options.node ?? nodes.pick(this.prng);
@@ -123,13 +125,32 @@ export class TortureClient {
       if (body.error.details?.["reason"] === "stopping" || code === "not_ready") nodes.turnAway(node);
       return history.add<OperationRecord>({ ...known, to_us, outcome, status, code, output: { ...body } });
     } catch (error) {
-      const code = connectionCode(error);
-      const refused = code === "ECONNREFUSED";
-      if (refused) nodes.turnAway(node);
-      // Only a refused connection is definite. After any other error the node may have received the request.
-      const outcome = refused ? "error" : "unknown";
-      return history.add<OperationRecord>({ ...known, to_us: history.nowUs(), outcome, code });
+      return history.add<OperationRecord>({ ...known, to_us: history.nowUs(), ...this.unanswered(node, error) });
     }
+  }
+
+  /** Like {@link send}, for a request of another protocol. `request` throws if it gets no reply. */
+  async sendOther(
+    operation: OperationName,
+    input: Fields,
+    request: (url: string, signal: AbortSignal) => Promise<OtherReply>,
+  ): Promise<OperationRecord> {
+    const { history, nodes } = this.context;
+    const node = nodes.pick(this.prng);
+    const from_us = history.nowUs();
+    const asked = { type: "operation" as const, client: this.name, node: node.id, operation, input, from_us };
+    const reply = await request(node.url, AbortSignal.timeout(PATIENCE_MS)).catch((error: unknown) =>
+      this.unanswered(node, error),
+    );
+    return history.add<OperationRecord>({ ...asked, to_us: history.nowUs(), ...reply });
+  }
+
+  /** Only a refused connection is definite. After any other error the node may have received the request. */
+  private unanswered(node: TargetNode, error: unknown): OtherReply {
+    const code = connectionCode(error);
+    if (code !== "ECONNREFUSED") return { outcome: "unknown", code };
+    this.context.nodes.turnAway(node);
+    return { outcome: "error", code };
   }
 
   /**
@@ -141,7 +162,7 @@ export class TortureClient {
    * @param options `key` continues a request that may already have taken effect
    */
   async settle(
-    operation: OperationName,
+    operation: NativeOperationName,
     input: Fields | ((request: number) => Fields),
     options: { readonly keyed?: boolean; readonly first?: SendOptions; readonly key?: string } = {},
   ): Promise<OperationRecord> {
@@ -165,7 +186,7 @@ export class TortureClient {
 
   /** Retries on one node until the request succeeds. @throws if the signal aborts first */
   async insist(
-    operation: OperationName,
+    operation: NativeOperationName,
     input: Fields,
     node: TargetNode,
     signal: AbortSignal,
@@ -179,7 +200,7 @@ export class TortureClient {
   }
 }
 
-function address(operation: OperationName, input: Fields): [method: string, path: string, body: unknown] {
+function address(operation: NativeOperationName, input: Fields): [method: string, path: string, body: unknown] {
   const [method, pattern, place = "query"] = routes[operation];
   const rest = { ...input };
   const path = pattern.replaceAll(/:(\w+)/g, (_, field: string) => {

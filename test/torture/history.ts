@@ -18,7 +18,8 @@ export type OperationName =
   | "semaphores.release"
   | "semaphores.inspect"
   | QueueOperationName
-  | CacheOperationName;
+  | CacheOperationName
+  | SqsOperationName;
 
 export type QueueOperationName =
   | "queues.publish"
@@ -36,6 +37,9 @@ export type QueueOperationName =
   | "queues.dead";
 
 export type CacheOperationName = "cache.read" | "cache.write" | "cache.delete" | "cache.invalidate";
+
+export type SqsOperationName = "sqs.create" | "sqs.send" | "sqs.receive" | "sqs.delete" | "sqs.release";
+export type NativeOperationName = Exclude<OperationName, SqsOperationName>;
 
 export type Fields = Readonly<Record<string, unknown>>;
 

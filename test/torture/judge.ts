@@ -18,6 +18,7 @@ import { checkFifo, checkPermitFifo } from "./checks/queues.ts";
 import { checkReadHolds, checkReadOrder } from "./checks/reads.ts";
 import { checkOneGrant, checkRetries } from "./checks/retries.ts";
 import { checkSessionEnds, checkSessionLeases } from "./checks/sessions.ts";
+import { checkSqs } from "./checks/sqs.ts";
 import { checkTokenOrder, checkTokenOwners } from "./checks/tokens.ts";
 import type { Check, Evidence, Violation } from "./checks/violation.ts";
 import type { HistoryRecord } from "./history.ts";
@@ -68,6 +69,7 @@ const checks: readonly Check[] = [
   checkDeadLetters,
   checkReasons,
   checkCounts,
+  checkSqs,
   checkCachedValues,
   checkLeaders,
   checkExits,

@@ -16,7 +16,7 @@ export function asClocksAllow(records: readonly HistoryRecord[]): readonly Histo
 
 function withTtl(record: OperationRecord, shortest: (seconds: number) => number): OperationRecord {
   const { input, operation } = record;
-  if (operation.startsWith("queues.")) return withTimes(record, shortest);
+  if (operation.startsWith("queues.") || operation.startsWith("sqs.")) return withTimes(record, shortest);
   const asked = input["ttl"];
   if (typeof asked === "number") return { ...record, input: { ...input, ttl: shortest(asked) } };
   const isDefault = takesLease.test(operation) && input["session"] === undefined;

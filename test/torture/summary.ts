@@ -21,7 +21,7 @@ export function summaryOf({ records, violations, keptAt }: TortureReport): strin
         gap(gaps.longest_ms, gaps.longest_from_ms),
         gap(gaps.with_majority_ms, gaps.with_majority_from_ms),
       ];
-      const what = { locks: "lock write", queues: "queue write", cache: "cache write" }[load];
+      const what = { locks: "lock write", queues: "queue write", cache: "cache write", sqs: "SQS request" }[load];
       return `longest time without an acknowledged ${what}: ${longest}; while a majority was up and connected: ${withMajority}`;
     }),
     `${figures.requests} operations, ${figures.grants} grants, ${figures.deliveries} deliveries checked`,

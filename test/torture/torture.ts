@@ -32,6 +32,7 @@ import { type Load, lotsOf } from "./workload/kinds.ts";
 import { setQueues } from "./workload/messages/ends.ts";
 import { residue } from "./workload/names.ts";
 import { Sentinels } from "./workload/sentinels.ts";
+import { createSqsQueues, drainSqs } from "./workload/sqs/scenarios.ts";
 
 export interface TortureOptions {
   readonly minutes: number;
@@ -189,6 +190,7 @@ class Run {
     const sentinels = await Sentinels.take(client("sentinel"));
     const usesQueues = options.load.includes("queues");
     if (usesQueues) await setQueues(client("settings"));
+    if (options.load.includes("sqs")) await createSqsQueues(client("sqs"));
     const clients = Array.from({ length: options.clients }, (_, i) => client(`c${i + 1}`));
     const lots = lotsOf(options.load);
     const working = Promise.all(clients.map((each) => work(each, lots)));
@@ -202,6 +204,8 @@ class Run {
     await this.ended(working);
     await Promise.all(clients.map(leaveHold));
     if (usesQueues) await recovery.queuesAreDrained(client("drain"));
+    if (options.load.includes("sqs"))
+      await drainSqs(client("sqs-drain"), history.records, AbortSignal.timeout(CLIENTS_END_MS));
     if (options.load.includes("cache")) await recovery.cachesAgree(client("cache"));
     await recovery.nothingIsLeft();
     await recovery.compareReplicas();

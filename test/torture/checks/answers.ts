@@ -10,11 +10,11 @@ import { dropMessage, redriveMessage } from "../../../src/api/queues/single-mess
 import { deadMessages, queueStatistics } from "../../../src/api/queues/views.ts";
 import { acquirePermits, inspectSemaphore, releasePermits } from "../../../src/api/semaphores.ts";
 import { closeSession, listSessions, openSession, renewSession } from "../../../src/api/sessions.ts";
-import type { OperationName, OperationRecord } from "../history.ts";
+import type { NativeOperationName, OperationRecord } from "../history.ts";
 import { isOver } from "../requests.ts";
 import type { Check, Violation } from "./violation.ts";
 
-const operations: Readonly<Record<OperationName, Operation<z.ZodType, z.ZodType>>> = {
+const operations: Readonly<Record<NativeOperationName, Operation<z.ZodType, z.ZodType>>> = {
   "locks.acquire": acquireLock,
   "locks.acquireAll": acquireLocks,
   "locks.release": releaseLock,
@@ -59,7 +59,8 @@ export const checkAnswers: Check = ({ records }) =>
 function problemWith(record: OperationRecord): string | undefined {
   const { operation: name, status, code, output } = record;
   if (status === undefined) return undefined;
-  const operation = operations[name];
+  // Only native requests record a status.
+  const operation = operations[name as NativeOperationName];
   if (status === 200) {
     const parsed = operation.output.safeParse(output);
     return parsed.success ? undefined : `${name}: ${parsed.error.message}`;

@@ -15,9 +15,10 @@ import { reads } from "./reads.ts";
 import { retries } from "./retries.ts";
 import { permits } from "./semaphores.ts";
 import { sessions } from "./sessions.ts";
+import { sqsConsumers, sqsSenders } from "./sqs/scenarios.ts";
 
 /** The subsystems that clients can exercise. */
-export const loads = ["locks", "queues", "cache"] as const;
+export const loads = ["locks", "queues", "cache", "sqs"] as const;
 export type Load = (typeof loads)[number];
 
 const kinds: Readonly<Record<Load, readonly WorkloadKind[]>> = {
@@ -27,6 +28,7 @@ const kinds: Readonly<Record<Load, readonly WorkloadKind[]>> = {
   ],
   queues: [publishers, consumers, caretakers],
   cache: [cachedValues],
+  sqs: [sqsSenders, sqsConsumers],
 };
 
 /** The scenarios of these loads, each repeated by its weight. */

@@ -1,0 +1,36 @@
+import { SQS, SQSServiceException } from "@aws-sdk/client-sqs";
+import type { OtherReply, TortureClient } from "../../client.ts";
+import type { Fields, OperationRecord, SqsOperationName } from "../../history.ts";
+
+process.env["AWS_EC2_METADATA_DISABLED"] = "true";
+
+type Call = (sdk: SQS, QueueUrl: string, options: { abortSignal: AbortSignal }) => Promise<Fields>;
+
+/** One for each node's address. */
+const sdks = new Map<string, SQS>();
+
+/** Makes one request to one node through the AWS SDK, and records it. */
+export function callSqs(
+  client: TortureClient,
+  name: SqsOperationName,
+  input: Fields,
+  call: Call,
+): Promise<OperationRecord> {
+  return client.sendOther(name, input, async (endpoint, abortSignal): Promise<OtherReply> => {
+    const url = `${endpoint}/000000000000/${String(input["queue"])}`;
+    try {
+      return { outcome: "ok", output: await call(sdkFor(endpoint), url, { abortSignal }) };
+    } catch (error) {
+      if (!(error instanceof SQSServiceException)) throw error;
+      return { outcome: (error.$metadata.httpStatusCode ?? 500) < 500 ? "error" : "unknown", code: error.name };
+    }
+  });
+}
+
+function sdkFor(endpoint: string): SQS {
+  const credentials = { accessKeyId: "dummy", secretAccessKey: "dummy" };
+  // A retry within the SDK would hide an attempt from the history.
+  const sdk = sdks.get(endpoint) ?? new SQS({ endpoint, region: "us-east-1", credentials, maxAttempts: 1 });
+  sdks.set(endpoint, sdk);
+  return sdk;
+}

@@ -84,6 +84,7 @@ test.if(has("linux"))(
         `1 MB of ${kind} 10 kB messages, 1 node`,
         true,
       ]),
+      ...["native", "SQS"].map((kind) => [`20,000 ${kind} messages of 200 B, 1 node`, false]),
       ["1,000 cached values of 1 kB, 1 node", false],
       [expect.stringContaining("ledger entries"), true],
       ["mixed load, 1 node", false],

@@ -49,25 +49,32 @@ export class HttpConnection {
   }
 
   /** Resolves with the reply's body. @throws unless the status is 200 */
-  call(method: string, path: string, body = ""): Promise<string> {
+  call(method: string, path: string, body = "", headers = ""): Promise<string> {
     return new Promise((resolve, reject) => {
       const check = (reply: HttpReply): void => {
         if (reply.status === 200) resolve(reply.body);
         else reject(new Error(`${method} ${path}: ${reply.status} ${reply.body.slice(0, 300)}`));
       };
-      this.send(method, path, body, check, reject);
+      this.send(method, path, body, check, reject, headers);
     });
   }
 
   /** Like {@link request}, with callbacks. A promise would double the cost. */
-  send(method: string, path: string, body: string, done: Waiting["done"], failed: Waiting["failed"]): void {
+  send(
+    method: string,
+    path: string,
+    body: string,
+    done: Waiting["done"],
+    failed: Waiting["failed"],
+    headers = "",
+  ): void {
     if (this.closed) {
       failed(new Error("connection closed"));
       return;
     }
     this.waiting = { done, failed };
     const length = method === "GET" ? "" : `Content-Length: ${body.length}\r\n`;
-    this.unsent = `${method} ${path} HTTP/1.1\r\n${this.headers}${length}\r\n${body}`;
+    this.unsent = `${method} ${path} HTTP/1.1\r\n${this.headers}${headers}${length}\r\n${body}`;
     this.flush();
   }
 

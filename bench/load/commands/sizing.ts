@@ -13,6 +13,7 @@ import { sizeLedger } from "../sizing/ledger.ts";
 import { sizeLocks, sizeWaiters } from "../sizing/locks.ts";
 import { sizeMixed } from "../sizing/mixed.ts";
 import type { Sizer } from "../sizing/sizer.ts";
+import { sizeSqs } from "../sizing/sqs.ts";
 import { readOptions } from "./options.ts";
 
 const SIZERS: Readonly<Record<string, Sizer>> = {
@@ -21,6 +22,7 @@ const SIZERS: Readonly<Record<string, Sizer>> = {
   waiters: sizeWaiters,
   backlog: sizeBacklog,
   ...bodySizers,
+  sqs: sizeSqs,
   cache: sizeCache,
   ledger: sizeLedger,
   mixed: sizeMixed,

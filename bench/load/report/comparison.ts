@@ -15,7 +15,7 @@ export interface Row {
   /** The totals of all rounds. */
   readonly operations?: number | undefined;
   readonly staleReads?: number | undefined;
-  /** How many times as fast mufakat is. Absent in mufakat's own rows. */
+  /** How many times as fast mufakat is. Absent in mufakat's own rows, unless one names another. */
   readonly lead?: number | undefined;
 }
 
@@ -40,7 +40,7 @@ export function rowsOf({ title, unit }: Workload, results: readonly Result[]): R
       p99Ms: combine(turns, "p99Ms", median),
       operations: combine(turns, "operations", sum),
       staleReads: combine(turns, "staleReads", sum),
-      lead: contender.isOurs ? undefined : lead.median,
+      lead: contender.isOurs && contender.against === undefined ? undefined : lead.median,
     };
   });
 }

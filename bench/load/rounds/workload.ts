@@ -36,14 +36,14 @@ export interface Contender {
   readonly needs: readonly PeerProgram[];
   /** The first release of mufakat that can take the load. */
   readonly since?: string;
-  /** The name of our contender that this peer is compared with. */
+  /** The name of our contender that this one is compared with. */
   readonly against?: string;
 }
 
 export function ours(
   variant: string,
   load: Load,
-  options: Partial<Pick<Contender, "since" | "needs">> = {},
+  options: Partial<Pick<Contender, "since" | "needs" | "against">> = {},
 ): Contender {
   return { name: variant === "" ? "mufakat" : `mufakat, ${variant}`, load, isOurs: true, needs: [], ...options };
 }

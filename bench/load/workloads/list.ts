@@ -4,14 +4,14 @@ import { failoverWorkloads } from "./failover/workloads.ts";
 import { idleWorkloads } from "./idle.ts";
 import { ledgerWorkloads } from "./ledger.ts";
 import { lockWorkloads } from "./locks.ts";
-import { messageWorkloads, redisStoreWorkloads } from "./messages/workloads.ts";
+import { messageWorkloads, redisStoreWorkloads, sqsWorkloads } from "./messages/workloads.ts";
 import { mixedWorkloads } from "./mixed/crowd.ts";
 import { nodeWorkloads } from "./on-node.ts";
 
 /** The workloads of a group share their servers, which stop before the next group starts. */
 const GROUPS: readonly (readonly Workload[])[] = [
   lockWorkloads,
-  messageWorkloads,
+  [...messageWorkloads, ...sqsWorkloads],
   nodeWorkloads,
   redisStoreWorkloads,
   [...cacheWorkloads, ...mixedWorkloads],

@@ -2,7 +2,7 @@ import type { HttpConnection } from "../../clients/http-connection.ts";
 import { BODY, QUEUE } from "./pass.ts";
 
 /** How long a receive waits for its first message. */
-const WAIT_SECONDS = 5;
+export const WAIT_SECONDS = 5;
 /** After this many consecutive empty receives, the remaining messages count as lost. */
 const MAX_EMPTY = 4;
 
@@ -12,8 +12,7 @@ export interface QueueRoutes {
   publish(connection: HttpConnection): Promise<unknown>;
   /** Resolves with the ack tokens. */
   receive(connection: HttpConnection, max: number): Promise<string[]>;
-  /** The body of the request that acks the tokens. */
-  ackOf(tokens: readonly string[]): object;
+  ack(connection: HttpConnection, tokens: readonly string[]): Promise<unknown>;
 }
 
 export function queueRoutes(batch: number, body: string = BODY): QueueRoutes {
@@ -26,7 +25,7 @@ export function queueRoutes(batch: number, body: string = BODY): QueueRoutes {
         const { ack_token: token } = JSON.parse(reply) as { ack_token?: string };
         return token === undefined ? [] : [token];
       },
-      ackOf: ([token]) => ({ ack_token: token }),
+      ack: (connection, [token]) => ack(connection, { ack_token: token }),
     };
   }
   const published = `{"messages":[${Array.from({ length: batch }, () => `{"data":${body}}`).join(",")}]}`;
@@ -39,7 +38,7 @@ export function queueRoutes(batch: number, body: string = BODY): QueueRoutes {
       const { messages } = JSON.parse(reply) as { messages: readonly { ack_token: string }[] };
       return messages.map((message) => message.ack_token);
     },
-    ackOf: (tokens) => ({ ack_tokens: tokens }),
+    ack: (connection, tokens) => ack(connection, { ack_tokens: tokens }),
   };
 }
 
@@ -55,7 +54,7 @@ export async function consumeBatch(connection: HttpConnection, routes: QueueRout
     const tokens = await routes.receive(connection, left);
     empty = tokens.length === 0 ? empty + 1 : 0;
     if (empty === MAX_EMPTY) throw new Error(`${left} confirmed messages were not delivered`);
-    if (tokens.length > 0) await ack(connection, routes.ackOf(tokens));
+    if (tokens.length > 0) await routes.ack(connection, tokens);
     left -= tokens.length;
   }
 }

@@ -10,6 +10,7 @@ import { HOST } from "../../servers/cluster.ts";
 import { clientOf, CONNECTION_SINCE, startMufakat, threeNodes } from "../../servers/mufakat.ts";
 import { httpPass, queueRoutes } from "./http-pass.ts";
 import { OUTSTANDING, repeatPasses } from "./pass.ts";
+import { createSqsQueue, SQS_SINCE, sqsRoutes } from "./sqs-pass.ts";
 
 function workerMessages(batch: number): Load {
   return async (stage, seconds) => libraryMessages(await clientOf(stage), batch, seconds);
@@ -63,6 +64,25 @@ export const messageWorkloads: readonly Workload[] = [
       peer("BullMQ, appendfsync always", bullmqMessages(10), { needs: ["redis-server"] }),
     ],
   },
+];
+
+function sqsMessages(batch: number): Load {
+  const routes = sqsRoutes(batch);
+  return async (stage, seconds) => {
+    using clients = await HttpClients.open(await embeddedStore(stage), OUTSTANDING);
+    await stage.once("the SQS queue", () => createSqsQueue(clients.at(0)));
+    return await repeatPasses(batch, seconds, (client) => httpPass(clients.at(client), routes));
+  };
+}
+
+function bothProtocols(batch: number): Contender[] {
+  const sqs = ours("SQS", sqsMessages(batch), { since: SQS_SINCE });
+  return [sqs, ours("HTTP", httpMessages(batch, embeddedStore), { against: sqs.name })];
+}
+
+export const sqsWorkloads: readonly Workload[] = [
+  { name: "sqs", title: "single messages through SQS", unit: "/s", contenders: bothProtocols(1) },
+  { name: "sqs-batches", title: "batches of 10 through SQS", unit: "/s", contenders: bothProtocols(10) },
 ];
 
 function onRedis(batch: number): Contender[] {

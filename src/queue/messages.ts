@@ -4,7 +4,7 @@ import { setState } from "./bodies.ts";
 import { noteAck, noteMove } from "./dedupe.ts";
 import type { Queue } from "./queue.ts";
 import { type DeliveryBatch, Expiry, Group, isUnpageable, type Message, type Subscriber } from "./records.ts";
-import { leaveRun, returnToRun } from "./runs.ts";
+import { extendRun, leaveRun, waitInOrder, waitsForRun } from "./runs.ts";
 import type { QueueState } from "./state.ts";
 import { changes } from "./transitions.ts";
 import type { DeadReason } from "./types.ts";
@@ -50,6 +50,13 @@ export function takeNext(queue: Queue): Message {
   const message = queue.ready.shift();
   assert(message !== undefined, "a delivery needs a ready message");
   leaveReady(message);
+  return message;
+}
+
+/** Takes the message that continues the run of `last`, if there is one. The caller delivers it. */
+export function takeFollower(last: Message): Message | undefined {
+  const message = extendRun(last);
+  if (message !== undefined) takeOut(last.queue, message);
   return message;
 }
 
@@ -103,9 +110,21 @@ export function requeue(state: QueueState, message: Message, delayMs: number): v
   endDelivery(state, message);
   noteMove(state, message, "live");
   message.queue.liveBytes += message.body.length;
-  if (returnToRun(state, message)) return;
-  if (delayMs > 0) makeDelayed(state, message, delayMs);
+  const { group } = message;
+  if (group !== undefined && waitsForRun(group, message)) returnToRun(state, group, message);
+  else if (delayMs > 0) makeDelayed(state, message, delayMs);
   else makeReady(state, message, false);
+}
+
+/** It takes no delay, which would cost the message its place. */
+function returnToRun(state: QueueState, group: Group, message: Message): void {
+  advanceGroup(state, message);
+  setState(message, "ready");
+  state.transitions.note(changes.waitsInGroup, message.number);
+  waitInOrder(group, message);
+  message.queue.records.add(message);
+  message.queue.grouped += 1;
+  trackExpiry(message);
 }
 
 /** Removes an acked message. */

@@ -1,8 +1,4 @@
-import { advanceGroup, takeOut, trackExpiry } from "./messages.ts";
-import { setState } from "./bodies.ts";
 import type { Group, Message } from "./records.ts";
-import type { QueueState } from "./state.ts";
-import { changes } from "./transitions.ts";
 
 /*
  * A run is several messages of one group that one receive takes together, in ascending order. Only a queue with a record
@@ -10,11 +6,10 @@ import { changes } from "./transitions.ts";
  * The oldest in flight is the group's head, and the others are its followers.
  */
 
-/** Takes the message that continues the run after `last`, if there is one. The caller delivers it. */
-export function takeFollower({ group, queue, number }: Message): Message | undefined {
+/** Adds the next waiting message to the run of this one, if it may follow. The caller takes it out and delivers it. */
+export function extendRun({ group, queue, number }: Message): Message | undefined {
   const next = group?.waiting.first;
   if (group === undefined || queue.record === undefined || next === undefined || next.number < number) return undefined;
-  takeOut(queue, next);
   (group.followers ??= []).push(next);
   return next;
 }
@@ -30,18 +25,14 @@ export function leaveRun(group: Group, message: Message): boolean {
   return true;
 }
 
-/**
- * Puts a message whose delivery has ended among the waiting ones of its group, if it must not be delivered next.
- *
- * @returns whether it did
- */
-export function returnToRun(state: QueueState, message: Message): boolean {
-  const { group, queue } = message;
-  if (group === undefined || queue.record === undefined) return false;
-  if (group.followers === undefined && firstBefore(group, message) === undefined) return false;
-  advanceGroup(state, message);
-  setState(message, "ready");
-  state.transitions.note(changes.waitsInGroup, message.number);
+/** Whether a message whose delivery has ended must wait for others of its run. */
+export function waitsForRun(group: Group, message: Message): boolean {
+  if (message.queue.record === undefined) return false;
+  return group.followers !== undefined || firstBefore(group, message) !== undefined;
+}
+
+/** Makes such a message wait, behind only the older ones that have returned too. */
+export function waitInOrder(group: Group, message: Message): void {
   const front = [message];
   for (let next; (next = firstBefore(group, message)) !== undefined;) {
     group.waiting.remove(next);
@@ -49,13 +40,8 @@ export function returnToRun(state: QueueState, message: Message): boolean {
   }
   for (const each of front) group.waiting.unshift(each);
   message.group = group;
-  queue.records.add(message);
-  queue.grouped += 1;
-  trackExpiry(message);
-  return true;
 }
 
-/** The first waiting message, if it has returned too and is older. */
 function firstBefore({ waiting: { first } }: Group, { number }: Message): Message | undefined {
   return first !== undefined && first.attempt > 0 && first.number < number ? first : undefined;
 }

@@ -1,6 +1,6 @@
 import { newBody } from "../../bodies.ts";
 import type { SendOptions, TortureClient } from "../../client.ts";
-import type { Fields, OperationName } from "../../history.ts";
+import type { Fields, NativeOperationName } from "../../history.ts";
 import type { WorkloadKind } from "../kind.ts";
 import { groupedQueues, groups, messageQueues } from "../names.ts";
 
@@ -35,7 +35,7 @@ async function publishNamed(client: TortureClient, queue: string, count: number,
   if (prng.chance(0.15)) await client.send(operation, input);
 }
 
-function publish(client: TortureClient, queue: string, count: number, named: boolean): [OperationName, Fields] {
+function publish(client: TortureClient, queue: string, count: number, named: boolean): [NativeOperationName, Fields] {
   const messages = Array.from({ length: count }, () => newMessage(client, queue, named));
   const [only] = messages;
   if (count === 1) return ["queues.publish", { queue, ...only, echo: 0 }];

@@ -193,6 +193,10 @@ export class Engine implements PeerEvents, GroupServices {
     return this.groups.get(group);
   }
 
+  allGroups(): AnyGroup[] {
+    return [...this.groups.values()];
+  }
+
   nowMs(): number {
     return this.ports.clock.monotonicMs();
   }

@@ -160,6 +160,10 @@ export class GroupHost<Command, Result> {
     return this.applier.hasMore || this.raft.snapshots.isInstalling;
   }
 
+  get isBuildingSnapshot(): boolean {
+    return this.snapshots.isBusy;
+  }
+
   /** Why this replica has stopped applying and serving, or undefined if it has not. */
   get stopped(): GroupStop | undefined {
     return this.applier.stopped;

@@ -1,10 +1,12 @@
 import { BackgroundCollector, GarbageLimit } from "../../io/garbage-limit.ts";
 import { DEFAULT_CACHE, type NodeConfiguration } from "../configuration.ts";
 import type { NodeContext, Subsystem } from "../subsystem.ts";
-import { MemoryBudget } from "./budget.ts";
+import { MemoryBudget, type SnapshotCopy } from "./budget.ts";
 import { memoryLimitBytes } from "./limit.ts";
 
 const MIB = 2 ** 20;
+/** Caps the estimate of a copy, because the heap also holds the cache and the connections. */
+const MAX_RECORD_BYTES = 1024;
 
 type MemoryConfiguration = Pick<NodeConfiguration, "memoryMib" | "cache">;
 
@@ -20,7 +22,7 @@ export function openMemory(
   return {
     tick() {
       garbage.check();
-      budget.check(clock.monotonicMs());
+      budget.check(clock.monotonicMs(), snapshotCopyOf(engine));
       if (budget.isShort === engine.memory.isShort) return;
       engine.memory.isShort = budget.isShort;
       const fields = { resident_bytes: collector.residentBytes(), budget_bytes: budget.bytes };
@@ -38,6 +40,17 @@ export function openMemory(
         ],
       ],
     },
+  };
+}
+
+/** Divides the heap's objects among the groups by their records. */
+function snapshotCopyOf(engine: NodeContext["engine"]): SnapshotCopy {
+  const groups = engine.allGroups();
+  const records = groups.map(({ machine }) => machine.records ?? 0);
+  const recordBytes = process.memoryUsage().heapTotal / records.reduce((sum, count) => sum + count, 1);
+  return {
+    bytes: Math.max(...records) * Math.min(recordBytes, MAX_RECORD_BYTES),
+    isLoaded: groups.some((group) => group.isBuildingSnapshot),
   };
 }
 

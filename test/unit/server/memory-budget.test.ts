@@ -5,6 +5,7 @@ import { MemoryBudget } from "../../../src/server/memory/budget.ts";
 class Process {
   live = 0;
   garbage = 0;
+  copy = { bytes: 0, isLoaded: false };
   collections = 0;
   collectionMs = 1;
   private nowMs = 0;
@@ -26,7 +27,7 @@ class Process {
         this.garbage = 0;
         this.collectedAtMs = Number.POSITIVE_INFINITY;
       }
-      this.budget.check(this.nowMs);
+      this.budget.check(this.nowMs, this.copy);
       return this.budget.isShort;
     });
   }
@@ -47,6 +48,15 @@ describe("a memory budget", () => {
     expect(node.checks(8)).not.toContain(false);
     Object.assign(node, { live: 30, garbage: 40 });
     expect(node.checks(8).at(-1)).toBe(false);
+  });
+
+  test("keeps room for a snapshot's copy, and does not count a loaded one twice", () => {
+    const node = Object.assign(new Process(), { live: 75, copy: { bytes: 30, isLoaded: true } });
+    expect(node.checks(8)).not.toContain(true);
+    Object.assign(node, { live: 55, copy: { bytes: 30, isLoaded: false } });
+    expect(node.checks(8).at(-1)).toBe(true);
+    node.copy = { bytes: 30, isLoaded: true };
+    expect(node.checks(8)).not.toContain(false);
   });
 
   test("is short at once from 90 %", () => {

@@ -46,8 +46,9 @@ function sizerOf(kind: string, optionsOf: (typeof KINDS)[string]): Sizer {
     console.log(`${kind}: peak ${figure(fillMiB)} MiB while filling`);
 
     const restartSeconds = await restartAll(node, (port) => fetch(`${urlOf(port)}${PATH}/stats`), PATIENCE_MS);
+    if (kind === "dead") await redrive(node.ports, batches * BATCH);
+    // The node would close connections that were idle during a long redrive.
     using consumers = await HttpClients.open(node.ports, CLIENTS);
-    if (kind === "dead") await redrive(consumers.at(0), batches * BATCH);
     const seen = new Set<number>();
     await consumers.share(CLIENTS, (connection) => consume(connection, seen, batches * BATCH));
     return [{ ...size, restartSeconds, note: `peak ${figure(Math.max(fillMiB, peakMiBOf(node.pids)))} MiB` }];
@@ -68,7 +69,9 @@ function dataOf(number: number): string {
   return `${number}`.padEnd(MESSAGE_BYTES - 2, ` ${number}`);
 }
 
-async function redrive(connection: HttpConnection, count: number): Promise<void> {
+async function redrive(ports: readonly number[], count: number): Promise<void> {
+  using operator = await HttpClients.open(ports, 1);
+  const connection = operator.at(0);
   const dead = async (): Promise<number> =>
     (JSON.parse(await connection.call("GET", `${PATH}/stats`)) as { dead: number }).dead;
   await eventually(async () => (await dead()) === count, { deadlineMs: PATIENCE_MS, what: "every message to expire" });

@@ -5,7 +5,7 @@ import { changesOf, changesText } from "../../../bench/load/report/changes.ts";
 import { barsOf } from "../../../bench/load/report/charts.ts";
 import { type Comparison, comparisonPage, comparisonText, rowsOf } from "../../../bench/load/report/comparison.ts";
 import { withMeasured } from "../../../bench/load/report/files.ts";
-import { sizesText } from "../../../bench/load/report/sizes.ts";
+import { joinedSizes, type Sizes, sizesText } from "../../../bench/load/report/sizes.ts";
 import { takeTurns, type Turn } from "../../../bench/load/rounds/rounds.ts";
 import { Stage } from "../../../bench/load/rounds/stage.ts";
 import { type Load, ours, peer, type Workload } from "../../../bench/load/rounds/workload.ts";
@@ -124,6 +124,12 @@ describe("the report", () => {
     const table = sizesText({ ...circumstances, sizes: [{ state: "locks", memoryMiB: 1_234, diskMiB: 5 }] });
     const page = withMeasured(await read("docs/operating/checklist.md").text(), "sizing", table);
     expect(page.slice(page.indexOf("## Sizing"))).toContain("| locks | 1,234 | 5 |  |  |");
+  });
+
+  test("of sizes matches the stored rows", async () => {
+    const page = await read("docs/operating/checklist.md").text();
+    const stored = (await read("bench/results/sizing.json").json()) as Record<string, Sizes>;
+    expect(page).toBe(withMeasured(page, "sizing", sizesText(joinedSizes(Object.values(stored)))));
   });
 
   test("replaces only the text between the page's markers", () => {

@@ -23,6 +23,10 @@ import { Metrics } from "../../../src/server/telemetry/metrics.ts";
 import type { AccessGate } from "../../../src/server/access/gate.ts";
 import type { HttpStatistics } from "../../../src/server/telemetry/http-statistics.ts";
 import { emptyStatistics } from "../engine/scripted-control-group.ts";
+import { systemClock } from "../../../src/io/clocks.ts";
+import { JobShards } from "../../../src/server/jobs/job-shards.ts";
+import { jobOperations } from "../../../src/server/jobs/operations.ts";
+import { LocalShard } from "../queues/local-shard.ts";
 
 interface Backends {
   readonly group: ControlGroup;
@@ -51,12 +55,15 @@ export function metricsOver({ group, cache, ledger }: Backends, http: HttpStatis
 /** Runs the handlers of every subsystem over backends that a test supplies in place of an engine. */
 export function runOver({ group, queues, cache, ledger, tokens }: Backends, ...more: Handlers[]) {
   const { nodeId } = group;
+  let jobs: JobShards | undefined;
+  const shards = () => (jobs ??= new JobShards([new LocalShard(1)], systemClock));
   const all: Handlers = {
     handlers(register, run) {
       lockOperations(register, group);
       clusterOperations(register, group);
       memberOperations(register, group, false);
       queueOperations(register, { nodeId, queues });
+      jobOperations(register, { shards, admit() {}, wallMs: Date.now });
       if (cache !== undefined) cacheOperations(register, cache, nodeId);
       ledgerOperations(register, { group, ledger });
       tokenOperations(register, tokens);

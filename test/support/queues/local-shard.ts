@@ -65,6 +65,10 @@ export class LocalShard implements QueueShard {
     return this.machine.featureLevel >= level;
   }
 
+  isElsewhere(): boolean {
+    return false;
+  }
+
   leads(): boolean {
     return true;
   }

@@ -34,7 +34,8 @@ test("a declaration that is missing, or does not fit the schemas, does not compi
 
 test("an operation declares retries by request id exactly if its input has one", () => {
   for (const { name, input, retry } of registry.map((route) => route.operation)) {
-    expect([name, retry === "request_id"]).toEqual([name, "request_id" in (input as z.ZodObject).shape]);
+    const { shape } = (input instanceof z.ZodPipe ? input.in : input) as z.ZodObject;
+    expect([name, retry === "request_id"]).toEqual([name, "request_id" in shape]);
   }
 });
 

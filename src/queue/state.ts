@@ -54,8 +54,8 @@ export type QueueLimits = JobHost["limits"] &
     | "minPagedBodyBytes"
   >;
 
-/** The pages of bodies that a shard keeps after reading them. */
-const RECENT_PAGES = 8;
+/** A shard keeps the pages that it has read last, up to this many times `pageBytes`, and at least two. */
+const RECENT_PAGES = 16;
 
 export type QueueOutcome = MachineOutcome<QueueResult>;
 
@@ -112,6 +112,7 @@ export class QueueState extends MachineState<QueueTypes> implements PageHost, Jo
 
   /** Oldest first. They are no part of the replicated state. */
   private readonly recentPages = new Map<number, Uint8Array>();
+  private recentBytes = 0;
 
   constructor(
     readonly limits: QueueLimits,
@@ -189,21 +190,29 @@ export class QueueState extends MachineState<QueueTypes> implements PageHost, Jo
     const { recentPages } = this;
     let content = recentPages.get(id);
     if (content !== undefined) return content;
-    const [oldest] = recentPages.keys();
-    if (oldest !== undefined && recentPages.size >= RECENT_PAGES) recentPages.delete(oldest);
+    for (const oldest of recentPages.keys()) {
+      if (this.recentBytes < RECENT_PAGES * this.limits.pageBytes || recentPages.size < 2) break;
+      this.forgetRecent(oldest);
+    }
     content = this.pages.get(id);
     recentPages.set(id, content);
+    this.recentBytes += content.length;
     return content;
   }
 
   drop(id: number): void {
     if (!this.pagesBodies) this.transitions.note(changes.unpaged, id);
-    this.recentPages.delete(id);
+    this.forgetRecent(id);
     this.pages.delete(id);
   }
 
   note(a: number, b: number, c: number): void {
     this.transitions.note(changes.jobs, a, b, c);
+  }
+
+  private forgetRecent(id: number): void {
+    this.recentBytes -= this.recentPages.get(id)?.length ?? 0;
+    this.recentPages.delete(id);
   }
 
   countHot(messages: number, bytes: number): void {

@@ -18,6 +18,8 @@ export interface SimOptions {
   readonly queues?: boolean | undefined;
   /** Like `queues`, but most clients use request ids and subscriptions. */
   readonly workers?: boolean | undefined;
+  /** Like `queues`, but most clients add and run jobs. */
+  readonly jobs?: boolean | undefined;
   /** Adds the coherent cache and its clients. */
   readonly cache?: boolean | undefined;
   /** With `queues`: finally destroys a majority of the shard's replicas and accepts the loss. */
@@ -97,9 +99,8 @@ export function runSeed(options: SimOptions, hooks?: SimHooks): SimResult {
   const simulation = new Simulation(options.seed, options.nodes, hooks, options);
   let failure: SimFailure | undefined;
   try {
-    simulation.run(
-      options.events ?? (options.cache === true || options.workers === true ? LONG_EVENTS : DEFAULT_EVENTS),
-    );
+    const isLong = options.cache === true || options.workers === true || options.jobs === true;
+    simulation.run(options.events ?? (isLong ? LONG_EVENTS : DEFAULT_EVENTS));
   } catch (error) {
     failure = describe(error, options, simulation);
   }
@@ -116,6 +117,7 @@ function describe(error: unknown, options: SimOptions, simulation: Simulation): 
   if (options.events !== undefined) flags.push(`--events ${options.events}`);
   if (options.queues === true) flags.push("--queues");
   if (options.workers === true) flags.push("--workers");
+  if (options.jobs === true) flags.push("--jobs");
   if (options.cache === true) flags.push("--cache");
   if (options.losses === true) flags.push("--losses");
   const lines = simulation.trace.all();

@@ -48,6 +48,8 @@ export interface SimParts {
   readonly queues?: boolean | undefined;
   /** A shard of queues at the current feature level, with request ids and subscriptions. */
   readonly workers?: boolean | undefined;
+  /** A shard at the current feature level, with job queues. */
+  readonly jobs?: boolean | undefined;
   readonly cache?: boolean | undefined;
   /** Finally destroys a majority of the shard's replicas. */
   readonly losses?: boolean | undefined;
@@ -107,17 +109,19 @@ export class Simulation implements World {
     readonly seed: number,
     nodes: number | undefined,
     readonly hooks: SimHooks = {},
-    { queues = false, workers = false, cache: withCache = false, losses = false }: SimParts = {},
+    { queues = false, workers = false, jobs = false, cache: withCache = false, losses = false }: SimParts = {},
   ) {
-    const withQueues = queues || workers;
+    const awaited = jobs ? "jobs" : workers ? "workers" : undefined;
+    const withQueues = queues || awaited !== undefined;
     this.losesShard = losses;
     // Separate streams keep one component's draws from shifting another's.
     const stream = (number: number): Prng => new Prng(seed * 8 + number);
     const drawn = drawProfile(stream(0), nodes);
-    const profile = losses || workers ? { ...drawn, upgrades: false } : drawn;
+    const profile = losses || awaited !== undefined ? { ...drawn, upgrades: false } : drawn;
     this.profile = withCache ? profileWithCache(profile, stream(7)) : profile;
     this.random = stream(1);
-    this.firstLevel = workers ? FEATURE_LEVEL : firstLevelOf({ queues, cache: withCache, losses }, profile.upgrades);
+    this.firstLevel =
+      awaited !== undefined ? FEATURE_LEVEL : firstLevelOf({ queues, cache: withCache, losses }, profile.upgrades);
     if (withCache) this.cacheBounds = stream(7).pick(CACHE_BOUNDS);
     this.network = new SimNetwork(this.scheduler, stream(2), this.profile, this.tap);
     const first = firstConfiguration(this.profile.nodes);
@@ -148,7 +152,7 @@ export class Simulation implements World {
     this.nemesis = new Nemesis(this, this.nodes, this.administrator, stream(3));
     this.workload = new Workload(this, this.nodes, stream(4));
     if (this.shardChecks !== undefined) {
-      this.queues = new QueueWorkload(this, this.shardChecks.applied, this.nodes, stream(6), workers);
+      this.queues = new QueueWorkload(this, this.shardChecks.applied, this.nodes, stream(6), awaited);
     }
     if (withCache) this.caches = new CacheWorkload(this, this.nodes, stream(7));
     for (const node of this.nodes) node.start();

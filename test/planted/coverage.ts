@@ -41,6 +41,7 @@ export const rules: readonly string[] = [
   ...numbered("L", 8),
   ...numbered("Q", 2),
   "U4",
+  ...numbered("J", 3),
   ...numbered("C", 6),
   ...numbered("P", 9),
 ];

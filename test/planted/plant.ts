@@ -22,6 +22,8 @@ export interface Plant extends SimHooks {
   readonly queues?: boolean;
   /** Runs with a queue shard, request ids and subscriptions. */
   readonly workers?: boolean;
+  /** Runs with a queue shard and jobs. */
+  readonly jobs?: boolean;
   /** Finally destroys a majority of the shard's replicas. */
   readonly losses?: boolean;
   /** Runs with the cache. */
@@ -37,19 +39,16 @@ export type Plants = Readonly<Record<string, Plant>>;
 
 /** Runs one seed with the fault planted. */
 export function runPlanted(options: SimOptions, name: string, plant: Plant): SimResult {
-  const result = withPatches(plant.patches ?? [], () =>
-    runSeed(
-      { ...options, queues: plant.queues, workers: plant.workers, cache: plant.cache, losses: plant.losses },
-      plant,
-    ),
-  );
+  const { queues, workers, jobs, cache, losses } = plant;
+  const run = (): SimResult => runSeed({ ...options, queues, workers, jobs, cache, losses }, plant);
+  const result = withPatches(plant.patches ?? [], run);
   const { failure } = result;
   if (failure === undefined) return result;
   return {
     ...result,
     failure: {
       ...failure,
-      replay: `${failure.replay.replaceAll(/ --(queues|workers|cache|losses)/g, "")} --plant ${name}`,
+      replay: `${failure.replay.replaceAll(/ --(queues|workers|jobs|cache|losses)/g, "")} --plant ${name}`,
     },
   };
 }

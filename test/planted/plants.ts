@@ -5,6 +5,7 @@ import { checkpointPlants } from "./plants/checkpoints.ts";
 import { configurationPlants } from "./plants/configurations.ts";
 import { durabilityPlants } from "./plants/durability.ts";
 import { electionPlants } from "./plants/elections.ts";
+import { jobPlants } from "./plants/jobs.ts";
 import { leaseTimePlants } from "./plants/lease-time.ts";
 import { ledgerPlants } from "./plants/ledger.ts";
 import { lockPlants } from "./plants/locks.ts";
@@ -30,6 +31,7 @@ export const plants: Plants = {
   ...leaseTimePlants,
   ...lockPlants,
   ...queuePlants,
+  ...jobPlants,
   ...cachePlants,
   ...ledgerPlants,
   ...answerPlants,

@@ -6,6 +6,7 @@ import { batches, PATIENCE_MS, run, seeds } from "./runs.ts";
 setDefaultTimeout(PATIENCE_MS);
 
 const WORKER_SEEDS = 10;
+const JOB_SEEDS = 5;
 const WORKER_EVENTS = 12_000;
 
 const totals = new Totals();
@@ -47,6 +48,16 @@ describe("a simulated cluster with queues", () => {
       "emptied",
     ];
     expect(wanted.filter((name) => !covered.has(name))).toEqual([]);
+  });
+
+  test("loses no job, completes none twice, and starts no parent before its children (rules J1–J3)", () => {
+    const covered = new Set<string>();
+    for (let seed = 1; seed <= Math.max(JOB_SEEDS, seeds / 40); seed++) {
+      const simulation = new Simulation(seed, undefined, {}, { jobs: true });
+      expect(() => simulation.run(WORKER_EVENTS), `npm run sim -- --seed ${seed} --jobs`).not.toThrow();
+      for (const [name, count] of Object.entries(simulation.shardJudge.jobs.counts)) if (count > 0) covered.add(name);
+    }
+    expect([...covered].sort()).toEqual(["added", "finished", "lateFinishes", "parentsStarted", "startedAgain"]);
   });
 
   // Rule R6.

@@ -46,7 +46,7 @@ const allowed: Readonly<Record<string, readonly string[]>> = {
     "io",
     "client",
   ],
-  sim: ["kernel", "raft", "wal", "locks", "control", "queue", "cache", "ring", "pbft", "ledger", "engine"],
+  sim: ["kernel", "raft", "wal", "locks", "control", "jobs", "queue", "cache", "ring", "pbft", "ledger", "engine"],
   settings: ["kernel", "text", "server", "sim"],
   cli: ["kernel", "text", "ring", "api", "client", "settings", "server", "sim"],
   routes: ["kernel", "text", "api", "server"],

@@ -141,7 +141,7 @@ export class Recovery {
     });
   }
 
-  /** Checks that every confirmed message is eventually acked or dead-lettered. */
+  /** Checks that every confirmed message is eventually acked or dead-lettered, and that every job finishes. */
   private drain(): void {
     const { queues, shardJudge, nodes } = this.simulation;
     if (queues === undefined) return;
@@ -153,6 +153,7 @@ export class Recovery {
     };
     queues.drain();
     this.until("all messages are acked or dead-lettered", () => shards().every(isDrained), DRAINED_WITHIN_MS);
+    this.until("all jobs finish", () => shardJudge.jobs.unfinished === 0);
     queues.stop();
     this.until("all queue requests end", () => queues.pending === 0);
     for (const { queues: machine } of shards()) shardJudge.count(machine);

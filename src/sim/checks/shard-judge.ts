@@ -10,6 +10,7 @@ import type { SettlementResult } from "../../queue/types.ts";
 import type { Entry } from "../../raft/types.ts";
 import { hashBytes } from "../hash-bytes.ts";
 import { check } from "./violation.ts";
+import { JobJudge } from "./job-judge.ts";
 import { operationKey } from "./map-keys.ts";
 import { RequestIdChecks } from "./request-id-checks.ts";
 import { SubscriptionChecks } from "./subscription-checks.ts";
@@ -61,12 +62,14 @@ export class ShardJudge {
   /** The last message published below `CORRECTIONS_LEVEL`. A purge keeps the dedupe ids of messages up to it. */
   private lastEarlier = 0;
   private lastNumber = 0;
+  private lastIndex = 0;
   /** The retention of each queue that has a record. */
   private readonly retentions = new Map<string, number>();
   /** How often each feature of `SQS_LEVEL` had an effect. */
   readonly sqs = { followers: 0, lateAcks: 0, overdue: 0, moved: 0, emptied: 0 };
   readonly requestIds = new RequestIdChecks();
   readonly subscriptions = new SubscriptionChecks();
+  readonly jobs = new JobJudge();
   /** The shard's feature level after the last committed entry. */
   level = 0;
   published = 0;
@@ -96,12 +99,15 @@ export class ShardJudge {
     this.retain(machine);
     if (machine.featureLevel < CORRECTIONS_LEVEL) this.lastEarlier = this.lastNumber;
     this.level = machine.featureLevel;
+    this.lastIndex = entry.index;
     this.subscriptions.afterEntry(machine, (request) => this.mayBeHeldBack(request));
     if (entry.index % COUNT_EVERY === 0) this.count(machine);
   }
 
   /** Checks that the machine holds exactly the messages that were published and not acked or purged. */
   count(machine: QueueMachine): void {
+    // Recovery also counts on replicas that have drained their messages, but lag behind the last jobs.
+    if (machine.appliedIndex === this.lastIndex) this.jobs.count(machine);
     const found = new Set<number>();
     for (const { queue } of machine.page({ prefix: "", after: "", limit: ALL })) {
       for (const state of ["ready", "delayed", "in_flight", "dead"] as const) {
@@ -176,7 +182,8 @@ export class ShardJudge {
     // A retry returns the first result and has no effect.
     if (key !== undefined && this.keys.has(key)) return;
     if (key !== undefined) this.keys.add(key);
-    if (command.type === "publish" && result.type === "published") this.publishes(command, result, nowMs);
+    if (command.type === "jobs" && result.type === "jobResults") this.jobs.executed(command.commands, result.bytes);
+    else if (command.type === "publish" && result.type === "published") this.publishes(command, result, nowMs);
     else if (
       (command.type === "receive" || command.type === "receiveRuns" || command.type === "subscribe") &&
       isReceived

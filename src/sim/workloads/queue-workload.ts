@@ -7,6 +7,7 @@ import type { QueueResult } from "../../queue/results.ts";
 import type { QueueMachine } from "../../queue/queue-machine.ts";
 import type { AppliedLog } from "../checks/applied-log.ts";
 import { operationKey } from "../checks/map-keys.ts";
+import { JobClient } from "./job-client.ts";
 import { type CommandSource, QueueClient, simQueues } from "./queue-client.ts";
 import type { SimNode } from "../nodes/sim-node.ts";
 import type { SimShard } from "../nodes/sim-process.ts";
@@ -55,19 +56,24 @@ export class QueueWorkload {
     private readonly applied: AppliedLog<QueueResult, QueueMachine>,
     private readonly nodes: readonly SimNode[],
     private readonly random: Prng,
-    private awaitsWorkers: boolean,
+    private awaited: "workers" | "jobs" | undefined,
   ) {
-    const clients = awaitsWorkers ? CLIENTS_BESIDE_WORKERS : CLIENTS;
+    const clients = awaited === undefined ? CLIENTS : CLIENTS_BESIDE_WORKERS;
     for (let id = 1; id <= clients; id++) this.add(new QueueClient(id, random), 1);
   }
 
-  /** Starts the workers and the SQS client, if the run has any. Call it once the shard has reached `SQS_LEVEL`. */
+  /** Starts the workers of jobs, or those of messages and the SQS client. Call it once the shard has reached `SQS_LEVEL`. */
   admitWorkers(): void {
-    if (!this.awaitsWorkers) return;
-    this.awaitsWorkers = false;
-    for (let i = 0; i < WORKERS; i++)
-      this.add(new WorkerClient(this.clients.length + 1, this.random), REQUESTS_PER_WORKER);
-    this.add(new SqsClient(this.clients.length + 1, this.random), REQUESTS_PER_WORKER);
+    const { awaited, clients, random, world } = this;
+    if (awaited === undefined) return;
+    this.awaited = undefined;
+    const wallMs = (): number => Math.floor(world.scheduler.nowMs);
+    for (let i = 0; i < WORKERS; i++) {
+      const id = clients.length + 1;
+      const client = awaited === "jobs" ? new JobClient(id, random, wallMs) : new WorkerClient(id, random);
+      this.add(client, REQUESTS_PER_WORKER);
+    }
+    if (awaited === "workers") this.add(new SqsClient(clients.length + 1, random), REQUESTS_PER_WORKER);
   }
 
   /** Number of requests in flight. */
@@ -123,13 +129,13 @@ export class QueueWorkload {
       this.world.scheduler.after(REFUSED_PAUSE_MS, 0, () => this.act(client));
       return;
     }
-    const isLate = client instanceof WorkerClient && this.mode === "asking" && this.random.chance(LATE_REQUESTS);
+    const isLate = client.unanswered !== undefined && this.mode === "asking" && this.random.chance(LATE_REQUESTS);
     const attempt: Attempt = { client, command, idempotencyKey, node, shard: undefined, sequence: 0, isLate };
     this.attempts.add(attempt);
     this.world.trace.add(this.world.scheduler.nowMs, node.id, `consumer ${client.id} sends`, command);
     node.later(isLate ? this.random.next() * this.random.pick(LATE_MS) : 0, () => this.submit(attempt));
     if (!isLate) return;
-    client.unanswered(command);
+    client.unanswered?.(command);
     this.think(client);
   }
 

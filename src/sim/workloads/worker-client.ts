@@ -1,14 +1,12 @@
 import type { Prng } from "../../kernel/prng.ts";
 import type { QueueCommand } from "../../queue/commands.ts";
 import type { DeliveryId } from "../../queue/fields.ts";
-import type { NumberedCommand } from "../../queue/request-ids.ts";
 import type { QueueResult } from "../../queue/results.ts";
 import type { Subscribe } from "../../queue/subscribe.ts";
 import type { Settlement } from "../../queue/types.ts";
 import { type CommandSource, QueueClient, simQueues } from "./queue-client.ts";
+import { RequestNumbers } from "./request-numbers.ts";
 
-/** The share of unanswered requests that are repeated. The floor passes the others while copies may still arrive. */
-const RETRIES = 0.85;
 /** A worker with this many deliveries grants no credit, so that a resume fits the smallest `maxUncommittedBytes`. */
 const CAPACITY = 8;
 /** The share of requests that repeat the worker's report, and of failures that allow no retry. */
@@ -20,11 +18,9 @@ const DEAD_LETTERS = 0.1;
  * wire protocol, and so also sends sequences that the client library does not, such as a resume with credit.
  */
 export class WorkerClient implements CommandSource {
-  requests = 0;
   private readonly plain: QueueClient;
   private readonly queue: string;
-  private readonly unfinished = new Set<number>();
-  private readonly retries: NumberedCommand[] = [];
+  private readonly numbers: RequestNumbers;
   private epoch = 1;
   private mustResume = false;
   private isKnown = false;
@@ -36,13 +32,18 @@ export class WorkerClient implements CommandSource {
     private readonly random: Prng,
   ) {
     this.plain = new QueueClient(id, random);
+    this.numbers = new RequestNumbers(id, random);
     this.queue = simQueues[id % simQueues.length] ?? simQueues[0];
+  }
+
+  get requests(): number {
+    return this.numbers.last;
   }
 
   next(): QueueCommand {
     const { random, queue, running, plain } = this;
-    const retry = this.retries.shift();
-    if (retry !== undefined) return this.numbered(retry.command, retry.id.sequence);
+    const retry = this.numbers.retry();
+    if (retry !== undefined) return retry;
     const dice = random.next();
     if (dice < 0.45) return this.subscribe(random.int(running.length + 1), random.pick([0, 30, 400]));
     if (dice < 0.55 && running.length > 0) {
@@ -50,9 +51,9 @@ export class WorkerClient implements CommandSource {
         ? { type: "deadLetter", reason: "" }
         : plain.settlement();
       const receipts = settlement.type === "extend" ? [...running] : running.splice(0, 1);
-      return this.numbered({ type: "settle", queue, receipts, settlement });
+      return this.numbers.number({ type: "settle", queue, receipts, settlement });
     }
-    return this.numbered(plain.publish(random.pick(simQueues)));
+    return this.numbers.number(plain.publish(random.pick(simQueues)));
   }
 
   drain(): QueueCommand {
@@ -61,7 +62,7 @@ export class WorkerClient implements CommandSource {
 
   learn(command: QueueCommand, result: QueueResult): void {
     if (result.type === "error") return this.unanswered(command);
-    if (command.type === "numbered") this.unfinished.delete(command.id.sequence);
+    if (command.type === "numbered") this.numbers.answered(command);
     if (command.type !== "subscribe" || (result.type !== "received" && result.type !== "partlyAcked")) return;
     for (const receipt of command.acks) this.unconfirmedAcks.delete(receipt);
     if (command.epoch < this.epoch) return;
@@ -71,19 +72,12 @@ export class WorkerClient implements CommandSource {
   }
 
   unanswered(command: QueueCommand): void {
-    if (command.type === "numbered") {
-      if (this.random.chance(RETRIES)) this.retries.push(command);
-      else this.unfinished.delete(command.id.sequence);
-    } else if (command.type === "subscribe" && command.epoch === this.epoch) {
+    if (command.type === "numbered") this.numbers.unanswered(command);
+    else if (command.type === "subscribe" && command.epoch === this.epoch) {
       // A request without credit cannot have lost a delivery, so its epoch may continue.
       if (command.max > 0) this.epoch++;
       this.mustResume = true;
     }
-  }
-
-  private numbered(command: NumberedCommand["command"], sequence = ++this.requests): NumberedCommand {
-    this.unfinished.add(sequence);
-    return { type: "numbered", id: { client: this.id, sequence, floor: Math.min(...this.unfinished) }, command };
   }
 
   /** @param finished how many of the running deliveries to ack */

@@ -243,7 +243,7 @@ export const queuePlants: Plants = {
 type Machine = StateMachine<QueueResult>;
 
 /** Executes a different command than the one in the log. */
-function rewriting(machine: QueueMachine, rewrite: RewriteQueueCommand): Machine {
+export function rewriting(machine: QueueMachine, rewrite: RewriteQueueCommand): Machine {
   return withApply<QueueResult>(machine, (entry, emit) =>
     machine.apply(rewritten(entry, machine["state"], rewrite), emit),
   );

@@ -25,6 +25,7 @@ const flags = {
   events: EVENTS,
   queues: false,
   workers: false,
+  jobs: false,
   cache: false,
   losses: false,
   pbft: false,

@@ -30,6 +30,7 @@ export const simFlags = {
   events: optionalFlag("Events to run before healing all faults", "COUNT", parseCount),
   queues: switchFlag("Add a queue shard and its clients"),
   workers: switchFlag("Like --queues, with request ids, subscriptions and what SQS needs"),
+  jobs: switchFlag("Like --queues, with jobs and flows"),
   cache: switchFlag("Add the cache and its clients"),
   losses: switchFlag("With --queues: finally destroy a majority of the shard's replicas"),
   pbft: switchFlag("Simulate the ledger instead, with Byzantine replicas"),

@@ -66,7 +66,7 @@ function save(path: string, text: string): void {
 }
 
 function* runAsText(
-  { seed: first, seeds = 1, nodes, events, queues, workers, cache, losses }: SimFlags,
+  { seed: first, seeds = 1, nodes, events, queues, workers, jobs, cache, losses }: SimFlags,
   { run, command, write }: SimHost,
 ): SeedSteps {
   const startMs = performance.now();
@@ -74,7 +74,7 @@ function* runAsText(
   const totals = new Totals();
   let total = 0;
   for (let seed = first; seed < first + seeds; seed++) {
-    const result = run({ seed, nodes, events, queues, workers, cache, losses });
+    const result = run({ seed, nodes, events, queues, workers, jobs, cache, losses });
     total += result.figures.events;
     totals.add(result);
     hash.text(result.fingerprint);
@@ -97,11 +97,11 @@ function* runAsText(
 
 /** Prints each run as it ends, so that memory does not grow with the number of seeds. */
 function* runAsJson(
-  { seed: first, seeds = 1, nodes, events, queues, workers, cache, losses }: SimFlags,
+  { seed: first, seeds = 1, nodes, events, queues, workers, jobs, cache, losses }: SimFlags,
   { run, write }: SimHost,
 ): SeedSteps {
   for (let seed = first; seed < first + seeds; seed++) {
-    const { figures, fingerprint, failure } = run({ seed, nodes, events, queues, workers, cache, losses });
+    const { figures, fingerprint, failure } = run({ seed, nodes, events, queues, workers, jobs, cache, losses });
     const { faults, ends, ...counts } = figures;
     const shown = Object.entries(counts).map(([name, count]) => [kebabCase(name).replaceAll("-", "_"), count]);
     const line = { seed, hash: fingerprint, ...Object.fromEntries(shown), faults, ends: Object.fromEntries(ends) };

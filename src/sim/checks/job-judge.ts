@@ -1,0 +1,96 @@
+import type { CommandOf, JobCommand } from "../../jobs/commands.ts";
+import type { FinishedState, JobView, NewJob } from "../../jobs/fields.ts";
+import { type JobResult, jobResult } from "../../jobs/results.ts";
+import { ByteReader } from "../../kernel/bytes.ts";
+import type { QueueMachine } from "../../queue/queue-machine.ts";
+import { hashBytes } from "../hash-bytes.ts";
+import { check } from "./violation.ts";
+
+export const SIM_PREFIX = "sim";
+
+interface Job {
+  readonly added: NewJob;
+  readonly children: Job[];
+  /** Of its latest claim. */
+  token: string | undefined;
+  end: FinishedState | undefined;
+  isKept: boolean;
+}
+
+/** Pairs the commands of a batch with their results. The shard may have stopped before the last. */
+export function executedJobCommands(commands: readonly JobCommand[], results: Uint8Array): [JobCommand, JobResult][] {
+  const reader = new ByteReader(results);
+  return commands.flatMap((command) => (reader.remaining > 0 ? [[command, jobResult.read(reader)]] : []));
+}
+
+/** Checks rules J1–J3 from the commands and results in the log. It assumes that no id is used twice. */
+export class JobJudge {
+  readonly counts = { added: 0, parentsStarted: 0, startedAgain: 0, finished: 0, lateFinishes: 0 };
+  /** By id. */
+  private readonly jobs = new Map<string, Job>();
+
+  get unfinished(): number {
+    return this.counts.added - this.counts.finished;
+  }
+
+  /** Call once for each batch that executed, in log order. */
+  executed(commands: readonly JobCommand[], results: Uint8Array): void {
+    for (const [command, result] of executedJobCommands(commands, results)) {
+      if (command.type === "add" && result.type === "added") for (const job of command.jobs) this.adds(job);
+      if (command.type === "finish" && result.type === "refused") this.counts.lateFinishes++;
+      if (result.type !== "claimed") continue;
+      if (command.type === "finish") this.finishes(command);
+      const claim = "claim" in command ? command.claim : "next" in command ? command.next : undefined;
+      for (const [at, job] of result.jobs.entries()) this.starts(job, claim?.tokens[at]);
+    }
+  }
+
+  /** Checks that the machine holds exactly the jobs that were added and not removed at their end. */
+  count(machine: QueueMachine): void {
+    for (const { added, end, isKept } of this.jobs.values()) {
+      const { queue, id, data } = added;
+      const [found] = machine.askJobs(SIM_PREFIX, { type: "jobs", queue, ids: [id] }).jobs;
+      const isThere = found !== undefined && hashBytes(found.data) === hashBytes(data);
+      check(isThere || !isKept, "J1 confirmed jobs are never lost", () => `job ${id} is missing or has other data`);
+      if (end === undefined || found === undefined) continue;
+      check(isKept && found.state === end, "J2 a job completes once", () => {
+        return `job ${id} has ${end}${isKept ? "" : " and was removed"}, but is ${found.state}`;
+      });
+    }
+  }
+
+  private adds(added: NewJob): void {
+    const job: Job = { added, children: [], token: undefined, end: undefined, isKept: true };
+    this.jobs.set(added.id, job);
+    if (added.parent !== undefined) this.known(added.parent.id).children.push(job);
+    this.counts.added++;
+  }
+
+  private starts({ id }: JobView, token: string | undefined): void {
+    const job = this.known(id);
+    check(job.end === undefined, "J2 a job completes once", () => `job ${id} starts after it has ${job.end}`);
+    const child = job.children.find(({ end }) => end === undefined);
+    check(child === undefined, "J3 a parent starts after its children", () => {
+      return `job ${id} starts before ${child?.added.id} has finished`;
+    });
+    if (job.children.length > 0) this.counts.parentsStarted++;
+    if (job.token !== undefined) this.counts.startedAgain++;
+    job.token = token;
+  }
+
+  private finishes({ id, token, state, keepCount }: CommandOf<"finish">): void {
+    const job = this.known(id);
+    check(job.end === undefined && job.token === token, "J2 a job completes once", () => {
+      return `job ${id} is finished with token ${token}, but ${job.end ?? `locked with ${job.token}`}`;
+    });
+    job.end = state;
+    job.isKept = keepCount !== 0;
+    this.counts.finished++;
+  }
+
+  private known(id: string): Job {
+    const job = this.jobs.get(id);
+    check(job !== undefined, "J1 only added jobs run", () => `job ${id} was never added`);
+    return job;
+  }
+}

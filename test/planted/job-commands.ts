@@ -1,0 +1,37 @@
+import type { JobCommand } from "../../src/jobs/commands.ts";
+import { hashText } from "../../src/kernel/hash-table.ts";
+import type { RewriteQueueCommand } from "./queue-commands.ts";
+
+function eachJobCommand(rewrite: (command: JobCommand) => JobCommand): RewriteQueueCommand {
+  return (request) => {
+    if (request.type !== "numbered" || request.command.type !== "jobs") return request;
+    return { ...request, command: { ...request.command, commands: request.command.commands.map(rewrite) } };
+  };
+}
+
+/** Deletes a job that should be tried again after a back-off. */
+export const dropPostponedJobs = eachJobCommand((command) => {
+  if (command.type !== "postpone") return command;
+  const keep = { keepCount: 0, keepMs: undefined, keepLimit: undefined };
+  return {
+    ...command,
+    ...keep,
+    type: "finish",
+    state: "completed",
+    value: Uint8Array.of(48),
+    attempts: 1,
+    metricsPoints: 0,
+  };
+});
+
+/** Confirms some completions, but lets their jobs wait again. */
+export const forgetCompletions = eachJobCommand((command) => {
+  if (command.type !== "finish" || hashText(command.token) % 8 !== 0) return command;
+  return { ...command, type: "postpone", failedReason: undefined, delayMs: 0, countsAttempt: false };
+});
+
+/** Lets a parent wait for a worker instead of its children. */
+export const releaseParents = eachJobCommand((command) => {
+  if (command.type !== "add") return command;
+  return { ...command, jobs: command.jobs.map((job) => ({ ...job, waitsForChildren: false })) };
+});

@@ -13,6 +13,7 @@ import type { MachineEntry } from "../../src/machine/types.ts";
 import type { QueueCommand } from "../../src/queue/commands.ts";
 import { adminToken } from "../../src/server/access/secret.ts";
 import { COMMANDS, SQS_COMMANDS } from "../support/queues/queue-commands.ts";
+import { JobClient } from "../../src/sim/workloads/job-client.ts";
 import { type RandomEntry, randomLog, encodeEntry } from "../unit/locks/random-log.ts";
 import { Harness, message, small, subscribing } from "../unit/queue/harness.ts";
 import { type Given, queueCommand } from "./random-queue-command.ts";
@@ -97,6 +98,17 @@ export function queueRun(level: number, seed: number, length: number = LENGTH): 
       ask({ type: "numbered", id: { client: 9, sequence: 1 + random.int(4), floor: 1 }, command }, queue);
     } else ask(command, queue);
     if (random.chance(0.15)) harness.pass(random.int(300));
+  }
+  return harness;
+}
+
+export function jobRun(seed: number): Harness {
+  const harness = new Harness(QUEUE_LIMITS);
+  const client = new JobClient(1, new Prng(seed), () => harness.nowMs);
+  while (harness.index < LENGTH) {
+    const request = client.next();
+    client.learn(request, harness.ask(request)!);
+    if (harness.index % 8 === 0) harness.pass(100);
   }
   return harness;
 }

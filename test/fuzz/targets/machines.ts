@@ -17,7 +17,7 @@ import { decodeResult, encodeResult } from "../../../src/queue/results.ts";
 import { joined } from "../../support/cluster/backup-file.ts";
 import { COMMANDS, SQS_COMMANDS } from "../../support/queues/queue-commands.ts";
 import { joinParts, splitParts } from "../inputs.ts";
-import { LEVELS, lockLog, QUEUE_LIMITS, queueRun } from "../machine-logs.ts";
+import { jobRun, LEVELS, lockLog, QUEUE_LIMITS, queueRun } from "../machine-logs.ts";
 import { assertSame, encoderOf, roundTrip, type Subject, type Target, unlessRefused } from "../target.ts";
 
 type Machine = ControlMachine | QueueMachine;
@@ -32,6 +32,7 @@ let queueSamples: ReturnType<typeof queueRun>[] | undefined;
 const lockLogs = () => (lockSamples ??= LEVELS.map((level, seed) => lockLog(level, seed)));
 const queueRuns = () => (queueSamples ??= LEVELS.map((level, seed) => queueRun(level, seed)));
 const queueLogs = () => queueRuns().map(({ log }) => log);
+const jobLogs = () => [1, 2, 3, 4].map((seed) => jobRun(seed).log);
 
 function apply(machine: Machine, kind: MachineEntry["kind"], afterMs: number, payload: Uint8Array): void {
   const entry = { index: machine.appliedIndex + 1, kind, leaseTimeMs: machine.leaseTimeMs + afterMs, payload };
@@ -197,4 +198,6 @@ export const machineTargets: readonly Target[] = [
   { name: "queue-pages", weight: 30, open: pages },
   { name: "queue-machine", weight: 4, open: () => logs(newQueues, queueLogs()) },
   { name: "queue-snapshots", weight: 6, open: () => states(newQueues, queueLogs()) },
+  { name: "job-machine", weight: 2, open: () => logs(newQueues, jobLogs()) },
+  { name: "job-snapshots", weight: 3, open: () => states(newQueues, jobLogs()) },
 ];

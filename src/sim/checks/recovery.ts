@@ -153,7 +153,7 @@ export class Recovery {
     };
     queues.drain();
     this.until("all messages are acked or dead-lettered", () => shards().every(isDrained), DRAINED_WITHIN_MS);
-    this.until("all jobs finish", () => shardJudge.jobs.unfinished === 0);
+    this.until("all jobs finish", () => shardJudge.jobs.unfinished === 0, DRAINED_WITHIN_MS);
     queues.stop();
     this.until("all queue requests end", () => queues.pending === 0);
     for (const { queues: machine } of shards()) shardJudge.count(machine);

@@ -40,6 +40,8 @@ const LATE_MS = [1, 100, 1_000];
 const RETRIES = 0.7;
 const ABANDONS = 0.06;
 const LOST_ANSWERS = 0.03;
+/** A claim does not wait, so draining job clients pause between their requests. */
+const JOB_POLL_MS = 300;
 /** Backoff after a refused connection. */
 const REFUSED_PAUSE_MS = 30;
 
@@ -105,7 +107,8 @@ export class QueueWorkload {
 
   private think(client: CommandSource): void {
     const thinkMs = -Math.log(1 - this.random.next()) * this.world.profile.thinkMs;
-    this.world.scheduler.after(thinkMs, 0, () => this.act(client));
+    const pauseMs = this.mode === "draining" && client instanceof JobClient ? JOB_POLL_MS : 0;
+    this.world.scheduler.after(thinkMs + pauseMs, 0, () => this.act(client));
   }
 
   private act(client: CommandSource): void {

@@ -1,13 +1,12 @@
 import { unfinished } from "./change.ts";
 import type { CommandOf } from "./commands.ts";
-import { JOB_STATES, type JobState, MAX_MS } from "./fields.ts";
+import { JOB_STATES, MAX_MS } from "./fields.ts";
 import { relink } from "./flows.ts";
 import { enqueue, isLocked } from "./moves.ts";
 import type { Queue } from "./queue.ts";
 import type { Job } from "./records.ts";
 import { discard, isSchedulersNext } from "./remove.ts";
 import { type JobResult, refuse } from "./results.ts";
-import type { Range } from "./store/rows.ts";
 
 // The commands for many jobs. Each does one entry's work and tells its sender to go on (rule J5).
 
@@ -26,7 +25,7 @@ export function sweep(queue: Queue, command: CommandOf<"sweep">): JobResult {
   for (const isSpent = queue.table.budget(); before + ids.length < limit;) {
     if (isSpent())
       return { type: "swept", ids, cursor: { key, order, lastOrder, count: Math.min(before + ids.length, MAX_MS) } };
-    const job = queue.visit(firstFrom(queue, { scope: queue.scope, list, minScore: key, maxScore }, order));
+    const job = queue.visit(jobs.first({ scope: queue.scope, list, minScore: key, minSequence: order, maxScore }));
     if (job === undefined) break;
     // The jobs behind a later job are later too. Otherwise a sweep could follow a busy producer without end.
     [key, order] = job.sequence > lastOrder ? [job.score + 1, BEFORE_ALL] : [job.score, job.sequence + 1];
@@ -38,20 +37,6 @@ export function sweep(queue: Queue, command: CommandOf<"sweep">): JobResult {
   }
   if (action === "clean") queue.emit({ event: "cleaned", count: before + ids.length });
   return { type: "swept", ids, cursor: undefined };
-}
-
-/** The first job of a range, apart from those that have its lowest score and a sequence below `order`. */
-function firstFrom({ tables: { jobs } }: Queue, range: Range<JobState>, order: number): Job | undefined {
-  const isPassed = (job: Job | undefined): boolean =>
-    job !== undefined && job.score === range.minScore && job.sequence < order;
-  const at = (offset: number): Job | undefined => jobs.range(range, { offset, limit: 1 })[0];
-  let [low, high] = [0, isPassed(at(0)) ? jobs.count(range) : 0];
-  while (low < high) {
-    const middle = (low + high) >> 1;
-    if (isPassed(at(middle))) low = middle + 1;
-    else high = middle;
-  }
-  return at(low);
 }
 
 function retrySwept(queue: Queue, job: Job): void {

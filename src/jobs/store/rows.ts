@@ -47,6 +47,8 @@ export interface Range<List extends string = string> {
   readonly scope: number;
   readonly list?: List | undefined;
   readonly minScore?: number | undefined;
+  /** Leaves out the rows of `minScore` that have a lower sequence. */
+  readonly minSequence?: number | undefined;
   readonly maxScore?: number | undefined;
 }
 
@@ -300,8 +302,8 @@ export class Rows<Head, List extends string = string> {
     return this.order.slice(this.startOf(range), this.endOf(range), offset, limit, reverse);
   }
 
-  private startOf({ scope, list, minScore = 0 }: Range<List>): Cursor {
-    return this.order.seek(list === undefined ? scope * MAX_LISTS : this.lineOf(scope, list), minScore, -Infinity);
+  private startOf({ scope, list, minScore = 0, minSequence = -Infinity }: Range<List>): Cursor {
+    return this.order.seek(list === undefined ? scope * MAX_LISTS : this.lineOf(scope, list), minScore, minSequence);
   }
 
   private endOf({ scope, list, maxScore = Infinity }: Range<List>): Cursor {

@@ -81,7 +81,7 @@ function childrenFault(queue: Queue, job: Job): RefusalReason | undefined {
 /** BullMQ says nothing if a claim was held back or has a time to wait for. */
 function isDrained(queue: Queue, claimed: ResultOf<"claimed"> | undefined): boolean {
   if (claimed !== undefined && (claimed.limitedMs > 0 || claimed.nextDueMs > 0 || !mayStart(queue))) return false;
-  return queue.count("active") === 0 && queue.count("waiting") === 0 && queue.count("prioritized") === 0;
+  return !queue.has("active") && !queue.has("waiting") && !queue.has("prioritized");
 }
 
 /** Failing must always be possible, so a long reason is cut. A stack is JSON, so a long one is left out. */
@@ -165,7 +165,7 @@ export function recoverStalled(queue: Queue, { maxStalls, intervalMs }: CommandO
     queue.emit({ event: "stalled", jobId: job.id });
     ids.push(job.id);
   }
-  const more = queue.count("active", nowMs) > 0;
+  const more = queue.has("active", nowMs);
   queue.change({ stalled: queue.head.stalled + ids.length, nextCheckMs: more ? nowMs : nowMs + intervalMs });
   return { type: "ids", ids, more };
 }

@@ -79,7 +79,8 @@ export function nextDue({ scope, nowMs, tables }: Queue, wallMs: number): number
 /** Whether a claim would promote or take a job, or move a group. */
 export function hasWork(queue: Queue, wallMs: number): boolean {
   const { scope, nowMs, tables } = queue;
-  if (queue.count("delayed", wallMs) > 0) return true;
-  const ungrouped = queue.count("waiting", GROUPED - 1) + queue.count("prioritized", GROUPED - 1);
-  return mayStart(queue) && ungrouped + tables.groups.count({ scope, list: "ready", maxScore: nowMs }) > 0;
+  if (queue.has("delayed", wallMs)) return true;
+  if (!mayStart(queue)) return false;
+  if (queue.has("waiting", GROUPED - 1) || queue.has("prioritized", GROUPED - 1)) return true;
+  return tables.groups.firstScore({ scope, list: "ready", maxScore: nowMs }) !== undefined;
 }

@@ -48,7 +48,7 @@ export function unlink({ queue, job }: Located, child: JobKey): void {
 }
 
 export function hasChildren(queue: Queue, job: Job, list: ChildKind): boolean {
-  return queue.tables.children.count({ scope: job.head.serial, list }) > 0;
+  return queue.tables.children.firstScore({ scope: job.head.serial, list }) !== undefined;
 }
 
 /** Whether a parent waits although no child is left to wait for. */

@@ -26,7 +26,7 @@ export function noteInGroup(queue: Queue, job: Placed, change: 1 | -1, front = f
   }
 
   const hasFreedPlace = !isWaiting && change < 0;
-  if (lines.count({ scope: head.serial }) === 0) {
+  if (lines.firstScore({ scope: head.serial }) === undefined) {
     groups.put({ scope, id, list: "idle", score: head.active > 0 ? FOREVER : head.window.endsMs, head });
   } else if (group === undefined || group.list === "idle" || (group.list === "full" && hasFreedPlace)) {
     groups.put({ scope, id, list: "ready", score: nowMs, head });

@@ -135,6 +135,11 @@ export class Queue {
     this.table.work += 1 + Math.floor(bytes / BYTES_PER_WORK);
   }
 
+  /** Unlike {@link count}, it does not slow down as the list grows. */
+  has(list: JobState, maxScore?: number): boolean {
+    return this.tables.jobs.firstScore({ scope: this.scope, list, maxScore }) !== undefined;
+  }
+
   count(list: JobState, maxScore?: number): number {
     return this.tables.jobs.count({ scope: this.scope, list, maxScore });
   }

@@ -57,7 +57,7 @@ const OBLITERATION_ORDER = [...JOB_STATES.filter((state) => state !== "waiting-c
 
 export function obliterate(queue: Queue, { force }: CommandOf<"obliterate">): JobResult {
   if (queue.exists && !queue.head.isPaused) return refuse("notPaused");
-  if (!force && queue.count("active") > 0) return refuse("hasActiveJobs");
+  if (!force && queue.has("active")) return refuse("hasActiveJobs");
   const more = queue.exists && !deleteSome(queue);
   if (!more) queue.destroy();
   return { type: "ids", ids: [], more };

@@ -1,4 +1,4 @@
-import { describe, expect, test } from "bun:test";
+import { describe, expect, spyOn, test } from "bun:test";
 import type { CommandOf, JobCommand } from "../../../src/jobs/commands.ts";
 import type { GroupLimits, NewJob, ParentLink } from "../../../src/jobs/fields.ts";
 import { isEmpty } from "../../../src/jobs/questions.ts";
@@ -384,17 +384,20 @@ describe("bounded work (rule J5)", () => {
     expect(jobs.table.tables.jobs.size).toBe(0);
   });
 
-  test("a job costs the same work however many are kept", () => {
-    const workWith = (kept: number): number => {
+  test("a job's way neither reads nor counts the other jobs, however many wait or are kept", () => {
+    const workWith = (others: number): number => {
       const jobs = new TestTable();
-      jobs.add(...many(kept));
-      for (const id of jobs.claim(kept)) jobs.run(finishOf(id));
+      jobs.add(...many(2 * others), ...inGroup("a", others));
+      for (const id of jobs.claim(others)) jobs.run(finishOf(id));
+      const counts = [spyOn(jobs.table.tables.jobs, "count"), spyOn(jobs.table.tables.lines, "count")];
       const before = jobs.table.work;
-      jobs.add(newJob("one"));
-      jobs.run(finishOf(jobs.claim(1).join(), { keepCount: kept }));
+      jobs.add(newJob("one"), newJob("two", { group: { id: "a", limits: undefined } }));
+      hasWork(jobs);
+      jobs.run(finishOf(jobs.claim(1).join()));
+      for (const count of counts) expect(count).not.toHaveBeenCalled();
       return jobs.table.work - before;
     };
-    expect(workWith(200)).toBe(workWith(2));
+    expect(workWith(50)).toBe(workWith(2));
   });
 });
 

@@ -124,7 +124,7 @@ describe("the in-memory cluster", () => {
       outdir: folder.path,
       naming: "[name].js",
       target: "node",
-      external: ["mufakat", "mufakat/*"],
+      external: ["mufakat", "mufakat/*", "bullmq"],
     });
   });
 

@@ -27,6 +27,7 @@ const QUICK_FILES = [
 /** Each of these takes more than about two seconds of processor time, or needs the releases or a responsive machine. */
 const LONG_FILES = [
   "test/conformance/queue-backend/broken.test.ts",
+  "test/unit/bullmq/queue.test.ts",
   "test/unit/cache/model.test.ts",
   "test/unit/cache/random.test.ts",
   "test/unit/cli/certs.test.ts",

@@ -15,6 +15,7 @@ export interface Entry {
 export const clientEntries: readonly Entry[] = [
   { subpath: ".", module: "client/index", onNode: "client/node" },
   { subpath: "./hono", module: "client/hono" },
+  { subpath: "./bullmq", module: "bullmq/index" },
 ];
 
 /** The in-memory cluster runs the server's code, so only the full package has it. */
@@ -37,8 +38,9 @@ export function entryFields(entries: readonly Entry[]): object {
     // The entry for Node completes the client as it loads. Bundlers still drop the functions that a program leaves unused.
     sideEffects: true,
     // The library imports only types from Hono. In `mufakat`, pnpm and Yarn prefer this peer to the dependency.
-    peerDependencies: { hono: ">=4" },
-    peerDependenciesMeta: { hono: { optional: true } },
+    // `backend` checks BullMQ's version. A range here would keep the package out of projects that use BullMQ 5 with Redis.
+    peerDependencies: { bullmq: "*", hono: ">=4" },
+    peerDependenciesMeta: { bullmq: { optional: true }, hono: { optional: true } },
     exports: {
       ...Object.fromEntries(entries.map((entry) => [entry.subpath, conditionsOf(entry)])),
       "./package.json": "./package.json",

@@ -29,7 +29,7 @@ export async function buildLibrary(folder: string, entries: readonly Entry[] = a
     metafile: true,
     // The `node` target would add an import of `node:module` to the client.
     target: "browser",
-    external: ["node:*"],
+    external: ["node:*", "bullmq"],
     plugins: [portable, bundledWs],
   });
   for (const { path } of outputs) {

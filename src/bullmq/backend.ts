@@ -1,0 +1,99 @@
+import type { IQueueBackend, StreamReadRaw } from "bullmq";
+import { brand } from "../client/brand.ts";
+import type { JobEvent } from "../jobs/events.ts";
+import type { AnswerOf } from "../jobs/questions.ts";
+import { limits } from "../kernel/limits.ts";
+import { utf8Prefix } from "../kernel/utf8.ts";
+import { textOf, whole } from "./convert.ts";
+import { BackendWork } from "./work.ts";
+
+/** All of BullMQ's backend. This last part adds the events and cancelling. */
+export class JobBackend extends BackendWork implements IQueueBackend {
+  static {
+    brand(this, "JobBackend");
+  }
+
+  /** The number of the latest event that this backend knows of. */
+  private latest = 0;
+
+  forQueue(queue: string, prefix = this.prefix): JobBackend {
+    return new JobBackend(this.session, queue, { ...this.options, prefix }, false);
+  }
+
+  /** QueueEvents calls this as it begins to run, so "from now" is fixed again. */
+  override setName(name: string): Promise<void> {
+    this.ready = undefined;
+    return super.setName(name);
+  }
+
+  async publishEvent(fields: Record<string, string | number>, maxEvents: number): Promise<string> {
+    const entry = Object.entries(fields).flat().map(String);
+    return idOf(await this.count({ type: "publishEvent", queue: this.queue, fields: entry, keep: whole(maxEvents) }));
+  }
+
+  async trimEvents(maxLength: number): Promise<number> {
+    for (let total = 0; ;) {
+      const removed = await this.count({ type: "trimEvents", queue: this.queue, keep: whole(maxLength) });
+      if (removed === 0) return total;
+      total += removed;
+    }
+  }
+
+  /** @param id `$` is the moment at which the backend became ready. Otherwise `waitUntilFinished` could miss its job. */
+  async readEvents(id: string, blockTimeout: number): Promise<StreamReadRaw> {
+    await this.waitUntilReady();
+    const { queue, session, latest } = this;
+    const timeoutMs = whole(blockTimeout, limits.maxWaitMs) || limits.maxWaitMs;
+    // An id from Redis, or from before a restore, lies in the future. No event would ever come after it.
+    const after = id === "$" ? latest : whole(parseInt(id), latest);
+    const { events, last } = await session.wait(
+      this.prefix,
+      { type: "events", queue, after },
+      timeoutMs,
+      session.signal,
+    );
+    this.latest = events.length === 0 ? last : Math.max(latest, last);
+    if (events.length === 0) return null;
+    return [[this.toKey("events"), events.map(({ number, event }) => [idOf(number), entryOf(event)])]];
+  }
+
+  /** @returns whether the job is active */
+  async cancel(jobId: string, reason: string): Promise<boolean> {
+    const cut = utf8Prefix(String(reason), limits.maxReasonBytes);
+    const command = { type: "cancel", queue: this.queue, id: String(jobId), reason: cut } as const;
+    const result = await this.session.execute(this.prefix, command);
+    return result.type === "count" && result.count === 1;
+  }
+
+  /** Waits for active jobs that were cancelled with a number above `after`. */
+  cancellations(after: number): Promise<AnswerOf<"cancellations">> {
+    const { queue, session } = this;
+    return session.wait(this.prefix, { type: "cancellations", queue, after }, limits.maxWaitMs, session.signal);
+  }
+
+  /** Aborts when the backend closes. */
+  get signal(): AbortSignal {
+    return this.session.signal;
+  }
+
+  protected async greet(): Promise<void> {
+    const { queue } = this;
+    if (queue === "")
+      await this.ask({ type: "queues", startsWith: this.qualifiedName, after: "", limit: 0, wallMs: 0 });
+    else this.latest = (await this.ask({ type: "events", queue, after: undefined })).last;
+  }
+}
+
+/** An id has the form of those in a Redis stream. */
+function idOf(number: number): string {
+  return `${number}-0`;
+}
+
+function entryOf(event: JobEvent): string[] {
+  if (event.event === "custom") return [...event.fields];
+  const entry: string[] = [];
+  for (const [name, value] of Object.entries<string | number | Uint8Array | undefined>(event)) {
+    if (value !== undefined) entry.push(name, typeof value === "object" ? textOf(value) : String(value));
+  }
+  return entry;
+}

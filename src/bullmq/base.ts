@@ -1,0 +1,147 @@
+import { Buffer } from "node:buffer";
+import { randomUUID } from "node:crypto";
+import { EventEmitter } from "node:events";
+import type { JobCommand } from "../jobs/commands.ts";
+import type { AnswerOf, JobQuestion } from "../jobs/questions.ts";
+import type { JobResult, ResultOf } from "../jobs/results.ts";
+import { assert } from "../kernel/assert.ts";
+import { type Attempt, overLimit, refusal } from "./errors.ts";
+import type { BackendOptions } from "./options.ts";
+import { pause, type Session } from "./session.ts";
+
+/** `getWorkers` lists a worker this long after its process has died. A live one renews its entry twice as often. */
+const LISTED_MS = 60_000;
+
+/**
+ * The names and the lifecycle of a backend. Each of its subclasses adds one area of BullMQ's `IQueueBackend`, up to
+ * `JobBackend`. None may have a member `client` or `connection`, by which bull-board recognises Redis and PostgreSQL.
+ */
+export abstract class BackendBase extends EventEmitter {
+  closing: Promise<void> | undefined;
+  readonly qualifiedName: string;
+  /** These would be the names of Redis keys. */
+  readonly keys = {};
+  protected readonly prefix: string;
+  protected ready: Promise<void> | undefined;
+  private listed: { readonly id: string; name: string } | undefined;
+
+  /** @param queue is empty for a FlowProducer */
+  constructor(
+    protected readonly session: Session,
+    protected readonly queue: string,
+    protected readonly options: BackendOptions,
+    private readonly ownsSession = true,
+  ) {
+    super();
+    this.prefix = options.prefix ?? "bull";
+    this.qualifiedName = `${this.prefix}:${queue}`;
+  }
+
+  toKey(type: string): string {
+    return `${this.qualifiedName}:${type}`;
+  }
+
+  parseNodeKey(key: string): { prefix: string; queueName: string; id: string } {
+    const parts = key.split(":");
+    const [queueName = "", id = ""] = parts.splice(-2);
+    return { prefix: parts.join(":"), queueName, id };
+  }
+
+  clientName(suffix = ""): string {
+    return `${this.prefix}:${Buffer.from(this.queue).toString("base64")}${suffix}`;
+  }
+
+  /** Resolves once the cluster has answered. After a failure, the next call tries again. */
+  waitUntilReady(): Promise<void> {
+    return (this.ready ??= this.greet().then(
+      () => void this.emit("ready"),
+      (error: unknown) => {
+        this.ready = undefined;
+        throw error;
+      },
+    ));
+  }
+
+  /** Lists this backend for `getWorkers` and `getQueueEvents` until it closes. */
+  async setName(name: string): Promise<void> {
+    const isListed = this.listed !== undefined;
+    this.listed = { id: this.listed?.id ?? randomUUID(), name };
+    this.announce(LISTED_MS);
+    if (!isListed) void this.stayListed();
+  }
+
+  /** The client stays open, because the application owns it. */
+  async close(force = false): Promise<void> {
+    if (!this.ownsSession) return;
+    if (this.closing === undefined) {
+      this.release();
+      this.announce(0);
+      this.closing = this.session.close().then(() => void this.emit("close"));
+    }
+    if (!force) await this.closing;
+  }
+
+  disconnect(): Promise<void> {
+    return this.close(true);
+  }
+
+  /** Makes the first request. */
+  protected abstract greet(): Promise<unknown>;
+
+  /** Sends the last commands before the session closes. */
+  protected abstract release(): void;
+
+  /** @throws BullMQ's error for a refusal, or ours for a limit */
+  protected async run<Type extends JobResult["type"]>(
+    type: Type,
+    command: JobCommand,
+    attempt?: Attempt,
+  ): Promise<ResultOf<Type>> {
+    return expected(type, await this.session.execute(this.prefix, command), attempt ?? { command: command.type });
+  }
+
+  protected async count(command: JobCommand, attempt?: Attempt): Promise<number> {
+    return (await this.run("count", command, attempt)).count;
+  }
+
+  protected ask<Question extends JobQuestion>(question: Question): Promise<AnswerOf<Question["type"]>> {
+    return this.session.ask(this.prefix, question);
+  }
+
+  /** Asks for a range in as many steps as its size needs. */
+  protected async pages<Question extends Extract<JobQuestion, { start: number }>>(
+    question: Question,
+  ): Promise<AnswerOf<Question["type"]>[]> {
+    const pages: AnswerOf<Question["type"]>[] = [];
+    for (let start: number | undefined = question.start; start !== undefined;) {
+      const page: AnswerOf<Question["type"]> = await this.ask<Question>({ ...question, start });
+      pages.push(page);
+      start = (page as { readonly next: number | undefined }).next;
+    }
+    return pages;
+  }
+
+  private async stayListed(): Promise<void> {
+    const { signal } = this.session;
+    for (await pause(LISTED_MS / 2, signal); !signal.aborted; await pause(LISTED_MS / 2, signal)) {
+      this.announce(LISTED_MS);
+    }
+  }
+
+  private announce(forMs: number): void {
+    if (this.listed === undefined) return;
+    // A listener whose token may only read cannot be listed, and works all the same.
+    this.count({ type: "announce", queue: this.queue, ...this.listed, forMs }).catch(() => {});
+  }
+}
+
+export function expected<Type extends JobResult["type"]>(
+  type: Type,
+  result: JobResult,
+  attempt: Attempt,
+): ResultOf<Type> {
+  if (result.type === "refused") throw refusal(result.reason, attempt);
+  if (result.type === "limit") throw overLimit(result.limit);
+  assert(result.type === type, "the result does not fit its command");
+  return result as ResultOf<Type>;
+}

@@ -1,0 +1,118 @@
+// The errors that an application sees. Where BullMQ has the same error on Redis, its message and `code` are used.
+import * as bullmq from "bullmq";
+import { MufakatError } from "../client/errors.ts";
+import type { JobLimit, RefusalReason } from "../jobs/results.ts";
+import { InvariantError } from "../kernel/assert.ts";
+import { limits } from "../kernel/limits.ts";
+
+/** What BullMQ's message names. `command` is the name of its Lua script. */
+export interface Attempt {
+  readonly command: string;
+  readonly jobId?: string | undefined;
+  readonly parentKey?: string | undefined;
+  /** The state that the job should have been in. */
+  readonly state?: string | undefined;
+}
+
+export function refusal(reason: RefusalReason, { command, jobId, parentKey, state = "active" }: Attempt): Error {
+  const coded = (code: number, message: string, type: new (message: string) => Error = Error): Error =>
+    Object.assign(new type(`${message}. ${command}`), { code });
+  switch (reason) {
+    case "missingJob":
+      return coded(-1, `Missing key for job ${jobId}`);
+    case "missingLock":
+      return coded(-2, `Missing lock for job ${jobId}`);
+    case "wrongState":
+      return coded(-3, `Job ${jobId} is not in the ${state} state`);
+    case "pendingChildren":
+      return coded(-4, `Job ${jobId} has pending dependencies`);
+    case "missingParent":
+      return coded(-5, `Missing key for parent job ${parentKey}`);
+    case "lockMismatch":
+      return Object.assign(new Error(`Lock mismatch for job ${jobId}. Cmd ${command} from ${state}`), { code: -6 });
+    case "hasOtherParent":
+      return coded(-7, `The parent job ${parentKey} cannot be replaced`);
+    case "belongsToScheduler":
+      return coded(-8, `Job ${jobId} belongs to a job scheduler and cannot be removed directly`);
+    case "failedChildren":
+      return coded(
+        -9,
+        `Cannot complete job ${jobId} because it has at least one failed child`,
+        bullmq.UnrecoverableError,
+      );
+    case "schedulerCollision":
+      return coded(-10, "Cannot create job scheduler iteration - job ID already exists");
+    case "schedulerSlotsBusy":
+      return coded(-11, "Cannot create job scheduler iteration - current and next time slots already have jobs");
+    case "locked":
+      return new Error(`Job ${jobId} could not be removed because it is locked by another worker`);
+    case "notPaused":
+      return new Error("Cannot obliterate non-paused queue");
+    case "hasActiveJobs":
+      return new Error("Cannot obliterate queue with active jobs");
+  }
+}
+
+const FREE_ROOM = "Remove finished jobs with `queue.clean` or `removeOnComplete`, or use more prefixes.";
+
+const LIMIT_MESSAGES: Readonly<Record<JobLimit | "maxFlowJobs" | "maxJobRequestBytes", string>> = {
+  maxJobBytes: `A job's data or result is too large: the limit is ${limits.maxJobBytes} bytes. Store it elsewhere, and pass a reference.`,
+  maxJobNoteBytes: `A job's progress or log row is too large: the limit is ${limits.maxJobNoteBytes} bytes. Shorten it.`,
+  maxFlowJobs: `A flow has at most ${limits.maxFlowJobs} jobs. Add further children with the \`parent\` option.`,
+  maxJobRequestBytes: `A flow has at most ${limits.maxJobRequestBytes} bytes. Add further children with the \`parent\` option.`,
+  maxJobs: `The shard of this prefix is full: it has too many jobs. ${FREE_ROOM}`,
+  maxKeptJobBytes: `The shard of this prefix is full: its jobs have too many bytes. ${FREE_ROOM}`,
+  maxJobRecords: `The shard of this prefix is full: it has too many log rows, children or deduplication ids. ${FREE_ROOM}`,
+  maxJobQueues: "The shard of this prefix has too many job queues. Remove unused ones with `queue.obliterate`.",
+  maxJobChildren: "The parent has too many children. Divide them among several parents.",
+  maxJobLogRows: "The job has too many log rows. Set its `keepLogs` option.",
+  maxJobMetaFields: "The queue's metadata has too many fields. Remove some.",
+  maxJobSchedulers: "The queue has too many job schedulers. Remove some, or divide them among several queues.",
+  maxJobClients: "The queue lists too many workers and listeners. Close some.",
+};
+
+export function overLimit(limit: keyof typeof LIMIT_MESSAGES): MufakatError {
+  const isSize = ["maxJobBytes", "maxJobNoteBytes", "maxFlowJobs", "maxJobRequestBytes"].includes(limit);
+  return new MufakatError(isSize ? "too_large" : "limit", LIMIT_MESSAGES[limit], { details: { limit } });
+}
+
+export function acrossPrefixes(prefix: string, other: string): MufakatError {
+  const names = `${JSON.stringify(prefix)} and ${JSON.stringify(other)}`;
+  return new MufakatError("bad_request", `A flow cannot span the prefixes ${names}. Give its queues one prefix.`);
+}
+
+export function closed(cause?: unknown): Error {
+  return new bullmq.ConnectionClosedError(undefined, cause as Error | undefined);
+}
+
+const OUTAGES: ReadonlySet<MufakatError["code"]> = new Set([
+  "no_connection",
+  "no_leader",
+  "no_quorum",
+  "not_ready",
+  "group_stopped",
+]);
+
+/** Converts an error of the link. A Worker fails its job for every error but a `ConnectionClosedError`. */
+export function forBullmq(error: unknown): unknown {
+  if (error instanceof InvariantError) {
+    return new MufakatError("bad_request", `A name, an id or a token is invalid: ${error.message}.`, { cause: error });
+  }
+  if (!(error instanceof MufakatError)) return error;
+  if (error.code === "closed" || error.code === "aborted") return closed(error);
+  if (!OUTAGES.has(error.code) && error.outcome === "definite") return error;
+  const { code, outcome } = error;
+  return Object.assign(new bullmq.ConnectionClosedError(error.message, error), { code, outcome });
+}
+
+/** BullMQ does not export its version, but a queue reports it in its metadata. */
+export function checkVersion(): void {
+  const meta = Reflect.get(bullmq.Queue.prototype, "metaValues", { libName: "" }) as { version?: string } | undefined;
+  const version = meta?.version?.slice(1);
+  const [major, minor = 0] = version?.split(".").map(Number) ?? [];
+  if (major === 6 && minor >= 2) return;
+  throw new MufakatError(
+    "bad_request",
+    `This mufakat works with BullMQ 6.2 to 6.x, not with ${version ?? "this version"}. Run \`npm install bullmq@6\`.`,
+  );
+}

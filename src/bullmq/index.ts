@@ -1,0 +1,109 @@
+// The public interface of `mufakat/bullmq`.
+import type { BackendFactory, IQueueBackend } from "bullmq";
+import type { Cluster } from "../client/cluster.ts";
+import { MufakatError } from "../client/errors.ts";
+import { JobBackend } from "./backend.ts";
+import { checkVersion } from "./errors.ts";
+import type { BackendOptions } from "./options.ts";
+import { pause, Session } from "./session.ts";
+
+export type { GroupOptions, JobGroup } from "./options.ts";
+
+/** A Queue or a Worker. */
+interface Backed {
+  getBackend(): IQueueBackend;
+}
+
+interface CancellableWorker extends Backed {
+  readonly id: string;
+  cancelJob(jobId: string, reason?: string): boolean;
+  emit(event: "error", error: Error): boolean;
+}
+
+/** How soon a worker looks again at a cancelled job that it has claimed but not started, or after an error. */
+const CANCEL_AGAIN_MS = 250;
+
+/**
+ * Makes BullMQ keep its jobs in the cluster. Pass the result to `setDefaultBackendFactory`, to `withBackend`, or as a
+ * constructor's last argument. The `connection` option is ignored, but a Worker insists on one: `{}` will do.
+ *
+ * Close BullMQ's objects before the client.
+ *
+ * @throws {MufakatError} `bad_request` if BullMQ is not version 6.2 or a later 6
+ * @example
+ * ```ts
+ * setDefaultBackendFactory(backend(cluster));
+ * const mails = new Queue("mails");
+ * await mails.add("welcome", { to: "ana@example.com" });
+ * await mails.close();
+ * ```
+ */
+export function backend(cluster: Cluster): BackendFactory<IQueueBackend, unknown> {
+  checkVersion();
+  if (typeof (cluster as Partial<Cluster> | undefined)?.call !== "function") {
+    throw new MufakatError("bad_request", "backend takes a client, as in `backend(connect(urls))`.");
+  }
+  return (
+    queue,
+    options: BackendOptions,
+    { blocking: isListener = false, withBlockingConnection: isWorker = false } = {},
+  ) => {
+    const made = new JobBackend(new Session(cluster, isWorker || isListener), queue, options);
+    if (isWorker) void made.setName(made.clientName(options.name ? `:w:${options.name}` : ""));
+    return made;
+  };
+}
+
+/**
+ * Aborts the signal of a running job, in whichever process it runs. Its worker must use {@link acceptCancellations}.
+ *
+ * @returns false if the job is not active
+ * @example
+ * ```ts
+ * const exports = new Queue("exports", { connection: {} }, backend(cluster));
+ * console.log(await cancelJob(exports, "report-7", "The user has left."));
+ * await exports.close();
+ * ```
+ */
+export async function cancelJob(queue: Backed, jobId: string, reason = "The job was cancelled."): Promise<boolean> {
+  return backendOf(queue, "cancelJob").cancel(jobId, reason);
+}
+
+/**
+ * Lets {@link cancelJob} reach this worker until it closes. The processor gets the signal as its third parameter.
+ *
+ * @example
+ * ```ts
+ * setDefaultBackendFactory(backend(cluster));
+ * const worker = new Worker("exports", (job, _token, signal) => fetch(job.data.url, { signal }), { connection: {} });
+ * acceptCancellations(worker);
+ * await worker.close();
+ * ```
+ */
+export function acceptCancellations(worker: CancellableWorker): void {
+  void relayCancellations(worker, backendOf(worker, "acceptCancellations"));
+}
+
+async function relayCancellations(worker: CancellableWorker, source: JobBackend): Promise<void> {
+  const { signal } = source;
+  for (let after = 0, hasFailed = false; !signal.aborted;) {
+    try {
+      const { jobs, last } = await source.cancellations(after);
+      const own = jobs.filter(({ token }) => token.startsWith(worker.id));
+      if (own.map(({ id, reason }) => worker.cancelJob(id, reason)).includes(false))
+        await pause(CANCEL_AGAIN_MS, signal);
+      else after = last;
+      hasFailed = false;
+    } catch (error) {
+      if (!signal.aborted && !hasFailed) worker.emit("error", error as Error);
+      hasFailed = true;
+      await pause(CANCEL_AGAIN_MS, signal);
+    }
+  }
+}
+
+function backendOf(owner: Backed, helper: string): JobBackend {
+  const found = owner.getBackend();
+  if (found instanceof JobBackend) return found;
+  throw new MufakatError("bad_request", `${helper} needs a Queue or a Worker that uses \`backend(cluster)\`.`);
+}

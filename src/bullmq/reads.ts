@@ -1,0 +1,229 @@
+import { Buffer } from "node:buffer";
+import type { DependenciesOpts, IQueueBackend, JobJson, JobType } from "bullmq";
+import { type ChildKind, CHILD_KINDS, JOB_STATES, type JobState, MAX_MS } from "../jobs/fields.ts";
+import type { AnswerOf } from "../jobs/questions.ts";
+import { limits } from "../kernel/limits.ts";
+import { BackendBase } from "./base.ts";
+import { jobJsonOf, keyOf, priorityOf, textOf, wholeIfSet } from "./convert.ts";
+
+type Dependencies = Awaited<ReturnType<IQueueBackend["getDependencies"]>>;
+type Child = readonly [key: string, value: string];
+
+const CURSOR_NAMES = {
+  processed: "nextProcessedCursor",
+  ignored: "nextIgnoredCursor",
+  failed: "nextFailedCursor",
+  unprocessed: "nextUnprocessedCursor",
+} as const;
+
+/** @returns undefined for a list that has no jobs here, such as `paused` */
+export function stateOf(type: string): JobState | undefined {
+  return type === "wait" ? "waiting" : JOB_STATES.find((state) => state === type);
+}
+
+export function rangeOf(start = 0, end = -1, ascending = true): { start: number; end: number; ascending: boolean } {
+  const rank = (value: number): number => Math.max(-MAX_MS, Math.min(Math.trunc(value) || 0, MAX_MS));
+  return { start: rank(start), end: rank(end), ascending };
+}
+
+/** The methods that read jobs and queues. */
+export abstract class BackendReads extends BackendBase {
+  private wanted: { readonly ids: string[]; readonly jobs: Promise<(JobJson | undefined)[]> } | undefined;
+
+  /** `getJobs` asks for each job of a list at once, so such calls share a question. */
+  async getJobData(jobId: string): Promise<JobJson | undefined> {
+    const id = String(jobId);
+    if (Buffer.byteLength(id) > limits.maxJobIdBytes) return undefined;
+    if (this.wanted === undefined) {
+      const ids: string[] = [];
+      this.wanted = { ids, jobs: Promise.resolve().then(() => ((this.wanted = undefined), this.jobsOf(ids))) };
+    }
+    const index = this.wanted.ids.push(id) - 1;
+    return (await this.wanted.jobs)[index];
+  }
+
+  async getState(jobId: string): Promise<JobState | "unknown"> {
+    return (await this.ask({ type: "state", queue: this.queue, id: String(jobId) })).state ?? "unknown";
+  }
+
+  async isJobInState(state: string, jobId: string): Promise<boolean> {
+    return (await this.getState(jobId)) === stateOf(state);
+  }
+
+  async isFinished(jobId: string, returnValue = false): Promise<number | [number, string]> {
+    const { state, value } = await this.ask({ type: "state", queue: this.queue, id: String(jobId) });
+    const status = state === undefined ? -1 : ["completed", "failed"].indexOf(state) + 1;
+    if (!returnValue) return status;
+    return [status, status < 0 ? `Missing key for job ${this.toKey(jobId)}. isFinished` : (textOf(value) ?? "null")];
+  }
+
+  async getJobLogs(
+    jobId: string,
+    start: number,
+    end: number,
+    asc: boolean,
+  ): Promise<{ logs: string[]; count: number }> {
+    const pages = await this.pages({ type: "logs", queue: this.queue, id: String(jobId), ...rangeOf(start, end, asc) });
+    return { logs: pages.flatMap(({ rows }) => rows.map((row) => textOf(row))), count: pages[0]?.total ?? 0 };
+  }
+
+  async getDeduplicationJobId(id: string): Promise<string | null> {
+    return (await this.ask({ type: "deduplication", queue: this.queue, id: String(id) })).jobId ?? null;
+  }
+
+  async getCounts(types: JobType[], delayedTimestamp?: number): Promise<number[]> {
+    const dueBeforeMs = wholeIfSet(delayedTimestamp);
+    const { counts } = await this.ask({ type: "counts", queue: this.queue, dueBeforeMs, priorities: [] });
+    const schedulers = types.includes("repeat") ? await this.getJobSchedulersCount() : 0;
+    return types.map((type) => {
+      const state = stateOf(type);
+      return state === undefined ? (type === "repeat" ? schedulers : 0) : counts[state];
+    });
+  }
+
+  async getCountsPerPriority(wanted: number[]): Promise<number[]> {
+    const priorities = wanted.map(priorityOf);
+    return [...(await this.ask({ type: "counts", queue: this.queue, dueBeforeMs: undefined, priorities })).priorities];
+  }
+
+  async getRanges(types: JobType[], start = 0, end = 1, asc = false): Promise<[string][]> {
+    const range = rangeOf(start, end, asc);
+    const idsOf = async (type: JobType): Promise<string[]> => {
+      if (type === "repeat") return (await this.schedulers(undefined, range)).map(({ id }) => id);
+      const state = stateOf(type);
+      if (state === undefined) return [];
+      const ids = (await this.pages({ type: "range", queue: this.queue, state, ...range })).flatMap((page) => page.ids);
+      // BullMQ reverses these two, because they are lists in Redis.
+      return asc && (state === "waiting" || state === "active") ? ids.reverse() : ids;
+    };
+    return (await Promise.all(types.map(idsOf))) as [string][];
+  }
+
+  async getMetrics(state: "completed" | "failed", start = 0, end = -1): Promise<[string[], string[], number]> {
+    const { count, previousMs, previousCount, points } = await this.ask({ type: "metrics", queue: this.queue, state });
+    const data = points.slice(start, end === -1 ? undefined : end + 1);
+    return [[count, previousMs, previousCount].map(String), data.map(String), points.length];
+  }
+
+  /** BullMQ parses the text of Redis's `CLIENT LIST`. */
+  async getClientList(): Promise<string[]> {
+    const { names } = await this.ask({ type: "clients", queue: this.queue });
+    return [names.map((name) => `name=${name.replace(/\s/g, "_")}`).join("\n")];
+  }
+
+  async isMaxed(): Promise<boolean> {
+    return (await this.settings()).isMaxed;
+  }
+
+  async getRateLimitTtl(maxJobs?: number): Promise<number> {
+    return (await this.settings(wholeIfSet(maxJobs) || undefined)).limitedMs;
+  }
+
+  async getQueueMeta(): Promise<Record<string, string>> {
+    return Object.fromEntries((await this.settings()).meta.map(({ name, value }) => [name, value]));
+  }
+
+  async getQueueMetaFields(fields: string[]): Promise<(string | null)[]> {
+    const { meta } = await this.settings();
+    return fields.map((field) => meta.find(({ name }) => name === field)?.value ?? null);
+  }
+
+  async getQueueMetaField(field: string): Promise<string | null> {
+    return (await this.getQueueMetaFields([field]))[0] ?? null;
+  }
+
+  async hasQueueMetaField(field: string): Promise<boolean> {
+    return (await this.getQueueMetaField(field)) !== null;
+  }
+
+  async getJobSchedulersCount(): Promise<number> {
+    return (await this.ask({ type: "schedulers", queue: this.queue, id: undefined, ...rangeOf(1, 0) })).total;
+  }
+
+  async getDependencyCounts(jobId: string, types: string[]): Promise<number[]> {
+    return Promise.all(types.map(async (kind) => (await this.children(jobId, kind as ChildKind, 1, 0)).total));
+  }
+
+  async getProcessedChildrenValues(jobId: string): Promise<Record<string, string>> {
+    return Object.fromEntries((await this.children(jobId, "processed")).items);
+  }
+
+  async getIgnoredChildrenFailures(jobId: string): Promise<Record<string, string>> {
+    return Object.fromEntries((await this.children(jobId, "ignored")).items);
+  }
+
+  /** A cursor is a rank, and 0 after the last page. Without any kind in `opts`, it returns all children. */
+  async getDependencies(jobId: string, opts: DependenciesOpts = {}): Promise<Dependencies> {
+    const paged = CHILD_KINDS.filter((kind) => opts[kind]);
+    const entriesOf = async (kind: ChildKind): Promise<[string, unknown][]> => {
+      if (paged.length === 0) return [[kind, shaped(kind, (await this.children(jobId, kind)).items)]];
+      const { cursor = 0, count = 20 } = opts[kind] ?? {};
+      const { items, total } = await this.children(jobId, kind, cursor, cursor + count - 1);
+      return [
+        [kind, shaped(kind, items)],
+        [CURSOR_NAMES[kind], cursor + count < total ? cursor + count : 0],
+      ];
+    };
+    return Object.fromEntries((await Promise.all((paged.length > 0 ? paged : CHILD_KINDS).map(entriesOf))).flat());
+  }
+
+  /** @param key is `toKey` of `ID:processed` or `ID:dependencies`, the two that BullMQ passes */
+  async paginate(
+    key: string,
+    { start, end, fetchJobs }: { start: number; end: number; fetchJobs?: boolean },
+  ): ReturnType<IQueueBackend["paginate"]> {
+    const kind = key.endsWith(":processed") ? "processed" : "unprocessed";
+    const jobId = key.slice(this.qualifiedName.length + 1, key.lastIndexOf(":"));
+    const { items, total } = await this.children(jobId, kind, start, end);
+    const jobs = (fetchJobs ? items : []).map(([child]) => {
+      const { queueName, id } = this.parseNodeKey(child);
+      return this.forQueue(queueName).getJobData(id);
+    });
+    return {
+      cursor: "0",
+      items: items.map(([id, value]) => (kind === "processed" ? { id, v: JSON.parse(value) as unknown } : { id })),
+      total,
+      jobs: (await Promise.all(jobs)).filter((job) => job !== undefined),
+    };
+  }
+
+  abstract forQueue(queueName: string, prefix?: string): IQueueBackend;
+
+  protected settings(max?: number): Promise<AnswerOf<"settings">> {
+    return this.ask({ type: "settings", queue: this.queue, max });
+  }
+
+  protected async schedulers(id: string | undefined, range = rangeOf()): Promise<AnswerOf<"schedulers">["schedulers"]> {
+    const pages = await this.pages({ type: "schedulers", queue: this.queue, id, ...range });
+    return pages.flatMap((page) => page.schedulers);
+  }
+
+  private async children(
+    jobId: string,
+    kind: ChildKind,
+    start?: number,
+    end?: number,
+  ): Promise<{ items: Child[]; total: number }> {
+    const { queue, prefix } = this;
+    const pages = await this.pages({ type: "children", queue, id: String(jobId), kind, ...rangeOf(start, end) });
+    const children = pages.flatMap((page) => page.children);
+    const items = children.map(({ key, value }): Child => [keyOf(prefix, key), textOf(value) ?? "null"]);
+    return { items, total: pages[0]?.total ?? 0 };
+  }
+
+  private async jobsOf(wanted: readonly string[]): Promise<(JobJson | undefined)[]> {
+    const jobs: (JobJson | undefined)[] = [];
+    while (jobs.length < wanted.length) {
+      const ids = wanted.slice(jobs.length, jobs.length + limits.maxJobsPerStep);
+      const answer = await this.ask({ type: "jobs", queue: this.queue, ids });
+      jobs.push(...answer.jobs.map((view) => view && jobJsonOf(this.prefix, view)));
+    }
+    return jobs;
+  }
+}
+
+function shaped(kind: ChildKind, children: readonly Child[]): unknown {
+  if (kind === "ignored") return Object.fromEntries(children);
+  if (kind === "processed") return Object.fromEntries(children.map(([key, value]) => [key, JSON.parse(value)]));
+  return children.map(([key]) => key);
+}

@@ -1,0 +1,97 @@
+import type { Cluster } from "../client/cluster.ts";
+import type { JobCommand } from "../jobs/commands.ts";
+import type { AnswerOf, JobQuestion } from "../jobs/questions.ts";
+import type { JobResult } from "../jobs/results.ts";
+import { closed, forBullmq } from "./errors.ts";
+import { JobLink } from "./link.ts";
+
+/** Read as the module loads, because the application's tests may replace them with fakes. */
+const { setTimeout, clearTimeout } = globalThis;
+
+/** How long a closing backend waits for the results of its last commands. */
+const CLOSE_MS = 5_000;
+
+/** @returns a function that cancels the timer */
+export function after(delayMs: number, run: () => void): () => void {
+  const timer = setTimeout(run, delayMs);
+  return () => clearTimeout(timer);
+}
+
+/** Resolves after the delay, or as soon as the signal has aborted. */
+export function pause(delayMs: number, signal: AbortSignal): Promise<void> {
+  return new Promise((resolve) => {
+    if (signal.aborted) return resolve();
+    const end = (): void => {
+      cancel();
+      signal.removeEventListener("abort", end);
+      resolve();
+    };
+    const cancel = after(delayMs, end);
+    signal.addEventListener("abort", end);
+  });
+}
+
+/** What one of BullMQ's objects has in place of a Redis connection: a link for each prefix that it uses. */
+export class Session {
+  private readonly links = new Map<string, JobLink>();
+  private readonly closer = new AbortController();
+  /** Aborts when the session has closed, and ends the calls that still repeat. */
+  private readonly ender = new AbortController();
+  private pending = 0;
+
+  /** @param isPatient makes calls outlast an outage, as a Worker's must. A producer's fail after the client's timeout. */
+  constructor(
+    private readonly cluster: Cluster,
+    private readonly isPatient: boolean,
+  ) {}
+
+  /** Aborts when the session begins to close. */
+  get signal(): AbortSignal {
+    return this.closer.signal;
+  }
+
+  execute(prefix: string, command: JobCommand): Promise<JobResult> {
+    return this.keepOpen(() => this.linkTo(prefix).execute(command));
+  }
+
+  ask<Question extends JobQuestion>(prefix: string, question: Question): Promise<AnswerOf<Question["type"]>> {
+    return this.keepOpen(() => this.linkTo(prefix).ask(question));
+  }
+
+  /** @param signal must abort when the session closes */
+  wait<Question extends JobQuestion>(
+    prefix: string,
+    question: Question,
+    timeoutMs: number,
+    signal: AbortSignal,
+  ): Promise<AnswerOf<Question["type"]>> {
+    return this.keepOpen(() => this.linkTo(prefix).wait(question, timeoutMs, signal));
+  }
+
+  /** Gives the pending calls some time to end, and refuses all later ones. */
+  async close(): Promise<void> {
+    this.closer.abort();
+    if (this.pending > 0) await pause(CLOSE_MS, this.ender.signal);
+    this.ender.abort();
+  }
+
+  /** Makes `close` wait for the task, which may make several calls. */
+  async keepOpen<Reply>(task: () => Promise<Reply>): Promise<Reply> {
+    if (this.ender.signal.aborted) throw closed();
+    this.pending++;
+    try {
+      return await task();
+    } catch (error) {
+      throw forBullmq(error);
+    } finally {
+      if (--this.pending === 0 && this.signal.aborted) this.ender.abort();
+    }
+  }
+
+  private linkTo(prefix: string): JobLink {
+    const { links, cluster, isPatient, ender } = this;
+    const link = links.get(prefix) ?? new JobLink(cluster, prefix, isPatient ? ender.signal : undefined);
+    links.set(prefix, link);
+    return link;
+  }
+}

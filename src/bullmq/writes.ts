@@ -1,0 +1,251 @@
+import type { JobJson, JobProgress, MinimalJob, ParentKeyOpts, RetryOptions } from "bullmq";
+import { warnOnce } from "../client/warnings.ts";
+import type { CommandOf } from "../jobs/commands.ts";
+import type { FinishedState, NewJob, SweepCursor } from "../jobs/fields.ts";
+import type { ResultOf } from "../jobs/results.ts";
+import { limits } from "../kernel/limits.ts";
+import { expected } from "./base.ts";
+import { bytesOf, jsonOf, keyOf, newJobOf, priorityOf, sizeOf, whole } from "./convert.ts";
+import { acrossPrefixes, overLimit, refusal } from "./errors.ts";
+import { MAX_COMMAND_BYTES } from "./link.ts";
+import { BackendReads, stateOf } from "./reads.ts";
+
+interface FlowEntry {
+  readonly jobData: JobJson;
+  readonly parentKeyOpts: ParentKeyOpts;
+  readonly prefix: string;
+  readonly queueName: string;
+}
+
+/** Leaves room for the command's own fields. */
+const MAX_ADDED_BYTES = MAX_COMMAND_BYTES - 16;
+
+/** The methods that add, change and remove jobs, and that steer a queue. */
+export abstract class BackendWrites extends BackendReads {
+  async addJob(job: JobJson): Promise<string> {
+    const [id = ""] = await this.add(this.prefix, [newJobOf(this.prefix, this.queue, job)]);
+    return id;
+  }
+
+  /** It checks every job before it sends the first. A list that exceeds one command takes several. */
+  async addJobs(entries: { job: JobJson }[]): Promise<string[]> {
+    const batches = batchesOf(entries.map(({ job }) => newJobOf(this.prefix, this.queue, job)));
+    return (await Promise.all(batches.map((batch) => this.add(this.prefix, batch)))).flat();
+  }
+
+  async addFlow(entries: FlowEntry[]): Promise<[Error | null, string | number][]> {
+    const prefix = entries[0]?.prefix ?? this.prefix;
+    const jobs = entries.map((entry) => {
+      if (entry.prefix !== prefix) throw acrossPrefixes(prefix, entry.prefix);
+      return newJobOf(prefix, entry.queueName, entry.jobData, entry.parentKeyOpts.addToWaitingChildren);
+    });
+    if (jobs.length > limits.maxFlowJobs) throw overLimit("maxFlowJobs");
+    if (batchesOf(jobs).length > 1) throw overLimit("maxJobRequestBytes");
+    const outcomes = await this.tryToAdd(prefix, jobs);
+    return outcomes.map((outcome) => (outcome instanceof Error ? [outcome, ""] : [null, outcome]));
+  }
+
+  async updateData(job: MinimalJob, data: unknown): Promise<void> {
+    const id = String(job.id);
+    await this.count(
+      { type: "setData", queue: this.queue, id, data: jsonOf(data) },
+      { command: "updateData", jobId: id },
+    );
+  }
+
+  async updateProgress(jobId: string, progress: JobProgress): Promise<void> {
+    await this.count(
+      { type: "setProgress", queue: this.queue, id: String(jobId), progress: jsonOf(progress) },
+      { command: "updateProgress", jobId },
+    );
+  }
+
+  async addLog(jobId: string, row: string, keepLogs?: number): Promise<number> {
+    const keep = whole(keepLogs) || undefined;
+    return this.count(
+      { type: "log", queue: this.queue, id: String(jobId), row: bytesOf(String(row)), keep },
+      { command: "addLog", jobId },
+    );
+  }
+
+  /** A missing job has no logs, so it is no error. */
+  async clearLogs(id: string, keepLogs?: number): Promise<void> {
+    await this.session.execute(this.prefix, {
+      type: "log",
+      queue: this.queue,
+      id,
+      row: undefined,
+      keep: whole(keepLogs),
+    });
+  }
+
+  async changeDelay(id: string, delay: number): Promise<void> {
+    await this.count(
+      { type: "setDelay", queue: this.queue, id, wallMs: Date.now(), delayMs: whole(delay) },
+      { command: "changeDelay", jobId: id, state: "delayed" },
+    );
+  }
+
+  async changePriority(id: string, priority?: number, lifo?: boolean): Promise<void> {
+    await this.count(
+      { type: "setPriority", queue: this.queue, id, priority: priorityOf(priority), lifo: Boolean(lifo) },
+      { command: "changePriority", jobId: id },
+    );
+  }
+
+  async promote(id: string): Promise<void> {
+    await this.count({ type: "promote", queue: this.queue, id }, { command: "promote", jobId: id, state: "delayed" });
+  }
+
+  async retryFinishedJob(job: MinimalJob, state: FinishedState, opts: RetryOptions = {}): Promise<void> {
+    const [id, lifo] = [String(job.id), Boolean(job.opts.lifo)];
+    const [resetsMade, resetsStarted] = [Boolean(opts.resetAttemptsMade), Boolean(opts.resetAttemptsStarted)];
+    await this.count(
+      { type: "retry", queue: this.queue, id, state, lifo, resetsMade, resetsStarted },
+      { command: "reprocessJob", jobId: id, state },
+    );
+  }
+
+  async remove(jobId: string, removeChildren: boolean): Promise<number> {
+    return Number(await this.removeAll(String(jobId), removeChildren ? "tree" : "job"));
+  }
+
+  async removeUnprocessedChildren(jobId: string): Promise<void> {
+    await this.removeAll(jobId, "unprocessedChildren");
+  }
+
+  async removeChildDependency(id: string, parentKey: string | undefined): Promise<boolean> {
+    const attempt = { command: "removeChildDependency", jobId: id, parentKey };
+    if (parentKey === undefined) throw refusal("missingParent", attempt);
+    // A job and its parent have one prefix, and a queue's name has no colon. The id may have some.
+    const [queue = "", ...rest] = parentKey.slice(this.prefix.length + 1).split(":");
+    const parent = { queue, id: rest.join(":") };
+    return (await this.count({ type: "detach", queue: this.queue, id, parent }, attempt)) === 1;
+  }
+
+  removeDeduplicationKey(id: string, jobId: string | undefined): Promise<number> {
+    return this.count({ type: "forgetDeduplication", queue: this.queue, id: String(id), jobId });
+  }
+
+  deleteDeduplicationKey(id: string): Promise<number> {
+    return this.removeDeduplicationKey(id, undefined);
+  }
+
+  /** Does all steps, so BullMQ need not call again. */
+  async retryFinishedJobs(state: FinishedState = "failed", _count?: number, timestamp = Date.now()): Promise<number> {
+    await this.sweep("retry", state, whole(timestamp));
+    return 0;
+  }
+
+  async promoteJobs(): Promise<number> {
+    await this.sweep("retry", "delayed");
+    return 0;
+  }
+
+  async drain(delayed: boolean): Promise<void> {
+    const states = ["waiting", "prioritized", ...(delayed ? ["delayed"] : [])];
+    await Promise.all(states.map((state) => this.sweep("drain", state)));
+  }
+
+  cleanJobsByState(state: string, timestamp: number, limit?: number): Promise<string[]> {
+    return this.sweep("clean", state, whole(timestamp), whole(limit) || undefined);
+  }
+
+  async obliterate({ force }: { force: boolean }): Promise<number> {
+    return Number((await this.run("ids", { type: "obliterate", queue: this.queue, force: Boolean(force) })).more);
+  }
+
+  async pause(paused: boolean): Promise<void> {
+    await this.count({ type: "pause", queue: this.queue, paused });
+  }
+
+  setQueueMeta(values: Record<string, string | number>): Promise<number> {
+    const fields = Object.entries(values).map(([name, value]) => ({ name, value: String(value) }));
+    return this.count({ type: "setMeta", queue: this.queue, fields });
+  }
+
+  removeQueueMetaFields(names: string[]): Promise<number> {
+    return this.count({
+      type: "setMeta",
+      queue: this.queue,
+      fields: names.map((name) => ({ name, value: undefined })),
+    });
+  }
+
+  async setRateLimit(expireTimeMs: number): Promise<void> {
+    await this.count({ type: "throttle", queue: this.queue, forMs: whole(Math.ceil(expireTimeMs)) });
+  }
+
+  removeRateLimitKey(): Promise<number> {
+    return this.count({ type: "throttle", queue: this.queue, forMs: 0 });
+  }
+
+  async removeOrphanedJobs(): Promise<number> {
+    warnOnce("removeOrphanedJobs repairs Redis keys. It has nothing to remove here, because every job has a state.");
+    return 0;
+  }
+
+  async removeDeprecatedPriorityKey(): Promise<number> {
+    warnOnce("removeDeprecatedPriorityKey removes a Redis key of BullMQ 4. It has nothing to remove here.");
+    return 0;
+  }
+
+  private async add(prefix: string, jobs: readonly NewJob[]): Promise<string[]> {
+    return (await this.tryToAdd(prefix, jobs)).map((outcome) => {
+      if (outcome instanceof Error) throw outcome;
+      return outcome;
+    });
+  }
+
+  /** @returns for each job its id, or why its parent cannot have it */
+  private async tryToAdd(prefix: string, jobs: readonly NewJob[]): Promise<(string | Error)[]> {
+    const result = await this.session.execute(prefix, { type: "add", wallMs: Date.now(), jobs });
+    const added: ResultOf<"added"> = expected("added", result, { command: "addJob" });
+    return added.jobs.map((outcome, at) => {
+      if (outcome.type === "job") return outcome.id;
+      const parent = jobs[at]?.parent;
+      return refusal(outcome.reason, { command: "addJob", parentKey: parent && keyOf(prefix, parent) });
+    });
+  }
+
+  /** @returns false if a job is locked */
+  private async removeAll(id: string, what: CommandOf<"remove">["what"]): Promise<boolean> {
+    for (;;) {
+      const result = await this.session.execute(this.prefix, { type: "remove", queue: this.queue, id, what });
+      if (result.type === "refused" && result.reason === "locked") return false;
+      if (!expected("ids", result, { command: "removeJob", jobId: id }).more) return true;
+    }
+  }
+
+  private async sweep(
+    action: CommandOf<"sweep">["action"],
+    type: string,
+    untilMs?: number,
+    limit?: number,
+  ): Promise<string[]> {
+    const [state, ids] = [stateOf(type), [] as string[]];
+    if (state === undefined) return ids;
+    let cursor: SweepCursor | undefined;
+    do {
+      const step = await this.run("swept", { type: "sweep", queue: this.queue, action, state, untilMs, limit, cursor });
+      if (action === "clean") ids.push(...step.ids);
+      cursor = step.cursor;
+    } while (cursor !== undefined);
+    return ids;
+  }
+}
+
+function batchesOf(jobs: readonly NewJob[]): NewJob[][] {
+  const batches: NewJob[][] = [];
+  let [batch, bytes] = [[] as NewJob[], Infinity];
+  for (const job of jobs) {
+    const size = sizeOf(job);
+    if (bytes + size > MAX_ADDED_BYTES || batch.length === limits.maxFlowJobs) {
+      batches.push((batch = []));
+      bytes = 0;
+    }
+    batch.push(job);
+    bytes += size;
+  }
+  return batches;
+}

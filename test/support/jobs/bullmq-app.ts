@@ -1,0 +1,102 @@
+import {
+  type FlowProducer,
+  type Processor,
+  type Queue,
+  type QueueEvents,
+  withBackend,
+  type Worker,
+  type WorkerOptions,
+} from "bullmq";
+import { backend } from "../../../src/bullmq/index.ts";
+import type { Cluster } from "../../../src/client/cluster.ts";
+import type { MufakatError } from "../../../src/client/errors.ts";
+import { jobCommands } from "../../../src/jobs/batch.ts";
+import type { CommandOf, JobCommand } from "../../../src/jobs/commands.ts";
+import { decode } from "../../../src/machine/variants.ts";
+
+/** BullMQ's objects on one client, as a process of an application has them. Disposing closes them and the client. */
+export class BullmqApp implements AsyncDisposable {
+  /** What the objects have reported in `error` events. */
+  readonly errors: Error[] = [];
+  /** Runs before each request with commands is sent. */
+  beforeSending: (commands: readonly JobCommand[]) => unknown = () => {};
+  private readonly commands: JobCommand[] = [];
+  private readonly opened: { close(force: boolean): Promise<void> }[] = [];
+  private readonly classes;
+
+  constructor(readonly cluster: Cluster) {
+    const call: Cluster["call"] = async (name, input, options) => {
+      if (name === "jobs.execute") {
+        const commands = decode(jobCommands, Buffer.from((input as { commands: string }).commands, "base64"));
+        this.commands.push(...commands);
+        await this.beforeSending(commands);
+      }
+      return cluster.call(name, input, options);
+    };
+    this.classes = withBackend(backend({ ...cluster, call }));
+  }
+
+  sent<Type extends JobCommand["type"]>(type: Type): CommandOf<Type>[] {
+    return this.commands.filter((command): command is CommandOf<Type> => command.type === type);
+  }
+
+  queue(name = "mail", prefix = "bull"): Queue {
+    return this.keep(new this.classes.Queue(name, { connection: {}, prefix }));
+  }
+
+  worker(processor: Processor | null, options: Partial<WorkerOptions> = {}, name = "mail"): Worker {
+    return this.keep(new this.classes.Worker(name, processor, { ...options, connection: {} }));
+  }
+
+  events(lastEventId = "$", name = "mail"): QueueEvents {
+    return this.keep(new this.classes.QueueEvents(name, { connection: {}, lastEventId }));
+  }
+
+  flows(): FlowProducer {
+    return this.keep(new this.classes.FlowProducer({ connection: {} }));
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    await Promise.all(this.opened.map((each) => each.close(true)));
+    await this.cluster.close();
+  }
+
+  /** The result has the type of the same class with Redis, which differs only in `getBackend`. */
+  private keep<Kept>(made: { close(force: boolean): Promise<void> }): Kept {
+    (made as Queue).on("error", (error) => this.errors.push(error));
+    this.opened.push(made);
+    return made as Kept;
+  }
+}
+
+export function jobs(
+  count: number,
+  opts: object = {},
+  data: unknown = {},
+): { name: string; data: unknown; opts: object }[] {
+  return Array.from({ length: count }, () => ({ name: "job", data, opts }));
+}
+
+/** A processor whose jobs run until the test ends them. */
+export class HeldJobs {
+  /** The ids in the order of their start. */
+  readonly started: string[] = [];
+  private readonly ends = new Map<string, () => void>();
+
+  readonly processor: Processor = (job) => {
+    this.started.push(job.id!);
+    return new Promise<void>((resolve) => this.ends.set(job.id!, resolve));
+  };
+
+  end(...ids: string[]): void {
+    for (const id of ids) this.ends.get(id)!();
+  }
+}
+
+/** `expect().rejects` would block the turn from which an in-memory cluster runs. */
+export function failure(call: Promise<unknown>): Promise<MufakatError> {
+  return call.then(
+    () => Promise.reject(new Error("the call succeeded")),
+    (error: MufakatError) => error,
+  );
+}

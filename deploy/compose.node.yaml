@@ -17,6 +17,8 @@ services:
       MUFAKAT_CLIENT_TLS: ${MUFAKAT_CLIENT_TLS:-}
       MUFAKAT_TLS_PORT: ${MUFAKAT_TLS_PORT:-}
       MUFAKAT_TOKENS: ${MUFAKAT_TOKENS:-}
+    # For SQS clients, set SQS_KEY to the absolute path of sqs.key, and give that file to user 65532.
+    volumes: ["${SQS_KEY:-/dev/null}:/run/secrets/sqs.key:ro"]
     # Restarts a crashed node. After `docker kill` or `docker stop`, it stays down until `up -d`.
     restart: unless-stopped
     # Leaves time to transfer leadership and shut down.

@@ -5,6 +5,7 @@
 #     --nodes mufakat-0=mufakat-0.mufakat-nodes:9001,mufakat-1=mufakat-1.mufakat-nodes:9001,mufakat-2=mufakat-2.mufakat-nodes:9001
 #   kubectl create secret generic mufakat --from-file=keys/access.json \
 #     --from-file=keys/mufakat-0.tls.pem --from-file=keys/mufakat-1.tls.pem --from-file=keys/mufakat-2.tls.pem
+#   kubectl create secret generic mufakat-sqs --from-file=keys/sqs.key    # only for SQS clients
 #   kubectl apply -f deploy/kubernetes.yaml
 #
 # Replace `default` with your namespace. Push the image to your registry and set its name below. In-cluster clients use
@@ -119,6 +120,7 @@ spec:
             - name: MUFAKAT_HOSTS
               value: "mufakat,mufakat.$(NAMESPACE),$(MUFAKAT_ID).mufakat-nodes.$(NAMESPACE)"
             - { name: MUFAKAT_TLS, value: /etc/mufakat/tls.pem }
+            - { name: MUFAKAT_SQS_KEY, value: /etc/mufakat-sqs/sqs.key }
           # Keep serving until services and load balancers have dropped the pod. Needs Kubernetes 1.30.
           lifecycle:
             preStop: { sleep: { seconds: 5 } }
@@ -152,9 +154,11 @@ spec:
             # The container sees only its own key. Such mounts are not updated, so restart the pods after a renewal.
             - { name: keys, mountPath: /etc/mufakat/tls.pem, subPathExpr: $(MUFAKAT_ID).tls.pem, readOnly: true }
             - { name: keys, mountPath: /etc/mufakat/access.json, subPath: access.json, readOnly: true }
+            - { name: sqs, mountPath: /etc/mufakat-sqs, readOnly: true }
       volumes:
         # 288 is mode 0440. The files belong to root and to the fsGroup.
         - { name: keys, secret: { secretName: mufakat, defaultMode: 288 } }
+        - { name: sqs, secret: { secretName: mufakat-sqs, defaultMode: 288, optional: true } }
   volumeClaimTemplates:
     - metadata:
         name: data

@@ -8,8 +8,6 @@ import { type HttpEndpoint, HttpExchange } from "../http/exchange.ts";
 import { bodyBytes, bodyFields } from "../http/input.ts";
 import type { Controls } from "../http/route.ts";
 
-const CONTENT_TYPE = { "Content-Type": "application/x-amz-json-1.0" };
-const SUCCESS: ResponseInit = { headers: new Headers(CONTENT_TYPE) };
 const NO_CREDENTIALS = "This request needs the credentials of a token: `mufakat token env` prints them.";
 
 /** Translates one SQS request. Its `path` is the one that the client has signed. */
@@ -33,7 +31,7 @@ export class SqsExchange extends HttpExchange {
   }
 
   override succeed(output: unknown): Response {
-    return new Response(JSON.stringify(output), SUCCESS);
+    return new Response(JSON.stringify(output), { headers: commonHeaders() });
   }
 
   override fail(error: ApiError): Response {
@@ -42,7 +40,7 @@ export class SqsExchange extends HttpExchange {
     const { type, status, code } = inSqsTerms(error);
     const message = error.details?.["reason"] === "missing" ? NO_CREDENTIALS : error.message;
     const headers = {
-      ...CONTENT_TYPE,
+      ...commonHeaders(),
       "x-amzn-query-error": `${code};${status < 500 ? "Sender" : "Receiver"}`,
       // The rest of the body is unread, so the connection cannot be reused.
       ...(error.code === "too_large" && { Connection: "close" }),
@@ -54,4 +52,8 @@ export class SqsExchange extends HttpExchange {
   private body(): Promise<Uint8Array> {
     return (this.bytes ??= bodyBytes(this.request, limits.maxSqsRequestBytes));
   }
+}
+
+function commonHeaders(): Record<string, string> {
+  return { "Content-Type": "application/x-amz-json-1.0", "x-amzn-RequestId": crypto.randomUUID() };
 }

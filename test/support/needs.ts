@@ -6,6 +6,7 @@ import { hasCompose, hasDocker } from "./containers/docker.ts";
 import { postgresFolder } from "./postgres/postgres-server.ts";
 import { hasHistory } from "./releases/releases.ts";
 import { projectRoot } from "./source-files.ts";
+import { pythonClientsMissing } from "./sqs/python.ts";
 
 /** Returns the reason and the remedy, or false if the machine meets the need. */
 type Check = () => string | false;
@@ -24,6 +25,7 @@ const checks = {
   docker: () => !hasDocker() && "No Docker daemon answers. Install Docker and start it.",
   "docker or redis-server": () =>
     redisServer() !== false && !hasDocker() && "No Redis can be started. Start Docker, or install redis-server.",
+  haproxy: program("haproxy"),
   history: () => !hasHistory() && "The releases' commits are missing. Use a git clone, and `git fetch --unshallow`.",
   linux: () => process.platform !== "linux" && "This system is not Linux. Run the tests in a Linux container.",
   namespaces: () => {
@@ -36,6 +38,7 @@ const checks = {
   postgres: () => !postgresFolder() && "PostgreSQL's initdb is missing. Install it (on Debian: postgresql).",
   prometheus: program("prometheus"),
   promtool: program("promtool", "prometheus"),
+  "python clients": pythonClientsMissing,
   "redis-server": redisServer,
   registry: () =>
     !Bun.spawnSync(["npm", "view", "hono", "name", "--fetch-retries=0", "--no-update-notifier"]).success &&

@@ -5,6 +5,7 @@ import { limits } from "../../kernel/limits.ts";
 import type { RankedRole } from "../../kernel/roles.ts";
 import { NamePart } from "../names.ts";
 import { type Operation, operation } from "../operation.ts";
+import { REQUIRED } from "./errors.ts";
 import {
   AnyMap,
   between,
@@ -105,8 +106,12 @@ export const actions = {
   GetQueueAttributes: action("GetQueueAttributes", "reader", onQueue({ AttributeNames: Texts.default([]) })),
   SetQueueAttributes: action("SetQueueAttributes", "writer", AttributeChange),
   ListQueueTags: action("ListQueueTags", "reader", onQueue({})),
-  TagQueue: action("TagQueue", "writer", onQueue({ Tags: TextMap })),
-  UntagQueue: action("UntagQueue", "writer", onQueue({ TagKeys: Texts })),
+  TagQueue: action(
+    "TagQueue",
+    "writer",
+    onQueue({ Tags: TextMap.refine((tags) => Object.keys(tags).length > 0, REQUIRED) }),
+  ),
+  UntagQueue: action("UntagQueue", "writer", onQueue({ TagKeys: Texts.min(1, REQUIRED) })),
   PurgeQueue: action("PurgeQueue", "operator", onQueue({})),
   DeleteQueue: action("DeleteQueue", "operator", onQueue({})),
   SendMessage: action("SendMessage", "writer", onQueue(Sending.shape)),

@@ -57,7 +57,7 @@ export function queueAt(url: string): string {
 }
 
 /** An entry of a batch. Its other fields are checked later, because a fault in them fails only that entry. */
-export interface Entry {
+export interface Entry extends Readonly<Record<string, unknown>> {
   readonly Id: string;
 }
 

@@ -30,6 +30,7 @@ export const envCommand = clientCommand({
   brief: "Print the environment variables with which SQS clients act as your token",
   details: [
     'Run it as: eval "$(mufakat token env)". The token is the one in MUFAKAT_TOKEN or --token-file, and the endpoint is the address in --url.',
+    "Version 1 of the aws CLI ignores that endpoint: give each of its commands --endpoint-url.",
   ],
   json: "{AWS_ENDPOINT_URL_SQS, AWS_REGION, AWS_DEFAULT_REGION, AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY, AWS_SESSION_TOKEN}",
   flags: { session: switchFlag("Send the token itself as the session token, which needs no sqs.key on the nodes") },

@@ -3,7 +3,6 @@ import { otherAction } from "../../api/sqs/actions.ts";
 import { sqsError } from "../../api/sqs/errors.ts";
 import type { AccessGate } from "../access/gate.ts";
 import type { Handlers } from "../dispatch/handler.ts";
-import type { QueueStore } from "../queues/operations/store.ts";
 import { SqsCredentials } from "./credentials.ts";
 import type { SqsKey } from "./key.ts";
 import { queueChangeActions } from "./queue-changes.ts";
@@ -14,7 +13,7 @@ import { sendActions } from "./send.ts";
 import { settleActions } from "./settle.ts";
 
 export interface SqsParts {
-  readonly store: QueueStore;
+  readonly store: SqsQueues["store"];
   readonly clusterId: string;
   readonly gate?: AccessGate | undefined;
   readonly key?: SqsKey | undefined;

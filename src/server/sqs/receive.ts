@@ -72,7 +72,7 @@ function systemAttributes(
     // The store does not keep the time of the first delivery.
     ApproximateFirstReceiveTimestamp: Math.floor(nowMs),
     MessageGroupId: groupKey ?? group,
-    MessageDeduplicationId: isOrdered ? (dedupe_id ?? hash("sha256", body, "hex")) : undefined,
+    MessageDeduplicationId: dedupe_id ?? (isOrdered ? hash("sha256", body, "hex") : undefined),
     SequenceNumber: isOrdered ? sequenceNumberOf(id) : undefined,
     AWSTraceHeader: trace_header,
     DeadLetterQueueSourceArn: moved && arnOf(moved.source, context),

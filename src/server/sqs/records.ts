@@ -58,7 +58,7 @@ export class SqsQueues {
   private cache = new Map<string, SqsQueue>();
   private cacheEndMs = 0;
 
-  constructor(readonly store: QueueStore) {}
+  constructor(readonly store: Pick<QueueStore, "backend" | "wallMs">) {}
 
   /** @throws {ApiError} if the queues are in Redis */
   get records(): QueueRecords {

@@ -18,46 +18,53 @@ import type { SqsQueue, SqsQueues } from "./records.ts";
 type Input = z.output<typeof Sending>;
 
 interface Prepared {
-  readonly message: NewMessage<JsonBytes>;
-  readonly bodyDigest: string;
+  readonly input: Input;
+  /** The stored form. */
+  readonly body: JsonBytes;
   readonly attributesDigest: string | undefined;
   readonly systemDigest: string | undefined;
 }
 
 export function sendActions(register: Register, queues: SqsQueues, clusterId: string): void {
-  const publish = async (queue: string, all: readonly Prepared[]): Promise<object[]> => {
-    const messages = all.map(({ message }) => message);
-    if (messages.reduce((sum, { body }) => sum + body.length, 0) > limits.maxBodyBytes) {
-      throw sqsError("BatchRequestTooLong", `The messages exceed ${limits.maxBodyBytes} bytes together: send fewer.`);
-    }
-    const published = await queues.store.backend.publish(queue, messages);
+  const publish = async (queue: SqsQueue, all: readonly Prepared[]): Promise<object[]> => {
+    const messages = all.map((each) => messageOf(queue, each));
+    checkTotal(messages.map(({ body }) => body));
+    const published = await queues.store.backend.publish(queue.name, messages);
     return published.map(({ id }, place) => ({
       MessageId: messageIdOf(clusterId, id),
-      MD5OfMessageBody: all[place]?.bodyDigest,
+      MD5OfMessageBody: hash("md5", all[place]?.input.MessageBody ?? "", "hex"),
       MD5OfMessageAttributes: all[place]?.attributesDigest,
       MD5OfMessageSystemAttributes: all[place]?.systemDigest,
-      SequenceNumber: isFifo(queue) ? sequenceNumberOf(id) : undefined,
+      SequenceNumber: isFifo(queue.name) ? sequenceNumberOf(id) : undefined,
     }));
   };
 
-  register(actions.SendMessage, async (input) =>
-    single(prepare(await queues.recent(input.queue), input), (all) => publish(input.queue, all)),
-  );
+  register(actions.SendMessage, async (input) => {
+    const queue = await queues.recent(input.queue);
+    return single(prepare(queue, input), (all) => publish(queue, all));
+  });
 
   register(actions.SendMessageBatch, async ({ queue: name, entries }) => {
     const queue = await queues.recent(name);
+    // One oversized body fails the whole batch too, and not only its entry.
+    checkTotal(entries.map(({ MessageBody }) => (typeof MessageBody === "string" ? MessageBody : "")));
     return batch(
       entries,
       (entry) => prepare(queue, validated(Sending, entry)),
-      (all) => publish(name, all),
+      (all) => publish(queue, all),
     );
   });
+}
+
+function checkTotal(bodies: readonly (string | Uint8Array)[]): void {
+  if (bodies.reduce((sum, body) => sum + Buffer.byteLength(body), 0) <= limits.maxBodyBytes) return;
+  throw sqsError("BatchRequestTooLong", `The messages exceed ${limits.maxBodyBytes} bytes together: send fewer.`);
 }
 
 /** @throws {ApiError} */
 function prepare(queue: SqsQueue, input: Input): Prepared {
   const { MessageBody: text, MessageGroupId: group } = input;
-  const { DelaySeconds: defaultDelay = 0, MaximumMessageSize: maxBytes = limits.maxBodyBytes } = queue.attributes;
+  const { MaximumMessageSize: maxBytes = limits.maxBodyBytes } = queue.attributes;
   if (text === "") throw sqsError("MissingRequiredParameterException", "MessageBody: must not be empty");
   checkCharacters("MessageBody", text);
   const attributes = parseAttributes(input.MessageAttributes);
@@ -68,40 +75,36 @@ function prepare(queue: SqsQueue, input: Input): Prepared {
   if (Buffer.byteLength(text) + sizeOf(attributes) > maxBytes) {
     throw invalidValue(`The message with its attributes must be at most ${maxBytes} bytes.`);
   }
-  const isOrdered = isFifo(queue.name);
-  const dedupeId = dedupeIdOf(queue, input);
   const body = encodeEnvelope({
     body: text,
     attributes: mapOf(attributes),
     trace_header: system[0]?.[1].StringValue,
     dedupe_id: input.MessageDeduplicationId,
     // On a standard queue the group names a tenant, and must not make its messages wait for each other.
-    group: isOrdered ? undefined : group,
+    group: isFifo(queue.name) ? undefined : group,
   });
   if (body.length > limits.maxBodyBytes) {
     throw invalidValue(`The message must be at most ${limits.maxBodyBytes} bytes, also as a string in its envelope.`);
   }
-  const delayMs = (isOrdered ? defaultDelay : (input.DelaySeconds ?? defaultDelay)) * 1000;
-  return {
-    message: { body, delayMs, priority: 0, dedupeId, expiresMs: 0, groupKey: isOrdered ? group : undefined },
-    bodyDigest: hash("md5", text, "hex"),
-    attributesDigest: digestOf(attributes),
-    systemDigest: digestOf(system),
-  };
+  return { input, body, attributesDigest: digestOf(attributes), systemDigest: digestOf(system) };
 }
 
-/** Also checks the other fields that depend on the kind of queue. @throws {ApiError} */
-function dedupeIdOf({ name, attributes }: SqsQueue, input: Input): string | undefined {
-  const { MessageDeduplicationId: given, MessageGroupId: group, DelaySeconds: delay = 0 } = input;
+/** @throws {ApiError} if the fields do not suit a FIFO queue. As in SQS, that fails a whole batch. */
+function messageOf({ name, attributes }: SqsQueue, { input, body }: Prepared): NewMessage<JsonBytes> {
+  const { MessageDeduplicationId: given, MessageGroupId: groupKey, DelaySeconds: delay } = input;
+  const queueDelayMs = (attributes.DelaySeconds ?? 0) * 1000;
   if (!isFifo(name)) {
-    if (given === undefined) return undefined;
-    throw invalidValue("MessageDeduplicationId: needs a FIFO queue");
+    const delayMs = delay === undefined ? queueDelayMs : delay * 1000;
+    return { body, delayMs, priority: 0, dedupeId: undefined, expiresMs: 0, groupKey: undefined };
   }
-  if (group === undefined) throw sqsError("MissingRequiredParameterException", "A FIFO queue needs a MessageGroupId.");
-  if (delay > 0) throw invalidValue("DelaySeconds: a FIFO queue has one delay for all messages; set it on the queue");
+  if (groupKey === undefined) {
+    throw sqsError("MissingRequiredParameterException", "MessageGroupId: a FIFO queue needs one for each message");
+  }
+  if ((delay ?? 0) > 0) throw invalidValue("DelaySeconds: a FIFO queue has one for all messages; set it on the queue");
   if (given === undefined && attributes.ContentBasedDeduplication !== true) {
     throw invalidValue("MessageDeduplicationId: is needed unless the queue has ContentBasedDeduplication");
   }
   const id = given ?? hash("sha256", input.MessageBody, "hex");
-  return attributes.DeduplicationScope === "messageGroup" ? hash("sha256", `${group} ${id}`, "hex") : id;
+  const dedupeId = attributes.DeduplicationScope === "messageGroup" ? hash("sha256", `${groupKey} ${id}`, "hex") : id;
+  return { body, delayMs: queueDelayMs, priority: 0, dedupeId, expiresMs: 0, groupKey };
 }

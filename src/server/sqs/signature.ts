@@ -49,7 +49,6 @@ export function signatureFault(
   }
   if (Math.abs(Date.parse(time.replace(TIME, "$1-$2-$3T$4:$5:$6Z")) - nowMs) <= limits.maxSignatureAgeMs)
     return undefined;
-  // SDKs recognize the first two words, and then correct their clock by the reply's `Date`.
   return `Signature expired: it was made at ${time}, and this node's clock shows ${new Date(nowMs).toISOString()}.`;
 }
 

@@ -1,7 +1,7 @@
 /* The requests and signatures of SQS clients. */
 import { createApp } from "../../../routes/app.ts";
 import { createRun } from "../../../src/server/dispatch/run.ts";
-import { queueApiError, queueStore } from "../../../src/server/queues/operations/store.ts";
+import { queueApiError, type QueueStore, queueStore } from "../../../src/server/queues/operations/store.ts";
 import { SqsCredentials } from "../../../src/server/sqs/credentials.ts";
 import { SqsKey } from "../../../src/server/sqs/key.ts";
 import { openSqs } from "../../../src/server/sqs/open.ts";
@@ -28,6 +28,7 @@ const ATTRIBUTES = {
   RedrivePolicy: JSON.stringify({ deadLetterTargetArn: `${ARN}dead`, maxReceiveCount: 2 }),
   RedriveAllowPolicy: JSON.stringify({ redrivePermission: "byQueue", sourceQueueArns: [`${ARN}q`] }),
 };
+const WAITING = { body: bytesOf("1"), delayMs: 0, priority: 0, dedupeId: undefined, expiresMs: 0, groupKey: undefined };
 const REQUESTS: readonly (readonly [action: string, input: object])[] = [
   ["CreateQueue", { QueueName: "new", Attributes: ATTRIBUTES, tags: { a: "b" } }],
   ["SetQueueAttributes", { Attributes: ATTRIBUTES }],
@@ -49,9 +50,16 @@ const REQUESTS: readonly (readonly [action: string, input: object])[] = [
 ];
 
 /** No request may cause an internal error, or store a message that cannot be received. The action is in its body. */
-async function servesRequest(input: Uint8Array): Promise<boolean> {
-  const queues = localQueues(1);
-  const sqs = openSqs({ store: queueStore({ nodeId: "node1", queues }), clusterId: "fuzz" });
+function requests(): Subject {
+  let store: QueueStore;
+  // Each case has a new store, but an application takes too long to build.
+  const current = {
+    get backend() {
+      return store.backend;
+    },
+    wallMs: () => 0,
+  };
+  const sqs = openSqs({ store: current, clusterId: "fuzz" });
   const errors: unknown[] = [];
   const run = createRun([sqs, { apiError: queueApiError }]);
   const app = createApp({
@@ -61,18 +69,27 @@ async function servesRequest(input: Uint8Array): Promise<boolean> {
     onInternalError: (error) => errors.push(error),
   });
   const post = (action: string, body: BodyInit) => postSqs(app, { "x-amz-target": `AmazonSQS.${action}` }, body);
-  for (const QueueName of ["q", "dead", "f.fifo"]) {
-    await post("CreateQueue", JSON.stringify({ QueueName, Attributes: { FifoQueue: String(QueueName === "f.fifo") } }));
-    // A receive then never waits.
-    await queues.publish(QueueName, [
-      { body: bytesOf("1"), delayMs: 0, priority: 0, dedupeId: undefined, expiresMs: 0, groupKey: undefined },
-    ]);
-  }
-  const { error } = await post(/"Action":"(\w+)"/.exec(textOf(input))?.[1] ?? "", input.slice());
-  await post("ReceiveMessage", '{"QueueUrl":"q","MaxNumberOfMessages":10,"MessageAttributeNames":["All"]}');
-  await queues.close();
-  if (errors.length > 0) throw errors[0];
-  return error === undefined;
+  return {
+    format: "json",
+    samples: REQUESTS.map(([Action, input]) => bytesOf(JSON.stringify({ Action, QueueUrl: "q", ...input }))),
+    async run(input) {
+      const queues = localQueues(1);
+      store = queueStore({ nodeId: "node1", queues });
+      for (const QueueName of ["q", "dead", "f.fifo"]) {
+        await post(
+          "CreateQueue",
+          JSON.stringify({ QueueName, Attributes: { FifoQueue: `${QueueName === "f.fifo"}` } }),
+        );
+        // A receive then never waits.
+        await queues.publish(QueueName, [WAITING]);
+      }
+      const { error } = await post(/"Action":"(\w+)"/.exec(textOf(input))?.[1] ?? "", input.slice());
+      await post("ReceiveMessage", '{"QueueUrl":"q","MaxNumberOfMessages":10,"MessageAttributeNames":["All"]}');
+      await queues.close();
+      if (errors.length > 0) throw errors.splice(0)[0];
+      return error === undefined;
+    },
+  };
 }
 
 /** The input is a request's lines. Only those that the signer made may pass, apart from spaces between their parts. */
@@ -102,9 +119,7 @@ function signatures(): Subject {
   };
 }
 
-const samples = REQUESTS.map(([Action, input]) => bytesOf(JSON.stringify({ Action, QueueUrl: "q", ...input })));
-
 export const sqsTargets: readonly Target[] = [
-  { name: "sqs-requests", weight: 2, open: () => ({ format: "json", samples, run: servesRequest }) },
+  { name: "sqs-requests", weight: 2, open: requests },
   { name: "sqs-signatures", weight: 10, open: signatures },
 ];

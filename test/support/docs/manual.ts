@@ -11,7 +11,12 @@ export interface CodeBlock {
   readonly shown: readonly string[];
 }
 
-const STATED_OUTPUT = { sh: /^# (.*)/gm, js: /\/\/ prints: (.*)/g };
+const STATED_OUTPUT = {
+  sh: /^# (.*)/gm,
+  js: /\/\/ prints: (.*)/g,
+  python: /# prints: (.*)/g,
+  haproxy: /# prints: (.*)/g,
+};
 
 /** @param path relative to the project root */
 export function readPage(path: string): string {
@@ -23,15 +28,17 @@ export function developerPages(): string[] {
   const patterns = ["docs/README.md", "docs/{concepts,guides}/*.md", "docs/reference/{http,client,connection}.md"];
   return patterns
     .flatMap((pattern) => [...new Bun.Glob(pattern).scanSync(projectRoot)])
-    .filter((path) => path !== ORIGIN_PAGE)
+    .filter((path) => path !== ORIGIN_PAGE && path !== SQS_PAGE)
     .toSorted();
 }
 
+/** Its examples need the Python clients. */
+export const SQS_PAGE = "docs/guides/sqs.md";
 /** Its examples need nodes with {@link ORIGIN_FLAGS}. */
 export const ORIGIN_PAGE = "docs/guides/cache-origins.md";
 export const ORIGIN_FLAGS: string[] = ["--cache-origin", `file:${join(projectRoot, "deploy/sample-origin.json")}`];
 
-export function codeBlocks(markdown: string, language: "sh" | "js"): CodeBlock[] {
+export function codeBlocks(markdown: string, language: keyof typeof STATED_OUTPUT): CodeBlock[] {
   const fences = markdown.matchAll(new RegExp(`^\`\`\`${language}\\n(.*?)\\n\`\`\`$`, "gms"));
   return [...fences].map(({ 1: code = "", index }) => ({
     line: markdown.slice(0, index).split("\n").length,
@@ -40,7 +47,7 @@ export function codeBlocks(markdown: string, language: "sh" | "js"): CodeBlock[]
   }));
 }
 
-export function statedOutput(code: string, language: "sh" | "js"): string[] {
+export function statedOutput(code: string, language: keyof typeof STATED_OUTPUT): string[] {
   return [...code.matchAll(STATED_OUTPUT[language])].map(([, text = ""]) => text);
 }
 

@@ -12,9 +12,9 @@ export class Terminal implements AsyncDisposable {
   #output = "";
 
   /** @param ports the ports of the nodes that the manual calls `localhost:8001`, `8002`, … */
-  constructor(ports: readonly number[], cwd: string) {
+  constructor(ports: readonly number[], cwd: string, environment: Record<string, string> = cleanEnvironment()) {
     this.#ports = ports;
-    const env = { ...cleanEnvironment(), MUFAKAT_URL: ports.map((port) => `http://127.0.0.1:${port}`).join() };
+    const env = { ...environment, MUFAKAT_URL: ports.map((port) => `http://127.0.0.1:${port}`).join() };
     this.#shell = Bun.spawn(["bash", "-u"], { cwd, env, stdio: ["pipe", "pipe", "ignore"] });
     this.#type(`
       exec 2>&1

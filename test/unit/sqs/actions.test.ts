@@ -264,7 +264,7 @@ describe("a FIFO queue", () => {
   });
 
   test("needs a group and a deduplication id, and takes no delay for one message", async () => {
-    expect((await send("m")).error).toBe(MISSING);
+    expect((await sqs("SendMessageBatch", { QueueUrl, Entries: entries(1) })).error).toBe(MISSING);
     expect((await send("m", "g", { DelaySeconds: 1 })).error).toBe(INVALID);
     await sqs("SetQueueAttributes", { QueueUrl, Attributes: { ContentBasedDeduplication: "false" } });
     expect((await send("m", "g")).error).toBe(INVALID);
@@ -295,13 +295,15 @@ const REFUSALS: [action: string, input: object, error: string][] = [
   ["SetQueueAttributes", { Attributes: { RedrivePolicy: "{" } }, "InvalidAttributeValue"],
   ["SetQueueAttributes", { Attributes: { Policy: "{}" } }, "InvalidAttributeValue"],
   ["SetQueueAttributes", { Attributes: { SqsManagedSseEnabled: "true" } }, "InvalidAttributeValue"],
+  ["TagQueue", { Tags: {} }, MISSING],
+  ["UntagQueue", { TagKeys: [] }, MISSING],
   ["TagQueue", { Tags: manyTags(51, "") }, INVALID],
   ["TagQueue", { Tags: manyTags(50, "v".repeat(256)) }, INVALID],
   ["SendMessage", { QueueUrl: null, MessageBody: "m" }, MISSING],
   ["SendMessage", { QueueUrl: "absent", MessageBody: "m" }, "QueueDoesNotExist"],
   ["SendMessage", { MessageBody: "" }, MISSING],
   ["SendMessage", { MessageBody: "\ud800" }, "InvalidMessageContents"],
-  ["SendMessage", { MessageBody: "m", MessageDeduplicationId: "d" }, INVALID],
+  ["SendMessage", { MessageBody: "m", MessageGroupId: "a b" }, INVALID],
   ["SendMessage", { MessageBody: "1".repeat(limits.maxBodyBytes + 1) }, INVALID],
   ["SendMessage", { MessageBody: "m".repeat(limits.maxBodyBytes) }, INVALID],
   ["SendMessage", { Padding: "m".repeat(limits.maxSqsRequestBytes) }, INVALID],
@@ -318,7 +320,8 @@ const REFUSALS: [action: string, input: object, error: string][] = [
   ["SendMessageBatch", { Entries: entries(11) }, "TooManyEntriesInBatchRequest"],
   ["DeleteMessageBatch", { Entries: entries(1, { Id: "a.b" }) }, "InvalidBatchEntryId"],
   ["DeleteMessageBatch", { Entries: entries(2, { Id: "a" }) }, "BatchEntryIdsNotDistinct"],
-  ["SendMessageBatch", { Entries: entries(2, { MessageBody: "m".repeat(600_000) }) }, "BatchRequestTooLong"],
+  ["SendMessageBatch", { Entries: entries(2, { MessageBody: '"'.repeat(300_000) }) }, "BatchRequestTooLong"],
+  ["SendMessageBatch", { Entries: entries(1, { MessageBody: "m".repeat(1_048_577) }) }, "BatchRequestTooLong"],
 ];
 
 describe("bad input and faults", () => {

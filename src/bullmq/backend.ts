@@ -20,12 +20,6 @@ export class JobBackend extends BackendWork implements IQueueBackend {
     return new JobBackend(this.session, queue, { ...this.options, prefix }, false);
   }
 
-  /** QueueEvents calls this as it begins to run, so "from now" is fixed again. */
-  override setName(name: string): Promise<void> {
-    this.ready = undefined;
-    return super.setName(name);
-  }
-
   async publishEvent(fields: Record<string, string | number>, maxEvents: number): Promise<string> {
     const entry = Object.entries(fields).flat().map(String);
     return idOf(await this.count({ type: "publishEvent", queue: this.queue, fields: entry, keep: whole(maxEvents) }));
@@ -77,10 +71,9 @@ export class JobBackend extends BackendWork implements IQueueBackend {
   }
 
   protected async greet(): Promise<void> {
-    const { queue } = this;
-    if (queue === "")
-      await this.ask({ type: "queues", startsWith: this.qualifiedName, after: "", limit: 0, wallMs: 0 });
-    else this.latest = (await this.ask({ type: "events", queue, after: undefined })).last;
+    const { session, prefix, queue } = this;
+    if (queue === "") await session.greet(prefix, { type: "queues", startsWith: "", after: "", limit: 0, wallMs: 0 });
+    else this.latest = (await session.greet(prefix, { type: "events", queue, after: undefined })).last;
   }
 }
 

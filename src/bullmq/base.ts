@@ -22,8 +22,10 @@ export abstract class BackendBase extends EventEmitter {
   /** These would be the names of Redis keys. */
   readonly keys = {};
   protected readonly prefix: string;
-  protected ready: Promise<void> | undefined;
-  private listed: { readonly id: string; name: string } | undefined;
+  private ready: Promise<void> | undefined;
+  private name: string | undefined;
+  /** Set once the backend is listed. */
+  private listedId: string | undefined;
 
   /** @param queue is empty for a FlowProducer */
   constructor(
@@ -53,21 +55,19 @@ export abstract class BackendBase extends EventEmitter {
 
   /** Resolves once the cluster has answered. After a failure, the next call tries again. */
   waitUntilReady(): Promise<void> {
-    return (this.ready ??= this.greet().then(
-      () => void this.emit("ready"),
-      (error: unknown) => {
-        this.ready = undefined;
-        throw error;
-      },
-    ));
+    return (this.ready ??= this.getReady().catch((error: unknown) => {
+      this.ready = undefined;
+      throw error;
+    }));
   }
 
-  /** Lists this backend for `getWorkers` and `getQueueEvents` until it closes. */
+  /**
+   * Lists this backend for `getWorkers` and `getQueueEvents`, from when it is ready until it closes. QueueEvents calls
+   * this as it begins to run, so its "from now" is fixed again.
+   */
   async setName(name: string): Promise<void> {
-    const isListed = this.listed !== undefined;
-    this.listed = { id: this.listed?.id ?? randomUUID(), name };
-    this.announce(LISTED_MS);
-    if (!isListed) void this.stayListed();
+    this.name = name;
+    this.ready = undefined;
   }
 
   /** The client stays open, because the application owns it. */
@@ -75,7 +75,7 @@ export abstract class BackendBase extends EventEmitter {
     if (!this.ownsSession) return;
     if (this.closing === undefined) {
       this.release();
-      this.announce(0);
+      void this.announce(0);
       this.closing = this.session.close().then(() => void this.emit("close"));
     }
     if (!force) await this.closing;
@@ -121,17 +121,27 @@ export abstract class BackendBase extends EventEmitter {
     return pages;
   }
 
+  private async getReady(): Promise<void> {
+    await this.greet();
+    if (this.name !== undefined && this.listedId === undefined && this.closing === undefined) {
+      this.listedId = randomUUID();
+      await this.announce(LISTED_MS);
+      void this.stayListed();
+    }
+    this.emit("ready");
+  }
+
   private async stayListed(): Promise<void> {
     const { signal } = this.session;
     for (await pause(LISTED_MS / 2, signal); !signal.aborted; await pause(LISTED_MS / 2, signal)) {
-      this.announce(LISTED_MS);
+      await this.announce(LISTED_MS);
     }
   }
 
-  private announce(forMs: number): void {
-    if (this.listed === undefined) return;
+  private async announce(forMs: number): Promise<void> {
+    const { queue, listedId: id, name = "" } = this;
     // A listener whose token may only read cannot be listed, and works all the same.
-    this.count({ type: "announce", queue: this.queue, ...this.listed, forMs }).catch(() => {});
+    if (id !== undefined) await this.count({ type: "announce", queue, id, name, forMs }).catch(() => {});
   }
 }
 

@@ -1,3 +1,4 @@
+import * as bullmq from "bullmq";
 import type { Cluster } from "../client/cluster.ts";
 import type { JobCommand } from "../jobs/commands.ts";
 import type { AnswerOf, JobQuestion } from "../jobs/questions.ts";
@@ -10,6 +11,8 @@ const { setTimeout, clearTimeout } = globalThis;
 
 /** How long a closing backend waits for the results of its last commands. */
 const CLOSE_MS = 5_000;
+/** The pause after a failure that BullMQ would repeat at once. Otherwise it would flood the node and the log. */
+export const RETRY_MS = 1_000;
 
 /** @returns a function that cancels the timer */
 export function after(delayMs: number, run: () => void): () => void {
@@ -66,6 +69,20 @@ export class Session {
     signal: AbortSignal,
   ): Promise<AnswerOf<Question["type"]>> {
     return this.keepOpen(() => this.linkTo(prefix).wait(question, timeoutMs, signal));
+  }
+
+  /**
+   * Asks the first question. A patient link would also repeat it while the cluster is below the level of jobs, and the
+   * application would never learn why nothing happens.
+   */
+  async greet<Question extends JobQuestion>(prefix: string, question: Question): Promise<AnswerOf<Question["type"]>> {
+    for (const { signal } = this; ; await pause(RETRY_MS, signal)) {
+      try {
+        return await this.keepOpen(() => new JobLink(this.cluster, prefix).wait(question, 0, signal));
+      } catch (error) {
+        if (!this.isPatient || signal.aborted || !(error instanceof bullmq.ConnectionClosedError)) throw error;
+      }
+    }
   }
 
   /** Gives the pending calls some time to end, and refuses all later ones. */

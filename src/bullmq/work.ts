@@ -6,7 +6,7 @@ import type { ResultOf } from "../jobs/results.ts";
 import { limits } from "../kernel/limits.ts";
 import { failureOf, groupLimitsOf, jobJsonOf, jsonOf, rateOf, relativeOf, whole, wholeIfSet } from "./convert.ts";
 import { BackendSchedulers } from "./schedulers.ts";
-import { after, pause } from "./session.ts";
+import { after, pause, RETRY_MS } from "./session.ts";
 import { Slots } from "./slots.ts";
 
 /** The job and its id, or else how long the rate limit lasts and when the next job is due. */
@@ -16,8 +16,6 @@ type Finished = Promise<{ result: NextJob | undefined; finishedOn: number }>;
 
 /** How long a job that was claimed ahead waits for its slot, before other workers may have it. */
 const HOLD_MS = 250;
-/** The Worker repeats a refused claim at once. Without this pause it would flood the node and the log. */
-const REFUSAL_PAUSE_MS = 1_000;
 const DEFAULT_LOCK_MS = 30_000;
 const NO_JOB: NextJob = [null, null, 0, 0];
 
@@ -57,7 +55,7 @@ export abstract class BackendWork extends BackendSchedulers {
     try {
       return await this.claim(tokens, signal);
     } catch (error) {
-      await pause(REFUSAL_PAUSE_MS, signal);
+      await pause(RETRY_MS, signal);
       throw error;
     }
   }
@@ -77,7 +75,7 @@ export abstract class BackendWork extends BackendSchedulers {
       if (isReady || isSooner) return { member: "0", score: isReady ? 0 : nextDueMs };
       this.isIdle = nextDueMs === 0 || nextDueMs > Date.now();
     } catch (error) {
-      await pause(REFUSAL_PAUSE_MS, signal);
+      await pause(RETRY_MS, signal);
       if (!signal.aborted) throw error;
     }
     return null;
@@ -175,6 +173,7 @@ export abstract class BackendWork extends BackendSchedulers {
   async moveStalledJobsToWait(): Promise<string[]> {
     const [maxStalls, intervalMs] = [whole(this.options.maxStalledCount), whole(this.options.stalledInterval)];
     const stalled: string[] = [];
+    await this.waitUntilReady();
     for (let more = true; more;) {
       const step = await this.run("ids", { type: "recoverStalled", queue: this.queue, maxStalls, intervalMs });
       stalled.push(...step.ids);

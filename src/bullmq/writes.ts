@@ -116,9 +116,8 @@ export abstract class BackendWrites extends BackendReads {
 
   async removeChildDependency(id: string, parentKey: string | undefined): Promise<boolean> {
     const attempt = { command: "removeChildDependency", jobId: id, parentKey };
-    if (parentKey === undefined) throw refusal("missingParent", attempt);
     // A job and its parent have one prefix, and a queue's name has no colon. The id may have some.
-    const [queue = "", ...rest] = parentKey.slice(this.prefix.length + 1).split(":");
+    const [queue = "", ...rest] = (parentKey ?? this.toKey("")).slice(this.prefix.length + 1).split(":");
     const parent = { queue, id: rest.join(":") };
     return (await this.count({ type: "detach", queue: this.queue, id, parent }, attempt)) === 1;
   }

@@ -1,10 +1,11 @@
-import { compare } from "./commands/compare.ts";
+import { compare, jobs } from "./commands/compare.ts";
 import { USAGE, UsageError } from "./commands/options.ts";
 import { sizing } from "./commands/sizing.ts";
 import { versions } from "./commands/versions.ts";
 
 const COMMANDS = new Map([
   ["compare", compare],
+  ["jobs", jobs],
   ["versions", versions],
   ["sizing", sizing],
 ]);

@@ -7,6 +7,7 @@ import { writeJson, writeMeasured, writePicture } from "../report/files.ts";
 import { takeTurns } from "../rounds/rounds.ts";
 import { Stage } from "../rounds/stage.ts";
 import { slowDisk } from "../servers/slow-disk.ts";
+import { jobWorkloads } from "../workloads/jobs.ts";
 import { groupsOf, WORKLOAD_NAMES } from "../workloads/list.ts";
 import { readOptions } from "./options.ts";
 
@@ -15,9 +16,31 @@ const PUBLISHED = ["locks", "one-lock", "open-loop", "messages", "batches", "cac
 
 /** Measures mufakat beside the other systems that are installed. */
 export async function compare(flags: readonly string[]): Promise<void> {
+  const comparison = await measure(flags, PUBLISHED);
+  if (comparison === undefined) return;
+  writePicture("compare", barsOf(comparison.rows));
+  publish("compare", comparison, comparisonPage(comparison));
+}
+
+/** Measures BullMQ's own classes on each store, for a table of its own. */
+export async function jobs(flags: readonly string[]): Promise<void> {
+  const comparison = await measure(
+    flags,
+    jobWorkloads.map(({ name }) => name),
+  );
+  if (comparison !== undefined) publish("jobs", comparison, comparisonText(comparison));
+}
+
+function publish(command: string, comparison: Comparison, text: string): void {
+  writeJson(`${import.meta.dir}/../../results/${command}.json`, comparison);
+  writeMeasured("reference/benchmarks.md", command, text);
+}
+
+/** Prints the results, and returns them if `--write` asks to publish them. */
+async function measure(flags: readonly string[], only: readonly string[]): Promise<Comparison | undefined> {
   const options = readOptions(flags, {
     known: WORKLOAD_NAMES,
-    only: PUBLISHED,
+    only,
     flags: ["rounds", "write"],
     warmSeconds: 8,
     rounds: 5,
@@ -25,12 +48,14 @@ export async function compare(flags: readonly string[]): Promise<void> {
   });
   const program = defaultProgram();
   const disk = slowDisk(options.diskMs);
-  const { versions, skipped } = findPeers(options.isQuick ? "working" : "current");
+  const groups = groupsOf(options.only);
+  const wanted = groups.flat().flatMap(({ contenders }) => contenders.flatMap(({ needs }) => needs));
+  const { versions, skipped } = findPeers(wanted, options.isQuick ? "working" : "current");
   for (const line of skipped) console.log(`SKIPPED, ${line}`);
   const circumstances = circumstancesOf({ mufakat: versionOfBuild(program), bun: Bun.version, ...versions }, options);
 
   const rows: Row[] = [];
-  for (const group of groupsOf(options.only)) {
+  for (const group of groups) {
     await using stage = new Stage(program, disk, options.isQuick);
     for (const workload of group) {
       const contenders = workload.contenders.filter(({ needs }) => needs.every((peer) => peer in versions));
@@ -42,8 +67,5 @@ export async function compare(flags: readonly string[]): Promise<void> {
   const comparison: Comparison = { ...circumstances, rows, skipped };
   console.log(`\n${comparisonText(comparison)}`);
   if (options.json !== undefined) writeJson(options.json, comparison);
-  if (!options.write) return;
-  writeJson(`${import.meta.dir}/../../results/compare.json`, comparison);
-  writePicture("compare", barsOf(rows));
-  writeMeasured("reference/benchmarks.md", "compare", comparisonPage(comparison));
+  return options.write ? comparison : undefined;
 }

@@ -4,6 +4,7 @@ import type { Effort } from "../rounds/rounds.ts";
 export const USAGE = `npm run bench:load -- COMMAND [FLAGS]
 
   compare [--write]            mufakat beside etcd, Redis, BullMQ and NATS
+  jobs [--write]               BullMQ's Queue and Worker on mufakat, Redis and PostgreSQL
   versions --before CHECKOUT   this checkout beside another one; build both first
   sizing [--write]             memory, disk and restart time of a node
 

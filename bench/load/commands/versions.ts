@@ -64,6 +64,6 @@ function executableOf(checkout: string): string {
 export function obstacleOf({ since, needs }: Contender, olderBuild: string): string | undefined {
   const [version = ""] = olderBuild.split(" ");
   if (since !== undefined && Bun.semver.order(version, since) < 0) return `it needs mufakat ${since}`;
-  const missing = needs.find((peer) => !(peer in findPeers("working").versions));
+  const missing = needs.find((peer) => !(peer in findPeers(needs, "working").versions));
   return missing === undefined ? undefined : `it needs \`${missing}\` on the PATH`;
 }

@@ -1,4 +1,6 @@
+import { join } from "node:path";
 import manifest from "../../../package.json" with { type: "json" };
+import { postgresFolder } from "../../../test/support/postgres/postgres-server.ts";
 import { outputOf } from "../report/circumstances.ts";
 
 /** Figures need the `current` version, since an old peer would flatter mufakat. A smoke test needs a `working` one. */
@@ -12,6 +14,7 @@ const PEERS = [
     clients: ["redlock", "bullmq"],
   },
   { program: "nats-server", name: "NATS", current: "2.15", working: "2.11", clients: ["@nats-io/jetstream"] },
+  { program: "postgres", name: "PostgreSQL", current: "15", working: "14", clients: ["pg", "bullmq"] },
 ] as const;
 
 export type PeerProgram = (typeof PEERS)[number]["program"];
@@ -23,15 +26,19 @@ export interface Peers {
   readonly skipped: readonly string[];
 }
 
-/** Looks for the peers' programs on the PATH. */
-export function findPeers(oldest: "current" | "working", versionOf = installedVersion): Peers {
+/** Looks for the wanted programs on the PATH. */
+export function findPeers(
+  wanted: readonly PeerProgram[],
+  oldest: "current" | "working",
+  versionOf = installedVersion,
+): Peers {
   const versions: Record<string, string> = {};
   const skipped: string[] = [];
-  for (const peer of PEERS) {
+  for (const peer of PEERS.filter(({ program }) => wanted.includes(program))) {
     const version = versionOf(peer.program);
     if (version === undefined) {
       skipped.push(`${peer.name}: there is no \`${peer.program}\` on the PATH`);
-    } else if (Bun.semver.satisfies(version, `>=${peer[oldest]}`)) {
+    } else if (version.localeCompare(peer[oldest], "en", { numeric: true }) >= 0) {
       versions[peer.program] = version;
       for (const client of peer.clients) versions[client] = manifest.devDependencies[client];
     } else {
@@ -42,5 +49,6 @@ export function findPeers(oldest: "current" | "working", versionOf = installedVe
 }
 
 function installedVersion(program: string): string | undefined {
-  return /\d+\.\d+\.\d+/.exec(outputOf([program, "--version"]))?.[0];
+  const path = program === "postgres" ? join(postgresFolder() ?? "", program) : program;
+  return /\d+\.\d+(\.\d+)?/.exec(outputOf([path, "--version"]))?.[0];
 }

@@ -2,6 +2,7 @@ import type { Workload } from "../rounds/workload.ts";
 import { cacheWorkloads } from "./cache/workloads.ts";
 import { failoverWorkloads } from "./failover/workloads.ts";
 import { idleWorkloads } from "./idle.ts";
+import { jobWorkloads } from "./jobs.ts";
 import { ledgerWorkloads } from "./ledger.ts";
 import { lockWorkloads } from "./locks.ts";
 import { messageWorkloads, redisStoreWorkloads, sqsWorkloads } from "./messages/workloads.ts";
@@ -12,6 +13,7 @@ import { nodeWorkloads } from "./on-node.ts";
 const GROUPS: readonly (readonly Workload[])[] = [
   lockWorkloads,
   [...messageWorkloads, ...sqsWorkloads],
+  jobWorkloads,
   nodeWorkloads,
   redisStoreWorkloads,
   [...cacheWorkloads, ...mixedWorkloads],

@@ -22,6 +22,18 @@ export function postgresFolder(): string | undefined {
   return initdb && dirname(initdb);
 }
 
+/** Creates the database `postgres` of the user `test` in a directory. @returns the command that serves it */
+export function createDatabase(cwd: string, port: number): string[] {
+  // PostgreSQL refuses to run as root.
+  const user = process.getuid?.() === 0 ? ["setpriv", "--reuid=65534", "--regid=65534", "--clear-groups"] : [];
+  if (user.length > 0) chmodSync(cwd, 0o1777);
+  const program = (name: string): string[] => [...user, join(postgresFolder() ?? "", name), "-D", join(cwd, "data")];
+  const initdb = ["--username=test", "--auth=trust", "--encoding=UTF8", "--no-locale", "--no-sync"];
+  const { success, stderr } = Bun.spawnSync([...program("initdb"), ...initdb], { cwd });
+  if (!success) throw new Error(`initdb failed: ${stderr.toString()}`);
+  return [...program("postgres"), "-h", "127.0.0.1", "-p", String(port), "-k", ""];
+}
+
 /** A PostgreSQL process for one test file, with its own port and directory. */
 export class PostgresServer implements AsyncDisposable {
   private readonly port = freePorts(1)[0] ?? 0;
@@ -63,15 +75,7 @@ export class PostgresServer implements AsyncDisposable {
 
   private async start(): Promise<void> {
     const { path: cwd } = this.directory;
-    // PostgreSQL refuses to run as root.
-    const user = process.getuid?.() === 0 ? ["setpriv", "--reuid=65534", "--regid=65534", "--clear-groups"] : [];
-    if (user.length > 0) chmodSync(cwd, 0o1777);
-    const program = (name: string): string[] => [...user, join(postgresFolder() ?? "", name), "-D", join(cwd, "data")];
-    const initdb = ["--username=test", "--auth=trust", "--encoding=UTF8", "--no-locale", "--no-sync"];
-    const { success, stderr } = Bun.spawnSync([...program("initdb"), ...initdb], { cwd });
-    if (!success) throw new Error(`initdb failed: ${stderr.toString()}`);
-    const settings = ["-h", "127.0.0.1", "-p", String(this.port), "-k", "", "-F"];
-    this.process = Bun.spawn([...program("postgres"), ...settings], { cwd, stdio: ["ignore", "ignore", "ignore"] });
+    this.process = Bun.spawn([...createDatabase(cwd, this.port), "-F"], { cwd, stdio: ["ignore", "ignore", "ignore"] });
     await eventually(() => this.connect(), { what: "PostgreSQL to answer" });
   }
 }

@@ -73,10 +73,14 @@ test("a peer is compared round by round with our first contender, or with the on
 
 test("a missing or old peer is skipped by name", () => {
   const installed: Record<string, string> = { etcd: "3.4.23", "redis-server": "10.0.0" };
-  const { skipped, versions } = findPeers("current", (program) => installed[program]);
+  const { skipped, versions } = findPeers(
+    ["etcd", "redis-server", "nats-server"],
+    "current",
+    (program) => installed[program],
+  );
   expect(skipped).toEqual(["etcd: `etcd` 3.4.23 is older than 3.7", "NATS: there is no `nats-server` on the PATH"]);
   expect(Object.keys(versions)).toEqual(["redis-server", "redlock", "bullmq"]);
-  expect(findPeers("working", (program) => installed[program]).versions["etcd"]).toBe("3.4.23");
+  expect(findPeers(["etcd"], "working", (program) => installed[program]).versions["etcd"]).toBe("3.4.23");
 });
 
 test("a contender is skipped beside a release that lacks its feature", () => {

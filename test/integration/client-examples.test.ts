@@ -45,9 +45,11 @@ function matching(statedLine: string): string {
   return expect.stringMatching(new RegExp(`^${RegExp.escape(statedLine).replaceAll("…", ".*")}$`));
 }
 
-/** Completes a page's example: it connects unless the example does, and closes once the stated lines are printed. */
+/** Completes a page's example: it connects and sets BullMQ's backend if need be, and closes after the stated lines. */
 function completed({ code, shown }: CodeBlock): string {
   const connection = 'import { connect } from "mufakat"; const cluster = connect();';
+  const backend = `import { setDefaultBackendFactory } from "bullmq"; import { backend } from "mufakat/bullmq";
+    setDefaultBackendFactory(backend(cluster));`;
   return `
     let linesLeft = ${shown.length};
     const allPrinted = new Promise((resolve) => {
@@ -55,6 +57,7 @@ function completed({ code, shown }: CodeBlock): string {
       console.log = (...words) => (log(...words), --linesLeft === 0 && resolve());
     });
     ${code.includes('from "mufakat";') ? "" : connection}
+    ${code.includes('from "bullmq";') && !code.includes("setDefaultBackendFactory") ? backend : ""}
     ${code}
     if (linesLeft > 0) await allPrinted;
     await cluster.close();`;

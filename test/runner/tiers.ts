@@ -26,6 +26,8 @@ const QUICK_FILES = [
 
 /** Each of these takes more than about two seconds of processor time, or needs the releases or a responsive machine. */
 const LONG_FILES = [
+  "test/conformance/bullmq/comparison.test.ts",
+  "test/conformance/bullmq/moving.test.ts",
   "test/conformance/queue-backend/broken.test.ts",
   "test/unit/bullmq/queue.test.ts",
   "test/unit/cache/model.test.ts",

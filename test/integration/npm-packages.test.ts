@@ -4,20 +4,27 @@ import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, symlinkSync, 
 import { join } from "node:path";
 import { packClient, packExecutable, packLauncher } from "../../deploy/build/npm/packages.ts";
 import { ownTarget } from "../../deploy/build/targets.ts";
+import { connect } from "../../src/client/index.ts";
+import { shardOf } from "../../src/ring/shard-of.ts";
+import { installShop, Shop } from "../support/bullmq/nest-shop.ts";
 import { NodeClient } from "../support/cluster/node-client.ts";
-import { cleanEnvironment, executableProgram } from "../support/cluster/process-cluster.ts";
+import { cleanEnvironment, executableProgram, ProcessCluster } from "../support/cluster/process-cluster.ts";
 import { type ConsumerProjects, installConsumerProjects, runIn, writeJson } from "../support/consumer-projects.ts";
 import { eventually } from "../support/eventually.ts";
 import { freePorts } from "../support/free-ports.ts";
 import { has } from "../support/needs.ts";
+import { RedisServer } from "../support/redis/redis-server.ts";
 import { projectRoot } from "../support/source-files.ts";
+import { launchBrowser } from "../support/telemetry/browser.ts";
 import { temporaryDirectory } from "../support/temporary-directory.ts";
 
 const folder = temporaryDirectory();
 const tsc = join(projectRoot, "node_modules/.bin/tsc");
 let client: string;
+let launcher: string;
 beforeAll(async () => {
   client = await packClient(folder.path);
+  launcher = await packLauncher(folder.path);
 });
 afterAll(() => folder[Symbol.dispose]());
 
@@ -128,7 +135,7 @@ describe.skipIf(ownTarget() === undefined)("the tarballs", () => {
   let project: string;
   beforeAll(async () => {
     const executable = await packExecutable(folder.path, ownTarget()!, executableProgram[0]!);
-    project = await projectWith("tarballs", await packLauncher(folder.path), executable, client);
+    project = await projectWith("tarballs", launcher, executable, client);
   });
 
   test("`instanceof` holds across both formats and both packages", async () => {
@@ -259,3 +266,38 @@ describe.if(ownTarget() !== undefined && has("registry"))("installed from a git 
     }
   });
 });
+
+describe.if(has("registry", "redis-server", "chromium"))(
+  "a NestJS service with flows, a cron job and a sandbox",
+  () => {
+    const project = join(folder.path, "nest");
+    beforeAll(() => installShop(project, launcher), 900_000);
+
+    test("runs on Redis", async () => {
+      await using redis = await RedisServer.start();
+      await using shop = Shop.onRedis(project, redis.port);
+      await shop.serve(async () => {});
+      expect(await shop.stop()).toBe("");
+    });
+
+    test("with the README's line, runs each job once across a killed leader, and bull-board manages them", async () => {
+      await using nodes = await ProcessCluster.start({ size: 3 });
+      await nodes.featureLevelRaised();
+      await using cluster = connect(nodes.url("node1"));
+      await using shop = Shop.onMufakat(
+        project,
+        nodes.nodes.map((node) => node.clientPort),
+      );
+      await shop.serve(async () => {
+        const leader = async (): Promise<string | undefined> => {
+          const { groups } = await cluster.status();
+          return groups[1 + shardOf("bull", groups.length - 1)]?.leader ?? undefined;
+        };
+        await nodes.kill(await eventually(leader, { what: "the leader of the jobs' shard" }));
+      });
+      await using browser = await launchBrowser();
+      await shop.useBoard(browser);
+      expect(await shop.stop()).toBe("");
+    }, 300_000);
+  },
+);

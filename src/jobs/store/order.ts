@@ -10,39 +10,29 @@ const INDEX_MASK = CHUNK_SLOTS - 1;
 /** A chunk's number and an index into it. It is valid until the order changes. */
 export type Cursor = number;
 
-class Chunk {
-  readonly slots = new Int32Array(CHUNK_SLOTS);
-  size = 0;
-
-  /** Moves the slots of `source` from `start` on to the end of this chunk. */
-  take(source: Chunk, start: number): void {
-    this.slots.set(source.slots.subarray(start, source.size), this.size);
-    this.size += source.size - start;
-    source.size = start;
-  }
-}
-
 /**
  * The slots of a table, sorted by line, score and sequence. A *line* is one list of one scope, so a list costs nothing
- * but its rows. The slots lie in chunks that know their sizes, and no result depends on where the chunks split.
+ * but its rows. The slots lie in chunks of known sizes, and no result depends on where the chunks split.
  */
 export class Order {
   readonly lines = new FloatColumn();
   readonly scores = new FloatColumn();
   readonly sequences = new FloatColumn();
   /** A chunk is empty only if it is the only one. */
-  private readonly chunks = [new Chunk()];
+  private readonly chunks = [new Int32Array(CHUNK_SLOTS)];
+  /** They lie side by side, so that counting a million rows takes a few microseconds. */
+  private readonly sizes = [0];
 
   /** The place of the first slot whose key is not less than this one. */
   seek(line: number, score: number, sequence: number): Cursor {
     let low = 0;
     for (let high = this.chunks.length - 1; low < high;) {
       const middle = (low + high) >> 1;
-      const { slots, size } = this.chunk(middle);
-      if (this.isBefore(slots[size - 1] ?? 0, line, score, sequence)) low = middle + 1;
+      if (this.isBefore(this.chunk(middle)[this.size(middle) - 1] ?? 0, line, score, sequence)) low = middle + 1;
       else high = middle;
     }
-    const { slots, size } = this.chunk(low);
+    const slots = this.chunk(low);
+    const size = this.size(low);
     // Most changes are at the ends of a table.
     if (size === 0 || !this.isBefore(slots[0] ?? 0, line, score, sequence)) return low << CHUNK_BITS;
     if (this.isBefore(slots[size - 1] ?? 0, line, score, sequence)) return (low << CHUNK_BITS) | size;
@@ -58,7 +48,7 @@ export class Order {
   /** The place after the last slot. */
   get end(): Cursor {
     const last = this.chunks.length - 1;
-    return (last << CHUNK_BITS) | this.chunk(last).size;
+    return (last << CHUNK_BITS) | this.size(last);
   }
 
   isBefore(slot: Slot, line: number, score: number, sequence: number): boolean {
@@ -72,35 +62,37 @@ export class Order {
     this.lines.set(slot, line);
     this.scores.set(slot, score);
     this.sequences.set(slot, sequence);
-    const chunk = this.chunk(at >> CHUNK_BITS);
+    const number = at >> CHUNK_BITS;
     const index = at & INDEX_MASK;
-    if (index < chunk.size) chunk.slots.copyWithin(index + 1, index, chunk.size);
-    chunk.slots[index] = slot;
-    chunk.size += 1;
-    if (chunk.size < CHUNK_SLOTS) return;
-    const second = new Chunk();
-    second.take(chunk, CHUNK_SLOTS / 2);
-    this.chunks.splice((at >> CHUNK_BITS) + 1, 0, second);
+    const size = this.size(number);
+    if (index < size) this.chunk(number).copyWithin(index + 1, index, size);
+    this.chunk(number)[index] = slot;
+    this.sizes[number] = size + 1;
+    if (size + 1 < CHUNK_SLOTS) return;
+    this.chunks.splice(number + 1, 0, new Int32Array(CHUNK_SLOTS));
+    this.sizes.splice(number + 1, 0, 0);
+    this.transfer(number, CHUNK_SLOTS / 2, number + 1);
   }
 
   remove(slot: Slot): void {
     const at = this.seek(this.lines.get(slot), this.scores.get(slot), this.sequences.get(slot));
     const number = at >> CHUNK_BITS;
-    const chunk = this.chunk(number);
     const index = at & INDEX_MASK;
-    assert(chunk.slots[index] === slot, "a row is not in its place");
-    chunk.slots.copyWithin(index, index + 1, chunk.size);
-    chunk.size -= 1;
-    const previous = this.chunks[number - 1];
-    if (previous !== undefined && previous.size + chunk.size < CHUNK_SLOTS / 2) previous.take(chunk, 0);
-    if (chunk.size === 0 && this.chunks.length > 1) this.chunks.splice(number, 1);
+    const size = this.size(number) - 1;
+    assert(this.chunk(number)[index] === slot, "a row is not in its place");
+    if (index < size) this.chunk(number).copyWithin(index, index + 1, size + 1);
+    this.sizes[number] = size;
+    if (number > 0 && this.size(number - 1) + size < CHUNK_SLOTS / 2) this.transfer(number, 0, number - 1);
+    if (this.size(number) > 0 || this.chunks.length === 1) return;
+    this.chunks.splice(number, 1);
+    this.sizes.splice(number, 1);
   }
 
   /** The number of slots from `from` up to, but not including, `to`. */
   count(from: Cursor, to: Cursor): number {
     if (from >= to) return 0;
     let count = (to & INDEX_MASK) - (from & INDEX_MASK);
-    for (let number = from >> CHUNK_BITS; number < to >> CHUNK_BITS; number++) count += this.chunk(number).size;
+    for (let number = from >> CHUNK_BITS; number < to >> CHUNK_BITS; number++) count += this.size(number);
     return count;
   }
 
@@ -112,9 +104,9 @@ export class Order {
     let skip = offset;
     for (let step = 0; from < to && step <= last - first && found.length < limit; step++) {
       const number = reverse ? last - step : first + step;
-      const { slots, size } = this.chunk(number);
+      const slots = this.chunk(number);
       const start = number === first ? from & INDEX_MASK : 0;
-      const count = (number === last ? to & INDEX_MASK : size) - start;
+      const count = (number === last ? to & INDEX_MASK : this.size(number)) - start;
       for (let i = skip; i < count && found.length < limit; i++) {
         found.push(slots[start + (reverse ? count - 1 - i : i)] ?? 0);
       }
@@ -124,10 +116,22 @@ export class Order {
   }
 
   *all(): Generator<Slot> {
-    for (const { slots, size } of this.chunks) for (let i = 0; i < size; i++) yield slots[i] ?? 0;
+    for (const [number, slots] of this.chunks.entries()) yield* slots.subarray(0, this.size(number));
   }
 
-  private chunk(number: number): Chunk {
-    return this.chunks[number] as Chunk;
+  /** Moves the slots of chunk `from`, from `start` on, to the end of chunk `to`. */
+  private transfer(from: number, start: number, to: number): void {
+    const moved = this.chunk(from).subarray(start, this.size(from));
+    this.chunk(to).set(moved, this.size(to));
+    this.sizes[to] = this.size(to) + moved.length;
+    this.sizes[from] = start;
+  }
+
+  private chunk(number: number): Int32Array {
+    return this.chunks[number] as Int32Array;
+  }
+
+  private size(number: number): number {
+    return this.sizes[number] as number;
   }
 }

@@ -11,11 +11,12 @@ const LIMIT_MS = 420_000;
 
 type Chosen = Pick<TortureOptions, "minutes" | "network" | "faults" | "seed">;
 
-/** How often each operation must succeed. `observation` is a read that waits for a change. */
-type Counts = Partial<Record<OperationName | "observation", number>>;
+/** How often each operation must succeed. `observation` is a read that waits for a change, and `job` a completion. */
+type Counts = Partial<Record<OperationName | "observation" | "job", number>>;
 
 function lacking(records: readonly HistoryRecord[], wanted: Counts): string[] {
   const succeeded = records.flatMap((record): string[] => {
+    if (record.type === "job" && record.event === "completed") return ["job"];
     if (record.type !== "operation" || record.outcome !== "ok") return [];
     return record.input["wait"] === undefined ? [record.operation] : [record.operation, "observation"];
   });
@@ -49,11 +50,11 @@ test(
 );
 
 test(
-  "queues under faults lose no message and never deliver one to two consumers at once",
+  "queues under faults lose no message or job, and never deliver one to two consumers at once",
   async () => {
     const faults = ["kill", "pause", "partition", "restart-all", "transfer"] as const;
-    const wanted = { "queues.publish": 50, "queues.receiveBatch": 50, "queues.ack": 100, "queues.nack": 10 };
-    await survive({ minutes: 0.25, network: "proxy", faults, seed: 3, load: ["queues"] }, wanted);
+    const wanted = { "queues.publish": 50, "queues.receiveBatch": 50, "queues.ack": 100, "queues.nack": 10, job: 100 };
+    await survive({ minutes: 0.25, network: "proxy", faults, seed: 3, load: ["queues", "jobs"] }, wanted);
   },
   LIMIT_MS,
 );

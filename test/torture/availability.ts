@@ -33,6 +33,10 @@ export function longestGapWithMajority(records: readonly HistoryRecord[], load: 
 }
 
 function gapsOf(records: readonly HistoryRecord[], load: Load): Gap[] {
+  if (load === "jobs") {
+    const adds = records.flatMap((record) => (record.type === "job" && record.event === "added" ? [record] : []));
+    return [...Map.groupBy(adds, ({ queue }) => queue).values()].flatMap(between);
+  }
   const changes = records.flatMap((record) => {
     const isChange = record.type === "operation" && record.outcome === "ok" && !reading.test(record.operation);
     return isChange && loadOf(record.operation) === load ? [record] : [];
@@ -55,7 +59,7 @@ function subjectOf({ operation, input }: OperationRecord): unknown {
   return load === "locks" ? "locks" : (input["queue"] ?? UNNAMED);
 }
 
-function between(changes: readonly OperationRecord[]): Gap[] {
+function between(changes: readonly { readonly to_us: number }[]): Gap[] {
   const times = changes.map((change) => change.to_us).toSorted((a, b) => a - b);
   return times.slice(1).map((time, i) => ({ lengthUs: time - (times[i] ?? time), fromUs: times[i] ?? time }));
 }

@@ -27,6 +27,7 @@ export interface Figures {
   /** Grants of locks and permits. */
   readonly grants: number;
   readonly deliveries: number;
+  readonly jobs: number;
   /** Terms with a leader, after the first. */
   readonly elections: number;
   /** The longest time without an acknowledged write, by load. */
@@ -51,6 +52,7 @@ export function figuresOf(records: readonly HistoryRecord[], violations: readonl
     requests: operations.length,
     grants: operations.filter(({ operation, outcome }) => operation.includes(".acquire") && outcome === "ok").length,
     deliveries: operations.reduce((sum, operation) => sum + receiptsOf(operation).length, 0),
+    jobs: records.filter((record) => record.type === "job" && record.event === "kept").length,
     elections: elections(records),
     unavailable: Object.fromEntries(used.map((load) => [load, unavailable(records, load)])),
     counters: counters?.totals ?? {},

@@ -65,6 +65,23 @@ export interface OperationRecord {
   readonly output?: Fields;
 }
 
+/** What an application saw of a job. */
+export interface JobRecord {
+  readonly type: "job";
+  readonly n: number;
+  /** `completed` is a worker's confirmed result, `announced` an event, and `kept` the state at the end. */
+  readonly event: "added" | "ran" | "completed" | "announced" | "kept";
+  /** `PREFIX:QUEUE`. */
+  readonly queue: string;
+  readonly id: string;
+  /** Names one run of the processor, and is its result. */
+  readonly run?: string;
+  /** For `ran`: the ids of the job's children, and when the run started. */
+  readonly children?: readonly string[];
+  readonly from_us?: number;
+  readonly to_us: number;
+}
+
 /** An injected fault. */
 export interface FaultRecord {
   readonly type: "fault";
@@ -170,6 +187,7 @@ export interface EndRecord {
 
 export type HistoryRecord =
   | OperationRecord
+  | JobRecord
   | FaultRecord
   | ViewRecord
   | ExitRecord

@@ -4,6 +4,7 @@ import { checkExits, checkLeaders, checkRecovery, checkReplicas } from "./checks
 import { checkCycles } from "./checks/cycles.ts";
 import { checkDeadlocks } from "./checks/deadlocks.ts";
 import { checkFences } from "./checks/fences.ts";
+import { checkJobCompletions, checkJobLoss, checkParents } from "./checks/jobs.ts";
 import { checkHoldsAreKept, checkLeases, checkReleases } from "./checks/leases.ts";
 import { checkCampaigns, checkRevisions, checkObservers } from "./checks/campaigns.ts";
 import { checkCounts, checkDeadLetters, checkLoss, checkReasons } from "./checks/messages/accounts.ts";
@@ -70,6 +71,9 @@ const checks: readonly Check[] = [
   checkReasons,
   checkCounts,
   checkSqs,
+  checkJobLoss,
+  checkJobCompletions,
+  checkParents,
   checkCachedValues,
   checkLeaders,
   checkExits,

@@ -6,6 +6,7 @@ import type { TortureClient } from "./client.ts";
 import type { Fields, History, RecoveryRecord, ReplicaRecord } from "./history.ts";
 import type { Members } from "./members.ts";
 import { showCache } from "./workload/cached-values.ts";
+import type { JobApplications } from "./workload/jobs.ts";
 import { drain, showQueues } from "./workload/messages/ends.ts";
 import { circling, locks, messageQueues, residue, resources, semaphores, sentinel } from "./workload/names.ts";
 
@@ -73,6 +74,12 @@ export class Recovery {
       const node = { id, url: this.cluster.url(id) };
       await this.demand(`${id} shows all queues`, () => showQueues(client, node, AbortSignal.timeout(DEADLINE_MS)));
     }
+  }
+
+  /** Lets the workers finish every job, then records the jobs that the cluster has. */
+  async jobsAreDone(jobs: JobApplications): Promise<void> {
+    await this.demand("every job finishes", () => jobs.drain(DEADLINE_MS));
+    await this.demand("the completed jobs can be listed", () => jobs.show());
   }
 
   /** Checks that every node reads the writes of every other node. */

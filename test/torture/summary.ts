@@ -21,10 +21,16 @@ export function summaryOf({ records, violations, keptAt }: TortureReport): strin
         gap(gaps.longest_ms, gaps.longest_from_ms),
         gap(gaps.with_majority_ms, gaps.with_majority_from_ms),
       ];
-      const what = { locks: "lock write", queues: "queue write", cache: "cache write", sqs: "SQS request" }[load];
+      const what = {
+        locks: "lock write",
+        queues: "queue write",
+        jobs: "job",
+        cache: "cache write",
+        sqs: "SQS request",
+      }[load];
       return `longest time without an acknowledged ${what}: ${longest}; while a majority was up and connected: ${withMajority}`;
     }),
-    `${figures.requests} operations, ${figures.grants} grants, ${figures.deliveries} deliveries checked`,
+    `${figures.requests} operations, ${figures.grants} grants, ${figures.deliveries} deliveries, ${figures.jobs} jobs checked`,
     ...[...Map.groupBy(violations, ({ rule }) => rule)].map(([rule, broken]) => told(rule, broken, records)),
     ...(keptAt === undefined ? [] : [`history: ${keptAt}/history.jsonl`]),
     violations.length === 0 ? "no violation" : `${violations.length} violations`,

@@ -27,6 +27,7 @@ import { Observer } from "./observer.ts";
 import { Recovery } from "./recovery.ts";
 import { keptFolder, runFolder } from "./run-folders.ts";
 import { verdictOn } from "./verdict.ts";
+import { JobApplications } from "./workload/jobs.ts";
 import type { WorkloadKind } from "./workload/kind.ts";
 import { type Load, lotsOf } from "./workload/kinds.ts";
 import { setQueues } from "./workload/messages/ends.ts";
@@ -194,6 +195,10 @@ class Run {
     const clients = Array.from({ length: options.clients }, (_, i) => client(`c${i + 1}`));
     const lots = lotsOf(options.load);
     const working = Promise.all(clients.map((each) => work(each, lots)));
+    const urls = cluster.ids.map((id) => cluster.url(id));
+    await using jobs = options.load.includes("jobs")
+      ? new JobApplications(urls, history, new Prng(options.seed))
+      : undefined;
     await this.strike(cluster, members, observer);
     const healedUs = history.nowUs();
 
@@ -206,6 +211,7 @@ class Run {
     if (usesQueues) await recovery.queuesAreDrained(client("drain"));
     if (options.load.includes("sqs"))
       await drainSqs(client("sqs-drain"), history.records, AbortSignal.timeout(CLIENTS_END_MS));
+    if (jobs !== undefined) await recovery.jobsAreDone(jobs);
     if (options.load.includes("cache")) await recovery.cachesAgree(client("cache"));
     await recovery.nothingIsLeft();
     await recovery.compareReplicas();
@@ -264,7 +270,7 @@ class Run {
 }
 
 async function work(client: TortureClient, lots: readonly WorkloadKind[]): Promise<void> {
-  while (!client.stopping) {
+  while (!client.stopping && lots.length > 0) {
     await client.prng.pick(lots).round(client);
     await client.think(THINK_MS);
   }

@@ -18,7 +18,7 @@ import { sessions } from "./sessions.ts";
 import { sqsConsumers, sqsSenders } from "./sqs/scenarios.ts";
 
 /** The subsystems that clients can exercise. */
-export const loads = ["locks", "queues", "cache", "sqs"] as const;
+export const loads = ["locks", "queues", "jobs", "cache", "sqs"] as const;
 export type Load = (typeof loads)[number];
 
 const kinds: Readonly<Record<Load, readonly WorkloadKind[]>> = {
@@ -27,6 +27,8 @@ const kinds: Readonly<Record<Load, readonly WorkloadKind[]>> = {
     ...[multiLocks, permits, permitCycles, campaigns],
   ],
   queues: [publishers, consumers, caretakers],
+  // BullMQ drives these: see jobs.ts.
+  jobs: [],
   cache: [cachedValues],
   sqs: [sqsSenders, sqsConsumers],
 };

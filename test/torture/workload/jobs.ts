@@ -1,0 +1,152 @@
+import {
+  type BackendFactory,
+  type FlowJob,
+  FlowProducer,
+  type Job,
+  Queue,
+  QueueEvents,
+  type RedisQueueBackend,
+  Worker,
+} from "bullmq";
+import { backend } from "../../../src/bullmq/index.ts";
+import { connect } from "../../../src/client/index.ts";
+import type { Prng } from "../../../src/kernel/prng.ts";
+import { eventually } from "../../support/eventually.ts";
+import type { History, JobRecord } from "../history.ts";
+
+/** They lie in different shards. */
+const PREFIXES = ["bull", "shop"];
+const QUEUES = ["mails", "reports"];
+/** Each has a client, a producer, and a worker for each queue. */
+const APPLICATIONS = 3;
+const THINK_MS = 150;
+const SHORT_LOCK_MS = 400;
+const UNFINISHED = ["waiting", "prioritized", "delayed", "waiting-children", "active"] as const;
+
+interface Data {
+  readonly children: readonly string[];
+  readonly padding: string;
+}
+
+/** Applications that add and run jobs and flows through BullMQ's own classes. Every job must complete in the end. */
+export class JobApplications {
+  private readonly opened: { close(): Promise<void> }[] = [];
+  private readonly queues: Queue<Data, string, string, Data, string, string>[] = [];
+  private readonly producers: Promise<void>[] = [];
+  private isStopping = false;
+  private names = 0;
+
+  constructor(
+    urls: readonly string[],
+    private readonly history: History,
+    private readonly prng: Prng,
+  ) {
+    for (let application = 0; application < APPLICATIONS; application++) {
+      const client = connect([...urls]);
+      // With type arguments, BullMQ's classes accept only a factory that has the type of their default.
+      const factory = backend(client) as BackendFactory<RedisQueueBackend>;
+      this.opened.push(client);
+      for (const prefix of PREFIXES) {
+        const options = { connection: {}, prefix };
+        this.producers.push(this.produce(this.open(new FlowProducer(options, factory))));
+        for (const name of QUEUES) {
+          // The first application renews no lock, so its slow jobs stall and their results come late.
+          const locks = { lockDuration: application === 0 ? SHORT_LOCK_MS : 2_000, skipLockRenewal: application === 0 };
+          const settings = { ...options, ...locks, concurrency: 4, stalledInterval: 300, maxStalledCount: 1_000 };
+          const worker = this.open(new Worker<Data, string>(name, (job) => this.run(job), settings, factory));
+          worker.on("completed", (job, run) => this.record("completed", job.queueQualifiedName, job.id, { run }));
+          if (application > 0) continue;
+          this.queues.push(this.open(new Queue<Data, string, string, Data, string, string>(name, options, factory)));
+          const events = this.open(new QueueEvents(name, options, factory));
+          events.on("completed", ({ jobId, returnvalue: run }) =>
+            this.record("announced", events.qualifiedName, jobId, { run }),
+          );
+        }
+      }
+    }
+  }
+
+  /** Stops adding jobs, and waits until none is left to run. */
+  async drain(deadlineMs: number): Promise<void> {
+    this.isStopping = true;
+    await Promise.all(this.producers);
+    let left: unknown[] = [];
+    const isDrained = async (): Promise<boolean> => {
+      const counts = await Promise.all(this.queues.map((queue) => queue.getJobCounts(...UNFINISHED)));
+      left = counts;
+      return counts.every((ofQueue) => Object.values(ofQueue).every((count) => count === 0));
+    };
+    // A child may release its parent in a queue that was just counted, so the queues are counted twice.
+    const what = (): string => `no unfinished job: ${JSON.stringify(left)}`;
+    await eventually(async () => (await isDrained()) && (await isDrained()), { deadlineMs, intervalMs: 200, what });
+  }
+
+  /** Records the completed jobs that the cluster has. */
+  async show(): Promise<void> {
+    for (const queue of this.queues) {
+      for (const { id, returnvalue: run, data } of await queue.getCompleted()) {
+        if (data.padding === paddingOf(id ?? "")) this.record("kept", queue.qualifiedName, id, { run });
+      }
+    }
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    this.isStopping = true;
+    for (const each of this.opened.toReversed()) await each.close();
+  }
+
+  private open<Opened extends { close(): Promise<void>; on(event: "error", listener: () => void): unknown }>(
+    opened: Opened,
+  ): Opened {
+    // Faults and lost locks cause errors. The checks judge what follows from them.
+    opened.on("error", () => {});
+    this.opened.push(opened);
+    return opened;
+  }
+
+  private async produce(producer: FlowProducer): Promise<void> {
+    while (!this.isStopping) {
+      const flow = this.flow(this.prng.pick([0, 0, 1, 2]));
+      const confirm = ({ queueName, opts, children = [] }: FlowJob): void => {
+        this.record("added", `${producer.opts.prefix}:${queueName}`, opts?.jobId, {});
+        for (const child of children) confirm(child);
+      };
+      // After an error the jobs may or may not exist.
+      await producer.add(flow).then(
+        () => confirm(flow),
+        () => {},
+      );
+      await Bun.sleep(this.prng.next() * THINK_MS);
+    }
+  }
+
+  private flow(depth: number): FlowJob {
+    const { prng } = this;
+    const jobId = `job-${++this.names}`;
+    const children = Array.from({ length: depth === 0 ? 0 : 1 + prng.int(3) }, () => this.flow(prng.int(depth)));
+    const data: Data = { children: children.map(({ opts }) => opts?.jobId ?? ""), padding: paddingOf(jobId) };
+    const order = { delay: prng.pick([0, 0, 0, 200]), priority: prng.pick([0, 0, 1, 2]) };
+    const opts = { jobId, ...order, attempts: 1_000, backoff: prng.pick([0, 50]) };
+    return { name: "step", queueName: prng.pick(QUEUES), data, opts, ...(depth > 0 && { children }) };
+  }
+
+  /** @returns the name of this run */
+  private async run(job: Job<Data, string>): Promise<string> {
+    const from_us = this.history.nowUs();
+    const run = `run-${++this.names}`;
+    await Bun.sleep(this.prng.chance(0.03) ? 2 * SHORT_LOCK_MS : this.prng.next() * 20);
+    this.record("ran", job.queueQualifiedName, job.id, { run, children: job.data.children, from_us });
+    if (this.prng.chance(0.1)) throw new Error("This attempt fails.");
+    return run;
+  }
+
+  private record(event: JobRecord["event"], queue: string, id: string | undefined, more: Partial<JobRecord>): void {
+    const to_us = this.history.nowUs();
+    this.history.add<JobRecord>({ type: "job", event, queue, id: id ?? "", to_us, ...more });
+  }
+}
+
+/** Enough data that a short run fills pages. */
+function paddingOf(id: string): string {
+  return id.repeat(100);
+}

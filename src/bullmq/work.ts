@@ -22,6 +22,8 @@ const NO_JOB: NextJob = [null, null, 0, 0];
 /** The methods of a worker: fetching jobs, holding their locks and ending them. */
 export abstract class BackendWork extends BackendSchedulers {
   readonly minimumBlockTimeout = 0.001;
+  /** In seconds. A wait costs no commit, and a short one notices a jump of the clock, such as a test's, sooner. */
+  readonly maximumBlockTimeout = 2;
   private readonly slots = new Slots(this.options.concurrency ?? 1);
   /** The jobs that were claimed ahead, by token. */
   private readonly held = new Map<string, JobView>();
@@ -187,21 +189,32 @@ export abstract class BackendWork extends BackendSchedulers {
     this.returnHeld();
   }
 
-  /** Stops waiting when the signal aborts, so that a Worker can close while the cluster is unreachable. */
+  /**
+   * If the Worker pauses or closes meanwhile, it still gets the first job, as from Redis. It waits only briefly for
+   * that, so that it can close while the cluster is unreachable.
+   */
   private claim(tokens: readonly string[], signal: AbortSignal): Promise<NextJob> {
+    let isAbandoned = false;
     const take = async (): Promise<NextJob> => {
       await this.waitUntilReady();
       if (signal.aborted) return NO_JOB;
       const [wallMs, claim] = [Date.now(), this.claimOf(tokens)];
       const claimed = await this.run("claimed", { type: "claim", queue: this.queue, wallMs, claim });
-      this.hold(tokens, claimed, signal.aborted ? 0 : 1);
-      if (!signal.aborted) return this.nextOf(tokens[0] ?? "", claimed);
-      this.returnHeld();
-      return NO_JOB;
+      this.hold(tokens, claimed, isAbandoned ? 0 : 1);
+      if (signal.aborted) this.returnHeld();
+      return isAbandoned ? NO_JOB : this.nextOf(tokens[0] ?? "", claimed);
     };
     return new Promise((resolve, reject) => {
-      const stopListening = onAbort(signal, () => resolve(NO_JOB));
-      void this.session.keepOpen(take).then(resolve, reject).finally(stopListening);
+      let stopWaiting = onAbort(signal, () => {
+        stopWaiting = after(HOLD_MS, () => {
+          isAbandoned = true;
+          resolve(NO_JOB);
+        });
+      });
+      void this.session
+        .keepOpen(take)
+        .then(resolve, reject)
+        .finally(() => stopWaiting());
     });
   }
 

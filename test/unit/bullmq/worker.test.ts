@@ -67,20 +67,23 @@ describe("a worker", () => {
     expect(claimSizes(app)).toEqual([1, 1, 2, 4, 8, 16]);
   });
 
-  test.each(["pause", "close"] as const)("returns a claim that ends after `%s`", async (stop) => {
-    await using app = new BullmqApp(memoryCluster());
-    const [queue, held, gate] = [app.queue(), new HeldJobs(), Promise.withResolvers<void>()];
-    await queue.addBulk(jobs(4));
-    app.beforeSending = (commands) => commands.some(({ type }) => type === "claim") && gate.promise;
-    const worker = app.worker(held.processor, { concurrency: 4 });
-    await until("the claim", () => app.sent("claim").length === 1);
-    const stopped = worker[stop]();
-    await Bun.sleep(0);
-    gate.resolve();
-    await stopped;
-    await until("the return", async () => app.sent("unclaim").length === 1 && (await queue.getWaitingCount()) === 4);
-    expect([held.started, (await queue.getJob("1"))!.attemptsStarted]).toEqual([[], 0]);
-  });
+  test.each(["pause", "close"] as const)(
+    "does not let a slow claim hold up `%s`, and returns its jobs",
+    async (stop) => {
+      await using app = new BullmqApp(memoryCluster());
+      const [queue, held, gate] = [app.queue(), new HeldJobs(), Promise.withResolvers<void>()];
+      await queue.addBulk(jobs(4));
+      app.beforeSending = (commands) => commands.some(({ type }) => type === "claim") && gate.promise;
+      const worker = app.worker(held.processor, { concurrency: 4 });
+      await until("the claim", () => app.sent("claim").length === 1);
+      const stopped = worker[stop]();
+      await until("the end of its loop", () => !worker.isRunning());
+      gate.resolve();
+      await stopped;
+      await until("the return", async () => app.sent("unclaim").length === 1 && (await queue.getWaitingCount()) === 4);
+      expect([held.started, (await queue.getJob("1"))!.attemptsStarted]).toEqual([[], 0]);
+    },
+  );
 
   test("claims singly for `getNextJob`, and for a slot whose job has delayed itself", async () => {
     await using app = new BullmqApp(memoryCluster());

@@ -5,6 +5,7 @@ import type { Claim, FinishedState, JobView } from "../jobs/fields.ts";
 import type { ResultOf } from "../jobs/results.ts";
 import { limits } from "../kernel/limits.ts";
 import { failureOf, groupLimitsOf, jobJsonOf, jsonOf, rateOf, relativeOf, whole, wholeIfSet } from "./convert.ts";
+import { closed } from "./errors.ts";
 import { BackendSchedulers } from "./schedulers.ts";
 import { after, pause, RETRY_MS } from "./session.ts";
 import { Slots } from "./slots.ts";
@@ -64,6 +65,9 @@ export abstract class BackendWork extends BackendSchedulers {
 
   /** @returns a `score` of 0 if there is work, or else the time at which a job is due sooner than the Worker knows */
   async waitForJob(blockTimeout: number): Promise<{ member: string; score: number } | null> {
+    // With an aborted signal, the Worker would loop without ever giving the event loop a turn.
+    if (this.closing !== undefined) throw closed();
+    void this.reconnectBlocking();
     if (this.held.size > 0) return { member: "0", score: 0 };
     this.unfilled = undefined;
     const { signal } = this.fetching;

@@ -87,6 +87,22 @@ describe("an error names its remedy, and nothing is added, for", () => {
     expect([await queue.count(), await app.queue("mail", "other").count()]).toEqual([0, 0]);
   });
 
+  test("a full shard, which still finishes and removes jobs", async () => {
+    using restore = new DisposableStack();
+    restore.adopt(limits.maxJobs, (maxJobs) => void Object.assign(limits, { maxJobs }));
+    Object.assign(limits, { maxJobs: 2 });
+    await using app = new BullmqApp(memoryCluster());
+    const [queue, events] = [app.queue(), app.events()];
+    const job = await queue.add("", {});
+    const error = await failure(queue.addBulk(jobs(2)));
+    expect([error.code, error.message]).toEqual(["limit", expect.stringContaining("`queue.clean`")]);
+    await queue.add("", {}, { delay: 60_000 });
+    app.worker(async () => "done");
+    expect(await job.waitUntilFinished(events)).toBe("done");
+    expect(await queue.clean(-1, 0)).toEqual(["1"]);
+    expect((await queue.add("", {})).id).toBe("3");
+  });
+
   test("an unsupported version of BullMQ, or something other than a client", () => {
     const original = Object.getOwnPropertyDescriptor(Queue.prototype, "metaValues")!;
     try {

@@ -85,6 +85,18 @@ describe("a worker", () => {
     },
   );
 
+  test("goes on if it resumes before its pause is complete", async () => {
+    await using app = new BullmqApp(memoryCluster());
+    const [queue, held] = [app.queue(), new HeldJobs()];
+    await queue.add("", {});
+    const worker = app.worker(held.processor, { concurrency: 2 });
+    await until("the first job", () => held.started.length === 1);
+    void worker.pause();
+    await worker.resume();
+    await queue.add("", {});
+    await until("the second job", () => held.started.length === 2);
+  });
+
   test("claims singly for `getNextJob`, and for a slot whose job has delayed itself", async () => {
     await using app = new BullmqApp(memoryCluster());
     const queue = app.queue();

@@ -54,7 +54,8 @@ describe("the client package", () => {
 
   test("installs alone, in under 1 MB", async () => {
     expect(await runIn(project, "npm", "ls", "--all", "--parseable")).toMatch(/^.*\n.*@mufakat\/client\n$/);
-    expect(1024 * parseInt(await runIn(project, "du", "-sk", "node_modules"))).toBeLessThan(1_000_000);
+    const files = [...new Bun.Glob("node_modules/**").scanSync({ cwd: project, absolute: true })];
+    expect(files.reduce((sum, path) => sum + Bun.file(path).size, 0)).toBeWithin(100_000, 1_000_000);
   });
 
   test("carries the licence of ws", () => {

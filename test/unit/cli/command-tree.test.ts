@@ -48,6 +48,7 @@ describe("every command", () => {
       "queue ls",
       "queue drop",
       "queue purge",
+      "queue delete",
       "queue redrive",
       "queue settings",
       "queue pause",

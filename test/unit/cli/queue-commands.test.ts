@@ -364,6 +364,15 @@ describe("inspecting and managing queues", () => {
     expect(JSON.parse((await queue("purge", "x", "--dead", "--json")).stdout)).toMatchObject({ purged: 0 });
   });
 
+  test("delete drops a queue with its deliveries and settings, and may be repeated", async () => {
+    await queue("settings", "x", "--max-deliveries", "1");
+    await queue("publish", "x", "1");
+    await queue("receive", "x");
+    expect((await queue("delete", "x")).stdout).toBe("deleted x with 1 messages\n");
+    expect((await queue("ls")).stdout).toBe("no queue has messages\n");
+    expect(JSON.parse((await queue("delete", "x", "--json")).stdout)).toMatchObject({ status: "deleted", purged: 0 });
+  });
+
   test("settings prints all settings and changes only those given", async () => {
     expect((await queue("settings", "x")).stdout).toMatch(/^visibility_ms +30000\nmax_deliveries +5\n/);
     const { stdout } = await queue("settings", "x", "--visibility", "1.5", "--max-in-flight", "7", "--json");

@@ -140,7 +140,9 @@ describe("the in-memory cluster", () => {
 
   test.each(["Bun", "Node", "Deno"] as const)("runs every @example under %s", async (runtime) => {
     expect(examples).not.toBeEmpty();
-    expect(await linesOf(runtimes[runtime], "docstrings.js")).toEqual(examples.map(({ place }) => `ok ${place}`));
+    // BullMQ reads the environment as it loads.
+    const command = runtime === "Deno" ? [...deno, "--allow-env"] : runtimes[runtime];
+    expect(await linesOf(command, "docstrings.js")).toEqual(examples.map(({ place }) => `ok ${place}`));
   });
 
   test.each(["Node", "Deno"] as const)(

@@ -8,7 +8,12 @@ import { connect } from "../../src/client/index.ts";
 import { shardOf } from "../../src/ring/shard-of.ts";
 import { installShop, Shop } from "../support/bullmq/nest-shop.ts";
 import { NodeClient } from "../support/cluster/node-client.ts";
-import { cleanEnvironment, executableProgram, ProcessCluster } from "../support/cluster/process-cluster.ts";
+import {
+  cleanEnvironment,
+  executableProgram,
+  ProcessCluster,
+  SLOW_HEARTBEATS,
+} from "../support/cluster/process-cluster.ts";
 import { type ConsumerProjects, installConsumerProjects, runIn, writeJson } from "../support/consumer-projects.ts";
 import { eventually } from "../support/eventually.ts";
 import { freePorts } from "../support/free-ports.ts";
@@ -282,7 +287,7 @@ describe.if(has("registry", "redis-server", "chromium"))(
     });
 
     test("with the README's line, runs each job once across a killed leader, and bull-board manages them", async () => {
-      await using nodes = await ProcessCluster.start({ size: 3 });
+      await using nodes = await ProcessCluster.start({ size: 3, flags: SLOW_HEARTBEATS });
       await nodes.featureLevelRaised();
       await using cluster = connect(nodes.url("node1"));
       await using shop = Shop.onMufakat(

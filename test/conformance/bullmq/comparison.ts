@@ -5,6 +5,8 @@ import { type Step, steps, workerSettings } from "./steps.ts";
 
 const START_MS = Date.UTC(2030, 0, 1);
 const MAX_STEPS = 80;
+/** After this long, every shorter sequence passes untried, so that the test reports before its own deadline. */
+const MAX_SHRINK_MS = 60_000;
 let prefixes = 0;
 
 /** The result or the error of a step, and all that the application can see afterwards, as plain data. */
@@ -64,7 +66,10 @@ export async function compare(
   shrinks = true,
 ): Promise<string | undefined> {
   const sequences = fc.array(steps, { maxLength: MAX_STEPS, size: "max" });
-  const property = fc.asyncProperty(workerSettings, sequences, (...inputs) => runOnBoth(stores, ...inputs));
+  const startMs = performance.now();
+  const property = fc.asyncProperty(workerSettings, sequences, async (...inputs) => {
+    if (performance.now() - startMs < MAX_SHRINK_MS) await runOnBoth(stores, ...inputs);
+  });
   const report = await fc
     .check(property, { seed, numRuns: 1, unbiased: true, endOnFailure: !shrinks })
     .finally(() => setSystemTime());

@@ -199,12 +199,17 @@ const changing = [
 const managing = [
   onQueue(1, "pause", [], (queue) => queue.pause()),
   onQueue(3, "resume", [], (queue) => queue.resume()),
-  onQueue(1, "drain", [flag], (queue, delayed) => queue.drain(delayed)),
+  onQueue(1, "drain", [flag], async (queue, delayed) => {
+    // Redis means to spare a scheduler's waiting job, but can keep a removed id in its place.
+    if ((await queue.getWaiting()).every((job) => job.repeatJobKey === undefined)) await queue.drain(delayed);
+  }),
   onQueue(
     3,
     "clean",
     [one(0, 2_000), one(0, 1, 2), one("completed", "failed", "wait", "prioritized", "delayed", "active")],
-    async (queue, graceMs, limit, state) => (await queue.clean(graceMs, limit, state)).toSorted(),
+    // In the other states, Redis counts the jobs that it spares towards the limit.
+    async (queue, graceMs, limit, state) =>
+      (await queue.clean(graceMs, state === "completed" || state === "failed" ? limit : 0, state)).toSorted(),
   ),
   onQueue(2, "retryJobs", [one("failed", "completed"), one(1, 1_000)], (queue, state, count) =>
     queue.retryJobs({ state, count }),

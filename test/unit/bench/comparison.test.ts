@@ -1,4 +1,5 @@
 import { describe, expect, test } from "bun:test";
+import { readdirSync } from "node:fs";
 import { obstacleOf } from "../../../bench/load/commands/versions.ts";
 import { findPeers } from "../../../bench/load/peers/installed.ts";
 import { changesOf, changesText } from "../../../bench/load/report/changes.ts";
@@ -118,10 +119,14 @@ describe("the report", () => {
     for (const text of ["mufakat, connection", "450", "Redlock", "4,500"]) expect(picture).toContain(`>${text}</text>`);
   });
 
-  test("in docs/reference/benchmarks.md matches the stored results", async () => {
+  const files = readdirSync(new URL("../../../bench/results", import.meta.url)).filter(
+    (name) => name !== "sizing.json",
+  );
+  test.each(files)("in docs/reference/benchmarks.md matches the stored %s", async (name) => {
     const page = await read("docs/reference/benchmarks.md").text();
-    const stored = (await read("bench/results/compare.json").json()) as Comparison;
-    expect(page).toBe(withMeasured(page, "compare", comparisonPage(stored)));
+    const stored = (await read(`bench/results/${name}`).json()) as Comparison;
+    const text = name === "compare.json" ? comparisonPage(stored) : comparisonText(stored);
+    expect(page).toBe(withMeasured(page, name.replace(".json", ""), text));
   });
 
   test("of sizes has its place in docs/operating/checklist.md", async () => {

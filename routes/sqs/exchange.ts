@@ -1,4 +1,4 @@
-import type { ApiError } from "../../src/api/errors.ts";
+import { ApiError } from "../../src/api/errors.ts";
 import { inSqsTerms } from "../../src/api/sqs/errors.ts";
 import { limits } from "../../src/kernel/limits.ts";
 import type { TokenProof } from "../../src/server/dispatch/handler.ts";
@@ -50,7 +50,10 @@ export class SqsExchange extends HttpExchange {
   }
 
   private body(): Promise<Uint8Array> {
-    return (this.bytes ??= bodyBytes(this.request, limits.maxSqsRequestBytes));
+    return (this.bytes ??= bodyBytes(this.request, limits.maxSqsRequestBytes).catch((error: unknown) => {
+      // Otherwise any client that knows a key id could fill the log with internal errors, by hanging up.
+      throw this.isAbandoned ? new ApiError("outcome_unknown") : error;
+    }));
   }
 }
 

@@ -44,7 +44,8 @@ function mufakat(line: string, token: string = nodes.adminToken!) {
 }
 
 async function credentialsOf(token: string, flag: string = ""): Promise<Credentials> {
-  const { stdout } = await mufakat(`token env${flag}`, token);
+  const { stdout, stderr } = await mufakat(`token env${flag}`, token);
+  expect(stderr).toBe("");
   const value = (name: string): string => new RegExp(`^export AWS_${name}=(.*)$`, "m").exec(stdout)?.[1] ?? "";
   const own = { accessKeyId: value("ACCESS_KEY_ID"), secretAccessKey: value("SECRET_ACCESS_KEY") };
   return stdout.includes("unset AWS_SESSION_TOKEN") ? own : { ...own, sessionToken: value("SESSION_TOKEN") };
@@ -170,13 +171,16 @@ test("requests have spans, metrics and audit lines, and no secret reaches those,
   expect(secrets.filter((secret) => everything.includes(secret))).toEqual([]);
 });
 
-test("nodes with different keys warn, and issue no secret", async () => {
+test("nodes with different keys warn, and issue no secret, but take session tokens", async () => {
   const folder = join(nodes.directory, "other");
   const made = JSON.parse((await mufakat(`token sqs-key ${folder} --json`)).stdout) as Record<string, string>;
   expect((await mufakat(`token sqs-key ${folder}`)).stdout).toContain(made["fingerprint"]!);
   await nodes.kill("node2");
-  nodes.startNode("node2", { "--sqs-key": made["sqs_key"]! });
+  nodes.startNode("node2", { "--sqs-key": made["sqs_key"]!, "--sqs-url": "https://queues.example/" });
+  await nodes.ready("node2");
   const warning = `node2 has the SQS key ${made["fingerprint"]}`;
   await eventually(() => nodes.node("node1").output.includes(warning), { what: () => nodes.outputs() });
   await eventually(async () => (await mufakat("token env")).stderr.includes(warning), { what: "the refusal" });
+  const session = client("node2", { ...pair, sessionToken: nodes.adminToken! }, { maxAttempts: 10 });
+  expect((await session.getQueueUrl({ QueueName: "work" })).QueueUrl).toBe("https://queues.example/000000000000/work");
 });

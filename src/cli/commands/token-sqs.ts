@@ -5,6 +5,7 @@ import { z } from "zod";
 import { parseReply } from "../../api/parse-reply.ts";
 import { readCredentials } from "../../api/sqs/actions.ts";
 import { messageOf } from "../../client/errors.ts";
+import { StartError } from "../../kernel/start-error.ts";
 import { SQS_KEY_FILE } from "../../server/configuration.ts";
 import { httpRequest } from "../../server/outgoing/http-request.ts";
 import type { NodeTarget } from "../../server/outgoing/node-client.ts";
@@ -13,7 +14,7 @@ import { writing } from "../../server/tls/key-directory.ts";
 import { checkWorkingDirectory } from "../../settings/working-directory.ts";
 import { shellWord } from "../../text/shell-word.ts";
 import { CliError } from "../support/cli-error.ts";
-import { firstNode } from "../support/cluster/choose-node.ts";
+import { chooseNode } from "../support/cluster/choose-node.ts";
 import { isApiCode } from "../support/cluster/cluster-client.ts";
 import { clientCommand } from "../support/definition/client-command.ts";
 import { command } from "../support/definition/command.ts";
@@ -36,7 +37,7 @@ export const envCommand = clientCommand({
   flags: { session: switchFlag("Send the token itself as the session token, which needs no sqs.key on the nodes") },
   async run(context) {
     const { session } = context.flags;
-    const { node } = await firstNode(context.target());
+    const node = await chooseNode(context.target());
     const pair = session || node.token === undefined ? UNCHECKED : await pairFrom(node);
     const variables = {
       AWS_ENDPOINT_URL_SQS: node.url,
@@ -81,7 +82,8 @@ export const sqsKeyCommand = command({
       mkdirSync(directory, { recursive: true, mode: 0o700 });
       if (!existsSync(path)) writeSqsKey(path);
     });
-    const { fingerprint } = SqsKey.read(path);
+    const fingerprint = SqsKey.read(path)?.fingerprint;
+    if (fingerprint === undefined) throw new StartError(`${path} is empty: remove it, and run this command again.`);
     const text = plain`${path} has the fingerprint ${fingerprint}. Put it beside each node's access.json, and restart the nodes.\n`;
     context.print({ sqs_key: path, fingerprint }, text);
   },

@@ -1,9 +1,9 @@
 /** The cluster's SQS key. It lies outside the data directory, so no backup contains it. */
 import { createHmac, randomBytes } from "node:crypto";
-import { statSync, writeFileSync } from "node:fs";
+import { writeFileSync } from "node:fs";
 import { StartError } from "../../kernel/start-error.ts";
 import { TextError } from "../../text/decode.ts";
-import { readFileWithin } from "../../text/read-file.ts";
+import { isPresent, readFileWithin } from "../../text/read-file.ts";
 import type { SecurityConfiguration } from "../configuration.ts";
 import type { Logger } from "../running-node.ts";
 import { checkKeyFileMode } from "../tls/pem-file.ts";
@@ -21,10 +21,11 @@ export class SqsKey {
     this.fingerprint = this.derive("fingerprint").slice(0, 16);
   }
 
-  /** @throws {StartError} without quoting the file */
-  static read(path: string): SqsKey {
+  /** @returns undefined for an empty file @throws {StartError} without quoting the file */
+  static read(path: string): SqsKey | undefined {
     try {
       const text = new TextDecoder().decode(readFileWithin(path, MAX_FILE_BYTES)).trim();
+      if (text === "") return undefined;
       if (!KEY.test(text)) throw new TextError("is not the sqs.key of `mufakat init` or `mufakat token sqs-key`");
       checkKeyFileMode(path);
       return new SqsKey(text);
@@ -53,13 +54,12 @@ export function writeSqsKey(path: string): void {
  * beside the other keys, and a node that serves no SQS client must still start if it may not read that.
  */
 export function sqsKeyOf({ tokens, sqsKeyFile }: SecurityConfiguration, log: Pick<Logger, "warn">): SqsKey | undefined {
-  if (tokens === "off" || sqsKeyFile === undefined) return undefined;
-  if ((statSync(sqsKeyFile, { throwIfNoEntry: false })?.size ?? 0) === 0) return undefined;
+  if (tokens === "off" || sqsKeyFile === undefined || !isPresent(sqsKeyFile)) return undefined;
   try {
     return SqsKey.read(sqsKeyFile);
   } catch (error) {
     if (!(error instanceof StartError)) throw error;
-    log.warn({}, `${error.message} Until then, SQS clients need session tokens.`);
+    log.warn({}, `${error.message} Without it, SQS clients need session tokens.`);
     return undefined;
   }
 }

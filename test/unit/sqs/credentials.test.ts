@@ -169,6 +169,13 @@ test("bodies that never arrive under one key id are bounded, and block neither i
   expect((await sqs(admin, "ListQueues")).error).toBeUndefined();
 });
 
+test("a client that hangs up within its body causes no internal error", async () => {
+  const body = new ReadableStream({ pull: (stream) => stream.error(new Error("closed")) });
+  const headers = signed(headersOf("ListQueues"), "{}", admin);
+  const request = new Request("http://localhost/", { method: "POST", headers, body, signal: AbortSignal.abort() });
+  expect((await node.app.fetch(request)).status).toBe(504);
+});
+
 test("a node that only accepts tokens takes foreign credentials as none, but still checks its own", async () => {
   await node[Symbol.asyncDispose]();
   node = await GuardedApp.start(false);
@@ -181,9 +188,10 @@ test("a node does without a key file that is missing, empty, damaged or open to 
   const sqsKeyFile = join(folder.path, "sqs.key");
   const warnings: string[] = [];
   const log = { warn: (_: object, message: string) => void warnings.push(message) };
-  const read = () => sqsKeyOf({ ...NO_SECURITY, tokens: "require", sqsKeyFile }, log);
+  const read = (path = sqsKeyFile) => sqsKeyOf({ ...NO_SECURITY, tokens: "require", sqsKeyFile: path }, log);
   expect(read()).toBeUndefined();
   writeSqsKey(sqsKeyFile);
+  expect(read(join(sqsKeyFile, "below"))).toBeUndefined();
   const key = readFileSync(sqsKeyFile, "utf8").trim();
   expect(read()?.fingerprint).toHaveLength(16);
   chmodSync(sqsKeyFile, 0o644);

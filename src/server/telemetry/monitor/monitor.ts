@@ -27,7 +27,7 @@ const OBSERVE_MS = 1_000;
 /** These match both route patterns and operation names. */
 const SUBSYSTEMS = [
   ["locks", /^\/?(lock|semaphore|session|fence)/],
-  ["queues", /^\/?(queue|schedule|jobs.execute)/],
+  ["queues", /^\/?(queue|schedule|sqs|jobs.execute)/],
   ["cache", /^\/?cache/],
   ["ledger", /^(\/pbft|ledger)/],
 ] as const;

@@ -28,7 +28,7 @@ interface Pending {
  * Every method rejects with a `MufakatError`.
  */
 export class JobLink {
-  private readonly pending: Pending[] = [];
+  private pending: Pending[] = [];
   private last: Promise<unknown> | undefined;
   private isSending = false;
   private readonly options: { readonly signal?: AbortSignal; readonly timeoutMs?: number };
@@ -83,6 +83,7 @@ export class JobLink {
 
   private async send(): Promise<void> {
     const batch = this.pending.slice(0, batchLength(this.pending));
+    const waiting = this.pending.length - batch.length;
     const writer = new ByteWriter(batch.reduce((sum, { bytes }) => sum + bytes.length, 16));
     writer.varint(batch.length);
     for (const { bytes } of batch) writer.raw(bytes);
@@ -95,8 +96,30 @@ export class JobLink {
       // The shard may stop early (rule D10). The other commands stay pending.
       this.pending.splice(0, results.length).forEach(({ resolve }, at) => resolve(results[at] as JobResult));
     } catch (error) {
-      if (!prepareRetry(batch, error)) for (const { reject } of this.pending.splice(0, batch.length)) reject(error);
+      if (prepareRetry(batch, error)) return;
+      for (const { reject } of this.pending.splice(0, batch.length)) reject(error);
+      if (error instanceof MufakatError && error.retryable) this.giveUp(waiting, error);
     }
+  }
+
+  /**
+   * Fails the first commands, which have waited while the client repeated a request in vain. Otherwise each batch of a
+   * backlog would take a timeout of its own. A node that has no room for new jobs may still take the other commands.
+   */
+  private giveUp(count: number, cause: MufakatError): void {
+    const isUnknown = cause.outcome === "unknown";
+    const message = isUnknown
+      ? "The call was not sent, because the cluster did not answer an earlier one."
+      : cause.message;
+    const error = new MufakatError(isUnknown ? "no_connection" : cause.code, message, {
+      cause,
+      details: cause.details,
+      retryable: true,
+    });
+    const mayPass = ({ command }: Pending): boolean => cause.code === "limit" && !ADDING_COMMANDS.has(command.type);
+    const waited = this.pending.splice(0, count);
+    for (const each of waited) if (!mayPass(each)) each.reject(error);
+    this.pending = [...waited.filter(mayPass), ...this.pending];
   }
 }
 

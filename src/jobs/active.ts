@@ -173,7 +173,8 @@ export function recoverStalled(queue: Queue, { maxStalls, intervalMs }: CommandO
 export function cancel(queue: Queue, job: Job, { reason }: CommandOf<"cancel">): JobResult {
   const { token } = job.head;
   if (token === undefined) return counted(0);
-  const score = queue.table.store.nextSerial();
+  // Unlike a serial, this number rises across a restore, after which a worker still asks for the later ones.
+  const score = queue.tables.events.nextNumber();
   queue.tables.cancellations.put({ scope: queue.scope, id: job.id, list: "all", score, head: { token, reason } });
   return counted(1);
 }

@@ -80,6 +80,20 @@ export class JobTable {
     return this.store.rows - jobs.size - events.size - lines.size;
   }
 
+  /**
+   * Prepares the state of a backup for a new cluster: job ids and event numbers continue above `number`. Otherwise a
+   * listener would miss events, and would take a new job's result for that of a lost one. The old events are dropped,
+   * because a ring's numbers have no jumps.
+   */
+  skipNumbersTo(number: number): void {
+    const { queues, events } = this.tables;
+    for (const queue of queues.range({ scope: 0 }, { limit: Infinity })) {
+      queues.update(queue, { ...queue.head, lastId: Math.max(queue.head.lastId, number) });
+      events.trim(queue.head.serial, 0, Infinity);
+    }
+    events.nextNumber(number);
+  }
+
   /** Returns a function that tells whether the work since this call is as much as one entry may do (rule J5). */
   budget(): () => boolean {
     const end = this.work + this.host.limits.maxJobsPerStep;

@@ -144,6 +144,7 @@ export class QueueMachine extends ReplicatedMachine<QueueTypes, QueueState> {
   /** Prepares another cluster's state for a new cluster. Every replica must start from the next snapshot. */
   skipNumbersTo(number: number): void {
     this.state.messageCounter = Math.max(this.state.messageCounter, number);
+    if (this.state.keepsJobs) this.state.jobs.skipNumbersTo(number);
   }
 
   /** An unknown queue appears empty. */

@@ -1,10 +1,13 @@
 /** BullMQ's classes against real nodes. test/unit/bullmq has what needs no process. */
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
-import { ConnectionClosedError } from "bullmq";
+import { rmSync } from "node:fs";
+import { join } from "node:path";
+import { ConnectionClosedError, type Processor } from "bullmq";
 import { acceptCancellations, cancelJob } from "../../src/bullmq/index.ts";
 import { connect, type ConnectOptions } from "../../src/client/index.ts";
 import { JOBS_LEVEL } from "../../src/kernel/feature-level.ts";
 import { shardOf } from "../../src/ring/shard-of.ts";
+import { runCommand } from "../support/cli/run-command.ts";
 import { ProcessCluster, SLOW_HEARTBEATS } from "../support/cluster/process-cluster.ts";
 import { eventually } from "../support/eventually.ts";
 import { freePorts } from "../support/free-ports.ts";
@@ -116,6 +119,36 @@ describe("three nodes that require tokens", () => {
     expect([await queue.getCompletedCount(), await queue.count(), app.errors]).toEqual([runs.length, 0, []]);
   });
 });
+
+test("after a restore, a running listener and worker miss nothing, and no job gets the id of a lost one", async () => {
+  await using nodes = await ProcessCluster.start({ size: 1 });
+  await nodes.featureLevelRaised();
+  await using app = appOn(nodes, { timeoutMs: 60_000 });
+  const [queue, events] = [app.queue(), app.events()];
+  const untilCancelled: Processor = (_job, _token, signal) =>
+    new Promise((resolve) => signal!.addEventListener("abort", () => resolve(signal!.reason)));
+  acceptCancellations(app.worker(untilCancelled));
+  const runJob = async (): Promise<number> => {
+    const job = await queue.add("", {});
+    const end = job.waitUntilFinished(events, 30_000);
+    await eventually(() => cancelJob(queue, job.id!, "enough"), { what: "the job's start", deadlineMs: 30_000 });
+    expect(await end).toBe("enough");
+    return Number(job.id);
+  };
+  const run = async (...words: string[]) =>
+    expect(await runCommand([...nodes.program, ...words])).toMatchObject({ code: 0 });
+  const [file, { dataDirectory }] = [join(nodes.directory, "backup"), nodes.node("node1")];
+
+  await runJob();
+  await run("backup", file, "--url", nodes.url("node1"));
+  const lost = [await runJob(), await runJob()];
+  await nodes.kill("node1");
+  rmSync(dataDirectory, { recursive: true });
+  await run("restore", file, "--data", dataDirectory, "--id", "node1");
+  nodes.startNode("node1");
+  expect(await runJob()).toBeGreaterThan(Math.max(...lost));
+  expect([await queue.getCompletedCount(), app.errors]).toEqual([2, []]);
+}, 120_000);
 
 async function expectRefusal(flags: readonly string[], remedy: RegExp): Promise<void> {
   await using nodes = await ProcessCluster.start({ size: 1, flags });

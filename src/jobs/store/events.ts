@@ -29,7 +29,7 @@ export interface Numbered<Event> {
  * of two numbers is the bytes between them. An empty ring continues above every number that any ring has used.
  */
 export class Events<Event> {
-  /** The size of all events ever appended. */
+  /** No event has a higher number. */
   private total = 0;
   private readonly rows: Rows<Event, "ring">;
   /** By scope. It spares most appends the searches. */
@@ -70,6 +70,11 @@ export class Events<Event> {
     const maxScore = number - this.host.limits.maxJobEventBytes;
     if (extent.first <= maxScore) this.drop({ scope, list: "ring", maxScore }, MAX_DROPS);
     return number;
+  }
+
+  /** A number of at least `least` that is above every earlier one. An empty ring continues above it. */
+  nextNumber(least = 0): number {
+    return (this.total = Math.max(this.total + 1, least));
   }
 
   after(scope: number, number: number, limit: number): Numbered<Event>[] {

@@ -1,10 +1,12 @@
 import { z } from "zod";
 import { jobCommands } from "../jobs/batch.ts";
 import { OPERATOR_COMMANDS, queuesOf } from "../jobs/commands.ts";
+import { splitQueueKey } from "../jobs/fields.ts";
 import { jobQuestion } from "../jobs/questions.ts";
 import { DecodeError } from "../kernel/bytes.ts";
 import { JOBS_LEVEL } from "../kernel/feature-level.ts";
 import { limits } from "../kernel/limits.ts";
+import { utf8Length } from "../kernel/utf8.ts";
 import type { Field } from "../machine/fields.ts";
 import { decode } from "../machine/variants.ts";
 import { duration, Name, NamePart, PageLimit, text } from "./names.ts";
@@ -142,7 +144,11 @@ export const listJobFailures = operation({
   name: "jobs.failures",
   summary: "List the failed jobs that a job queue keeps, latest first.",
   input: z.strictObject({
-    queue: text(2 * limits.maxNameBytes + 1).regex(/:[^:]+$/, { error: "must be PREFIX:NAME, such as bull:mail" }),
+    queue: text(2 * limits.maxNameBytes + 1)
+      .regex(/:[^:]+$/, { error: "must be PREFIX:NAME, such as bull:mail" })
+      .refine((key) => utf8Length(splitQueueKey(key).queue) <= limits.maxNameBytes, {
+        error: `must have a NAME of at most ${limits.maxNameBytes} bytes`,
+      }),
     limit: PageLimit.default(DEFAULT_FAILURES),
   }),
   output: z.strictObject({

@@ -2,7 +2,7 @@ import { limits } from "../kernel/limits.ts";
 import { readUtf8, utf8Prefix } from "../kernel/utf8.ts";
 import { hasWork, nextDue } from "./claim.ts";
 import { findDeduplication } from "./deduplicate.ts";
-import { JOB_STATES, type JobState } from "./fields.ts";
+import { JOB_STATES, type JobState, splitQueueKey } from "./fields.ts";
 import { keyOfLink } from "./flows.ts";
 import { readMetrics } from "./metrics.ts";
 import { GROUPED } from "./moves.ts";
@@ -201,14 +201,22 @@ function startOfText(bytes: Uint8Array = new Uint8Array()): string {
 }
 
 function listQueues(table: JobTable, question: QuestionOf<"queues">, nowMs: number): JobAnswer {
-  const { startsWith, after, limit, wallMs } = question;
-  const all = table.tables.queues.range({ scope: 0 }, { limit: Infinity }).map(({ id }) => id);
-  const names = all.filter((name) => name > after && name.startsWith(startsWith)).toSorted();
-  const queues = names.slice(0, limit).map((name) => {
-    const colon = name.lastIndexOf(":");
-    return summaryOf(new Queues(table, name.slice(0, colon), nowMs).open(name.slice(colon + 1)), wallMs);
+  const queues = queueNames(table, question).map((name) => {
+    const { prefix, queue } = splitQueueKey(name);
+    return summaryOf(new Queues(table, prefix, nowMs).open(queue), question.wallMs);
   });
   return { type: "queues", queues };
+}
+
+function queueNames({ tables: { queues } }: JobTable, { startsWith, after, limit }: QuestionOf<"queues">): string[] {
+  // Every FlowProducer asks for no name, and every scrape of the metrics for many single ones. Neither reads all queues.
+  if (limit === 0) return [];
+  if (limit === 1 && startsWith > after && queues.get(0, startsWith) !== undefined) return [startsWith];
+  const all = queues.range({ scope: 0 }, { limit: Infinity }).map(({ id }) => id);
+  return all
+    .filter((name) => name > after && name.startsWith(startsWith))
+    .toSorted()
+    .slice(0, limit);
 }
 
 function summaryOf(queue: Queue, wallMs: number): JobQueueSummary {

@@ -1,6 +1,7 @@
 import { limits } from "../kernel/limits.ts";
 import {
   blob,
+  checked,
   type Fields,
   flag,
   list,
@@ -46,6 +47,9 @@ const MAX = limits.maxJobsPerStep;
 /** The token "0" overrides any lock, as in BullMQ. */
 const lockFields = { id, token: id };
 const locks = list(struct(lockFields), 0, MAX);
+
+/** Otherwise a writer could pause a queue, and the audit log would not show it. */
+const metaName = checked(name, (field) => field !== "paused", "only the command `pause` changes the field `paused`");
 
 /** What a failed attempt leaves on its job. */
 const failureFields = { failedReason: optional(blob), stacktrace: optional(blob) };
@@ -141,8 +145,8 @@ export const jobCommand = union([
   // → `count` 0.
   onQueue(22, "pause", { paused: flag }),
   // → `count` of the fields that were added or removed. A field without a value is removed. The table itself obeys
-  // `paused`, `concurrency`, `max`, `duration` and `opts.maxLenEvents`.
-  onQueue(23, "setMeta", { fields: list(struct({ name, value: optional(id) }), 0, limits.maxJobMetaFields) }),
+  // `concurrency`, `max`, `duration` and `opts.maxLenEvents`.
+  onQueue(23, "setMeta", { fields: list(struct({ name: metaName, value: optional(id) }), 0, limits.maxJobMetaFields) }),
   // → `count` 1 if a window was open, or 0. No limited worker gets a job for `forMs`; 0 ends the window.
   onQueue(24, "throttle", { forMs: ms }),
   // → `count` 1 if the deduplication id was forgotten, or 0. With `jobId`, only if that job holds it.

@@ -36,6 +36,12 @@ export const signed: Field<number> = converted<number, number>(varint, {
 /** BullMQ refuses a colon too. Otherwise `PREFIX:QUEUE` could name two queues. */
 export const queueName = checked(name, (queue) => !queue.includes(":"), "the name of a job queue cannot contain :");
 
+/** Splits `PREFIX:QUEUE`. The prefix may contain colons. */
+export function splitQueueKey(key: string): { prefix: string; queue: string } {
+  const colon = key.lastIndexOf(":");
+  return { prefix: key.slice(0, colon), queue: key.slice(colon + 1) };
+}
+
 /** The id of a job or of a deduplication, or the token of a lock. */
 export const id = text(0, limits.maxJobIdBytes);
 

@@ -46,6 +46,14 @@ describe("four nodes with tokens", () => {
     await Promise.all(clients.map((client) => client.close()));
   });
 
+  test("every node refuses a name that no job queue can have, also the one without a replica", async () => {
+    for (const id of nodes.ids) {
+      await using client = through(id);
+      const failures = client.call("jobs.failures", { queue: `bull:${"q".repeat(300)}` });
+      await expect(failures).rejects.toMatchObject({ code: "bad_request", status: 400 });
+    }
+  });
+
   test("a token reaches only its role and its job queues, in commands, lists and metrics", async () => {
     const token = await tokenOf({ role: "writer", allow: ["jobs:bull:mail"] });
     await using writer = through("node2", token);

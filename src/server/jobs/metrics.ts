@@ -1,4 +1,6 @@
+import { splitQueueKey } from "../../jobs/fields.ts";
 import type { QueueLoad } from "../../queue/views.ts";
+import { shardOf } from "../../ring/shard-of.ts";
 import type { ReportedShard } from "../queues/metrics/queue-sources.ts";
 import { type QueueSource, QueueSurvey } from "../queues/metrics/queue-survey.ts";
 import { labels, seriesBy } from "../telemetry/exposition.ts";
@@ -81,8 +83,10 @@ function sourceOf(shards: readonly ReportedShard[], wallMs: () => number): Queue
         }
       }
     },
-    statistics: ({ queue }) =>
-      shards.flatMap((shard) => read(shard, queue, "", 1)).find((each) => each.queue === queue),
+    statistics({ queue }) {
+      const shard = shards[shardOf(splitQueueKey(queue).prefix, shards.length)];
+      return shard && read(shard, queue, "", 1).find((each) => each.queue === queue);
+    },
   };
 }
 

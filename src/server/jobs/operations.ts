@@ -1,14 +1,15 @@
 import { askJobs, executeJobs, listJobFailures, listJobQueues } from "../../api/jobs.ts";
 import type { OperationOutput } from "../../api/operation.ts";
 import { ADDING_COMMANDS } from "../../jobs/commands.ts";
+import { splitQueueKey } from "../../jobs/fields.ts";
 import { jobAnswer, type JobQueueSummary } from "../../jobs/questions.ts";
 import { encode } from "../../machine/variants.ts";
 import { isReservedBatch } from "../../queue/jobs.ts";
+import { base64Of } from "../../text/base64.ts";
 import type { Register } from "../dispatch/handler.ts";
 import { QueueError } from "../queues/backend.ts";
 import { changeOptions } from "../queues/operations/store.ts";
 import type { JobShards } from "./job-shards.ts";
-import { base64Of } from "../../text/base64.ts";
 
 export interface JobParts {
   /** Throws if the cluster keeps no jobs. */
@@ -40,12 +41,8 @@ export function jobOperations(register: Register, { shards, admit, wallMs }: Job
   });
 
   register(listJobFailures, async ({ queue, limit }) => {
-    const colon = queue.lastIndexOf(":");
-    const answer = await shards().ask(queue.slice(0, colon), {
-      type: "failures",
-      queue: queue.slice(colon + 1),
-      limit,
-    });
+    const { prefix, queue: name } = splitQueueKey(queue);
+    const answer = await shards().ask(prefix, { type: "failures", queue: name, limit });
     const failures = answer.failures.map(({ id, name, reason, attemptsMade, finishedOn }) => ({
       id,
       name,

@@ -22,7 +22,10 @@ function watchedLink(refuse: (sent: readonly JobCommand[]) => string | undefined
     const sent = decode(jobCommands, Buffer.from(input.commands, "base64"));
     requests.push(sent.map(({ type }) => type).join());
     const code = refuse(sent);
-    if (code !== undefined) throw new MufakatError(code as "forbidden", code);
+    if (code !== undefined) {
+      const outcome = code === "no_connection" ? "unknown" : "definite";
+      throw new MufakatError(code as "forbidden", code, { outcome, retryable: /no_connection|limit/.test(code) });
+    }
     return await cluster.call(name, input);
   };
   return { link: new JobLink({ call } as Pick<Cluster, "call">, "bull"), requests };
@@ -61,6 +64,29 @@ test("a job ends on a full disk, without the claim of the next (rule R9)", async
   const next = { tokens: ["u"], lockMs: 1_000 };
   await link.execute(Object.assign(finish("q", "1", "completed"), { next }));
   expect(await countsOf(link)).toMatchObject({ waiting: 1, active: 0, completed: 1 });
+});
+
+test("the commands that have waited through a request's whole timeout fail with it, and had no effect", async () => {
+  const { link, requests } = watchedLink(() => "no_connection");
+  const ends = await Promise.allSettled([add("q"), claim("q"), add("q")].map((command) => link.execute(command)));
+  expect(ends).toMatchObject(["unknown", "definite", "definite"].map((outcome) => ({ reason: { outcome } })));
+  expect(requests).toEqual(["add"]);
+});
+
+test("while memory is short, the waiting jobs are refused together, and a removal passes", async () => {
+  const { link, requests } = watchedLink(([first]) => (first?.type === "add" ? "limit" : undefined));
+  const remove = { type: "remove", queue: "q", id: "1", what: "job" } as const;
+  const ends = await Promise.allSettled([add("q"), remove, add("q")].map((command) => link.execute(command)));
+  expect(ends.map(({ status }) => status)).toEqual(["rejected", "fulfilled", "rejected"]);
+  expect(requests).toEqual(["add", "remove"]);
+});
+
+test("a writer's command for metadata cannot pause a queue, which only an operator may", async () => {
+  const setMeta = { type: "setMeta", queue: "q", fields: [{ name: "pauses", value: "1" }] } as const;
+  const bytes = Buffer.from(commands(setMeta).commands, "base64");
+  bytes.write("paused", bytes.indexOf("pauses"));
+  const input = { key_prefix: "bull", commands: bytes.toString("base64") };
+  await expect(cluster.call("jobs.execute", input)).rejects.toThrow("only the command `pause`");
 });
 
 test("a request that is repeated under its id gets its first results (rule Q1)", async () => {

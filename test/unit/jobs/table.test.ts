@@ -464,3 +464,12 @@ test("a scheduler that is replaced while its promoted job runs keeps that job, a
   expect([jobs.ids("active"), jobs.ids("delayed")]).toEqual([[first], [second]]);
   expect(jobs.run({ type: "remove", queue, id: second, what: "job" })).toEqual(refuse("belongsToScheduler"));
 });
+
+test("the figures of one queue, and the empty page that greets a shard, need no look at the others", () => {
+  const jobs = new TestTable();
+  jobs.add(newJob("a"), newJob("a", { queue: "q2" }));
+  const scans = spyOn(jobs.table.tables.queues, "range");
+  const first = (limit: number) => jobs.ask({ type: "queues", startsWith: "bull:q", after: "", limit, wallMs: 0 });
+  expect([first(0).queues, first(1).queues]).toMatchObject([[], [{ name: "bull:q" }]]);
+  expect(scans).not.toHaveBeenCalled();
+});

@@ -85,6 +85,7 @@ test.if(has("linux"))(
         true,
       ]),
       ...["native", "SQS"].map((kind) => [`20,000 ${kind} messages of 200 B, 1 node`, false]),
+      ["10,000 completed jobs of 1 kB", true],
       ["1,000 cached values of 1 kB, 1 node", false],
       [expect.stringContaining("ledger entries"), true],
       ["mixed load, 1 node", false],

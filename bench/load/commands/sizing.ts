@@ -9,6 +9,7 @@ import { sizeBacklog } from "../sizing/backlog.ts";
 import { bodySizers } from "../sizing/bodies.ts";
 import { sizeCache } from "../sizing/cache.ts";
 import { sizeIdle } from "../sizing/idle.ts";
+import { sizeJobs } from "../sizing/jobs.ts";
 import { sizeLedger } from "../sizing/ledger.ts";
 import { sizeLocks, sizeWaiters } from "../sizing/locks.ts";
 import { sizeMixed } from "../sizing/mixed.ts";
@@ -23,6 +24,7 @@ const SIZERS: Readonly<Record<string, Sizer>> = {
   backlog: sizeBacklog,
   ...bodySizers,
   sqs: sizeSqs,
+  jobs: sizeJobs,
   cache: sizeCache,
   ledger: sizeLedger,
   mixed: sizeMixed,

@@ -30,6 +30,7 @@ const LONG_FILES = [
   "test/conformance/bullmq/moving.test.ts",
   "test/conformance/queue-backend/broken.test.ts",
   "test/unit/bullmq/queue.test.ts",
+  "test/unit/bullmq/worker.test.ts",
   "test/unit/cache/model.test.ts",
   "test/unit/cache/random.test.ts",
   "test/unit/cli/certs.test.ts",

@@ -1,7 +1,7 @@
 import { systemClock } from "../client/clock.ts";
 import type { Cluster } from "../client/cluster.ts";
 import { MufakatError } from "../client/errors.ts";
-import { ADDING_COMMANDS, type JobCommand, jobCommand, OPERATOR_COMMANDS } from "../jobs/commands.ts";
+import { type JobCommand, jobCommand, OPERATOR_COMMANDS } from "../jobs/commands.ts";
 import { type AnswerOf, jobAnswer, type JobQuestion, jobQuestion } from "../jobs/questions.ts";
 import { type JobResult, jobResult } from "../jobs/results.ts";
 import { ByteReader, ByteWriter } from "../kernel/bytes.ts";
@@ -11,6 +11,15 @@ import { base64Of } from "../text/base64.ts";
 
 /** The most that the encoded commands of a request may take. Their count takes the rest. */
 export const MAX_COMMAND_BYTES: number = limits.maxJobRequestBytes - 2;
+
+const scratch = new ByteWriter();
+
+/** It spares each command the growing of a new writer. */
+function encodeCommand(command: JobCommand): Uint8Array {
+  scratch.reset();
+  jobCommand.write(scratch, command);
+  return scratch.copy();
+}
 
 interface Pending {
   readonly resolve: (result: JobResult) => void;
@@ -44,7 +53,7 @@ export class JobLink {
 
   /** The command takes effect at most once, however often its request is repeated (rule Q1). */
   async execute(command: JobCommand): Promise<JobResult> {
-    const bytes = encode(jobCommand, command);
+    const bytes = encodeCommand(command);
     if (bytes.length > MAX_COMMAND_BYTES) {
       const message = `The request has ${bytes.length} bytes, and the limit is ${MAX_COMMAND_BYTES}: store large data elsewhere, and put a reference into the job.`;
       throw new MufakatError("too_large", message, { details: { max_bytes: MAX_COMMAND_BYTES } });
@@ -116,7 +125,7 @@ export class JobLink {
       details: cause.details,
       retryable: true,
     });
-    const mayPass = ({ command }: Pending): boolean => cause.code === "limit" && !ADDING_COMMANDS.has(command.type);
+    const mayPass = ({ command }: Pending): boolean => cause.code === "limit" && command.type !== "add";
     const waited = this.pending.splice(0, count);
     for (const each of waited) if (!mayPass(each)) each.reject(error);
     this.pending = [...waited.filter(mayPass), ...this.pending];
@@ -127,11 +136,11 @@ export class JobLink {
 function batchLength(pending: readonly Pending[]): number {
   const [first] = pending;
   if (first === undefined || first.isAlone || OPERATOR_COMMANDS.has(first.command.type)) return 1;
-  const adds = ADDING_COMMANDS.has(first.command.type);
+  const adds = first.command.type === "add";
   let size = 0;
   const end = pending.findIndex(({ command: { type }, bytes }, at) => {
     size += bytes.length;
-    const isAlike = ADDING_COMMANDS.has(type) === adds && !OPERATOR_COMMANDS.has(type);
+    const isAlike = (type === "add") === adds && !OPERATOR_COMMANDS.has(type);
     return !isAlike || size > MAX_COMMAND_BYTES || at === limits.maxJobsPerStep;
   });
   return end < 0 ? pending.length : end;
@@ -149,6 +158,6 @@ function prepareRetry(batch: readonly Pending[], error: unknown): boolean {
   const [only] = batch;
   if (!isFull || only === undefined || !("next" in only.command) || only.command.next === undefined) return false;
   only.command = { ...only.command, next: undefined };
-  only.bytes = encode(jobCommand, only.command);
+  only.bytes = encodeCommand(only.command);
   return true;
 }

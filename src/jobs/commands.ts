@@ -181,9 +181,6 @@ type Types = ReadonlySet<JobCommand["type"]>;
 /** The commands that an operator gives, and the audit log records. The others are an application's everyday acts. */
 export const OPERATOR_COMMANDS: Types = new Set(["sweep", "obliterate", "pause", "trimEvents"]);
 
-/** The commands that a node refuses when it is short of memory. A scheduler that could not advance would end. */
-export const ADDING_COMMANDS: Types = new Set(["add", "setScheduler"]);
-
 /** Whether the command only renews, ends or removes something, and so may use reserved capacity (rule R9). */
 export function usesReserve(command: JobCommand): boolean {
   if (command.type === "finish" || command.type === "postpone") return command.next === undefined;

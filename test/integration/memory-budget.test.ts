@@ -1,5 +1,7 @@
 /** Runs real nodes near their memory budget. */
 import { expect, test } from "bun:test";
+import type { JobCommand } from "../../src/jobs/commands.ts";
+import { add, commands, setScheduler } from "../support/jobs/sample-jobs.ts";
 import { success } from "../support/cluster/node-client.ts";
 import { cleanEnvironment, defaultProgram, ProcessCluster } from "../support/cluster/process-cluster.ts";
 import { eventually } from "../support/eventually.ts";
@@ -32,6 +34,9 @@ test(
     }
     success(await client.acquire("held", { owner: "a", ttl: 3_600 }));
     success(await client.keepalive(session));
+    // An application sets its job schedulers as it starts, and only then runs the workers that free memory.
+    const jobStatus = async (command: JobCommand) => (await post(cluster, "/jobs/execute", commands(command))).status;
+    expect([await jobStatus(add("q")), await jobStatus(setScheduler("q"))]).toEqual([429, 200]);
     success(await client.call("DELETE", "/lock/held?owner=a"));
     const { ack_token } = success(await client.call<{ ack_token: string }>("GET", "/queue/jobs"));
     expect(await (await post(cluster, "/queue/ack", { ack_token })).json()).toMatchObject({ status: "acknowledged" });

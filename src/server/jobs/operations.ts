@@ -1,6 +1,5 @@
 import { askJobs, executeJobs, listJobFailures, listJobQueues } from "../../api/jobs.ts";
 import type { OperationOutput } from "../../api/operation.ts";
-import { ADDING_COMMANDS } from "../../jobs/commands.ts";
 import { splitQueueKey } from "../../jobs/fields.ts";
 import { jobAnswer, type JobQueueSummary } from "../../jobs/questions.ts";
 import { encode } from "../../machine/variants.ts";
@@ -22,7 +21,8 @@ export interface JobParts {
 export function jobOperations(register: Register, { shards, admit, wallMs }: JobParts): void {
   register(executeJobs, async ({ prefix, commands, request_id }, context) => {
     if (context.isBusy === true && !isReservedBatch({ commands })) throw new QueueError("limit");
-    if (commands.some(({ type }) => ADDING_COMMANDS.has(type))) admit();
+    // Schedulers pass. An application sets them as it starts, before its workers can free memory.
+    if (commands.some(({ type }) => type === "add")) admit();
     return { results: base64Of(await shards().execute({ prefix, commands }, changeOptions(request_id, context))) };
   });
 

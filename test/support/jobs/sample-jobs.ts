@@ -13,6 +13,12 @@ export function add(queue: string, job: Partial<NewJob> = {}): JobCommand {
   return { type: "add", wallMs, jobs: [{ ...plain, lifo: false, waitsForChildren: false, ...job } as NewJob] };
 }
 
+export function setScheduler(queue: string): JobCommand {
+  const [wallMs, empty] = [Date.now(), Buffer.from("{}") as Uint8Array];
+  const template = { name: "", data: empty, details: empty, options: empty, priority: 0, lifo: false };
+  return { type: "setScheduler", queue, id: "s", wallMs, nextMs: wallMs, ...template } as JobCommand;
+}
+
 export function claim(queue: string, token = "t"): JobCommand {
   const unset = { worker: undefined, limiter: undefined, groups: undefined };
   return { type: "claim", queue, wallMs: Date.now(), claim: { tokens: [token], lockMs: 30_000, ...unset } };

@@ -270,6 +270,22 @@ describe("limits (rule J4)", () => {
     expect(advanced).toEqual({ type: "scheduled", id: `repeat:s:${WALL_MS + 100}`, delayMs: 100 });
   });
 
+  test("a scheduler that even the reserve cannot hold goes on after its job has stalled, however often", () => {
+    const jobs = new TestTable({ maxJobs: 2 });
+    const id = `repeat:s:${WALL_MS}`;
+    const advance = (): JobResult => jobs.run({ type: "advanceScheduler", ...ITERATION, producer: id });
+    jobs.run({ type: "setScheduler", ...ITERATION, ...TEMPLATE, everyMs: 100 });
+    jobs.add(newJob("later", { delayMs: 1 }));
+    // A Worker that cannot advance a scheduler leaves the job alone.
+    for (let stalls = 0; stalls < 3; stalls++) {
+      expect([jobs.claim(1), advance()]).toEqual([[id], beyond("maxJobs")]);
+      jobs.host.nowMs += 1000;
+      jobs.run(CHECK_STALLS);
+    }
+    jobs.run({ type: "remove", queue, id: "later", what: "job" });
+    expect([jobs.claim(1), advance().type, jobs.job(id)!.deferredFailure]).toEqual([[id], "scheduled", undefined]);
+  });
+
   test("a job whose result is too large can still fail, with any reason", () => {
     const jobs = new TestTable({ maxJobBytes: 100, maxJobNoteBytes: 10 });
     const large = bytes("x".repeat(101));

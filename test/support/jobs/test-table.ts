@@ -4,7 +4,7 @@ import { execute } from "../../../src/jobs/execute.ts";
 import type { Claim, JobState, JobView, NewJob } from "../../../src/jobs/fields.ts";
 import { type AnswerOf, jobAnswer, type JobQuestion, jobQuestion } from "../../../src/jobs/questions.ts";
 import { type JobResult, jobResult, type ResultOf } from "../../../src/jobs/results.ts";
-import { memoryHost } from "../../../src/jobs/store/memory-host.ts";
+import { memoryHost } from "./memory-host.ts";
 import { type JobHost, JobTable } from "../../../src/jobs/table.ts";
 import { BlockRestoration, encodeHead } from "../../../src/kernel/block-restoration.ts";
 import { limits } from "../../../src/kernel/limits.ts";

@@ -1,5 +1,4 @@
 import { describe, expect, test } from "bun:test";
-import { memoryHost } from "../../../src/jobs/store/memory-host.ts";
 import type { Range, Row } from "../../../src/jobs/store/rows.ts";
 import { JobStore } from "../../../src/jobs/store/store.ts";
 import { BlockRestoration, encodeHead } from "../../../src/kernel/block-restoration.ts";
@@ -9,6 +8,7 @@ import { Prng } from "../../../src/kernel/prng.ts";
 import { BlockWriter } from "../../../src/kernel/snapshot-blocks.ts";
 import { snapshotBytes } from "../../../src/kernel/snapshot-pages.ts";
 import { string } from "../../../src/machine/fields.ts";
+import { memoryHost } from "../../support/jobs/memory-host.ts";
 
 const LISTS = ["waiting", "active", "done"] as const;
 type List = (typeof LISTS)[number];

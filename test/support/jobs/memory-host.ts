@@ -1,6 +1,6 @@
-import { assert } from "../../kernel/assert.ts";
-import { limits } from "../../kernel/limits.ts";
-import type { StoreHost } from "./host.ts";
+import { assert } from "../../../src/kernel/assert.ts";
+import { limits } from "../../../src/kernel/limits.ts";
+import type { StoreHost } from "../../../src/jobs/store/host.ts";
 
 /** A host for a store outside of a shard. */
 export function memoryHost(bounds: StoreHost["limits"] = limits): StoreHost {

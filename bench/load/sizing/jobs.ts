@@ -31,7 +31,9 @@ export const sizeJobs: Sizer = async (stage, { seconds, warmSeconds }) => {
     await keep(queue, client, kept);
     await untilQuiet(cluster.pids, 60);
     await circulate(queue, client, kept, warmSeconds);
-    return await circulate(queue, client, kept, seconds).finally(() => queue.close());
+    const rate = await circulate(queue, client, kept, seconds);
+    await queue.close();
+    return rate;
   };
   // The first rate has the smaller heap, and the last the warmer code. The better one counts.
   const [first, many, last] = [await rateBeside(FEW, few), await rateBeside(MANY, jobs), await rateBeside(FEW, few)];

@@ -105,6 +105,11 @@ export function forBullmq(error: unknown): unknown {
   return Object.assign(new bullmq.ConnectionClosedError(error.message, error), { code, outcome });
 }
 
+/** Whether an error of {@link forBullmq} may pass. That of a closed client has no code. */
+export function isOutage(error: unknown): boolean {
+  return error instanceof bullmq.ConnectionClosedError && "code" in error;
+}
+
 /** BullMQ does not export its version, but a queue reports it in its metadata. */
 export function checkVersion(): void {
   const meta = Reflect.get(bullmq.Queue.prototype, "metaValues", { libName: "" }) as { version?: string } | undefined;

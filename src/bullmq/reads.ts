@@ -1,10 +1,13 @@
 import { Buffer } from "node:buffer";
 import type { DependenciesOpts, IQueueBackend, JobJson, JobType } from "bullmq";
+import { messageOf } from "../client/errors.ts";
 import { type ChildKind, CHILD_KINDS, JOB_STATES, type JobState, MAX_MS } from "../jobs/fields.ts";
 import type { AnswerOf } from "../jobs/questions.ts";
 import { limits } from "../kernel/limits.ts";
 import { BackendBase } from "./base.ts";
 import { jobJsonOf, keyOf, priorityOf, textOf, wholeIfSet } from "./convert.ts";
+import { isOutage } from "./errors.ts";
+import { pause, RETRY_MS } from "./session.ts";
 
 type Dependencies = Awaited<ReturnType<IQueueBackend["getDependencies"]>>;
 type Child = readonly [key: string, value: string];
@@ -50,10 +53,21 @@ export abstract class BackendReads extends BackendBase {
     return (await this.getState(jobId)) === stateOf(state);
   }
 
+  /** Only `waitUntilFinished` asks for the value. It does not handle a rejection, which would end the process. */
   async isFinished(jobId: string, returnValue = false): Promise<number | [number, string]> {
+    if (!returnValue) return (await this.outcomeOf(jobId))[0];
+    for (const { signal } = this.session; ; await pause(RETRY_MS, signal)) {
+      try {
+        return await this.outcomeOf(jobId);
+      } catch (error) {
+        if (signal.aborted || !isOutage(error)) return [-1, messageOf(error)];
+      }
+    }
+  }
+
+  private async outcomeOf(jobId: string): Promise<[status: number, value: string]> {
     const { state, value } = await this.ask({ type: "state", queue: this.queue, id: String(jobId) });
     const status = state === undefined ? -1 : ["completed", "failed"].indexOf(state) + 1;
-    if (!returnValue) return status;
     return [status, status < 0 ? `Missing key for job ${this.toKey(jobId)}. isFinished` : (textOf(value) ?? "null")];
   }
 

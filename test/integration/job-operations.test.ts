@@ -7,6 +7,7 @@ import type { Cluster } from "../../src/client/cluster.ts";
 import { connect } from "../../src/client/connect.ts";
 import type { Input } from "../../src/client/operations.ts";
 import { CONTINUITY_LEVEL } from "../../src/kernel/feature-level.ts";
+import { limits } from "../../src/kernel/limits.ts";
 import { bearerHeaders } from "../../src/server/access/secret.ts";
 import { fileName } from "../../src/server/audit/files.ts";
 import { runCommand } from "../support/cli/run-command.ts";
@@ -49,7 +50,7 @@ describe("four nodes with tokens", () => {
   test("every node refuses a name that no job queue can have, also the one without a replica", async () => {
     for (const id of nodes.ids) {
       await using client = through(id);
-      const failures = client.call("jobs.failures", { queue: `bull:${"q".repeat(300)}` });
+      const failures = client.call("jobs.failures", { queue: `bull:${"q".repeat(limits.maxNameBytes + 1)}` });
       await expect(failures).rejects.toMatchObject({ code: "bad_request", status: 400 });
     }
   });

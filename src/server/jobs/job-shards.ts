@@ -12,6 +12,8 @@ import type { HostedShard } from "../queues/embedded/shard-machines.ts";
 
 /** A node without a replica applies no entry that could wake a wait, so it asks the leader this often. */
 const POLL_MS = 100;
+/** Nothing wakes a wait if its replica installs a snapshot or leaves the shard, so it also looks this often. */
+const RECHECK_MS = 1_000;
 
 /** The job queues in the shards, as one node reaches them. A prefix decides the shard. */
 export class JobShards {
@@ -73,7 +75,7 @@ export class JobShards {
     const untilMs = clock.monotonicMs() + waitMs;
     let answer = await this.ask(prefix, question);
     while (isEmpty(answer) && !this.isClosed && clock.monotonicMs() < untilMs) {
-      const restMs = Math.min(untilMs - clock.monotonicMs(), shard.isElsewhere() ? POLL_MS : Infinity);
+      const restMs = Math.min(untilMs - clock.monotonicMs(), shard.isElsewhere() ? POLL_MS : RECHECK_MS);
       await this.observers.wait(queue, { after: this.revisionOf(queue), waitMs: Math.ceil(restMs), signal });
       if (this.isClosed) break;
       answer = shard.isElsewhere() ? await this.ask(prefix, question) : shard.machine.askJobs(prefix, question);

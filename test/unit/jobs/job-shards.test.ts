@@ -1,0 +1,18 @@
+import { expect, test } from "bun:test";
+import type { NodeClock } from "../../../src/io/clocks.ts";
+import { JobShards } from "../../../src/server/jobs/job-shards.ts";
+import type { HostedShard } from "../../../src/server/queues/embedded/shard-machines.ts";
+
+test("a wait notices work that came without an entry, in a snapshot or after the replica has left", async () => {
+  let nowMs = 0;
+  const after = (delayMs: number, run: () => void) => {
+    const timer = setTimeout(() => ((nowMs += delayMs), run()), 0);
+    return () => clearTimeout(timer);
+  };
+  const work = () => ({ type: "work", isReady: nowMs > 0, nextDueMs: 0, isSooner: false });
+  const read = async () => ({ type: "jobs", answer: work() });
+  const shard = { machine: { askJobs: work }, isElsewhere: () => false, read } as unknown as HostedShard;
+  const shards = new JobShards([shard], { after, monotonicMs: () => nowMs } as unknown as NodeClock);
+  await shards.wait("bull", { type: "work", queue: "q", wallMs: 0, knownDueMs: 0 }, 60_000, undefined);
+  expect(nowMs).toBe(1_000);
+});

@@ -94,7 +94,7 @@ const OUTAGES: ReadonlySet<MufakatError["code"]> = new Set([
 ]);
 
 /** Converts an error of the link. A Worker fails its job for every error but a `ConnectionClosedError`. */
-export function forBullmq(error: unknown): unknown {
+export function forBullmq(error: unknown, isForWorker: boolean): unknown {
   if (error instanceof InvariantError) {
     return new MufakatError("bad_request", `A name, an id or a token is invalid: ${error.message}.`, { cause: error });
   }
@@ -102,7 +102,11 @@ export function forBullmq(error: unknown): unknown {
   if (error.code === "closed" || error.code === "aborted") return closed(error);
   if (!OUTAGES.has(error.code) && error.outcome === "definite") return error;
   const { code, outcome } = error;
-  return Object.assign(new bullmq.ConnectionClosedError(error.message, error), { code, outcome });
+  // A linked package imports another copy of BullMQ. The application's copy then knows only the default message.
+  return Object.assign(new bullmq.ConnectionClosedError(isForWorker ? undefined : error.message, error), {
+    code,
+    outcome,
+  });
 }
 
 /** Whether an error of {@link forBullmq} may pass. That of a closed client has no code. */

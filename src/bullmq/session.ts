@@ -99,7 +99,7 @@ export class Session {
     try {
       return await task();
     } catch (error) {
-      throw forBullmq(error);
+      throw forBullmq(error, this.isPatient);
     } finally {
       if (--this.pending === 0 && this.signal.aborted) this.ender.abort();
     }

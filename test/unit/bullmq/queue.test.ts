@@ -1,11 +1,12 @@
 import { describe, expect, spyOn, test } from "bun:test";
-import { ConnectionClosedError, type FlowJob, Queue } from "bullmq";
+import { ConnectionClosedError, type FlowJob, isNotConnectionError, Queue } from "bullmq";
 import { backend } from "../../../src/bullmq/index.ts";
 import { MufakatError } from "../../../src/client/errors.ts";
 import { limits } from "../../../src/kernel/limits.ts";
 import { memoryCluster } from "../../../src/testing/index.ts";
 import { eventually } from "../../support/eventually.ts";
 import { BullmqApp, failure, jobs } from "../../support/jobs/bullmq-app.ts";
+import { Session } from "../../../src/bullmq/session.ts";
 
 const oversized = "x".repeat(limits.maxJobBytes);
 
@@ -152,6 +153,15 @@ test("an unknown outcome is a connection error, so a worker repeats its result i
   app.worker(async () => "once", { runRetryDelay: 1 });
   expect(await (await queue.add("", {})).waitUntilFinished(events)).toBe("once");
   expect(app.sent("finish").map(({ state }) => state)).toEqual(["completed", "completed"]);
+});
+
+test("another copy of BullMQ, as a linked package has, also takes a worker's outage for a connection error", async () => {
+  const session = new Session(
+    { call: () => Promise.reject(new MufakatError("no_leader", "No leader.")) } as never,
+    true,
+  );
+  const { message } = await failure(session.execute("bull", { type: "throttle", queue: "q", forMs: 0 }));
+  expect(isNotConnectionError(new Error(message))).toBeFalse();
 });
 
 test("closing a queue waits for its calls, and refuses later ones", async () => {

@@ -1,9 +1,18 @@
-import { mkdtempSync, rmSync } from "node:fs";
+import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { Redis } from "ioredis";
 import { eventually } from "../eventually.ts";
 import { freePorts } from "../free-ports.ts";
+
+export interface ServerOptions {
+  /** The executable, if it is not `redis-server`. */
+  readonly program?: string | undefined;
+  /** Makes every port and link use TLS, with this self-signed certificate. */
+  readonly tls?: { readonly keyFile: string; readonly certificateFile: string } | undefined;
+  /** The lines of its configuration file. */
+  readonly lines?: readonly string[];
+}
 
 /** A Redis process for one test, with its own port and directory. */
 export class RedisServer implements AsyncDisposable {
@@ -11,11 +20,23 @@ export class RedisServer implements AsyncDisposable {
   private readonly directory = mkdtempSync(join(tmpdir(), "mufakat-redis-"));
   private process: Bun.Subprocess | undefined;
 
-  private constructor(private readonly settings: readonly string[]) {}
+  /** Sentinel and Cluster need a file that they can rewrite. */
+  private readonly file = join(this.directory, "redis.conf");
+
+  private constructor(
+    private readonly settings: readonly string[],
+    private readonly options: ServerOptions,
+  ) {
+    writeFileSync(this.file, (options.lines ?? []).join("\n"));
+  }
 
   /** @param settings command-line arguments, such as `--maxmemory`, `8mb` */
-  static async start(...settings: readonly string[]): Promise<RedisServer> {
-    const server = new RedisServer(settings);
+  static start(...settings: readonly string[]): Promise<RedisServer> {
+    return RedisServer.startWith({}, ...settings);
+  }
+
+  static async startWith(options: ServerOptions, ...settings: readonly string[]): Promise<RedisServer> {
+    const server = new RedisServer(settings, options);
     await server.start();
     return server;
   }
@@ -26,8 +47,10 @@ export class RedisServer implements AsyncDisposable {
 
   /** Starts the process. After {@link kill}, it recovers from its disk. */
   async start(): Promise<void> {
-    const own = ["--port", String(this.port), "--bind", "127.0.0.1", "--dir", this.directory, "--save", ""];
-    this.process = Bun.spawn(["redis-server", ...own, ...this.settings], { stdio: ["ignore", "ignore", "ignore"] });
+    const { program = "redis-server", tls } = this.options;
+    const port = tls === undefined ? ["--port", String(this.port)] : tlsSettings(this.port, tls);
+    const own = [this.file, ...port, "--bind", "127.0.0.1", "--dir", this.directory, "--save", ""];
+    this.process = Bun.spawn([program, ...own, ...this.settings], { stdio: ["ignore", "ignore", "ignore"] });
     const isUp = (): Promise<boolean> =>
       this.ask("PING").then(
         () => true,
@@ -49,7 +72,8 @@ export class RedisServer implements AsyncDisposable {
   /** Sends one command on a new connection. */
   async ask(command: string, ...inputs: (string | number)[]): Promise<unknown> {
     const plain = { retryStrategy: () => null, lazyConnect: true, enableReadyCheck: false, protocol: 2 } as const;
-    const redis = new Redis({ host: "127.0.0.1", port: this.port, ...plain });
+    const tls = this.options.tls && { rejectUnauthorized: false };
+    const redis = new Redis({ host: "127.0.0.1", port: this.port, ...plain, ...(tls && { tls }) });
     redis.on("error", () => {});
     try {
       await redis.connect();
@@ -64,4 +88,12 @@ export class RedisServer implements AsyncDisposable {
     await this.kill();
     rmSync(this.directory, { recursive: true, force: true });
   }
+}
+
+function tlsSettings(port: number, { keyFile, certificateFile }: NonNullable<ServerOptions["tls"]>): string[] {
+  return [
+    ...["--port", "0", "--tls-port", String(port), "--tls-replication", "yes", "--tls-cluster", "yes"],
+    ...["--tls-key-file", keyFile, "--tls-cert-file", certificateFile, "--tls-ca-cert-file", certificateFile],
+    ...["--tls-auth-clients", "no"],
+  ];
 }

@@ -141,6 +141,24 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "{{ $labels.instance }} cannot read its queues."
+      - alert: MufakatRedisDown
+        expr: mufakat_redis_up == 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.instance }} has no usable Redis primary for some keys of its {{ $labels.store }}."
+      - alert: MufakatRedisUnderReplicated
+        expr: mufakat_redis_replicas < mufakat_redis_replicas_wanted
+        for: 2m
+        labels: { severity: critical }
+        annotations:
+          summary: "A Redis primary for the {{ $labels.store }} of {{ $labels.instance }} has too few replicas."
+      - alert: MufakatRedisUnfit
+        expr: mufakat_redis_problems > 0
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} finds fault with a Redis server for its {{ $labels.store }}."
       - alert: MufakatLedgerNoQuorum
         expr: max by (job) (mufakat_ledger_validators_reached - mufakat_ledger_validators_needed unless mufakat_ledger_closed == 1) < 0
         for: 2m

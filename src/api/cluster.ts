@@ -2,6 +2,7 @@ import { z } from "zod";
 import { CONTINUITY_LEVEL } from "../kernel/feature-level.ts";
 import { Consistency, integer, Name } from "./names.ts";
 import { operation } from "./operation.ts";
+import { Durability } from "./queues/fields.ts";
 
 const Nothing = z.strictObject({});
 const Role = z.enum(["leader", "follower", "candidate", "learner"]);
@@ -75,6 +76,28 @@ export const clusterStatus = operation({
       .optional(),
     /** When the newest verified backup was taken, or null if none is recorded. Only with `detail=all`, from level 10. */
     last_backup_at_ms: z.int().nullable().optional(),
+    /** How this node sees the Redis of each store that uses one. Only with `detail=all`. */
+    redis: z
+      .array(
+        z.strictObject({
+          store: z.enum(["queues", "cache"]),
+          address: z.string(),
+          topology: z.enum(["server", "sentinel", "cluster"]),
+          /** This node's `--redis-wait`. */
+          wait: z.int(),
+          /** That of the weakest usable primary. */
+          durability: Durability,
+          /** `replicas` is null if the primary does not tell. */
+          primaries: z
+            .array(z.strictObject({ address: z.string(), usable: z.boolean(), replicas: z.int().nullable() }))
+            .readonly(),
+          /** What makes requests fail, now or after a failover. */
+          problems: z.array(z.string()).readonly(),
+          warnings: z.array(z.string()).readonly(),
+        }),
+      )
+      .readonly()
+      .optional(),
     /** The certificate of `--client-cert`, if one is set. Only with `detail`. */
     client_certificate: z
       .strictObject({

@@ -1,6 +1,6 @@
 import type { Adversaries } from "./ledger/ledger-service.ts";
 import type { LedgerIdentity } from "./ledger/genesis.ts";
-import type { RedisAddress } from "../io/redis/connection.ts";
+import type { RedisAddress } from "../io/redis/address.ts";
 import type { HostPort } from "../kernel/addresses.ts";
 import type { OutsideFiles } from "./tls/outside-certificate.ts";
 

@@ -1,6 +1,7 @@
 import type { Engine } from "../engine/engine.ts";
 import type { NodeClock } from "../io/clocks.ts";
 import type { DirectoryIdentity } from "../io/disk/directory-identity.ts";
+import type { RedisHealth } from "../io/redis/health.ts";
 import type { Configuration } from "../raft/types.ts";
 import type { AccessGate } from "./access/gate.ts";
 import type { OpenStore } from "./cache/open-store.ts";
@@ -56,6 +57,8 @@ export interface NodeContext {
   /** Returns the reason if the nodes disagree about their queue store. */
   readonly queueConflict?: () => string | undefined;
   readonly cacheStore?: OpenStore | undefined;
+  /** One for each store in Redis. */
+  readonly redisHealth?: readonly RedisHealth[];
   /** Replaces the duration of the cache's lease. */
   readonly cacheLeaseMs?: number;
   /** Absent if the node does not check tokens. */

@@ -8,6 +8,7 @@ import { type LedgerSubsystem, openLedger } from "./ledger/open.ts";
 import { openLocks } from "./locks/open.ts";
 import { openQueues } from "./queues/open.ts";
 import type { QueueStore } from "./queues/operations/store.ts";
+import { openRedisHealth } from "./redis-health.ts";
 import type { NodeContext, Subsystem } from "./subsystem.ts";
 import { type MonitorSubsystem, openMonitor } from "./telemetry/monitor/open.ts";
 
@@ -31,6 +32,7 @@ export class Subsystems {
     const queues = this.add(yield* openQueues(context));
     this.add(openJobs(context, queues.shards));
     const cache = this.add(openCache(context));
+    this.add(openRedisHealth(context));
     const ledger = this.add(openLedger(context));
     this.add(openAccess(context));
     this.add(openLastBackup(context));

@@ -19,7 +19,7 @@ import { loadSettings } from "./load-settings.ts";
 import { didYouMean } from "./nearest.ts";
 import { readSecurity } from "./security.ts";
 import { type Environment, findVariable, type NodeSettings, type SettingFlags } from "./settings.ts";
-import { readCache, readRedis, redisSetting } from "./stores.ts";
+import { readCache, readQueueRedis } from "./stores.ts";
 import { readTraceExport } from "./trace-export.ts";
 import { checkWorkingDirectory } from "./working-directory.ts";
 import { CLIENT_LEVEL } from "../kernel/feature-level.ts";
@@ -86,7 +86,7 @@ export function nodeConfiguration(flags: NodeFlags, environment: Environment): C
     members,
     join: readJoin(settings, security.clientTls === "require"),
     dataDirectory: data,
-    redis: readRedis(redisSetting(settings, environment)),
+    redis: readQueueRedis(settings, environment),
     cache: readCache(settings, environment),
     ...ledger,
     security,

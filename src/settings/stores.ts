@@ -8,9 +8,9 @@ import { type Environment, findVariable, type Setting, type Settings } from "./s
 /** The settings of `serve` or of `up`. */
 export type StoreSettings = Pick<Settings<typeof forwardedSettings>, "find" | "source" | "value">;
 
-/** Returns the Redis URL, including any password, or undefined if queues are not stored in Redis. */
-export function redisSetting(settings: StoreSettings, environment: Environment): Setting | undefined {
-  return settings.value("queueStore") === "redis" ? redisUrl(settings, environment) : undefined;
+/** Returns undefined if queues are not stored in Redis. @throws {StartError} */
+export function readQueueRedis(settings: StoreSettings, environment: Environment): NodeConfiguration["redis"] {
+  return settings.value("queueStore") === "redis" ? readRedis(settings, environment) : undefined;
 }
 
 /** Returns the Redis URL that queues and the cache share. */
@@ -20,15 +20,33 @@ export function redisUrl(settings: StoreSettings, environment: Environment): Set
   );
 }
 
-/** @throws {StartError} */
-export function readRedis(setting: Setting | undefined): NodeConfiguration["redis"] {
-  if (setting === undefined) return undefined;
-  const address = parseRedisUrl(/^[\w.-]+(:\d+)?$/.test(setting.text) ? `redis://${setting.text}` : setting.text);
-  if (address !== undefined) return address;
-  // Do not echo the URL: it may contain a password.
-  throw new StartError(
-    `${setting.source} must be redis://[USER:PASSWORD@]HOST[:PORT][/DB], or rediss:// for TLS; percent-encode special characters in the password.`,
-  );
+/** Its errors do not echo the URL, which may contain a password. @throws {StartError} */
+function readRedis(settings: StoreSettings, environment: Environment): NonNullable<NodeConfiguration["redis"]> {
+  const { text, source } = redisUrl(settings, environment);
+  const address = parseRedisUrl(/^[\w.-]+(:\d+)?$/.test(text) ? `redis://${text}` : text);
+  if (address === undefined) {
+    throw new StartError(
+      `${source} must be redis://[USER:PASSWORD@]HOST[:PORT][/DB], redis+sentinel://[USER:PASSWORD@]HOST[:PORT],…/NAME[/DB] ` +
+        "or redis+cluster://[USER:PASSWORD@]HOST[:PORT],…, with rediss for TLS; percent-encode special characters in the password.",
+    );
+  }
+  const { options, topology } = address;
+  if (topology?.type === "cluster" && options.db !== 0) {
+    throw new StartError(`${source} names database ${options.db}, but a Redis Cluster has only database 0: omit it.`);
+  }
+  const wait = settings.value("redisWait");
+  const tlsName = settings.find("redisTlsName");
+  if (tlsName !== undefined && options.tls === undefined) {
+    throw new StartError(`${tlsName.source} needs TLS: begin ${source} with rediss.`);
+  }
+  const [username, password] = [settings.find("redisSentinelUser")?.text, settings.find("redisSentinelPassword")?.text];
+  const credentials = { ...(username && { username }), ...(password && { password }) };
+  return {
+    ...address,
+    ...(topology?.type === "sentinel" && { topology: { ...topology, credentials } }),
+    ...(tlsName && { tlsName: tlsName.text }),
+    ...(wait > 0 && { wait }),
+  };
 }
 
 /** Builds the URL from the legacy variables REDIS_HOST and REDIS_PORT. */
@@ -67,8 +85,14 @@ function readBackend(settings: StoreSettings, environment: Environment): CacheCo
         `${origin.source} and ${settings.source("cacheStore")} conflict: the cache can have only one backend.`,
       );
     }
-    const address = readRedis(redisUrl(settings, environment));
-    return address && { type: "redis", address };
+    const address = readRedis(settings, environment);
+    if (address.topology !== undefined && settings.find("redisWait") === undefined) {
+      throw new StartError(
+        "A failover of Redis can undo confirmed writes, and the cache then serves older values. " +
+          "Set --redis-wait to the number of replicas of each primary, or to 0 to accept that.",
+      );
+    }
+    return { type: "redis", address };
   }
   if (origin === undefined) return undefined;
   if (/^file:/i.test(origin.text)) return { type: "file", path: origin.text.slice("file:".length) };

@@ -3,6 +3,7 @@ import type { CacheSubject } from "../conformance/cache-backend/subject.ts";
 import { HttpCache } from "../support/cache/http-cache.ts";
 import { type ClusterOptions, ProcessCluster } from "../support/cluster/process-cluster.ts";
 import { RedisServer } from "../support/redis/redis-server.ts";
+import { RedisCluster, SentinelSet } from "../support/redis/redis-topologies.ts";
 import { has } from "../support/needs.ts";
 
 /** Runs the cache conformance suite against three real nodes over HTTP. */
@@ -29,12 +30,23 @@ function threeNodes(
 
 describeCache(threeNodes("three nodes", async () => ({ [Symbol.asyncDispose]: async () => undefined })));
 
-if (has("redis-server")) {
+const downAfterMs = 60_000;
+const stores = [
+  ["Redis", () => RedisServer.start(), {}],
+  [
+    "Redis under Sentinel",
+    () => SentinelSet.start({ replicas: 1, sentinels: 1, downAfterMs }),
+    { MUFAKAT_REDIS_WAIT: "1" },
+  ],
+  ["a Redis Cluster", () => RedisCluster.start({ downAfterMs }), { MUFAKAT_REDIS_WAIT: "0" }],
+] as const;
+
+for (const [name, start, variables] of has("redis-server") ? stores : []) {
   describeCache(
-    threeNodes("three nodes backed by Redis", async () => {
-      const redis = await RedisServer.start();
+    threeNodes(`three nodes backed by ${name}`, async () => {
+      const redis = await start();
       return {
-        environment: () => ({ MUFAKAT_CACHE_STORE: "redis", MUFAKAT_REDIS: redis.url }),
+        environment: () => ({ MUFAKAT_CACHE_STORE: "redis", MUFAKAT_REDIS: redis.url, ...variables }),
         [Symbol.asyncDispose]: () => redis[Symbol.asyncDispose](),
       };
     }),

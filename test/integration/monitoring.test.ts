@@ -8,7 +8,9 @@ import { eventually } from "../support/eventually.ts";
 import { freePorts } from "../support/free-ports.ts";
 import { type Sample, samplesOf, valuesOf } from "../support/telemetry/metrics-text.ts";
 import { MockCollector } from "../support/telemetry/mock-collector.ts";
-import { ProcessCluster } from "../support/cluster/process-cluster.ts";
+import { runCommand } from "../support/cli/run-command.ts";
+import { ProcessCluster, sourceProgram } from "../support/cluster/process-cluster.ts";
+import { SentinelSet } from "../support/redis/redis-topologies.ts";
 import { RedisServer } from "../support/redis/redis-server.ts";
 import { has } from "../support/needs.ts";
 
@@ -25,7 +27,8 @@ const collector = new MockCollector();
 let nodes: ProcessCluster;
 
 beforeAll(async () => {
-  const flags = ["--otlp-endpoint", collector.url];
+  // An unreachable Redis has all its metrics.
+  const flags = ["--otlp-endpoint", collector.url, "--cache-store", "redis", "--redis", `127.0.0.1:${freePorts(1)[0]}`];
   nodes = await ProcessCluster.start({
     size: 3,
     ledger: true,
@@ -162,4 +165,25 @@ test.if(has("redis-server"))("Redis queues are reported up to the limit, and van
   expect(valuesOf(samples, "mufakat_queues_omitted")).toEqual([1]);
   await redis.kill();
   expect(valuesOf(await scrapeWith(0, alone), "mufakat_queue_survey_success")).toEqual([0]);
+});
+
+test.if(has("redis-server"))("replies, the status and the metrics show a Sentinel set", async () => {
+  await using set = await SentinelSet.start({ replicas: 1, sentinels: 1, downAfterMs: 60_000 });
+  const flags = ["--queue-store", "redis", "--cache-store", "redis", "--redis", set.url, "--redis-wait", "1"];
+  await using alone = await ProcessCluster.start({ size: 1, flags });
+  await using cluster = connect(alone.url("node1"));
+  const confirmed = { durability: "redis_memory", replicas: 1 };
+  expect(await cluster.call("queues.publish", { queue: "q", data: 1 })).toMatchObject(confirmed);
+  expect(await cluster.call("cache.write", { key: "k", data: 1 })).toMatchObject(confirmed);
+  // Released commands reject unknown fields.
+  expect(await cluster.call("cluster.status", { detail: "full" })).not.toHaveProperty("redis");
+
+  await set.servers[1]!.ask("CONFIG", "SET", "maxmemory-policy", "allkeys-lru");
+  const hasProblem = async () => valuesOf(await scrape(alone), "mufakat_redis_problems", { store: "queues" })[0] === 1;
+  await eventually(hasProblem, { what: "the node examines the replica" });
+  expect(valuesOf(await scrape(alone), "mufakat_redis_replicas")).toEqual([1, 1]);
+  const line = `${set.url}: redis_memory; primary 127.0.0.1:${set.servers[0]!.port} with 1 replica; --redis-wait 1`;
+  const { stdout } = await runCommand([...sourceProgram, "status", "--url", alone.url("node1")]);
+  expect(stdout).toContain(`queues in ${line}`);
+  expect(stdout).toMatch(/Redis problem: The replica .* would evict/);
 });

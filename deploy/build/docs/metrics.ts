@@ -53,6 +53,11 @@ failed survey the node reports no queues.
     /^mufakat_cache/,
     "`step` is `local_hit`, `remote_fill`, `ownership_transfer` or `invalidation_round`. Invalidations are frequent when several nodes write the same keys.",
   ],
+  [
+    "Redis",
+    /^mufakat_redis/,
+    "`store` is `queues` or `cache`. Each node reports its own view. `mufakat status` names the findings.",
+  ],
   ["Ledger", /^mufakat_ledger/],
   ["Backups", /^mufakat_backup/, "Every node reports the replicated state, so take the `max`."],
   ["Security", /^mufakat_(access|token|insecure|audit|ca_|certificate|client_certificate|peer_refusals)/],
@@ -67,7 +72,8 @@ failed survey the node reports no queues.
 /** Each subsystem declares its metrics while it is scraped, so this scrapes a node that has every feature in use. */
 async function scrapeEverything(): Promise<string> {
   await using collector = new MockCollector();
-  const flags = ["--otlp-endpoint", collector.url];
+  // An unreachable Redis has all its metrics.
+  const flags = ["--otlp-endpoint", collector.url, "--cache-store", "redis", "--redis", `127.0.0.1:${freePorts(1)[0]}`];
   await using nodes = await ProcessCluster.start({
     size: 1,
     program: sourceProgram,

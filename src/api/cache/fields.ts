@@ -2,7 +2,7 @@ import { z } from "zod";
 import { limits } from "../../kernel/limits.ts";
 import { AnyJson } from "../json-text.ts";
 import { duration, Name } from "../names.ts";
-import { Durability } from "../queues/fields.ts";
+import { Durability, replicated } from "../queues/fields.ts";
 import { AnyContent } from "./content.ts";
 
 export const CacheKey = Name;
@@ -38,7 +38,7 @@ export const entryFields = {
 };
 
 /** The durability of a write, if the cache writes through to a store (rule C7). */
-export const confirmedFields = { durability: Durability.optional() };
+export const confirmedFields = { durability: Durability.optional(), ...replicated };
 export const writtenFields = { key: z.string(), cache_state: CacheState, version: z.string(), ...confirmedFields };
 
 /** The reasons why a read finds no value. */

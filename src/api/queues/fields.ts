@@ -13,6 +13,11 @@ export const QueueName = Name.refine((name) => !RESERVED.has(name), {
 });
 /** How durable a confirmed change is (rule U2). */
 export const Durability = z.enum(["majority_disk", "redis_always", "redis_everysec", "redis_memory"]);
+
+export const replicated = {
+  /** At least this many replicas of Redis have confirmed the change. Only with `--redis-wait`. */
+  replicas: z.int().optional(),
+};
 /** Fields common to all queue replies. */
 export const confirmed = { queue: z.string(), node: z.string(), durability: Durability };
 

@@ -7,6 +7,7 @@ import { operation } from "../operation.ts";
 import {
   changeErrors,
   confirmed,
+  replicated,
   DedupeId,
   MessageData,
   messageOptions,
@@ -37,6 +38,7 @@ export const publishMessage = operation({
   output: z.strictObject({
     status: z.literal("produced"),
     ...confirmed,
+    ...replicated,
     message: z.unknown().optional(),
     id: z.string(),
     /** True if the dedupe id was already known. `id` is then the original message's id. */
@@ -69,6 +71,7 @@ export const publishBatch = operation({
   output: z.strictObject({
     status: z.literal("produced"),
     ...confirmed,
+    ...replicated,
     /** In the order of the request. */
     ids: z.array(z.string()).readonly(),
     /** Zero-based positions of the messages whose dedupe ids were already known. */

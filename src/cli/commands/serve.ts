@@ -21,6 +21,7 @@ import { switchFlag } from "../support/definition/flags.ts";
 import { createLogger } from "./serve/log.ts";
 import { Reloader } from "./serve/reload.ts";
 import { command, type CommandContext } from "../support/definition/command.ts";
+import { primariesText } from "./status/redis.ts";
 
 type ServeFlags = NodeFlags & { readonly supervised: boolean };
 
@@ -190,7 +191,7 @@ function probed(shown: string, probe: RedisProbe | undefined): string {
     case undefined:
       return shown;
     case "fit":
-      return `${shown}: ${probe.detail}`;
+      return `${shown}: ${probe.detail}${probe.found === undefined ? "" : `; ${primariesText(probe.found)}`}`;
     case "away":
       return `${shown}, which is unreachable: ${probe.detail}`;
     case "unfit":

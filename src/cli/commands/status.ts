@@ -10,6 +10,7 @@ import { jsonText, plain, printable } from "../support/streams/output.ts";
 import { backupText } from "./status/backup.ts";
 import { validatorsText } from "./status/ledger.ts";
 import { featureLevelOf, modesText, type NodeModes } from "./status/modes.ts";
+import { redisText } from "./status/redis.ts";
 import { type OutsideReport, type TlsReport, tlsText } from "./status/tls.ts";
 import { clientCommand } from "../support/definition/client-command.ts";
 
@@ -40,6 +41,8 @@ interface NodeRow extends NodeModes {
   /** Absent if the node uses no certificate. */
   readonly tls?: TlsReport;
   readonly client_certificate?: OutsideReport;
+  /** Absent unless a store is in Redis. */
+  readonly redis: ClusterStatus["redis"];
 }
 
 const TIMEOUT_MS = 2_000;
@@ -50,13 +53,13 @@ export const statusCommand = clientCommand({
     "Gets the members from one node, then queries each. If a member's client address is not known yet, tries " +
       "its peer port minus 1000. A learner does not vote yet; a leaving node's removal is not yet committed; a " +
       "stopped node serves nothing. Below the table it shows why a node has stopped or is unreachable, the " +
-      "feature level, the ledger's validators, the modes of TLS and tokens, the certificates, and the last backup.",
+      "feature level, the ledger's validators, the modes of TLS and tokens, the certificates, Redis, and the last backup.",
   ],
   json:
     "{cluster_name, cluster_id, leader, feature_level, last_backup_at_ms, shards, nodes: [{node_id, address, peer_address, membership, " +
     "reachable, error: {code, message}, role, term, commit_index, applied_index, disk, memory_short, version, repairing, " +
     "damaged_snapshots, stopped, unreached, security: {peer_tls, client_tls, tokens}, feature_level: {current, supported, hold}, " +
-    "tls, client_certificate}]}, with null for unknown values",
+    "tls, client_certificate, redis}]}, with null for unknown values",
   exitCodes: "0 there is a leader and a serving node, 1 there is not, 69 node unavailable",
   async run(context) {
     const { node: first, status: asked } = await firstNode(context.target());
@@ -75,6 +78,7 @@ export const statusCommand = clientCommand({
             modesText(nodes) +
             (await validatorsText(answering)) +
             tlsText(nodes, Date.now()) +
+            redisText(nodes) +
             backupText(asked.last_backup_at_ms, Date.now()) +
             shards.map(shardText).join(""),
     );
@@ -156,6 +160,7 @@ function row(
     feature_level: status?.feature_level ?? null,
     tls: status?.tls,
     client_certificate: status?.client_certificate,
+    redis: status?.redis,
   };
 }
 

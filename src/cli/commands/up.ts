@@ -5,7 +5,7 @@ import { clusterSettings } from "../../settings/definitions.ts";
 import { configFlag, flagsOf, SETTINGS_HELP } from "../support/definition/setting-flags.ts";
 import { loadSettings } from "../../settings/load-settings.ts";
 import type { Environment } from "../../settings/settings.ts";
-import { readCache, readRedis, redisSetting } from "../../settings/stores.ts";
+import { readCache, readQueueRedis } from "../../settings/stores.ts";
 import type { CliContext } from "../context.ts";
 import { exitCode } from "../support/exit-code.ts";
 import { programName } from "../support/streams/output.ts";
@@ -45,7 +45,7 @@ export const upCommand = command({
   },
   async run(context) {
     const { settings } = loadSettings("up", context.flags, context.environment);
-    readRedis(redisSetting(settings, context.environment));
+    readQueueRedis(settings, context.environment);
     const { behind } = readCache(settings, context.environment);
     const file = settings.find("cacheSeed");
     const seed = file === undefined || behind !== undefined ? new Map<string, Uint8Array>() : readSeed(file);

@@ -33,6 +33,7 @@ export interface CacheOperations {
       cache_state: "M" | "S" | "I";
       version: string;
       durability?: "majority_disk" | "redis_always" | "redis_everysec" | "redis_memory";
+      replicas?: number;
       new_data: RawJson;
     };
   };
@@ -51,6 +52,7 @@ export interface CacheOperations {
       cache_state: "M" | "S" | "I";
       version: string;
       durability?: "majority_disk" | "redis_always" | "redis_everysec" | "redis_memory";
+      replicas?: number;
       content_type: string;
     };
   };
@@ -61,6 +63,7 @@ export interface CacheOperations {
       status: "deleted" | "absent";
       key: string;
       durability?: "majority_disk" | "redis_always" | "redis_everysec" | "redis_memory";
+      replicas?: number;
     };
   };
   /** Drop this node's copy of a value without deleting the value. */
@@ -104,11 +107,13 @@ export interface CacheOperations {
             cache_state: "M" | "S" | "I";
             version: string;
             durability?: "majority_disk" | "redis_always" | "redis_everysec" | "redis_memory";
+            replicas?: number;
           }
         | {
             status: "deleted" | "absent";
             key: string;
             durability?: "majority_disk" | "redis_always" | "redis_everysec" | "redis_memory";
+            replicas?: number;
           }
         | { status: "failed"; key: string; error: { code: string; message: string; details?: Record<string, unknown> } }
       )[];
@@ -197,6 +202,7 @@ export interface CacheOperations {
       cache_state: "M" | "S" | "I";
       version: string;
       durability?: "majority_disk" | "redis_always" | "redis_everysec" | "redis_memory";
+      replicas?: number;
     };
   };
   /** Keep a fill token valid for another lease. */

@@ -45,6 +45,16 @@ export interface ClusterOperations {
       security?: { peer_tls: string; client_tls: string; tokens: string };
       feature_level?: { current: number; supported: number; hold: number | null };
       last_backup_at_ms?: number | null;
+      redis?: readonly {
+        store: "queues" | "cache";
+        address: string;
+        topology: "server" | "sentinel" | "cluster";
+        wait: number;
+        durability: "majority_disk" | "redis_always" | "redis_everysec" | "redis_memory";
+        primaries: readonly { address: string; usable: boolean; replicas: number | null }[];
+        problems: readonly string[];
+        warnings: readonly string[];
+      }[];
       client_certificate?: { expires_at_ms: number; needs_restart: boolean; renew_at_ms?: number; problem?: string };
       tls_port_offset?: number;
       tls?: {
@@ -196,6 +206,16 @@ export interface ClusterOperations {
         security?: { peer_tls: string; client_tls: string; tokens: string };
         feature_level?: { current: number; supported: number; hold: number | null };
         last_backup_at_ms?: number | null;
+        redis?: readonly {
+          store: "queues" | "cache";
+          address: string;
+          topology: "server" | "sentinel" | "cluster";
+          wait: number;
+          durability: "majority_disk" | "redis_always" | "redis_everysec" | "redis_memory";
+          primaries: readonly { address: string; usable: boolean; replicas: number | null }[];
+          problems: readonly string[];
+          warnings: readonly string[];
+        }[];
         client_certificate?: { expires_at_ms: number; needs_restart: boolean; renew_at_ms?: number; problem?: string };
         tls_port_offset?: number;
         tls?: {

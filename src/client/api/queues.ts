@@ -124,6 +124,7 @@ export interface QueueOperations {
       queue: string;
       node: string;
       durability: "majority_disk" | "redis_always" | "redis_everysec" | "redis_memory";
+      replicas?: number;
       message?: RawJson;
       id: string;
       duplicate: boolean;
@@ -185,6 +186,7 @@ export interface QueueOperations {
       queue: string;
       node: string;
       durability: "majority_disk" | "redis_always" | "redis_everysec" | "redis_memory";
+      replicas?: number;
       ids: readonly string[];
       duplicates: readonly number[];
     };

@@ -1,28 +1,15 @@
 import { Redis } from "ioredis";
-import { StartError } from "../../kernel/start-error.ts";
+import { formatHostPort, type HostPort } from "../../kernel/addresses.ts";
 import type { PeerLogger } from "../peer/options.ts";
+import { optionsFor, type RedisAddress } from "./address.ts";
 import { failureOf, isForbidden, RedisError, type RedisFailure, unreachable, withRemedy } from "./failures.ts";
 import { barredBy, examine, type Fitness, type RedisDurability } from "./server-checks.ts";
-import type { LuaFunction } from "./lua-function.ts";
 import { Heartbeat } from "./heartbeat.ts";
-import { missingRules, type RedisUse } from "./permissions.ts";
+import { messageOf } from "./informants.ts";
+import { permitted, type RedisUse } from "./permissions.ts";
 import { answerHasSubscribers } from "./quiet-tracing.ts";
 
-export interface RedisAddress {
-  /** Connection options for ioredis. */
-  readonly options: {
-    readonly host: string;
-    readonly port: number;
-    readonly db: number;
-    readonly username?: string;
-    readonly password?: string;
-    readonly tls?: { readonly servername?: string };
-  };
-  /** The URL without credentials, for messages and logs. */
-  readonly shown: string;
-}
-
-export interface RedisConnectionOptions {
+export interface RedisOptions {
   readonly address: RedisAddress;
   /** The name shown in `CLIENT LIST`. */
   readonly name: string;
@@ -49,11 +36,13 @@ export interface RedisTimings {
   readonly maxBackOffMs: number;
   /** Retry delay for a failed configuration check, for example while Redis is loading. */
   readonly againMs: number;
+  /** How long a write waits for replicas. WAIT blocks its connection, and thus the heartbeat. */
+  readonly waitMs: number;
   /** How long shutdown waits for calls in flight. */
   readonly drainMs: number;
 }
 
-const TIMINGS: RedisTimings = {
+export const TIMINGS: RedisTimings = {
   startMs: 2_000,
   patienceMs: 5_000,
   beatMs: 1_000,
@@ -61,50 +50,66 @@ const TIMINGS: RedisTimings = {
   silenceMs: 5_000,
   maxBackOffMs: 2_000,
   againMs: 250,
+  waitMs: 1_000,
   drainMs: 1_000,
 };
 
 export type RedisArgument = string | number | Buffer;
 
-/** ioredis has these methods, but its type definitions omit them. */
-interface Evaluating {
-  evalshaBuffer(sha1: string, keys: number, ...inputs: RedisArgument[]): Promise<unknown>;
-  evalBuffer(lua: string, keys: number, ...inputs: RedisArgument[]): Promise<unknown>;
-}
+/**
+ * What a command does. `read`: it is safe to repeat, so a lost reply is a definite failure. `change`: a lost reply means
+ * `outcome_unknown`. `kept`: a change that also waits for the replicas of `--redis-wait`.
+ */
+export type Effect = "read" | "change" | "kept";
+
+/** Sends commands for one key. Each goes to a new result of `next`. */
+export type Send<T> = (next: () => Redis) => Promise<T>;
 
 /**
- * The connection to one Redis instance, which runs Lua scripts on it.
+ * The connection to one primary.
  *
- * It is in one of three states. Away: requests wait up to `patienceMs` into the outage, then fail. Unfit: Redis is
- * reachable, but its settings or permissions are unsuitable, and requests fail immediately. Usable: requests are sent,
- * and the settings are rechecked periodically. A missed heartbeat closes the connection and fails all calls in flight.
- * Commands are never resent.
- *
- * Support for Sentinel, Cluster or several instances would belong here: each script uses the keys of one hash tag.
+ * It is in one of three states. Away: Redis does not answer. Unfit: Redis is reachable, but its settings or permissions
+ * are unsuitable. Usable: requests are sent, and the settings are rechecked periodically. A missed heartbeat closes the
+ * connection and fails all calls in flight. Commands are never resent.
  */
 export class RedisConnection {
   readonly redis: Redis;
+  readonly shown: string;
+  /** Undefined while Redis is away. */
+  fitness: Fitness | undefined;
+  /** The first attempt to connect has ended. */
+  isTried = false;
+  /** Start of the current outage; infinite while Redis is usable. */
+  awaySinceMs = performance.now();
   private readonly timings: RedisTimings;
   private readonly heartbeat: Heartbeat;
-  private fitness: Fitness | undefined;
-  private examining: ReturnType<typeof setInterval> | undefined;
+  private readonly examining: ReturnType<typeof setInterval>;
   private again: ReturnType<typeof setTimeout> | undefined;
   private isExamining = false;
   /** The permission check has passed on this connection. */
   private isAllowed = false;
   /** `SELECT` failed, so this connection is on the wrong database. */
   private isOnWrongDatabase = false;
-  /** Start of the current outage; undefined while Redis is usable. */
-  private awaySinceMs: number | undefined = performance.now();
+  private hasAnswered = false;
   private why = "it does not answer";
-  private readonly waiting = new Set<() => void>();
-  /** Number of script calls in flight. */
+  /** Number of calls in flight. */
   private running = 0;
+  private onDrained: (() => void) | undefined;
   private isClosed = false;
-  private readonly listeners: (() => void)[] = [];
+  /** Counts the sockets, because WAIT covers only the writes of its own. */
+  private socket = 0;
+  /** The WAIT that has not been sent yet. */
+  private nextWait: Promise<number> | undefined;
 
-  constructor(private readonly options: RedisConnectionOptions) {
+  /** Starts to connect. @param onChange runs when the state or its reason changes */
+  constructor(
+    private readonly options: RedisOptions,
+    readonly server: HostPort,
+    private readonly onChange: (isBack: boolean) => void,
+  ) {
     answerHasSubscribers();
+    const { shown, topology } = options.address;
+    this.shown = topology === undefined ? shown : `${formatHostPort(server)} of ${shown}`;
     this.timings = { ...TIMINGS, ...options.timings };
     this.redis = new Redis({ ...this.clientOptions(), enableAutoPipelining: true });
     this.heartbeat = new Heartbeat(this.redis, this.timings);
@@ -117,6 +122,9 @@ export class RedisConnection {
     });
     this.redis.on("close", () => this.lost("the connection was closed"));
     this.redis.on("ready", () => void this.examine());
+    this.redis.connect().catch(() => {});
+    this.heartbeat.start();
+    this.examining = setInterval(() => void this.examine(), this.timings.examineMs);
   }
 
   /** The durability of Redis's current settings, or the weakest level while they are unknown. */
@@ -124,16 +132,12 @@ export class RedisConnection {
     return this.fitness?.durability ?? "redis_memory";
   }
 
-  get shown(): string {
-    return this.options.address.shown;
-  }
-
   /** Options for opening a connection to the same instance. */
   clientOptions() {
     const { address, name } = this.options;
     const { maxBackOffMs } = this.timings;
     return {
-      ...address.options,
+      ...optionsFor(address, this.server),
       connectionName: name,
       lazyConnect: true,
       connectTimeout: 2_000,
@@ -149,114 +153,79 @@ export class RedisConnection {
     };
   }
 
-  /**
-   * Connects and waits up to `startMs`. An unreachable Redis does not prevent the node from starting.
-   *
-   * @throws {StartError} if Redis is reachable but misconfigured
-   */
-  async start(): Promise<void> {
-    this.redis.connect().catch(() => {});
-    this.heartbeat.start();
-    this.examining = setInterval(() => void this.examine(), this.timings.examineMs);
-    await this.changed(this.timings.startMs);
-    const { fitness } = this;
-    if (fitness?.refusal !== undefined && !fitness.isTransient) throw new StartError(fitness.refusal);
-    const barred = barredBy(this.reason, this.shown);
-    if (barred !== undefined) throw new StartError(barred);
-    if (this.awaySinceMs === undefined) return;
-    this.options.log.warn(
-      { redis: this.shown, reason: this.reason },
-      `Redis for ${this.options.keeps} is unreachable: requests that need it fail until it is back`,
-    );
-  }
-
-  /** Non-fatal configuration problems, each with its remedy. */
-  get notices(): readonly string[] {
-    return this.fitness?.notices ?? [];
-  }
-
   /** The last known reason why Redis is unusable. */
   get reason(): string {
-    return withRemedy(this.why, this.options.address.options.tls !== undefined);
+    const { options, topology } = this.options.address;
+    const reason = withRemedy(this.why, options.tls !== undefined);
+    if (topology === undefined || this.hasAnswered || !/ECONN|ETIMEDOUT|ENOTFOUND|UNREACH|not answer/.test(reason))
+      return reason;
+    const setting = topology.type === "cluster" ? "cluster-announce-ip" : "replica-announce-ip";
+    return `${reason}; Redis announces this address, so behind NAT check its ${setting}`;
   }
 
-  /** The configuration problem that makes Redis unusable, with its remedy, if one is known. */
-  get refusal(): string | undefined {
-    return this.fitness?.refusal;
+  /** Why Redis stays unusable until its settings or the node's change, with the remedy. */
+  get misconfiguration(): string | undefined {
+    if (this.fitness?.refusal !== undefined && !this.fitness.isTransient) return this.fitness.refusal;
+    return barredBy(this.reason, this.shown);
   }
 
-  /** Registers a listener that runs each time Redis becomes usable. */
-  onBack(listener: () => void): void {
-    this.listeners.push(listener);
+  /** Whether requests fail at once. A replica that is named as a primary is about to be promoted or replaced. */
+  get isRefused(): boolean {
+    const { fitness } = this;
+    return fitness?.refusal !== undefined && !(fitness.isTransient && this.options.address.topology !== undefined);
+  }
+
+  /** Why `kept` commands are refused. Their WAITs would time out, and hold up receives and acks. */
+  get shortage(): string | undefined {
+    const { wait = 0 } = this.options.address;
+    const replicas = this.fitness?.replicas ?? wait;
+    if (replicas >= wait) return undefined;
+    return `${this.shown} has ${replicas} of the ${wait} replicas that --redis-wait demands: bring them back, or lower it.`;
   }
 
   /** Also checks the client's status, which changes before the `close` event. */
   get isUsable(): boolean {
-    return this.awaySinceMs === undefined && this.redis.status === "ready";
+    return this.awaySinceMs === Number.POSITIVE_INFINITY && this.redis.status === "ready";
+  }
+
+  /** The error for a request that cannot be sent. */
+  outage(): RedisError {
+    const refusal = this.fitness?.refusal;
+    return refusal === undefined ? unreachable(this.shown, this.reason) : new RedisError("store_unavailable", refusal);
   }
 
   /**
-   * Runs a Lua script.
-   *
-   * @param isChange whether the script has effects, so that a lost reply means `outcome_unknown`
-   * @throws {RedisError}
+   * @param isAsking the server is importing the key's slot, and serves it only right after ASKING
+   * @throws an error for {@link explained}
    */
-  async run(
-    what: LuaFunction,
-    keys: readonly string[],
-    inputs: readonly RedisArgument[],
-    isChange = true,
-  ): Promise<unknown> {
-    if (!this.isUsable) await this.usable();
+  async send<T>(send: Send<T>, effect: Effect, isAsking: boolean): Promise<T> {
+    const { redis, socket } = this;
+    const wait = effect === "kept" ? (this.options.address.wait ?? 0) : 0;
+    if (wait > 0 && this.shortage !== undefined) throw new RedisError("store_unavailable", this.shortage);
     this.running += 1;
     try {
-      return await this.call(what, [...keys, ...inputs], keys.length);
-    } catch (error) {
-      throw this.explained(error, isChange);
+      const reply = await send(() => {
+        if (isAsking) redis.asking().catch(() => {});
+        return redis;
+      });
+      if (wait === 0 || ((await this.confirmations(wait)) >= wait && socket === this.socket)) return reply;
+      void this.examine();
+      throw new RedisError(
+        "outcome_unknown",
+        `${this.shown} has applied the change, but fewer than ${wait} replicas confirmed it, so a failover may undo it.`,
+      );
     } finally {
       this.running -= 1;
-      if (this.running === 0) this.tell();
+      if (this.running === 0) this.onDrained?.();
     }
   }
 
-  /** Runs plain Redis commands. @throws {RedisError} */
-  async query<T>(question: (redis: Redis) => Promise<T>): Promise<T> {
-    if (!this.isUsable) await this.usable();
-    try {
-      return await question(this.redis);
-    } catch (error) {
-      throw this.explained(error, false);
-    }
-  }
-
-  /** Rejects new calls and drains those in flight. */
-  async close(): Promise<void> {
-    this.isClosed = true;
-    clearInterval(this.examining);
-    clearTimeout(this.again);
-    this.awaySinceMs = Number.NEGATIVE_INFINITY;
-    this.why = "this node is shutting down";
-    const deadlineMs = performance.now() + this.timings.drainMs;
-    while (this.running > 0 && performance.now() < deadlineMs) await this.changed(deadlineMs - performance.now());
-    this.heartbeat.stop();
-    this.redis.disconnect();
-  }
-
-  /** Calls the script by its hash, and sends its text if Redis has not cached it. */
-  private async call({ sha1, lua }: LuaFunction, inputs: RedisArgument[], keys: number): Promise<unknown> {
-    const redis = this.redis as unknown as Evaluating;
-    try {
-      return await redis.evalshaBuffer(sha1, keys, ...inputs);
-    } catch (error) {
-      if (!(error instanceof Error) || !error.message.startsWith("NOSCRIPT")) throw error;
-      return redis.evalBuffer(lua, keys, ...inputs);
-    }
-  }
-
-  private explained(error: unknown, isChange: boolean): unknown {
-    const failure = failureOf(error, isChange, this.shown);
+  /** Turns a failure of Redis into a {@link RedisError}. */
+  explained(error: unknown, effect: Effect): unknown {
+    if (error instanceof RedisError) return error;
+    const failure = failureOf(error, effect !== "read", this.shown);
     if (failure === undefined) return error;
-    const message = error instanceof Error ? error.message : "";
+    const message = messageOf(error);
     // Reconnect: after a failover the host name may resolve to the new primary.
     if (message.startsWith("READONLY")) this.redis.disconnect(true);
     // The ACL has changed. Recheck it, so that later errors name the missing permission.
@@ -264,70 +233,58 @@ export class RedisConnection {
       this.isAllowed = false;
       void this.examine();
     }
-    return this.reported(failure);
+    return failure;
   }
 
-  private reported({ code, message }: RedisError): Error {
-    return new (this.options.failWith ?? RedisError)(code, message);
-  }
-
-  /** Waits out a brief outage. @throws {RedisError} */
-  private async usable(): Promise<void> {
-    const deadlineMs = (this.awaySinceMs ?? performance.now()) + this.timings.patienceMs;
-    while (!this.isUsable) {
-      const leftMs = deadlineMs - performance.now();
-      if (this.fitness?.refusal !== undefined)
-        throw this.reported(new RedisError("store_unavailable", this.fitness.refusal));
-      if (leftMs <= 0) throw this.reported(unreachable(this.shown, this.reason));
-      await this.changed(leftMs);
+  /** Waits up to `drainMs` for the calls in flight. */
+  async close(drainMs: number): Promise<void> {
+    this.isClosed = true;
+    clearInterval(this.examining);
+    clearTimeout(this.again);
+    this.awaySinceMs = Number.NEGATIVE_INFINITY;
+    this.why = "this node is shutting down";
+    if (this.running > 0 && drainMs > 0) {
+      const { promise, resolve } = Promise.withResolvers<void>();
+      const timer = setTimeout((this.onDrained = resolve), drainMs);
+      await promise;
+      clearTimeout(timer);
     }
+    this.heartbeat.stop();
+    this.redis.disconnect();
   }
 
-  /** Resolves at the next state change or after the timeout. */
-  private async changed(withinMs: number): Promise<void> {
-    const { promise, resolve } = Promise.withResolvers<void>();
-    this.waiting.add(resolve);
-    const timer = setTimeout(resolve, withinMs);
-    await promise;
-    clearTimeout(timer);
-    this.waiting.delete(resolve);
-  }
-
-  private tell(): void {
-    for (const resolve of this.waiting) resolve();
+  /** How many replicas have all writes whose replies have arrived. The replies of one turn share a WAIT. */
+  private confirmations(wanted: number): Promise<number> {
+    return (this.nextWait ??= new Promise((resolve) => setImmediate(resolve)).then(() => {
+      this.nextWait = undefined;
+      return this.redis.wait(wanted, this.timings.waitMs).catch(() => 0);
+    }));
   }
 
   private async examine(): Promise<void> {
     if (this.isExamining || this.isClosed || this.isOnWrongDatabase || this.redis.status !== "ready") return;
     this.isExamining = true;
+    const { redis, shown, options } = this;
+    let isAgain = true;
     try {
       const before = this.fitness;
-      const fitness = await this.permitted(await examine(this.redis, this.shown));
+      const found = await examine(redis, shown, options.address.topology?.type);
+      const fitness = this.isAllowed ? found : await permitted(redis, found, shown, options);
+      // The cast undoes type narrowing: the connection may have been closed during the await.
+      if (this.isClosed as boolean) return;
+      this.isAllowed ||= fitness === found && found.refusal === undefined;
       this.fitness = fitness;
+      this.isTried = this.hasAnswered = true;
       if (fitness.refusal !== undefined) this.unfit(fitness.refusal, before?.refusal);
       else this.back(before);
+      isAgain = this.shortage !== undefined || (fitness.isTransient && !this.isRefused);
     } catch (error) {
       this.failed(error instanceof Error ? error : new Error(String(error)));
-      clearTimeout(this.again);
-      if (!this.isClosed) this.again = setTimeout(() => void this.examine(), this.timings.againMs);
     } finally {
       this.isExamining = false;
+      clearTimeout(this.again);
+      if (isAgain && !this.isClosed) this.again = setTimeout(() => void this.examine(), this.timings.againMs);
     }
-  }
-
-  /** Adds missing permissions to `fitness`. */
-  private async permitted(fitness: Fitness): Promise<Fitness> {
-    if (this.isAllowed || fitness.refusal !== undefined) return fitness;
-    const { needed, news } = await missingRules(this.redis, this.options.keeps, this.options.clusterName);
-    this.isAllowed = needed.length + news.length === 0;
-    const user = this.options.address.options.username ?? "default";
-    const remedy = `To allow it: ACL SETUSER ${user} ${[...needed, ...news].join(" ")}`;
-    if (needed.length > 0) {
-      return { ...fitness, refusal: `${this.shown} denies permissions that ${this.options.keeps} need. ${remedy}` };
-    }
-    if (news.length === 0) return fitness;
-    const notice = `${this.shown} denies pub/sub, so nodes poll for messages once a second. ${remedy}`;
-    return { ...fitness, notices: [...fitness.notices, notice] };
   }
 
   private back(before: Fitness | undefined): void {
@@ -339,36 +296,40 @@ export class RedisConnection {
         "this Redis may lose acknowledged writes when it stops: set appendonly yes, appendfsync always or everysec, and no-appendfsync-on-rewrite no",
       );
     }
-    for (const notice of this.notices)
+    for (const notice of this.fitness?.notices ?? [])
       if (before?.notices.includes(notice) !== true) log.warn({ redis: this.shown }, notice);
-    if (this.awaySinceMs === undefined) return;
-    this.awaySinceMs = undefined;
+    if (this.shortage !== undefined && before?.replicas !== this.fitness?.replicas)
+      log.warn({ redis: this.shown }, this.shortage);
+    if (this.awaySinceMs === Number.POSITIVE_INFINITY) return;
+    this.awaySinceMs = Number.POSITIVE_INFINITY;
     log.info({ redis: this.shown, durability }, `${this.options.keeps} are kept in Redis`);
-    this.tell();
-    for (const listener of this.listeners) listener();
+    this.onChange(true);
   }
 
   private unfit(refusal: string, before: string | undefined): void {
-    this.awaySinceMs ??= performance.now();
+    this.awaySinceMs = Math.min(this.awaySinceMs, performance.now());
     this.why = refusal;
     if (refusal !== before)
       this.options.log.error({ redis: this.shown }, `Redis is unsuitable for ${this.options.keeps}: ${refusal}`);
-    this.tell();
+    this.onChange(false);
   }
 
   private failed(error: Error): void {
     // That error's message is about ioredis options, which operators cannot set.
     this.why = error.name === "MaxRetriesPerRequestError" ? "it does not answer" : error.message;
-    this.tell();
+    this.isTried = true;
+    this.onChange(false);
   }
 
   private lost(reason: string): void {
     this.fitness = undefined;
     this.isAllowed = false;
     this.isOnWrongDatabase = false;
-    if (this.awaySinceMs !== undefined) return;
+    this.socket += 1;
+    if (this.awaySinceMs !== Number.POSITIVE_INFINITY) return;
     this.awaySinceMs = performance.now();
     this.why = reason;
     this.options.log.warn({ redis: this.shown, reason }, `lost the connection to Redis for ${this.options.keeps}`);
+    this.onChange(false);
   }
 }

@@ -1,3 +1,5 @@
+import type { HostPort } from "../../kernel/addresses.ts";
+
 /** `outcome_unknown`: the command may have run. The other codes are definite (rule Q2). */
 export type RedisFailure = "store_unavailable" | "store_full" | "outcome_unknown";
 
@@ -12,19 +14,23 @@ export class RedisError extends Error {
   }
 }
 
+const MOVING = "is moving the key's slot, which is unavailable until the migration ends: see redis-cli --cluster check";
+
 /** Redis error codes that guarantee that the command had no effect. */
 const REFUSALS: Readonly<Record<string, string>> = {
   READONLY: "is a replica and rejects writes",
   LOADING: "is still loading its data",
   BUSY: "is busy with a script",
   MASTERDOWN: "is a replica without its primary",
-  CLUSTERDOWN: "is part of a cluster that is down",
+  CLUSTERDOWN: "is part of a Cluster that is down, or has no primary for the key's slot",
   NOREPLICAS: "has too few replicas to take writes",
   MISCONF: "cannot write to its disk",
   NOAUTH: "requires a password",
   WRONGPASS: "rejects the password",
   NOPERM: "denies a required permission",
-  MOVED: "is part of a cluster, which is not supported yet",
+  MOVED: "is part of a Cluster, and another server has the key's slot",
+  ASK: MOVING,
+  TRYAGAIN: MOVING,
 };
 
 /** NOPERM, and its variants inside scripts. */
@@ -63,6 +69,19 @@ export function failureOf(error: unknown, isChange: boolean, shown: string): Red
   return unreachable(shown, "the connection was lost");
 }
 
+/** Where a command that did not run can succeed: on another server for good or for once, or later. */
+export type Detour = { readonly type: "moved" | "ask"; readonly to: HostPort } | { readonly type: "later" };
+
+/** @param from the server that replied, whose host a redirection may omit */
+export function detourOf(error: unknown, from: HostPort): Detour | undefined {
+  if (!(error instanceof Error)) return undefined;
+  const { message } = error;
+  if (/^(TRYAGAIN|CLUSTERDOWN|READONLY|LOADING) /.test(message) || message.startsWith(UNSENT)) return { type: "later" };
+  const [, code, host, port] = /^(MOVED|ASK) \d+ (.*):(\d+)$/.exec(message) ?? [];
+  if (code === undefined) return undefined;
+  return { type: code === "ASK" ? "ask" : "moved", to: { host: host || from.host, port: Number(port) } };
+}
+
 /** Queue scripts append the offending key to WRONGTYPE. */
 function foreignKey(message: string): string {
   const found = /WRONGTYPE (\S+:\{.*?\}:\w+)/.exec(message)?.[1];
@@ -75,6 +94,7 @@ export function withRemedy(reason: string, isSecure: boolean): string {
   if (isSecure && /self.signed|unable to (get|verify)/i.test(reason)) {
     return `${reason}: set NODE_EXTRA_CA_CERTS to its CA certificate file`;
   }
+  if (isSecure && /altnames/i.test(reason)) return `${reason}: set --redis-tls-name to a name in the certificate`;
   if (isSecure && /does not answer|ETIMEDOUT/.test(reason))
     return `${reason} over TLS: for a Redis without TLS, use redis://`;
   if (!isSecure && reason.includes("ECONNRESET")) return `${reason}: for a Redis that requires TLS, use rediss://`;

@@ -1,5 +1,7 @@
 import type { Redis } from "ioredis";
+import type { RedisAddress } from "./address.ts";
 import permissions from "./permissions.lua" with { type: "text" };
+import type { Fitness } from "./server-checks.ts";
 
 /** What a connection is for. */
 export type RedisUse = "queues" | "cached values";
@@ -52,22 +54,46 @@ export function newsChannel(clusterName: string): string {
 }
 
 /** Missing ACL rules, in `ACL SETUSER` syntax. */
-export interface MissingRules {
+interface MissingRules {
   /** Redis is unusable without these. */
   readonly needed: readonly string[];
   /** Without these, nodes poll instead of being notified. */
   readonly news: readonly string[];
 }
 
-/** Checks the user's permissions. @throws if Redis is temporarily unable to answer */
-export async function missingRules(redis: Redis, use: RedisUse, clusterName: string): Promise<MissingRules> {
-  const isQueues = use === "queues";
+interface RedisUser {
+  readonly address: RedisAddress;
+  readonly keeps: RedisUse;
+  readonly clusterName: string;
+}
+
+/**
+ * Adds the user's missing permissions to `fitness`, or returns the same object.
+ *
+ * @throws if Redis is temporarily unable to answer
+ */
+export async function permitted(redis: Redis, fitness: Fitness, shown: string, user: RedisUser): Promise<Fitness> {
+  if (fitness.refusal !== undefined) return fitness;
+  const { needed, news } = await missingRules(redis, user);
+  const name = user.address.options.username ?? "default";
+  const remedy = `To allow it: ACL SETUSER ${name} ${[...needed, ...news].join(" ")}`;
+  if (needed.length > 0)
+    return { ...fitness, refusal: `${shown} denies permissions that ${user.keeps} need. ${remedy}` };
+  if (news.length === 0) return fitness;
+  const notice = `${shown} denies pub/sub, so nodes poll for messages once a second. ${remedy}`;
+  return { ...fitness, notices: [...fitness.notices, notice] };
+}
+
+async function missingRules(redis: Redis, { address, keeps, clusterName }: RedisUser): Promise<MissingRules> {
+  const isQueues = keeps === "queues";
   const prefix = isQueues ? `${clusterName}:` : `${clusterName}:cache:`;
   const channel = isQueues ? newsChannel(clusterName) : "";
   const trial = `${prefix}{}:trial`;
   const trials = [
     ...(isQueues ? QUEUE_COMMANDS : CACHE_COMMANDS).map((name) => [name, trial, ...TRIALS[name]]),
     ...(isQueues ? [["time"], ["publish", trial, ""], ["subscribe"]] : [["time"]]),
+    ...(address.wait ? [["wait"]] : []),
+    ...(address.topology?.type === "cluster" ? [["asking"]] : []),
   ].map((each) => JSON.stringify(each));
   const missing = await Promise.all([
     unlessForbidden(redis.eval(permissions, 0, trial, channel, ...trials) as Promise<string[]>),
@@ -92,7 +118,8 @@ async function unlessForbidden(question: Promise<readonly string[]>): Promise<re
     return await question;
   } catch (error) {
     const message = error instanceof Error ? error.message : "";
-    if (message.startsWith("NOSCRIPT")) return [];
+    // A Cluster checks the permissions before the slot.
+    if (/^(NOSCRIPT|MOVED|ASK|CLUSTERDOWN) /.test(message)) return [];
     if (!message.startsWith("NOPERM")) throw error;
     return [/'([a-z|]+)' command/i.exec(message)?.[1] ?? "key"];
   }

@@ -1,8 +1,15 @@
 import type { Redis } from "ioredis";
 import { limits } from "../../kernel/limits.ts";
+import type { RedisTopology } from "./address.ts";
 
 /** What Redis's persistence settings guarantee for a confirmed write. A failover may still lose it. */
 export type RedisDurability = "redis_always" | "redis_everysec" | "redis_memory";
+
+const WEAKEST_FIRST: readonly RedisDurability[] = ["redis_memory", "redis_everysec", "redis_always"];
+
+export function weakest(one: RedisDurability, other: RedisDurability = one): RedisDurability {
+  return WEAKEST_FIRST.indexOf(one) < WEAKEST_FIRST.indexOf(other) ? one : other;
+}
 
 /** The result of checking a Redis instance's configuration. */
 export interface Fitness {
@@ -13,15 +20,28 @@ export interface Fitness {
   readonly isTransient: boolean;
   /** Non-fatal configuration problems, each with its remedy. */
   readonly notices: readonly string[];
+  /** Risks under Sentinel or in a Cluster that an operator may accept. */
+  readonly warnings?: readonly string[] | undefined;
+  /** How many replicas follow it now. Undefined if it does not tell. */
+  readonly replicas?: number | undefined;
+  /** Bounds on how far its clock is ahead of this node's. */
+  readonly aheadMs?: { readonly least: number; readonly most: number } | undefined;
 }
+
+/** Undefined for one server. */
+type Topology = RedisTopology["type"] | undefined;
 
 /** Fields from INFO and CONFIG. Those that Redis does not reveal are absent. */
 export type RedisFacts = Readonly<Record<string, string>>;
 
 const OLDEST = [6, 2] as const;
+/** Before version 7, the check of permissions runs commands on a key that it does not declare. */
+const OLDEST_IN_CLUSTER = [7, 0] as const;
+/** A replica reports to its primary once a second. */
+const MAX_LAG_SECONDS = 2;
 const SETTINGS = [
   ...["maxmemory-policy", "appendonly", "appendfsync", "no-appendfsync-on-rewrite"],
-  "client-output-buffer-limit",
+  ...["client-output-buffer-limit", "save", "cluster-require-full-coverage"],
 ] as const;
 /** Several pipelined replies can be in the output buffer at once. */
 const REPLY_BYTES = 4 * limits.maxReceiveBytes;
@@ -32,7 +52,8 @@ const REPLY_BYTES = 4 * limits.maxReceiveBytes;
  *
  * @throws if Redis is temporarily unable to answer
  */
-export async function examine(redis: Redis, shown: string): Promise<Fitness> {
+export async function examine(redis: Redis, shown: string, topology: Topology): Promise<Fitness> {
+  const askedAtMs = Date.now();
   const [greeting, info, ...settings] = await Promise.all([
     ifAllowed(redis.call("HELLO") as Promise<readonly unknown[]>),
     ifAllowed(redis.info()),
@@ -41,17 +62,38 @@ export async function examine(redis: Redis, shown: string): Promise<Fitness> {
   const set = SETTINGS.flatMap((name, i) => (settings[i]?.[1] === undefined ? [] : [[name, settings[i][1]] as const]));
   const facts = { ...factsOfGreeting(greeting ?? []), ...factsOfInfo(info ?? ""), ...Object.fromEntries(set) };
   if (facts["loading"] === "1") throw new Error("it is still loading its data");
-  return fitnessOf(facts, shown);
+  const clockMs = Number(facts["server_time_usec"]) / 1_000;
+  const aheadMs = Number.isNaN(clockMs) ? undefined : { least: clockMs - Date.now(), most: clockMs - askedAtMs };
+  return { ...fitnessOf(facts, shown, topology), aheadMs };
 }
 
-export function fitnessOf(facts: RedisFacts, shown: string): Fitness {
-  const refusal = refusalOf(facts, shown);
-  const isReplica = facts["role"] === "slave" || facts["role"] === "replica";
-  if (refusal === undefined && isReplica) {
+export function fitnessOf(facts: RedisFacts, shown: string, topology?: Topology): Fitness {
+  const refusal = refusalOf(facts, shown, topology);
+  const durability = durabilityOf(facts);
+  if (refusal === undefined && (facts["role"] === "slave" || facts["role"] === "replica")) {
     const sentence = `${shown} is a replica and rejects writes: use its primary, or promote it.`;
-    return { durability: "redis_memory", refusal: sentence, isTransient: true, notices: [] };
+    return { durability, refusal: sentence, isTransient: true, notices: [] };
   }
-  return { durability: durabilityOf(facts), refusal, isTransient: false, notices: noticesOf(facts, shown) };
+  const warnings = topology && warningsOf(facts, shown, topology);
+  const notices = noticesOf(facts, shown);
+  return { durability, refusal, isTransient: false, notices, warnings, replicas: replicasOf(facts) };
+}
+
+function replicasOf(facts: RedisFacts): number | undefined {
+  if (facts["connected_slaves"] === undefined) return undefined;
+  const all = Array.from({ length: Number(facts["connected_slaves"]) }, (_, at) => facts[`slave${at}`] ?? "");
+  return all.filter((replica) => Number(/state=online,.*lag=(\d+)/.exec(replica)?.[1]) <= MAX_LAG_SECONDS).length;
+}
+
+function warningsOf(facts: RedisFacts, shown: string, topology: Topology): string[] {
+  const warnings: string[] = [];
+  if (facts["appendonly"] === "no" && facts["save"] === "") {
+    warnings.push(`${shown} has no persistence, so a quick restart would empty its replicas too: set appendonly yes.`);
+  }
+  if (topology === "cluster" && facts["cluster-require-full-coverage"] === "yes") {
+    warnings.push(`${shown} stops when any shard is down: set cluster-require-full-coverage no.`);
+  }
+  return warnings;
 }
 
 /** The durability of a write that Redis has acknowledged (rule U2). */
@@ -63,16 +105,18 @@ export function durabilityOf(facts: RedisFacts): RedisDurability {
   return facts["appendfsync"] === "everysec" ? "redis_everysec" : "redis_memory";
 }
 
-export function refusalOf(facts: RedisFacts, shown: string): string | undefined {
+export function refusalOf(facts: RedisFacts, shown: string, topology?: Topology): string | undefined {
   const version = facts["redis_version"];
-  const [major = 0, minor = 0] = (version ?? OLDEST.join(".")).split(".").map(Number);
-  if (major < OLDEST[0] || (major === OLDEST[0] && minor < OLDEST[1])) {
-    return `${shown} is Redis ${version}: ${OLDEST.join(".")} or later is needed.`;
+  const oldest = topology === "cluster" ? OLDEST_IN_CLUSTER : OLDEST;
+  const [major = 0, minor = 0] = (version ?? oldest.join(".")).split(".").map(Number);
+  if (major < oldest[0] || (major === oldest[0] && minor < oldest[1])) {
+    return `${shown} is Redis ${version}: ${oldest.join(".")} or later is needed.`;
   }
   // Valkey calls it `server_mode`.
   const mode = facts["redis_mode"] ?? facts["server_mode"];
-  if (mode === "cluster" || facts["cluster_enabled"] === "1") return clusterRefusal(shown, facts["server_name"]);
-  if (mode === "sentinel") return `${shown} is a Sentinel and stores no data: use the Redis that it monitors.`;
+  const isCluster = mode === "cluster" || facts["cluster_enabled"] === "1";
+  if (isCluster && topology !== "cluster") return clusterRefusal(shown, facts["server_name"]);
+  if (mode === "sentinel") return `${shown} is a Sentinel and stores no data: use redis+sentinel://HOST:PORT,…/NAME.`;
   const policy = facts["maxmemory-policy"] ?? facts["maxmemory_policy"];
   if (policy === undefined || policy === "noeviction") return undefined;
   const remedy = "set its maxmemory-policy to noeviction";
@@ -81,7 +125,7 @@ export function refusalOf(facts: RedisFacts, shown: string): string | undefined 
 
 function clusterRefusal(shown: string, server: string | undefined): string {
   const name = server === "valkey" ? "Valkey Cluster" : "Redis Cluster";
-  return `${shown} is part of a ${name}, which is not supported yet: use a standalone instance.`;
+  return `${shown} is part of a ${name}: use redis+cluster://HOST:PORT,…, without a database.`;
 }
 
 /** Explains a connection error caused by the URL or its credentials. Returns undefined for other errors. */
@@ -108,15 +152,20 @@ function noticesOf(facts: RedisFacts, shown: string): string[] {
 }
 
 function factsOfInfo(text: string): RedisFacts {
-  const lines = text.matchAll(/^([a-z_]+):([^\r\n]*)/gm);
+  const lines = text.matchAll(/^([a-z_\d]+):([^\r\n]*)/gm);
   return Object.fromEntries([...lines].map(([, name = "", value = ""]) => [name, value]));
+}
+
+/** Reads a list of names and values. */
+export function factsOfPairs(fields: readonly unknown[]): RedisFacts {
+  const found: Record<string, string> = {};
+  for (let i = 0; i + 1 < fields.length; i += 2) found[String(fields[i])] = String(fields[i + 1]);
+  return found;
 }
 
 /** HELLO is allowed regardless of the ACL. */
 function factsOfGreeting(fields: readonly unknown[]): RedisFacts {
-  const found: Record<string, string> = {};
-  for (let i = 0; i + 1 < fields.length; i += 2) found[String(fields[i])] = String(fields[i + 1]);
-  const { server, mode, role } = found;
+  const { server, mode, role } = factsOfPairs(fields);
   return {
     ...(server !== undefined && { server_name: server }),
     ...(mode !== undefined && { redis_mode: mode }),

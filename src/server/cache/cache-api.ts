@@ -1,5 +1,5 @@
 import type { CancelSignal } from "../../kernel/interrupt.ts";
-import type { Durability } from "../queues/backend.ts";
+import type { Durability, QueueBackend } from "../queues/backend.ts";
 import { ApiError } from "../../api/errors.ts";
 import { type CacheBackend, CacheError, type CacheHit } from "../../engine/cache/cache-backend.ts";
 import { DurationHistogram } from "../../engine/duration-histogram.ts";
@@ -34,7 +34,7 @@ export class CacheApi {
   constructor(
     backend: CacheBackend,
     /** The durability of acknowledged writes (rule C7). Absent without a store. */
-    private readonly durability?: () => Durability,
+    private readonly store?: Pick<QueueBackend, "durability" | "replicas">,
     { clock = systemClock, isReadOnly = false, mayFill = () => true, namesFills = () => true }: CacheApiOptions = {},
   ) {
     const filter = new PlaceholderFilter(backend);
@@ -45,8 +45,10 @@ export class CacheApi {
   }
 
   /** The fields that a store adds to each write's reply. */
-  confirmed(): { readonly durability?: Durability } {
-    return this.durability === undefined ? {} : { durability: this.durability() };
+  confirmed(): { readonly durability?: Durability; readonly replicas?: number } {
+    if (this.store === undefined) return {};
+    const { durability, replicas } = this.store;
+    return replicas === undefined ? { durability } : { durability, replicas };
   }
 
   /** Returns a local hit. On undefined, call {@link read}. */

@@ -1,17 +1,16 @@
 import type { CacheStore } from "../../engine/cache/cache-store.ts";
-import type { Durability } from "../queues/backend.ts";
 import { FileOrigin } from "../../io/origins/file-origin.ts";
 import { UrlOrigin } from "../../io/origins/url-origin.ts";
 import { RedisCacheStore } from "./redis-store.ts";
-import { RedisConnection } from "../../io/redis/connection.ts";
+import { RedisRouter } from "../../io/redis/router.ts";
 import { LOAD_MS } from "./backing.ts";
 import type { CacheConfiguration } from "../configuration.ts";
 import type { Logger } from "../running-node.ts";
 
 export interface OpenStore {
   readonly store: CacheStore;
-  /** The durability of acknowledged writes. Undefined for a read-only origin. */
-  readonly durability: (() => Durability) | undefined;
+  /** Absent for a read-only origin. */
+  readonly router?: RedisRouter;
   close(): Promise<void>;
 }
 
@@ -28,23 +27,23 @@ export async function openCacheStore(
     case "redis": {
       const name = `${clusterName}-${nodeId}-cache`;
       const { address } = behind;
-      const connection = new RedisConnection({ address, name, log, keeps: "cached values", clusterName });
-      const store = new RedisCacheStore(connection, clusterName);
+      const router = new RedisRouter({ address, name, log, keeps: "cached values", clusterName });
+      const store = new RedisCacheStore(router, clusterName);
       try {
-        await connection.start();
+        await router.start();
       } catch (error) {
-        await connection.close();
+        await router.close();
         throw error;
       }
-      return { store, durability: () => connection.durability, close: () => connection.close() };
+      return { store, router, close: () => router.close() };
     }
     case "url": {
       const { url, staleMs, absentMs } = behind;
       const origin = new UrlOrigin({ url, staleMs, absentMs, timeoutMs: LOAD_MS });
-      return { store: explained(origin, log), durability: undefined, close: async () => origin.close() };
+      return { store: explained(origin, log), close: async () => origin.close() };
     }
     case "file":
-      return { store: new FileOrigin(behind.path), durability: undefined, close: async () => undefined };
+      return { store: new FileOrigin(behind.path), close: async () => undefined };
   }
 }
 

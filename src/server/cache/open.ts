@@ -47,7 +47,7 @@ export function openCache(context: NodeContext): CacheSubsystem {
     cacheStore?.store.servedBy === "origin"
       ? new OriginCache(host, { ...bounds, origin: cacheStore.store, nowMs: () => clock.monotonicMs() })
       : new EngineCache(host, bounds);
-  const api = new CacheApi(backend, cacheStore?.durability, {
+  const api = new CacheApi(backend, cacheStore?.router, {
     clock,
     isReadOnly: backend instanceof OriginCache,
     mayFill: () => machine.featureLevel >= CLIENT_LEVEL,

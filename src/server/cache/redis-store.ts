@@ -1,7 +1,8 @@
 import { type CachedValue, CacheError } from "../../engine/cache/cache-backend.ts";
 import type { CacheStore, StoredValue } from "../../engine/cache/cache-store.ts";
 import { RedisError } from "../../io/redis/failures.ts";
-import type { RedisArgument, RedisConnection } from "../../io/redis/connection.ts";
+import type { Effect, RedisArgument } from "../../io/redis/connection.ts";
+import type { RedisRouter } from "../../io/redis/router.ts";
 import { luaFunction } from "../../io/redis/lua-function.ts";
 import entry from "./lua/cache-entry.lua" with { type: "text" };
 import load from "./lua/cache-load.lua" with { type: "text" };
@@ -25,13 +26,14 @@ export class RedisCacheStore implements CacheStore {
 
   /** @param clusterName the key prefix: clusters with the same name share their values */
   constructor(
-    private readonly connection: RedisConnection,
+    private readonly router: RedisRouter,
     private readonly clusterName: string,
   ) {}
 
   async load(key: string, fence: string): Promise<StoredValue | undefined> {
-    // Setting a fence is idempotent, so a load counts as a read when its reply is lost.
-    const found = (await this.run("load", key, [fence], false)) as readonly [Buffer, Buffer, Buffer, number] | [];
+    // Setting a fence is idempotent, so a load counts as a read when its reply is lost. But replicas must keep it.
+    const effect = this.router.replicas === undefined ? "read" : "kept";
+    const found = (await this.run("load", key, [fence], effect)) as readonly [Buffer, Buffer, Buffer, number] | [];
     if (found.length === 0) return undefined;
     const [version, contentType, body, leftMs] = found;
     return {
@@ -52,12 +54,12 @@ export class RedisCacheStore implements CacheStore {
       value === undefined
         ? [version, NO_VALUE_MS]
         : [version, ttlMs ?? UNTIL_CHANGED_MS, value.contentType, bufferOver(value.body)];
-    return (await this.run("save", key, inputs, true)) === 1 ? "saved" : "superseded";
+    return (await this.run("save", key, inputs, "kept")) === 1 ? "saved" : "superseded";
   }
 
-  private async run(name: keyof typeof functions, key: string, inputs: RedisArgument[], isChange: boolean) {
+  private async run(name: keyof typeof functions, key: string, inputs: RedisArgument[], effect: Effect) {
     try {
-      return await this.connection.run(functions[name], [`${this.clusterName}:cache:${key}`], inputs, isChange);
+      return await this.router.run(functions[name], [`${this.clusterName}:cache:${key}`], inputs, effect);
     } catch (error) {
       throw error instanceof RedisError ? cacheErrorOf(error) : error;
     }

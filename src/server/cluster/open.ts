@@ -5,11 +5,11 @@ import { memberOperations } from "./member-operations.ts";
 import { clusterOperations } from "./operations.ts";
 
 /** Status, leadership and membership. The control group serves them. */
-export function openCluster({ configuration, group }: NodeContext): Subsystem {
+export function openCluster({ configuration, group, redisHealth }: NodeContext): Subsystem {
   const loopbackOnly = !configuration.insecure && !isProtected(configuration.security);
   return {
     handlers(register) {
-      clusterOperations(register, group);
+      clusterOperations(register, group, redisHealth);
       memberOperations(register, group, loopbackOnly);
     },
     apiError: (error) => apiErrorOf(error, group),

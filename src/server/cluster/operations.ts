@@ -1,9 +1,11 @@
 import { clusterStatus, health, nodeStatus, readiness, transferLeadership } from "../../api/cluster.ts";
 import { ApiError } from "../../api/errors.ts";
 import type { TransferResult } from "../../engine/consensus/transfers.ts";
+import type { RedisHealth } from "../../io/redis/health.ts";
 import { unreachable } from "../../kernel/assert.ts";
 import { CONTINUITY_LEVEL } from "../../kernel/feature-level.ts";
 import { NO_SECURITY } from "../configuration.ts";
+import { redisView } from "../redis-health.ts";
 import type { ControlGroup, GroupStatus, NodeStatus, RemnantStatus } from "./control-group.ts";
 import { incarnationsOf } from "./incarnations.ts";
 import { stoppedError } from "./stopped-group.ts";
@@ -11,7 +13,11 @@ import type { OutsideStatus } from "../tls/client-port.ts";
 import type { TlsStatus } from "../tls/node-tls.ts";
 import type { Register } from "../dispatch/handler.ts";
 
-export function clusterOperations(register: Register, group: ControlGroup): void {
+export function clusterOperations(
+  register: Register,
+  group: ControlGroup,
+  redisHealth: readonly RedisHealth[] = [],
+): void {
   register(nodeStatus, async () => {
     const { nodeId, role, leader, term, version, address, members, stopped } = group.status();
     const peers = members.map((member) => member.nodeId).filter((id) => id !== nodeId);
@@ -38,7 +44,8 @@ export function clusterOperations(register: Register, group: ControlGroup): void
     const index = consistency === "local" ? group.state.appliedIndex : await group.readBarrier();
     const status = group.status();
     const details = detail && (detail === "all" ? allView(status, group.state.lastBackupAtMs) : fullView(status));
-    return { ...clusterView(status), ...details, as_of_index: index };
+    const redis = detail === "all" ? redisHealth.map((each) => redisView(each.report())) : [];
+    return { ...clusterView(status), ...details, ...(redis.length > 0 && { redis }), as_of_index: index };
   });
 
   register(transferLeadership, async ({ to }) => {

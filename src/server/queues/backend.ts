@@ -172,6 +172,8 @@ export interface QueueCommands {
  */
 export interface QueueBackend<Body extends Uint8Array = Uint8Array> {
   readonly durability: Durability;
+  /** How many replicas of Redis have at least confirmed each publish. Undefined without `--redis-wait`. */
+  readonly replicas?: number | undefined;
   readonly capabilities: QueueCapabilities;
 
   /** Publishes all messages or none. Results are in request order. */

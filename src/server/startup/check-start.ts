@@ -34,5 +34,7 @@ export async function checkStart(configuration: NodeConfiguration): Promise<Star
     await (await openCacheStore(cache.behind, { clusterName, nodeId, log })).close();
   }
   if (security !== undefined && security.tokens !== "off") signerOf(configuration, log);
-  return { plan, probes: await probeStores(configuration, clusterName), warnings };
+  const probes = await probeStores(configuration, clusterName);
+  warnings.push(...new Set([probes.queues, probes.cache].flatMap((probe) => probe?.found?.warnings ?? [])));
+  return { plan, probes, warnings };
 }

@@ -1,5 +1,6 @@
 /** Opens the outside services that a node's settings name. */
 import { systemClock } from "../../io/clocks.ts";
+import { RedisHealth } from "../../io/redis/health.ts";
 import { openCacheStore } from "../cache/open-store.ts";
 import type { NodeConfiguration } from "../configuration.ts";
 import { openRedisQueues } from "../queues/redis/redis-queues.ts";
@@ -27,12 +28,19 @@ export async function openStores(
   clusterName: string,
   log: Logger,
   onClose: OnClose,
-): Promise<Pick<NodeContext, "queueStore" | "cacheStore">> {
+): Promise<Pick<NodeContext, "queueStore" | "cacheStore" | "redisHealth">> {
   const user = { clusterName, nodeId, log };
   const wallMs = (): number => systemClock.wallMs();
   const queueStore = address && (await openRedisQueues({ ...user, address, nonce: randomNonce, wallMs }));
   onClose(() => queueStore?.close());
   const cacheStore = cache?.behind && (await openCacheStore(cache.behind, user));
   onClose(() => cacheStore?.close());
-  return { queueStore, cacheStore };
+  const redisHealth = [queueStore?.router, cacheStore?.router].flatMap((router) =>
+    router ? [new RedisHealth(router)] : [],
+  );
+  for (const health of redisHealth) {
+    health.watch();
+    onClose(() => health.close());
+  }
+  return { queueStore, cacheStore, redisHealth };
 }

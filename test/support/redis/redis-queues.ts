@@ -1,3 +1,4 @@
+import type { RedisAddress } from "../../../src/io/redis/address.ts";
 import type { RedisTimings } from "../../../src/io/redis/connection.ts";
 import { randomNonce } from "../../../src/server/random-id.ts";
 import { parseRedisUrl } from "../../../src/server/queues/redis/redis-url.ts";
@@ -12,6 +13,8 @@ export interface OpenOptions {
   readonly nodeId?: string;
   readonly log?: Logger;
   readonly timings?: Partial<RedisTimings>;
+  /** Replaces parts of the parsed URL, or adds some such as `wait`. */
+  readonly address?: Partial<RedisAddress>;
 }
 
 /** Opens one node's queue backend on the Redis at `url`. */
@@ -19,14 +22,17 @@ export async function openRedisQueues(url: string, options: OpenOptions = {}) {
   const address = parseRedisUrl(url);
   if (address === undefined) throw new Error(`invalid Redis URL: ${url}`);
   const parts = new RedisParts({
-    address,
     clusterName: "test",
     nodeId: "node1",
     log: silent,
     nonce: randomNonce,
     wallMs: () => Date.now(),
     ...options,
+    address: { ...address, ...options.address },
   });
-  await parts.start();
-  return { parts, queues: new RedisQueues(parts) };
+  await parts.start().catch(async (error: unknown) => {
+    await parts.close();
+    throw error;
+  });
+  return { parts, queues: new RedisQueues(parts), [Symbol.asyncDispose]: () => parts.close() };
 }

@@ -187,6 +187,20 @@ describe("the queue store", () => {
     expect(placeOf({}, { MUFAKAT_QUEUE_STORE: "redis", MUFAKAT_REDIS: "redis://a:1/2" })).toBe("redis://a:1/2");
   });
 
+  test("takes the settings of Sentinel and Cluster, and refuses those that cannot work", () => {
+    const flags = { queueStore: "redis", redis: "rediss+sentinel://a/main", redisWait: "2", redisTlsName: "r.example" };
+    expect(configure(flags, { MUFAKAT_REDIS_SENTINEL_PASSWORD: "p" }).redis).toMatchObject({
+      wait: 2,
+      tlsName: "r.example",
+      topology: { credentials: { password: "p" } },
+    });
+    expect(refusal({ ...flags, redis: "redis://a" })).toContain("--redis-tls-name needs TLS");
+    expect(refusal({ queueStore: "redis", redis: "redis+cluster://a/1" })).toContain("only database 0");
+    const cache = { cacheStore: "redis", redis: "redis+cluster://a" };
+    expect(refusal(cache)).toContain("Set --redis-wait");
+    expect(configure({ ...cache, redisWait: "0" }).cache?.behind?.type).toBe("redis");
+  });
+
   test("falls back to REDIS_HOST and REDIS_PORT", () => {
     const older = { REDIS_HOST: "old", REDIS_PORT: "7000" };
     expect(placeOf({ queueStore: "redis" }, older)).toBe("redis://old:7000");

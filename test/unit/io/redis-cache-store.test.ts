@@ -1,7 +1,8 @@
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import { CacheError } from "../../../src/engine/cache/cache-backend.ts";
 import { RedisCacheStore } from "../../../src/server/cache/redis-store.ts";
-import { RedisConnection, type RedisTimings } from "../../../src/io/redis/connection.ts";
+import type { RedisTimings } from "../../../src/io/redis/connection.ts";
+import { RedisRouter } from "../../../src/io/redis/router.ts";
 import { parseRedisUrl } from "../../../src/server/queues/redis/redis-url.ts";
 import { eventually } from "../../support/eventually.ts";
 import { RedisServer } from "../../support/redis/redis-server.ts";
@@ -11,7 +12,7 @@ const log = { debug() {}, info() {}, warn() {}, error() {} };
 const text = (value: string, contentType = "text/plain") => ({ body: new TextEncoder().encode(value), contentType });
 
 async function openStore(server: RedisServer, timings: Partial<RedisTimings> = {}) {
-  const connection = new RedisConnection({
+  const connection = new RedisRouter({
     address: parseRedisUrl(server.url)!,
     name: "test",
     log,
@@ -135,11 +136,11 @@ if (has("redis-server")) {
       const { store } = opened;
       await store.save("x", text("a"), "1", undefined);
       await server.kill();
-      await eventually(() => !opened.connection.isUsable, { what: "the connection is closed" });
+      await eventually(() => !opened.connection.isUsable("k"), { what: "the connection is closed" });
       expect(await codeOf(store.load("x", "2"))).toBe("store_unavailable");
       expect(await codeOf(store.save("x", text("b"), "2", undefined))).toBe("store_unavailable");
       await server.start();
-      await eventually(() => opened.connection.isUsable, { what: "Redis is back" });
+      await eventually(() => opened.connection.isUsable("k"), { what: "Redis is back" });
       expect((await store.load("x", "3"))?.version).toBe("1");
     });
 

@@ -112,12 +112,21 @@ describe("a Redis failure (rule Q2)", () => {
   const reply = (message: string): Error => Object.assign(new Error(message), { name: "ReplyError" });
   const codeOf = (error: unknown, isChange = true) => failureOf(error, isChange, HERE)?.code;
 
-  test.each(["READONLY", "LOADING", "BUSY", "MISCONF", "NOREPLICAS", "NOAUTH", "NOPERM", "MOVED", "WRONGTYPE"])(
-    "is definite when Redis itself refuses: %s",
-    (code) => {
-      expect(codeOf(reply(`${code} some detail.`))).toBe("store_unavailable");
-    },
-  );
+  test.each([
+    "READONLY",
+    "LOADING",
+    "BUSY",
+    "MISCONF",
+    "NOREPLICAS",
+    "NOAUTH",
+    "NOPERM",
+    "MOVED",
+    "ASK",
+    "TRYAGAIN",
+    "WRONGTYPE",
+  ])("is definite when Redis itself refuses: %s", (code) => {
+    expect(codeOf(reply(`${code} some detail.`))).toBe("store_unavailable");
+  });
 
   test("has an unknown outcome if a command is denied mid-script", () => {
     const before7 =

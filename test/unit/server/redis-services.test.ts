@@ -48,8 +48,8 @@ describe.if(has("redis-server"))("a Redis", () => {
     const url = `redis://:50%off%2F&%2541@127.0.0.1:${server.port}/3`;
     const { queues, parts } = await openRedisQueues(url);
     await queues.publish("q", [message("a")]);
-    expect(await parts.connection.redis.info("keyspace")).toMatch(/^db3:/m);
-    expect(await parts.connection.redis.info("keyspace")).not.toMatch(/^db0:/m);
+    expect(await parts.router.primaries[0]!.redis.info("keyspace")).toMatch(/^db3:/m);
+    expect(await parts.router.primaries[0]!.redis.info("keyspace")).not.toMatch(/^db0:/m);
     await queues.close();
   });
 

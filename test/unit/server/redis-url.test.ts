@@ -34,6 +34,41 @@ describe("the URL of a Redis", () => {
     expect(parseRedisUrl(`redis://:${written}@cache`)?.options).toEqual({ host: "cache", port: 6379, db: 0, password });
   });
 
+  test("lists sentinels or the seeds of a Cluster, and shows them sorted", () => {
+    expect(parseRedisUrl("rediss+sentinel://me:p@ss@b.example,[::1]:7/my%20set/2")).toEqual({
+      options: {
+        host: "b.example",
+        port: 26_379,
+        db: 2,
+        username: "me",
+        password: "p@ss",
+        tls: { servername: "b.example" },
+      },
+      shown: "rediss+sentinel://[::1]:7,b.example:26379/my%20set/2",
+      topology: {
+        type: "sentinel",
+        masterName: "my set",
+        seeds: [
+          { host: "b.example", port: 26_379 },
+          { host: "::1", port: 7 },
+        ],
+      },
+    });
+    expect(parseRedisUrl("redis+cluster://:a,b@b,a:1/0")?.shown).toBe("redis+cluster://a:1,b:6379");
+  });
+
+  test.each([
+    "sentinel://a",
+    "sentinel://a/",
+    "sentinel://a,/n",
+    "sentinel://a/n/x",
+    "cluster://a:x",
+    "cluster://a/n",
+    "ring://a",
+  ])("is not redis+%s", (rest) => {
+    expect(parseRedisUrl(`redis+${rest}`)).toBeUndefined();
+  });
+
   test.each(["", "cache:6379", "http://cache", "redis://", "redis://cache/x", "redis://cache?db=1"])(
     "is not %p",
     (text) => {

@@ -16,7 +16,7 @@ function scripted() {
   const returned: Delivery[] = [];
   const left: string[] = [];
   const store = {
-    isUsable: true,
+    isUsable: () => true,
     take(_queue: string, what: Asked) {
       const { promise, resolve } = Promise.withResolvers<Taken>();
       asked.push({ what, answer: resolve });

@@ -8,7 +8,12 @@ ARGV[4]  body
 returns  1 if this version is saved, now or earlier; 0 if there is a later version or fence
 ]]
 local known = call('HMGET', key, 'seen', 'version')
-if known[2] == ARGV[1] then return 1 end
+if known[2] == ARGV[1] then
+  -- In Valkey, WAIT covers the first attempt only if this one writes. The removal lets a full Redis accept that.
+  call('HDEL', key, '')
+  call('HSET', key, 'version', ARGV[1])
+  return 1
+end
 if known[1] and not isLater(ARGV[1], known[1]) then return 0 end
 
 demand({ 'HSET', 'HDEL', 'PEXPIRE', 'PERSIST' })

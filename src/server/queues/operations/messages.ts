@@ -20,30 +20,31 @@ interface MessageInput extends AttributeFields {
 export function messageOperations(register: Register, store: QueueStore): void {
   register(publishMessage, async (input, context) => {
     const { queue } = input;
-    const [published] = await publish(
-      store.backend,
-      queue,
-      [newMessage(input)],
-      changeOptions(input.request_id, context),
-    );
+    const { backend } = store;
+    const [published] = await publish(backend, queue, [newMessage(input)], changeOptions(input.request_id, context));
     assert(published !== undefined, "there is a result for each message");
     const { id, duplicate } = published;
     const { node, durability } = store.confirmed();
     const status = "produced" as const;
     // Do not echo a duplicate: the stored message may have a different body.
-    if (!input.echo || duplicate) return { status, queue, node, durability, id, duplicate };
-    return { status, queue, node, durability, message: input.data, id, duplicate };
+    const reply =
+      !input.echo || duplicate
+        ? { status, queue, node, durability, id, duplicate }
+        : { status, queue, node, durability, message: input.data, id, duplicate };
+    return withReplicas(reply, backend);
   });
 
   register(publishBatch, async ({ queue, messages, request_id }, context) => {
-    const published = await publish(store.backend, queue, messages.map(newMessage), changeOptions(request_id, context));
-    return {
+    const { backend } = store;
+    const published = await publish(backend, queue, messages.map(newMessage), changeOptions(request_id, context));
+    const reply = {
       status: "produced" as const,
       queue,
       ...store.confirmed(),
       ids: published.map(({ id }) => id),
       duplicates: published.flatMap(({ duplicate }, place) => (duplicate ? [place] : [])),
     };
+    return withReplicas(reply, backend);
   });
 
   register(receiveMessage, async ({ queue, wait, visibility, with_failures }, context) => {
@@ -116,4 +117,11 @@ export function deliveryOutput(delivery: Delivery<JsonBytes>, withFailures: bool
     failures: history?.failures,
     last_attempt: history?.isLastAttempt,
   };
+}
+
+function withReplicas<Reply extends object>(
+  reply: Reply,
+  { replicas }: QueueStore["backend"],
+): Reply & { replicas?: number } {
+  return replicas === undefined ? reply : { ...reply, replicas };
 }

@@ -55,14 +55,15 @@ async function inFlight(calls: QueueCalls, queue: string, after: number, limit: 
 
 async function numbersOut(calls: QueueCalls, queue: string, after: number): Promise<number[]> {
   const found = new Set<number>();
-  await calls.connection.query(async (redis) => {
-    let cursor = "0";
-    do {
-      const [next, members] = await redis.zscan(calls.keys.one(queue, "flight"), cursor, "COUNT", SCAN_PAGE);
-      for (let i = 0; i < members.length; i += 2) if (Number(members[i]) > after) found.add(Number(members[i]));
-      cursor = next;
-    } while (cursor !== "0");
-  });
+  let cursor = "0";
+  do {
+    const from = cursor;
+    const [next, members] = await calls.router.query(calls.keys.one(queue, "flight"), (redis, key) =>
+      redis.zscan(key, from, "COUNT", SCAN_PAGE),
+    );
+    for (let i = 0; i < members.length; i += 2) if (Number(members[i]) > after) found.add(Number(members[i]));
+    cursor = next;
+  } while (cursor !== "0");
   return [...found].sort((a, b) => a - b);
 }
 

@@ -15,7 +15,7 @@ interface PendingRecovery extends LostReply {
 }
 
 export interface RecoveryStore {
-  readonly isUsable: boolean;
+  isUsable(queue: string): boolean;
   /** Finds the deliveries made under the request's nonce. */
   takenBefore(lost: LostReply): Promise<readonly Delivery[]>;
   giveBack(receipts: readonly Receipt[]): Promise<unknown>;
@@ -60,12 +60,13 @@ export class LostDeliveries {
 
   private async tick(): Promise<void> {
     const { store } = this;
-    if (!store.isUsable) return;
     const nowMs = performance.now();
-    const due = this.pending.filter(({ lookAtMs }) => lookAtMs <= nowMs);
-    this.pending = this.pending.filter(({ lookAtMs }) => lookAtMs > nowMs);
-    const receipts = this.receipts.splice(0);
-    if (this.pending.length === 0) this.close();
+    const isDue = ({ lookAtMs, queue }: PendingRecovery): boolean => lookAtMs <= nowMs && store.isUsable(queue);
+    const due = this.pending.filter(isDue);
+    this.pending = this.pending.filter((recovery) => !isDue(recovery));
+    const receipts = this.receipts.filter(({ queue }) => store.isUsable(queue));
+    this.receipts = this.receipts.filter(({ queue }) => !store.isUsable(queue));
+    if (this.pending.length + this.receipts.length === 0) this.close();
     if (receipts.length > 0) await store.giveBack(receipts).catch(() => this.giveBackLater(receipts));
     await Promise.all(due.map((recovery) => this.recover(store, recovery)));
   }

@@ -13,10 +13,12 @@ export class RedisNotifications {
   private readonly redis: Redis;
   private readonly heartbeat: Heartbeat;
   private isSubscribed = false;
+  private isClosed = false;
   private again: ReturnType<typeof setTimeout> | undefined;
 
   constructor(
-    connection: RedisConnection,
+    /** The server to subscribe at. A Cluster passes each notification to all its servers. */
+    readonly connection: RedisConnection,
     private readonly channel: string,
     private readonly events: {
       onNews(subject: string): void;
@@ -54,11 +56,12 @@ export class RedisNotifications {
       this.isSubscribed = true;
       this.events.onHearing();
     } catch {
-      this.again = setTimeout(() => void this.subscribe(), AGAIN_MS);
+      if (!this.isClosed) this.again = setTimeout(() => void this.subscribe(), AGAIN_MS);
     }
   }
 
   close(): void {
+    this.isClosed = true;
     clearTimeout(this.again);
     this.heartbeat.stop();
     this.redis.disconnect();

@@ -1,7 +1,10 @@
-import { type RedisAddress, RedisConnection } from "../../../io/redis/connection.ts";
+import type { RedisAddress } from "../../../io/redis/address.ts";
+import { RedisHealth } from "../../../io/redis/health.ts";
 import type { RedisUse } from "../../../io/redis/permissions.ts";
+import { RedisRouter } from "../../../io/redis/router.ts";
 import { StartError } from "../../../kernel/start-error.ts";
 import type { NodeConfiguration } from "../../configuration.ts";
+import { redisView } from "../../redis-health.ts";
 import type { Logger } from "../../running-node.ts";
 
 const silent: Logger = { debug() {}, info() {}, warn() {}, error() {} };
@@ -11,6 +14,8 @@ export interface RedisProbe {
   readonly state: "fit" | "away" | "unfit";
   /** The durability level if it is fit; otherwise the problem. */
   readonly detail: string;
+  /** Only for a Sentinel set or a Cluster. */
+  readonly found?: ReturnType<typeof redisView>;
 }
 
 /** Probe results for a node's stores. Undefined if that store does not use Redis. */
@@ -29,19 +34,22 @@ export async function probeStores({ redis, cache }: NodeConfiguration, clusterNa
 
 /** Checks everything that a node needs from Redis, and leaves no keys there. */
 export async function probeRedis(address: RedisAddress, clusterName: string, keeps: RedisUse): Promise<RedisProbe> {
-  const connection = new RedisConnection({ address, name: "check", log: silent, keeps, clusterName });
+  const router = new RedisRouter({ address, name: "check", log: silent, keeps, clusterName });
   try {
-    await connection.start();
-    const [notice] = connection.notices;
-    // A node would run despite a notice, but a preflight check should report it.
-    if (notice !== undefined) return { state: "unfit", detail: notice };
-    if (connection.refusal !== undefined) return { state: "unfit", detail: connection.refusal };
-    if (connection.isUsable) return { state: "fit", detail: connection.durability };
-    return { state: "away", detail: connection.reason };
+    await router.start();
+    const health = new RedisHealth(router);
+    await health.examineReplicas();
+    const report = health.report();
+    const { problems, outages, durability } = report;
+    const found = address.topology && { found: redisView(report) };
+    // A node would run despite some of the problems, but a preflight check should report them.
+    if (problems.length > 0) return { state: "unfit", detail: problems.join("\n"), ...found };
+    if (outages.length > 0) return { state: "away", detail: outages.join("; "), ...found };
+    return { state: "fit", detail: durability, ...found };
   } catch (error) {
     if (error instanceof StartError) return { state: "unfit", detail: error.message };
     throw error;
   } finally {
-    await connection.close();
+    await router.close();
   }
 }

@@ -1,5 +1,6 @@
 import { type ChangeOptions, QueueError } from "../backend.ts";
-import type { RedisArgument, RedisConnection } from "../../../io/redis/connection.ts";
+import type { Effect, RedisArgument } from "../../../io/redis/connection.ts";
+import type { RedisRouter } from "../../../io/redis/router.ts";
 import { type QueueFunction, queueFunctions } from "./functions.ts";
 import type { RedisKeys } from "./keys.ts";
 import { type BasicCommand, fingerprint } from "../../../queue/commands.ts";
@@ -20,12 +21,18 @@ export interface CallOptions {
   readonly needs?: number;
 }
 
+/** These wait for replicas. If a failover undoes any other script, a message is only delivered again. */
+const KEPT: ReadonlySet<QueueFunction> = new Set([
+  ...(["publish", "configure", "pause", "purge", "redrive", "drop"] as const),
+  ...(["setSchedule", "removeSchedule", "fireSchedule"] as const),
+]);
+
 /** Calls queue scripts, and handles idempotency keys, the queue index and leftover work. */
 export class QueueCalls {
   private readonly upkeep: Upkeep;
 
   constructor(
-    readonly connection: RedisConnection,
+    readonly router: RedisRouter,
     readonly keys: RedisKeys,
     private readonly index: QueueIndex,
     /** Returns a cluster-wide unique id for an index rebuild. */
@@ -47,6 +54,11 @@ export class QueueCalls {
     if ((answer.left & (options.needs ?? left.nothing)) === 0) return answer.reply;
     await finished;
     return (await this.invoke(name, queue, inputs, options)).reply;
+  }
+
+  /** Whether a call for the queue would be sent at once. */
+  isUsable(queue: string, effect?: Effect): boolean {
+    return this.router.isUsable(this.keys.one(queue, "state"), effect);
   }
 
   /** Rebuilds the index of a queue's grouped and delayed messages. */
@@ -73,10 +85,12 @@ export class QueueCalls {
     const keys = [...this.keys.of(queue), ...own, ...places];
     try {
       const all = [this.keys.news, print, ...inputs];
-      const answer = await asStep("redis", this.connection.run(queueFunctions[name], keys, all, !isRead));
+      const effect = isRead ? "read" : KEPT.has(name) ? "kept" : "change";
+      const answer = await asStep("redis", this.router.run(queueFunctions[name], keys, all, effect));
       const [isListed, reply, rest] = answer as [number, unknown, number];
       // The operation has succeeded even if indexing fails. The next call retries the indexing.
       if (isListed === 0) await this.index.add(queue).catch(() => {});
+      this.index.used(queue);
       return { reply, left: rest };
     } catch (error) {
       throw explained(error);

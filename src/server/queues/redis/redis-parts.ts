@@ -1,4 +1,6 @@
-import { type RedisAddress, RedisConnection, type RedisTimings } from "../../../io/redis/connection.ts";
+import type { RedisAddress } from "../../../io/redis/address.ts";
+import type { RedisTimings } from "../../../io/redis/connection.ts";
+import { RedisRouter } from "../../../io/redis/router.ts";
 import { RedisKeys } from "./keys.ts";
 import { RedisNotifications } from "./notifications.ts";
 import type { Receipt } from "../../../queue/types.ts";
@@ -28,12 +30,13 @@ export interface RedisQueuesOptions {
 /** Polling interval for waiting receivers while pub/sub is unavailable. */
 const POLL_MS = 1_000;
 const FIRE_MS = 250;
+const REPAIR_MS = 1_000;
 const LOAD_MS = 30_000;
 const SWEEP_MS = 60_000;
 
 /** Creates, starts and stops the components of a node's Redis queues. */
 export class RedisParts {
-  readonly connection: RedisConnection;
+  readonly router: RedisRouter;
   readonly keys: RedisKeys;
   readonly index: QueueIndex;
   readonly calls: QueueCalls;
@@ -41,14 +44,14 @@ export class RedisParts {
   readonly receivers: AllReceivers;
   readonly schedules: RedisSchedules;
   private readonly lostDeliveries: LostDeliveries;
-  private readonly news: RedisNotifications;
+  private news: RedisNotifications | undefined;
   private readonly firer: ScheduleFirer;
   private readonly timers: ReturnType<typeof setInterval>[] = [];
 
   constructor({ address, clusterName, nodeId, log, nonce, wallMs, timings = {} }: RedisQueuesOptions) {
     this.keys = new RedisKeys(clusterName);
     const name = `${clusterName}-${nodeId}`;
-    this.connection = new RedisConnection({
+    this.router = new RedisRouter({
       address,
       name,
       log,
@@ -57,38 +60,37 @@ export class RedisParts {
       clusterName,
       failWith: QueueError,
     });
-    this.index = new QueueIndex(this.connection, this.keys);
-    this.calls = new QueueCalls(this.connection, this.keys, this.index, () => nonce().toString(36));
+    this.index = new QueueIndex(this.router, this.keys);
+    this.calls = new QueueCalls(this.router, this.keys, this.index, () => nonce().toString(36));
     this.lostDeliveries = new LostDeliveries(this.recoveryStore());
     this.reception = new Reception(this.calls, this.lostDeliveries, nonce);
     this.receivers = new AllReceivers(nonce().toString(36), this.keys, this.receiverStore());
-    this.schedules = new RedisSchedules(this.calls, wallMs);
+    this.schedules = new RedisSchedules(this.calls, this.index, wallMs);
     this.firer = new ScheduleFirer([this.schedules], log);
-    this.news = new RedisNotifications(this.connection, this.keys.news, {
-      onNews: (subject) => this.onNews(subject),
-      onHearing: () => {
-        this.receivers.lookEverywhere();
-        void this.schedules.load();
-      },
-    });
-    this.connection.onBack(() => {
+    this.router.onChange((isBack) => {
+      this.listen();
+      if (!isBack) return;
       this.receivers.reregister();
+      this.index.doubt();
       void this.schedules.load();
     });
   }
 
   /** Whether this node receives pub/sub notifications. */
   get isHearing(): boolean {
-    return this.news.isHearing;
+    return this.news?.isHearing === true;
   }
 
   /** @throws {StartError} if Redis is reachable but misconfigured */
   async start(): Promise<void> {
-    await this.connection.start();
-    this.news.start();
+    await this.router.start();
     this.timers.push(
       setInterval(() => this.firer.tick(this.schedules.nowMs), FIRE_MS),
       setInterval(() => void this.schedules.load(), LOAD_MS),
+      setInterval(() => {
+        this.schedules.fillGap();
+        void this.index.renew();
+      }, REPAIR_MS),
       setInterval(() => void this.index.sweep().catch(() => {}), SWEEP_MS),
     );
   }
@@ -107,8 +109,25 @@ export class RedisParts {
     for (const timer of this.timers) clearInterval(timer);
     this.receivers.close();
     this.lostDeliveries.close();
-    this.news.close();
-    await this.connection.close();
+    this.news?.close();
+    await this.router.close();
+  }
+
+  /** Keeps the subscription at a usable primary. */
+  private listen(): void {
+    const usable = this.router.primaries.filter(({ isUsable }) => isUsable);
+    if (this.news !== undefined && usable.includes(this.news.connection)) return;
+    this.news?.close();
+    this.news =
+      usable[0] &&
+      new RedisNotifications(usable[0], this.keys.news, {
+        onNews: (subject) => this.onNews(subject),
+        onHearing: () => {
+          this.receivers.lookEverywhere();
+          void this.schedules.load();
+        },
+      });
+    this.news?.start();
   }
 
   private async returned(receipts: readonly Receipt[]): Promise<Receipt[]> {
@@ -129,11 +148,8 @@ export class RedisParts {
   }
 
   private receiverStore() {
-    const { connection } = this;
     return {
-      get isUsable() {
-        return connection.isUsable;
-      },
+      isUsable: (queue: string) => this.calls.isUsable(queue),
       take: async (...asked: Parameters<Reception["take"]>) => {
         const taken = await this.reception.take(...asked);
         if (this.isHearing) return taken;
@@ -143,17 +159,14 @@ export class RedisParts {
         void this.giveBack(deliveries.map(({ receipt }) => receipt)),
       leave: (queue: string, name: string) => {
         // Best effort: a leftover entry is skipped once its wait has expired.
-        if (connection.isUsable) this.calls.call("leave", queue, [name]).catch(() => {});
+        if (this.calls.isUsable(queue)) this.calls.call("leave", queue, [name]).catch(() => {});
       },
     };
   }
 
   private recoveryStore() {
-    const { connection } = this;
     return {
-      get isUsable() {
-        return connection.isUsable;
-      },
+      isUsable: (queue: string) => this.calls.isUsable(queue),
       takenBefore: (lost: LostReply) => this.reception.takenBefore(lost),
       giveBack: (receipts: readonly Receipt[]) => this.returned(receipts),
     };

@@ -13,6 +13,7 @@ import {
   type SubscribeRequest,
 } from "../backend.ts";
 import type { RedisArgument } from "../../../io/redis/connection.ts";
+import type { RedisRouter } from "../../../io/redis/router.ts";
 import { encodeRecord } from "./records.ts";
 import type { BasicCommand } from "../../../queue/commands.ts";
 import { COUNTERS, type QueueCounters } from "../../../queue/queue.ts";
@@ -50,7 +51,7 @@ import { listWorkers } from "./workers.ts";
 const MAX_TRIES = 3;
 
 /**
- * Queues stored in one Redis, with the same semantics as the embedded queues. Each operation is an atomic Lua script
+ * Queues stored in Redis, with the same semantics as the embedded queues. Each operation is an atomic Lua script
  * that uses Redis's clock, so any node can serve any queue. Nodes hold no queue state except their waiting receivers.
  */
 export class RedisQueues implements QueueBackend {
@@ -59,7 +60,15 @@ export class RedisQueues implements QueueBackend {
   constructor(private readonly parts: RedisParts) {}
 
   get durability(): Durability {
-    return this.parts.connection.durability;
+    return this.router.durability;
+  }
+
+  get replicas(): number | undefined {
+    return this.router.replicas;
+  }
+
+  get router(): RedisRouter {
+    return this.parts.router;
   }
 
   async publish(
@@ -135,9 +144,24 @@ export class RedisQueues implements QueueBackend {
     return listWorkers(this.parts.calls, queue);
   }
 
+  /** In a Cluster, it omits the queues of a shard that is down and of a slot that is stuck. */
   async list(request: { prefix: string; after: string; limit: number }): Promise<QueueStatistics[]> {
-    const names = await this.parts.index.page(request);
-    return Promise.all(names.map((name) => this.statistics(name)));
+    const { index, calls, router } = this.parts;
+    const read = async (name: string): Promise<QueueStatistics[]> => {
+      try {
+        return router.isCluster && !calls.isUsable(name) ? [] : [await this.statistics(name)];
+      } catch (error) {
+        if (router.isCluster && error instanceof QueueError && error.code === "store_unavailable") return [];
+        throw error;
+      }
+    };
+    const found: QueueStatistics[] = [];
+    for (let after: string | undefined = request.after; after !== undefined && found.length < request.limit;) {
+      const names: string[] = await index.page({ ...request, after });
+      found.push(...(await Promise.all(names.map(read))).flat());
+      after = names[request.limit - 1];
+    }
+    return found.slice(0, request.limit);
   }
 
   async settings(queue: string): Promise<QueueSettings> {
@@ -203,19 +227,20 @@ export class RedisQueues implements QueueBackend {
 
   async setSchedule(queue: string, schedule: Schedule, options: ChangeOptions = {}): Promise<void> {
     checkAttributes(this.capabilities, [schedule.message]);
-    const { schedules } = this.parts;
+    const { schedules, index } = this.parts;
     const command = { type: "setSchedule", queue, wallMs: 0, schedule } as const;
     // List the queue first, in case this node crashes right after the write. List it again afterwards, because
     // another node may have found no schedule yet and unlisted it.
     await schedules.list(queue);
     await this.change("setSchedule", queue, [schedule.id, encodeSchedule(schedule)], options, command);
-    await schedules.list(queue);
-    await schedules.changed();
+    // The schedule is set, so a definite error would be wrong (rule Q2).
+    await schedules.list(queue).catch(() => Promise.reject(new QueueError("outcome_unknown")));
+    await index.schedulesChanged();
   }
 
   async removeSchedule(queue: string, id: string, options: ChangeOptions = {}): Promise<boolean> {
     const count = await this.change("removeSchedule", queue, [id], options, { type: "removeSchedule", queue, id });
-    await this.parts.schedules.changed();
+    await this.parts.index.schedulesChanged();
     return Number(count) > 0;
   }
 

@@ -6,6 +6,7 @@ import type { Schedule } from "../../../queue/types.ts";
 import type { ScheduleState } from "../../../queue/views.ts";
 import type { FiredShard } from "../embedded/schedule-firer.ts";
 import type { QueueCalls } from "./queue-calls.ts";
+import type { QueueIndex } from "./queue-index.ts";
 
 /** The set and last-fired times, which the script prepends to the output of {@link encodeSchedule}. */
 const TIMES_BYTES = 16;
@@ -43,13 +44,16 @@ function decodeSchedule(id: string, kept: Buffer): ScheduleState {
  */
 export class RedisSchedules implements FiredShard {
   private known: readonly { readonly queue: string; readonly schedules: readonly ScheduleState[] }[] = [];
-  /** Redis's clock minus this node's. */
+  /** Redis's clock minus this node's. In a Cluster the slowest primary counts, so that no schedule fires early. */
   private aheadMs = 0;
   private loading: Promise<void> | undefined;
   private isStale = false;
+  /** The last reload has failed, at least for some queue. */
+  private hasGap = false;
 
   constructor(
     private readonly calls: QueueCalls,
+    private readonly index: QueueIndex,
     private readonly wallMs: () => number,
   ) {}
 
@@ -57,7 +61,7 @@ export class RedisSchedules implements FiredShard {
   readonly client = { submit: (command: QueueCommand) => this.fire(command) };
 
   leads(): boolean {
-    return this.calls.connection.isUsable;
+    return this.calls.router.primaries.some(({ isUsable }) => isUsable);
   }
 
   /** An estimate of Redis's clock. */
@@ -67,35 +71,33 @@ export class RedisSchedules implements FiredShard {
 
   /** A queue's schedules, sorted by id. */
   async of(queue: string): Promise<ScheduleState[]> {
-    const { connection, keys } = this.calls;
-    const found = await connection.query((redis) => redis.hgetallBuffer(keys.one(queue, "schedules")));
+    const { router, keys } = this.calls;
+    const found = await router.query(keys.one(queue, "schedules"), (redis, key) => redis.hgetallBuffer(key));
     const schedules = Object.entries(found).map(([id, kept]) => decodeSchedule(id, kept));
     return schedules.sort((a, b) => (a.schedule.id < b.schedule.id ? -1 : 1));
   }
 
   /** Adds the queue to the set of queues that may have schedules. */
   async list(queue: string): Promise<void> {
-    const { connection, keys } = this.calls;
-    await connection.query((redis) => redis.sadd(keys.scheduled, queue));
+    const { router, keys } = this.calls;
+    await router.query(keys.scheduled, (redis, key) => redis.sadd(key, queue), router.replicas ? "kept" : "read");
   }
 
-  /** Notifies all nodes, including this one. The periodic reload covers missed notifications. */
-  async changed(): Promise<void> {
-    const { connection, keys } = this.calls;
-    await connection.query((redis) => redis.publish(keys.news, keys.scheduled)).catch(() => {});
-  }
-
-  /** Reloads all schedules. Never rejects: after an outage they are reloaded on reconnect. */
+  /** Reloads all schedules. Never rejects: {@link fillGap} makes up for a failure. */
   async load(): Promise<void> {
     this.isStale = true;
     this.loading ??= this.readStale()
-      .catch(() => {})
+      .catch(() => void (this.hasGap = true))
       .finally(() => (this.loading = undefined));
     await this.loading;
   }
 
+  fillGap(): void {
+    if (this.hasGap && this.loading === undefined) void this.load();
+  }
+
   private *all() {
-    yield* this.known;
+    for (const each of this.known) if (this.calls.isUsable(each.queue, "kept")) yield each;
   }
 
   private async fire(command: QueueCommand): Promise<QueueResult> {
@@ -118,33 +120,40 @@ export class RedisSchedules implements FiredShard {
 
   private async readStale(): Promise<void> {
     while (this.isStale) {
-      this.isStale = false;
+      this.isStale = this.hasGap = false;
       await this.readClock();
       await this.readAll();
     }
   }
 
   private async readClock(): Promise<void> {
-    const askedAtMs = this.wallMs();
-    const [seconds, micros] = await this.calls.connection.query((redis) => redis.time());
-    const betweenMs = (askedAtMs + this.wallMs()) / 2;
-    this.aheadMs = Number(seconds) * 1_000 + Number(micros) / 1_000 - betweenMs;
-  }
-
-  private async readAll(): Promise<void> {
-    const { connection, keys } = this.calls;
-    const queues = await connection.query((redis) => redis.smembers(keys.scheduled));
-    const read = queues.map(async (queue) => ({ queue, schedules: await this.of(queue) }));
-    this.known = await Promise.all(read);
-    for (const { queue, schedules } of this.known) if (schedules.length === 0) await this.forget(queue);
-  }
-
-  /** Checks again after unlisting, because a schedule may be set between the first check and the removal. */
-  private async forget(queue: string): Promise<void> {
-    const { connection, keys } = this.calls;
-    await connection.query(async (redis) => {
-      await redis.srem(keys.scheduled, queue);
-      if ((await redis.exists(keys.one(queue, "schedules"))) === 1) await redis.sadd(keys.scheduled, queue);
+    const usable = this.calls.router.primaries.filter(({ isUsable }) => isUsable);
+    const clocks = usable.map(async ({ redis }) => {
+      const askedAtMs = this.wallMs();
+      const [seconds, micros] = await redis.time();
+      return Number(seconds) * 1_000 + Number(micros) / 1_000 - (askedAtMs + this.wallMs()) / 2;
     });
+    if (clocks.length > 0) this.aheadMs = Math.min(...(await Promise.all(clocks)));
+  }
+
+  /** Skips the shards that are down, because their return causes a reload. A failover may have unlisted a known queue. */
+  private async readAll(): Promise<void> {
+    const { calls } = this;
+    const { router, keys } = calls;
+    const before = new Map(this.known.map(({ queue, schedules }) => [queue, schedules]));
+    const hasSet = router.isUsable(keys.scheduled);
+    const listed = new Set(hasSet ? await router.query(keys.scheduled, (redis, key) => redis.smembers(key)) : []);
+    const read = [...new Set([...listed, ...before.keys()])].map(async (queue) => {
+      const found = calls.isUsable(queue) ? await this.of(queue).catch(() => void (this.hasGap = true)) : undefined;
+      return { queue, schedules: found ?? before.get(queue) ?? [], isRead: found !== undefined };
+    });
+    const all = await Promise.all(read);
+    this.known = all.filter(({ schedules }) => schedules.length > 0);
+    for (const { queue, schedules, isRead } of hasSet ? all : []) {
+      if (!isRead || listed.has(queue) === schedules.length > 0) continue;
+      if (listed.has(queue)) await router.query(keys.scheduled, (redis, key) => redis.srem(key, queue));
+      // Also after unlisting, because a schedule may be set between the first check and the removal.
+      await this.index.enterIfScheduled(queue);
+    }
   }
 }

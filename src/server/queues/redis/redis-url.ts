@@ -1,14 +1,40 @@
-import { isIP } from "node:net";
-import type { RedisAddress } from "../../../io/redis/connection.ts";
+import { type RedisAddress, serverName } from "../../../io/redis/address.ts";
+import { formatHostPort } from "../../../kernel/addresses.ts";
 
 const DEFAULT_PORT = 6379;
+const SENTINEL_PORT = 26_379;
 
 /**
- * Parses `redis://[[USER]:PASSWORD@]HOST[:PORT][/DATABASE]`, or `rediss://…` for TLS.
+ * Parses one of these, each with `rediss` in place of `redis` for TLS:
+ *
+ * - `redis://[[USER]:PASSWORD@]HOST[:PORT][/DATABASE]`
+ * - `redis+sentinel://[[USER]:PASSWORD@]HOST[:PORT],…/NAME[/DATABASE]`
+ * - `redis+cluster://[[USER]:PASSWORD@]HOST[:PORT],…[/DATABASE]`, although a Cluster has only database 0
  *
  * @returns undefined if the URL is invalid
  */
 export function parseRedisUrl(text: string): RedisAddress | undefined {
+  const parts = /^(rediss?)\+(sentinel|cluster):\/\/([^/]*@)?([^/@]+)(\/.*)?$/.exec(text);
+  if (parts === null) return parseServer(text, DEFAULT_PORT);
+  const [, scheme = "", type = "", user = "", hosts = "", path = ""] = parts;
+  const [, name = "", database = ""] = type === "cluster" ? ["", "", path] : (/^\/([^/?#]+)(.*)$/.exec(path) ?? []);
+  const port = type === "cluster" ? DEFAULT_PORT : SENTINEL_PORT;
+  const servers = hosts.split(",").map((host) => parseServer(`${scheme}://${user}${host}${database}`, port)?.options);
+  const [options] = servers;
+  const masterName = decoded(name);
+  if (options === undefined || servers.includes(undefined) || masterName === undefined) return undefined;
+  if (type === "sentinel" && masterName === "") return undefined;
+  const seeds = servers.flatMap((server) => (server === undefined ? [] : [{ host: server.host, port: server.port }]));
+  // Sorted, because the nodes compare their addresses.
+  const listed = seeds.map(formatHostPort).toSorted().join(",");
+  return {
+    options,
+    shown: `${scheme}+${type}://${listed}${name && `/${name}`}${options.db === 0 ? "" : `/${options.db}`}`,
+    topology: type === "cluster" ? { type, seeds } : { type: "sentinel", seeds, masterName },
+  };
+}
+
+function parseServer(text: string, defaultPort: number): RedisAddress | undefined {
   const url = URL.parse(text);
   if (url === null || (url.protocol !== "redis:" && url.protocol !== "rediss:") || url.hostname === "")
     return undefined;
@@ -17,7 +43,7 @@ export function parseRedisUrl(text: string): RedisAddress | undefined {
   const isSecure = url.protocol === "rediss:";
   // Strip the brackets of an IPv6 address.
   const host = url.hostname.replace(/^\[(.*)\]$/, "$1");
-  const port = url.port === "" ? DEFAULT_PORT : Number(url.port);
+  const port = url.port === "" ? defaultPort : Number(url.port);
   const db = Number(database);
   const secret = decoded(url.password);
   const username = decoded(url.username);
@@ -29,8 +55,7 @@ export function parseRedisUrl(text: string): RedisAddress | undefined {
       db,
       ...(username !== "" && { username }),
       ...(secret !== "" && { password: secret }),
-      // SNI does not allow IP addresses. They are only checked against the certificate.
-      ...(isSecure && { tls: isIP(host) === 0 ? { servername: host } : {} }),
+      ...(isSecure && { tls: serverName(host) }),
     },
     shown: `${url.protocol}//${url.hostname}:${port}${db === 0 ? "" : `/${db}`}`,
   };

@@ -29,7 +29,7 @@ interface Waiting extends WaitRequest {
 }
 
 export interface ReceiverStore {
-  readonly isUsable: boolean;
+  isUsable(queue: string): boolean;
   take(queue: string, asked: Asked): Promise<Taken>;
   /** Requeues deliveries whose receiver has left. */
   giveBack(deliveries: readonly Delivery[]): void;
@@ -144,14 +144,16 @@ export class WaitingReceivers {
 
   /** Repeats each receiver's first call, because Redis may have lost its registration. */
   async reregister(): Promise<void> {
-    await Promise.all(
-      [...this.waiting].map(async (one) => {
-        const taken = await this.take(one, one.worker).catch(() => undefined);
-        if (taken === undefined) return;
-        if (taken.deliveries.length > 0) this.hand(one, taken.deliveries);
-        else if (endsWaits(taken)) this.dismiss(one);
-      }),
-    );
+    await Promise.all([...this.waiting].map((one) => this.reenter(one)));
+  }
+
+  private async reenter(one: Waiting): Promise<void> {
+    if (!this.waiting.has(one) || !this.store.isUsable(this.queue)) return;
+    const taken = await this.take(one, one.worker).catch(() => undefined);
+    // A Cluster that is down, or is moving the slot, recovers without an event.
+    if (taken === undefined) setTimeout(() => void this.reenter(one), BUSY_MS).unref();
+    else if (taken.deliveries.length > 0) this.hand(one, taken.deliveries);
+    else if (endsWaits(taken)) this.dismiss(one);
   }
 
   private async take({ name, max, visibilityMs }: WaitRequest, worker: WorkerRequest | undefined): Promise<Taken> {
@@ -195,7 +197,7 @@ export class WaitingReceivers {
    */
   private giveUp(one: Waiting): void {
     if (this.asking.includes(one)) this.late.add(one);
-    else if (this.store.isUsable) one.end([]);
+    else if (this.store.isUsable(this.queue)) one.end([]);
     else one.fail(new QueueError("store_unavailable"));
   }
 

@@ -9,8 +9,8 @@ const PAGE = 50;
 /** Implements `QueueBackend.workers`. Beyond the limit, it keeps the workers that have reported last. */
 export async function listWorkers(calls: QueueCalls, queue: string): Promise<WorkerView[]> {
   // Twice the limit, because the set still holds the workers that have just stopped.
-  const ids = await calls.connection.query((redis) =>
-    redis.zrange(calls.keys.workers(queue), -2 * limits.maxListedWorkers, "-1"),
+  const ids = await calls.router.query(calls.keys.workers(queue), (redis, key) =>
+    redis.zrange(key, -2 * limits.maxListedWorkers, "-1"),
   );
   const found: WorkerView[] = [];
   while (ids.length > 0 && found.length <= limits.maxListedWorkers) {

@@ -136,6 +136,9 @@ local function once(work, commands, hashes, sorted)
   local place = ARGV[2] ~= '' and KEYS[#KEYS]
   local kept = place and call('GET', place)
   if kept then
+    -- In Valkey, WAIT covers the first attempt only if this one writes. The removal lets a full Redis accept that.
+    call('HDEL', state, '')
+    call('SET', place, kept, 'KEEPTTL')
     local fingerprint, reply = unpack(cmsgpack.unpack(kept))
     return fingerprint == ARGV[2] and { 1, reply, 0 } or redis.error_reply('REUSED this key was used for a different request')
   end

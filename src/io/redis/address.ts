@@ -1,0 +1,49 @@
+import { isIP } from "node:net";
+import type { HostPort } from "../../kernel/addresses.ts";
+
+export interface RedisCredentials {
+  readonly username?: string;
+  readonly password?: string;
+}
+
+/** Connection options for ioredis. */
+export interface ServerOptions extends HostPort, RedisCredentials {
+  readonly db: number;
+  readonly tls?: { readonly servername?: string };
+}
+
+/** How the primaries are found. The seeds are the servers in the URL. */
+export type RedisTopology =
+  | { readonly type: "cluster"; readonly seeds: readonly HostPort[] }
+  | {
+      readonly type: "sentinel";
+      readonly seeds: readonly HostPort[];
+      readonly masterName: string;
+      /** Those of the sentinels. */
+      readonly credentials?: RedisCredentials;
+    };
+
+export interface RedisAddress {
+  /** For the first server in the URL. */
+  readonly options: ServerOptions;
+  /** The URL without credentials, for messages and logs. */
+  readonly shown: string;
+  /** Absent for one server. */
+  readonly topology?: RedisTopology;
+  /** The name in every server's certificate, if it is not the server's host. */
+  readonly tlsName?: string;
+  /** How many replicas must confirm a change that a failover would otherwise lose. */
+  readonly wait?: number;
+}
+
+/** The options for one of the address's servers. */
+export function optionsFor({ options, tlsName }: RedisAddress, { host, port }: HostPort): ServerOptions {
+  if (options.tls === undefined) return { ...options, host, port };
+  const { servername: _first, ...tls } = options.tls;
+  return { ...options, host, port, tls: { ...tls, ...serverName(tlsName ?? host) } };
+}
+
+/** SNI does not allow IP addresses. They are only checked against the certificate. */
+export function serverName(host: string): { readonly servername?: string } {
+  return isIP(host) === 0 ? { servername: host } : {};
+}

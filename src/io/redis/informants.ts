@@ -1,0 +1,93 @@
+import { Redis } from "ioredis";
+import { formatHostPort, type HostPort } from "../../kernel/addresses.ts";
+import type { ServerOptions } from "./address.ts";
+import { withRemedy } from "./failures.ts";
+
+/** A primary with its replicas. */
+export interface RedisShard {
+  readonly primary: HostPort;
+  readonly replicas: readonly HostPort[];
+  /** Inclusive ranges. Absent if the primary holds all keys. */
+  readonly slots?: readonly (readonly [first: number, last: number])[];
+}
+
+/** Why a server gave no layout. */
+export interface Trouble {
+  readonly text: string;
+  /** The settings are wrong, so waiting does not help. */
+  readonly isRefusal: boolean;
+}
+
+/** Finds the primaries of a Sentinel set or a Cluster, and reports each layout to a callback. */
+export interface Locator {
+  /** Asks once. Calls may overlap. */
+  locate(): Promise<readonly Trouble[]>;
+}
+
+const TIMEOUT_MS = 2_000;
+
+interface Informant {
+  readonly redis: Redis;
+  readonly ready: Promise<unknown>;
+}
+
+/** Connections for questions about servers. Each opens on demand, and closes at its first failure. */
+export class Informants {
+  private readonly open = new Map<string, Informant>();
+  private isClosed = false;
+
+  /** @param name shown in `CLIENT LIST` */
+  constructor(private readonly name: string) {}
+
+  /**
+   * @param onOpen runs for a new connection
+   * @throws if the server refuses, or does not answer in time
+   */
+  async ask<T>(
+    options: ServerOptions,
+    question: (redis: Redis) => Promise<T>,
+    onOpen?: (redis: Redis) => void,
+  ): Promise<T> {
+    if (this.isClosed) throw new Error("this node is shutting down");
+    const key = formatHostPort(options);
+    const known = this.open.get(key);
+    const informant = known !== undefined && known.redis.status !== "end" ? known : this.connect(options, onOpen);
+    this.open.set(key, informant);
+    const silence = Promise.withResolvers<never>();
+    const timer = setTimeout(() => silence.reject(new Error("it does not answer")), TIMEOUT_MS);
+    try {
+      return await Promise.race([informant.ready.then(() => question(informant.redis)), silence.promise]);
+    } catch (error) {
+      informant.redis.disconnect();
+      if (this.open.get(key) === informant) this.open.delete(key);
+      throw new Error(withRemedy(messageOf(error), options.tls !== undefined), { cause: error });
+    } finally {
+      clearTimeout(timer);
+    }
+  }
+
+  close(): void {
+    this.isClosed = true;
+    for (const { redis } of this.open.values()) redis.disconnect();
+  }
+
+  private connect(options: ServerOptions, onOpen: ((redis: Redis) => void) | undefined): Informant {
+    const redis = new Redis({
+      ...options,
+      db: 0,
+      connectionName: this.name,
+      lazyConnect: true,
+      disconnectTimeout: 200,
+      enableReadyCheck: false,
+      enableOfflineQueue: false,
+      retryStrategy: () => null,
+    });
+    // Only the event has the cause. `connect` says that the connection is closed.
+    const failed = new Promise<never>((_resolve, reject) => redis.on("error", reject));
+    return { redis, ready: Promise.race([failed, redis.connect().then(() => onOpen?.(redis))]) };
+  }
+}
+
+export function messageOf(error: unknown): string {
+  return error instanceof Error ? error.message : String(error);
+}

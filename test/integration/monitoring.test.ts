@@ -185,5 +185,5 @@ test.if(has("redis-server"))("replies, the status and the metrics show a Sentine
   const line = `${set.url}: redis_memory; primary 127.0.0.1:${set.servers[0]!.port} with 1 replica; --redis-wait 1`;
   const { stdout } = await runCommand([...sourceProgram, "status", "--url", alone.url("node1")]);
   expect(stdout).toContain(`queues in ${line}`);
-  expect(stdout).toMatch(/Redis problem: The replica .* would evict/);
+  expect(stdout).toMatch(/Redis problem: The Redis replica .* would evict/);
 });

@@ -109,7 +109,7 @@ export class RedisConnection {
   ) {
     answerHasSubscribers();
     const { shown, topology } = options.address;
-    this.shown = topology === undefined ? shown : `${formatHostPort(server)} of ${shown}`;
+    this.shown = topology === undefined ? shown : `Redis at ${formatHostPort(server)}`;
     this.timings = { ...TIMINGS, ...options.timings };
     this.redis = new Redis({ ...this.clientOptions(), enableAutoPipelining: true });
     this.heartbeat = new Heartbeat(this.redis, this.timings);

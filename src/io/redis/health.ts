@@ -109,7 +109,7 @@ export class RedisHealth {
     warnings.push(...primaries.flatMap(({ fitness }) => fitness?.warnings ?? []));
     for (const [replica, found] of this.replicas) {
       if (typeof found === "string") warnings.push(`${replica} is unreachable: ${found}.`);
-      else if (found.refusal !== undefined && !found.isTransient) problems.push(found.refusal);
+      else if (found.refusal !== undefined) problems.push(found.refusal);
       else if (weakest(found.durability, durability) !== durability) {
         warnings.push(`${replica} would offer only ${found.durability}: give it the settings of its primary.`);
       }
@@ -131,7 +131,7 @@ export class RedisHealth {
   private async examineReplica(replica: HostPort): Promise<readonly [string, Fitness | string]> {
     const { informants, options } = this.router;
     const { address } = options;
-    const shown = `The replica ${formatHostPort(replica)} of ${address.shown}`;
+    const shown = `The Redis replica at ${formatHostPort(replica)}`;
     try {
       const fitness = await informants.ask(optionsFor(address, replica), async (redis) => {
         const found = await examine(redis, shown, address.topology?.type);

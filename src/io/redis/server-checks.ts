@@ -139,7 +139,9 @@ export function barredBy(reason: string, shown: string): string | undefined {
     return `${shown} accepts only local connections (protected mode): give it a password.`;
   }
   if (/^ERR .*cluster mode/i.test(reason)) return clusterRefusal(shown, undefined);
-  if (reason.startsWith("ERR DB index")) return `${shown} names a database that this Redis does not have.`;
+  if (reason.startsWith("ERR DB index")) {
+    return `${shown} names a database that this Redis does not have. A Cluster needs redis+cluster://, without one.`;
+  }
   if (!/^NOPERM .*'select'/.test(reason)) return undefined;
   return `${shown} does not let its user select a database: allow it (ACL SETUSER … +select), or omit the database.`;
 }

@@ -147,7 +147,9 @@ describe.if(has("redis-server"))("a Redis Cluster", () => {
     await victim.kill();
     await eventually(() => !parts.calls.isUsable(down), { what: "the shard is missed" });
 
-    await expect(queues.publish(down, [message("x")])).rejects.toMatchObject(refusal(`127.0.0.1:${victim.port} of`));
+    await expect(queues.publish(down, [message("x")])).rejects.toMatchObject(
+      refusal(`127.0.0.1:${victim.port} is unreachable`),
+    );
     await queues.setSchedule(up, TICK);
     expect((await queues.receive(up, LONG)).map(bodyOf)).toContain("tick");
     expect((await queues.list({ ...ALL, limit: 1 })).map(({ queue }) => queue)).toEqual([up]);

@@ -106,7 +106,7 @@ describe.if(has("redis-server"))("Redis under Sentinel", () => {
 
     const url = set.url.replace("//", "//u:p@");
     await primary.ask("ACL", "SETUSER", "u", "on", ">p", "~*", "&*", "+@all", "-wait");
-    expect(await check(url)).toMatchObject(unfit(`replica 127.0.0.1:${replica.port} of ${set.url} rejects the user`));
+    expect(await check(url)).toMatchObject(unfit(`replica at 127.0.0.1:${replica.port} rejects the user`));
     await replica.ask("ACL", "SETUSER", "u", "on", ">p", "~*", "&*", "+@all", "-zadd");
     expect(await check(url)).toMatchObject(unfit("ACL SETUSER u +zadd"));
     expect(await check(url, { wait: 1 })).toMatchObject(unfit("ACL SETUSER u +wait"));

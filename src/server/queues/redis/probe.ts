@@ -43,7 +43,7 @@ export async function probeRedis(address: RedisAddress, clusterName: string, kee
     const { problems, outages, durability } = report;
     const found = address.topology && { found: redisView(report) };
     // A node would run despite some of the problems, but a preflight check should report them.
-    if (problems.length > 0) return { state: "unfit", detail: problems.join("\n"), ...found };
+    if (problems.length > 0) return { state: "unfit", detail: problems.join(" "), ...found };
     if (outages.length > 0) return { state: "away", detail: outages.join("; "), ...found };
     return { state: "fit", detail: durability, ...found };
   } catch (error) {

@@ -51,6 +51,7 @@ const LONG_FILES = [
   "test/unit/routes/routing.test.ts",
   "test/unit/server/chaos-loading.test.ts",
   "test/conformance/queue-backend/redis-topologies.test.ts",
+  "test/conformance/queue-backend/valkey.test.ts",
   "test/unit/server/redis-cluster.test.ts",
   "test/unit/server/redis-sentinel.test.ts",
   "test/unit/server/redis-growth.test.ts",

@@ -46,6 +46,7 @@ const checks = {
   strace: program("strace"),
   "systemd-analyze": program("systemd-analyze", "systemd"),
   tmpfs: () => !SmallDisk.available && "No small disk can be mounted. Run as root on Linux.",
+  "valkey-server": program("valkey-server"),
 } satisfies Record<string, Check>;
 
 /** Whether the machine meets all needs, as in `test.if(has("docker"))`. Prints a line for test/runner/report.ts if not. */

@@ -45,12 +45,12 @@ export class RedisServer implements AsyncDisposable {
     return `redis://127.0.0.1:${this.port}`;
   }
 
-  /** Starts the process. After {@link kill}, it recovers from its disk. */
-  async start(): Promise<void> {
+  /** Starts the process. After {@link kill}, it recovers from its disk. @param more further arguments */
+  async start(...more: readonly string[]): Promise<void> {
     const { program = "redis-server", tls } = this.options;
     const port = tls === undefined ? ["--port", String(this.port)] : tlsSettings(this.port, tls);
     const own = [this.file, ...port, "--bind", "127.0.0.1", "--dir", this.directory, "--save", ""];
-    this.process = Bun.spawn([program, ...own, ...this.settings], { stdio: ["ignore", "ignore", "ignore"] });
+    this.process = Bun.spawn([program, ...own, ...this.settings, ...more], { stdio: ["ignore", "ignore", "ignore"] });
     const isUp = (): Promise<boolean> =>
       this.ask("PING").then(
         () => true,

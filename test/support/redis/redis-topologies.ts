@@ -55,7 +55,7 @@ export class SentinelSet implements AsyncDisposable {
     const lines = [
       `sentinel monitor main 127.0.0.1 ${primary.port} ${Math.floor(count / 2) + 1}`,
       `sentinel down-after-milliseconds main ${downAfterMs}`,
-      "sentinel failover-timeout main 3000",
+      "sentinel failover-timeout main 5000",
     ];
     const sentinels = await times(count, () => RedisServer.startWith({ ...options, lines }, "--sentinel"));
     const url = `redis${options.tls ? "s" : ""}+sentinel://${hostsOf(sentinels)}/main`;
@@ -75,14 +75,23 @@ export class SentinelSet implements AsyncDisposable {
 
   /** Waits until every sentinel knows all the others and all replicas, and the replicas are in sync. */
   async settled(): Promise<void> {
+    let infos: unknown[] = [];
+    // On a busy machine, the primary may change meanwhile.
     const isSettled = async (): Promise<boolean> => {
-      const { port } = await this.primary();
-      const wanted = `status=ok,address=127.0.0.1:${port},slaves=${this.servers.length - 1},sentinels=${this.sentinels.length}`;
-      const infos = await Promise.all(this.sentinels.map((sentinel) => sentinel.ask("INFO", "sentinel")));
-      return infos.every((info) => String(info).includes(wanted));
+      const primary = await this.primary();
+      const replicas = this.servers.length - 1;
+      const wanted = `status=ok,address=127.0.0.1:${primary.port},slaves=${replicas},sentinels=${this.sentinels.length}`;
+      infos = await Promise.all(this.sentinels.map((sentinel) => sentinel.ask("INFO", "sentinel")));
+      const isAgreed = infos.every((info) => String(info).includes(wanted));
+      const own = String(await primary.ask("INFO", "replication"));
+      infos.push(own);
+      return isAgreed && own.match(/state=online,offset=[1-9]/g)?.length === replicas;
     };
-    await eventually(isSettled, { intervalMs: 100, what: "the sentinels agree" });
-    await replicated(await this.primary(), this.servers.length - 1);
+    await eventually(isSettled, {
+      deadlineMs: 60_000,
+      intervalMs: 100,
+      what: () => `a settled set: ${infos.join("")}`,
+    });
   }
 
   /** Runs `SENTINEL FAILOVER`. @returns the new primary, once it is promoted */

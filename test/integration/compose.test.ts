@@ -54,6 +54,7 @@ describe.skipIf(!available)("Compose brings up", () => {
     ["compose.four.yaml", 4, 4, "majority_disk"],
     ["compose.five.yaml", 5, 5, "majority_disk"],
     ["compose.redis.yaml", 3, 4, "redis_everysec"],
+    ["compose.sentinel.yaml", 3, 9, "redis_everysec"],
   ])(
     "%s: %i nodes that grant a lock and deliver a message",
     async (file, nodes, services, durability) => {
@@ -65,23 +66,26 @@ describe.skipIf(!available)("Compose brings up", () => {
       expect(success(await project.client(1).cluster()).members).toHaveLength(nodes);
 
       const body = { order_id: 123 };
-      // The queue's shard may still be electing its leader, and then refuses the message.
+      // The queue's shard may still be electing its leader, or Redis's replicas syncing, which refuses the message.
       const publish = async () => {
         const reply = await project.client(1).call<{ durability: string }>("POST", "/queue/orders", { body });
-        return reply.status === 503 && reply.body.error.code === "no_leader" ? undefined : reply;
+        return reply.status === 503 && /^(no_leader|store_unavailable)$/.test(reply.body.error.code)
+          ? undefined
+          : reply;
       };
       const published = await eventually(publish, { deadlineMs: 60_000, what: "a leader of the queue's shard" });
       expect(success(published).durability).toBe(durability);
       const received = await project.client(nodes).call<{ ack_token: string }>("GET", "/queue/orders?wait=10");
       expect(success(received)).toMatchObject({ message: body });
 
-      success(await project.client(1).call("POST", "/cache/item", { body: { data: body } }));
+      const write = async () => success(await project.client(1).call("POST", "/cache/item", { body: { data: body } }));
+      await eventually(write, { what: "the cache's store takes a write" });
       expect(success(await project.client(nodes).call("GET", "/cache/item"))).toMatchObject({ data: body });
       const acked = await project.client(2).call("POST", `/queue/ack/${success(received).ack_token}`);
       expect(acked.status).toBe(200);
 
       const entry = await project.client(2).call("POST", "/pbft/request", { body: { operation: "transfer" } });
-      if (file === "compose.redis.yaml") expect(entry.status).toBe(503);
+      if (durability !== "majority_disk") expect(entry.status).toBe(503);
       else expect(success(entry)).toMatchObject({ status: "executed" });
     },
     180_000,

@@ -143,7 +143,13 @@ describe("deploy/kubernetes-backup.yaml", () => {
 });
 
 describe("as shipped", () => {
-  const composeFiles = ["compose.yaml", "compose.four.yaml", "compose.five.yaml", "compose.redis.yaml"];
+  const composeFiles = [
+    "compose.yaml",
+    "compose.four.yaml",
+    "compose.five.yaml",
+    "compose.redis.yaml",
+    "compose.sentinel.yaml",
+  ];
 
   test.each([
     ...composeFiles,
@@ -162,7 +168,7 @@ describe("as shipped", () => {
 
   test.each(composeFiles)("%s gives each node only its own keys", (name) => {
     const { services } = Bun.YAML.parse(deploy(name)) as { services: Record<string, { secrets: string[] }> };
-    for (const [id, { secrets }] of Object.entries(services).filter(([service]) => service !== "redis")) {
+    for (const [id, { secrets }] of Object.entries(services).filter(([service]) => service.startsWith("node"))) {
       expect(new Set(secrets.join().match(/node\d/g))).toEqual(new Set([id]));
     }
   });

@@ -98,12 +98,12 @@ describe.if(has("redis-server")).concurrent("Redis under Sentinel", () => {
         const waiting = receiveOne(worker.queues, queue);
         await eventually(async () => (await producer.queues.statistics(queue)).receivers === 1, { what: "it waits" });
         if (isPaused) {
-          for (const sentinel of set.sentinels) sentinel.signal("SIGSTOP");
+          for (const sentinel of set.sentinels) await sentinel.signal("SIGSTOP");
           await eventually(() => producer.parts.router.troubles.length === 3, { what: "no sentinel answers" });
           await producer.queues.publish("meanwhile", [message("a")]);
         }
         await old.kill();
-        for (const sentinel of set.sentinels) sentinel.signal("SIGCONT");
+        for (const sentinel of set.sentinels) await sentinel.signal("SIGCONT");
         const others = set.servers.filter((server) => server !== old);
         const isPromoted = async () => (await Promise.all(others.map(isPrimary))).includes(true);
         await eventually(isPromoted, { deadlineMs: 90_000, intervalMs: 50, what: "a promotion" });

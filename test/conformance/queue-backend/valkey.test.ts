@@ -32,12 +32,12 @@ if (has("valkey-server")) {
       ({ queues }: Node) => queues.publish("q", [message("a")], { idempotencyKey: "k" }),
       ({ parts }: Node) => new RedisCacheStore(parts.router, "test").save("k", undefined, "1", undefined),
     ];
-    set.servers[1]!.signal("SIGSTOP");
+    await set.servers[1]!.signal("SIGSTOP");
     for (const write of [...writes, ...writes]) {
       await using node = await open();
       await expect(write(node)).rejects.toMatchObject({ code: "outcome_unknown" });
     }
-    set.servers[1]!.signal("SIGCONT");
+    await set.servers[1]!.signal("SIGCONT");
     await using node = await open();
     for (const write of writes) await eventually(async () => write(node), { what: "the replica confirms" });
   }, 60_000);

@@ -33,11 +33,11 @@ class RedisProcess implements FaultyRedis {
   kill = () => this.server.kill();
 
   async pause(): Promise<void> {
-    this.server.signal("SIGSTOP");
+    await this.server.signal("SIGSTOP");
   }
 
   async resume(): Promise<void> {
-    this.server.signal("SIGCONT");
+    await this.server.signal("SIGCONT");
   }
 
   [Symbol.asyncDispose] = () => this.server[Symbol.asyncDispose]();

@@ -1,24 +1,27 @@
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
-import { join } from "node:path";
+import { dirname, join } from "node:path";
 import { Redis } from "ioredis";
 import { eventually } from "../eventually.ts";
 import { freePorts } from "../free-ports.ts";
+import { runInContainer, type Running } from "./host-container.ts";
 
 export interface ServerOptions {
   /** The executable, if it is not `redis-server`. */
   readonly program?: string | undefined;
+  /** Runs it in a container of this image. */
+  readonly image?: string | false;
   /** Makes every port and link use TLS, with this self-signed certificate. */
   readonly tls?: { readonly keyFile: string; readonly certificateFile: string } | undefined;
   /** The lines of its configuration file. */
   readonly lines?: readonly string[];
 }
 
-/** A Redis process for one test, with its own port and directory. */
+/** A Redis server for one test, with its own port and directory. */
 export class RedisServer implements AsyncDisposable {
   readonly port = freePorts(1)[0] ?? 0;
   private readonly directory = mkdtempSync(join(tmpdir(), "mufakat-redis-"));
-  private process: Bun.Subprocess | undefined;
+  private running: Running | undefined;
 
   /** Sentinel and Cluster need a file that they can rewrite. */
   private readonly file = join(this.directory, "redis.conf");
@@ -45,12 +48,14 @@ export class RedisServer implements AsyncDisposable {
     return `redis://127.0.0.1:${this.port}`;
   }
 
-  /** Starts the process. After {@link kill}, it recovers from its disk. @param more further arguments */
+  /** Starts the server. After {@link kill}, it recovers from its disk. @param more further arguments */
   async start(...more: readonly string[]): Promise<void> {
-    const { program = "redis-server", tls } = this.options;
+    const { program = "redis-server", image = false, tls } = this.options;
     const port = tls === undefined ? ["--port", String(this.port)] : tlsSettings(this.port, tls);
     const own = [this.file, ...port, "--bind", "127.0.0.1", "--dir", this.directory, "--save", ""];
-    this.process = Bun.spawn([program, ...own, ...this.settings, ...more], { stdio: ["ignore", "ignore", "ignore"] });
+    const inputs = [...own, ...this.settings, ...more];
+    const folders = [this.directory, ...(tls === undefined ? [] : [dirname(tls.keyFile)])];
+    this.running = image === false ? runProcess([program, ...inputs]) : await runInContainer(image, inputs, folders);
     const isUp = (): Promise<boolean> =>
       this.ask("PING").then(
         () => true,
@@ -61,12 +66,13 @@ export class RedisServer implements AsyncDisposable {
   }
 
   async kill(): Promise<void> {
-    this.process?.kill("SIGKILL");
-    await this.process?.exited;
+    const { running } = this;
+    this.running = undefined;
+    await running?.kill();
   }
 
-  signal(signal: NodeJS.Signals): void {
-    this.process?.kill(signal);
+  async signal(signal: NodeJS.Signals): Promise<void> {
+    await this.running?.signal(signal);
   }
 
   /** Sends one command on a new connection. */
@@ -84,10 +90,20 @@ export class RedisServer implements AsyncDisposable {
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
-    this.signal("SIGCONT");
     await this.kill();
     rmSync(this.directory, { recursive: true, force: true });
   }
+}
+
+function runProcess(command: string[]): Running {
+  const child = Bun.spawn(command, { stdio: ["ignore", "ignore", "ignore"] });
+  return {
+    signal: async (signal) => child.kill(signal),
+    async kill() {
+      child.kill("SIGKILL");
+      await child.exited;
+    },
+  };
 }
 
 function tlsSettings(port: number, { keyFile, certificateFile }: NonNullable<ServerOptions["tls"]>): string[] {

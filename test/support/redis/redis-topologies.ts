@@ -1,9 +1,10 @@
-/** Sentinel sets and Clusters of Redis processes on loopback. */
+/** Sentinel sets and Clusters on loopback: in containers where Docker works, otherwise as processes. */
 import { eventually } from "../eventually.ts";
 import { freePorts } from "../free-ports.ts";
+import { hostImage } from "./host-container.ts";
 import { RedisServer, type ServerOptions } from "./redis-server.ts";
 
-export interface TopologyOptions extends Omit<ServerOptions, "lines"> {
+export interface TopologyOptions extends Omit<ServerOptions, "lines" | "image"> {
   /** For each primary. */
   readonly replicas?: number;
   /** Command-line arguments of the servers that hold data. */
@@ -18,6 +19,10 @@ const QUICK = ["--repl-diskless-sync-delay", "0", "--repl-ping-replica-period", 
 
 function times<Value>(count: number, make: () => Promise<Value>): Promise<Value[]> {
   return Promise.all(Array.from({ length: count }, make));
+}
+
+function startServer(options: ServerOptions, ...settings: readonly string[]): Promise<RedisServer> {
+  return RedisServer.startWith({ ...options, image: options.program === undefined && hostImage() }, ...settings);
 }
 
 function hostsOf(servers: readonly RedisServer[]): string {
@@ -48,16 +53,16 @@ export class SentinelSet implements AsyncDisposable {
 
   static async start(options: TopologyOptions & { readonly sentinels?: number } = {}): Promise<SentinelSet> {
     const { replicas = 2, sentinels: count = 3, settings = [], downAfterMs = 1_000 } = options;
-    const primary = await RedisServer.startWith(options, ...QUICK, ...settings);
+    const primary = await startServer(options, ...QUICK, ...settings);
     const following = { ...options, lines: [`replicaof 127.0.0.1 ${primary.port}`] };
-    const others = await times(replicas, () => RedisServer.startWith(following, ...QUICK, ...settings));
+    const others = await times(replicas, () => startServer(following, ...QUICK, ...settings));
     await replicated(primary, replicas);
     const lines = [
       `sentinel monitor main 127.0.0.1 ${primary.port} ${Math.floor(count / 2) + 1}`,
       `sentinel down-after-milliseconds main ${downAfterMs}`,
       "sentinel failover-timeout main 5000",
     ];
-    const sentinels = await times(count, () => RedisServer.startWith({ ...options, lines }, "--sentinel"));
+    const sentinels = await times(count, () => startServer({ ...options, lines }, "--sentinel"));
     const url = `redis${options.tls ? "s" : ""}+sentinel://${hostsOf(sentinels)}/main`;
     const set = new SentinelSet(url, [primary, ...others], sentinels);
     await set.settled().catch(async (error: unknown) => {
@@ -122,7 +127,7 @@ export class RedisCluster implements AsyncDisposable {
     own.push("--cluster-node-timeout", String(downAfterMs), "--cluster-allow-replica-migration", "no", ...QUICK);
     const buses = freePorts(primaries * (1 + replicas));
     const servers = await Promise.all(
-      buses.map((bus) => RedisServer.startWith(options, ...own, "--cluster-port", String(bus), ...settings)),
+      buses.map((bus) => startServer(options, ...own, "--cluster-port", String(bus), ...settings)),
     );
     const url = `redis${options.tls ? "s" : ""}+cluster://${hostsOf(servers.slice(0, primaries))}`;
     const cluster = new RedisCluster(url, servers);

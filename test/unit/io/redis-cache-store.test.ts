@@ -147,7 +147,7 @@ if (has("redis-server")) {
     test("is unresponsive, a save times out with an unknown outcome", async () => {
       await using server = await RedisServer.start();
       await using opened = await openStore(server, quick);
-      server.signal("SIGSTOP");
+      await server.signal("SIGSTOP");
       const asked = [opened.store.save("x", text("a"), "1", undefined), opened.store.load("x", "1")];
       expect(await Promise.all(asked.map(codeOf))).toEqual(["outcome_unknown", "store_unavailable"]);
     });

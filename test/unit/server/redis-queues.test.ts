@@ -401,14 +401,14 @@ describe.if(has("redis-server"))("a dedicated Redis", () => {
     const timings = { beatMs: 20, silenceMs: 200, patienceMs: 100 };
     const { queues } = await openRedisQueues(server.url, { timings });
     await queues.publish("a", [message("x")]);
-    server.signal("SIGSTOP");
+    await server.signal("SIGSTOP");
     const error: unknown = await queues.publish("a", [message("y")]).catch((thrown: unknown) => thrown);
     // The command may not have been sent if an earlier one was still unanswered.
     expect(["outcome_unknown", "store_unavailable"]).toContain((error as QueueError).code);
     await expect(
       eventually(() => queues.publish("a", [message("z")]).then(() => undefined), { deadlineMs: 500, what: "it" }),
     ).rejects.toMatchObject({ cause: { code: "store_unavailable" } });
-    server.signal("SIGCONT");
+    await server.signal("SIGCONT");
     const texts: string[] = [];
     await eventually(async () => texts.push(...(await queues.receive("a", NOW)).map(bodyOf)) > 0, {
       what: "it responds",

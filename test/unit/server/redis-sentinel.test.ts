@@ -70,7 +70,7 @@ describe.if(has("redis-server"))("Redis under Sentinel", () => {
     const { queues } = node;
     const publish = (body: string) => queues.publish("q", [message(body)], { idempotencyKey: body });
     await eventually(() => publish("a"), { what: "a replica confirms" });
-    set.servers[1]!.signal("SIGSTOP");
+    await set.servers[1]!.signal("SIGSTOP");
     await expect(publish("b")).rejects.toMatchObject({ code: "outcome_unknown" });
     await expect(publish("b")).rejects.toThrow("replicas");
 
@@ -81,7 +81,7 @@ describe.if(has("redis-server"))("Redis under Sentinel", () => {
     expect(deliveries.map(bodyOf)).toEqual(["a", "b"]);
     expect(await queues.settle("q", [deliveries[0]!.receipt], { type: "ack" })).toEqual(["done"]);
 
-    set.servers[1]!.signal("SIGCONT");
+    await set.servers[1]!.signal("SIGCONT");
     await eventually(() => publish("b"), { what: "the replica is back" });
     expect(await queues.statistics("q")).toMatchObject({ published: 2 });
   }, 120_000);

@@ -213,6 +213,7 @@ export class RedisRouter {
   private follow(shards: readonly RedisShard[]): void {
     if (this.isClosed) return;
     const before = this.primaries;
+    const served = this.servedSlots();
     this.shards = shards;
     this.owners.fill(undefined);
     this.primaries = shards.map(({ primary, slots = [[0, 0]] }) => {
@@ -228,11 +229,20 @@ export class RedisRouter {
     }
     this.named.clear();
     const gone = before.filter((connection) => !this.primaries.includes(connection));
-    if (gone.length === 0) return;
+    if (gone.length === 0) {
+      // A repair gives the slots of a lost primary to those that remain, and no connection changes.
+      if (this.servedSlots() > served) this.tell(true);
+      return;
+    }
     this.replaced += gone.length;
     const primaries = shards.map(({ primary }) => formatHostPort(primary));
     this.options.log.warn({ redis: this.options.address.shown, primaries }, "the primaries of Redis have changed");
     this.tell(this.isCluster);
+  }
+
+  private servedSlots(): number {
+    const usable = new Set([...this.connections.values()].filter(({ isUsable }) => isUsable));
+    return this.owners.reduce((sum, owner) => sum + Number(owner !== undefined && usable.has(owner)), 0);
   }
 
   private redirectedTo(server: HostPort): RedisConnection | undefined {

@@ -136,6 +136,52 @@ describe.if(has("redis-server"))("a Redis Cluster", () => {
     await expect(node.queues.publish("q", [message("a")])).rejects.toMatchObject(refusal("no primary for slot"));
   }, 60_000);
 
+  test("serves a waiting receiver when its slot has a primary again", async () => {
+    await using node = await openRedisQueues(cluster.url, { clusterName: "gap", timings: { examineMs: 100 } });
+    const { queues, parts } = node;
+    const { slot, primary } = await cluster.placeOf("gap");
+    const waiting = queues.receive("gap", { ...NOW, waitMs: 20_000 });
+    await eventually(async () => (await queues.statistics("gap")).receivers === 1, { what: "it waits" });
+    // A repair gives the slot back, without the registration of the receiver.
+    await primary.ask("DEL", "gap:{gap}:receivers");
+    const uncover = () =>
+      Promise.all(cluster.servers.map((each) => each.ask("CLUSTER", "DELSLOTS", slot).catch(String)));
+    await eventually(() => uncover().then(() => !parts.calls.isUsable("gap")), { what: "the slot is uncovered" });
+    await primary.ask("CLUSTER", "ADDSLOTS", slot);
+
+    await eventually(() => queues.publish("gap", [message("a", { dedupeId: "a" })]), { what: "it publishes" });
+    expect((await waiting).map(bodyOf)).toEqual(["a"]);
+  }, 60_000);
+
+  test("without the shard of its indexes serves other queues, new ones too, and lists them afterwards", async () => {
+    const { primary: victim } = await cluster.placeOf("both0:queues");
+    let clusterName = "";
+    for (let n = 0; clusterName === ""; n++) {
+      const places = await Promise.all(["queues", "scheduled"].map((key) => cluster.placeOf(`both${n}:${key}`)));
+      if (places.every(({ primary }) => primary === victim)) clusterName = `both${n}`;
+    }
+    await using node = await openRedisQueues(cluster.url, { clusterName, timings: { patienceMs: 500 } });
+    const { queues, parts } = node;
+    const [known, fresh] = [await nameOn(cluster, victim, "known", false), await nameOn(cluster, victim, "new", false)];
+    await queues.setSchedule(known, TICK);
+    await eventually(() => [...parts.schedules.machine.allSchedules()].length === 1, { what: "it is loaded" });
+    await victim.kill();
+    await eventually(() => !parts.router.isUsable(parts.keys.queues), { what: "the shard is missed" });
+
+    const waiting = queues.receive(fresh, LONG);
+    await queues.publish(fresh, [message("a")]);
+    const [delivery] = await waiting;
+    expect(await queues.settle(fresh, [delivery!.receipt], { type: "ack" })).toEqual(["done"]);
+    await queues.purge(known, "live");
+    expect((await queues.receive(known, LONG)).map(bodyOf)).toContain("tick");
+    await expect(queues.list(ALL)).rejects.toMatchObject(refusal("is unreachable"));
+    await expect(queues.setSchedule(fresh, TICK)).rejects.toMatchObject(refusal("is unreachable"));
+    expect(await queues.schedules(fresh)).toEqual([]);
+
+    await victim.start();
+    await eventually(async () => (await queues.list(ALL)).length === 2, { what: "both are listed" });
+  }, 60_000);
+
   test("with one dead shard fails only the queues of that shard", async () => {
     await using node = await openRedisQueues(cluster.url, { clusterName: "dead", timings: { patienceMs: 500 } });
     const { queues, parts } = node;

@@ -6,6 +6,7 @@ import { connect } from "../../src/client/connect.ts";
 import { bearerHeaders } from "../../src/server/access/secret.ts";
 import { eventually } from "../support/eventually.ts";
 import { freePorts } from "../support/free-ports.ts";
+import { failJob } from "../support/jobs/sample-jobs.ts";
 import { type Sample, samplesOf, valuesOf } from "../support/telemetry/metrics-text.ts";
 import { MockCollector } from "../support/telemetry/mock-collector.ts";
 import { runCommand } from "../support/cli/run-command.ts";
@@ -50,6 +51,7 @@ beforeAll(async () => {
   for (const transport of ["http", "connection"] as const) {
     await using cluster = connect(nodes.url("node1"), { transport, token: nodes.adminToken });
     for (const queue of ["orders", HOSTILE]) await cluster.queue(queue).publish(1);
+    if (transport === "http") await failJob(cluster, "mails", "welcome", "no address");
   }
 }, 120_000);
 
@@ -84,7 +86,8 @@ function labelsIn(text: string): string[] {
 }
 
 test("every metric and label of the alerts, the dashboard and the manual exists", async () => {
-  const samples = await scrapeWith(2);
+  const withJobs = () => scrapeWith(2).then((all) => valuesOf(all, "mufakat_job_queue_failed_total").length > 0 && all);
+  const samples = await eventually(withJobs, { what: "the series of a job queue" });
   const queries = [
     ...rules.map(({ expr, annotations }) => `${expr} ${annotations.summary}`),
     ...grafana.panels.flatMap(({ targets = [] }) => targets.map((target) => Object.values(target).join(" "))),
@@ -186,4 +189,13 @@ test.if(has("redis-server"))("replies, the status and the metrics show a Sentine
   const { stdout } = await runCommand([...sourceProgram, "status", "--url", alone.url("node1")]);
   expect(stdout).toContain(`queues in ${line}`);
   expect(stdout).toMatch(/Redis problem: The Redis replica .* would evict/);
+
+  await set.servers[1]!.signal("SIGSTOP");
+  const unconfirmed = await fetch(`${alone.url("node1")}/queue/q`, {
+    method: "POST",
+    headers: { "content-type": "application/json" },
+    body: "{}",
+  });
+  // On a busy machine, the node may already count the replica as missing.
+  expect(await unconfirmed.text()).toMatch(/fewer than 1 replicas confirmed it.*use a dedupe_id|0 of the 1 replicas/);
 });

@@ -79,7 +79,7 @@ async function publish(
   try {
     return await backend.publish(queue, messages, options);
   } catch (error) {
-    throw publishError(error, messages, options);
+    throw publishError(error, messages, options, backend);
   }
 }
 

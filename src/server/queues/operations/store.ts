@@ -91,10 +91,13 @@ export function publishError(
   error: unknown,
   messages: readonly NewMessage[],
   { idempotencyKey, requestId }: ChangeOptions,
+  { replicas }: Pick<QueueBackend, "replicas">,
 ): unknown {
   if (!(error instanceof QueueError) || error.code !== "outcome_unknown") return error;
   const isNamed = requestId !== undefined || messages.every(({ dedupeId }) => dedupeId !== undefined);
-  const unseen = "The outcome of the publish is unknown: it may have taken effect, or still may.";
+  const general = "The outcome of the publish is unknown: it may have taken effect, or still may.";
+  // Redis explains an unknown outcome only if too few replicas have confirmed the publish.
+  const unseen = replicas === undefined || error.message === error.code ? general : error.message;
   const remedy = isNamed
     ? `Retry with the same ${requestId === undefined ? "dedupe_id" : "request_id"}: the message is stored only once.`
     : "A retry may publish it twice: use a dedupe_id to make retries safe.";

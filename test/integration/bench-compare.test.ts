@@ -101,7 +101,7 @@ test.each([
   ["locks", "versions --before CHECKOUT"],
   ["compare --only lock", '"lock" is not one of locks'],
   ["compare --disk-ms slow", '--disk-ms: "slow" is not a number'],
-  ["compare --only locks --write", "cannot be used with --quick or --only"],
+  ["compare --only locks --write", "cannot be used with --only"],
   ["versions --write", "has no --write"],
   ["versions --before docs", "run `npm run build` in"],
 ])("%s is refused with the cause", async (line, cause) => {

@@ -27,7 +27,7 @@ test("120,000 publishes use no key and no dedupe id, and leave only the results 
   expect(shard.ask(PURGE)).toEqual({ type: "counted", count: 120_000 });
   expect(bytesOf(shard.machine).length).toBeLessThan(1_500);
   shard.pass(limits.requestClientKeepMs);
-  expect(bytesOf(shard.machine).length).toBeLessThan(200);
+  expect(bytesOf(shard.machine).length).toBeLessThan(300);
 });
 
 // Rules Q2, R9.

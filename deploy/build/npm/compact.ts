@@ -11,7 +11,7 @@ export const INTERNAL = `ageMs askToStop asyncHooks callUntilClosing canStart cl
   hasTimer isAbort isAvoided isClosing isConfirmed isDeferred isFinal isLeadership isOpen isPoll
   keepChecking leases lender loss mayTry mustResume nackAgain namesCalls onAcked pauseMs
   principal publishers releaseInTime remainingMs safeMs stepEndMs stopSweep tokenAt unanswered
-  outage predecessor untilMs validSinceMs verifyCluster watch withdraw`.split(/\s+/);
+  onReply outage predecessor untilMs validSinceMs verifyCluster watch withdraw`.split(/\s+/);
 
 /**
  * Shrinks the client for browsers and the edge in ways that a minifier does not: it replaces limits and numeric constants

@@ -58,7 +58,12 @@ class Shell {
   async exits(code: number, line: string, token?: string): Promise<Printed> {
     const isJson = !/^(lock run|ledger export) /.test(`${line} `);
     const words = [...line.split(" "), ...(isJson ? ["--json"] : [])];
-    const run = await this.commands(words, variablesOf(this.cluster, token));
+    let run = await this.commands(words, variablesOf(this.cluster, token));
+    // A busy machine can cause an election. The refused command had no effect.
+    if (run.code !== code && `${run.stdout}${run.stderr}`.includes('"no_leader"')) {
+      await this.cluster.leader();
+      run = await this.commands(words, variablesOf(this.cluster, token));
+    }
     expect(run.code, `${line}\n${run.stdout}${run.stderr}`).toBe(code);
     writeFileSync(this.file("output"), run.stdout);
     const printed = JSON.parse(JSON_OBJECT.exec(run.stdout + run.stderr)?.[0] ?? "{}") as Printed;

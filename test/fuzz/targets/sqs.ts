@@ -92,7 +92,7 @@ function requests(): Subject {
   };
 }
 
-/** The input is a request's lines. Only those that the signer made may pass, apart from spaces between their parts. */
+/** The input is an unsigned header, which may change, and a request's lines, in which only spaces may. */
 function signatures(): Subject {
   const [key, token, nowMs] = [new SqsKey("5e".repeat(32)), TOKENS[0]!, Date.UTC(2027, 0)];
   const pair = { accessKeyId: `mfk_${token.id}`, secretAccessKey: key.secretOf(token.hash) };
@@ -102,11 +102,17 @@ function signatures(): Subject {
   const credentials = new SqsCredentials(key, () => nowMs);
   return {
     format: "text",
-    samples: [bytesOf(sample)],
+    samples: [bytesOf(`${"unsigned ".repeat(40)}\n${sample}`)],
     async run(input) {
-      const lines = textOf(input).split("\n");
+      const [unsigned = "", ...lines] = textOf(input).split("\n");
       const [host = "", time = "", target = "", authorization = "", path = "", ...body] = lines;
-      const given = Object.entries({ host, "x-amz-date": time, "x-amz-target": target, authorization });
+      const given = Object.entries({
+        host,
+        "x-amz-date": time,
+        "x-amz-target": target,
+        authorization,
+        "user-agent": unsigned,
+      });
       const headers = new Headers(
         given.map(([name, value]): [string, string] => [name, value.replaceAll(/[^ -~]/g, "?")]),
       );

@@ -13,9 +13,11 @@ interface ShownLock {
  * every incompatible holder and every incompatible earlier waiter (rule L4).
  */
 export const checkDeadlocks: Check = ({ records, holds }) => {
-  const [run] = records;
   // Ignore anonymous requests: they share their node's name, and none waits while it holds a lock.
-  const nodes = new Set(run?.type === "run" ? run.nodes : []);
+  // Nodes join during a run, so its first record does not name them all.
+  const nodes = new Set(
+    records.flatMap((each) => (each.type === "run" ? each.nodes : each.type === "operation" ? [each.node] : [])),
+  );
   return holds.requests.flatMap((read) => {
     if (read.operation !== "locks.list" || read.outcome !== "ok") return [];
     const cycle = cycleIn(waitsOf(read.output["locks"] as Readonly<Record<string, ShownLock & Fields>>, nodes));

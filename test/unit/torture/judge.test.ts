@@ -255,6 +255,18 @@ describe("wait queues", () => {
 });
 
 describe("wait cycles", () => {
+  test("do not pass through the anonymous requests of a node that has joined", () => {
+    const x = lockState(
+      "shared",
+      ["node9"],
+      [
+        ["a", "exclusive"],
+        ["node9", "exclusive"],
+      ],
+    );
+    expect(broken({ ...list(0, 5, { x }), node: "node9" })).toEqual([]);
+  });
+
   test("must not appear in a list of locks", () => {
     const held = (owner: string, ...waiters: [string, string][]) => lockState("exclusive", [owner], waiters);
     const rule = "a wait cycle is refused";

@@ -10,6 +10,7 @@ export type { Input, OperationName, Output } from "./operations.ts";
 export type { Transport } from "./transport.ts";
 export type {
   Election,
+  HandlerOptions,
   Held,
   HoldOptions,
   Leader,

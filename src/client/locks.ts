@@ -4,8 +4,17 @@ import { type LockRequest, permitClaim } from "./locks/claims.ts";
 import { election } from "./locks/election.ts";
 import type { Hold } from "./locks/hold.ts";
 import { Holds } from "./locks/holds.ts";
-import { holdOptions, lockOptions, permitOptions } from "./locks/options.ts";
-import type { Election, HoldOptions, Lock, LockOptions, LockSet, PermitOptions, Semaphore } from "./locks/types.ts";
+import { holdOptions, lockOptions, permitOptions, withLockOptions, withPermitOptions } from "./locks/options.ts";
+import type {
+  Election,
+  HandlerOptions,
+  HoldOptions,
+  Lock,
+  LockOptions,
+  LockSet,
+  PermitOptions,
+  Semaphore,
+} from "./locks/types.ts";
 import { checkOptions, requestOptions } from "./options.ts";
 
 export interface LockMethods {
@@ -41,7 +50,11 @@ export interface LockMethods {
    * console.log(token);
    * ```
    */
-  withLock<Result>(name: string, handler: (lock: Lock) => Result, options?: LockOptions): Promise<Awaited<Result>>;
+  withLock<Result>(
+    name: string,
+    handler: (lock: Lock) => Result,
+    options?: LockOptions & HandlerOptions,
+  ): Promise<Awaited<Result>>;
 
   /**
    * Acquires up to 64 locks atomically, so their order does not matter.
@@ -88,8 +101,8 @@ export interface LockMethods {
 
 export function lockMethods(caller: Caller): LockMethods {
   const holds = new Holds(caller);
-  const lock = (method: string, name: string, options: LockOptions | undefined): Promise<Hold> => {
-    checkOptions(method, options, lockOptions);
+  const lock = (method: string, name: string, options: LockOptions | undefined, known = lockOptions): Promise<Hold> => {
+    checkOptions(method, options, known);
     return holds.lock([{ name, shared: options?.shared }], options);
   };
   return {
@@ -99,7 +112,8 @@ export function lockMethods(caller: Caller): LockMethods {
         if (error.code !== "lock_held") throw error;
         return undefined;
       }),
-    withLock: (name, handler, options) => holds.run(() => lock("withLock", name, options), handler, options?.signal),
+    withLock: (name, handler, options) =>
+      holds.run(() => lock("withLock", name, options, withLockOptions), handler, options),
     async lockAll(locks, options) {
       if (!Array.isArray(locks)) throw new MufakatError("bad_request", "lockAll takes a list of names.");
       checkOptions("lockAll", options, holdOptions);
@@ -108,13 +122,14 @@ export function lockMethods(caller: Caller): LockMethods {
       return holds.lock(requests, options);
     },
     semaphore(name, limit) {
-      const acquire = (method: string, options: PermitOptions | undefined): Promise<Hold> => {
-        checkOptions(method, options, permitOptions);
+      const acquire = (method: string, options: PermitOptions | undefined, known = permitOptions): Promise<Hold> => {
+        checkOptions(method, options, known);
         return holds.acquire(permitClaim(caller, name, limit, options?.permits), [], options);
       };
       return {
         acquire: (options) => acquire("semaphore.acquire", options),
-        with: (handler, options) => holds.run(() => acquire("semaphore.with", options), handler, options?.signal),
+        with: (handler, options) =>
+          holds.run(() => acquire("semaphore.with", options, withPermitOptions), handler, options),
       };
     },
     election: (name) => election(caller, holds, name),

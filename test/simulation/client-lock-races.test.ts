@@ -1,4 +1,4 @@
-import { expect, test } from "bun:test";
+import { expect, spyOn, test } from "bun:test";
 import { sleep } from "../../src/client/clock.ts";
 import type { Cluster, MufakatError } from "../../src/client/index.ts";
 import type { Hold } from "../../src/client/locks/hold.ts";
@@ -43,6 +43,52 @@ scenario(
     expect((lock as Hold).lease["controller"]).toBeUndefined();
   },
 );
+
+const BACKGROUND = { backgroundRelease: true, waitMs: 0 };
+
+scenario("a background release travels with the next acquire, and close waits for it", async (cluster, world, time) => {
+  await cluster.checkFence("warm", 1);
+  const startMs = time.nowMs;
+  await cluster.withLock("x", () => {}, BACKGROUND);
+  await cluster.withLock("x", () => delayNext(world, "locks.release", 100), BACKGROUND);
+  expect(time.nowMs - startMs).toBe(4);
+  await cluster.close();
+  expect(world.sent.slice(1)).toEqual(["locks.acquire", "locks.release", "locks.acquire", "locks.release"]);
+  expect(ownersOf(world)).toEqual([]);
+});
+
+scenario("a client is not refused for its own background releases, however slow", async (cluster, world) => {
+  const shared = { ...BACKGROUND, shared: true };
+  await cluster.withLock("x", () => delayNext(world, "locks.release", 900), shared);
+  await cluster.withLock("x", () => delayNext(world, "locks.release", 300), shared);
+  expect(await codeOf(cluster.lockAll(["y", "x"], { waitMs: 0 }))).toBe("ok");
+  await cluster.semaphore("s", 1).with(() => delayNext(world, "semaphores.release", 300), BACKGROUND);
+  expect(await codeOf(cluster.semaphore("s", 1).acquire({ waitMs: 0 }))).toBe("ok");
+});
+
+scenario("a lost background release delays a refusal only within its time limit", async (cluster, world, time) => {
+  await cluster.withLock("x", () => delayNext(world, "locks.release", Infinity), BACKGROUND);
+  const startMs = time.nowMs;
+  expect(await cluster.tryLock("x", { timeoutMs: 400 })).toBeUndefined();
+  expect(time.nowMs - startMs).toBeLessThan(400);
+});
+
+scenario(
+  "a background release warns of a loss that it reveals, and a known loss throws",
+  async (cluster, world, time) => {
+    using warned = spyOn(console, "warn").mockImplementation(() => {});
+    await cluster.withLock("x", ({ owner }) => world.execute("locks.release", { lock_name: "x", owner }), BACKGROUND);
+    expect(await codeOf(cluster.withLock("y", () => (time.wallOffsetMs += 40_000), BACKGROUND))).toBe("lock_lost");
+    await cluster.close();
+    expect(warned.mock.calls).toEqual([['mufakat: The lease of "x" has ended in the cluster.']]);
+  },
+);
+
+scenario("a nested call waits for its release in spite of the option", async (cluster, world) => {
+  const within = await cluster.lock("outer");
+  await cluster.withLock("x", () => {}, { ...BACKGROUND, within });
+  expect(ownersOf(world)).toEqual([]);
+});
 
 scenario("waiters keep their order for ten minutes, and a long wait ends on time", async (cluster, world, time) => {
   const holder = await cluster.lock("x");

@@ -1,13 +1,14 @@
-import { ChurnSet } from "../../kernel/churn.ts";
+import { ChurnMap, ChurnSet } from "../../kernel/churn.ts";
 import { onAbort } from "../abort.ts";
 import { type Caller, CLOSING_WAIT_MS } from "../caller.ts";
 import { randomId } from "../clock.ts";
 import { bindContext } from "../context.ts";
 import { abortError, closedError, inRange, MufakatError } from "../errors.ts";
+import { warn } from "../warnings.ts";
 import { type Claim, lockClaim, type LockRequest } from "./claims.ts";
 import { Hold, type Owner, type Part } from "./hold.ts";
 import { Lease, type LeaseHost } from "./lease.ts";
-import type { HoldOptions, LockOptions } from "./types.ts";
+import type { HandlerOptions, HoldOptions, LockOptions } from "./types.ts";
 
 const DEFAULT_WAIT_MS = 10_000;
 /** Further nested locks get owners of their own. */
@@ -23,6 +24,8 @@ export class Holds implements LeaseHost {
   private count = 0;
   private readonly leases = new ChurnSet<Lease>();
   private readonly handlers = new Set<Lease>();
+  /** The background releases under way, by name. */
+  private readonly releases = new ChurnMap<string, Promise<void>>();
   private onHandlersDone: (() => void) | undefined;
   private stopClosingTimer: (() => void) | undefined;
   private isClosed = false;
@@ -88,7 +91,8 @@ export class Holds implements LeaseHost {
     this.leases.add(lease);
     try {
       for (const lender of lenders) lender.throwIfAborted();
-      await lease.acquire(isCutShort ? CLOSING_WAIT_MS : inRange("waitMs", waitMs, 0, Infinity));
+      const releases = claim.names.map((name) => this.releases.get(name));
+      await lease.acquire(isCutShort ? CLOSING_WAIT_MS : inRange("waitMs", waitMs, 0, Infinity), releases);
       const hold = new Hold(id, parts[0]?.name ?? claim.names.join(), parts, lease, owner, outer);
       outer?.assertHeld();
       hold.assertHeld();
@@ -105,7 +109,7 @@ export class Holds implements LeaseHost {
   async run<Result>(
     acquire: () => Promise<Hold>,
     handler: (hold: Hold) => Result,
-    signal: AbortSignal | undefined,
+    options: (HoldOptions & HandlerOptions) | undefined,
   ): Promise<Awaited<Result>> {
     if (typeof handler !== "function") {
       throw new MufakatError("bad_request", "The handler must be a function, and the options come after it.");
@@ -122,7 +126,9 @@ export class Holds implements LeaseHost {
       outcome = { cause };
     }
     hold.check();
-    await lease.releaseInTime(signal);
+    // A nested lock shares its owner. If the owner's next request overtook the release, it could look like a deadlock.
+    if (options?.backgroundRelease && !options.within) this.releaseInBackground(hold);
+    else await lease.releaseInTime(options?.signal);
     this.handlers.delete(lease);
     if (this.handlers.size === 0) this.onHandlersDone?.();
     const { loss } = lease;
@@ -130,6 +136,18 @@ export class Holds implements LeaseHost {
     if (loss) throw new MufakatError(loss.code, loss.message, { cause: loss.cause, ...outcome, outcome: "unknown" });
     if ("cause" in outcome) throw outcome.cause;
     return outcome.result;
+  }
+
+  private releaseInBackground({ name, lease }: Hold): void {
+    const earlier = this.releases.get(name);
+    const released = lease.release().then(async () => {
+      if (lease.loss !== loss) warn(lease.reason().message);
+      await earlier;
+      if (this.releases.get(name) === released) this.releases.delete(name);
+    });
+    // The call throws a loss that is known by now.
+    const { loss } = lease;
+    this.releases.set(name, released);
   }
 
   private outerOf(options: HoldOptions): Hold | undefined {

@@ -109,8 +109,13 @@ export class Lease {
     return this.loss ?? this.error("has been released");
   }
 
-  /** After a failure, the caller must {@link release} the lease. */
-  async acquire(waitMs: number): Promise<void> {
+  /**
+   * After a failure, the caller must {@link release} the lease.
+   *
+   * @param releases this client's background releases of the same names. The request does not wait for them, because it
+   * seldom overtakes them. If it is refused, it is sent once more when they have finished.
+   */
+  async acquire(waitMs: number, releases: readonly (Promise<void> | undefined)[]): Promise<void> {
     const { clock } = this.caller;
     const timeoutMs = inRange("timeoutMs", this.timeoutMs ?? this.caller.timeoutMs, 1, limits.maxRetryMs);
     const endMs = clock.monotonicMs() + waitMs;
@@ -129,9 +134,15 @@ export class Lease {
         }
         if (this.remainingMs > 0 && !this.isOrphan && this.register()) return this.tick();
       } catch (error) {
+        const { code } = error as MufakatError;
+        if (code === "lock_held" && releases.some(Boolean)) {
+          await this.inTime(Promise.all(releases), limitMs() / 2, this.waiting.signal);
+          releases = [];
+          continue;
+        }
         // Lease time may run faster than this clock, so a nearly complete wait counts as complete.
         const isEarly = endMs - clock.monotonicMs() > JUMP_MS;
-        if (!isEarly || !KEEPS_WAITING.test((error as MufakatError).code)) throw error;
+        if (!isEarly || !KEEPS_WAITING.test(code)) throw error;
         await sleep(clock, PAUSE_MS, this.waiting.signal);
       }
     }
@@ -158,16 +169,21 @@ export class Lease {
     const released = this.release();
     // A lone request has the client's limit, so the usual release needs no timer.
     if (timeoutMs === undefined && !signal && !this.renewal) return released;
+    return this.inTime(released, timeoutMs ?? caller.timeoutMs, signal);
+  }
+
+  /** Waits for the work, the time limit or the signal. @returns false if the lease has been lost */
+  private inTime(work: Promise<unknown>, timeoutMs: number, signal: AbortSignal | undefined): Promise<boolean> {
     return new Promise((resolve) => {
       const end = (): void => {
         stopTimer();
         stopListening();
         resolve(this.loss === undefined);
       };
-      const stopTimer = caller.clock.after(timeoutMs ?? caller.timeoutMs, end);
+      const stopTimer = this.caller.clock.after(timeoutMs, end);
       const stopListening = onAbort(signal, end);
       if (signal?.aborted) end();
-      else void released.then(end);
+      else void work.then(end);
     });
   }
 

@@ -25,6 +25,15 @@ export interface PermitOptions extends HoldOptions {
   readonly permits?: number | undefined;
 }
 
+/** The further option of a call that runs a handler. */
+export interface HandlerOptions {
+  /**
+   * Returns as soon as the handler has, without waiting for the release. `close()` still waits for it. A loss that only
+   * the release reveals is then printed as a warning. A call with `within` ignores this option.
+   */
+  readonly backgroundRelease?: boolean | undefined;
+}
+
 /** Locks or permits. They renew themselves until they are released or lost. */
 export interface Held extends AsyncDisposable {
   /** The holder in `mufakat lock ls`: the client's name, `~` and a unique id. */
@@ -90,7 +99,10 @@ export interface Semaphore {
    * await cluster.semaphore("gpu", 4).with(({ slots }) => console.log(slots));
    * ```
    */
-  with<Result>(handler: (permits: Permits) => Result, options?: PermitOptions): Promise<Awaited<Result>>;
+  with<Result>(
+    handler: (permits: Permits) => Result,
+    options?: PermitOptions & HandlerOptions,
+  ): Promise<Awaited<Result>>;
 }
 
 export interface Leader {

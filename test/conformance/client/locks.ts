@@ -62,6 +62,19 @@ function acquiring(check: Check): void {
     expect(await codeOf(cluster.checkFence(name, seen[0]!))).toBe("stale_token");
   });
 
+  check(
+    "a lock that is released in the background is free for its client at once, and for others after close",
+    async (cluster, name, other) => {
+      const tokens = new Set<number>();
+      const options = { backgroundRelease: true, waitMs: 0 };
+      for (let turn = 0; turn < 5; turn++)
+        tokens.add(await cluster.withLock(name, (lock) => lock.fencingToken, options));
+      await cluster.close();
+      expect(tokens.size).toBe(5);
+      expect(await other.tryLock(name)).toBeDefined();
+    },
+  );
+
   check("a lock ends with its scope, and a second release leaves the next holder alone", async (cluster, name) => {
     const first = await cluster.lock(name, { value: "v" });
     {

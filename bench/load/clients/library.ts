@@ -13,6 +13,12 @@ export function libraryPairs(client: Client, outstanding: number, seconds: numbe
   return repeat(outstanding, seconds, (id) => pair(client, id));
 }
 
+/** One caller takes the same lock again as soon as `withLock` has returned. */
+export function backgroundPairs(client: Client, seconds: number): Promise<Rate> {
+  const options = { ttlMs: 60_000, waitMs: 0, backgroundRelease: true };
+  return repeat(1, seconds, () => client.withLock("bench-0", () => {}, options));
+}
+
 /** Publishes to a worker. A pass ends when the cluster has confirmed the acks, as it does for BullMQ. */
 export async function libraryMessages(client: Client, batch: number, seconds: number): Promise<Rate> {
   const queue = client.queue(QUEUE);

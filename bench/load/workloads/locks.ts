@@ -1,4 +1,4 @@
-import { libraryPairs, pair } from "../clients/library.ts";
+import { backgroundPairs, libraryPairs, pair } from "../clients/library.ts";
 import { connectHttpLocks, repeatPairs } from "../clients/lock-client.ts";
 import { arrive } from "../clients/open-loop.ts";
 import { gatewayPairs, grpcPairs } from "../peers/etcd.ts";
@@ -6,7 +6,7 @@ import { redlockPairs } from "../peers/redlock.ts";
 import { type Contender, type Load, ours, peer, type Workload } from "../rounds/workload.ts";
 import { clientOf, CONNECTION_SINCE, threeNodes } from "../servers/mufakat.ts";
 
-const ARRIVALS_PER_SECOND = 2_000;
+const PEAK_OUTSTANDING = 64;
 
 function connectionPairs(outstanding: number): Load {
   return async (stage, seconds) => libraryPairs(await clientOf(stage), outstanding, seconds);
@@ -19,10 +19,19 @@ function httpPairs(outstanding: number): Load {
   };
 }
 
+/** Each turn measures the peak rate first, because it depends on the machine and on how warm the nodes are. */
 const arrivingPairs: Load = async (stage, seconds) => {
   const client = await clientOf(stage);
-  return arrive(ARRIVALS_PER_SECOND, seconds, (slot) => pair(client, slot));
+  const peak = await libraryPairs(client, PEAK_OUTSTANDING, seconds / 2);
+  const sample = await arrive(peak.value / 2, seconds, (slot) => pair(client, slot));
+  return { ...sample, operations: sample.operations + peak.operations };
 };
+
+const releasedInBackground: Load = async (stage, seconds) => backgroundPairs(await clientOf(stage), seconds);
+
+function syncedRedlock(outstanding: number): Contender {
+  return peer("Redlock, appendfsync always", redlockPairs("always", outstanding), { needs: ["redis-server"] });
+}
 
 /** Clients of mufakat and of etcd talk to the leader, which is the fastest way for both. */
 function contenders(outstanding: number): Contender[] {
@@ -32,7 +41,7 @@ function contenders(outstanding: number): Contender[] {
     http,
     peer("etcd, gRPC", grpcPairs(outstanding), { needs: ["etcd"] }),
     peer("etcd, HTTP gateway", gatewayPairs(outstanding), { needs: ["etcd"], against: http.name }),
-    peer("Redlock, appendfsync always", redlockPairs("always", outstanding), { needs: ["redis-server"] }),
+    syncedRedlock(outstanding),
     peer("Redlock, no persistence", redlockPairs("nothing", outstanding), { needs: ["redis-server"] }),
   ];
 }
@@ -43,8 +52,14 @@ function halved(contender: Contender): Contender {
 }
 
 export const lockWorkloads: readonly Workload[] = [
-  { name: "locks", title: "lock + unlock, 64 outstanding", unit: "/s", contenders: contenders(64) },
+  { name: "locks", title: "lock + unlock, 64 outstanding", unit: "/s", contenders: contenders(PEAK_OUTSTANDING) },
   { name: "one-lock", title: "lock + unlock, 1 outstanding", unit: "/s", contenders: contenders(1).map(halved) },
+  {
+    name: "background-release",
+    title: "withLock with background release, 1 outstanding",
+    unit: "/s",
+    contenders: [ours("connection", releasedInBackground, { since: CONNECTION_SINCE }), syncedRedlock(1)].map(halved),
+  },
   {
     name: "open-loop",
     title: "lock + unlock, open loop",

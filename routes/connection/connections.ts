@@ -121,7 +121,7 @@ function viewOf(status: NodeStatus): object {
     node_id: nodeId,
     incarnations: incarnationsOf(status),
     tls_port_offset: clientPort?.tlsPortOffset,
-    members: members.map((member) => ({ node_id: member.nodeId, address: member.address ?? null })),
+    members: members.map(({ nodeId: id, address, replica }) => ({ node_id: id, address: address ?? null, replica })),
     groups: groups.map(({ leader, term }) => ({ leader: leader ?? null, term })),
   };
 }

@@ -191,8 +191,8 @@ export class Caller {
           if (this.isClosed) throw closedError();
           if (signal?.aborted === true) throw abortError(signal);
           node =
-            nodes.choose(name, input["queue"] ?? input["key_prefix"] ?? options.queue) ??
-            (await this.connect(budgetMs - elapsedMs, signal));
+            nodes.choose(name, input["queue"] ?? input["key_prefix"] ?? options.queue, input["key"]) ??
+            (await this.connect(input["key"], budgetMs - elapsedMs, signal));
           elapsedMs = clock.monotonicMs() - startMs;
           if (retries !== undefined) {
             // After a long sleep of this machine, the cluster would have forgotten the request and would execute it again.
@@ -288,7 +288,7 @@ export class Caller {
     return this.run("cluster.status", {}, options).catch((error: MufakatError) => this.watch.set("unreachable", error));
   }
 
-  private connect(timeoutMs: number, signal: AbortSignal | undefined): Promise<RemoteNode> {
+  private connect(key: unknown, timeoutMs: number, signal: AbortSignal | undefined): Promise<RemoteNode> {
     let cleanUp = (): void => {};
     return new Promise<RemoteNode>((resolve, reject) => {
       const stopTimer = this.clock.after(timeoutMs, () => reject(this.nodes.failure()));
@@ -297,7 +297,7 @@ export class Caller {
         stopTimer();
         stopListening();
       };
-      this.nodes.connect().then(resolve, (error: MufakatError) => {
+      this.nodes.connect(key).then(resolve, (error: MufakatError) => {
         this.watch.set("unreachable", error);
         reject(error);
       });

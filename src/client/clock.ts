@@ -1,4 +1,5 @@
 import { onAbort } from "./abort.ts";
+import { limits } from "./api/limits.ts";
 import { abortError } from "./errors.ts";
 
 /** The client's source of time and jitter. Tests replace it to simulate drift, jumps and pauses. */
@@ -48,6 +49,23 @@ export function sleep(clock: Clock, delayMs: number, signal?: AbortSignal): Prom
     };
     const cancel = clock.after(delayMs, end);
     const stopListening = onAbort(signal, end);
+  });
+}
+
+/** @returns whether the work ended before the time was up or the signal aborted */
+export function settles(clock: Clock, work: Promise<unknown>, ms: number, signal?: AbortSignal): Promise<boolean> {
+  return new Promise((resolve) => {
+    const end = (isSettled: boolean): void => {
+      stopTimer();
+      stopListening();
+      resolve(isSettled);
+    };
+    // A timer of more than 24 days would fire at once.
+    const stopTimer = clock.after(Math.min(ms, limits.maxTtlMs), () => end(false));
+    const stopListening = onAbort(signal, () => end(false));
+    const settled = (): void => end(true);
+    work.then(settled, settled);
+    if (signal?.aborted === true) end(false);
   });
 }
 

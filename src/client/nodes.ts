@@ -1,6 +1,7 @@
 import { shardOf } from "../ring/shard-of.ts";
-import type { Clock } from "./clock.ts";
+import { type Clock, settles } from "./clock.ts";
 import { closedError, connectionError, MufakatError } from "./errors.ts";
+import { type KeyHomes, keyHomes } from "./key-homes.ts";
 import { memberUrl } from "./member-url.ts";
 import { RemoteNode } from "./remote-node.ts";
 import type { ClusterView, Transport } from "./transport.ts";
@@ -18,9 +19,9 @@ const STAGGER_MS = 250;
 const CONTROL_OPERATION = /^(locks|semaphores|sessions|fences)\./;
 
 /**
- * Chooses the node for each attempt: the leader of the operation's group if its link is open, and otherwise the first
- * node that works. A request never waits for the leader's link, because an advertised address may be unreachable from
- * here. A node gets no request until it has shown that it belongs to the cluster.
+ * Chooses the node for each attempt: the leader of the operation's group or the home of its cache key if that link is
+ * open, and otherwise the first node that works. A request never waits for the leader's link, because an advertised
+ * address may be unreachable from here. A node gets no request until it has shown that it belongs to the cluster.
  */
 export class Nodes {
   /** The node that failed last is at the end. */
@@ -28,6 +29,7 @@ export class Nodes {
   private clusterId: string | undefined;
   private incarnations: NonNullable<ClusterView["incarnations"]> = {};
   private groups: ClusterView["groups"] = [];
+  private readonly homes: KeyHomes | undefined;
   private connecting: Promise<void> | undefined;
   private isClosed = false;
 
@@ -36,27 +38,42 @@ export class Nodes {
     private readonly onReplaced: () => void,
   ) {
     this.nodes = options.urls.map((url) => this.create(url, undefined));
+    if (options.followLeaders !== false) this.homes = keyHomes(this, options.clock);
   }
 
-  /** @returns undefined if every open link has failed recently; call {@link connect} then */
-  choose(operation: string, queue: unknown): RemoteNode | undefined {
+  /** @returns undefined if the request must wait for a link; call {@link connect} then */
+  choose(operation: string, queue: unknown, key: unknown): RemoteNode | undefined {
     const wallMs = this.options.clock.wallMs();
     for (const node of this.nodes) node.dropIfIdle(wallMs);
-    const id = this.options.followLeaders === false ? undefined : this.leaderOf(operation, queue);
-    if (typeof id === "string") {
-      const leader = this.nodes.find((node) => node.id === id && node.isOpen);
-      if (leader?.isAvoided === false) return leader;
-      if (leader === undefined) this.findLeader(id);
-    }
-    return this.nodes.find(isUsable);
+    if (this.homes && typeof key === "string") return this.homes.choose(key);
+    const id = this.options.followLeaders !== false && this.leaderOf(operation, queue);
+    return (id && this.linkTo(id)) || this.firstUsable();
   }
 
   /** Opens a link to another node, or else falls back on the open one that failed longest ago. */
-  async connect(): Promise<RemoteNode> {
+  async connect(key?: unknown): Promise<RemoteNode> {
     await (this.connecting ??= this.openAnother().finally(() => (this.connecting = undefined)));
-    const node = this.nodes.find(isUsable) ?? this.nodes.find(({ isOpen }) => isOpen);
+    const home = typeof key === "string" && (await this.homes?.reach(key));
+    const node = home || this.firstUsable() || this.nodes.find(({ isOpen }) => isOpen);
     if (node !== undefined) return node;
     throw this.failure();
+  }
+
+  firstUsable(): RemoteNode | undefined {
+    return this.nodes.find(isUsable);
+  }
+
+  /** The node's link if it works. A missing one is opened for later requests. */
+  linkTo(id: string): RemoteNode | undefined {
+    for (const node of this.nodes) if (node.id === id && isUsable(node)) return node;
+    void this.unopened(id)?.open();
+    return undefined;
+  }
+
+  /** Where to open a link to the node, unless one is open. The addresses that the user gave come first. */
+  unopened(id: string): RemoteNode | undefined {
+    if (this.isClosed || this.nodes.some((node) => node.id === id && node.isOpen)) return undefined;
+    return this.nodes.find((node) => (node.id ?? id) === id && !node.isAvoided);
   }
 
   /** Makes a node name its cluster, unless an open connection already shows that it is the same. */
@@ -95,21 +112,13 @@ export class Nodes {
     return CONTROL_OPERATION.test(operation) ? groups[0]?.leader : undefined;
   }
 
-  /** Tries the addresses that the user gave before the advertised one. */
-  private findLeader(id: string): void {
-    void this.nodes.find((node) => (node.id ?? id) === id && !node.isAvoided)?.open();
-  }
-
   private async openAnother(): Promise<void> {
     const opening = new Set<Promise<unknown>>();
     for (const node of this.nodes.filter(({ isOpen }) => !isOpen)) {
-      if (this.isClosed || this.nodes.some(isUsable)) return;
+      if (this.isClosed || this.firstUsable()) return;
       const opened: Promise<unknown> = node.open().then(() => opening.delete(opened));
       opening.add(opened);
-      let stopTimer = (): void => {};
-      const staggered = new Promise<void>((resolve) => (stopTimer = this.options.clock.after(STAGGER_MS, resolve)));
-      await Promise.race([...opening, staggered]);
-      stopTimer();
+      await settles(this.options.clock, Promise.race(opening), STAGGER_MS);
     }
     while (opening.size > 0 && !this.nodes.some(({ isOpen }) => isOpen)) await Promise.race(opening);
   }
@@ -130,7 +139,7 @@ export class Nodes {
       const isReplaced = hasSameId
         ? leader
         : this.options.urls.includes(url) && node.view?.cluster_id === this.clusterId;
-      if (!isReplaced || this.nodes.some(isUsable)) {
+      if (!isReplaced || this.firstUsable()) {
         for (const other of this.nodes) other.refresh();
         throw new MufakatError("wrong_cluster", `${url} belongs to another cluster.`, { url, retryable: hasSameId });
       }
@@ -143,6 +152,7 @@ export class Nodes {
     if (leader) Object.assign(this.incarnations, incarnations);
     node.view = view;
     node.id = view.node_id;
+    this.homes?.learn(view);
     this.groups = view.groups.map((group, at) => {
       const known = this.groups[at];
       return known !== undefined && (known.term > group.term || (known.term === group.term && !group.leader))

@@ -24,7 +24,12 @@ export interface Route {
 export interface ClusterView {
   readonly cluster_id: string;
   readonly node_id: string;
-  readonly members: readonly { readonly node_id: string; readonly address: string | null }[];
+  readonly members: readonly {
+    readonly node_id: string;
+    readonly address: string | null;
+    /** The member's name on the cache's ring. */
+    readonly replica?: number | undefined;
+  }[];
   /** The random ids of the members' data directories, by replica id. Release 0.2.0 omits them. */
   readonly incarnations?: Readonly<Record<string, string>> | undefined;
   /** The distance from each client port to its second port for TLS, if the nodes have one. */

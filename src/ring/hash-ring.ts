@@ -13,6 +13,8 @@ export interface RingMember {
  * %. Shares are therefore usually within 10 % of the mean; about one member in a thousand deviates further.
  */
 export const VIRTUAL_NODES = 1024;
+/** Homes of cache keys need not be spread as evenly as stored data. Nodes and clients must agree on it. */
+export const CACHE_VIRTUAL_NODES = 256;
 
 const TWO_53 = 0x20_0000_0000_0000;
 

@@ -4,6 +4,7 @@ import { readFileSync } from "node:fs";
 import type { Fetch } from "../../src/client/runtime.ts";
 import { connect, type MufakatError } from "../../src/client/index.ts";
 import type { Identity } from "../../src/client/ledger/identities.ts";
+import { homeRing } from "../../src/engine/cache/cache-host.ts";
 import { eventually } from "../support/eventually.ts";
 import { ProcessCluster } from "../support/cluster/process-cluster.ts";
 
@@ -81,10 +82,28 @@ test("1,000 callers over HTTP share one load and a few requests", async () => {
   expect(requests).toBeLessThan(20);
 });
 
+test("a new client writes each value at its home, so that a crash loses only that node's share", async () => {
+  await using cluster = connect(nodes.url("node1"));
+  const keys = Array.from({ length: 90 }, (_, at) => `spread:${at}`);
+  const place = homeRing();
+  const homeOf = (key: string) => `node${place(key, [1, 2, 3])}`;
+  const hasLease = async (id: string) =>
+    (await nodes.client(id).call<{ has_lease: boolean }>("GET", "/cache")).body.has_lease;
+  for (const id of nodes.ids) await eventually(() => hasLease(id), { what: `${id} to join the cache` });
+  await Promise.all(keys.map((key) => cluster.cache(key).set(key)));
+
+  await nodes.kill("node1");
+  const values = await Promise.all(keys.map((key) => cluster.cache(key).get()));
+  expect(values).toEqual(keys.map((key) => (homeOf(key) === "node1" ? undefined : key)));
+  expect(values.filter((value) => value === undefined).length).toBeWithin(20, 41);
+  nodes.startNode("node1");
+  await eventually(() => hasLease("node1").catch(() => false), { what: "node1 to return" });
+}, 120_000);
+
 test("loads survive the death of their node, and never overwrite a later write", async () => {
-  await using loading = connect(nodes.url("node1"));
-  await using second = connect(nodes.url("node2"));
-  await using third = connect(nodes.url("node3"));
+  await using loading = connect(nodes.url("node1"), { followLeaders: false });
+  await using second = connect(nodes.url("node2"), { followLeaders: false });
+  await using third = connect(nodes.url("node3"), { followLeaders: false });
   // Several keys of each kind, so that the killed node is the home of some.
   const keysOf = (kind: string) => Array.from({ length: 8 }, (_, at) => `${kind}:${at}`);
   const [awaited, written, alone] = [keysOf("awaited"), keysOf("written"), keysOf("alone")];

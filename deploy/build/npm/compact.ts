@@ -7,11 +7,11 @@ const SHORT_NAMES = "etnrsioaulcdhfpmgybwvkxjqzETNRSIOAULCDHFPMGYBWVKXJQZ";
 const CLASS = /^(?:export )?class (\w+) \{$.*?^\}$/gms;
 /** Members that the client's files share, but that no user, node or other bundle sees. */
 export const INTERNAL = `ageMs askToStop asyncHooks callUntilClosing canStart closeTimedOut closers
-  clusterReplaced deadlineMs dropIfIdle dueMs extension fillId floorRaised flushSoon generation
+  clusterReplaced deadlineMs dropIfIdle dueMs extension fillId firstUsable floorRaised flushSoon generation
   hasTimer isAbort isAvoided isClosing isConfirmed isDeferred isFinal isLeadership isOpen isPoll
-  keepChecking leases lender loss mayTry mustResume nackAgain namesCalls onAcked pauseMs
+  keepChecking leases lender linkTo loss mayTry mustResume nackAgain namesCalls onAcked pauseMs
   principal publishers releaseInTime remainingMs safeMs stepEndMs stopSweep tokenAt unanswered
-  onReply outage predecessor untilMs validSinceMs verifyCluster watch withdraw`.split(/\s+/);
+  onReply outage predecessor unopened untilMs validSinceMs verifyCluster watch withdraw`.split(/\s+/);
 
 /**
  * Shrinks the client for browsers and the edge in ways that a minifier does not: it replaces limits and numeric constants
@@ -23,6 +23,8 @@ export const compact: BunPlugin = {
     const transpiler = new Bun.Transpiler({ loader: "ts" });
     // Browsers and workerd do not say why a handshake failed.
     build.onLoad({ filter: /tls-faults\.ts$/ }, () => ({ contents: "export const TLS_FAULTS = [];", loader: "js" }));
+    // Their clients are too short-lived to open a link to each key's home.
+    build.onLoad({ filter: /key-homes\.ts$/ }, () => ({ contents: "export function keyHomes() {}", loader: "js" }));
     build.onResolve({ filter: /^compact:nothing$/ }, () => ({ path: "nothing", namespace: "compact" }));
     build.onLoad({ filter: /./, namespace: "compact" }, () => ({ contents: "export let NOTHING;", loader: "js" }));
     build.onLoad({ filter: /\.ts$/ }, ({ path }) => {

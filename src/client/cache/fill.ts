@@ -1,7 +1,7 @@
 import { onAbort } from "../abort.ts";
 import { limits } from "../api/limits.ts";
 import type { Caller } from "../caller.ts";
-import { type Clock, sleep } from "../clock.ts";
+import { settles, sleep } from "../clock.ts";
 import { bindContext } from "../context.ts";
 import { abortError, closedError, type MufakatError } from "../errors.ts";
 import type { RawJson } from "../json.ts";
@@ -95,21 +95,4 @@ async function keepAlive(
       if (!(error as MufakatError).retryable) return;
     }
   }
-}
-
-/** @returns whether the work ended before the time was up or the signal aborted */
-export function settles(clock: Clock, work: Promise<unknown>, ms: number, signal?: AbortSignal): Promise<boolean> {
-  return new Promise((resolve) => {
-    const end = (isSettled: boolean): void => {
-      stopTimer();
-      stopListening();
-      resolve(isSettled);
-    };
-    // A timer of more than 24 days would fire at once.
-    const stopTimer = clock.after(Math.min(ms, limits.maxTtlMs), () => end(false));
-    const stopListening = onAbort(signal, () => end(false));
-    const settled = (): void => end(true);
-    work.then(settled, settled);
-    if (signal?.aborted === true) end(false);
-  });
 }

@@ -1,10 +1,11 @@
 import { utf8Length } from "../../kernel/utf8.ts";
 import { limits } from "../api/limits.ts";
 import type { Caller, RequestOptions } from "../caller.ts";
+import { settles } from "../clock.ts";
 import { bindContext } from "../context.ts";
 import { abortError, closedError, inRange, MufakatError } from "../errors.ts";
 import type { Output } from "../operations.ts";
-import { fill, type Load, type Loaded, type Loader, runLoader, settles } from "./fill.ts";
+import { fill, type Load, type Loaded, type Loader, runLoader } from "./fill.ts";
 
 export interface LoadOptions extends RequestOptions {
   /** The TTL of the loaded value. */

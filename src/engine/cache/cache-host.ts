@@ -9,7 +9,7 @@ import { unreachable } from "../../kernel/assert.ts";
 import { emptyRoster, type Member, type Roster } from "../../kernel/roster.ts";
 import { firstEpochAt } from "../../control/generation.ts";
 import type { ReplicaId } from "../../raft/types.ts";
-import { HashRing } from "../../ring/hash-ring.ts";
+import { CACHE_VIRTUAL_NODES, HashRing } from "../../ring/hash-ring.ts";
 import { hash64 } from "../../ring/hash64.ts";
 import { DurationHistogram } from "../duration-histogram.ts";
 import type { CacheHostMessage, PeerMessage } from "../peer-messages.ts";
@@ -76,8 +76,6 @@ const CHANGE_WAIT_MS = 5_000;
 const STEP = 64;
 const STEPS_MS = 5;
 const BOUNDS_MS = [0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10, 50, 100, 500, 2_500];
-/** Homes need not be spread as evenly as stored data. */
-const VIRTUAL_NODES = 256;
 
 /**
  * Runs the pure `CacheNode` in the engine's loop. The host renews the node's lease, carries its messages over links,
@@ -147,7 +145,7 @@ export class CacheHost {
 
   /** The inputs of the current {@link homeRing}. */
   get ring(): { readonly nodes: readonly ReplicaId[]; readonly virtualNodes: number } {
-    return { nodes: homesOf(this.roster), virtualNodes: VIRTUAL_NODES };
+    return { nodes: homesOf(this.roster), virtualNodes: CACHE_VIRTUAL_NODES };
   }
 
   get staleMessages(): number {
@@ -419,7 +417,7 @@ export function homeRing(): CacheOptions["place"] {
   const rings = new WeakMap<readonly ReplicaId[], HashRing>();
   const ringOf = (nodes: readonly ReplicaId[]): HashRing => {
     const members = nodes.map((node) => ({ id: String(node), weight: 1 }));
-    const ring = new HashRing(members, VIRTUAL_NODES);
+    const ring = new HashRing(members, CACHE_VIRTUAL_NODES);
     rings.set(nodes, ring);
     return ring;
   };

@@ -2,10 +2,14 @@
 import { describe, expect, test } from "bun:test";
 import { sleep } from "../../../src/client/clock.ts";
 import { connect } from "../../../src/client/index.ts";
+import { homeRing } from "../../../src/engine/cache/cache-host.ts";
 import { scripted } from "../../support/client/scripted-nodes.ts";
 
 const write = { key: "k", data: 1 };
 const message = { queue: "q", data: 1 };
+const KEYS = Array.from({ length: 30 }, (_, at) => `key:${at}`);
+/** The scripted node that a cluster of these replicas makes the home of each key. */
+const homesAmong = (replicas: number[]) => KEYS.map((key) => " abc"[homeRing()(key, replicas)]).join("");
 
 describe("a call", () => {
   test("moves to a discovered node after a definite failure", async () => {
@@ -102,6 +106,35 @@ describe("the choice of a node", () => {
     expect(route()).toBe("aaabab");
     expect(clock.nowMs).toBeLessThan(10);
   });
+
+  /** Writes thirty keys at once. @returns the node that took each */
+  const spread = async ({ cluster, end }: ReturnType<typeof scripted>): Promise<string> => {
+    const calls = KEYS.map((key) => cluster.call("cache.write", { key, data: 1 }));
+    return ((await end(Promise.all(calls))) as { node: string }[]).map(({ node }) => node).join("");
+  };
+
+  test("sends even the first requests for cache keys to their homes", async () => {
+    const nodes = scripted({ a: "ok", b: "ok", c: "ok" }, { followLeaders: true });
+    expect(await spread(nodes)).toBe(homesAmong([1, 2, 3]));
+  });
+
+  test.each(["down", "not_ready", "unroutable"] as const)("moves only the keys of a home that is %s", async (c) => {
+    const nodes = scripted({ a: "ok", b: "ok", c }, { followLeaders: true });
+    await spread(nodes);
+    expect(nodes.clock.nowMs).toBeLessThan(300);
+    const beforeMs = nodes.clock.nowMs;
+    expect(await spread(nodes)).toBe(homesAmong([1, 2]));
+    expect(nodes.clock.nowMs - beforeMs).toBeLessThan(5);
+  });
+
+  test.each([{ followLeaders: false }, { followLeaders: true, discover: false }])(
+    "keeps cache requests at the given address with %j",
+    async (options) => {
+      const nodes = scripted({ a: "ok", b: "ok", c: "ok" }, options);
+      expect(await spread(nodes)).toBe("a".repeat(KEYS.length));
+      expect(nodes.links.opened).toBe(1);
+    },
+  );
 
   test("returns to a leader that has recovered", async () => {
     const { cluster, end, clock, behaviours } = scripted({ a: "ok", b: "not_ready", c: "ok" }, { followLeaders: true });

@@ -1,0 +1,92 @@
+import { CACHE_VIRTUAL_NODES, HashRing } from "../ring/hash-ring.ts";
+import { type Clock, settles } from "./clock.ts";
+import type { RemoteNode } from "./remote-node.ts";
+import { isWorkerd } from "./runtime.ts";
+import type { ClusterView } from "./transport.ts";
+
+/** How long a request waits for the link to its key's home. */
+const OPEN_MS = 250;
+
+/** The links of a client. */
+interface Links {
+  /** The node's link if it works. A missing one is opened for later requests. */
+  linkTo(id: string): RemoteNode | undefined;
+  /** The node that {@link linkTo} opens, unless a link is open already. */
+  unopened(id: string): RemoteNode | undefined;
+  firstUsable(): RemoteNode | undefined;
+}
+
+/**
+ * The build for browsers and the edge leaves this file out. Their clients are too short-lived to pay for more links: on
+ * Workers, each request has its own.
+ */
+export function keyHomes(links: Links, clock: Clock): KeyHomes | undefined {
+  return isWorkerd ? undefined : new KeyHomes(links, clock);
+}
+
+/**
+ * Finds the home of a cache key, on the same ring as the nodes. The home answers misses and first writes without a
+ * message to another node, and a crash loses only the values of one home. A wrong choice costs only time.
+ */
+export class KeyHomes {
+  private ring: HashRing | undefined;
+  /** The node ids by replica id. */
+  private ids = new Map<string, string>();
+  /** No request waits for these again, because an advertised address may be unreachable from here. */
+  private readonly slow = new WeakSet<RemoteNode>();
+
+  constructor(
+    private readonly links: Links,
+    private readonly clock: Clock,
+  ) {}
+
+  learn({ members }: ClusterView): void {
+    // The connection of release 0.2.0 names no replicas. The founders of a cluster are numbered in order.
+    const ids = new Map(members.map(({ node_id, replica }, at) => [String(replica ?? at + 1), node_id]));
+    if (ids.size === 0 || [...ids].join() === [...this.ids].join()) return;
+    this.ids = ids;
+    this.ring = undefined;
+  }
+
+  /** @returns undefined if no link works, or the request should first {@link reach} its home */
+  choose(key: string): RemoteNode | undefined {
+    const ring = this.currentRing();
+    if (ring === undefined) return this.links.firstUsable();
+    const home = this.links.linkTo(this.idOf(ring.owner(key)));
+    if (home !== undefined || this.awaited(key) !== undefined) return home;
+    // The nodes also move the keys of a failed home to the next one on the ring.
+    for (const replica of ring.walk(key)) {
+      const next = this.links.linkTo(this.idOf(replica));
+      if (next !== undefined) return next;
+    }
+    return this.links.firstUsable();
+  }
+
+  /** Opens the link to the key's home. Otherwise one node would get all writes of a client's first burst. */
+  async reach(key: string): Promise<RemoteNode | undefined> {
+    // An address that the user gave may turn out to be another node's.
+    for (let tries = this.ids.size; tries > 0; tries--) {
+      const node = this.awaited(key);
+      if (node === undefined) break;
+      if (!(await settles(this.clock, node.open(), OPEN_MS))) this.slow.add(node);
+    }
+    return this.choose(key);
+  }
+
+  private awaited(key: string): RemoteNode | undefined {
+    const ring = this.currentRing();
+    const node = ring && this.links.unopened(this.idOf(ring.owner(key)));
+    return node === undefined || node.failure !== undefined || this.slow.has(node) ? undefined : node;
+  }
+
+  /** Built on first use, because many clients never use the cache. */
+  private currentRing(): HashRing | undefined {
+    if (this.ring !== undefined || this.ids.size === 0) return this.ring;
+    const members = Array.from(this.ids.keys(), (id) => ({ id, weight: 1 }));
+    return (this.ring = new HashRing(members, CACHE_VIRTUAL_NODES));
+  }
+
+  private idOf(replica: string): string {
+    return this.ids.get(replica) ?? "";
+  }
+}

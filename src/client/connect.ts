@@ -11,6 +11,7 @@ import { checkOptions, type Known } from "./options.ts";
 import { perRequest } from "./per-request.ts";
 import { type Fetch, isWorkerd, networkOf, processName } from "./runtime.ts";
 import { type SocketClass, socketTransport } from "./socket-transport.ts";
+import { caFault } from "./tls.ts";
 import type { Link, Transport } from "./transport.ts";
 import { warn } from "./warnings.ts";
 
@@ -89,9 +90,8 @@ export function connect(
   const given = isOptions ? undefined : (first as string | URL | undefined)?.toString();
   const urls = parseUrls(given ?? variable("MUFAKAT_URL") ?? DEFAULT_URL);
   const { clock = systemClock, ca, trace, closeTimeoutMs, onClusterReplaced = warnOfReplacement } = options;
-  if (ca !== undefined && urls.some((url) => url.startsWith("http:")))
-    throw badOption("`ca` needs https:// addresses.");
-  if (ca?.includes("-----BEGIN") === false) throw badOption("`ca` must be the text of ca.pem, not its path.");
+  const fault = caFault(ca, urls);
+  if (fault) throw badOption(fault);
   if (closeTimeoutMs !== undefined) inRange("closeTimeoutMs", closeTimeoutMs, 0, limits.maxVisibilityMs);
   const create = (isShared?: boolean): Caller => {
     const caller = new Caller({

@@ -1,6 +1,6 @@
-import { connectionError, messageOf, MufakatError } from "./errors.ts";
+import { connectionError, messageOf, type MufakatError } from "./errors.ts";
 import { type Fetch, isWorkerd } from "./runtime.ts";
-import { TLS_FAULTS } from "./tls-faults.ts";
+import { isBadCertificate, tlsFailure, tlsFaultOf } from "./tls.ts";
 
 export interface HttpRequest extends RequestInit {
   readonly method: string;
@@ -68,32 +68,14 @@ export function fetchFailure(url: string, error: unknown): MufakatError {
   return failure(url, error, isUnsent && !lacksCodes ? "definite" : "unknown");
 }
 
-/** Classifies the failure of a first request. Waiting does not cure a wrong certificate or scheme. */
+/** Classifies the failure of a first request. */
 export function openingFailure(url: string, error: unknown): MufakatError {
-  const { code } = systemErrorOf(error);
-  const why = tlsFaultOf(code);
-  if (why) return new MufakatError("no_connection", `${url} failed the TLS handshake: ${why}.`, { url });
-  return mayNeedTls(url, code)
-    ? connectionError(url, "it closed the connection; if it requires TLS, use https://", "definite")
-    : failure(url, error, "definite");
+  return tlsFailure(url, systemErrorOf(error).code) ?? failure(url, error, "definite");
 }
 
 /** Whether a certificate or the scheme may be the cause of a first request's failure. */
 export function concernsTls(url: string, error: unknown): boolean {
-  const { code } = systemErrorOf(error);
-  return tlsFaultOf(code) !== undefined || mayNeedTls(url, code);
-}
-
-function mayNeedTls(url: string, code: string): boolean {
-  return url.startsWith("http:") && /^(ECONNRESET|UND_ERR_SOCKET)$/.test(code);
-}
-
-function isBadCertificate(code: string): boolean {
-  return /CERT|^UNABLE_TO_/.test(code) && tlsFaultOf(code) !== undefined;
-}
-
-function tlsFaultOf(text: string): string | undefined {
-  return TLS_FAULTS.find(([pattern]) => pattern.test(text))?.[1];
+  return tlsFailure(url, systemErrorOf(error).code) !== undefined;
 }
 
 /** The wording of `error` only chooses the explanation. A URL in it may hold any name. */

@@ -1,5 +1,6 @@
 import { MufakatError } from "./errors.ts";
 import type { SocketClass } from "./socket-transport.ts";
+import { bunNetwork } from "./tls.ts";
 
 export type Fetch = (url: string, init: RequestInit) => Promise<Response>;
 
@@ -52,18 +53,9 @@ export function processName(): string | undefined {
 export function networkOf({ ca, fetch, WebSocket }: Network & { readonly ca?: string | undefined }): Network {
   const own = runtime.network?.(ca) ?? { WebSocket: globalThis.WebSocket as SocketClass | undefined };
   if (ca === undefined || runtime.network) return { fetch: fetch ?? own.fetch, WebSocket: WebSocket ?? own.WebSocket };
-  if (!("Bun" in globalThis)) throw new MufakatError("bad_request", "Only Node, Bun and Deno support `ca`.");
-  const tls = { ca };
-  return {
-    fetch: (url, init) => (fetch ?? globalThis.fetch)(url, { ...init, tls } as RequestInit),
-    WebSocket:
-      WebSocket ??
-      class extends (own.WebSocket as SocketClass) {
-        constructor(url: string, protocol: string) {
-          super(url, { protocol, tls } as never);
-        }
-      },
-  };
+  const network = bunNetwork(ca, { fetch, WebSocket });
+  if (network === undefined) throw new MufakatError("bad_request", "Only Node, Bun and Deno support `ca`.");
+  return network;
 }
 
 function builtin(name: string): undefined {

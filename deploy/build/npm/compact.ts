@@ -5,13 +5,15 @@ import { limits } from "../../../src/client/api/limits.ts";
 const SHORT_NAMES = "etnrsioaulcdhfpmgybwvkxjqzETNRSIOAULCDHFPMGYBWVKXJQZ";
 /** The transpiler prints each class in this form. A subclass is left alone, because its short names could hide others. */
 const CLASS = /^(?:export )?class (\w+) \{$.*?^\}$/gms;
+/** The functions of these files do nothing in this build. Each file says why. */
+const LEFT_OUT = /client\/(key-homes|tls)\.ts$/;
 /** Members that the client's files share, but that no user, node or other bundle sees. */
-export const INTERNAL = `ageMs askToStop asyncHooks callUntilClosing canStart closeTimedOut closers
-  clusterReplaced deadlineMs dropIfIdle dueMs extension fillId firstUsable floorRaised flushSoon generation
-  hasTimer isAbort isAvoided isClosing isConfirmed isDeferred isFinal isLeadership isOpen isPoll
-  keepChecking leases lender linkTo loss mayTry mustResume nackAgain namesCalls onAcked pauseMs
-  principal publishers releaseInTime remainingMs safeMs stepEndMs stopSweep tokenAt unanswered
-  onReply outage predecessor unopened untilMs validSinceMs verifyCluster watch withdraw`.split(/\s+/);
+export const INTERNAL = `ageMs askToStop asyncHooks avoid callUntilClosing canStart closeTimedOut closers
+  clusterReplaced deadlineMs dropIfIdle dueMs extension fillId firstUsable floorRaised flushSoon
+  generation hasTimer isAbort isAvoided isClosing isConfirmed isDeferred isFinal isLeadership isOpen isPoll
+  keepChecking learn leases lender linkTo loss mayTry mustResume nackAgain namesCalls onAcked onReply outage
+  pauseMs predecessor principal publishers reach releaseInTime remainingMs safeMs stepEndMs
+  stopSweep tokenAt unanswered unopened untilMs validSinceMs verifyCluster watch withdraw`.split(/\s+/);
 
 /**
  * Shrinks the client for browsers and the edge in ways that a minifier does not: it replaces limits and numeric constants
@@ -21,10 +23,15 @@ export const compact: BunPlugin = {
   name: "compact",
   setup(build) {
     const transpiler = new Bun.Transpiler({ loader: "ts" });
-    // Browsers and workerd do not say why a handshake failed.
-    build.onLoad({ filter: /tls-faults\.ts$/ }, () => ({ contents: "export const TLS_FAULTS = [];", loader: "js" }));
-    // Their clients are too short-lived to open a link to each key's home.
-    build.onLoad({ filter: /key-homes\.ts$/ }, () => ({ contents: "export function keyHomes() {}", loader: "js" }));
+    build.onLoad({ filter: LEFT_OUT }, ({ path }) => {
+      const functions = readFileSync(path, "utf8").match(/^export function \w+/gm) ?? [];
+      return { contents: functions.map((head) => `${head}() {}\n`).join(""), loader: "js" };
+    });
+    // These classes save memory in a process that makes many thousands of calls a second under Bun.
+    build.onLoad({ filter: /kernel\/churn\.ts$/ }, () => ({
+      contents: "export const ChurnMap = Map, ChurnSet = Set;",
+      loader: "js",
+    }));
     build.onResolve({ filter: /^compact:nothing$/ }, () => ({ path: "nothing", namespace: "compact" }));
     build.onLoad({ filter: /./, namespace: "compact" }, () => ({ contents: "export let NOTHING;", loader: "js" }));
     build.onLoad({ filter: /\.ts$/ }, ({ path }) => {

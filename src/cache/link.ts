@@ -57,6 +57,11 @@ export class Link {
     return this.waiting.length;
   }
 
+  /** Whether an acknowledgement is outstanding, in either direction. */
+  get isBusy(): boolean {
+    return this.waiting.length > 0 || this.owesSinceMs !== undefined;
+  }
+
   /** Whether the parcel belongs to this link rather than to an earlier membership of either node. */
   isFor({ from, to }: Parcel): boolean {
     return from === this.peer && to === this.self;

@@ -22,10 +22,13 @@ export class CommitNotices {
   private streak = 0;
   private nowMs = 0;
   private isTick = false;
+  /** Whether a frame has been held since the last tick. */
+  isHolding = false;
 
   beginTurn(nowMs: number, isTick: boolean): void {
     this.nowMs = nowMs;
     this.isTick = isTick;
+    if (isTick) this.isHolding = false;
   }
 
   flushed(): void {
@@ -45,6 +48,8 @@ export class CommitNotices {
   /** Whether the peer's frame must leave now. */
   takeUrgency(peer: ReplicaId): boolean {
     if (this.urgent.delete(peer) || this.isTick || this.streak < MIN_STREAK) return true;
-    return this.nowMs - (this.forwardedAtMs.get(peer) ?? Number.NEGATIVE_INFINITY) < WAITING_MS;
+    const isAwaited = this.nowMs - (this.forwardedAtMs.get(peer) ?? Number.NEGATIVE_INFINITY) < WAITING_MS;
+    this.isHolding ||= !isAwaited;
+    return isAwaited;
   }
 }

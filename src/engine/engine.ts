@@ -32,6 +32,7 @@ import { ChunkQueue } from "./snapshots/chunk-queue.ts";
 import type { SnapshotEvent, SnapshotPorts } from "./snapshots/group-snapshots.ts";
 import { EngineStatistics } from "./statistics.ts";
 import type { SyncTimes } from "./sync-times.ts";
+import { TickSchedule } from "./tick-schedule.ts";
 import { type LongTurn, TurnWatch } from "./turn-watch.ts";
 
 /** The engine's dependencies, supplied by the server or the simulator. */
@@ -39,6 +40,7 @@ export interface EnginePorts {
   readonly clock: Clock;
   readonly network: PeerNetwork;
   readonly scheduler: TurnScheduler;
+  readonly heartbeatIntervalMs: number;
   readonly log: WriteAheadLog;
   readonly snapshots: SnapshotPorts;
   /** The host records the duration of each log sync here. */
@@ -94,7 +96,7 @@ function dropHardState(records: LogRecord[], group: GroupId): void {
 
 /**
  * A node's event loop for all its Raft groups, the cache and the ledger. The engine has no clock, socket or disk of its
- * own. Its host calls {@link turn} when one was requested, and {@link tick} every few ms.
+ * own. Its host calls {@link pacedTurn} when a turn was requested or a tick is due.
  *
  * A turn carries out effects in the only safe order (rules D1, D2, D3):
  *
@@ -113,6 +115,7 @@ export class Engine implements PeerEvents, GroupServices {
   readonly memory: MemoryReports;
   readonly features: FeatureLevels;
   readonly turns: TurnWatch;
+  readonly ticks: TickSchedule;
   readonly shards: Shards;
   /** The ledger, if this node runs one. It shares the loop and the log, but is not a Raft group. */
   ledger: LoopComponent | undefined;
@@ -147,6 +150,8 @@ export class Engine implements PeerEvents, GroupServices {
   /** Which kinds of turn have been requested. */
   private readonly due = { all: false, components: false };
   private flushesAtTick = 0;
+  /** The number of flushes when the log was last settled. */
+  private settledFlushes = 0;
   private tidyAtMs = Number.NEGATIVE_INFINITY;
   private placesAtMs = Number.NEGATIVE_INFINITY;
   private stopped = false;
@@ -161,6 +166,7 @@ export class Engine implements PeerEvents, GroupServices {
     this.memory = new MemoryReports(self);
     this.features = new FeatureLevels(ports.featureLevel ?? FEATURE_LEVEL);
     this.turns = new TurnWatch(() => this.nowMs());
+    this.ticks = new TickSchedule(ports.heartbeatIntervalMs);
     this.shards = new Shards(this.groups, this, ports.shards);
     ports.snapshots.store.stored = (group, error, snapshot, bytes) => {
       this.groups.get(group)?.snapshotStored(error, snapshot, bytes);
@@ -288,6 +294,7 @@ export class Engine implements PeerEvents, GroupServices {
     this.ports.scheduler.requestTurn();
   }
 
+  /** Requests a tick outside the schedule, for a host that moves the clock itself and calls {@link turn}. */
   tick(): void {
     this.tickDue = true;
     this.wake();
@@ -295,6 +302,20 @@ export class Engine implements PeerEvents, GroupServices {
 
   stop(): void {
     this.stopped = true;
+  }
+
+  /** Runs a turn, with a tick if one is due. @returns when the next tick is due, on the monotonic clock */
+  pacedTurn(): number {
+    if (this.stopped) return Number.POSITIVE_INFINITY;
+    if (this.ticks.isDue(this.nowMs())) this.tickDue = this.due.all = true;
+    this.turn();
+    return this.ticks.plan(this.isBusy, this.groups.get(CONTROL_GROUP)?.raft.role === "leader");
+  }
+
+  /** Whether work waits for a tick. */
+  private get isBusy(): boolean {
+    if (this.statistics.flushes !== this.settledFlushes || this.notices.isHolding) return true;
+    return this.cache?.isBusy === true || this.ledger?.isBusy === true;
   }
 
   turn(): void {
@@ -347,8 +368,7 @@ export class Engine implements PeerEvents, GroupServices {
     this.finishFlushes();
     const messages = this.stepInbox(startMs);
     turns.lap("inbox");
-    if (this.tickDue) this.settleLog();
-    const beats = this.tickDue && this.isBeatDue(startMs);
+    if (this.tickDue) this.tickGroups(startMs);
     const isTidyDue = this.tickDue && startMs >= this.tidyAtMs;
     if (isTidyDue) {
       this.tidyAtMs = startMs + TIDY_EVERY_MS;
@@ -356,7 +376,6 @@ export class Engine implements PeerEvents, GroupServices {
       if (this.memory.tick(startMs)) this.reportShortMemory();
     }
     for (const group of this.groups.values()) {
-      if (this.tickDue) group.tick(startMs, beats);
       if (isTidyDue) group.tidy(startMs);
       else if (this.disksChanged) group.checkDisks(startMs);
       group.pump(startMs);
@@ -403,17 +422,20 @@ export class Engine implements PeerEvents, GroupServices {
     }
   }
 
-  private settleLog(): void {
-    if (this.statistics.flushes === this.flushesAtTick && this.flushing === undefined) this.ports.log.settle();
-    this.flushesAtTick = this.statistics.flushes;
-  }
-
-  /**
-   * Whether any group led here is due to send heartbeats. Groups that are nearly due then share the frame (rule R3).
-   */
-  private isBeatDue(nowMs: number): boolean {
-    for (const { raft } of this.groups.values()) if (raft.leads?.isBeatDue(nowMs) === true) return true;
-    return false;
+  private tickGroups(nowMs: number): void {
+    const { flushes } = this.statistics;
+    if (flushes === this.flushesAtTick && this.flushing === undefined) {
+      this.ports.log.settle();
+      this.settledFlushes = flushes;
+    }
+    this.flushesAtTick = flushes;
+    const beats = this.ticks.isBeatDue(nowMs);
+    let timeoutInMs = Number.POSITIVE_INFINITY;
+    for (const group of this.groups.values()) {
+      group.tick(nowMs, beats);
+      if (!group.isOutside) timeoutInMs = Math.min(timeoutInMs, group.raft.timeoutInMs);
+    }
+    this.ticks.ticked(nowMs, timeoutInMs);
   }
 
   /** @returns the number of messages received */

@@ -13,6 +13,8 @@ export interface JoinedFlush {
  * node has one log and one fdatasync for everything (rules D3, D4).
  */
 export interface LoopComponent {
+  /** Whether a timer is running, so that the engine should tick often. */
+  readonly isBusy: boolean;
   /** @param bytes never overwritten, so the component may keep them */
   receive(peer: ReplicaId, bytes: Uint8Array): void;
   /** Called once per turn, before the flush. Messages sent here leave in this turn's frames. */

@@ -14,28 +14,21 @@ export class EventLoopTurns implements TurnScheduler {
    */
   readonly waitMs = new DurationHistogram(WAIT_BOUNDS_MS);
   longestWaitMs = 0;
-  private turn: (() => void) | undefined;
-  private timer: ReturnType<typeof setInterval> | undefined;
+  private turn: (() => number) | undefined;
+  private timer: ReturnType<typeof setTimeout> | undefined;
   private requested = false;
   private dueMs = 0;
-  private tickedMs = 0;
+  private tickAtMs = Number.POSITIVE_INFINITY;
 
-  /** @param tickMs the tick interval */
-  start(tickMs: number, turn: () => void, tick: () => void): void {
+  /** @param turn returns when it must run again even without a request, by `performance.now()` */
+  start(turn: () => number): void {
     this.turn = turn;
-    this.tickedMs = performance.now();
-    this.timer = setInterval(() => {
-      const nowMs = performance.now();
-      // A late timer counts as delay too, even if nothing else requested a turn.
-      this.request(Math.min(nowMs, this.tickedMs + tickMs));
-      this.tickedMs = nowMs;
-      tick();
-    }, tickMs);
+    this.requestTurn();
   }
 
   stop(): void {
     this.turn = undefined;
-    clearInterval(this.timer);
+    clearTimeout(this.timer);
   }
 
   requestTurn(): void {
@@ -54,6 +47,17 @@ export class EventLoopTurns implements TurnScheduler {
     const waitedMs = performance.now() - this.dueMs;
     this.waitMs.observe(waitedMs);
     if (waitedMs > this.longestWaitMs) this.longestWaitMs = waitedMs;
-    this.turn?.();
+    const tickAtMs = this.turn?.() ?? Number.POSITIVE_INFINITY;
+    if (tickAtMs === this.tickAtMs) return;
+    this.tickAtMs = tickAtMs;
+    clearTimeout(this.timer);
+    if (tickAtMs < Number.POSITIVE_INFINITY)
+      this.timer = setTimeout(this.tick, Math.max(1, Math.round(tickAtMs - performance.now())));
+  };
+
+  private readonly tick = (): void => {
+    // A late timer counts as delay too, even if nothing else requested a turn.
+    this.request(Math.min(performance.now(), this.tickAtMs));
+    this.tickAtMs = Number.POSITIVE_INFINITY;
   };
 }

@@ -109,6 +109,11 @@ export class Succession<Ticket> {
     return key && this.settings.signerOf(key);
   }
 
+  /** Whether a request or a view change can time out. */
+  get isWaiting(): boolean {
+    return this.pending.size > 0 || this.term.replica.isWaiting;
+  }
+
   tick(nowMs: number, wallMs: number): void {
     const { replica } = this.term;
     const sign = replica.hasKey ? undefined : this.signer();

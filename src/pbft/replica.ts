@@ -109,6 +109,11 @@ export class Replica {
     return this.core.views.isChanging;
   }
 
+  /** Whether a bundle or a view change can time out. */
+  get isWaiting(): boolean {
+    return this.core.pool.size > 0 || this.isChanging;
+  }
+
   get primary(): ReplicaId {
     return this.core.validators.primary(this.view);
   }

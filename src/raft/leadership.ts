@@ -195,10 +195,10 @@ export class Leadership {
 
   /**
    * @param countedMs time since the last tick, excluding local pauses
-   * @param joins another group sends heartbeats in this turn
+   * @param beats the node sends the heartbeats of all its groups in this turn (rule R3)
    * @returns false if no majority responded within an election timeout; the leader must step down (thesis §6.2)
    */
-  tick(nowMs: number, countedMs: number, joins: boolean): boolean {
+  tick(nowMs: number, countedMs: number, beats: boolean): boolean {
     this.sinceQuorumCheckMs += countedMs;
     if (this.transfer !== undefined) {
       this.transfer.elapsedMs += countedMs;
@@ -210,7 +210,8 @@ export class Leadership {
       this.committedAtCheck = this.log.commitIndex;
       if (!this.followers.heardMajority()) return false;
     }
-    if (this.isBeatDue(nowMs) || (joins && this.isBeatNear(nowMs))) this.beginRound(nowMs);
+    // The 10 % slack keeps a slightly early tick from delaying the heartbeat by a whole tick.
+    if (beats || nowMs - this.lastRoundMs >= 0.9 * this.options.heartbeatIntervalMs) this.beginRound(nowMs);
     for (const progress of this.followers.progresses()) {
       if (progress.silentForMs(nowMs) >= this.options.electionTimeoutMs) progress.probe();
     }
@@ -224,16 +225,10 @@ export class Leadership {
     return index;
   }
 
-  /** Allows 10 % slack, so a slightly early tick does not delay the heartbeat by a whole tick. */
-  isBeatDue(nowMs: number): boolean {
-    return nowMs - this.lastRoundMs >= 0.9 * this.options.heartbeatIntervalMs;
-  }
-
-  /**
-   * Of any two groups, one is half due when the other is due. From then on their heartbeats share a frame (rule R3).
-   */
-  private isBeatNear(nowMs: number): boolean {
-    return nowMs - this.lastRoundMs >= 0.5 * this.options.heartbeatIntervalMs;
+  /** See `Raft.timeoutInMs`. */
+  get timeoutInMs(): number {
+    const isAnswered = this.rounds.openCount <= 1;
+    return isAnswered ? Number.POSITIVE_INFINITY : this.options.electionTimeoutMs - this.sinceQuorumCheckMs;
   }
 
   /** Queues this turn's messages: appends, commit index updates, and a heartbeat round for waiting reads. */

@@ -36,6 +36,8 @@ export interface FlushMark {
 
 /** The election timeout multiplier for a replica that should avoid leading. */
 const RELUCTANT_TIMEOUT_FACTOR = 4;
+/** A leader is overdue after this many heartbeat intervals of silence. An election timeout has at least three. */
+const OVERDUE_HEARTBEATS = 1.5;
 
 /**
  * One replica of a Raft group, as a pure state machine without I/O or clocks. The host feeds it messages
@@ -65,10 +67,12 @@ export class Raft {
   readonly snapshots: Snapshots;
 
   private lastTickMs: number;
-  /** Time since this replica heard a leader, granted a vote or started an election. */
+  /** When this turn began. */
+  private nowMs: number;
+  /** Time from when this replica heard a leader, granted a vote or started an election until the last tick. */
   private electionElapsedMs = 0;
   private electionTimeoutMs: number;
-  /** Time since this term's leader was heard; infinite if there is none. */
+  /** Time from when this term's leader was heard until the last tick; infinite if there is none. */
   private sinceLeaderMs = Number.POSITIVE_INFINITY;
 
   constructor(
@@ -87,7 +91,7 @@ export class Raft {
     this.leaseTime = new LeaseTime(initialMs, log.lastTerm, options.maxLeaseStepMs ?? 2 * options.heartbeatIntervalMs);
     if (log.restarted) this.outbox.restart(log.compacted);
     this.snapshots = new Snapshots(options, log, this.outbox, this, () => this.leadership);
-    this.lastTickMs = nowMs;
+    this.lastTickMs = this.nowMs = nowMs;
     this.electionTimeoutMs = this.drawElectionTimeout();
   }
 
@@ -221,6 +225,7 @@ export class Raft {
 
   /** Starts a turn. Every proposal in it was received before `nowMs`. */
   beginTurn(nowMs: number): void {
+    this.nowMs = nowMs;
     this.leaseTime.observe(nowMs);
   }
 
@@ -228,18 +233,36 @@ export class Raft {
    * Advances the timers. A pause of this process counts as at most one heartbeat interval, so queued messages are read
    * before a timer expires. The election timer of a replica that `hasLeft` the group does not run.
    */
-  tick(nowMs: number, joinsBeat = false, hasLeft = false): void {
-    const countedMs = Math.min(Math.max(0, nowMs - this.lastTickMs), this.options.heartbeatIntervalMs);
+  tick(nowMs: number, beats = false, hasLeft = false): void {
+    this.beginTurn(nowMs);
+    const countedMs = this.sinceTickMs;
     this.lastTickMs = nowMs;
-    this.leaseTime.observe(nowMs);
     this.sinceLeaderMs += countedMs;
     if (this.leadership !== undefined) {
-      if (!this.leadership.tick(nowMs, countedMs, joinsBeat)) this.becomeFollower(this.term, 0);
+      if (!this.leadership.tick(nowMs, countedMs, beats)) this.becomeFollower(this.term, 0);
       return;
     }
     this.electionElapsedMs += hasLeft ? 0 : countedMs;
-    const patience = this.reluctant ? RELUCTANT_TIMEOUT_FACTOR : 1;
-    if (this.electionElapsedMs >= this.electionTimeoutMs * patience && this.mayStand) this.campaign("preVote");
+    if (this.electionInMs <= 0 && this.mayStand) this.campaign("preVote");
+  }
+
+  /**
+   * The time from the last tick until this replica campaigns or checks its quorum. Infinite while heartbeats and their
+   * replies arrive: one tick per heartbeat interval is then enough.
+   */
+  get timeoutInMs(): number {
+    if (this.leadership !== undefined) return this.leadership.timeoutInMs;
+    const isOverdue = this.sinceLeaderMs > OVERDUE_HEARTBEATS * this.options.heartbeatIntervalMs;
+    return isOverdue && this.mayStand ? this.electionInMs : Number.POSITIVE_INFINITY;
+  }
+
+  private get electionInMs(): number {
+    return this.electionTimeoutMs * (this.reluctant ? RELUCTANT_TIMEOUT_FACTOR : 1) - this.electionElapsedMs;
+  }
+
+  /** The time that the next tick will count, although it passed before this turn. */
+  private get sinceTickMs(): number {
+    return Math.min(Math.max(0, this.nowMs - this.lastTickMs), this.options.heartbeatIntervalMs);
   }
 
   /**
@@ -274,10 +297,10 @@ export class Raft {
         this.heartbeat(message);
         return;
       case "appendReply":
-        this.leadership?.appendReply(message, this.lastTickMs);
+        this.leadership?.appendReply(message, this.nowMs);
         return;
       case "heartbeatReply":
-        this.leadership?.heartbeatReply(message, this.lastTickMs);
+        this.leadership?.heartbeatReply(message, this.nowMs);
         return;
       case "timeoutNow":
         this.timeoutNow(message);
@@ -287,7 +310,7 @@ export class Raft {
         this.snapshots.receive(message);
         return;
       case "snapshotReply":
-        this.leadership?.snapshotReply(message, this.lastTickMs);
+        this.leadership?.snapshotReply(message, this.nowMs);
         return;
       default:
         unreachable(message);
@@ -320,7 +343,7 @@ export class Raft {
   }
 
   /** The leader's scheduling state; undefined on a non-leader. */
-  get leads(): Pick<Leadership, "isBeatDue" | "hasMoreToSend" | "replicatedIndex"> | undefined {
+  get leads(): Pick<Leadership, "hasMoreToSend" | "replicatedIndex"> | undefined {
     return this.leadership;
   }
 
@@ -445,7 +468,7 @@ export class Raft {
     this.currentRole = "leader";
     this.knownLeader = this.options.self;
     this.leaseTime.resume(this.term, { term: this.log.lastTerm, leaseTimeMs: this.log.lastLeaseTimeMs });
-    this.leadership = new Leadership(this.term, this.options, this.log, this.outbox, this.leaseTime, this.lastTickMs);
+    this.leadership = new Leadership(this.term, this.options, this.log, this.outbox, this.leaseTime, this.nowMs);
   }
 
   private becomeFollower(term: number, leader: ReplicaId): void {
@@ -468,8 +491,7 @@ export class Raft {
     const others = this.leadership !== undefined || (this.knownLeader !== 0 && this.knownLeader !== from);
     assert(!others, "a term must have only one leader");
     if (this.currentRole !== "follower" || this.knownLeader !== from) this.becomeFollower(this.term, from);
-    this.sinceLeaderMs = 0;
-    this.electionElapsedMs = 0;
+    this.sinceLeaderMs = this.electionElapsedMs = -this.sinceTickMs;
     this.electionTimeoutMs = successionTimeoutMs(this.options, this.configuration.voters, from);
     this.leaseTime.heard(leaseTimeMs, this.term);
   }
@@ -534,11 +556,11 @@ export class Raft {
 
   /** Whether this replica leads or has heard the leader within the minimum election timeout (rule R1). */
   private hearsLeader(): boolean {
-    return this.leadership !== undefined || this.sinceLeaderMs < this.options.electionTimeoutMs;
+    return this.leadership !== undefined || this.sinceLeaderMs + this.sinceTickMs < this.options.electionTimeoutMs;
   }
 
   private restartElectionTimer(): void {
-    this.electionElapsedMs = 0;
+    this.electionElapsedMs = -this.sinceTickMs;
     this.electionTimeoutMs = this.drawElectionTimeout();
   }
 

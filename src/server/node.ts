@@ -48,8 +48,6 @@ interface Started {
   readonly monitor: Monitor | undefined;
 }
 
-/** Detects a leader timeout within one tick (17 ms). More ticks would add a tenth to an idle node's CPU use. */
-const TICKS_PER_HEARTBEAT = 3;
 const SUBSYSTEM_TICK_MS = 250;
 /** How long a shutdown lets requests in flight finish before it closes their connections. */
 const DRAIN_MS = 2_000;
@@ -246,6 +244,7 @@ class Node implements RunningNode {
       clock: systemClock,
       network: peers.network,
       scheduler: this.turns,
+      heartbeatIntervalMs: this.configuration.heartbeatIntervalMs,
       node: () => peers.facts(),
       shards: { replicas: identity.shardReplicas ?? SHARD_REPLICAS },
     };
@@ -272,24 +271,20 @@ class Node implements RunningNode {
   private startTimers(engine: Engine, started: Started): void {
     const ticking = setInterval(() => this.subsystems.tick(), SUBSYSTEM_TICK_MS);
     this.onClose(() => clearInterval(ticking));
-    const tickMs = this.configuration.heartbeatIntervalMs / TICKS_PER_HEARTBEAT;
-    this.turns.start(
-      tickMs,
-      () => this.turn(engine, started),
-      () => engine.tick(),
-    );
+    this.turns.start(() => this.turn(engine, started));
   }
 
   /** Stops the node on a broken invariant, so that it cannot give wrong answers. */
-  private turn(engine: Engine, { directory, group }: Started): void {
+  private turn(engine: Engine, { directory, group }: Started): number {
     try {
-      engine.turn();
+      return engine.pacedTurn();
     } catch (error) {
       this.turns.stop();
       group.break();
       void this.subsystems.refuse();
       const isRepairable = canRepair(directory, this.foundersOf(directory));
       this.fail(error instanceof Error ? explainDamage(error, isRepairable) : new Error(String(error)));
+      return Number.POSITIVE_INFINITY;
     }
   }
 

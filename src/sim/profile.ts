@@ -32,7 +32,6 @@ export interface Profile {
   /** Per follower. */
   readonly maxInflightAppends: number;
   readonly maxUncommittedBytes: number;
-  readonly tickMs: number;
   readonly heartbeatIntervalMs: number;
   readonly electionTimeoutMs: number;
   /** Clocks run at 1 ± this. */
@@ -129,7 +128,6 @@ export function drawProfile(random: Prng, nodes: number | undefined): Profile {
     maxAppendBytes: random.pick([limits.maxAppendBytes, 200, 1]),
     maxInflightAppends: random.pick([limits.maxInflightAppends, 4, 1]),
     maxUncommittedBytes: random.pick([limits.maxUncommittedBytes, 2000, 400]),
-    tickMs: 15,
     heartbeatIntervalMs: random.pick([15, 40]),
     electionTimeoutMs: random.pick([120, 200]),
     clockSkew: random.pick([0, 0.01, 0.05]),

@@ -156,7 +156,7 @@ function createEngine(clock: MemoryClock): Engine {
   };
   const network = { follow: ignore, isConnected: () => false, send: () => false };
   const storage = { log: new MemoryLog(), snapshots: emptySnapshots(), syncTimes: new SyncTimes() };
-  const ports = { ...storage, clock, network, scheduler, node: () => NODE, shards: { replicas: 1 } };
+  const ports = { ...storage, ...TIMING, clock, network, scheduler, node: () => NODE, shards: { replicas: 1 } };
   const engine: Engine = new Engine(REPLICA, ports, {
     leaderChanged: ignore,
     handingOver: ignore,

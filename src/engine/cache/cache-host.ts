@@ -65,7 +65,7 @@ interface CacheRequest {
 const RENEW = 0.23;
 /** A peer counts as unheard after this fraction of a lease without a message. */
 const SILENT = 0.6;
-/** The longest gap between ticks unless the process was paused. An expired value can be noticed this late. */
+/** How long a reading of the monotonic clock serves hits. An expired value can be noticed this late. */
 const WATCHED_MS = 25;
 /** The number of unanswered lease requests for which a grant is still accepted. */
 const MAX_ASKED = 8;
@@ -141,6 +141,11 @@ export class CacheHost {
   get hasLease(): boolean {
     const { clock } = this.options;
     return this.self !== undefined && this.lease.isAlive(clock.monotonicMs(), clock.wallMs());
+  }
+
+  /** Whether something waits for a timer. The engine then ticks every 16 ms, and otherwise with its heartbeats. */
+  get isBusy(): boolean {
+    return this.requests.size > 0 || this.askAtMs === 0 || this.links.isBusy;
   }
 
   /** The inputs of the current {@link homeRing}. */

@@ -26,6 +26,11 @@ export class MemberLinks {
     for (const link of this.links.values()) link.askAgain(nowMs);
   }
 
+  get isBusy(): boolean {
+    for (const link of this.links.values()) if (link.isBusy) return true;
+    return false;
+  }
+
   send(to: ReplicaId, epoch: number, message: CacheMessage): void {
     this.links.get(to)?.send({ epoch, message });
   }

@@ -37,11 +37,10 @@ interface LeaderState {
   proposedIndex: number;
 }
 
-/** A longer gap between ticks is a pause or a clock jump. It counts as one tick, so it cannot shorten a lease. */
+/** A longer gap between ticks is a pause or a clock jump. It counts as this long, so it cannot shorten a lease. */
 const MAX_TICK_MS = 50;
-const TICK_MS = 10;
 /** The interval between roster checks. This and the next three constants are multiples of the lease. */
-const CHECK_EVERY = 0.05;
+const CHECK_EVERY = 0.04;
 /** How long a node's report stays fresh. */
 const REPORT = 0.7;
 /** Two members that cannot reach each other block writes. One is excluded after this long. */
@@ -74,7 +73,7 @@ export class RosterKeeper {
   tick(nowMs: number): void {
     const sinceMs = nowMs - (this.tickedAtMs ?? nowMs);
     this.tickedAtMs = nowMs;
-    this.patienceMs += sinceMs <= MAX_TICK_MS ? Math.max(0, sinceMs) : TICK_MS;
+    this.patienceMs += Math.min(Math.max(0, sinceMs), MAX_TICK_MS);
     if (this.patienceMs < this.checkAtMs) return;
     this.checkAtMs = this.patienceMs + CHECK_EVERY * this.leaseMs;
     const { raft, machine } = this.group;

@@ -221,9 +221,9 @@ export class GroupHost<Command, Result> {
     }
   }
 
-  /** @param joinsBeat see {@link Raft.tick} */
-  tick(nowMs: number, joinsBeat: boolean): void {
-    this.raft.tick(nowMs, joinsBeat, this.isOutside);
+  /** @param beats whether a leader sends heartbeats now */
+  tick(nowMs: number, beats: boolean): void {
+    this.raft.tick(nowMs, beats, this.isOutside);
     this.noticeLeader();
   }
 

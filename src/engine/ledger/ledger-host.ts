@@ -215,6 +215,10 @@ export class LedgerHost implements LoopComponent {
     return this.succession.pending.size;
   }
 
+  get isBusy(): boolean {
+    return this.succession.isWaiting;
+  }
+
   /** Whether this node takes part in quorums. */
   get signs(): boolean {
     return this.isAdmitted && !this.replica.isSilent;

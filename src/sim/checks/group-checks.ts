@@ -34,11 +34,11 @@ export class GroupChecks<Result extends { readonly type: string }, Machine exten
   readonly applied: AppliedLog<Result, Machine>;
 
   constructor({ first, mayReturn, profile, judge, compares, votersOf, nowMs }: GroupChecksOptions<Result, Machine>) {
-    const { heartbeatIntervalMs, clockSkew, maxUncommittedBytes, electionTimeoutMs, tickMs } = profile;
+    const { heartbeatIntervalMs, clockSkew, maxUncommittedBytes, electionTimeoutMs } = profile;
     this.appended = new AppendedEntries(nowMs);
     this.raft = new RaftChecks(first, maxUncommittedBytes, this.appended, mayReturn);
     this.candidacies = new Candidacies(votersOf);
-    this.lonely = new LonelyLeaders(electionTimeoutMs, tickMs);
+    this.lonely = new LonelyLeaders(electionTimeoutMs, heartbeatIntervalMs);
     this.reserved = new ReservedShare(maxUncommittedBytes);
     this.lease = new LeaseChecks(2 * heartbeatIntervalMs, clockSkew);
     this.applied = new AppliedLog(judge, (entry) => this.appended.atMs(entry), compares);

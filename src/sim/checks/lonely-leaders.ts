@@ -7,22 +7,23 @@ interface LeaderState {
   readonly term: number;
   /** Peers heard since the leader last heard a majority. */
   readonly heard: Set<ReplicaId>;
-  ticks: number;
+  /** The time since then, without pauses. */
+  silentMs: number;
+  tickedMs: number;
 }
-
-/** The shortest tick on the slowest clock, as a share of the mean tick. */
-const LEAST_TICK = 0.8 * 0.95;
-const SPARE_TICKS = 4;
 
 /** Check-quorum: a leader that hears no majority steps down (rule R1; thesis §6.2). */
 export class LonelyLeaders {
   /** By node. */
   private readonly leaders: (LeaderState | undefined)[] = [];
-  /** Two election timeouts, since the quorum is checked once per timeout. In ticks, so pauses do not count. */
-  private readonly mostTicks: number;
+  /** The quorum is checked once per election timeout, at a tick, so the second check finds the silence. */
+  private readonly mostMs: number;
 
-  constructor(electionTimeoutMs: number, tickMs: number) {
-    this.mostTicks = (2 * electionTimeoutMs) / (tickMs * LEAST_TICK) + SPARE_TICKS;
+  constructor(
+    electionTimeoutMs: number,
+    private readonly heartbeatIntervalMs: number,
+  ) {
+    this.mostMs = 2 * (electionTimeoutMs + heartbeatIntervalMs);
   }
 
   /** Called for each incoming frame. */
@@ -30,23 +31,25 @@ export class LonelyLeaders {
     this.leaders[node]?.heard.add(peer);
   }
 
-  ticked(node: ReplicaId, raft: Raft | undefined): void {
-    if (raft?.role !== "leader") {
+  /** Called after each turn. @param tickedMs the time of the node's last tick, on its own clock */
+  ticked(node: ReplicaId, raft: Raft, tickedMs: number): void {
+    if (raft.role !== "leader") {
       this.leaders[node] = undefined;
       return;
     }
     const { term } = raft;
     const { voters } = raft.configuration;
     let leader = this.leaders[node];
-    if (leader?.term !== term) this.leaders[node] = leader = { term, heard: new Set(), ticks: 0 };
+    if (leader?.term !== term) this.leaders[node] = leader = { term, heard: new Set(), silentMs: 0, tickedMs };
+    leader.silentMs += Math.min(tickedMs - leader.tickedMs, this.heartbeatIntervalMs);
+    leader.tickedMs = tickedMs;
     const { heard } = leader;
     if (voters.filter((voter) => voter === node || heard.has(voter)).length >= majority(voters.length)) {
       heard.clear();
-      leader.ticks = 0;
+      leader.silentMs = 0;
     }
-    leader.ticks++;
-    check(leader.ticks <= this.mostTicks, "R1 a leader that hears no majority steps down", () => {
-      return `node${node} leads term ${term}, but has heard only [${[...heard].join()}] for ${leader.ticks} ticks`;
+    check(leader.silentMs <= this.mostMs, "R1 a leader that hears no majority steps down", () => {
+      return `node${node} leads term ${term}, but has heard only [${[...heard].join()}] for ${Math.round(leader.silentMs)} ms`;
     });
   }
 }

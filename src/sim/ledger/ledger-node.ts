@@ -1,4 +1,5 @@
 import type { PeerNetwork } from "../../engine/ports.ts";
+import { BUSY_TICK_MS, IDLE_TICK_MS } from "../../engine/tick-schedule.ts";
 import type { Prng } from "../../kernel/prng.ts";
 import type { RequestResult } from "../../ledger/ledger.ts";
 import { replay, Succession, type SuccessionPorts } from "../../ledger/succession.ts";
@@ -247,7 +248,7 @@ export class LedgerNode {
   }
 
   private tick(): void {
-    const { process, clock, world, adversary } = this;
+    const { process, clock, adversary } = this;
     if (process === undefined) return;
     const { succession } = process;
     succession.tick(clock.monotonicMs(), clock.wallMs());
@@ -255,7 +256,8 @@ export class LedgerNode {
       this.transmit(process, nodeIndex(succession.term.set.nodes[to] ?? ""), [message]);
     }
     this.requestTurn();
-    this.later(world.profile.base.tickMs * (0.8 + 0.4 * this.random.next()), () => this.tick());
+    const isBusy = succession.isWaiting;
+    this.later((isBusy ? BUSY_TICK_MS : IDLE_TICK_MS) * (0.8 + 0.4 * this.random.next()), () => this.tick());
   }
 
   private requestTurn(): void {

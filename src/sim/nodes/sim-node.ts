@@ -41,6 +41,8 @@ import type { World } from "../world.ts";
 const STATE_HASH_EVERY = 4;
 /** Short, so that nodes drop and regain shards within a run. */
 const FORGET_AFTER_MS = 200;
+/** A timer fires up to this late. */
+const TIMER_LATE_MS = 3;
 const DISK_ERROR = "simulated disk error";
 export type CrashKind = "process" | "power";
 
@@ -76,6 +78,8 @@ export class SimNode {
   private readonly journal = new MemoryJournal();
   private readonly machines: SimMachines;
   private turnRequested = false;
+  /** When the timer fires, on this node's clock. */
+  private tickAtMs = Number.POSITIVE_INFINITY;
   private readonly backlog: SimEvent[] = [];
   private crashAtWrite: CrashKind | undefined;
   private diskFactor = 1;
@@ -320,6 +324,7 @@ export class SimNode {
         clock: this.clock,
         network: world.network.port(id),
         scheduler,
+        heartbeatIntervalMs: world.profile.heartbeatIntervalMs,
         log,
         syncTimes: this.syncTimes,
         snapshots: { store, maker: this.newMaker(volume) },
@@ -348,7 +353,8 @@ export class SimNode {
       removed: () => this.removed(),
       met: () => (this.hasMet = true),
     });
-    this.tick();
+    this.tickAtMs = Number.POSITIVE_INFINITY;
+    this.requestTurn();
   }
 
   private host(engine: Engine, log: WriteAheadLog): SimProcess {
@@ -411,10 +417,16 @@ export class SimNode {
     if (this.world.profile.upgrades) this.featureLevel = this.world.firstLevel + 1;
   }
 
-  private tick(): void {
-    for (const { checks, host } of this.process?.groups ?? []) checks.lonely.ticked(this.id, host.raft);
-    this.process?.engine.tick();
-    this.later(this.world.profile.tickMs * (0.8 + 0.4 * this.world.random.next()), () => this.tick());
+  private setTimer(tickAtMs: number): void {
+    if (tickAtMs === this.tickAtMs) return;
+    this.tickAtMs = tickAtMs;
+    if (tickAtMs === Number.POSITIVE_INFINITY) return;
+    const delayMs = Math.max(0, tickAtMs - this.clock.monotonicMs()) + TIMER_LATE_MS * this.world.random.next();
+    this.later(delayMs, () => {
+      if (tickAtMs !== this.tickAtMs) return;
+      this.tickAtMs = Number.POSITIVE_INFINITY;
+      this.requestTurn();
+    });
   }
 
   private turn(): void {
@@ -427,7 +439,7 @@ export class SimNode {
     });
     for (const { host, checks } of process.groups) checks.reserved.turnBegins(id, host.raft);
     try {
-      process.engine.turn();
+      this.setTimer(process.engine.pacedTurn());
     } catch (error) {
       // The last turn still counts: its lease time may have reached peers or the log.
       for (const { host, checks } of process.groups) {
@@ -436,6 +448,7 @@ export class SimNode {
       this.died(error);
       return;
     }
+    for (const { checks, host } of process.groups) checks.lonely.ticked(id, host.raft, process.engine.ticks.tickedMs);
     for (const [i, group] of process.groups.entries()) this.turned(group, starts[i] as TurnStart);
     world.shardSizes.turned(process);
     this.events.isAsked(this);

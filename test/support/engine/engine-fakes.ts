@@ -313,6 +313,7 @@ export class FakeNode {
         clock,
         network: this.network,
         scheduler,
+        heartbeatIntervalMs: 50,
         log: this.log,
         snapshots: this,
         syncTimes: this.syncTimes,

@@ -16,12 +16,13 @@ describe("turns on the event loop", () => {
     const turns = new EventLoopTurns();
     let runs = 0;
     const { promise, resolve } = Promise.withResolvers<void>();
-    const turn = (): void => {
+    const turn = (): number => {
       blockThread(30);
       if (++runs === 2) resolve();
       else turns.requestTurn();
+      return Number.POSITIVE_INFINITY;
     };
-    turns.start(60_000, turn, () => {});
+    turns.start(turn);
     turns.requestTurn();
     turns.requestTurn();
     // Other work on the thread delays the turn.
@@ -36,12 +37,12 @@ describe("turns on the event loop", () => {
   test("count a late tick even if no turn was requested", async () => {
     const turns = new EventLoopTurns();
     const { promise, resolve } = Promise.withResolvers<void>();
-    turns.start(
-      5,
-      () => resolve(),
-      () => {},
-    );
-    blockThread(40);
+    const tickAtMs = nowMs + 5;
+    turns.start(() => {
+      if (nowMs > tickAtMs) resolve();
+      else queueMicrotask(() => blockThread(40));
+      return tickAtMs;
+    });
     await promise;
     turns.stop();
     expect(turns.longestWaitMs).toBe(35);

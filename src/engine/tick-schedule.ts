@@ -1,0 +1,49 @@
+/** The interval between ticks while work waits for one. */
+export const BUSY_TICK_MS = 16;
+/** The interval between ticks otherwise, unless a third of the heartbeat interval is longer. */
+export const IDLE_TICK_MS = 50;
+/** Timers have this resolution. */
+const TIMER_MS = 1;
+/** Any turn sends the heartbeats once this share of their interval has passed. */
+const BEAT_NEAR = 0.9;
+/** The control group's leader beats at this share of the interval, so its frames arrive before its peers' timers fire. */
+const PACE = 0.96;
+
+/**
+ * Decides when the engine ticks. Waking a sleeping process costs more than an idle turn, so an idle node ticks only to
+ * send heartbeats, and all nodes send them at the same moment: the turn that answers the control group's leader also
+ * sends this node's own (rule R3).
+ */
+export class TickSchedule {
+  tickedMs: number = Number.NEGATIVE_INFINITY;
+  private beatMs = Number.NEGATIVE_INFINITY;
+  /** When the first Raft timer expires, if one is about to. */
+  private timeoutAtMs = Number.POSITIVE_INFINITY;
+  private dueMs = Number.NEGATIVE_INFINITY;
+
+  constructor(private readonly heartbeatIntervalMs: number) {}
+
+  isDue(nowMs: number): boolean {
+    return nowMs >= this.dueMs - TIMER_MS || this.isBeatDue(nowMs);
+  }
+
+  isBeatDue(nowMs: number): boolean {
+    return nowMs - this.beatMs >= BEAT_NEAR * this.heartbeatIntervalMs;
+  }
+
+  /** @param timeoutInMs the least `Raft.timeoutInMs` of all groups */
+  ticked(nowMs: number, timeoutInMs: number): void {
+    if (this.isBeatDue(nowMs)) this.beatMs = nowMs;
+    this.tickedMs = nowMs;
+    this.timeoutAtMs = nowMs + Math.max(timeoutInMs, TIMER_MS);
+  }
+
+  /** Call after each turn. @returns when the next tick is due */
+  plan(isBusy: boolean, setsPace: boolean): number {
+    const { heartbeatIntervalMs, timeoutAtMs } = this;
+    const isIdle = !isBusy && timeoutAtMs === Number.POSITIVE_INFINITY;
+    const tickAtMs = this.tickedMs + (isIdle ? Math.max(IDLE_TICK_MS, heartbeatIntervalMs / 3) : BUSY_TICK_MS);
+    this.dueMs = Math.min(tickAtMs, timeoutAtMs, this.beatMs + (setsPace ? PACE : 1) * heartbeatIntervalMs);
+    return this.dueMs;
+  }
+}

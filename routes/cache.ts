@@ -8,6 +8,7 @@ import {
   writeEntry,
 } from "../src/api/cache/entries.ts";
 import { beginFill, cancelFill, completeFill, extendFill } from "../src/api/cache/fills.ts";
+import { borrowEntry, pollLoans } from "../src/api/cache/loans.ts";
 import { cacheStatistics } from "../src/api/cache/statistics.ts";
 import type { OperationInput } from "../src/api/operation.ts";
 import type { CacheApi } from "../src/server/cache/cache-api.ts";
@@ -40,6 +41,9 @@ export const cacheRoutes: readonly Route[] = [
   route("PUT", "/cache-fill/:key", completeFill, ["key"]),
   route("POST", "/cache-fill/:key/extend", extendFill, ["key"]),
   route("DELETE", "/cache-fill/:key", cancelFill, ["key"]),
+
+  route("GET", "/cache-loan/:key", borrowEntry, ["key"]),
+  route("POST", "/cache-loan", pollLoans),
 ];
 
 export function cacheRouter(front: Front, cache: CacheApi): Router {

@@ -15,10 +15,13 @@ const Label = z
   .string({ error: labelError })
   .regex(new RegExp(`^[\\w.-]{1,${limits.maxTokenLabelBytes}}$`), { error: labelError });
 
-const Grant = text(limits.maxGrantBytes).regex(/^(?:(?:locks|queues|jobs|cache):(?:[^*]+\*?|\*)|ledger:\*)$/, {
-  error:
-    "must be locks:NAME, queues:NAME, jobs:PREFIX:NAME, cache:NAME or ledger:*, where NAME may end in *, such as locks:billing.*",
-});
+const Grant = text(limits.maxGrantBytes).regex(
+  /^(?:(?:locks|queues|jobs|cache):(?:[^*]+\*?|\*)|(?:ledger|near-cache):\*)$/,
+  {
+    error:
+      "must be locks:NAME, queues:NAME, jobs:PREFIX:NAME, cache:NAME, near-cache:* or ledger:*, where NAME may end in *, such as locks:billing.*",
+  },
+);
 const grantsError = `must be a list of 1 to ${limits.maxTokenGrants} grants; omit it for an unrestricted token`;
 
 const TokenFacts = z.strictObject({

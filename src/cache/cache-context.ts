@@ -2,6 +2,7 @@ import type { Member, Roster } from "../kernel/roster.ts";
 import { Homes, type ChooseHome } from "./homes.ts";
 import type { Change, Outcome } from "./line.ts";
 import type { CacheBounds } from "./lines.ts";
+import type { PollReply } from "./loan-messages.ts";
 import type { CacheMessage, NodeId, ToHome } from "./messages.ts";
 
 export interface CacheOptions {
@@ -10,6 +11,8 @@ export interface CacheOptions {
   readonly place: ChooseHome;
   /** The cache's backend. A store is written through; an origin is read-only. */
   readonly backing: "none" | "store" | "origin";
+  /** The length of a node's lease, if it is not the default. */
+  readonly leaseMs?: number;
 }
 
 /** Work that a cache node asks of its host. The host performs effects in order. */
@@ -17,6 +20,8 @@ export type CacheEffect =
   /** Must be delivered exactly once and in order. `epoch` is the sender's. */
   | { readonly type: "send"; readonly to: NodeId; readonly epoch: number; readonly message: CacheMessage }
   | { readonly type: "answer"; readonly id: number; readonly outcome: Outcome }
+  /** Answers a near cache's poll. */
+  | { readonly type: "polled"; readonly id: number; readonly reply: PollReply }
   /** An invalidation round has completed. */
   | { readonly type: "round"; readonly tookMs: number }
   /** Completed by `CacheNode.loaded`. The store must reject in-flight writes with a version below `fence`. */

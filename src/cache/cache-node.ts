@@ -6,6 +6,8 @@ import { Directory } from "./directory.ts";
 import type { Change, SeenLine } from "./line.ts";
 import { LineController, type SaveResult } from "./line-controller.ts";
 import type { Lines } from "./lines.ts";
+import type { Poll } from "./loan-messages.ts";
+import type { Loans } from "./loans.ts";
 import type { CacheMessage, NodeId, ToHome } from "./messages.ts";
 import type { PackedRef, PackedEntries } from "./packed-entries.ts";
 import { type CacheEffect, type CacheOptions, CacheContext } from "./cache-context.ts";
@@ -63,6 +65,11 @@ export class CacheNode {
     return this.controller.lines;
   }
 
+  /** The methods that change lines run through this class instead. */
+  get loans(): Omit<Loans, "lend" | "poll" | "tick" | "recall" | "recallOldest" | "clear"> {
+    return this.controller.loans;
+  }
+
   get counts(): LineController["counts"] {
     return this.controller.counts;
   }
@@ -90,6 +97,7 @@ export class CacheNode {
   begin(nowMs: number, isLeaseAlive: boolean): void {
     const { context } = this;
     context.nowMs = nowMs;
+    this.loans.advance(nowMs);
     if (context.isLeaseAlive === isLeaseAlive) return;
     context.isLeaseAlive = isLeaseAlive;
     if (context.isServing) this.run(() => this.controller.resume());
@@ -170,6 +178,21 @@ export class CacheNode {
     return this.run(() => this.controller.giveUp(key));
   }
 
+  /** See {@link LineController.lend}. */
+  lend(key: string, version: string, borrower: number): boolean {
+    return this.run(() => this.controller.lend(key, version, borrower));
+  }
+
+  /** See {@link Loans.poll}. */
+  poll(id: number, poll: Poll, newId: () => number): void {
+    this.run(() => this.controller.loans.poll(id, poll, newId));
+  }
+
+  /** See {@link Loans.tick}. */
+  tick(): void {
+    this.run(() => this.controller.loans.tick());
+  }
+
   /** See {@link LineController.sendHome}. */
   depart(maxLines: number): boolean {
     return this.run(() => this.controller.sendHome(maxLines));
@@ -192,6 +215,9 @@ export class CacheNode {
   private run<Value>(work: () => Value): Value {
     const { context } = this;
     const value = work();
+    for (let line = this.loans.returned.pop(); line !== undefined; line = this.loans.returned.pop()) {
+      this.controller.returned(line);
+    }
     while (context.own.length > 0) {
       const { own } = context;
       context.own = [];

@@ -1,7 +1,7 @@
 /** Lease duration, measured from when the renewal request was sent (rule C2). */
 export const LEASE_MS = 1_000;
 /** Maximum relative drift between two nodes' clocks (rule C2). Generous: quartz drifts by 0.02 % at most. */
-const DRIFT = 1 / 8;
+export const DRIFT = 1 / 8;
 
 /** How long the grantor must wait, by its own clock, before it can assume that a lease has expired. */
 export function overAfterMs(leaseMs: number): number {
@@ -9,7 +9,8 @@ export function overAfterMs(leaseMs: number): number {
 }
 
 /**
- * A node's right to serve its own lines. The node is not excluded before its lease expires (rules C2, C3).
+ * A node's right to serve its own lines. The node is not excluded before its lease expires (rules C2, C3). A client
+ * serves its near cache under a lease too (rule C8).
  *
  * The lease must be alive by both the monotonic and the wall clock. Suspending a machine stops its monotonic clock, so
  * the node would otherwise resume with most of its lease left, although it was excluded and values have changed.
@@ -27,16 +28,21 @@ export class Lease {
     return monotonicMs < this.untilMs && leftMs > 0 && leftMs <= 1.5 * this.leaseMs;
   }
 
+  /** The time left by the clock that has advanced further. */
+  leftMs(monotonicMs: number, wallMs: number): number {
+    return this.isAlive(monotonicMs, wallMs) ? Math.min(this.untilMs - monotonicMs, this.untilWallMs - wallMs) : 0;
+  }
+
   /** Checks only the wall clock, for callers that have just checked both. */
   isAliveBy(wallMs: number): boolean {
     return wallMs < this.untilWallMs;
   }
 
   /** Records a granted renewal by its send times. A late grant never shortens the lease. */
-  renewed(sentAtMs: number, sentAtWallMs: number): void {
-    if (sentAtMs + this.leaseMs <= this.untilMs) return;
-    this.untilMs = sentAtMs + this.leaseMs;
-    this.untilWallMs = sentAtWallMs + this.leaseMs;
+  renewed(sentAtMs: number, sentAtWallMs: number, forMs = this.leaseMs): void {
+    if (sentAtMs + forMs <= this.untilMs) return;
+    this.untilMs = sentAtMs + forMs;
+    this.untilWallMs = sentAtWallMs + forMs;
   }
 
   end(): void {

@@ -2,6 +2,7 @@ import { assert, unreachable } from "../kernel/assert.ts";
 import type { Change, Copy, Line, Outcome, Ownership } from "./line.ts";
 import { type LineAction, type LineEvent, lineTable } from "./line-table.ts";
 import { Lines, sizeOf } from "./lines.ts";
+import { Loans } from "./loans.ts";
 import type { Condition, FromHome, SentCopy } from "./messages.ts";
 import { PackedLine } from "./packed-line.ts";
 import type { PackedRef } from "./packed-entries.ts";
@@ -24,10 +25,12 @@ export type SaveResult = "saved" | "unsaved" | "unsure";
 
 /**
  * The caching side of the protocol. It queues client requests on each line, serves them when the line's state allows,
- * and otherwise asks the key's home. Every state change follows {@link lineTable}.
+ * and otherwise asks the key's home. Every state change follows {@link lineTable}. An event that would change or drop a
+ * lent value waits until {@link Loans} has recalled it (rule C8).
  */
 export class LineController {
   readonly lines: Lines;
+  readonly loans: Loans;
   /** `writeBacks` counts the evictions that sent the value to its home first. */
   readonly counts = { invalidations: 0, evictions: 0, writeBacks: 0 };
   private readonly savings = new Map<number, Saving>();
@@ -36,6 +39,7 @@ export class LineController {
 
   constructor(private readonly context: CacheContext) {
     this.lines = new Lines(context.options.bounds);
+    this.loans = new Loans(context, this.lines);
   }
 
   read(id: number, key: string): void {
@@ -68,17 +72,39 @@ export class LineController {
   giveUp(key: string): boolean {
     const line = this.lines.get(key);
     if (line?.copy === undefined || !isEvictable(line)) return false;
+    const { isBacked } = this.context;
     // Without a backend the home keeps its copy, because other nodes rely on it after dropping theirs.
-    if (this.context.isBacked || !this.context.isHome(key)) this.evict(line);
+    if (!isBacked && this.context.isHome(key)) return true;
+    if (this.loans.recall(line)) this.evict(line);
+    // The next read must reach the backend. Without one, the line can stay.
+    else if (isBacked) this.lines.expire(line);
     return true;
+  }
+
+  /** Lends the value to a client if it still has that version. @returns whether the client may keep it */
+  lend(key: string, version: string, borrower: number): boolean {
+    const line = this.lines.get(key);
+    if (line?.copy?.version !== version || !this.lines.isAtRest(line) || this.hasExpired(line)) return false;
+    return this.context.isServing && !this.context.isLeaving && this.loans.lend(line, borrower);
+  }
+
+  /** Resumes what waited for a line's recall. */
+  returned(line: Line): void {
+    this.lines.setLoan(line, undefined);
+    this.follow(line);
+    const { postponed } = line;
+    line.postponed = undefined;
+    this.serve(line);
+    if (postponed !== undefined) this.receive(postponed);
   }
 
   /** Writes lines back to their homes before this node leaves. @returns whether more may remain */
   sendHome(maxLines: number): boolean {
     for (let left = maxLines; left > 0; left--) {
       const line = this.lines.coldest(isEvictable);
-      if (line === undefined) return false;
-      if (this.context.isBacked) this.remove(line);
+      if (line === undefined) {
+        if (!this.loans.recallOldest()) return false;
+      } else if (this.context.isBacked) this.remove(line);
       else this.step(line, "evict");
     }
     return true;
@@ -94,10 +120,17 @@ export class LineController {
   /** The caller has checked that the sender has been the key's home since the message's epoch. */
   receive(message: FromHome): void {
     const line = this.lineOf(message.key);
-    this.expire(line);
+    const isCurrent = this.expire(line);
     // A grant that arrived after the lease expired has left the line empty. There is no value to hand on.
     if (line.copy === undefined && isOwner(line)) this.step(line, "discard");
     const isRefused = message.type === "release" && line.copy !== undefined && failsCondition(line, message.condition);
+    const isAsked = message.type === "share" || message.type === "release";
+    if (isAsked && (!isCurrent || (message.type === "release" && !isRefused && !this.loans.recall(line)))) {
+      // Otherwise the move of the key would drop the message later, although it is from the new home.
+      this.follow(line);
+      line.postponed = message;
+      return;
+    }
     const isAlone = message.type === "fill" && message.grant !== undefined;
     this.step(line, isRefused ? "refuse" : isAlone ? "fillAlone" : message.type, message);
     this.serve(line);
@@ -174,6 +207,7 @@ export class LineController {
   clear(): void {
     const waiting = [...this.lines.byKey.allUnpacked()].filter(isAwaited);
     this.lines.clear();
+    this.loans.clear();
     this.stalled.clear();
     for (const { key, readers, changes } of waiting) {
       const line = this.lineOf(key);
@@ -199,9 +233,11 @@ export class LineController {
     }
     // The line may be packed from here on. If it stayed in `stalled`, `resume` would serve a stale object.
     this.stalled.delete(line);
-    this.expire(line);
+    if (!this.expire(line)) return;
     if (line.copy !== undefined) this.answerReaders(line);
-    while (line.changes.length > 0 && isOwner(line) && !isUnknown(line)) this.apply(line, line.changes[0] as Change);
+    while (line.changes.length > 0 && isOwner(line) && !isUnknown(line)) {
+      if (!this.apply(line, line.changes[0] as Change)) break;
+    }
     if (isUnknown(line)) this.step(line, "discard");
     // Answer after applying. Otherwise readers that wait on a write would get "absent" from the still empty line.
     this.answerReaders(line);
@@ -231,8 +267,11 @@ export class LineController {
     while (isSharer && line.changes[0] !== undefined && failsCondition(line, line.changes[0].condition)) {
       this.refuseFirst(line, line.copy?.version);
     }
-    if (line.changes.length > 0 && (isSharer || line.state === "I")) this.step(line, "change");
-    else if (line.readers.length > 0 && line.state === "I") this.step(line, "read");
+    if (line.changes.length > 0 && (isSharer || line.state === "I")) {
+      // The recall runs while the home invalidates the other nodes.
+      this.loans.recall(line);
+      this.step(line, "change");
+    } else if (line.readers.length > 0 && line.state === "I") this.step(line, "read");
   }
 
   private refuseFirst(line: Line, version: string | undefined): void {
@@ -240,27 +279,29 @@ export class LineController {
     if (change !== undefined) this.context.answer(change.id, { type: "mismatch", version });
   }
 
-  /** Applies a change to a line that this node owns. */
-  private apply(line: Line, change: Change): void {
+  /** Applies a change to a line that this node owns. @returns false if the change must wait for a recall */
+  private apply(line: Line, change: Change): boolean {
     const ownership = line.ownership as Ownership;
     // The previous holders checked the condition before they invalidated.
     const isChecked = ownership.checked === change.id;
     if (!isChecked && failsCondition(line, change.condition)) {
       this.refuseFirst(line, line.copy?.version);
-      return;
+      return true;
     }
+    if (!this.loans.recall(line)) return false;
     const existed = line.copy !== undefined || (isChecked && ownership.existed);
     const saving = { line, change, version: versionOf(ownership, ++ownership.writes), existed };
     if (this.context.isStored) {
       this.savings.set(change.id, saving);
       this.step(line, "save");
       this.context.effects.push({ type: "save", key: line.key, version: saving.version, change });
-      return;
+      return true;
     }
     line.changes.shift();
     this.step(line, "modify");
     this.install(line, saving);
     this.tellDone(saving);
+    return true;
   }
 
   private install(line: Line, { change, version }: Saving): void {
@@ -326,9 +367,16 @@ export class LineController {
     this.serve(line);
   }
 
-  private expire(line: Line): void {
-    if (line.copy === undefined || line.copy.expiresAtMs > this.context.nowMs || line.state === "EM") return;
+  /** Drops an expired value. @returns false if that must wait for a recall */
+  private expire(line: Line): boolean {
+    if (!this.hasExpired(line) || line.state === "EM") return true;
+    if (!this.loans.recall(line)) return false;
     this.step(line, "discard");
+    return true;
+  }
+
+  private hasExpired({ copy }: Line): boolean {
+    return copy !== undefined && copy.expiresAtMs <= this.context.nowMs;
   }
 
   private step(line: Line, event: LineEvent, message?: FromHome): void {

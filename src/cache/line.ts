@@ -1,5 +1,6 @@
 import type { Linked } from "../kernel/linked-list.ts";
 import type { LineState } from "./line-table.ts";
+import type { Loan } from "./loans.ts";
 import type { Condition, FilledBy, FromHome, Value } from "./messages.ts";
 import type { Grant } from "./version.ts";
 
@@ -50,8 +51,10 @@ export interface Line extends Linked<Line> {
   readers: number[];
   /** Pending changes, oldest first. */
   changes: Change[];
-  /** A message from the home, deferred during a store write. The home has at most one outstanding. */
+  /** A message from the home, deferred during a store write or a recall. The home has at most one outstanding. */
   postponed: FromHome | undefined;
+  /** Defined while clients may have copies. The value must neither change nor be dropped until then (rule C8). */
+  loan: Loan | undefined;
 }
 
 /** The grant under which an owner creates versions. */

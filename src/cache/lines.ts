@@ -1,10 +1,12 @@
 import { assert } from "../kernel/assert.ts";
 import type { ByteWriter } from "../kernel/bytes.ts";
+import { limits } from "../kernel/limits.ts";
 import { LinkedList } from "../kernel/linked-list.ts";
 import { utf8Length } from "../kernel/utf8.ts";
 import { ReplyCache } from "./reply-cache.ts";
 import type { Copy, Line, SeenLine } from "./line.ts";
 import type { LineState } from "./line-table.ts";
+import type { Loan } from "./loans.ts";
 import type { Value } from "./messages.ts";
 import { PackedLine, writeLine } from "./packed-line.ts";
 import { type Packing, type PackedRef, PackedEntries } from "./packed-entries.ts";
@@ -61,6 +63,8 @@ export class Lines implements Packing<Line> {
   private readonly used = new LineList();
   /** Lines in SI, which wait for their write-back to be acknowledged. Oldest first. */
   private readonly leaving = new LineList();
+  /** Lines with a loan, oldest first. Eviction does not visit them, and they are never packed. */
+  private readonly lent = new LineList();
   private readonly replies = new ReplyCache();
 
   /** Number of lines in each state. */
@@ -72,12 +76,12 @@ export class Lines implements Packing<Line> {
 
   /** Number of lines that hold a value, at most `maxEntries`. */
   get entries(): number {
-    return this.used.entries + this.leaving.entries;
+    return this.used.entries + this.leaving.entries + this.lent.entries;
   }
 
   /** Never more than `maxBytes`. */
   get bytes(): number {
-    return this.used.bytes + this.leaving.bytes;
+    return this.used.bytes + this.leaving.bytes + this.lent.bytes;
   }
 
   get(key: string): Line | undefined {
@@ -132,6 +136,7 @@ export class Lines implements Packing<Line> {
       readers: NO_READERS,
       changes: NO_CHANGES,
       postponed: undefined,
+      loan: undefined,
     };
   }
 
@@ -166,6 +171,7 @@ export class Lines implements Packing<Line> {
 
   empty(line: Line): void {
     if (line.copy === undefined) return;
+    assert(line.loan === undefined, "a lent line must be recalled before it changes");
     this.listOf(line).remove(line);
     this.replies.forget(line.key);
     line.copy = undefined;
@@ -190,6 +196,32 @@ export class Lines implements Packing<Line> {
     after.add(line);
   }
 
+  /** At most half of the cache is lent, so that eviction always finds lines that need no recall. */
+  mayLend({ bytes }: Line): boolean {
+    const { lent, bounds } = this;
+    return (
+      2 * (lent.entries + 1) <= Math.min(bounds.maxEntries, 2 * limits.maxLentLines) &&
+      2 * (lent.bytes + bytes) <= bounds.maxBytes
+    );
+  }
+
+  get oldestLent(): Line | undefined {
+    return this.lent.unpacked.first;
+  }
+
+  /** Makes the line the newest of those with a loan, or the hottest of those without. */
+  setLoan(line: Line, loan: Loan | undefined): void {
+    this.listOf(line).remove(line);
+    line.loan = loan;
+    this.listOf(line).add(line);
+  }
+
+  /** Makes a lent line's value expire now. */
+  expire(line: Line): void {
+    line.copy = { ...(line.copy as Copy), expiresAtMs: 0 };
+    this.replies.forget(line.key);
+  }
+
   hasRoom(line: Line, bytes: number): boolean {
     const entries = this.entries + (line.copy === undefined ? 1 : 0);
     return entries <= this.bounds.maxEntries && this.bytes - line.bytes + bytes <= this.bounds.maxBytes;
@@ -198,14 +230,18 @@ export class Lines implements Packing<Line> {
   /** Whether another value fits without using the reserve. */
   hasRoomToSpare(bytes: number): boolean {
     const { maxEntries, maxBytes } = this.bounds;
-    const isAmple = this.used.entries < maxEntries - spareOf(maxEntries) && this.entries < maxEntries;
-    return isAmple && this.used.bytes + bytes <= maxBytes - spareOf(maxBytes) && this.bytes + bytes <= maxBytes;
+    const isAmple = this.entries < maxEntries - Math.max(0, spareOf(maxEntries) - this.leaving.entries);
+    return isAmple && this.bytes + bytes <= maxBytes - Math.max(0, spareOf(maxBytes) - this.leaving.bytes);
   }
 
   /** The reserve is in use, and pending write-backs will not free it. */
   get isNearlyFull(): boolean {
     const { maxEntries, maxBytes } = this.bounds;
-    return this.used.entries > maxEntries - spareOf(maxEntries) || this.used.bytes > maxBytes - spareOf(maxBytes);
+    const { entries, bytes, leaving } = this;
+    return (
+      entries - leaving.entries > maxEntries - spareOf(maxEntries) ||
+      bytes - leaving.bytes > maxBytes - spareOf(maxBytes)
+    );
   }
 
   get firstToLeave(): Line | undefined {
@@ -232,7 +268,7 @@ export class Lines implements Packing<Line> {
 
   /** Yields lines, starting with those most recently installed or given a second chance. */
   *recent(): Generator<Pick<Line, "key" | "state">> {
-    for (const { unpacked } of [this.used, this.leaving]) {
+    for (const { unpacked } of [this.lent, this.used, this.leaving]) {
       for (let line = unpacked.last; line !== undefined; line = line.previous) yield line;
     }
     for (const at of this.byKey.newestPacked()) yield { key: at.map.keyAt(at.place), state: new PackedLine(at).state };
@@ -242,10 +278,15 @@ export class Lines implements Packing<Line> {
     this.byKey.clear();
     this.replies.clear();
     for (const state of Object.keys(this.states) as LineState[]) this.states[state] = 0;
-    for (const list of [this.used, this.leaving]) list.clear();
+    for (const list of [this.used, this.leaving, this.lent]) list.clear();
   }
 
-  isIdle({ state, copy, readers, changes, postponed }: Line): boolean {
+  isIdle(line: Line): boolean {
+    return line.loan === undefined && this.isAtRest(line);
+  }
+
+  /** The line has a value, and nothing waits for it. */
+  isAtRest({ state, copy, readers, changes, postponed }: Line): boolean {
     const isStable = copy !== undefined && (state === "S" || state === "E" || state === "M");
     return isStable && readers.length === 0 && changes.length === 0 && postponed === undefined;
   }
@@ -265,6 +306,7 @@ export class Lines implements Packing<Line> {
   }
 
   private listOf(line: Line): LineList {
+    if (line.loan !== undefined) return this.lent;
     return line.state === "SI" ? this.leaving : this.used;
   }
 }

@@ -4,6 +4,7 @@ import { type LoadOptions, Loads } from "./cache/loads.ts";
 import type { Caller, RequestOptions } from "./caller.ts";
 import { inRange, MufakatError } from "./errors.ts";
 import type { RawJson } from "./json.ts";
+import { nearCache, type NearCacheOptions, type NearCacheStats } from "./near-cache.ts";
 import type { Output } from "./operations.ts";
 import { checkOptions, type Known, requestOptions } from "./options.ts";
 
@@ -102,6 +103,16 @@ export interface CacheMethods {
    * ```
    */
   cache<T = unknown>(key: string): CacheKey<T>;
+
+  /**
+   * Returns the figures of the near cache, or undefined if this client has none.
+   *
+   * @example
+   * ```ts
+   * console.log(cluster.nearCacheStats()?.hits);
+   * ```
+   */
+  nearCacheStats(): NearCacheStats | undefined;
 }
 
 const setOptions: Known<CacheSetOptions> = { ...requestOptions, ifVersion: 1, ttlMs: 1 };
@@ -115,9 +126,14 @@ const loadOptions: Known<LoadOptions> = {
   onFailOpen: 1,
 };
 
-export function cacheMethods(caller: Caller): CacheMethods {
+export function cacheMethods(caller: Caller, options?: NearCacheOptions): CacheMethods {
   const loads = new Loads(caller);
-  return { cache: (key) => cacheKey(caller, loads, key) };
+  const plain = (key: string): CacheKey<unknown> => cacheKey(caller, loads, key);
+  const near = nearCache(caller, plain, options);
+  return {
+    cache: <T>(key: string) => (near ? near.handle(key) : plain(key)) as CacheKey<T>,
+    nearCacheStats: () => near?.stats(),
+  };
 }
 
 function cacheKey<T>(caller: Caller, loads: Loads, key: string): CacheKey<T> {

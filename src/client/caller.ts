@@ -89,6 +89,7 @@ export class Caller {
   /** Tells operators which process holds a lock or works on a queue. */
   readonly name: string;
   readonly watch: ConnectionWatch;
+  readonly nodes: Nodes;
   /** Set as soon as {@link close} is called. Calls still work until the closers have finished. */
   isClosing = false;
   /** {@link close} awaits each stage in turn: handlers may still publish, and publishes may rely on a lock. */
@@ -102,7 +103,6 @@ export class Caller {
     closing: new Set(),
     closeTimedOut: new Set(),
   };
-  private readonly nodes: Nodes;
   private readonly ids = new RequestIds();
   private closing: Promise<void> | undefined;
   private isClosed = false;

@@ -5,6 +5,7 @@ import { bindContext, detached } from "./context.ts";
 import { asyncDispose } from "./dispose.ts";
 import { type LedgerMethods, ledgerMethods } from "./ledger.ts";
 import { type LockMethods, lockMethods } from "./locks.ts";
+import type { NearCacheOptions } from "./near-cache.ts";
 import type { Input, OperationName, Output } from "./operations.ts";
 import { checkOptions, type Known, requestOptions } from "./options.ts";
 import { type QueueMethods, queueMethods } from "./queue.ts";
@@ -68,11 +69,11 @@ const callOptions: Known<CallOptions> = {
   onWaiting: 1,
 };
 
-export function clusterOver(caller: Caller): Cluster {
+export function clusterOver(caller: Caller, nearCache?: NearCacheOptions): Cluster {
   return {
     ...lockMethods(caller),
     ...queueMethods(caller),
-    ...cacheMethods(caller),
+    ...cacheMethods(caller, nearCache),
     ...ledgerMethods(caller),
     name: caller.name,
     connectionState() {

@@ -7,6 +7,7 @@ import { bindContext, detached } from "./context.ts";
 import { inRange, MufakatError } from "./errors.ts";
 import { httpTransport } from "./http-transport.ts";
 import { encoder } from "./json.ts";
+import type { NearCacheOptions } from "./near-cache.ts";
 import { checkOptions, type Known } from "./options.ts";
 import { perRequest } from "./per-request.ts";
 import { type Fetch, isWorkerd, networkOf, processName } from "./runtime.ts";
@@ -36,6 +37,8 @@ export interface ConnectOptions {
   readonly discover?: boolean | undefined;
   /** False sends everything to the first node that works. */
   readonly followLeaders?: boolean | undefined;
+  /** Keeps cached values in this process's memory, where they are never stale. Browsers and the edge ignore it. */
+  readonly nearCache?: NearCacheOptions | undefined;
   /** Replaces `JSON.parse` for messages, cached values and ledger entries. */
   readonly parse?: ((text: string) => unknown) | undefined;
   /** Replaces `JSON.stringify` for them. It must return JSON. */
@@ -59,6 +62,7 @@ const connectOptions: Known<ConnectOptions> = {
   transport: 1,
   discover: 1,
   followLeaders: 1,
+  nearCache: 1,
   parse: 1,
   stringify: 1,
   trace: 1,
@@ -109,7 +113,7 @@ export function connect(
     caller.on("replaced", detached(onClusterReplaced));
     return caller;
   };
-  return isWorkerd ? perRequest(create) : clusterOver(create());
+  return isWorkerd ? perRequest(create) : clusterOver(create(), options.nearCache);
 }
 
 function nameOf({ name }: ConnectOptions): string {

@@ -27,6 +27,7 @@ export type { BatchMessage, MessageOptions, Published } from "./queue/messages.t
 export { DeadLetterError, RetryLaterError } from "./queue/failures.ts";
 export type { Worker, WorkerHealth, WorkOptions } from "./queue/worker-types.ts";
 export type { CacheDeleteOptions, CacheEntry, CacheKey, CacheSetOptions } from "./cache.ts";
+export type { NearCacheOptions, NearCacheStats } from "./near-cache.ts";
 export type { Loader } from "./cache/fill.ts";
 export type { LoadOptions } from "./cache/loads.ts";
 export type { Ledger, ReceiptOptions, SubmitOptions } from "./ledger.ts";

@@ -48,6 +48,11 @@ export class RemoteNode {
     return this.link !== undefined;
   }
 
+  /** The link is a WebSocket, which always reaches the same process. */
+  get isConnection(): boolean {
+    return this.isOpen && !this.link?.refresh;
+  }
+
   get isAvoided(): boolean {
     return this.avoidUntilMs > Number.NEGATIVE_INFINITY && this.clock.monotonicMs() < this.avoidUntilMs;
   }

@@ -8,12 +8,12 @@ import { ByteReader, ByteWriter, DecodeError } from "./bytes.ts";
  * 5: ledger messages. 6: corrections to locks and queues. 7: request ids, subscriptions and cache fills.
  * 8: identifiers that start from the clock, and the record of a restore. 9: control over failures, named workers and
  * interval schedules. 10: changes of validators, a successor genesis, and paged bodies of all messages. 11: job queues.
- * 12: what the SQS protocol needs of a queue.
+ * 12: what the SQS protocol needs of a queue. 13: the near cache.
  *
  * The control group begins at level 1 and shards at level 2. Every release supports at least level 5, so groups rise
  * straight to 5 or higher, and the control group never runs at levels 2–4.
  */
-export const FEATURE_LEVEL = 12;
+export const FEATURE_LEVEL = 13;
 
 /** From this level on, a group's configuration can change and records facts about its nodes. */
 export const MEMBERSHIP_LEVEL = 2;
@@ -62,6 +62,9 @@ export const JOBS_LEVEL = 11;
 
 /** From this level on, a queue can have a record and can be deleted, and shards have the late ack. */
 export const SQS_LEVEL = 12;
+
+/** From this level on, no leader lets a restarted node replace its predecessor early, so nodes may lend values (rule C8). */
+export const NEAR_CACHE_LEVEL = 13;
 
 /** The control group's level until an entry raises it. */
 export const FIRST_FEATURE_LEVEL = 1;

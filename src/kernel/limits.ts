@@ -177,6 +177,18 @@ export const limits = {
   /** Operations on cached values in one request, and bytes of values in its reply. */
   maxCacheOperations: 1_000,
   maxCacheReplyBytes: 16 * 1024 * 1024,
+  /** The `maxBytes` of a client's near cache. */
+  maxNearCacheBytes: 4 * 1024 * 1024 * 1024,
+  /** The clients with a near cache that a node knows, and how long it keeps the loans of one that rests, in ms. */
+  maxBorrowers: 10_000,
+  maxBorrowerRestMs: 600_000,
+  /** The values that a node has lent to near caches, and all their copies. */
+  maxLentLines: 100_000,
+  maxLoans: 1_000_000,
+  /** The recalled keys in one reply to a near cache, and those that a node remembers for one that rests. */
+  maxRecalls: 2_000,
+  /** How long a client that has delayed a write keeps no copies, in ms. */
+  slowClientMs: 60_000,
   /** The size of a cache origin file and of a seed file, and the keys in either. */
   maxOriginFileBytes: 16 * 1024 * 1024,
   maxSeedFileBytes: 64 * 1024 * 1024,

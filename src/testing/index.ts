@@ -14,10 +14,10 @@ import { realDelay, RunningHandlers } from "./running-handlers.ts";
 
 const DEFAULT_IDLE_MS = 15_000;
 
-/** The options of `connect` that do not concern the network. */
+/** The options of `connect` that do not concern the network. `nearCache` has no effect. */
 export type MemoryOptions = Pick<
   ConnectOptions,
-  "timeoutMs" | "parse" | "stringify" | "clock" | "name" | "closeTimeoutMs" | "onConnectionChange"
+  "timeoutMs" | "parse" | "stringify" | "clock" | "name" | "closeTimeoutMs" | "onConnectionChange" | "nearCache"
 >;
 
 export interface IdleOptions {
@@ -102,7 +102,12 @@ export function memoryCluster(options?: MemoryOptions): MemoryCluster {
   };
   const addClient = (own?: MemoryOptions): Cluster => {
     checkOpen();
-    const client = connect(formatHostPort(ADDRESS), { ...own, ...network, clock: own?.clock ?? clock });
+    const client = connect(formatHostPort(ADDRESS), {
+      ...own,
+      ...network,
+      clock: own?.clock ?? clock,
+      nearCache: undefined,
+    });
     closers.push(client.close.bind(client));
     return handlers.watch(client);
   };

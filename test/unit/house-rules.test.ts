@@ -24,7 +24,7 @@ const allowed: Readonly<Record<string, readonly string[]>> = {
   ledger: ["kernel", "pbft"],
   engine: ["kernel", "raft", "wal", "machine", "locks", "control", "queue", "cache", "ring", "pbft", "ledger"],
   text: ["kernel"],
-  client: ["kernel", "text", "ring", "api"],
+  client: ["kernel", "text", "ring", "cache", "api"],
   api: ["kernel", "text", "machine", "jobs"],
   io: ["kernel", "text", "raft", "wal", "queue", "pbft", "ledger", "engine"],
   server: [

@@ -6,7 +6,7 @@ const SHORT_NAMES = "etnrsioaulcdhfpmgybwvkxjqzETNRSIOAULCDHFPMGYBWVKXJQZ";
 /** The transpiler prints each class in this form. A subclass is left alone, because its short names could hide others. */
 const CLASS = /^(?:export )?class (\w+) \{$.*?^\}$/gms;
 /** The functions of these files do nothing in this build. Each file says why. */
-const LEFT_OUT = /client\/(key-homes|tls)\.ts$/;
+const LEFT_OUT = /client\/(key-homes|near-cache|tls)\.ts$/;
 /** Members that the client's files share, but that no user, node or other bundle sees. */
 export const INTERNAL = `ageMs askToStop asyncHooks avoid callUntilClosing canStart closeTimedOut closers
   clusterReplaced deadlineMs dropIfIdle dueMs extension fillId firstUsable floorRaised flushSoon

@@ -220,6 +220,28 @@ export interface CacheOperations {
     input: { key: string; fill_token: string };
     output: { status: "cancelled" | "absent"; key: string };
   };
+  /** Read a value for a near cache. If it is `lent`, the client may keep it until a poll recalls it. */
+  "cache.borrow": {
+    input: { key: string; borrower: number };
+    output: {
+      data?: RawJson;
+      content?: { type: string; base64: string };
+      version: string;
+      expires_in_ms?: number;
+      lent: boolean;
+    };
+  };
+  /** Renew a near cache's lease, acknowledge its recalls, and wait up to 200 ms for more. */
+  "cache.poll": {
+    input: {
+      borrower?: number | undefined;
+      round?: number | undefined;
+      acked?: number | undefined;
+      intent: "reading" | "resting" | "leaving";
+      hits?: number | undefined;
+    };
+    output: { borrower: number; recalled: readonly string[]; recalls: number; lease_ms: number; barred_ms: number };
+  };
   /** Get a key's state on this node, without fetching the value or counting as a use. */
   "cache.line": {
     input: { key: string };
@@ -248,5 +270,7 @@ export const cacheRoutes: Record<keyof CacheOperations, Route> = {
   "cache.completeFill": { method: "PUT", path: "/cache-fill/{key}", sends: { data: true } },
   "cache.extendFill": { method: "POST", path: "/cache-fill/{key}/extend" },
   "cache.cancelFill": { method: "DELETE", path: "/cache-fill/{key}" },
+  "cache.borrow": { method: "GET", path: "/cache-loan/{key}", isRead: true, returns: { data: true } },
+  "cache.poll": { method: "POST", path: "/cache-loan" },
   "cache.line": { method: "GET", path: "/monitor/cache/{key}", isRead: true },
 };

@@ -15,6 +15,7 @@ export const limits = {
   maxScheduleIntervalMs: 31536000000,
   minCacheTtlMs: 1,
   maxCacheTtlMs: 31536000000,
+  maxNearCacheBytes: 4294967296,
   maxClientTimestamps: 4096,
   maxNodeClients: 65536,
   maxRetryMs: 300000,

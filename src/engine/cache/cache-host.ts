@@ -5,7 +5,9 @@ import type { Loaded } from "../../cache/directory-entry.ts";
 import { Lease, LEASE_MS } from "../../cache/lease.ts";
 import type { SaveResult } from "../../cache/line-controller.ts";
 import type { Change, Outcome, SeenLine } from "../../cache/line.ts";
+import type { Poll, PollReply } from "../../cache/loan-messages.ts";
 import { unreachable } from "../../kernel/assert.ts";
+import { NEAR_CACHE_LEVEL } from "../../kernel/feature-level.ts";
 import { emptyRoster, type Member, type Roster } from "../../kernel/roster.ts";
 import { firstEpochAt } from "../../control/generation.ts";
 import type { ReplicaId } from "../../raft/types.ts";
@@ -98,6 +100,8 @@ export class CacheHost {
   private readonly links = new MemberLinks();
   private readonly keeper: RosterKeeper;
   private readonly requests = new Map<number, CacheRequest>();
+  private readonly polls = new Map<number, (reply: PollReply) => void>();
+  private isLending = true;
   private lastId = 0;
   /** Applied rosters that the next turn will follow. */
   private rosters: Roster[] = [];
@@ -118,9 +122,15 @@ export class CacheHost {
     private readonly services: CacheServices,
   ) {
     const { bounds, backing, random } = options;
-    this.node = new CacheNode({ self: services.self, bounds, place: homeRing(), backing: backing?.kind ?? "none" });
+    const leaseMs = (this.leaseMs = options.leaseMs ?? LEASE_MS);
+    this.node = new CacheNode({
+      self: services.self,
+      bounds,
+      place: homeRing(),
+      backing: backing?.kind ?? "none",
+      leaseMs,
+    });
     this.identity = random.identity();
-    this.leaseMs = options.leaseMs ?? LEASE_MS;
     this.lease = new Lease(this.leaseMs);
     this.keeper = new RosterKeeper(
       options.group,
@@ -211,6 +221,31 @@ export class CacheHost {
     return existed;
   }
 
+  /** Lends a value that a read has just returned to a client's near cache. @returns whether the client may keep it */
+  lend(key: string, version: string, borrower: number): boolean {
+    this.begin();
+    const isLent = this.node.lend(key, version, borrower);
+    this.proceed();
+    return isLent;
+  }
+
+  /** Takes a near cache's poll. Calls `done` once, possibly synchronously, and within a fifth of a lease. */
+  poll(poll: Poll, done: (reply: PollReply) => void): void {
+    const id = ++this.lastId;
+    this.polls.set(id, done);
+    this.begin();
+    this.node.loans.setOpen(this.isLending && this.options.group.machine.featureLevel >= NEAR_CACHE_LEVEL);
+    this.node.poll(id, poll, () => this.options.random.identity());
+    this.proceed();
+  }
+
+  /** Asks all near caches to give up their leases. `node.loans.clients` counts those that have not. */
+  stopLending(): void {
+    this.isLending = false;
+    this.node.loans.setOpen(false);
+    this.proceed();
+  }
+
   /** Starts to hand off all lines and leave the roster. {@link hasLeft} reports completion. */
   leave(): void {
     if (this.intent === "staying") this.intent = this.self === undefined ? "gone" : "leaving";
@@ -238,6 +273,7 @@ export class CacheHost {
     const nowMs = this.begin();
     this.keeper.tick(nowMs);
     this.sweep(nowMs);
+    this.node.tick();
     if (nowMs >= this.askAtMs) this.renew(nowMs);
   }
 
@@ -252,6 +288,8 @@ export class CacheHost {
       this.repeat(() => this.node.depart(STEP));
       if (this.node.lines.entries === 0) this.intent = "gone";
     }
+    // Answering here lets the recalls of one turn share a reply.
+    if (this.node.loans.hasDue) this.node.loans.answerDue(this.lease.leftMs(nowMs, this.checkedAtWallMs));
     this.carryOut();
     this.links.flush(nowMs, (to, parcel) => this.services.send(to, { type: "cache", parcel }));
   }
@@ -296,7 +334,7 @@ export class CacheHost {
 
   /** Carries out effects outside a turn, and requests a turn to send any messages. */
   private proceed(): void {
-    if (this.carryOut()) this.services.wakeComponents();
+    if (this.carryOut() || this.node.loans.hasDue) this.services.wakeComponents();
   }
 
   /** @returns whether any message was queued for a peer */
@@ -319,6 +357,10 @@ export class CacheHost {
         return;
       case "answer":
         this.end(effect.id, effect.outcome);
+        return;
+      case "polled":
+        this.polls.get(effect.id)?.(effect.reply);
+        this.polls.delete(effect.id);
         return;
       case "round":
         this.latenciesMs.invalidationRound.observe(effect.tookMs);

@@ -146,7 +146,8 @@ export class RosterKeeper {
       const { member, identity, intent } = report.request;
       if (member !== 0 || intent !== "staying" || !this.isFresh(report)) continue;
       if (roleIn(this.group.raft.configuration, node) === "none") continue;
-      if (members.some((known) => known.identity === identity)) continue;
+      // Clients may serve the predecessor's values until its lease is over (rule C8), so its exclusion comes first.
+      if (members.some((known) => known.node === node)) continue;
       // Admit only a node that every member hears. Otherwise it would block writes, be excluded, and join again.
       const others = members.filter((other) => other.node !== node && !state.excluded.has(other.id));
       if (others.every((other) => this.hearEachOther(state, node, other.node))) yield { type: "join", node, identity };

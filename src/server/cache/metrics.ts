@@ -1,11 +1,36 @@
 import { cacheStateOf } from "../../api/cache/words.ts";
+import type { Loans } from "../../cache/loans.ts";
 import { limits } from "../../kernel/limits.ts";
 import type { CacheApi } from "./cache-api.ts";
 import { type Exposition, seriesBy } from "../telemetry/exposition.ts";
 import type { SubsystemMetrics } from "../telemetry/metrics.ts";
 
-export function cacheMetrics(cache: CacheApi): SubsystemMetrics {
-  return { text: (page) => addCache(page, cache), json: (mayShow) => cacheJson(cache, mayShow) };
+type LoanFigures = Pick<Loans, "counts" | "clients" | "copies">;
+
+export function cacheMetrics(cache: CacheApi, loans: LoanFigures): SubsystemMetrics {
+  return {
+    text(page) {
+      addCache(page, cache);
+      addLoans(page, loans);
+    },
+    json: (mayShow) => cacheJson(cache, mayShow),
+  };
+}
+
+function addLoans(page: Exposition, { counts, clients, copies }: LoanFigures): void {
+  page.addAll([
+    ["mufakat_near_cache_clients", "gauge", "Clients that serve copies of this node's values.", clients],
+    ["mufakat_near_cache_copies", "gauge", "Copies that this node has lent and not recalled.", copies],
+    ["mufakat_near_cache_hits_total", "counter", "Reads that clients served from those copies.", counts.hits],
+    ["mufakat_near_cache_loans_total", "counter", "Copies lent to clients.", counts.loans],
+    ["mufakat_near_cache_invalidations_total", "counter", "Copies recalled from clients.", counts.recalls],
+    [
+      "mufakat_near_cache_slow_clients_total",
+      "counter",
+      "Times that a client delayed a recall, and lost its near cache for a minute.",
+      counts.slowClients,
+    ],
+  ]);
 }
 
 function addCache(page: Exposition, { backend, localHits }: CacheApi): void {

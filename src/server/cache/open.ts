@@ -7,10 +7,11 @@ import { cacheBacking } from "./backing.ts";
 import { CacheApi } from "./cache-api.ts";
 import { DEFAULT_CACHE } from "../configuration.ts";
 import type { NodeContext, Subsystem } from "../subsystem.ts";
+import { loanOperations } from "./loan-operations.ts";
 import { cacheMetrics } from "./metrics.ts";
 import { cacheOperations } from "./operations.ts";
 
-/** How long a stopping node waits for its write-backs. */
+/** How long a stopping node waits for the near caches, and then for its write-backs. */
 const LEAVE_MS = 1_000;
 const POLL_MS = 5;
 
@@ -56,15 +57,29 @@ export function openCache(context: NodeContext): CacheSubsystem {
   return {
     api,
     host,
-    handlers: (register) => cacheOperations(register, api, configuration.nodeId),
-    metrics: cacheMetrics(api),
+    handlers(register) {
+      cacheOperations(register, api, configuration.nodeId);
+      loanOperations(register, api, host);
+    },
+    metrics: cacheMetrics(api, host.node.loans),
+    refuse: () => stopLending(host),
     leave: () => leave(host),
   };
+}
+
+/** Clients can give up their leases only while their connections are open. Otherwise writes would wait for those. */
+async function stopLending(host: CacheHost): Promise<void> {
+  host.stopLending();
+  await waitUntil(() => host.node.loans.clients === 0);
 }
 
 /** Writes lines back and leaves the roster, so that other nodes need not wait for this node's lease to expire. */
 async function leave(host: CacheHost): Promise<void> {
   host.leave();
+  await waitUntil(() => host.hasLeft);
+}
+
+async function waitUntil(isDone: () => boolean): Promise<void> {
   const deadlineMs = performance.now() + LEAVE_MS;
-  while (!host.hasLeft && performance.now() < deadlineMs) await Bun.sleep(POLL_MS);
+  while (!isDone() && performance.now() < deadlineMs) await Bun.sleep(POLL_MS);
 }

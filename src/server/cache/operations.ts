@@ -203,13 +203,9 @@ function latencyOutput({ bounds, buckets, count, sum }: DurationHistogram) {
 }
 
 function entryOutput(key: string, { value, servedBy, lineState, version, expiresInMs }: CacheHit) {
-  // The cast is safe: the API and the origins give a value a JSON content type only after parsing it.
-  const shown = isJsonType(value.contentType)
-    ? { data: new JsonText(value.body as JsonBytes) }
-    : { content: new Content(value.body, value.contentType) };
   return {
     key,
-    ...shown,
+    ...shownValue(value),
     source: sourceOf(servedBy),
     served_by: servedBy,
     cache_state: cacheStateOf(lineState),
@@ -217,6 +213,13 @@ function entryOutput(key: string, { value, servedBy, lineState, version, expires
     version,
     ...(expiresInMs === undefined ? {} : { expires_in_ms: Math.ceil(expiresInMs) }),
   };
+}
+
+export function shownValue({ body, contentType }: CachedValue): { data: JsonText } | { content: Content } {
+  // The cast is safe: the API and the origins give a value a JSON content type only after parsing it.
+  return isJsonType(contentType)
+    ? { data: new JsonText(body as JsonBytes) }
+    : { content: new Content(body, contentType) };
 }
 
 function writtenOutput(key: string, { lineState, version }: Written) {

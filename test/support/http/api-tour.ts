@@ -100,6 +100,8 @@ const stops: readonly (readonly [string, (earlier: Outputs) => Example["input"]]
   ["cache.write", () => ({ key: "user:7", data: { name: "Ayu" }, ttl: 300 })],
   ["cache.line", () => ({ key: "user:7" })],
   ["cache.read", () => ({ key: "user:7" })],
+  ["cache.poll", () => ({ intent: "reading" })],
+  ["cache.borrow", ({ "cache.poll": polled }) => ({ key: "user:7", borrower: Number(text(polled, "borrower")) })],
   ["cache.invalidate", () => ({ key: "user:7" })],
   ["cache.writeContent", () => ({ key: "greeting", content: "hello" })],
   [

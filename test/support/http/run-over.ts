@@ -16,6 +16,7 @@ import { queueApiError } from "../../../src/server/queues/operations/store.ts";
 import { monitorOperations } from "../../../src/server/telemetry/monitor/operations.ts";
 import { lockMetrics } from "../../../src/server/locks/metrics.ts";
 import { queueMetrics } from "../../../src/server/queues/metrics/queue-metrics.ts";
+import { loanOperations } from "../../../src/server/cache/loan-operations.ts";
 import { cacheMetrics } from "../../../src/server/cache/metrics.ts";
 import { ledgerMetrics } from "../../../src/server/ledger/metrics.ts";
 import { accessMetrics } from "../../../src/server/access/metrics.ts";
@@ -36,13 +37,18 @@ interface Backends {
   readonly tokens?: TokenStore | undefined;
 }
 
+const lendsNothing: Parameters<typeof loanOperations>[2] = {
+  lend: () => false,
+  poll: (_, done) => done({ borrower: 0, recalled: [], recalls: 0, leaseMs: 0, barredMs: 1_000 }),
+};
+
 /** The metrics of every subsystem over such backends. The lock observers are always 9. */
 export function metricsOver({ group, cache, ledger }: Backends, http: HttpStatistics, gate?: AccessGate): Metrics {
   const unlabelledRequests = () => gate?.unlabelledRequests ?? 0;
   const subsystems = [
     lockMetrics(group, () => 9),
     queueMetrics(() => ({ queues: 0, messages: 0, bytes: 0, inFlight: 0, receivers: 0 }), undefined),
-    cache && cacheMetrics(cache),
+    cache && cacheMetrics(cache, { counts: { hits: 0, loans: 0, recalls: 0, slowClients: 0 }, clients: 0, copies: 0 }),
     ledger && ledgerMetrics(ledger),
     gate && accessMetrics(gate),
   ];
@@ -65,6 +71,7 @@ export function runOver({ group, queues, cache, ledger, tokens }: Backends, ...m
       queueOperations(register, { nodeId, queues });
       jobOperations(register, { shards, admit() {}, wallMs: Date.now });
       if (cache !== undefined) cacheOperations(register, cache, nodeId);
+      if (cache !== undefined) loanOperations(register, cache, lendsNothing);
       ledgerOperations(register, { group, ledger });
       tokenOperations(register, tokens);
       monitorOperations(register, run, nodeId, undefined);

@@ -28,6 +28,7 @@ const ofCluster: Calls<Cluster> = {
   election: undefined,
   queue: undefined,
   cache: undefined,
+  nearCacheStats: undefined,
 };
 const ofSemaphore: Calls<Semaphore> = {
   acquire: (cluster, options) => cluster.semaphore("s", 1).acquire(options),

@@ -1,0 +1,292 @@
+import { limits } from "../kernel/limits.ts";
+import type { CacheContext } from "./cache-context.ts";
+import { DRIFT, LEASE_MS } from "./lease.ts";
+import type { Line } from "./line.ts";
+import type { Lines } from "./lines.ts";
+import type { Poll, PollReply } from "./loan-messages.ts";
+
+/** The clients that have a copy of a line. */
+export interface Loan {
+  borrowers: number[];
+  /** The recalls that are still open. While there is one, the line is not lent again. */
+  awaited: number;
+}
+
+interface Recall {
+  readonly key: string;
+  readonly atMs: number;
+  /** The line waits for the acknowledgement or for the end of the lease. */
+  isOpen: boolean;
+}
+
+/** A client's near cache. Its times are on the clock of {@link Loans}. */
+interface Borrower {
+  readonly id: number;
+  round: number;
+  polledAtMs: number;
+  /** The id of the poll that waits for its reply, or 0. */
+  poll: number;
+  leaseEndMs: number;
+  barredUntilMs: number;
+  acked: number;
+  /** The recalls after the first `acked`, oldest first. The open ones come last. */
+  recalls: Recall[];
+}
+
+/** The longest wait of a poll. This and the next two constants are fractions of a lease. */
+const POLL = 0.2;
+/** A client is slow if a recall waits for it this long. */
+const SLOW = 0.25;
+/** A longer step of the node's clock is a pause or a jump. It counts as this much, which the drift margin covers. */
+const MAX_STEP = 0.1;
+/** The most loans that a tick takes back from forgotten borrowers (rule D10). */
+const MAX_SWEPT = 2_000;
+
+/**
+ * The node's side of the near cache (rule C8). It lends lines to clients, recalls them before they change, and grants the
+ * leases under which clients serve their copies.
+ *
+ * A recall ends when its borrower acknowledges it or has no lease. In the second case the key stays on the borrower's
+ * list, and every reply that grants a lease carries the whole list.
+ */
+export class Loans {
+  readonly counts = { hits: 0, loans: 0, recalls: 0, slowClients: 0 };
+  /** Lines whose last recall has ended. They keep their loans, and so their places, until the node takes them. */
+  returned: Line[] = [];
+  /** Copies that clients may hold. */
+  copies = 0;
+  private readonly borrowers = new Map<number, Borrower>();
+  /** The borrowers that have a lease or a waiting poll. */
+  private readonly active = new Set<Borrower>();
+  /** The ids of the borrowers whose poll must be answered in this turn. */
+  private readonly due = new Set<number>();
+  private isOpen = false;
+  private needsSweep = false;
+  /** The node's monotonic clock without its jumps and pauses, which must not end a lease or make a client slow. */
+  private nowMs = 0;
+  private seenAtMs: number | undefined;
+  private tidyAtMs = 0;
+
+  constructor(
+    private readonly context: CacheContext,
+    private readonly lines: Lines,
+  ) {}
+
+  /** Whether {@link answerDue} has something to do. */
+  get hasDue(): boolean {
+    return this.due.size > 0;
+  }
+
+  /** The clients that may be serving copies. */
+  get clients(): number {
+    return this.active.size;
+  }
+
+  private get leaseMs(): number {
+    return this.context.options.leaseMs ?? LEASE_MS;
+  }
+
+  advance(monotonicMs: number): void {
+    this.nowMs += Math.min(monotonicMs - (this.seenAtMs ?? monotonicMs), MAX_STEP * this.leaseMs);
+    this.seenAtMs = monotonicMs;
+  }
+
+  /** A closed node lends nothing, and asks its clients to rest. */
+  setOpen(isOpen: boolean): void {
+    if (isOpen !== this.isOpen) for (const { id } of this.active) this.due.add(id);
+    this.isOpen = isOpen;
+  }
+
+  /** Records that a client gets a copy of an idle line. @returns false if the client must not keep it */
+  lend(line: Line, id: number): boolean {
+    const borrower = this.borrowers.get(id);
+    if (borrower === undefined || this.barredMs(borrower) > 0 || (line.loan?.awaited ?? 0) > 0) return false;
+    if (line.loan?.borrowers.includes(id) === true) return true;
+    if (this.copies >= limits.maxLoans || (line.loan === undefined && !this.lines.mayLend(line))) {
+      this.recallOldest();
+      return false;
+    }
+    if (line.loan === undefined) this.lines.setLoan(line, { borrowers: [id], awaited: 0 });
+    else line.loan.borrowers.push(id);
+    this.copies++;
+    this.counts.loans++;
+    return true;
+  }
+
+  /**
+   * Recalls the copies of a line, unless that has begun.
+   *
+   * @returns whether no client can serve the line any more. Otherwise it will appear in {@link returned}.
+   */
+  recall(line: Line): boolean {
+    const { key, loan } = line;
+    if (loan === undefined) return true;
+    for (const id of loan.borrowers) {
+      const borrower = this.borrowers.get(id);
+      if (borrower === undefined) continue;
+      const isOpen = borrower.leaseEndMs > this.nowMs;
+      borrower.recalls.push({ key, atMs: this.nowMs, isOpen });
+      this.counts.recalls++;
+      if (isOpen) loan.awaited++;
+      if (borrower.poll !== 0) this.due.add(id);
+      else if (!this.active.has(borrower) && borrower.recalls.length > limits.maxRecalls) this.forget(borrower);
+    }
+    this.copies -= loan.borrowers.length;
+    loan.borrowers = [];
+    this.lines.setLoan(line, loan.awaited === 0 ? undefined : loan);
+    return loan.awaited === 0;
+  }
+
+  /** @returns false if there is no loan, or the oldest is already being recalled */
+  recallOldest(): boolean {
+    const line = this.lines.oldestLent;
+    if (line === undefined || line.loan?.awaited !== 0) return false;
+    this.recall(line);
+    return true;
+  }
+
+  /** Takes a poll, which gets exactly one `polled` effect. @param newId names the borrower if the poll's id is unknown */
+  poll(id: number, poll: Poll, newId: () => number): void {
+    const known = this.borrowers.get(poll.borrower);
+    const mayJoin = this.isOpen && poll.intent === "reading" && this.borrowers.size < limits.maxBorrowers;
+    const borrower = known ?? (mayJoin ? this.admit(newId()) : undefined);
+    this.counts.hits += poll.hits;
+    if (borrower === undefined) return this.refuse(id);
+    // A delayed `resting` would otherwise end a lease that a later poll has won.
+    if (poll.round <= borrower.round) return this.answerEmpty(id, borrower);
+    if (borrower.poll !== 0) this.answerEmpty(borrower.poll, borrower);
+    borrower.round = poll.round;
+    borrower.polledAtMs = this.nowMs;
+    borrower.poll = 0;
+    const acked = borrower.recalls.splice(0, known === undefined ? 0 : poll.acked - borrower.acked);
+    borrower.acked += acked.length;
+    this.close(acked);
+    if (poll.intent === "reading") {
+      borrower.poll = id;
+      this.active.add(borrower);
+      const isNew = borrower.leaseEndMs <= this.nowMs && this.context.isServing;
+      if (isNew || borrower.recalls.length > 0 || this.barredMs(borrower) > 0) this.due.add(borrower.id);
+      return;
+    }
+    this.endLease(borrower);
+    this.answerEmpty(id, borrower);
+    if (poll.intent === "leaving") this.forget(borrower);
+  }
+
+  /** Answers the polls that are due. @param ownLeaseMs what is left of this node's lease */
+  answerDue(ownLeaseMs: number): void {
+    for (const id of this.due) {
+      const borrower = this.borrowers.get(id);
+      if (borrower !== undefined && borrower.poll !== 0) this.answer(borrower, ownLeaseMs);
+    }
+    this.due.clear();
+  }
+
+  /** Ends leases, bars slow clients, and marks the polls that have waited long enough. */
+  tick(): void {
+    const { nowMs, leaseMs } = this;
+    for (const borrower of this.active) {
+      const waitedMs = nowMs - this.waitsSinceMs(borrower);
+      if (waitedMs >= SLOW * leaseMs && borrower.barredUntilMs <= nowMs) {
+        borrower.barredUntilMs = nowMs + (limits.slowClientMs / LEASE_MS) * leaseMs;
+        this.counts.slowClients++;
+      }
+      if (borrower.poll !== 0 && nowMs - borrower.polledAtMs >= POLL * leaseMs) this.due.add(borrower.id);
+      if (borrower.leaseEndMs <= nowMs) this.endLease(borrower);
+    }
+    if (nowMs < this.tidyAtMs) return;
+    this.tidyAtMs = nowMs + leaseMs;
+    for (const borrower of this.borrowers.values()) {
+      if (nowMs - borrower.polledAtMs > (limits.maxBorrowerRestMs / LEASE_MS) * leaseMs) this.forget(borrower);
+    }
+    if (this.needsSweep) this.sweep();
+  }
+
+  /** Forgets all borrowers when this node's membership ends. Their leases end before another node can write. */
+  clear(): void {
+    for (const { poll } of this.active) if (poll !== 0) this.refuse(poll);
+    for (const each of [this.borrowers, this.active, this.due]) each.clear();
+    this.returned = [];
+    this.copies = 0;
+  }
+
+  private admit(id: number): Borrower {
+    const times = { polledAtMs: 0, leaseEndMs: 0, barredUntilMs: 0 };
+    const borrower = { id, round: 0, poll: 0, acked: 0, recalls: [], ...times };
+    this.borrowers.set(id, borrower);
+    return borrower;
+  }
+
+  private answer(borrower: Borrower, ownLeaseMs: number): void {
+    const { id, poll, polledAtMs, recalls } = borrower;
+    const recalled = recalls.slice(0, limits.maxRecalls).map(({ key }) => key);
+    const barredMs = this.barredMs(borrower);
+    const mayGrant = barredMs === 0 && recalled.length === recalls.length && this.context.isServing;
+    // A recall waits for one lease at most, even for a client that polls without acknowledging.
+    const patienceMs = this.waitsSinceMs(borrower) + this.leaseMs - polledAtMs;
+    const grantedMs = mayGrant ? Math.min(ownLeaseMs, patienceMs) : 0;
+    const leaseMs = Math.max(0, Math.floor(grantedMs - DRIFT * this.leaseMs));
+    if (leaseMs > 0) borrower.leaseEndMs = Math.max(borrower.leaseEndMs, polledAtMs + grantedMs);
+    // Without a lease to grant, a client that has none would otherwise poll in a tight loop.
+    else if (barredMs === 0 && recalls.length === 0 && this.nowMs - polledAtMs < POLL * this.leaseMs) return;
+    borrower.poll = 0;
+    this.reply(poll, { borrower: id, recalled, recalls: borrower.acked + recalled.length, leaseMs, barredMs });
+  }
+
+  private answerEmpty(poll: number, { id, acked }: Borrower): void {
+    this.reply(poll, { borrower: id, recalled: [], recalls: acked, leaseMs: 0, barredMs: 0 });
+  }
+
+  private refuse(poll: number): void {
+    this.reply(poll, { borrower: 0, recalled: [], recalls: 0, leaseMs: 0, barredMs: this.leaseMs });
+  }
+
+  private reply(id: number, reply: PollReply): void {
+    this.context.effects.push({ type: "polled", id, reply });
+  }
+
+  private barredMs({ barredUntilMs }: Borrower): number {
+    return Math.max(this.isOpen ? 0 : this.leaseMs, Math.ceil(barredUntilMs - this.nowMs));
+  }
+
+  /** When the borrower's oldest open recall began, or the present time if it has none. */
+  private waitsSinceMs({ recalls }: Borrower): number {
+    return recalls.find(({ isOpen }) => isOpen)?.atMs ?? this.nowMs;
+  }
+
+  private endLease(borrower: Borrower): void {
+    borrower.leaseEndMs = 0;
+    this.close(borrower.recalls);
+    if (borrower.poll === 0) this.active.delete(borrower);
+  }
+
+  private close(recalls: readonly Recall[]): void {
+    for (const recall of recalls) {
+      if (!recall.isOpen) continue;
+      recall.isOpen = false;
+      const line = this.lines.get(recall.key) as Line;
+      if (--(line.loan as Loan).awaited === 0) this.returned.push(line);
+    }
+  }
+
+  /** The borrower must have no lease. */
+  private forget({ id }: Borrower): void {
+    this.borrowers.delete(id);
+    this.needsSweep = true;
+  }
+
+  /** Ends the loans of forgotten borrowers, so that their lines can be evicted again. */
+  private sweep(): void {
+    let left = MAX_SWEPT;
+    for (let line = this.lines.oldestLent; line !== undefined && left > 0;) {
+      const { next } = line;
+      const loan = line.loan as Loan;
+      const known = loan.borrowers.filter((id) => this.borrowers.has(id));
+      this.copies -= loan.borrowers.length - known.length;
+      loan.borrowers = known;
+      if (known.length === 0 && loan.awaited === 0 && this.recall(line)) left--;
+      line = next;
+    }
+    this.needsSweep = left === 0;
+  }
+}

@@ -1,0 +1,202 @@
+import { type Linked, LinkedList } from "../kernel/linked-list.ts";
+import { Lease, LEASE_MS } from "./lease.ts";
+import type { Poll, PollReply } from "./loan-messages.ts";
+
+/** A reading of both of the client's clocks. */
+export interface Moment {
+  readonly monotonicMs: number;
+  readonly wallMs: number;
+}
+
+/** What a near cache knows about one node. */
+export class Lender {
+  /** The id that the node has given to this client, or 0. */
+  borrower = 0;
+  readonly lease: Lease;
+  round = 0;
+  acked = 0;
+  /** The hits since the last poll. */
+  hits = 0;
+  /** On the monotonic clock. */
+  barredUntilMs = Number.NEGATIVE_INFINITY;
+
+  constructor(leaseMs = LEASE_MS) {
+    this.lease = new Lease(leaseMs);
+  }
+}
+
+/** A value as a node has lent it. */
+interface LentValue {
+  readonly text: string;
+  readonly version: string;
+  readonly expiresInMs: number | undefined;
+}
+
+/** A key's copy, or the record of how its last copies fared. */
+export interface NearCopy extends Linked<NearCopy> {
+  readonly key: string;
+  /** Undefined if there is no copy. */
+  value: LentValue | undefined;
+  readonly lender: Lender;
+  /** When the loan was asked for. The TTL counts from here. */
+  readonly askedAt: Moment;
+  bytes: number;
+  /** The copy has had a hit. */
+  hasServed: boolean;
+  /** Reference bit: the copy had a hit since eviction last considered it. */
+  isUsed: boolean;
+  /** How many copies in a row were recalled without a hit. */
+  wasted: number;
+  /** How many more reads go without a loan because of that. */
+  skips: number;
+}
+
+/** A request for a loan that is under way. */
+interface Borrowing {
+  readonly lender: Lender;
+  readonly borrower: number;
+  readonly askedAt: Moment;
+  /** A recall of the key has arrived meanwhile. It may have overtaken the reply, so the value must not be kept. */
+  isRecalled: boolean;
+}
+
+/** The approximate memory of a copy without its strings, which take up to two bytes per character. */
+const COPY_BYTES = 480;
+/** After n wasted copies in a row, 2ⁿ − 2 reads of the key go without a loan, up to this n. */
+const MAX_WASTED = 8;
+
+/**
+ * The client's side of the near cache (rule C8): the copies that nodes have lent, and the leases under which it serves
+ * them. The class is pure. Its host sends the polls and the requests for loans, and feeds it the replies and the time.
+ */
+export class NearCopies {
+  readonly counts = { hits: 0, invalidations: 0, evictions: 0 };
+  entries = 0;
+  /** Never more than `maxBytes`. */
+  bytes = 0;
+  private readonly byKey = new Map<string, NearCopy>();
+  /** Coldest first. */
+  private readonly used = new LinkedList<NearCopy>();
+  private readonly borrowings = new Map<string, Borrowing>();
+
+  constructor(private readonly maxBytes: number) {}
+
+  /** Returns the copy if it may be served. Both clocks must have been read after the read began (rule C3). */
+  find(key: string, monotonicMs: number, wallMs: number): NearCopy | undefined {
+    const copy = this.byKey.get(key);
+    if (copy?.value === undefined) return undefined;
+    const { lender } = copy;
+    if (!lender.lease.isAlive(monotonicMs, wallMs)) return undefined;
+    if (copy.value.expiresInMs !== undefined && leftMs(copy, monotonicMs, wallMs) <= 0) return undefined;
+    copy.isUsed = copy.hasServed = true;
+    lender.hits++;
+    this.counts.hits++;
+    return copy;
+  }
+
+  /** Begins a request for a loan after a miss. @returns false if an ordinary read must do */
+  borrow(key: string, lender: Lender, askedAt: Moment): boolean {
+    const { borrower } = lender;
+    if (borrower === 0 || askedAt.monotonicMs < lender.barredUntilMs || this.borrowings.has(key)) return false;
+    const known = this.byKey.get(key);
+    if (known !== undefined && known.skips > 0) {
+      known.skips--;
+      return false;
+    }
+    this.borrowings.set(key, { lender, borrower, askedAt, isRecalled: false });
+    return true;
+  }
+
+  /** Ends the key's {@link borrow}. @param value undefined unless the node has lent it */
+  borrowed(key: string, value: LentValue | undefined): void {
+    const { lender, borrower, askedAt, isRecalled } = this.borrowings.get(key) as Borrowing;
+    this.borrowings.delete(key);
+    if (value === undefined || isRecalled || borrower !== lender.borrower) return;
+    const bytes = COPY_BYTES + 2 * (key.length + value.text.length + value.version.length);
+    const known = this.byKey.get(key);
+    if (known !== undefined) this.remove(known);
+    if (bytes > this.maxBytes) return;
+    while (this.bytes + bytes > this.maxBytes) this.evict();
+    const copy: NearCopy = {
+      key,
+      value,
+      lender,
+      askedAt,
+      bytes,
+      hasServed: false,
+      isUsed: false,
+      wasted: known?.wasted ?? 0,
+      skips: 0,
+      previous: undefined,
+      next: undefined,
+    };
+    this.byKey.set(key, copy);
+    this.used.push(copy);
+    this.entries++;
+    this.bytes += bytes;
+  }
+
+  /** Makes the lender's next poll. Replies to earlier ones no longer count. */
+  poll(lender: Lender, intent: Poll["intent"]): Poll {
+    // The node takes any other intent as a promise that this client serves none of its copies.
+    if (intent !== "reading") lender.lease.end();
+    const { borrower, acked, hits } = lender;
+    lender.hits = 0;
+    return { borrower, round: ++lender.round, acked, intent, hits };
+  }
+
+  polled(lender: Lender, poll: Poll, sentAt: Moment, reply: PollReply): void {
+    if (poll.round !== lender.round) return;
+    if (reply.borrower !== lender.borrower) {
+      lender.lease.end();
+      lender.borrower = reply.borrower;
+      for (const copy of this.byKey.values()) if (copy.lender === lender) this.remove(copy);
+    }
+    for (const key of reply.recalled) this.drop(key);
+    lender.acked = reply.recalls;
+    if (reply.barredMs > 0) lender.barredUntilMs = sentAt.monotonicMs + reply.barredMs;
+    if (reply.leaseMs > 0) lender.lease.renewed(sentAt.monotonicMs, sentAt.wallMs, reply.leaseMs);
+  }
+
+  /** Keeps a record in the copy's place: a key that is written about as often as it is read gains nothing from a loan. */
+  private drop(key: string): void {
+    const borrowing = this.borrowings.get(key);
+    if (borrowing !== undefined) borrowing.isRecalled = true;
+    const copy = this.byKey.get(key);
+    if (copy?.value === undefined) return;
+    const freed = 2 * copy.value.text.length;
+    copy.value = undefined;
+    copy.bytes -= freed;
+    copy.wasted = copy.hasServed ? 0 : Math.min(MAX_WASTED, copy.wasted + 1);
+    copy.skips = 2 ** copy.wasted - 2;
+    this.bytes -= freed;
+    this.entries--;
+    this.counts.invalidations++;
+  }
+
+  /** Evicts one record or gives it a second chance. The node is not told, so it may recall the key once in vain. */
+  private evict(): void {
+    const copy = this.used.first as NearCopy;
+    if (copy.isUsed) {
+      copy.isUsed = false;
+      this.used.remove(copy);
+      this.used.push(copy);
+      return;
+    }
+    if (copy.value !== undefined) this.counts.evictions++;
+    this.remove(copy);
+  }
+
+  private remove(copy: NearCopy): void {
+    this.byKey.delete(copy.key);
+    this.used.remove(copy);
+    this.bytes -= copy.bytes;
+    if (copy.value !== undefined) this.entries--;
+  }
+}
+
+/** What is left of a copy's TTL by the clock that has advanced further. Infinity if it has none. */
+export function leftMs({ value, askedAt }: NearCopy, monotonicMs: number, wallMs: number): number {
+  const ageMs = Math.max(monotonicMs - askedAt.monotonicMs, wallMs - askedAt.wallMs);
+  return (value?.expiresInMs ?? Number.POSITIVE_INFINITY) - ageMs;
+}

@@ -47,9 +47,16 @@ export class CommitNotices {
 
   /** Whether the peer's frame must leave now. */
   takeUrgency(peer: ReplicaId): boolean {
-    if (this.urgent.delete(peer) || this.isTick || this.streak < MIN_STREAK) return true;
-    const isAwaited = this.nowMs - (this.forwardedAtMs.get(peer) ?? Number.NEGATIVE_INFINITY) < WAITING_MS;
-    this.isHolding ||= !isAwaited;
-    return isAwaited;
+    if (this.urgent.delete(peer) || !this.mayHold(peer)) return true;
+    this.isHolding = true;
+    return false;
+  }
+
+  /** Whether the peer's entries may wait too, if a majority can spare it. The last flush ensures that a tick follows. */
+  readonly mayWait = (peer: ReplicaId): boolean => this.nowMs - this.flushedAtMs < BUSY_MS && this.mayHold(peer);
+
+  private mayHold(peer: ReplicaId): boolean {
+    if (this.isTick || this.streak < MIN_STREAK) return false;
+    return this.nowMs - (this.forwardedAtMs.get(peer) ?? Number.NEGATIVE_INFINITY) >= WAITING_MS;
   }
 }

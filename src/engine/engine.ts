@@ -470,8 +470,10 @@ export class Engine implements PeerEvents, GroupServices {
 
   /** Collects each group's effects. Messages that may leave now go into frames; the rest waits for the flush. */
   private collectEffects(nowMs: number): void {
+    // Slow disks make large batches anyway, and a commit then gains more from the fastest follower.
+    const mayWait = this.flushBlocks ? this.notices.mayWait : undefined;
     for (const group of this.groups.values()) {
-      const effects = group.raft.takeEffects(nowMs);
+      const effects = group.raft.takeEffects(nowMs, mayWait);
       if (group.raft.leads?.hasMoreToSend === true) this.wake();
       // A group without effects needs no mark: an earlier flush covers everything that it has written.
       if (effects === NO_EFFECTS) continue;

@@ -10,6 +10,8 @@ import type { Configuration, ReplicaId } from "./types.ts";
 export class Followers {
   private readonly all = new Map<ReplicaId, Progress>();
   private voters: readonly Progress[] = [];
+  /** The voters that complete a majority with the leader. They have the lowest ids, and so would campaign first. */
+  private core: readonly Progress[] = [];
   private selfVotes = false;
   /** A reusable buffer with one value per voter. */
   private readonly counted: number[] = [];
@@ -35,6 +37,20 @@ export class Followers {
     this.voters = voters;
     this.selfVotes = roleIn(configuration, this.self) === "voter";
     this.counted.length = 0;
+    const others = configuration.voters.filter((replica) => replica !== this.self).sort((a, b) => a - b);
+    const needed = majority(configuration.voters.length) - (this.selfVotes ? 1 : 0);
+    this.core = others.slice(0, needed).flatMap((replica) => this.all.get(replica) ?? []);
+  }
+
+  /** Whether a majority can do without this follower while the others keep up. */
+  isSpare(progress: Progress): boolean {
+    return !this.core.includes(progress);
+  }
+
+  /** Whether all followers but the spare ones have stored the entries up to `index`. */
+  coreHas(index: number): boolean {
+    for (const { matchIndex, repairing } of this.core) if (repairing || matchIndex < index) return false;
+    return true;
   }
 
   get(replica: ReplicaId): Progress | undefined {

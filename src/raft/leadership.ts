@@ -76,6 +76,9 @@ export class Leadership {
   private lastRoundMs: number;
   private sinceQuorumCheckMs = 0;
   private transfer: Transfer | undefined;
+  /** The commit index at the last {@link replicate}, and whether it took a spare follower to reach it. */
+  private seenCommitIndex = 0;
+  private needsSpares = true;
   /** The last {@link replicate} stopped at the per-turn limit, so another turn can send more right away. */
   hasMoreToSend = false;
 
@@ -231,16 +234,27 @@ export class Leadership {
     return isAnswered ? Number.POSITIVE_INFINITY : this.options.electionTimeoutMs - this.sinceQuorumCheckMs;
   }
 
-  /** Queues this turn's messages: appends, commit index updates, and a heartbeat round for waiting reads. */
-  replicate(nowMs: number): void {
+  /**
+   * Queues this turn's messages: appends, commit index updates, and a heartbeat round for waiting reads.
+   *
+   * @param mayWait whether a replica may get its entries in a later turn, provided that the majority can spare it. It
+   * then stores those of many turns with one sync. To the replica this is only a slower network.
+   */
+  replicate(nowMs: number, mayWait?: (replica: ReplicaId) => boolean): void {
     const reads = this.rounds.hasWaitingReads && this.established;
     if (reads && this.rounds.openCount < MAX_READ_ROUNDS) this.beginRound(nowMs);
     this.hasMoreToSend = false;
+    const { commitIndex, lastIndex } = this.log;
+    if (commitIndex > this.seenCommitIndex) this.needsSpares = !this.followers.coreHas(commitIndex);
+    this.seenCommitIndex = commitIndex;
+    const hasSpares = !this.needsSpares && this.transfer === undefined;
     for (const [to, progress] of this.followers.entries()) {
+      if (hasSpares && progress.wasSentAll && this.followers.isSpare(progress) && mayWait?.(to) === true) continue;
       if (progress.nextIndex <= this.log.compacted.index) this.sendSnapshot(to, progress, nowMs);
       else if (progress.held) this.sendTermStart(to, progress, nowMs);
       else this.sendAppends(to, progress, nowMs);
       this.sendCommit(to, progress);
+      progress.wasSentAll = progress.nextIndex > lastIndex;
     }
   }
 

@@ -30,6 +30,8 @@ export class Progress {
   probeSent = false;
   /** The follower's disk has no space for entries. */
   held = false;
+  /** The last turn that served the follower left no entry unsent. */
+  wasSentAll = false;
   /** The highest commit index sent to the follower. */
   sentCommitIndex = 0;
   /** Highest heartbeat round that the follower has confirmed in this term. */

@@ -356,8 +356,9 @@ export class Raft {
     return message.term >= this.term;
   }
 
-  takeEffects(nowMs: number): Effects {
-    this.leadership?.replicate(nowMs);
+  /** @param mayWait see {@link Leadership.replicate} */
+  takeEffects(nowMs: number, mayWait?: (replica: ReplicaId) => boolean): Effects {
+    this.leadership?.replicate(nowMs, mayWait);
     if (this.leadership?.isOver === true) this.becomeFollower(this.term, 0);
     this.snapshots.proceed();
     return this.outbox.take();

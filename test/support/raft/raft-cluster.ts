@@ -97,7 +97,7 @@ export class Replica {
   /** Takes the core's effects, sends the immediate messages and queues the rest as a flush. */
   pump(): void {
     const { raft } = this;
-    const effects = raft.takeEffects(this.cluster.nowMs);
+    const effects = raft.takeEffects(this.cluster.nowMs, () => this.cluster.isBusy);
     for (const message of effects.immediate) this.cluster.send(message);
     for (const read of effects.readsReady) this.readsReady.push(read);
     for (const id of effects.readsFailed) this.readsFailed.push(id);
@@ -221,6 +221,8 @@ export class Replica {
 
 export class RaftCluster {
   nowMs = 1_000;
+  /** While set, a leader may hold entries back from the followers that its majority can spare. */
+  isBusy = false;
   readonly voters: readonly ReplicaId[];
   /** Messages in flight, oldest first. */
   transit: Message[] = [];

@@ -37,3 +37,13 @@ test("a follower that forwards requests hears of commits at once", () => {
   busy.received(2, { type: "readRequest", group: 0, id: 1 });
   expect([busy.takeUrgency(2), busy.takeUrgency(3)]).toEqual([true, false]);
 });
+
+test("entries wait only between the flushes of a busy leader, and never for a follower that forwards requests", () => {
+  const busy = leader(1);
+  busy.received(2, { type: "readRequest", group: 0, id: 1 });
+  expect([leader(100).mayWait(3), busy.mayWait(2), busy.mayWait(3)]).toEqual([false, false, true]);
+  busy.beginTurn(21, true);
+  expect(busy.mayWait(3)).toBe(false);
+  busy.beginTurn(500, false);
+  expect(busy.mayWait(3)).toBe(false);
+});

@@ -48,6 +48,7 @@ class History {
   }
 
   step(): void {
+    this.cluster.isBusy = this.proposed % 8 > 1;
     const { random, cluster } = this;
     const replica = cluster.replica(1 + random.int(cluster.voters.length));
     replica.slowDisk = random.int(4) === 0;
@@ -74,6 +75,7 @@ class History {
 
   /** Restarts all crashed replicas and stops dropping messages. */
   recover(): void {
+    this.cluster.isBusy = false;
     const { cluster } = this;
     cluster.mend();
     for (const id of cluster.voters) {

@@ -5,7 +5,7 @@ import { EngineCache } from "../../../src/engine/cache/engine-cache.ts";
 import { OriginCache } from "../../../src/engine/cache/origin-cache.ts";
 import { type PeerMessage, readPeerMessages, writePeerMessage } from "../../../src/engine/peer-messages.ts";
 import { ByteWriter } from "../../../src/kernel/bytes.ts";
-import { CACHE_LEVEL } from "../../../src/kernel/feature-level.ts";
+import { FEATURE_LEVEL } from "../../../src/kernel/feature-level.ts";
 import { decodeRosterEntry, emptyRoster, rosterAfter } from "../../../src/kernel/roster.ts";
 import { cacheBacking } from "../../../src/server/cache/backing.ts";
 
@@ -23,6 +23,9 @@ export class CacheHosts {
   readonly caches: CacheBackend[];
   /** Nodes that are partitioned from all others. */
   readonly silent = new Set<number>();
+  /** Replies to clients, which {@link settle} delivers. */
+  readonly deliveries: (() => void)[] = [];
+  readonly machine = { featureLevel: FEATURE_LEVEL };
   private roster = emptyRoster;
   private readonly network: { readonly from: number; readonly to: number; readonly message: PeerMessage }[] = [];
 
@@ -50,7 +53,7 @@ export class CacheHosts {
       const clock = { monotonicMs: () => this.nowMs, wallMs: () => this.nowMs + this.sleptMs };
       const group = {
         raft: raft(self),
-        machine: { featureLevel: CACHE_LEVEL },
+        machine: this.machine,
         readBarrier: (_nowMs: number, done: (index: number | undefined) => void) => done(0),
       };
       const services = {
@@ -91,7 +94,8 @@ export class CacheHosts {
     for (let isBusy = true; isBusy;) {
       for (const [i, host] of this.hosts.entries()) if (!this.paused.has(i + 1)) host.turn();
       const messages = this.network.splice(0);
-      isBusy = false;
+      isBusy = this.deliveries.length > 0;
+      for (const deliver of this.deliveries.splice(0)) deliver();
       for (const each of messages) {
         if (this.silent.has(each.from) || this.silent.has(each.to)) continue;
         if (this.paused.has(each.to)) this.network.push(each);

@@ -1,0 +1,68 @@
+import type { Poll, PollReply } from "../../../src/cache/loan-messages.ts";
+import { Lender, NearCopies } from "../../../src/cache/near-copies.ts";
+import type { CacheHosts } from "./cache-hosts.ts";
+
+/** A near cache on one of the hosts. Unless it is paused, it answers each reply with the next poll. */
+export class NearClient {
+  readonly copies: NearCopies;
+  readonly lender = new Lender();
+  readonly replies: PollReply[] = [];
+  private held: (() => void) | undefined;
+  private isPaused = false;
+
+  constructor(
+    private readonly cluster: CacheHosts,
+    private readonly at = 0,
+    maxBytes = 100_000,
+  ) {
+    this.copies = new NearCopies(maxBytes);
+    this.poll("reading");
+    cluster.settle();
+  }
+
+  get now() {
+    return { monotonicMs: this.cluster.nowMs, wallMs: this.cluster.nowMs + this.cluster.sleptMs };
+  }
+
+  /** The copy that a read would get now. */
+  served(key: string): string | undefined {
+    return this.copies.find(key, this.now.monotonicMs, this.now.wallMs)?.value?.text;
+  }
+
+  /** @param meanwhile runs between the loan and its reply. @returns whether the node lent the value */
+  async borrow(key: string, meanwhile?: () => Promise<unknown>): Promise<boolean> {
+    if (!this.copies.borrow(key, this.lender, this.now)) return false;
+    const hit = await this.cluster.answer(this.cluster.caches[this.at]!.read(key));
+    if (typeof hit === "string") throw new Error(hit);
+    const { version, expiresInMs } = hit;
+    const value = { text: new TextDecoder().decode(hit.value.body), version, expiresInMs };
+    const isLent = this.cluster.hosts[this.at]!.lend(key, version, this.lender.borrower);
+    await meanwhile?.();
+    this.copies.borrowed(key, isLent ? value : undefined);
+    return isLent;
+  }
+
+  poll(intent: Poll["intent"]): void {
+    const [poll, sentAt] = [this.copies.poll(this.lender, intent), this.now];
+    this.cluster.hosts[this.at]!.poll(poll, (reply) => {
+      const take = (): void => {
+        if (poll.round !== this.lender.round) return;
+        this.replies.push(reply);
+        this.copies.polled(this.lender, poll, sentAt, reply);
+        if (intent === "reading") this.poll(reply.barredMs > 0 ? "resting" : "reading");
+      };
+      if (this.isPaused) this.held = take;
+      else this.cluster.deliveries.push(take);
+    });
+  }
+
+  pause(): void {
+    this.isPaused = true;
+  }
+
+  resume(): void {
+    this.isPaused = false;
+    this.held?.();
+    this.cluster.settle();
+  }
+}

@@ -10,7 +10,8 @@ import { type Cluster, connect, type ConnectOptions } from "../../src/client/ind
 import { Prng } from "../../src/kernel/prng.ts";
 import { ProcessCluster } from "../support/cluster/process-cluster.ts";
 import { eventually } from "../support/eventually.ts";
-import { executableOf, hasHistory, releases } from "../support/releases/releases.ts";
+import { has } from "../support/needs.ts";
+import { executableOf, releases } from "../support/releases/releases.ts";
 
 setDefaultTimeout(120_000);
 const nearCache = { maxBytes: 1 << 20 };
@@ -141,7 +142,7 @@ describe("with TLS and tokens", () => {
   });
 });
 
-test.skipIf(!hasHistory())("with a node of the last release, every read goes to the node", async () => {
+test.if(has("history"))("with a node of the last release, every read goes to the node", async () => {
   await using nodes = await ProcessCluster.start({ size: 1, program: [executableOf(releases.at(-1)!)] });
   await using near = connect(nodes.url("node1"), { nearCache });
   await near.cache("k").set(1);

@@ -81,7 +81,8 @@ function routersOf(front: Front, options: ApplicationOptions): Router[] {
     clusterRouter(front, options),
     tokenRouter(front),
     monitorRouter(front),
-    status && connectionRouter({ ...front, guard: forMembers }, new Connections(front.dispatcher, offered, status)),
+    status &&
+      connectionRouter({ ...front, guard: forMembers }, new Connections(front.dispatcher, offered, status, { cache })),
     dashboard && dashboardRouter({ ...front, guard: createGuard(allowedHosts, isNavigation) }, dashboard),
     docsRouter(front, offered, options.assets),
   ].filter((router) => router !== undefined);

@@ -12,6 +12,8 @@ export interface CallEndpoint extends Endpoint {
   /** The fields that HTTP takes from the path. */
   readonly segments: readonly string[];
   readonly print: (output: unknown) => string;
+  /** Answers in place of the operation's handler. */
+  readonly handler?: Run;
 }
 
 /** What a call needs of its connection. */
@@ -58,6 +60,10 @@ export class Call implements Exchange<Call> {
 
   get label(): string {
     return this.endpoint.operation.name;
+  }
+
+  get handler(): Run | undefined {
+    return this.endpoint.handler;
   }
 
   get traceparent(): unknown {

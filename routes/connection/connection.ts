@@ -1,7 +1,6 @@
 import { closeCodes, greet, stoppingError } from "../../src/api/connection.ts";
 import { ApiError } from "../../src/api/errors.ts";
 import { shownName } from "../../src/api/names.ts";
-import { ChurnMap } from "../../src/kernel/churn.ts";
 import { limits } from "../../src/kernel/limits.ts";
 import { utf8Length } from "../../src/kernel/utf8.ts";
 import type { FairPool } from "../../src/server/access/addresses.ts";
@@ -13,6 +12,7 @@ import type { Requester } from "../../src/server/dispatch/handler.ts";
 import type { Dispatcher } from "../../src/server/dispatch/dispatcher.ts";
 import type { ClientLimit } from "../../src/server/telemetry/http-statistics.ts";
 import { Call, type CallEndpoint, type CallHost, errorReply } from "./call.ts";
+import { CallTable } from "./call-table.ts";
 import { ProtocolError, readHello, RequestFrame } from "./frames.ts";
 import { Outbox } from "./outbox.ts";
 
@@ -52,7 +52,7 @@ export class Connection implements SocketHandler, CallHost {
   requester: Requester | undefined;
   private state: "greeting" | "verifying" | "open" | "stopping" | "closed" = "greeting";
   /** The calls whose final reply has not been written. */
-  private readonly calls = new ChurnMap<number, Call>();
+  private readonly calls = new CallTable();
   private readonly outbox: Outbox;
   /** Set once the connection counts towards its token. */
   private share: TokenShare | undefined;
@@ -72,7 +72,7 @@ export class Connection implements SocketHandler, CallHost {
     this.outbox = new Outbox(
       socket,
       {
-        written: (call) => void this.calls.delete(call.id),
+        written: (call) => this.calls.delete(call),
         paused: () => this.setTimer(limits.maxStallMs, slowReader),
         dropped: slowReader,
       },
@@ -233,10 +233,10 @@ export class Connection implements SocketHandler, CallHost {
     const startMs = performance.now();
     frame.requests.forEach(([id, name], at) => {
       if (name === "cancel") return calls.get(id)?.cancel();
-      if (calls.has(id)) throw new ProtocolError(closeCodes.malformed, `request ${id} is already under way`);
+      if (calls.get(id)) throw new ProtocolError(closeCodes.malformed, `request ${id} is already under way`);
       const isCrowded = calls.size >= UNRESERVED_CALLS;
       const call = new Call(this, host.endpoints.get(name) ?? host.unknown, id, frame, at, startMs, isCrowded);
-      calls.set(id, call);
+      calls.add(call);
       void this.dispatcher.dispatch(call);
     });
   }
@@ -259,9 +259,9 @@ export class Connection implements SocketHandler, CallHost {
   }
 
   private abandon(isChosen: (call: Call) => boolean): void {
-    for (const call of this.calls.values()) {
+    for (const call of this.calls.all()) {
       if (!isChosen(call)) continue;
-      this.calls.delete(call.id);
+      this.calls.delete(call);
       call.abandon();
     }
   }

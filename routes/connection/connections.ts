@@ -1,3 +1,4 @@
+import { readEntry } from "../../src/api/cache/entries.ts";
 import { greet, RequestOptions, SUBPROTOCOL } from "../../src/api/connection.ts";
 import { upgradeConnection } from "../../src/api/documents.ts";
 import { ApiError } from "../../src/api/errors.ts";
@@ -6,6 +7,7 @@ import type { Operation } from "../../src/api/operation.ts";
 import { limits } from "../../src/kernel/limits.ts";
 import { FairPool } from "../../src/server/access/addresses.ts";
 import { overLimit } from "../../src/server/access/refusals.ts";
+import type { CacheApi } from "../../src/server/cache/cache-api.ts";
 import type { ClientSocket, SocketHandler } from "../../src/server/request-controls.ts";
 import type { NodeStatus } from "../../src/server/cluster/control-group.ts";
 import { incarnationsOf } from "../../src/server/cluster/incarnations.ts";
@@ -14,6 +16,7 @@ import type { Front } from "../http/exchange.ts";
 import { hasTls } from "../http/guard.ts";
 import { documentRoute, type Route } from "../http/route.ts";
 import { type Router, routerOf } from "../http/router.ts";
+import { cacheReads } from "./cache-reads.ts";
 import type { CallEndpoint } from "./call.ts";
 import { Connection, type ConnectionHost } from "./connection.ts";
 import { afterMicrotasks, type Outbox } from "./outbox.ts";
@@ -39,9 +42,11 @@ export function connectionRouter(front: Front, connections: Connections): Router
   return routerOf(front, [upgrade]);
 }
 
-/** The in-memory node uses these to do without the global timers, which a test may have faked. */
+/** The in-memory node uses `beforeFlush` and `hasFixedLeaders` to do without the global timers, which a test may have faked. */
 interface ConnectionsOptions extends Partial<Pick<ConnectionHost, "beforeFlush">> {
   readonly hasFixedLeaders?: boolean;
+  /** Enables the cheaper path for its reads. */
+  readonly cache?: CacheApi | undefined;
 }
 
 /** The WebSocket connections of a node: the operations that they offer, and the announcements that they all get. */
@@ -68,6 +73,7 @@ export class Connections implements ConnectionHost {
       statistics: dispatcher.statistics.route("WS", operation.name),
       attributes: { "mufakat.transport": "connection" },
       print: operation.returnsPayload === true ? printJsonText : JSON.stringify,
+      ...(operation === readEntry && options.cache && cacheReads(options.cache)),
     });
     this.endpoints = new Map(
       offered.map(({ operation, segments }) => [operation.name, endpointOf(operation, segments)]),

@@ -1,9 +1,10 @@
+import { cacheRoutes } from "./api/cache.ts";
 import { limits } from "./api/limits.ts";
 import type { Loader } from "./cache/fill.ts";
 import { type LoadOptions, Loads } from "./cache/loads.ts";
 import type { Caller, RequestOptions } from "./caller.ts";
 import { inRange, MufakatError } from "./errors.ts";
-import type { RawJson } from "./json.ts";
+import { RawJson } from "./json.ts";
 import { nearCache, type NearCacheOptions, type NearCacheStats } from "./near-cache.ts";
 import type { Output } from "./operations.ts";
 import { checkOptions, type Known, requestOptions } from "./options.ts";
@@ -126,6 +127,10 @@ const loadOptions: Known<LoadOptions> = {
   onFailOpen: 1,
 };
 
+/** These take the value as `JSON.parse` has read it with its reply, which saves finding its text. */
+const parsedRead = { ...cacheRoutes["cache.read"], returns: undefined };
+const parsedWrite = { ...cacheRoutes["cache.write"], returns: undefined };
+
 export function cacheMethods(caller: Caller, options?: NearCacheOptions): CacheMethods {
   const loads = new Loads(caller);
   const plain = (key: string): CacheKey<unknown> => cacheKey(caller, loads, key);
@@ -137,28 +142,31 @@ export function cacheMethods(caller: Caller, options?: NearCacheOptions): CacheM
 }
 
 function cacheKey<T>(caller: Caller, loads: Loads, key: string): CacheKey<T> {
-  const read = async (method: string, options?: RequestOptions): Promise<CacheEntry<T> | undefined> => {
-    checkOptions(method, options, requestOptions);
-    try {
-      const found = await caller.call("cache.read", { key }, options);
+  return {
+    async read(options) {
+      checkOptions("cache.read", options, requestOptions);
+      const found = await caller.call("cache.read", { key }, options).catch(unlessMiss);
+      if (found === undefined) return undefined;
       const json = jsonOf(found);
       const value = caller.parse(json) as T;
       return { value, text: json.text, version: found.version, expiresInMs: found.expires_in_ms };
-    } catch (error) {
-      const { code } = error as MufakatError;
-      if (code === "absent" || code === "lost") return undefined;
-      throw error;
-    }
-  };
-  return {
-    read: (options) => read("cache.read", options),
-    get: async (options) => (await read("cache.get", options))?.value,
+    },
+    async get(options) {
+      checkOptions("cache.get", options, requestOptions);
+      try {
+        const route = caller.hasParser ? undefined : parsedRead;
+        const data: unknown = jsonOf(await caller.call("cache.read", { key }, { ...options, route }));
+        return (data instanceof RawJson ? caller.parse(data) : data) as T;
+      } catch (error) {
+        return unlessMiss(error as MufakatError);
+      }
+    },
     async set(value, options = {}) {
       checkOptions("cache.set", options, setOptions);
       // Any other option of `call` could make the write repeat.
       const { signal, timeoutMs } = options;
       const input = { key, data: caller.stringify(value), ttl: ttlOf(options), if_version: options.ifVersion };
-      return { version: (await caller.call("cache.write", input, { signal, timeoutMs })).version };
+      return { version: (await caller.call("cache.write", input, { signal, timeoutMs, route: parsedWrite })).version };
     },
     async delete(options) {
       checkOptions("cache.delete", options, deleteOptions);
@@ -172,6 +180,10 @@ function cacheKey<T>(caller: Caller, loads: Loads, key: string): CacheKey<T> {
       return (found && caller.parse(jsonOf(found))) as T;
     },
   };
+}
+
+function unlessMiss(error: MufakatError): undefined {
+  if (error.code !== "absent" && error.code !== "lost") throw error;
 }
 
 /** In seconds. */

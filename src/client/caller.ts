@@ -37,6 +37,8 @@ export interface CallOptions extends RequestOptions {
 interface InnerOptions extends CallOptions {
   /** The queue of a call whose input names none. It chooses the node, and appears in errors. */
   readonly queue?: string | undefined;
+  /** Replaces the operation's route, for a call that needs less of its reply. */
+  readonly route?: Route | undefined;
 }
 
 /** Wraps a call and its retries. It must invoke `call` once, before any `await`, so that requests keep their order. */
@@ -122,6 +124,11 @@ export class Caller {
     return this.watch.cause?.retryable ? this.watch.cause : undefined;
   }
 
+  /** Whether the user has replaced `JSON.parse`. */
+  get hasParser(): boolean {
+    return this.options.parse !== undefined;
+  }
+
   /** @returns a function that removes the listener */
   on(event: CallerEvent, listener: () => void): () => void {
     this.listeners[event].add(listener);
@@ -136,9 +143,9 @@ export class Caller {
 
   /** A retry of an operation that waits asks only for the rest of the wait. @throws {MufakatError} */
   call<Name extends OperationName>(name: Name, input: Input<Name>, options?: InnerOptions): Promise<Output<Name>> {
-    const call = (traceparent?: string, tracestate?: string): Promise<Output<Name>> =>
-      this.run(name, input, options, traceparent, tracestate);
-    return this.options.trace === undefined ? call() : this.options.trace(name, call);
+    const { trace } = this.options;
+    if (trace === undefined) return this.run(name, input, options);
+    return trace(name, (traceparent, tracestate) => this.run(name, input, options, traceparent, tracestate));
   }
 
   /** Runs a call of the application. One that waits fails when the client closes, because a handler may await it. */
@@ -175,7 +182,7 @@ export class Caller {
   ): Promise<Output<Name>> {
     const { clock, nodes, ids } = this;
     const { signal, idempotencyKey, onWaiting, attemptMs = Infinity, retryMs = Infinity } = options;
-    const route = routeOf(name, options);
+    const route = options.route ?? routeOf(name, options);
     let input: Fields = given ?? {};
     const waitMs = waitOf(route, input);
     const startMs = clock.monotonicMs();
@@ -190,10 +197,12 @@ export class Caller {
         try {
           if (this.isClosed) throw closedError();
           if (signal?.aborted === true) throw abortError(signal);
-          node =
-            nodes.choose(name, input["queue"] ?? input["key_prefix"] ?? options.queue, input["key"]) ??
-            (await this.connect(input["key"], budgetMs - elapsedMs, signal));
-          elapsedMs = clock.monotonicMs() - startMs;
+          const wallMs = retries === undefined ? startWallMs : clock.wallMs();
+          node = nodes.choose(name, input["queue"] ?? input["key_prefix"] ?? options.queue, input["key"], wallMs);
+          if (node === undefined) {
+            node = await this.connect(input["key"], budgetMs - elapsedMs, signal);
+            elapsedMs = clock.monotonicMs() - startMs;
+          }
           if (retries !== undefined) {
             // After a long sleep of this machine, the cluster would have forgotten the request and would execute it again.
             if (clock.wallMs() - startWallMs > waitMs + limits.maxRetryMs || !retries.mayTry(node, elapsedMs)) break;
@@ -207,6 +216,7 @@ export class Caller {
             { name, route, input, idempotencyKey, traceparent, tracestate, onWaiting },
             timeoutMs,
             signal,
+            startMs + elapsedMs,
           );
           if (!isLocal(name, input)) this.watch.set("connected");
           return output as Output<Name>;

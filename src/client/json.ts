@@ -1,4 +1,4 @@
-import { elementSlices, memberSlice } from "../text/json-slices.ts";
+import { valueSlices } from "../text/json-slices.ts";
 import { brand } from "./brand.ts";
 import { messageOf, MufakatError } from "./errors.ts";
 
@@ -68,14 +68,18 @@ export function printJson(value: unknown, places: JsonPlaces | true | undefined)
   return `{${text}}`;
 }
 
-/** Replaces the given places of a parsed value with their source text. */
+/**
+ * Replaces the given places of a parsed reply with their source text. The members of a parsed object keep the order of
+ * the text, because a reply has no field twice and none that is named by a number.
+ */
 export function keepJson(value: unknown, source: Uint8Array, places: JsonPlaces): void {
-  if (Array.isArray(value)) return elementSlices(source).forEach((slice, at) => keepJson(value[at], slice, places));
+  if (typeof value !== "object" || value === null) return;
   const members = value as Record<string, unknown>;
-  for (const [name, place] of Object.entries(places)) {
-    const slice = memberSlice(source, name);
-    if (slice === undefined) continue;
+  const names = Object.keys(value);
+  valueSlices(source).forEach((slice, at) => {
+    const name = names[at] ?? "";
+    const place = Array.isArray(value) ? places : places[name];
     if (place === true) members[name] = new RawJson(decoder.decode(slice));
-    else keepJson(members[name], slice, place);
-  }
+    else if (place !== undefined) keepJson(members[name], slice, place);
+  });
 }

@@ -42,8 +42,7 @@ export class Nodes {
   }
 
   /** @returns undefined if the request must wait for a link; call {@link connect} then */
-  choose(operation: string, queue: unknown, key: unknown): RemoteNode | undefined {
-    const wallMs = this.options.clock.wallMs();
+  choose(operation: string, queue: unknown, key: unknown, wallMs: number): RemoteNode | undefined {
     for (const node of this.nodes) node.dropIfIdle(wallMs);
     if (this.homes && typeof key === "string") return this.homes.choose(key);
     const id = this.options.followLeaders !== false && this.leaderOf(operation, queue);

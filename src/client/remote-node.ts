@@ -1,9 +1,9 @@
-import { ChurnSet } from "../kernel/churn.ts";
 import { onAbort } from "./abort.ts";
 import { limits } from "./api/limits.ts";
 import type { Clock } from "./clock.ts";
 import { abortError, connectionError, messageOf, MufakatError } from "./errors.ts";
 import { routes } from "./operations.ts";
+import { Slots } from "./slots.ts";
 import type { Attempt, ClusterView, Link, Transport } from "./transport.ts";
 
 const TICK_MS = 1_000;
@@ -17,7 +17,15 @@ const AVOID_MS = 5_000;
 /** A node ends the connection of a frozen process, which sends on it before it notices. The node's timer is coarse. */
 const MAX_IDLE_MS = limits.connectionIdleMs - 6_000;
 
-type Fail = (error: MufakatError) => void;
+/** An unanswered attempt, or the opening. */
+interface Pending {
+  readonly fail: (error: MufakatError) => void;
+  readonly timeoutMs: number;
+  /** On the monotonic clock. */
+  readonly dueMs: number;
+  slot: number;
+  stopTimer: (() => void) | undefined;
+}
 
 /** The client's side of one node: it opens the link, times out attempts, and notices when the node falls silent. */
 export class RemoteNode {
@@ -27,8 +35,7 @@ export class RemoteNode {
   failure: MufakatError | undefined;
   private link: Link | undefined;
   private opening: Promise<void> | undefined;
-  /** The unanswered attempts, or the opening. */
-  private readonly pending = new ChurnSet<Fail>();
+  private readonly pending = new Slots<Pending>();
   private avoidUntilMs = Number.NEGATIVE_INFINITY;
   private silentTicks = 0;
   /** On the wall clock, because the monotonic one may stop while the process is frozen. */
@@ -78,18 +85,24 @@ export class RemoteNode {
     return (this.opening ??= this.openLink().finally(() => (this.opening = undefined)));
   }
 
-  send(request: Omit<Attempt, "resolve" | "reject">, timeoutMs: number, signal?: AbortSignal): Promise<unknown> {
+  /** @param nowMs the monotonic time, if the caller has just read it */
+  send(
+    request: Omit<Attempt, "resolve" | "reject">,
+    timeoutMs: number,
+    signal?: AbortSignal,
+    nowMs?: number,
+  ): Promise<unknown> {
     return new Promise((resolve, reject) => {
       if (this.link === undefined) throw connectionError(this.url, "the connection closed", "definite");
       if (signal?.aborted === true) throw abortError(signal);
       // Otherwise the next call could drop the link as idle, and this request with it.
       if (this.pending.size === 0) this.usedAtMs = this.clock.wallMs();
-      const end = (): void => {
-        this.pending.delete(giveUp);
-        stopTimer();
-        stopListening();
+      const end = (): boolean => {
+        pending.stopTimer?.();
+        stopListening?.();
+        return this.pending.delete(pending.slot, pending);
       };
-      const giveUp: Fail = (error) => {
+      const giveUp = (error: MufakatError): void => {
         end();
         withdraw();
         reject(error);
@@ -111,19 +124,15 @@ export class RemoteNode {
           resolve(output);
         },
         reject: (error) => {
-          const isCurrent = this.pending.has(giveUp);
-          end();
+          const isCurrent = end();
           reject(error);
           if (error.status !== undefined) this.heard();
           // A failed connection may mean that the process is gone. Its successor must identify itself again.
           else if (isCurrent && error.code === "no_connection") this.failed(error);
         },
       });
-      const stopTimer = this.clock.after(timeoutMs, () =>
-        giveUp(connectionError(this.url, `no reply within ${Math.round(timeoutMs)} ms`, "unknown")),
-      );
-      const stopListening = onAbort(signal, () => signal && giveUp(abortError(signal, "unknown")));
-      this.watch(giveUp);
+      const stopListening = signal && onAbort(signal, () => giveUp(abortError(signal, "unknown")));
+      const pending = this.watch(giveUp, timeoutMs, nowMs);
     });
   }
 
@@ -132,14 +141,15 @@ export class RemoteNode {
     const { link } = this;
     this.link = undefined;
     link?.close(error.retryable);
-    for (const fail of this.pending) fail(error);
+    for (const pending of this.pending.items) pending?.fail(error);
     this.stopTicking?.();
     this.stopTicking = undefined;
   }
 
   private heard(): void {
+    // Once a tick is enough. An attempt on a link without ticks has read the clock itself.
+    if (this.silentTicks > 0) this.usedAtMs = this.clock.wallMs();
     this.silentTicks = 0;
-    this.usedAtMs = this.clock.wallMs();
   }
 
   /** Each remaining HTTP request reports its own outcome, so the last one closes the link. */
@@ -150,7 +160,6 @@ export class RemoteNode {
   private async openLink(): Promise<void> {
     const abandoned = new AbortController();
     const { signal } = abandoned;
-    const giveUp: Fail = (error) => abandoned.abort(error);
     let link: Link | undefined;
     const onBroken = (why: string): void => {
       if (link === this.link) this.drop(connectionError(this.url, why, "unknown"));
@@ -164,7 +173,7 @@ export class RemoteNode {
       }
     };
     this.silentTicks = 0;
-    this.watch(giveUp);
+    const pending = this.watch((error) => abandoned.abort(error), Infinity);
     try {
       link = await new Promise<Link>((resolve, reject) => {
         signal.addEventListener("abort", () => reject(signal.reason as Error));
@@ -174,23 +183,37 @@ export class RemoteNode {
       this.admit(this, link.view);
       this.link = link;
       this.failure = undefined;
-      this.heard();
+      this.silentTicks = 0;
+      this.usedAtMs = this.clock.wallMs();
       this.avoidUntilMs = Number.NEGATIVE_INFINITY;
     } catch (error) {
       link?.close(false);
       this.failure = error instanceof MufakatError ? error : connectionError(this.url, messageOf(error), "definite");
       this.avoid();
     } finally {
-      this.pending.delete(giveUp);
+      this.pending.delete(pending.slot, pending);
     }
   }
 
-  private watch(fail: Fail): void {
-    this.pending.add(fail);
+  private watch(fail: Pending["fail"], timeoutMs: number, nowMs = this.clock.monotonicMs()): Pending {
+    const pending = { fail, timeoutMs, dueMs: nowMs + timeoutMs, slot: 0, stopTimer: undefined };
+    pending.slot = this.pending.add(pending);
+    this.timeIfDue(pending, nowMs);
     this.stopTicking ??= this.clock.after(TICK_MS, this.tick);
+    return pending;
+  }
+
+  /** An attempt gets a timer only in the last tick before its deadline, because a timer costs more than a cache read. */
+  private timeIfDue(pending: Pending, nowMs: number): void {
+    if (pending.dueMs - nowMs > TICK_MS) return;
+    pending.stopTimer ??= this.clock.after(Math.max(0, pending.dueMs - nowMs), () =>
+      pending.fail(connectionError(this.url, `no reply within ${Math.round(pending.timeoutMs)} ms`, "unknown")),
+    );
   }
 
   private readonly tick = (): void => {
+    const nowMs = this.clock.monotonicMs();
+    for (const pending of this.pending.items) if (pending) this.timeIfDue(pending, nowMs);
     this.stopTicking = this.pending.size === 0 ? undefined : this.clock.after(TICK_MS, this.tick);
     this.silentTicks = this.pending.size === 0 ? 0 : this.silentTicks + 1;
     if (this.silentTicks >= MAX_SILENT_TICKS) {

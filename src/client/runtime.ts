@@ -25,13 +25,12 @@ interface Runtime {
 }
 
 interface Globals {
-  readonly process?: { readonly pid?: number; getBuiltinModule(name: string): never };
-  readonly Deno?: { readonly permissions: { querySync(permission: object): { readonly state: string } } };
+  readonly process?: { getBuiltinModule(name: string): never };
   /** The Edge runtime of Next.js has it as a global. */
   readonly AsyncLocalStorage?: AsyncHooks["AsyncLocalStorage"];
 }
 
-const { process, Deno, AsyncLocalStorage } = globalThis as unknown as Globals;
+const { process, AsyncLocalStorage } = globalThis as unknown as Globals;
 
 /** Cloudflare Workers. */
 export const isWorkerd: boolean = "WebSocketPair" in globalThis;
@@ -42,13 +41,6 @@ export const runtime: Runtime = {
   os: undefined,
 };
 
-/** The host and the pid, where the runtime has them. Deno would otherwise prompt for the permission, or throw. */
-export function processName(): string | undefined {
-  const isAllowed = (Deno?.permissions.querySync({ name: "sys", kind: "hostname" }).state ?? "granted") === "granted";
-  const host = isAllowed ? (runtime.os ?? builtin("node:os"))?.hostname() : "deno";
-  return host && `${host}:${process?.pid}`;
-}
-
 /** Completes the application's `fetch` and `WebSocket` with the runtime's, and applies `ca` to those. */
 export function networkOf({ ca, fetch, WebSocket }: Network & { readonly ca?: string | undefined }): Network {
   const own = runtime.network?.(ca) ?? { WebSocket: globalThis.WebSocket as SocketClass | undefined };
@@ -58,7 +50,7 @@ export function networkOf({ ca, fetch, WebSocket }: Network & { readonly ca?: st
   return network;
 }
 
-function builtin(name: string): undefined {
+export function builtin(name: string): undefined {
   try {
     return process?.getBuiltinModule(name);
   } catch {

@@ -1,10 +1,10 @@
-import { ChurnMap } from "../kernel/churn.ts";
-import { elementSlices } from "../text/json-slices.ts";
+import { valueSlices } from "../text/json-slices.ts";
 import { limits } from "./api/limits.ts";
 import type { Clock } from "./clock.ts";
 import { connectionError, messageOf, MufakatError, type Refusal, refusalError } from "./errors.ts";
 import { tooLarge } from "./http-transport.ts";
 import { encoder, keepJson, printJson } from "./json.ts";
+import { Slots } from "./slots.ts";
 import type { Attempt, ClusterView, Link, LinkEvents, Transport } from "./transport.ts";
 
 /** The part of the WebSocket interface that the client uses. The `ws` package fits it too. */
@@ -38,6 +38,8 @@ type Refused = { readonly type: "refused"; readonly status: number; readonly err
 const FRAME_LENGTH = 256 * 1024;
 /** A paused node never completes the closing handshake, and the open socket would keep the process alive. */
 const CLOSE_WAIT_MS = 500;
+/** The id of a request, and the brackets of its frame. */
+const MAX_ID_BYTES = 12;
 const WAITING = 102;
 const CLOSE_NORMAL = 1000;
 const CLOSE_WILL_RETRY = 4000;
@@ -83,9 +85,9 @@ function abandon(socket: Socket): void {
 }
 
 class SocketLink implements Link {
-  private readonly attempts = new ChurnMap<number, Attempt>();
+  /** By id. A withdrawn request keeps its id, as null, until its final reply has come. */
+  private attempts = new Slots<Attempt | null>();
   private readonly abilities: ReadonlySet<string>;
-  private lastId = 0;
   /** The requests of this turn, separated by commas. */
   private unsent = "";
 
@@ -106,26 +108,28 @@ class SocketLink implements Link {
     if (!this.abilities.has(name)) {
       throw new MufakatError("feature_level", `${url} does not support ${name}: upgrade it.`, { url, retryable: true });
     }
-    const id = ++this.lastId;
     // Release 0.2.0 lists no options, and refuses this one.
     const tracestate = attempt.tracestate && this.view.options?.includes("tracestate") ? attempt.tracestate : undefined;
     const options =
       (idempotencyKey ?? traceparent) === undefined
         ? ""
         : `,${JSON.stringify({ idempotencyKey, traceparent, tracestate })}`;
-    const request = `[${id},"${name}",${printJson(input, route.sends)}${options}]`;
+    const request = `,"${name}",${printJson(input, route.sends)}${options}]`;
     // An oversized frame would close the connection under all other requests.
-    if (request.length > FRAME_LENGTH && encoder.encode(request).length + 2 > limits.maxRequestFrameBytes)
+    if (request.length > FRAME_LENGTH && encoder.encode(request).length + MAX_ID_BYTES > limits.maxRequestFrameBytes)
       throw tooLarge();
-    this.attempts.set(id, attempt);
-    this.write(request);
+    const id = this.attempts.add(attempt);
+    this.write(`[${id}${request}`);
     return () => {
-      if (this.attempts.delete(id)) this.write(`[${id},"cancel"]`);
+      const { items } = this.attempts;
+      if (items[id] !== attempt) return;
+      items[id] = null;
+      this.write(`[${id},"cancel"]`);
     };
   }
 
   close(willRetry: boolean): void {
-    this.attempts.clear();
+    this.attempts = new Slots();
     this.unsent = "";
     const { socket } = this;
     if (willRetry) return abandon(socket);
@@ -141,14 +145,15 @@ class SocketLink implements Link {
     if (!Array.isArray(frame)) return frame.type === "leaders" ? this.events.onView(frame) : undefined;
     let sources: Uint8Array[] | undefined;
     frame.forEach(([id, status, body], at) => {
-      const attempt = this.attempts.get(id);
+      const attempt = this.attempts.items[id];
       if (attempt === undefined) return;
-      if (status === WAITING) return attempt.onWaiting?.();
-      this.attempts.delete(id);
+      if (status === WAITING) return attempt?.onWaiting?.();
+      this.attempts.delete(id, attempt);
+      if (attempt === null) return;
       if (status !== 200) return attempt.reject(refusalError(this.url, status, body as Refusal));
       const { returns } = attempt.route;
       if (returns !== undefined) {
-        const source = (sources ??= elementSlices(encoder.encode(text)))[at];
+        const source = (sources ??= valueSlices(encoder.encode(text)))[at];
         // The id and the status are numbers, so the first brace starts the output.
         if (source !== undefined) keepJson(body, source.subarray(source.indexOf(0x7b)), returns);
       }

@@ -17,7 +17,7 @@ export interface Route {
   /** It takes effect once for each idempotency key. So does every operation that accepts a `request_id`. */
   readonly takesKey?: boolean;
   readonly sends?: JsonPlaces;
-  readonly returns?: JsonPlaces;
+  readonly returns?: JsonPlaces | undefined;
 }
 
 /** One node's view of its cluster. */

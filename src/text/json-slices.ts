@@ -7,7 +7,10 @@ import { readUtf8 } from "../kernel/utf8.ts";
 const QUOTE = 0x22;
 const BACKSLASH = 0x5c;
 const COMMA = 0x2c;
-const [OPEN_OBJECT, CLOSE_OBJECT, OPEN_LIST, CLOSE_LIST] = [0x7b, 0x7d, 0x5b, 0x5d];
+const OPEN_OBJECT = 0x7b;
+const CLOSE_OBJECT = 0x7d;
+const OPEN_LIST = 0x5b;
+const CLOSE_LIST = 0x5d;
 const SPACE = 0x20;
 
 /**
@@ -48,11 +51,17 @@ function forEachMember(json: Uint8Array, use: (keyStart: number, keyEnd: number,
 
 /** An array's elements, without surrounding whitespace. Empty if `json` is not an array. */
 export function elementSlices(json: Uint8Array): Uint8Array[] {
+  return json[skipSpace(json, 0)] === OPEN_LIST ? valueSlices(json) : [];
+}
+
+/** The elements of an array or the values of an object, in the order of the text. */
+export function valueSlices(json: Uint8Array): Uint8Array[] {
   const slices: Uint8Array[] = [];
   let at = skipSpace(json, 0);
-  if (json[at] !== OPEN_LIST) return slices;
+  const close = json[at] === OPEN_LIST ? CLOSE_LIST : CLOSE_OBJECT;
   at = skipSpace(json, at + 1);
-  while (at < json.length && json[at] !== CLOSE_LIST) {
+  while (at < json.length && json[at] !== close) {
+    if (close === CLOSE_OBJECT) at = skipSpace(json, skipSpace(json, skipString(json, at)) + 1);
     const end = skipValue(json, at);
     slices.push(json.subarray(at, end));
     at = skipSpace(json, end);

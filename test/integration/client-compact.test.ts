@@ -3,6 +3,7 @@ import { afterAll, describe } from "bun:test";
 import { join } from "node:path";
 import { compact } from "../../deploy/build/npm/compact.ts";
 import type * as Client from "../../src/client/index.ts";
+import { processName } from "../../src/client/process-name.ts";
 import { MemoryClock } from "../../src/testing/memory-clock.ts";
 import { startMemoryNode } from "../../src/testing/memory-node.ts";
 import { socketsTo } from "../../src/testing/memory-socket.ts";
@@ -25,7 +26,8 @@ afterAll(async () => {
 for (const [area, describeArea] of await clientSuites()) {
   describe(`${area} in the compact build`, () => {
     describeArea({
-      connect: (options) => connect("memory.invalid:8001", { ...options, ...network }),
+      // This build does not look for a host and a pid, which the suite expects in the default name.
+      connect: (options) => connect("memory.invalid:8001", { name: processName(), ...options, ...network }),
       genesis: () => node.genesis,
     });
   });

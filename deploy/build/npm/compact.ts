@@ -6,14 +6,14 @@ const SHORT_NAMES = "etnrsioaulcdhfpmgybwvkxjqzETNRSIOAULCDHFPMGYBWVKXJQZ";
 /** The transpiler prints each class in this form. A subclass is left alone, because its short names could hide others. */
 const CLASS = /^(?:export )?class (\w+) \{$.*?^\}$/gms;
 /** The functions of these files do nothing in this build. Each file says why. */
-const LEFT_OUT = /client\/(key-homes|near-cache|tls)\.ts$/;
+const LEFT_OUT = /client\/(key-homes|near-cache|process-name|tls)\.ts$/;
 /** Members that the client's files share, but that no user, node or other bundle sees. */
 export const INTERNAL = `ageMs askToStop asyncHooks avoid callUntilClosing canStart closeTimedOut closers
-  clusterReplaced deadlineMs dropIfIdle dueMs extension fillId firstUsable floorRaised flushSoon
-  generation hasTimer isAbort isAvoided isClosing isConfirmed isDeferred isFinal isLeadership isOpen isPoll
-  keepChecking learn leases lender linkTo loss mayTry mustResume nackAgain namesCalls onAcked onReply outage
-  pauseMs predecessor principal publishers reach releaseInTime remainingMs safeMs stepEndMs
-  stopSweep tokenAt unanswered unopened untilMs validSinceMs verifyCluster watch withdraw`.split(/\s+/);
+  clusterReplaced deadlineMs dropIfIdle dueMs extension fillId firstUsable floorRaised flushSoon generation
+  hasParser hasTimer isAbort isAvoided isClosing isConfirmed isConnection isDeferred isFinal isLeadership
+  isOpen isPoll keepChecking learn leases lender linkTo loss mayTry mustResume nackAgain namesCalls onAcked
+  onReply outage pauseMs predecessor principal publishers reach releaseInTime remainingMs safeMs stepEndMs
+  stopSweep stopTimer tokenAt unanswered unopened untilMs validSinceMs verifyCluster watch withdraw`.split(/\s+/);
 
 /**
  * Shrinks the client for browsers and the edge in ways that a minifier does not: it replaces limits and numeric constants

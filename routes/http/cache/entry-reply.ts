@@ -16,7 +16,43 @@ export function entryReply(key: string, hit: CacheHit, raw: boolean): Response {
   return new Response(entryText(key, hit), { headers: entryHeaders(hit) });
 }
 
-export function entryHeaders(hit: CacheHit): Record<string, string> {
+/** The printed reply to a local hit. Printing is the most expensive part of a hit. */
+class ReadyReply {
+  private init: ResponseInit | undefined;
+
+  constructor(
+    readonly text: string,
+    readonly version: string,
+  ) {}
+
+  response(): Response {
+    return new Response(this.text, (this.init ??= { headers: new Headers(entryHeaders(this)) }));
+  }
+}
+
+/** Approximate memory overhead of a ready reply. */
+const REPLY_BYTES = 512;
+
+/** The reply that {@link rememberReply} has printed, if the line is unchanged. */
+export function readyReply({ backend }: CacheApi, key: string): ReadyReply | undefined {
+  // The cast is safe: only `rememberReply` calls `remember`.
+  return backend.recall(key) as ReadyReply | undefined;
+}
+
+/**
+ * Prints the reply for a small JSON value, and keeps it unless the value has a TTL.
+ *
+ * @param hit what `peek` has just returned
+ */
+export function rememberReply({ backend }: CacheApi, key: string, hit: CacheHit): ReadyReply | undefined {
+  const { contentType, body } = hit.value;
+  if (contentType !== "application/json" || body.length > MAX_TEXT_BYTES) return undefined;
+  const ready = new ReadyReply(entryText(key, hit) as string, hit.version);
+  if (hit.expiresInMs === undefined) backend.remember(key, ready, ready.text.length + REPLY_BYTES);
+  return ready;
+}
+
+function entryHeaders(hit: Pick<CacheHit, "version">): Record<string, string> {
   return { "Content-Type": "application/json", ETag: etagOf(hit), "Cache-Control": REVALIDATED };
 }
 
@@ -24,7 +60,7 @@ export function notModified(hit: CacheHit): Response {
   return new Response(null, { status: 304, headers: { ETag: etagOf(hit), "Cache-Control": REVALIDATED } });
 }
 
-export function etagOf({ version }: CacheHit): string {
+export function etagOf({ version }: Pick<CacheHit, "version">): string {
   return `"${version}"`;
 }
 

@@ -9,7 +9,7 @@ import { type HttpEndpoint, HttpExchange } from "../exchange.ts";
 import { bearerToken, hasTls } from "../guard.ts";
 import { addAll, bodyFields } from "../input.ts";
 import type { Controls } from "../route.ts";
-import { type CacheHit, entryHeaders, entryReply, entryText, type Written, writtenReply } from "./entry-reply.ts";
+import { type CacheHit, entryReply, readyReply, rememberReply, type Written, writtenReply } from "./entry-reply.ts";
 
 const PREFIX = "/cache/";
 const DATA = { member: "data" };
@@ -51,7 +51,7 @@ export class CacheFastPath {
     if (headers.has("if-none-match") || headers.has("if-match") || !this.isAllowed(request)) return undefined;
     const token = bearerToken(request);
     if (dispatcher.access?.admits(reads.operation, token, { key }) === false) return undefined;
-    const reply = readyReply(cache, key) ?? this.printed(key);
+    const reply = this.localHit(key);
     if (reply === undefined) return dispatcher.dispatch(new Miss(reads, request, controls, cache, key));
     const durationMs = performance.now() - startMs;
     cache.localHits.observe(durationMs);
@@ -59,11 +59,12 @@ export class CacheFastPath {
     return reply;
   }
 
-  private printed(key: string): Response | undefined {
-    const hit = this.cache.peek(key);
-    if (hit === undefined) return undefined;
-    const isPlain = hit.expiresInMs === undefined && hit.value.contentType === "application/json";
-    return isPlain ? printedReply(this.cache, key, hit) : entryReply(key, hit, false);
+  private localHit(key: string): Response | undefined {
+    const { cache } = this;
+    const ready = readyReply(cache, key);
+    if (ready !== undefined) return ready.response();
+    const hit = cache.peek(key);
+    return hit && (rememberReply(cache, key, hit)?.response() ?? entryReply(key, hit, false));
   }
 
   private write(request: Request, controls: Controls, key: string): Promise<Response> | undefined {
@@ -166,28 +167,4 @@ function plainKey(url: string): string | undefined {
     if (character === SLASH || character === QUESTION_MARK || character === PERCENT) return undefined;
   }
   return url.slice(start);
-}
-
-interface ReadyReply {
-  readonly text: string | Uint8Array<ArrayBuffer>;
-  readonly init: ResponseInit;
-}
-
-const MAX_VALUE_BYTES = 2_048;
-/** Approximate memory overhead of a cached reply. */
-const REPLY_BYTES = 512;
-
-/** The cached reply for a local hit, if any. Printing the reply is the most expensive part of a hit. */
-function readyReply({ backend }: CacheApi, key: string): Response | undefined {
-  // The cast is safe: only `printedReply` calls `remember`.
-  const ready = backend.recall(key) as ReadyReply | undefined;
-  return ready && new Response(ready.text, ready.init);
-}
-
-/** @param hit a JSON value that `peek` has just returned */
-function printedReply({ backend }: CacheApi, key: string, hit: CacheHit): Response {
-  const text = entryText(key, hit);
-  const init = { headers: new Headers(entryHeaders(hit)) };
-  if (hit.value.body.length <= MAX_VALUE_BYTES) backend.remember(key, { text, init }, text.length + REPLY_BYTES);
-  return new Response(text, init);
 }

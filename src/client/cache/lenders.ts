@@ -44,8 +44,8 @@ export class Lenders {
   }
 
   /** The lender behind the node that gets the key's requests. It is polled from now on. */
-  choose(key: string, { monotonicMs }: Moment): Lender | undefined {
-    const node = this.isClosed ? undefined : this.caller.nodes.choose("cache.borrow", undefined, key);
+  choose(key: string, { monotonicMs, wallMs }: Moment): Lender | undefined {
+    const node = this.isClosed ? undefined : this.caller.nodes.choose("cache.borrow", undefined, key, wallMs);
     if (node === undefined) return undefined;
     // A load balancer could send each poll to another node.
     if (!node.isConnection) return void warnOnce("the near cache is off, because the client uses HTTP.");

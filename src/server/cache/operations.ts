@@ -202,7 +202,7 @@ function latencyOutput({ bounds, buckets, count, sum }: DurationHistogram) {
   };
 }
 
-function entryOutput(key: string, { value, servedBy, lineState, version, expiresInMs }: CacheHit) {
+export function entryOutput(key: string, { value, servedBy, lineState, version, expiresInMs }: CacheHit) {
   return {
     key,
     ...shownValue(value),

@@ -1,6 +1,6 @@
 import type { Caller } from "../../../client/caller.ts";
 import { MufakatError } from "../../../client/errors.ts";
-import { processName } from "../../../client/runtime.ts";
+import { processName } from "../../../client/process-name.ts";
 import { limits } from "../../../kernel/limits.ts";
 import { once } from "../../support/cluster/cluster-client.ts";
 import { pause } from "../../support/pause.ts";

@@ -1,0 +1,15 @@
+import { builtin, runtime } from "./runtime.ts";
+
+interface Globals {
+  readonly process?: { readonly pid?: number };
+  readonly Deno?: { readonly permissions: { querySync(permission: object): { readonly state: string } } };
+}
+
+/** The host and the pid. Browsers and the edge have neither, so their build leaves this file out. */
+export function processName(): string | undefined {
+  const { process, Deno } = globalThis as unknown as Globals;
+  // Deno would otherwise prompt for the permission, or throw.
+  const isAllowed = (Deno?.permissions.querySync({ name: "sys", kind: "hostname" }).state ?? "granted") === "granted";
+  const host = isAllowed ? (runtime.os ?? builtin("node:os"))?.hostname() : "deno";
+  return host && `${host}:${process?.pid}`;
+}

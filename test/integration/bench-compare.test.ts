@@ -44,7 +44,10 @@ test(
       expect(measured.map(({ system }) => system)).toEqual(runnable.map(({ name }) => name));
     }
     for (const { result } of rows) expect(result.median).toBeGreaterThan(0);
-    expect(rows.find(({ workload }) => workload.startsWith("cache, 95"))).toMatchObject({ staleReads: 0 });
+    const neverStale = rows.filter(
+      ({ system, staleReads }) => system.startsWith("mufakat") && staleReads !== undefined,
+    );
+    expect(neverStale.map(({ staleReads }) => staleReads)).toEqual([0, 0, 0, 0, 0, 0]);
   },
   DEADLINE_MS,
 );

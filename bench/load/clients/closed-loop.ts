@@ -5,42 +5,22 @@ import type { Sample } from "../rounds/workload.ts";
 export type Rate = Required<Omit<Sample, "staleReads">>;
 
 /** Runs each client's step in a loop for `seconds`. */
-export function repeat(clients: number, seconds: number, step: (client: number) => Promise<unknown>): Promise<Rate> {
-  return repeatWithCallbacks(clients, seconds, (client, done, failed) => {
-    const settle = async (): Promise<void> => {
-      try {
-        await step(client);
-      } catch (error) {
-        failed(error as Error);
-        return;
-      }
-      done();
-    };
-    void settle();
-  });
-}
-
-/** Like {@link repeat}, with callbacks. Promises would take CPU time from the servers, which share the machine. */
-export async function repeatWithCallbacks(
+export async function repeat(
   clients: number,
   seconds: number,
-  step: (client: number, done: () => void, failed: (error: Error) => void) => void,
+  step: (client: number) => Promise<unknown>,
 ): Promise<Rate> {
   const latencies: number[] = [];
   const start = performance.now();
   const end = start + seconds * 1000;
-  const client = (id: number): Promise<void> =>
-    new Promise((resolve, reject) => {
-      let before = start;
-      const done = (): void => {
-        const now = performance.now();
-        latencies.push(now - before);
-        before = now;
-        if (now < end) step(id, done, reject);
-        else resolve();
-      };
-      step(id, done, reject);
-    });
+  const client = async (id: number): Promise<void> => {
+    for (let before = start; before < end;) {
+      await step(id);
+      const now = performance.now();
+      latencies.push(now - before);
+      before = now;
+    }
+  };
   await Promise.all(Array.from({ length: clients }, (_, id) => client(id)));
   return rateOf(latencies, (performance.now() - start) / 1000);
 }

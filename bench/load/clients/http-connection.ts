@@ -59,8 +59,7 @@ export class HttpConnection {
     });
   }
 
-  /** Like {@link request}, with callbacks. A promise would double the cost. */
-  send(
+  private send(
     method: string,
     path: string,
     body: string,

@@ -12,7 +12,19 @@ import { groupsOf, WORKLOAD_NAMES } from "../workloads/list.ts";
 import { readOptions } from "./options.ts";
 
 /** The workloads of the published table. */
-const PUBLISHED = ["locks", "one-lock", "background-release", "open-loop", "messages", "batches", "cache", "failover"];
+const PUBLISHED = [
+  "locks",
+  "one-lock",
+  "background-release",
+  "open-loop",
+  "messages",
+  "batches",
+  "cache-1000",
+  "cache-100",
+  "cache-20",
+  "cache-get",
+  "failover",
+];
 
 /** Measures mufakat beside the other systems that are installed. */
 export async function compare(flags: readonly string[]): Promise<void> {

@@ -16,7 +16,7 @@ import { readOptions, UsageError } from "./options.ts";
 export async function versions(flags: readonly string[]): Promise<void> {
   const options = readOptions(flags, {
     known: WORKLOAD_NAMES,
-    only: ["locks", "messages", "cache", "cache-hits"],
+    only: ["locks", "messages", "cache-100", "cache-get", "cache-hits"],
     flags: ["rounds", "before"],
     warmSeconds: 8,
     rounds: 5,

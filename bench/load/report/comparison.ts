@@ -57,25 +57,24 @@ function sum(values: readonly number[]): number {
 
 export function comparisonText(comparison: Comparison): string {
   const { rows, skipped } = comparison;
-  const head = ["workload", "system", "median (range)", "p50 ms", "p99 ms", "mufakat's speed"];
-  const lines = rows.map(({ workload, system, result, unit, p50Ms, p99Ms, lead }, at) => [
-    workload === rows[at - 1]?.workload ? "" : workload,
-    system,
-    range(result, { unit: unit === "/s" ? unit : ` ${unit}` }),
-    figure(p50Ms, 1),
-    figure(p99Ms, 1),
-    lead === undefined ? "" : `${figure(lead, 2)}×`,
-  ]);
-  return [circumstancesText(comparison), table(head, lines), ...staleReadsText(rows), ...notMeasured(skipped)].join(
-    "\n\n",
+  const head = ["workload", "system", "median (range)", "p50 ms", "p99 ms", "mufakat's speed", "stale reads"];
+  const columns = rows.some(({ staleReads }) => staleReads !== undefined) ? head.length : -1;
+  const lines = rows.map(({ workload, system, result, unit, p50Ms, p99Ms, lead, staleReads, operations }, at) =>
+    [
+      workload === rows[at - 1]?.workload ? "" : workload,
+      system,
+      range(result, { unit: unit === "/s" ? unit : ` ${unit}` }),
+      latency(p50Ms),
+      latency(p99Ms),
+      lead === undefined ? "" : `${figure(lead, 2)}×`,
+      staleReads === undefined ? "" : `${figure(staleReads)} in ${figure(operations)}`,
+    ].slice(0, columns),
   );
+  return [circumstancesText(comparison), table(head.slice(0, columns), lines), ...notMeasured(skipped)].join("\n\n");
 }
 
-function staleReadsText(rows: readonly Row[]): string[] {
-  const counts = rows
-    .filter(({ staleReads }) => staleReads !== undefined)
-    .map(({ system, staleReads, operations }) => `${figure(staleReads)} in ${figure(operations)} (${system})`);
-  return counts.length === 0 ? [] : [`Stale reads in all operations: ${counts.join("; ")}.`];
+function latency(ms: number | undefined): string {
+  return figure(ms, ms !== undefined && ms < 0.1 ? 3 : 1);
 }
 
 /** The generated part of docs/reference/benchmarks.md. */

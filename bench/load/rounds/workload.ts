@@ -51,3 +51,8 @@ export function ours(
 export function peer(name: string, load: Load, options: Pick<Contender, "needs" | "against">): Contender {
   return { name, load, isOurs: false, ...options };
 }
+
+/** Takes half a turn, which is enough for a steady rate. */
+export function halved(contender: Contender): Contender {
+  return { ...contender, load: (stage, seconds) => contender.load(stage, seconds / 2) };
+}

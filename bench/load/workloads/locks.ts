@@ -3,7 +3,7 @@ import { connectHttpLocks, repeatPairs } from "../clients/lock-client.ts";
 import { arrive } from "../clients/open-loop.ts";
 import { gatewayPairs, grpcPairs } from "../peers/etcd.ts";
 import { redlockPairs } from "../peers/redlock.ts";
-import { type Contender, type Load, ours, peer, type Workload } from "../rounds/workload.ts";
+import { type Contender, halved, type Load, ours, peer, type Workload } from "../rounds/workload.ts";
 import { clientOf, CONNECTION_SINCE, threeNodes } from "../servers/mufakat.ts";
 
 const PEAK_OUTSTANDING = 64;
@@ -44,11 +44,6 @@ function contenders(outstanding: number): Contender[] {
     syncedRedlock(outstanding),
     peer("Redlock, no persistence", redlockPairs("nothing", outstanding), { needs: ["redis-server"] }),
   ];
-}
-
-/** A single client's rate is steady, so half a turn is enough. */
-function halved(contender: Contender): Contender {
-  return { ...contender, load: (stage, seconds) => contender.load(stage, seconds / 2) };
 }
 
 export const lockWorkloads: readonly Workload[] = [

@@ -104,7 +104,7 @@ describe("the report", () => {
   test("counts the stale reads of all rounds", () => {
     const stale = turns(1_000, 2_000).map((turn) => ({ ...turn, staleReads: 4 }));
     const counted = rowsOf(pairs, [{ contender: peer("Redis", load, { needs: [] }), turns: stale }]);
-    expect(comparisonText({ ...circumstances, rows: counted, skipped: [] })).toContain("8 in 3,000 (Redis)");
+    expect(comparisonText({ ...circumstances, rows: counted, skipped: [] })).toContain("| 8 in 3,000 |");
   });
 
   test("of two versions has the median and the range of the rounds' ratios", () => {

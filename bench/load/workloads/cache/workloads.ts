@@ -4,10 +4,11 @@ import { HttpClients } from "../../clients/http-clients.ts";
 import { startRedis } from "../../peers/redis.ts";
 import { startRoutes } from "../../peers/routes.ts";
 import type { Stage } from "../../rounds/stage.ts";
-import { type Load, ours, peer, type Workload } from "../../rounds/workload.ts";
+import { type Contender, halved, type Load, ours, peer, type Workload } from "../../rounds/workload.ts";
 import { type Cluster, urlOf } from "../../servers/cluster.ts";
-import { threeNodes } from "../../servers/mufakat.ts";
-import { Mix, OUTSTANDING } from "./mix.ts";
+import { CONNECTION_SINCE, threeNodes } from "../../servers/mufakat.ts";
+import { Applications, type Mix, OUTSTANDING, PROCESSES } from "./applications.ts";
+import type { StoreName } from "./stores.ts";
 
 const KEYS = 10_000;
 const HOT_PATH = "/cache/hot";
@@ -25,12 +26,6 @@ function ourNodes(stage: Stage): Promise<number[]> {
   return stage.once("mufakat's cache", async () => untilCacheServes(await threeNodes(stage)));
 }
 
-/** Three HTTP processes that share one in-memory Redis. */
-async function redisRoutes(stage: Stage, mode: string): Promise<number[]> {
-  const redis = await startRedis(stage, "nothing");
-  return Promise.all(Array.from({ length: 3 }, () => startRoutes(stage, "redis-routes.ts", redis, mode)));
-}
-
 /** One HTTP process that repeats mufakat's reply. */
 function constantRoutes(stage: Stage): Promise<number[]> {
   return stage.once("a constant route", async () => {
@@ -40,13 +35,32 @@ function constantRoutes(stage: Stage): Promise<number[]> {
   });
 }
 
-function mixOn(system: string, start: (stage: Stage, system: string) => Promise<number[]>): Load {
-  return async (stage, seconds) => {
-    const mix = await stage.once(`mix on ${system}`, async () =>
-      Mix.fill(await start(stage, system), stage.sized(KEYS)),
-    );
-    return mix.run(seconds);
+function mixOn(store: StoreName, mix: Mix): Load {
+  const start = async (stage: Stage): Promise<Applications> => {
+    const ports = store === "near" || store === "plain" ? await ourNodes(stage) : [await startRedis(stage, "nothing")];
+    return Applications.start(stage, store, ports, stage.sized(KEYS));
   };
+  return async (stage, seconds) => (await stage.once(`applications on ${store}`, () => start(stage))).run(mix, seconds);
+}
+
+function plainClient(mix: Mix, options: Pick<Contender, "against"> = {}): Contender {
+  return ours("no near cache", mixOn("plain", mix), { since: CONNECTION_SINCE, ...options });
+}
+
+function redisGet(mix: Mix): Contender {
+  return peer("Redis GET, auto-pipelining", mixOn("redis", mix), { needs: ["redis-server"] });
+}
+
+function withWrites(name: string, share: string, writeEvery: number): Workload {
+  const mix = { processes: PROCESSES, writeEvery };
+  const near = ours("near cache", mixOn("near", mix), { since: "0.3.0" });
+  const contenders = [
+    near,
+    plainClient(mix, { against: near.name }),
+    redisGet(mix),
+    peer("Redis, client-side caching", mixOn("tracking", mix), { needs: ["redis-server"] }),
+  ];
+  return { name, title: `cache, 3 processes, ${share}`, unit: "/s", contenders: contenders.map(halved) };
 }
 
 /** Reads one key at one process. In mufakat, the HTTP fast path answers these. */
@@ -58,15 +72,14 @@ function hitsOn(portsOf: (stage: Stage) => Promise<number[]>): Load {
 }
 
 export const cacheWorkloads: readonly Workload[] = [
+  withWrites("cache-1000", "1 write in 1,000", 1_000),
+  withWrites("cache-100", "1 write in 100", 100),
+  withWrites("cache-20", "5 writes in 100", 20),
   {
-    name: "cache",
-    title: "cache, 95 reads to 5 writes",
+    name: "cache-get",
+    title: "cache, 1 process, only reads",
     unit: "/s",
-    contenders: [
-      ours("HTTP", mixOn("mufakat", ourNodes)),
-      peer("Redis GET, auto-pipelining", mixOn("pipelined", redisRoutes), { needs: ["redis-server"] }),
-      peer("Redis, client-side caching", mixOn("tracking", redisRoutes), { needs: ["redis-server"] }),
-    ],
+    contenders: [plainClient({ processes: 1 }), redisGet({ processes: 1 })].map(halved),
   },
   {
     name: "cache-hits",

@@ -325,13 +325,13 @@ export class Directory {
     if (transaction === undefined || !isIdle) return;
     entry.transaction = undefined;
     this.busy.delete(entry);
-    if (this.isMember(transaction.from)) return;
-    // The requester has left, so any ownership granted to it is lost. In other cases its slot stays set, because the
+    // If the requester has left, any ownership granted to it is lost. In other cases its slot stays set, because the
     // node may have rejoined in the same slot and read the value.
-    if (transition.does.some((action) => action === "grant" || action === "fillAlone")) {
+    if (!this.isMember(transaction.from) && transition.does.some((does) => does === "grant" || does === "fillAlone")) {
       entry.holders = 0;
       this.markLost(entry);
     }
+    // A holder that refused the write may have left since, too.
     this.resetIfUnheld(entry);
   }
 

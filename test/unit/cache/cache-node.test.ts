@@ -307,6 +307,19 @@ describe("a store", () => {
     expect(cluster.read(3, "2k")).toBe("b");
   });
 
+  test("serves a key whose holders all left during a write that one of them had refused", () => {
+    const cluster = new CacheCluster(3, undefined, "store");
+    cluster.write(2, "1k", "a");
+    cluster.read(3, "1k");
+    cluster.giveUp(1, "1k");
+    expect(cluster.states("1k")).toBe("I S S");
+    cluster.at(1).change("1k", { id: 100, condition: "none", value: undefined, ttlMs: undefined });
+    const [toSecond] = cluster.at(1).takeEffects();
+    expect(cluster.outcomesOf(1, [toSecond!], [100])).toEqual([undefined]);
+    cluster.change([2, 3].map((node) => ({ type: "leave", node, identity: node })));
+    expect(cluster.read(1, "1k")).toBe("a");
+  });
+
   test("decides the condition of a write to an uncached key", () => {
     const cluster = new CacheCluster(2, undefined, "store");
     const version = versionOf(cluster.write(1, "2k", "a"));

@@ -6,6 +6,8 @@ const POLYNOMIAL = 0x82f63b78;
 
 /** Table k advances a byte over k more bytes (Kounavis & Berry, "slicing by 8", 2005). */
 const TABLES = makeTables();
+/** Shorter input, such as a frame of heartbeats, does not repay a `DataView`. */
+const MIN_SLICED_BYTES = 128;
 
 function makeTables(): Int32Array {
   const tables = new Int32Array(8 * 256);
@@ -30,10 +32,17 @@ function makeTables(): Int32Array {
  * @returns an unsigned 32-bit integer
  */
 export function crc32c(bytes: Uint8Array, start = 0, end = bytes.length, previous = 0): number {
+  const slicedEnd = end - start < MIN_SLICED_BYTES ? start : end - ((end - start) % 8);
+  let crc = slicedEnd === start ? ~previous : sliced(bytes, start, slicedEnd, ~previous);
+  for (let at = slicedEnd; at < end; at++) crc = (TABLES[(crc ^ (bytes[at] ?? 0)) & 0xff] ?? 0) ^ (crc >>> 8);
+  return ~crc >>> 0;
+}
+
+/** Advances the CRC's register over a multiple of 8 bytes. */
+function sliced(bytes: Uint8Array, start: number, end: number, register: number): number {
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
-  let crc = ~previous;
-  let at = start;
-  for (; at + 8 <= end; at += 8) {
+  let crc = register;
+  for (let at = start; at < end; at += 8) {
     const low = crc ^ view.getInt32(at, true);
     const high = view.getInt32(at + 4, true);
     crc =
@@ -46,8 +55,7 @@ export function crc32c(bytes: Uint8Array, start = 0, end = bytes.length, previou
       (TABLES[256 + ((high >>> 16) & 0xff)] ?? 0) ^
       (TABLES[high >>> 24] ?? 0);
   }
-  for (; at < end; at++) crc = (TABLES[(crc ^ (bytes[at] ?? 0)) & 0xff] ?? 0) ^ (crc >>> 8);
-  return ~crc >>> 0;
+  return crc;
 }
 
 /** In reflected bit order, the polynomial 1 is 2³¹ and x is 2³⁰. */

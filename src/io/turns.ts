@@ -2,6 +2,14 @@ import { DurationHistogram } from "../engine/duration-histogram.ts";
 import type { TurnScheduler } from "../engine/ports.ts";
 
 const WAIT_BOUNDS_MS = [0.1, 0.25, 0.5, 1, 2.5, 5, 10, 20, 50, 100, 250, 1000];
+/** A job runs this share of its interval early if that saves a wake-up. */
+const JOB_SLACK = 0.1;
+
+interface Job {
+  readonly intervalMs: number;
+  readonly run: () => void;
+  dueMs: number;
+}
 
 /**
  * Runs the engine on the event loop. Turns start from `setImmediate`, after all ready I/O, so one turn batches
@@ -16,6 +24,7 @@ export class EventLoopTurns implements TurnScheduler {
   longestWaitMs = 0;
   private turn: (() => number) | undefined;
   private timer: ReturnType<typeof setTimeout> | undefined;
+  private readonly jobs: Job[] = [];
   private requested = false;
   private dueMs = 0;
   private tickAtMs = Number.POSITIVE_INFINITY;
@@ -24,6 +33,11 @@ export class EventLoopTurns implements TurnScheduler {
   start(turn: () => number): void {
     this.turn = turn;
     this.requestTurn();
+  }
+
+  /** Runs a periodic job after a turn. A timer of its own would wake an idle process, which costs more than the job. */
+  every(intervalMs: number, run: () => void): void {
+    this.jobs.push({ intervalMs, run, dueMs: performance.now() + intervalMs });
   }
 
   stop(): void {
@@ -44,10 +58,20 @@ export class EventLoopTurns implements TurnScheduler {
 
   private readonly run = (): void => {
     this.requested = false;
-    const waitedMs = performance.now() - this.dueMs;
+    const { turn } = this;
+    if (turn === undefined) return;
+    const nowMs = performance.now();
+    const waitedMs = nowMs - this.dueMs;
     this.waitMs.observe(waitedMs);
     if (waitedMs > this.longestWaitMs) this.longestWaitMs = waitedMs;
-    const tickAtMs = this.turn?.() ?? Number.POSITIVE_INFINITY;
+    let tickAtMs = turn();
+    for (const job of this.jobs) {
+      if (nowMs >= job.dueMs - JOB_SLACK * job.intervalMs) {
+        job.dueMs = nowMs + job.intervalMs;
+        job.run();
+      }
+      tickAtMs = Math.min(tickAtMs, job.dueMs);
+    }
     if (tickAtMs === this.tickAtMs) return;
     this.tickAtMs = tickAtMs;
     clearTimeout(this.timer);

@@ -269,8 +269,7 @@ class Node implements RunningNode {
   }
 
   private startTimers(engine: Engine, started: Started): void {
-    const ticking = setInterval(() => this.subsystems.tick(), SUBSYSTEM_TICK_MS);
-    this.onClose(() => clearInterval(ticking));
+    for (const { tick, tickMs = SUBSYSTEM_TICK_MS } of this.subsystems.all) if (tick) this.turns.every(tickMs, tick);
     this.turns.start(() => this.turn(engine, started));
   }
 

@@ -21,8 +21,9 @@ import type { SubsystemMetrics } from "./telemetry/metrics.ts";
 /** What a subsystem's `open(context)` returns. A stopping node calls `refuse`, `leave` and `close` in this order. */
 export interface Subsystem extends Partial<Handlers> {
   readonly metrics?: SubsystemMetrics | undefined;
-  /** Does periodic work outside the engine's loop, at least four times a second. */
-  tick?(): void;
+  /** Does periodic work outside the engine's loop, four times a second unless `tickMs` gives the interval. */
+  readonly tick?: (() => void) | undefined;
+  readonly tickMs?: number;
   /** The wall time at which the next {@link tick} has work, as the last one found. */
   dueAtMs?(): number;
   /** Ends the requests that wait, so that the connections can drain. */

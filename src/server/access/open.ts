@@ -10,10 +10,10 @@ const TICK_MS = 100;
 /** Bearer tokens. */
 export function openAccess(context: NodeContext): Subsystem {
   const { gate } = context;
-  const timer = gate && setInterval(() => gate.tick(), TICK_MS);
   return {
     handlers: (register) => tokenOperations(register, gate?.store, clusterLevel(context, CONTINUITY_LEVEL)),
     metrics: gate && accessMetrics(gate),
-    close: () => clearInterval(timer),
+    tick: gate && (() => gate.tick()),
+    tickMs: TICK_MS,
   };
 }

@@ -7,6 +7,8 @@ import { memoryLimitBytes } from "./limit.ts";
 const MIB = 2 ** 20;
 /** Caps the estimate of a copy, because the heap also holds the cache and the connections. */
 const MAX_RECORD_BYTES = 1024;
+/** Below this share of its budget, a process has room even for a snapshot's copy of its whole heap. */
+const SMALL_SHARE = 0.3;
 
 type MemoryConfiguration = Pick<NodeConfiguration, "memoryMib" | "cache">;
 
@@ -19,13 +21,18 @@ export function openMemory(
   const budget = new MemoryBudget(budgetBytesOf(configuration), collector);
   const garbage = new GarbageLimit(collector);
   for (const warning of memoryWarnings(configuration)) log.warn({}, warning);
+  let checkedBytes = 0;
   return {
     tick() {
+      // The checks cost a tenth of an idle node's time. They can find nothing while a small process keeps its size.
+      const residentBytes = collector.residentBytes();
+      if (Math.abs(residentBytes - checkedBytes) < MIB && residentBytes < SMALL_SHARE * budget.bytes) return;
+      checkedBytes = residentBytes;
       garbage.check();
       budget.check(clock.monotonicMs(), snapshotCopyOf(engine));
       if (budget.isShort === engine.memory.isShort) return;
       engine.memory.isShort = budget.isShort;
-      const fields = { resident_bytes: collector.residentBytes(), budget_bytes: budget.bytes };
+      const fields = { resident_bytes: residentBytes, budget_bytes: budget.bytes };
       if (budget.isShort) log.warn(fields, "memory is short; refusing publishes and new locks");
       else log.info(fields, "memory is no longer short");
     },

@@ -34,6 +34,21 @@ describe("turns on the event loop", () => {
     expect([turns.waitMs.sum, turns.longestWaitMs]).toEqual([25, 25]);
   });
 
+  test("run a periodic job with a turn that comes slightly before it is due", async () => {
+    const turns = new EventLoopTurns();
+    const startMs = nowMs;
+    const ranAtMs: number[] = [];
+    turns.every(250_000, () => ranAtMs.push(nowMs - startMs));
+    turns.start(() => Number.POSITIVE_INFINITY);
+    for (let i = 0; i < 10; i++) {
+      blockThread(48_000);
+      turns.requestTurn();
+      await new Promise((resolve) => setImmediate(resolve));
+    }
+    turns.stop();
+    expect(ranAtMs).toEqual([240_000, 480_000]);
+  });
+
   test("count a late tick even if no turn was requested", async () => {
     const turns = new EventLoopTurns();
     const { promise, resolve } = Promise.withResolvers<void>();

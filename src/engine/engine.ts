@@ -2,7 +2,7 @@ import { assert } from "../kernel/assert.ts";
 import { ByteWriter } from "../kernel/bytes.ts";
 import { CONTINUITY_LEVEL, CORRECTIONS_LEVEL, FEATURE_LEVEL } from "../kernel/feature-level.ts";
 import { limits } from "../kernel/limits.ts";
-import { NO_EFFECTS } from "../raft/outbox.ts";
+import { NO_EFFECTS, onlySends } from "../raft/outbox.ts";
 import type { FlushMark } from "../raft/raft.ts";
 import type { GroupId, Message, NodeFacts, ReplicaId } from "../raft/types.ts";
 import type { LogRecord, WriteAheadLog } from "../wal/records.ts";
@@ -21,12 +21,14 @@ import {
   type GroupMessage,
   groupOf,
   isForCache,
+  isRoutine,
   type ReplicaAddress,
   type PeerMessage,
   readPeerMessages,
   writePeerMessage,
 } from "./peer-messages.ts";
 import type { Clock, PeerEvents, PeerNetwork, TurnScheduler } from "./ports.ts";
+import type { ShardReport } from "./shards/shard-reports.ts";
 import { type ShardOptions, Shards } from "./shards/shards.ts";
 import { ChunkQueue } from "./snapshots/chunk-queue.ts";
 import type { SnapshotEvent, SnapshotPorts } from "./snapshots/group-snapshots.ts";
@@ -72,8 +74,6 @@ export interface EngineEvents {
 }
 
 const CONTROL_GROUP = 0;
-/** The housekeeping interval. At every tick, housekeeping for nine groups would be half of an idle node's work. */
-const TIDY_EVERY_MS = 100;
 const GOSSIP_EVERY_MS = 2_000;
 /** A frame is sent early once it holds this much. */
 const FRAME_BYTES = 1024 * 1024;
@@ -83,6 +83,9 @@ interface Flush extends JoinedFlush {
   readonly marks: { readonly group: AnyGroup; readonly mark: FlushMark }[];
   readonly deferred: Message[];
 }
+
+const hasWork = (group: AnyGroup): boolean => group.hasWork;
+const isWaiting = (group: AnyGroup): boolean => group.isWaiting;
 
 function emptyFlush(): Flush {
   return { records: [], marks: [], deferred: [], written: [] };
@@ -106,6 +109,9 @@ function dropHardState(records: LogRecord[], group: GroupId): void {
  * 4. For each flush that has become durable, release the messages that waited for it.
  * 5. Apply the entries that are committed and locally durable, which answers the clients.
  *
+ * A *routine* turn is one that only an idle tick, heartbeats, reports, the cache or the ledger asked for. It visits only the
+ * groups that a tick or a message reaches, and takes steps 1 and 5 only for those that have work.
+ *
  * A flush is `waiting` while it collects records, `flushing` while it is written (one at a time), and `durable` until a
  * turn finishes it.
  */
@@ -126,8 +132,14 @@ export class Engine implements PeerEvents, GroupServices {
   /** The peers that have disconnected as validators since this process started. */
   readonly pastValidators = new Set<ReplicaId>();
   private readonly groups = new Map<GroupId, AnyGroup>();
+  /** The values of `groups`. */
+  private hosts: readonly AnyGroup[] = [];
+  /** The groups that have received a message in this turn. */
+  private addressed: AnyGroup[] = [];
   private inbox: { readonly peer: ReplicaId; readonly message: PeerMessage }[] = [];
   private readonly frames = new Map<ReplicaId, ByteWriter>();
+  /** Whether any of the frames may hold a message. */
+  private hasUnsent = false;
   private readonly chunks = new ChunkQueue();
   private readonly notices = new CommitNotices();
   private waiting: Flush = emptyFlush();
@@ -147,12 +159,13 @@ export class Engine implements PeerEvents, GroupServices {
   private diskState: DiskState = "ok";
   private disksChanged = false;
   private tickDue = false;
-  /** Which kinds of turn have been requested. */
-  private readonly due = { all: false, components: false };
+  /** The parts that the next turn must visit, whatever its messages are. */
+  private readonly due = { all: false, cache: false, ledger: false };
+  /** Whether the last tick found a request that waits for a leader or its result. */
+  private hasWaitingRequests = false;
   private flushesAtTick = 0;
   /** The number of flushes when the log was last settled. */
   private settledFlushes = 0;
-  private tidyAtMs = Number.NEGATIVE_INFINITY;
   private placesAtMs = Number.NEGATIVE_INFINITY;
   private stopped = false;
   private inTurn = false;
@@ -183,6 +196,7 @@ export class Engine implements PeerEvents, GroupServices {
 
   addGroup(group: AnyGroup): void {
     this.groups.set(group.group, group);
+    this.hosts = this.allGroups();
     this.followMembers();
   }
 
@@ -217,6 +231,7 @@ export class Engine implements PeerEvents, GroupServices {
 
   leaderChanged(group: GroupId, term: number, leader: ReplicaId, wasHandedOver: boolean): void {
     this.events.leaderChanged(group, term, leader, wasHandedOver);
+    this.clusterChanged();
   }
 
   handingOver(group: GroupId, term: number, to: ReplicaId): void {
@@ -241,6 +256,7 @@ export class Engine implements PeerEvents, GroupServices {
     const writer = this.frames.get(peer);
     if (writer === undefined) return;
     writePeerMessage(writer, message);
+    this.hasUnsent = true;
     this.notices.queued(peer, message);
     if (writer.length >= FRAME_BYTES) this.sendFrame(peer, writer);
   }
@@ -252,10 +268,9 @@ export class Engine implements PeerEvents, GroupServices {
     for (const message of messages) {
       if (message.type === "raft" && message.message.from !== peer) return false;
       this.inbox.push({ peer, message });
+      if (!isRoutine(message)) this.due.all = true;
     }
-    if (messages.every(({ type }) => type === "cache" || type === "ledger" || type === "validator"))
-      this.wakeComponents();
-    else this.wake();
+    this.ports.scheduler.requestTurn();
     return true;
   }
 
@@ -267,7 +282,7 @@ export class Engine implements PeerEvents, GroupServices {
     this.shards.connected();
     for (const group of this.groups.values()) group.peerConnected(peer);
     this.cache?.connected(peer);
-    this.wake();
+    this.clusterChanged();
   }
 
   onDisconnected(peer: ReplicaId): void {
@@ -279,6 +294,12 @@ export class Engine implements PeerEvents, GroupServices {
     if (this.validators.get(peer) === true) this.validators.delete(peer);
     if (this.members?.replicas.has(peer) === false) this.frames.delete(peer);
     for (const group of this.groups.values()) group.peerDisconnected(peer);
+    this.clusterChanged();
+  }
+
+  /** Called when a leader, a configuration or a connection has changed. */
+  clusterChanged(): void {
+    this.ticks.clusterChanged(this.nowMs());
     this.wake();
   }
 
@@ -290,7 +311,7 @@ export class Engine implements PeerEvents, GroupServices {
 
   /** Requests a turn for the cache and the ledger only. */
   wakeComponents(): void {
-    this.due.components = true;
+    this.due.cache = this.due.ledger = true;
     this.ports.scheduler.requestTurn();
   }
 
@@ -307,14 +328,15 @@ export class Engine implements PeerEvents, GroupServices {
   /** Runs a turn, with a tick if one is due. @returns when the next tick is due, on the monotonic clock */
   pacedTurn(): number {
     if (this.stopped) return Number.POSITIVE_INFINITY;
-    if (this.ticks.isDue(this.nowMs())) this.tickDue = this.due.all = true;
+    if (this.ticks.isDue(this.nowMs())) this.tickDue = true;
     this.turn();
     return this.ticks.plan(this.isBusy, this.groups.get(CONTROL_GROUP)?.raft.role === "leader");
   }
 
   /** Whether work waits for a tick. */
   private get isBusy(): boolean {
-    if (this.statistics.flushes !== this.settledFlushes || this.notices.isHolding) return true;
+    if (this.statistics.flushes !== this.settledFlushes || this.notices.isHolding || this.hasWaitingRequests)
+      return true;
     return this.cache?.isBusy === true || this.ledger?.isBusy === true;
   }
 
@@ -326,9 +348,8 @@ export class Engine implements PeerEvents, GroupServices {
     turns.begin(startMs);
     this.notices.beginTurn(startMs, this.tickDue);
     this.inTurn = true;
-    const componentsOnly = this.due.components && !this.due.all;
-    this.due.components = this.due.all = false;
-    const messages = componentsOnly ? this.componentTurn(startMs) : this.fullTurn(startMs);
+    const messages = this.inbox.length;
+    this.runSteps(startMs);
     this.inTurn = false;
     const tooLong = turns.end();
     if (tooLong === undefined) return;
@@ -340,58 +361,52 @@ export class Engine implements PeerEvents, GroupServices {
     });
   }
 
-  /**
-   * The cache and the ledger need hundreds of turns per second. Visiting idle groups would cost more than their work.
-   */
-  private componentTurn(startMs: number): number {
-    const { turns } = this;
-    const messages = this.stepInbox(startMs);
+  private runSteps(nowMs: number): void {
+    const { turns, due, tickDue: isTick } = this;
+    due.all ||= isTick && this.isBusy;
+    if (due.all) this.ticks.worked();
+    const isTidyDue = isTick && this.ticks.takeTidy(nowMs);
+    const isFull = due.all || isTidyDue;
+    due.all = this.tickDue = false;
+    if (isFull) for (const group of this.hosts) group.raft.beginTurn(nowMs);
+    this.finishFlushes();
+    this.stepInbox(nowMs);
     turns.lap("inbox");
-    this.cache?.turn();
-    this.ledger?.takePart(this.waiting, startMs);
+    if (isTick) this.tickGroups(nowMs);
+    if (isTidyDue) this.tidy(nowMs);
+    else if (isFull && this.disksChanged) for (const group of this.hosts) group.checkDisks(nowMs);
+    if (isFull) this.disksChanged = false;
+    if (isTick) this.cache?.tick();
+    const visited = isFull || isTick ? this.hosts : this.addressed;
+    const working = isFull ? visited : visited.filter(hasWork);
+    this.addressed = [];
+    for (const group of working) group.pump(nowMs);
+    if (isTick) this.hasWaitingRequests = working.some(isWaiting);
+    const isCacheDue = isFull || isTick || due.cache;
+    const isLedgerDue = isFull || due.ledger || (isTick && this.ledger?.isDue(nowMs) === true);
+    due.cache = due.ledger = false;
+    if (isCacheDue) this.cache?.turn();
+    if (isFull) this.reportDisk(nowMs);
+    this.collectEffects(visited, nowMs);
+    if (isLedgerDue) this.ledger?.takePart(this.waiting, nowMs);
     turns.lap("pump");
     this.sendFrames();
     turns.lap("send");
-    if (this.waiting.records.length === 0) return messages;
-    this.startFlush();
-    this.finishFlushes();
-    turns.lap("flush");
-    this.sendFrames();
-    turns.lap("send");
-    return messages;
+    const { records, marks } = this.waiting;
+    if (working.length > 0 || records.length > 0 || marks.length > 0) this.flushAndApply(working, isFull);
   }
 
-  /** @returns the number of messages received */
-  private fullTurn(startMs: number): number {
-    const { turns } = this;
-    for (const group of this.groups.values()) group.raft.beginTurn(startMs);
-    this.finishFlushes();
-    const messages = this.stepInbox(startMs);
-    turns.lap("inbox");
-    if (this.tickDue) this.tickGroups(startMs);
-    const isTidyDue = this.tickDue && startMs >= this.tidyAtMs;
-    if (isTidyDue) {
-      this.tidyAtMs = startMs + TIDY_EVERY_MS;
-      this.disk.tick(startMs);
-      if (this.memory.tick(startMs)) this.reportShortMemory();
-    }
-    for (const group of this.groups.values()) {
-      if (isTidyDue) group.tidy(startMs);
-      else if (this.disksChanged) group.checkDisks(startMs);
-      group.pump(startMs);
-    }
-    if (isTidyDue) this.shards.tick(startMs);
-    if (isTidyDue) this.gossipAddresses(startMs);
-    if (this.tickDue) this.cache?.tick();
-    this.cache?.turn();
-    this.tickDue = false;
-    this.disksChanged = false;
-    this.reportDisk(startMs);
-    this.collectEffects(startMs);
-    this.ledger?.takePart(this.waiting, startMs);
-    turns.lap("pump");
-    this.sendFrames();
-    turns.lap("send");
+  /** Housekeeping that is not latency-sensitive. */
+  private tidy(nowMs: number): void {
+    this.disk.tick(nowMs);
+    if (this.memory.tick(nowMs)) this.reportShortMemory();
+    for (const group of this.hosts) group.tidy(nowMs);
+    this.shards.tick(nowMs);
+    this.gossipAddresses(nowMs);
+  }
+
+  private flushAndApply(groups: readonly AnyGroup[], isFull: boolean): void {
+    const { turns, statistics } = this;
     this.isFlushPostponed = !this.isFlushPostponed && this.shouldReplyFirst();
     if (this.isFlushPostponed) this.wake();
     else this.startFlush();
@@ -400,15 +415,15 @@ export class Engine implements PeerEvents, GroupServices {
     // Acknowledge before applying, so that the leader's commit does not wait for this node's state machines.
     this.sendFrames();
     turns.lap("send");
-    this.apply();
+    const { appliedEntries } = statistics;
+    this.apply(groups);
     // Applying may have changed the cache roster.
     this.cache?.turn();
     turns.lap("apply");
     this.sendFrames();
     this.sendChunks();
     turns.lap("send");
-    this.followMembers();
-    return messages;
+    if (isFull || statistics.appliedEntries > appliedEntries) this.followMembers();
   }
 
   /** Discards this node's log and state of a group that it has left, or that has a newer generation. */
@@ -416,6 +431,9 @@ export class Engine implements PeerEvents, GroupServices {
     const host = this.groups.get(group);
     assert(host !== undefined, "only a hosted group can be renewed");
     this.groups.set(group, host.renewed());
+    this.hosts = this.allGroups();
+    this.addressed = [];
+    this.wake();
     // The group's deferred messages refer to entries that it no longer has.
     for (const { deferred } of [this.waiting, ...(this.flushing ? [this.flushing] : []), ...this.durable]) {
       for (let at = deferred.length - 1; at >= 0; at--) if (deferred[at]?.group === group) deferred.splice(at, 1);
@@ -431,56 +449,82 @@ export class Engine implements PeerEvents, GroupServices {
     this.flushesAtTick = flushes;
     const beats = this.ticks.isBeatDue(nowMs);
     let timeoutInMs = Number.POSITIVE_INFINITY;
-    for (const group of this.groups.values()) {
+    for (const group of this.hosts) {
       group.tick(nowMs, beats);
       if (!group.isOutside) timeoutInMs = Math.min(timeoutInMs, group.raft.timeoutInMs);
     }
     this.ticks.ticked(nowMs, timeoutInMs);
   }
 
-  /** @returns the number of messages received */
-  private stepInbox(nowMs: number): number {
+  private stepInbox(nowMs: number): void {
     const inbox = this.inbox;
     this.inbox = [];
     for (const { peer, message } of inbox) {
       if (message.type === "disk") {
+        const hadRoom = this.disk.allHaveRoom;
         this.disk.heard(peer, message, nowMs);
-        this.disksChanged = true;
+        if (!hadRoom || !this.disk.allHaveRoom) this.diskChanged();
       } else if (message.type === "features") this.features.heard(peer, message.level);
       else if (message.type === "memoryShort") this.memory.heard(peer, nowMs);
       else if (message.type === "places") this.heardPlaces(message.places);
-      else if (message.type === "shardReport") this.shards.heard(peer, message, nowMs);
+      else if (message.type === "shardReport") this.heardShard(peer, message, nowMs);
       else if (message.type === "inSync") this.shards.health.heard(message, nowMs);
       else if (message.type === "remnant") this.shards.health.heardRemnant(peer, message, nowMs);
-      else if (message.type === "ledger") this.ledger?.receive(peer, message.payload);
-      else if (message.type === "pastLedger") this.pastLedgers?.receive(peer, message.payload);
+      else if (message.type === "ledger") {
+        this.due.ledger = true;
+        this.ledger?.receive(peer, message.payload);
+      } else if (message.type === "pastLedger") this.pastLedgers?.receive(peer, message.payload);
       else if (message.type === "validator") this.validators.set(peer, message.signs);
-      else if (isForCache(message)) this.cache?.receive(peer, message);
-      else this.stepGroup(peer, message);
+      else if (isForCache(message)) {
+        this.due.cache = true;
+        // A lease is granted after a read barrier.
+        if (message.type === "leaseRequest") this.address(CONTROL_GROUP, nowMs);
+        this.cache?.receive(peer, message);
+      } else this.stepGroup(peer, message, nowMs);
     }
-    return inbox.length;
   }
 
-  private stepGroup(peer: ReplicaId, message: GroupMessage): void {
+  private diskChanged(): void {
+    this.disksChanged = true;
+    this.wake();
+  }
+
+  private heardShard(peer: ReplicaId, report: ShardReport, nowMs: number): void {
+    this.shards.heard(peer, report, nowMs);
+    const shard = this.groups.get(report.group);
+    if (shard !== undefined && this.shards.leaderOutside(shard) !== undefined) this.wake();
+  }
+
+  /** Makes the group take part in this turn. */
+  private address(id: GroupId, nowMs: number): AnyGroup | undefined {
+    const group = this.groups.get(id);
+    if (group === undefined || this.addressed.includes(group)) return group;
+    this.addressed.push(group);
+    group.raft.beginTurn(nowMs);
+    return group;
+  }
+
+  private stepGroup(peer: ReplicaId, message: GroupMessage, nowMs: number): void {
     this.notices.received(peer, message);
     const group = groupOf(message) ?? CONTROL_GROUP;
     const isHeard = message.type !== "raft" || this.groups.get(group)?.enterGeneration(message.message.term) === true;
-    if (isHeard) this.groups.get(group)?.receive(peer, message);
+    if (isHeard) this.address(group, nowMs)?.receive(peer, message);
   }
 
   /** Collects each group's effects. Messages that may leave now go into frames; the rest waits for the flush. */
-  private collectEffects(nowMs: number): void {
+  private collectEffects(groups: readonly AnyGroup[], nowMs: number): void {
     // Slow disks make large batches anyway, and a commit then gains more from the fastest follower.
     const mayWait = this.flushBlocks ? this.notices.mayWait : undefined;
-    for (const group of this.groups.values()) {
+    for (const group of groups) {
       const effects = group.raft.takeEffects(nowMs, mayWait);
       if (group.raft.leads?.hasMoreToSend === true) this.wake();
-      // A group without effects needs no mark: an earlier flush covers everything that it has written.
       if (effects === NO_EFFECTS) continue;
       for (const message of effects.immediate) this.send(message.to, { type: "raft", message });
       for (const read of effects.readsReady) group.readReady(read.id, read.index);
       for (const id of effects.readsFailed) group.readFailed(id);
       const { hardState, logStart, truncateFrom, entries } = effects;
+      // Such a group needs no mark: an earlier flush covers everything that it has written.
+      if (onlySends(effects)) continue;
       if (group.isRefilled(entries.length)) this.events.repaired(group.group, group.raft.log.lastIndex);
       const id = group.group;
       for (const chunk of effects.chunksToSend) this.chunks.add({ ...chunk, group: id });
@@ -570,7 +614,7 @@ export class Engine implements PeerEvents, GroupServices {
     const { disk } = this;
     if (disk.state !== this.diskState) {
       this.diskState = disk.state;
-      this.disksChanged = true;
+      this.diskChanged();
       this.events.diskChanged(disk.state, disk.refusal);
     }
     const due = disk.due(nowMs);
@@ -645,11 +689,11 @@ export class Engine implements PeerEvents, GroupServices {
   }
 
   /** Busy groups share the turn's budget. Otherwise nine groups that take 8 ms each would delay heartbeats by 72 ms. */
-  private apply(): void {
+  private apply(groups: readonly AnyGroup[]): void {
     let applying = 0;
-    for (const group of this.groups.values()) if (group.isApplying) applying++;
+    for (const group of groups) if (group.isApplying) applying++;
     const share = 1 / Math.max(1, applying);
-    for (const group of this.groups.values()) {
+    for (const group of groups) {
       if (!group.apply(share)) this.wake();
     }
   }
@@ -668,10 +712,16 @@ export class Engine implements PeerEvents, GroupServices {
   }
 
   private sendFrames(): void {
-    for (const [peer, writer] of this.frames) {
-      if (writer.length > 0 && this.notices.takeUrgency(peer)) this.sendFrame(peer, writer);
-    }
+    if (!this.hasUnsent) return;
+    this.hasUnsent = false;
+    this.frames.forEach(this.sendIfUrgent);
   }
+
+  private readonly sendIfUrgent = (writer: ByteWriter, peer: ReplicaId): void => {
+    if (writer.length === 0) return;
+    if (this.notices.takeUrgency(peer)) this.sendFrame(peer, writer);
+    else this.hasUnsent = true;
+  };
 
   private sendFrame(peer: ReplicaId, writer: ByteWriter): void {
     if (writer.length <= limits.maxFrameBytes) this.ports.network.send(peer, writer.written());

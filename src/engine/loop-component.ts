@@ -15,8 +15,10 @@ export interface JoinedFlush {
 export interface LoopComponent {
   /** Whether a timer is running, so that the engine should tick often. */
   readonly isBusy: boolean;
+  /** Whether a tick should call {@link takePart} even if nothing has arrived. */
+  isDue(nowMs: number): boolean;
   /** @param bytes never overwritten, so the component may keep them */
   receive(peer: ReplicaId, bytes: Uint8Array): void;
-  /** Called once per turn, before the flush. Messages sent here leave in this turn's frames. */
+  /** Called at most once per turn, before the flush. Messages sent here leave in this turn's frames. */
   takePart(flush: JoinedFlush, nowMs: number): void;
 }

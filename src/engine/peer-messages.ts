@@ -99,6 +99,25 @@ export function isForCache(message: PeerMessage): message is CacheHostMessage {
   return message.type === "cache" || message.type === "leaseRequest" || message.type === "leaseGrant";
 }
 
+/** Whether the message needs no full turn of the engine. An idle cluster sends no others. */
+export function isRoutine(message: PeerMessage): boolean {
+  if (message.type !== "raft") return routineTypes.has(message.type);
+  return message.message.type === "heartbeat" || message.message.type === "heartbeatReply";
+}
+
+const routineTypes: ReadonlySet<PeerMessage["type"]> = new Set([
+  "cache",
+  "leaseRequest",
+  "leaseGrant",
+  "ledger",
+  "validator",
+  "disk",
+  "features",
+  "places",
+  "shardReport",
+  "inSync",
+]);
+
 /** The group that a message concerns, or undefined for a node-level message. */
 export function groupOf(message: PeerMessage): GroupId | undefined {
   if (message.type === "raft") return message.message.group;

@@ -8,6 +8,11 @@ const TIMER_MS = 1;
 const BEAT_NEAR = 0.9;
 /** The control group's leader beats at this share of the interval, so its frames arrive before its peers' timers fire. */
 const PACE = 0.96;
+/** The intervals of housekeeping: after any work, and otherwise. */
+const TIDY_MS = 100;
+const IDLE_TIDY_MS = 500;
+/** Housekeeping moves replicas step by step, so it stays frequent for this long after a change to the cluster. */
+const CHANGING_MS = 2_000;
 
 /**
  * Decides when the engine ticks. Waking a sleeping process costs more than an idle turn, so an idle node ticks only to
@@ -20,6 +25,9 @@ export class TickSchedule {
   /** When the first Raft timer expires, if one is about to. */
   private timeoutAtMs = Number.POSITIVE_INFINITY;
   private dueMs = Number.NEGATIVE_INFINITY;
+  private tidiedMs = Number.NEGATIVE_INFINITY;
+  private hasWorked = false;
+  private changedMs = Number.NEGATIVE_INFINITY;
 
   constructor(private readonly heartbeatIntervalMs: number) {}
 
@@ -36,6 +44,24 @@ export class TickSchedule {
     if (this.isBeatDue(nowMs)) this.beatMs = nowMs;
     this.tickedMs = nowMs;
     this.timeoutAtMs = nowMs + Math.max(timeoutInMs, TIMER_MS);
+  }
+
+  /** Notes a turn that was not routine. */
+  worked(): void {
+    this.hasWorked = true;
+  }
+
+  clusterChanged(nowMs: number): void {
+    this.changedMs = nowMs;
+  }
+
+  /** Whether this tick does the housekeeping. */
+  takeTidy(nowMs: number): boolean {
+    const isIdle = !this.hasWorked && nowMs - this.changedMs >= CHANGING_MS;
+    if (nowMs - this.tidiedMs < (isIdle ? IDLE_TIDY_MS : TIDY_MS)) return false;
+    this.tidiedMs = nowMs;
+    this.hasWorked = false;
+    return true;
   }
 
   /** Call after each turn. @returns when the next tick is due */

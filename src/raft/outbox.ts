@@ -72,6 +72,18 @@ export const NO_EFFECTS: Effects = {
   install: undefined,
 };
 
+/** Whether the effects hold nothing but messages that may leave at once, and the results of reads. */
+export function onlySends(effects: Effects): boolean {
+  const { hardState, logStart, truncateFrom, install, entries, deferred, chunksToSend, chunksToStore } = effects;
+  if ((hardState ?? logStart ?? truncateFrom ?? install) !== undefined) return false;
+  return entries.length + deferred.length + chunksToSend.length + chunksToStore.length === 0;
+}
+
+/** Empties a list, and returns what it held. */
+function taken<Item>(list: Item[]): readonly Item[] {
+  return list.length === 0 ? NONE : list.splice(0);
+}
+
 export class Outbox {
   private hardState: HardState | undefined;
   private logStart: LogStart | undefined;
@@ -173,30 +185,23 @@ export class Outbox {
 
   take(): Effects {
     if (this.isEmpty) return NO_EFFECTS;
+    this.handedOver = this.entries.at(-1)?.index ?? this.handedOver;
     const effects: Effects = {
       hardState: this.hardState,
       logStart: this.logStart,
       truncateFrom: this.truncateFrom,
-      entries: this.entries,
-      immediate: this.immediate,
-      deferred: this.deferred,
-      readsReady: this.readsReady,
-      readsFailed: this.readsFailed,
-      chunksToSend: this.chunksToSend.length > 0 ? this.chunksToSend : NONE,
-      chunksToStore: this.chunksToStore.length > 0 ? this.chunksToStore : NONE,
+      entries: taken(this.entries),
+      immediate: taken(this.immediate),
+      deferred: taken(this.deferred),
+      readsReady: taken(this.readsReady),
+      readsFailed: taken(this.readsFailed),
+      chunksToSend: taken(this.chunksToSend),
+      chunksToStore: taken(this.chunksToStore),
       install: this.toInstall,
     };
-    this.handedOver = this.entries.at(-1)?.index ?? this.handedOver;
     this.hardState = undefined;
     this.logStart = undefined;
     this.truncateFrom = undefined;
-    this.entries = [];
-    this.immediate = [];
-    this.deferred = [];
-    this.readsReady = [];
-    this.readsFailed = [];
-    if (this.chunksToSend.length > 0) this.chunksToSend = [];
-    if (this.chunksToStore.length > 0) this.chunksToStore = [];
     this.toInstall = undefined;
     return effects;
   }

@@ -40,7 +40,7 @@ interface LeaderState {
 /** A longer gap between ticks is a pause or a clock jump. It counts as this long, so it cannot shorten a lease. */
 const MAX_TICK_MS = 50;
 /** The interval between roster checks. This and the next three constants are multiples of the lease. */
-const CHECK_EVERY = 0.04;
+const CHECK_EVERY = 0.09;
 /** How long a node's report stays fresh. */
 const REPORT = 0.7;
 /** Two members that cannot reach each other block writes. One is excluded after this long. */
@@ -133,6 +133,7 @@ export class RosterKeeper {
       // If this leader has granted the member nothing yet, assume that an earlier leader did just now.
       const grantedMs = state.grantedMs.get(id) ?? this.patienceMs;
       state.grantedMs.set(id, grantedMs);
+      this.checkAtMs = Math.min(this.checkAtMs, grantedMs + overAfterMs(this.leaseMs));
       if (intent === "gone" || this.patienceMs - grantedMs >= overAfterMs(this.leaseMs)) {
         state.excluded.add(id);
         yield { type: "leave", node, identity };

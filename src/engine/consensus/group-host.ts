@@ -147,6 +147,7 @@ export class GroupHost<Command, Result> {
     const { current } = this.inForce;
     if (current.configuration !== this.members.configuration) {
       this.services.statistics.configurationChanges++;
+      this.services.clusterChanged();
       this.exchange.follow(current.configuration);
       this.captures.exchange.follow(current.configuration);
       this.disks.follow(current.configuration);
@@ -158,6 +159,16 @@ export class GroupHost<Command, Result> {
   /** Whether entries are waiting to be applied or a snapshot is being installed. */
   get isApplying(): boolean {
     return this.applier.hasMore || this.raft.snapshots.isInstalling;
+  }
+
+  /** Whether {@link pump} or {@link apply} may have something to do. */
+  get hasWork(): boolean {
+    return this.isWaiting || this.router.isReading || this.isApplying || this.entries.isTimeDue;
+  }
+
+  /** Whether a request has not been answered, and may have to be sent again. Those in a lock's queue do not count. */
+  get isWaiting(): boolean {
+    return this.router.isWaiting || this.membership.hasWork;
   }
 
   get isBuildingSnapshot(): boolean {
@@ -322,6 +333,7 @@ export class GroupHost<Command, Result> {
   /** Requests a snapshot that covers everything applied so far. Calls `done` once, in a later turn. */
   takeSnapshot(done: SnapshotMade): void {
     this.snapshots.take(done);
+    this.services.wake();
   }
 
   /**

@@ -30,6 +30,8 @@ export interface GroupServices {
   nowMs(): number;
   /** Requests a turn. */
   wake(): void;
+  /** Reports that a group has a new configuration. */
+  clusterChanged(): void;
   /** Adds the message to this turn's frame for the peer. */
   send(peer: ReplicaId, message: PeerMessage): void;
   isConnected(peer: ReplicaId): boolean;

@@ -153,6 +153,10 @@ export class Ingress<Command, Result> {
     return !this.registered || this.unsent.size > 0 || this.cancels.size > 0;
   }
 
+  get isWaiting(): boolean {
+    return this.hasUnsent || this.outstanding.size > 0;
+  }
+
   get isRegistered(): boolean {
     return this.registered;
   }

@@ -53,9 +53,10 @@ export class LeaderEntries {
 
   /** Only one time entry is in flight at a time, because the next deadline is known only after it is applied. */
   get isTimeDue(): boolean {
+    if (!this.raft.established) return false;
     const deadlineMs = this.machine.nextDeadlineMs();
     const { log, leaseTime } = this.raft;
-    if (deadlineMs === undefined || !this.raft.established || log.appliedIndex < this.timeIndex) return false;
+    if (deadlineMs === undefined || log.appliedIndex < this.timeIndex) return false;
     // Proposals are refused during a transfer or on a full disk, so returning true would make the loop spin.
     if (this.raft.transferee !== 0 || !this.disks.takesTime) return false;
     return leaseTime.nowMs >= deadlineMs || leaseTime.nowMs - this.timeLeaseMs >= TIME_ENTRY_MS;

@@ -53,6 +53,11 @@ export class ReadBarriers {
     return this.fresh.length > 0;
   }
 
+  /** Whether a read waits for its index, or for that index to be applied. */
+  get isOpen(): boolean {
+    return this.asked.size > 0 || this.reached.length > 0;
+  }
+
   answered(id: number, index: number): void {
     const request = this.asked.get(id);
     if (request === undefined) return;

@@ -61,6 +61,14 @@ export class Router<Command, Result> {
     return this.questions.isAsking;
   }
 
+  get isWaiting(): boolean {
+    return this.ingress.isWaiting || this.barriers.hasUnasked || this.questions.isAsking;
+  }
+
+  get isReading(): boolean {
+    return this.barriers.isOpen;
+  }
+
   readBarrier(nowMs: number, done: BarrierDone): void {
     this.barriers.add(nowMs, done);
   }

@@ -216,7 +216,12 @@ export class LedgerHost implements LoopComponent {
   }
 
   get isBusy(): boolean {
-    return this.succession.isWaiting;
+    return this.succession.isWaiting || (this.unwritten ?? this.unsent) !== undefined;
+  }
+
+  isDue(nowMs: number): boolean {
+    const isStatusDue = nowMs - this.tickedAtMs >= this.settings.timing.statusIntervalMs;
+    return isStatusDue || this.unrecorded !== undefined;
   }
 
   /** Whether this node takes part in quorums. */

@@ -366,6 +366,7 @@ export class FakeNode {
 
   transfer(to: ReplicaId, ends: TransferResult[] = []): TransferResult[] {
     this.host.transferLeadership(to, this.nowMs, (end) => ends.push(end));
+    this.engine.wake();
     return ends;
   }
 
@@ -374,11 +375,13 @@ export class FakeNode {
       ends.push("result" in end ? end.result : end.failure);
     };
     host.ingress.submit(command, this.nowMs, { cancellable: true }, settle);
+    this.engine.wake();
     return ends;
   }
 
   read(ends: (number | undefined)[] = []): (number | undefined)[] {
     this.host.readBarrier(this.nowMs, (index) => ends.push(index));
+    this.engine.wake();
     return ends;
   }
 }

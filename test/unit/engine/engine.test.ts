@@ -138,6 +138,7 @@ describe("a leader's turn", () => {
     const { raft: core } = node.host;
     for (let i = 0; i < 30_000; i++) core.propose("command", bytes("x"), false);
     const sent: number[] = [];
+    node.engine.wake();
     do {
       node.turn();
       const entries = node.network.take().flatMap(({ to, message }) => {

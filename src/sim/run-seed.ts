@@ -39,8 +39,13 @@ export interface SimFigures {
   readonly acknowledged: number;
   /** Zero in runs without queues. */
   readonly messages: { readonly published: number; readonly delivered: number; readonly acked: number };
-  /** Zero in runs without the cache. */
-  readonly cached: { readonly hits: number; readonly misses: number; readonly changes: number };
+  /** Zero in runs without the cache. `hits` includes `nearHits`, which near caches have answered. */
+  readonly cached: {
+    readonly hits: number;
+    readonly nearHits: number;
+    readonly misses: number;
+    readonly changes: number;
+  };
   /** Objects whose linearizability search ran out of budget. */
   readonly undecided: number;
   readonly states: number;
@@ -162,8 +167,8 @@ function figures(simulation: Simulation): SimFigures {
 }
 
 function cachedFigures({ caches }: Simulation): SimFigures["cached"] {
-  const { hits = 0, misses = 0, changes = 0 } = caches?.judge ?? {};
-  return { hits, misses, changes };
+  const { hits = 0, nearHits = 0, misses = 0, changes = 0 } = caches?.judge ?? {};
+  return { hits, nearHits, misses, changes };
 }
 
 function sumOf<Name extends string>(all: readonly Readonly<Record<Name, number>>[]): Record<Name, number> {

@@ -3,12 +3,13 @@ import { groupOf, readPeerMessages, writePeerMessage } from "../engine/peer-mess
 import { firstShardConfiguration } from "../engine/shards/desired-placement.ts";
 import { assert } from "../kernel/assert.ts";
 import { ByteWriter } from "../kernel/bytes.ts";
-import { CORRECTIONS_LEVEL, FEATURE_LEVEL, SQS_LEVEL } from "../kernel/feature-level.ts";
+import { CORRECTIONS_LEVEL, FEATURE_LEVEL, NEAR_CACHE_LEVEL, SQS_LEVEL } from "../kernel/feature-level.ts";
 import { Hash } from "../kernel/hash.ts";
 import { Prng } from "../kernel/prng.ts";
 import type { GroupId, ReplicaId } from "../raft/types.ts";
 import { Administrator } from "./workloads/administrator.ts";
 import { CacheWorkload } from "./workloads/cache-workload.ts";
+import { NearWorkload } from "./workloads/near-workload.ts";
 import { ClientChecks } from "./checks/client-checks.ts";
 import { Departures } from "./checks/departures.ts";
 import { type AnyGroupChecks, GroupChecks } from "./checks/group-checks.ts";
@@ -94,6 +95,7 @@ export class Simulation implements World {
   readonly cacheBounds: CacheBounds | undefined;
   /** Undefined in runs without the cache. */
   readonly caches: CacheWorkload | undefined;
+  readonly nearCaches: NearWorkload | undefined;
   private readonly departures: Departures | undefined;
   events = 0;
   upgraded = false;
@@ -121,7 +123,7 @@ export class Simulation implements World {
     this.profile = withCache ? profileWithCache(profile, stream(7)) : profile;
     this.random = stream(1);
     this.firstLevel =
-      awaited !== undefined ? FEATURE_LEVEL : firstLevelOf({ queues, cache: withCache, losses }, profile.upgrades);
+      awaited !== undefined ? FEATURE_LEVEL : firstLevelOf({ queues, cache: withCache, losses }, profile);
     if (withCache) this.cacheBounds = stream(7).pick(CACHE_BOUNDS);
     this.network = new SimNetwork(this.scheduler, stream(2), this.profile, this.tap);
     const first = firstConfiguration(this.profile.nodes);
@@ -154,7 +156,10 @@ export class Simulation implements World {
     if (this.shardChecks !== undefined) {
       this.queues = new QueueWorkload(this, this.shardChecks.applied, this.nodes, stream(6), awaited);
     }
-    if (withCache) this.caches = new CacheWorkload(this, this.nodes, stream(7));
+    if (withCache) {
+      this.caches = new CacheWorkload(this, this.nodes, stream(7));
+      this.nearCaches = new NearWorkload(this, this.nodes, this.caches.judge, new Prng(stream(7).uint32()));
+    }
     for (const node of this.nodes) node.start();
   }
 
@@ -244,6 +249,7 @@ export class Simulation implements World {
     this.events++;
     this.hash.integer(event.node).integer(Math.floor(event.atMs * 1000));
     event.run();
+    this.nearCaches?.check();
     if (this.shardChecks === undefined) return;
     if (this.shardJudge.level >= SQS_LEVEL) this.queues?.admitWorkers();
     this.departures?.observe(this.checks.raft.members.committed, this.shardChecks.raft.members.committed);
@@ -278,7 +284,10 @@ export class Simulation implements World {
 }
 
 /** Runs with upgrades begin at the level of the first release, and rise by one. */
-function firstLevelOf({ queues = false, cache = false, losses = false }: SimParts, upgrades: boolean): number {
+function firstLevelOf({ queues = false, cache = false, losses = false }: SimParts, profile: Profile): number {
+  const { upgrades, copiesOnWrite } = profile;
+  // Few runs begin below the near cache's level, because they lend nothing until every node has restarted.
+  if (cache && !queues && upgrades && copiesOnWrite) return NEAR_CACHE_LEVEL - 1;
   // Only workers need a higher level, whose longer snapshots would change the course of the recorded seeds.
   if (cache || losses || !upgrades) return queues ? CORRECTIONS_LEVEL : FEATURE_LEVEL;
   return CORRECTIONS_LEVEL - 1;

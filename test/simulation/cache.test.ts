@@ -10,16 +10,18 @@ afterAll(() => console.log(totals.text()));
 describe("a simulated cluster with a cache", () => {
   const count = Math.ceil(seeds / 10);
   test(`never serves a stale value and recovers, seeds 1 to ${count}`, () => {
-    const cached = { hits: 0, misses: 0, changes: 0 };
+    const cached = { hits: 0, nearHits: 0, misses: 0, changes: 0 };
     for (let seed = 1; seed <= count; seed++) {
       const result = run({ seed, cache: true });
       totals.add(result);
       cached.hits += result.figures.cached.hits;
+      cached.nearHits += result.figures.cached.nearHits;
       cached.misses += result.figures.cached.misses;
       cached.changes += result.figures.cached.changes;
     }
     // The checks mean nothing unless the runs include hits, changes and misses.
     expect(cached.hits).toBeGreaterThan(20 * count);
+    expect(cached.nearHits).toBeGreaterThan(5 * count);
     expect(cached.changes).toBeGreaterThan(10 * count);
     expect(cached.misses).toBeGreaterThan(count);
   });

@@ -31,6 +31,7 @@ export class CacheJudge {
   private readonly histories = new Map<string, History>();
   private readonly values = new Map<string, string>();
   hits = 0;
+  nearHits = 0;
   misses = 0;
   changes = 0;
 
@@ -64,6 +65,12 @@ export class CacheJudge {
     check(version >= floor, "C1 no read returns a stale value", () => `${key} ${version} after ${floor}`);
     this.hasValue(key, version, value);
     this.seen(key, version);
+  }
+
+  /** Checks a read that a near cache answers at this moment. */
+  nearHit(key: string, version: string, value: string): void {
+    this.nearHits++;
+    this.hit(this.floor(key), version, value);
   }
 
   missed({ key, safe }: CacheFloor): void {

@@ -1,6 +1,7 @@
 import type { ControlResult } from "../../control/types.ts";
 import { decodeAnswer, type QueueAnswer } from "../../queue/answers.ts";
 import { encodeQuestion } from "../../queue/questions.ts";
+import { NEAR_CACHE_LEVEL } from "../../kernel/feature-level.ts";
 import { roleIn } from "../../raft/configuration.ts";
 import type { GroupId, ReplicaId } from "../../raft/types.ts";
 import { placeShards } from "../../ring/placement.ts";
@@ -49,6 +50,7 @@ export class Recovery {
     simulation.workload.stop();
     simulation.queues?.stop();
     simulation.caches?.stop();
+    simulation.nearCaches?.stop();
     simulation.nemesis.heal();
     // A resumed node may still hit a crash or disk error that was injected during its pause.
     const struckMs = simulation.scheduler.nowMs + STRUCK_WITHIN_MS;
@@ -184,7 +186,7 @@ export class Recovery {
     check(isEmpty, "R4 a read sees all acknowledged writes", () => `${node.name} reads ${JSON.stringify(view)}`);
   }
 
-  /** Checks that every node rejoins the cache and reads every node's writes. */
+  /** Checks that every node rejoins the cache and reads every node's writes, and that a near cache gets a hit. */
   private probeCaches(): void {
     const { caches, nodes } = this.simulation;
     if (caches === undefined) return;
@@ -195,8 +197,16 @@ export class Recovery {
         let isRead = false;
         caches.probe(key, node, () => (isRead = true));
         this.until(`all nodes read what ${node.name} writes`, () => isRead);
+        if (key === simKeys[0] && node === nodes[0]) this.probeNearCache(key, node);
       }
     }
+  }
+
+  private probeNearCache(key: string, node: SimNode): void {
+    if ((node.process?.locks.featureLevel ?? 0) < NEAR_CACHE_LEVEL) return;
+    let isHit = false;
+    this.simulation.nearCaches?.probe(key, node, () => (isHit = true));
+    this.until(`a near cache has a copy from ${node.name}`, () => isHit);
   }
 
   private get pendingRequests(): number {

@@ -80,7 +80,8 @@ export class Nemesis {
     const { network } = this.world;
     switch (kind) {
       case "crash":
-        this.crash(node);
+        if (this.world.cacheBounds !== undefined && this.random.chance(0.3)) node.stop(500 * this.random.next());
+        else this.crash(node);
         return;
       case "rackPower":
         this.note(0, "power cut of the whole rack");

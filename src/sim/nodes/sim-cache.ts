@@ -9,7 +9,7 @@ import type { SimClock } from "../fakes/sim-clock.ts";
 import type { World } from "../world.ts";
 
 /** Short, so that a run spans many leases. */
-const SIM_LEASE_MS = 250;
+export const SIM_LEASE_MS = 250;
 
 /** Faults that empty a node's cache. */
 const emptying = [

@@ -84,6 +84,8 @@ export class SimNode {
   private crashAtWrite: CrashKind | undefined;
   private diskFactor = 1;
   private diskFails = false;
+  /** The process is leaving the cache, and will exit. */
+  private isStopping = false;
   /** The value of `misreads` when the current process started. */
   private misreadsBefore = 0;
   private syncTimes = new SyncTimes();
@@ -195,7 +197,7 @@ export class SimNode {
     this.clock.wake();
     this.backlog.length = 0;
     this.crashAtWrite = undefined;
-    this.diskFails = false;
+    this.diskFails = this.isStopping = false;
     network.detach(this.id);
     for (const { lease } of groupChecks.values()) lease.stopped(this.id);
     this.disk.crash(kind, () => random.next());
@@ -207,6 +209,17 @@ export class SimNode {
     this.gone = true;
     if (this.alive) this.crash("process");
     else this.events.crashed(this);
+  }
+
+  /** Hands the cache's lines over and leaves its roster, as at a shutdown. The process exits whether or not it is done. */
+  stop(withinMs: number): void {
+    const cache = this.process?.cache;
+    if (cache === undefined || this.paused) return;
+    this.world.trace.add(this.world.scheduler.nowMs, this.id, "shuts down");
+    this.isStopping = true;
+    cache.stopLending();
+    cache.leave();
+    this.later(withinMs, () => this.crash("process"));
   }
 
   /** Crashes between the next write and its sync. */
@@ -240,7 +253,7 @@ export class SimNode {
     this.setRoom(Number.POSITIVE_INFINITY);
     if (this.paused) this.resume();
     // Restart a process that was due for a disk error, in case it is already handling one.
-    if (this.diskFails) this.crash("process");
+    if (this.diskFails || this.isStopping) this.crash("process");
     this.diskFails = false;
     this.disk.mend();
     this.start();

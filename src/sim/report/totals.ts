@@ -36,6 +36,7 @@ export class Totals {
     if (messages.published > 0) this.count("messages", messages.published);
     if (messages.delivered > 0) this.count("deliveries", messages.delivered);
     if (cached.changes > 0) this.count("cached reads", cached.hits);
+    if (cached.changes > 0) this.count("near hits", cached.nearHits);
     if (cached.changes > 0) this.count("misses", cached.misses);
     if (cached.changes > 0) this.count("cache writes", cached.changes);
     for (const state of states) this.states.add(state);

@@ -19,6 +19,8 @@ interface CacheAttempt {
 export const simKeys = ["tea", "rice", "salt", "fish"] as const;
 const CLIENTS = 8;
 const ABANDONS = 0.04;
+/** The share of writes with a TTL. */
+const EXPIRING = 0.1;
 const REFUSED_PAUSE_MS = 30;
 const utf8 = new TextEncoder();
 const text = new TextDecoder();
@@ -136,7 +138,7 @@ export class CacheWorkload {
     const newest = this.judge.newest(key);
     const condition = dice < 0.7 && newest !== "" ? { version: newest } : dice < 0.73 ? ("none" as const) : undefined;
     const value = dice > 0.96 ? undefined : { body: utf8.encode(`${++this.lastText}`), contentType: "" };
-    return { condition, value, ttlMs: undefined };
+    return { condition, value, ttlMs: random.chance(EXPIRING) ? 100 * random.next() : undefined };
   }
 
   private submit(request: CacheAttempt): void {
@@ -185,6 +187,7 @@ export class CacheWorkload {
     else if (end.type === "mismatch") judge.refused(floor, end.version);
     // The node gave up, which has the same effect as a client disconnecting.
     else judge.disturbed();
+    if (change?.ttlMs !== undefined) judge.disturbed();
     this.finish(request, end.type);
   }
 

@@ -2,14 +2,17 @@ import { Directory } from "../../../src/cache/directory.ts";
 import { Lease } from "../../../src/cache/lease.ts";
 import { LineController } from "../../../src/cache/line-controller.ts";
 import { Link } from "../../../src/cache/link.ts";
+import { Loans } from "../../../src/cache/loans.ts";
+import { NearCopies } from "../../../src/cache/near-copies.ts";
 import { CacheHost } from "../../../src/engine/cache/cache-host.ts";
 import { RosterKeeper } from "../../../src/engine/cache/roster-keeper.ts";
 import { patch } from "../patch.ts";
 import type { Plants } from "../plant.ts";
 
 const STALE = "C1 no read returns a stale value";
+const STALE_COPY = "C8 no near cache has a stale copy";
 
-/** Cache coherence faults (rules C1–C6). `test/model/plants.ts` has more for the model checker. */
+/** Cache coherence faults (rules C1–C8). `test/model/plants.ts` has more for the model checker. */
 export const cachePlants: Plants = {
   "fill-over-invalidation": {
     cache: true,
@@ -174,6 +177,123 @@ export const cachePlants: Plants = {
       patch(Directory.prototype, Directory.prototype["nextGrant"], () => {
         return function nextGrant() {
           return { epoch: this["context"].epoch, number: 1 };
+        };
+      }),
+    ],
+  },
+  "write-without-recall": {
+    cache: true,
+    rules: ["C8"],
+    breaks: "a lent value changes without a recall",
+    check: STALE_COPY,
+    patches: [
+      patch(Loans.prototype, Loans.prototype.recall, (original) => {
+        return function recall(line) {
+          if (line.loan !== undefined && line.changes.length > 0) line.loan.borrowers = [];
+          return original.call(this, line);
+        };
+      }),
+    ],
+  },
+  "restart-joins-at-once": {
+    cache: true,
+    rules: ["C8"],
+    breaks: "a restarted node replaces its predecessor while clients still serve its loans",
+    check: STALE_COPY,
+    patches: [
+      patch(RosterKeeper.prototype, RosterKeeper.prototype["departures"], (original) => {
+        return function departures(state) {
+          for (const { id, node, identity } of this["roster"]().members) {
+            const request = state.reports.get(node)?.request;
+            if (request?.member === 0 && request.identity > identity) state.grantedMs.set(id, Number.NEGATIVE_INFINITY);
+          }
+          return original.call(this, state);
+        };
+      }),
+    ],
+  },
+  "lease-beyond-the-lender": {
+    cache: true,
+    rules: ["C8"],
+    breaks: "a client's lease outlasts its node's",
+    check: STALE_COPY,
+    patches: [
+      patch(Loans.prototype, Loans.prototype.answerDue, (original) => {
+        return function answerDue() {
+          original.call(this, this["leaseMs"]);
+        };
+      }),
+    ],
+  },
+  "sleeping-client": {
+    cache: true,
+    rules: ["C8", "C3"],
+    breaks: "a client checks only the monotonic clock, which stops while its machine is suspended",
+    check: STALE_COPY,
+    patches: [
+      patch(NearCopies.prototype, NearCopies.prototype.find, (original) => {
+        return function find(key, monotonicMs, wallMs) {
+          const untilWallMs = this["byKey"].get(key)?.lender.lease["untilWallMs"] ?? wallMs;
+          return original.call(this, key, monotonicMs, Math.min(wallMs, untilWallMs - 1));
+        };
+      }),
+    ],
+  },
+  "overtaken-loan": {
+    cache: true,
+    rules: ["C8"],
+    breaks: "a client keeps a value whose recall has overtaken it",
+    check: STALE_COPY,
+    patches: [
+      patch(NearCopies.prototype, NearCopies.prototype.borrowed, (original) => {
+        return function borrowed(key, value) {
+          const borrowing = this["borrowings"].get(key);
+          if (borrowing !== undefined) borrowing.isRecalled = false;
+          original.call(this, key, value);
+        };
+      }),
+    ],
+  },
+  "recall-missed-at-rest": {
+    cache: true,
+    rules: ["C8"],
+    breaks: "a node forgets the recalls of a client that has no lease",
+    check: STALE_COPY,
+    patches: [
+      patch(Loans.prototype, Loans.prototype["endLease"], (original) => {
+        return function endLease(borrower) {
+          original.call(this, borrower);
+          borrower.recalls = [];
+        };
+      }),
+    ],
+  },
+  "gone-with-loans": {
+    cache: true,
+    rules: ["C8"],
+    breaks: "a stopping node leaves the roster before its recalls have ended",
+    check: STALE_COPY,
+    patches: [
+      patch(CacheHost.prototype, CacheHost.prototype.turn, (original) => {
+        return function turn() {
+          original.call(this);
+          const { lines } = this.node;
+          if (this["self"]?.isLeaving === true && lines.entries === lines["lent"].entries) this["intent"] = "gone";
+        };
+      }),
+    ],
+  },
+  "endless-recall": {
+    cache: true,
+    rules: ["C8"],
+    breaks: "a write waits for a dead client beyond its lease",
+    check: "liveness",
+    patches: [
+      patch(Loans.prototype, Loans.prototype.tick, (original) => {
+        return function tick() {
+          for (const borrower of this["active"])
+            if (borrower.leaseEndMs > 0) borrower.leaseEndMs = Number.POSITIVE_INFINITY;
+          original.call(this);
         };
       }),
     ],

@@ -1,0 +1,194 @@
+import type { Copy } from "../../cache/line.ts";
+import type { Poll, PollReply } from "../../cache/loan-messages.ts";
+import { Lender, type Moment, NearCopies } from "../../cache/near-copies.ts";
+import type { CacheHost } from "../../engine/cache/cache-host.ts";
+import type { Prng } from "../../kernel/prng.ts";
+import type { CacheJudge } from "../checks/cache-judge.ts";
+import { check } from "../checks/violation.ts";
+import { SimClock } from "../fakes/sim-clock.ts";
+import { SIM_LEASE_MS } from "../nodes/sim-cache.ts";
+import type { SimNode } from "../nodes/sim-node.ts";
+import type { World } from "../world.ts";
+
+type LentValue = Parameters<NearCopies["borrowed"]>[1];
+
+/** A node that lends to a client. */
+interface Source {
+  readonly node: SimNode;
+  readonly lender: Lender;
+  isPolling: boolean;
+}
+
+/** Room for one, two or all of the keys. */
+const MAX_BYTES = [700, 1_300, 100_000];
+const text = new TextDecoder();
+
+/**
+ * An application process that runs the production `NearCopies` on its own clock (rule C8). It polls as the real client
+ * does, but its path is harsher: messages overtake each other, and a failed request does not end the lease.
+ */
+export class NearClient {
+  /** The path loses everything. */
+  isCutOff = false;
+  private state: "reading" | "resting" | "dead" = "reading";
+  private readonly clock: SimClock;
+  private readonly maxBytes: number;
+  private readonly copies: NearCopies;
+  private readonly sources = new Map<SimNode, Source>();
+  /** What a paused process will do when it resumes. */
+  private backlog: (() => void)[] | undefined;
+
+  constructor(
+    readonly name: string,
+    private readonly world: World,
+    private readonly judge: CacheJudge,
+    private readonly random: Prng,
+  ) {
+    const rate = 1 + world.profile.clockSkew * (2 * random.next() - 1);
+    this.clock = new SimClock(world.scheduler, rate, random.int(1_000_000));
+    this.maxBytes = random.pick(MAX_BYTES);
+    this.copies = new NearCopies(this.maxBytes);
+  }
+
+  /** Checks what the client would serve now. A paused one counts too, because it could resume at any time. */
+  check(keys: readonly string[]): void {
+    const { copies, judge, name } = this;
+    check(copies.bytes <= this.maxBytes, "a near cache stays in its bounds", () => `${name} ${copies.bytes}`);
+    if (copies.entries === 0) return;
+    const { monotonicMs, wallMs } = this.now();
+    for (const key of keys) {
+      const version = copies.find(key, monotonicMs, wallMs)?.value?.version;
+      if (version === undefined || version >= judge.newest(key)) continue;
+      check(false, "C8 no near cache has a stale copy", () => `${name}: ${key} ${version} after ${judge.newest(key)}`);
+    }
+  }
+
+  /** Reads the copy, or borrows the value from the node. @returns whether it was a hit */
+  read(key: string, node: SimNode): boolean {
+    if (this.backlog !== undefined) return false;
+    const now = this.now();
+    const value = this.copies.find(key, now.monotonicMs, now.wallMs)?.value;
+    if (value !== undefined) {
+      this.judge.nearHit(key, value.version, value.text);
+      return true;
+    }
+    this.state = "reading";
+    const source = this.sources.get(node) ?? { node, lender: new Lender(SIM_LEASE_MS), isPolling: false };
+    this.sources.set(node, source);
+    if (!source.isPolling && now.monotonicMs >= source.lender.barredUntilMs) this.poll(source, "reading");
+    if (this.copies.borrow(key, source.lender, now)) this.borrow(key, source);
+    return false;
+  }
+
+  /** Gives up each lease after its next poll, until a read misses. */
+  rest(): void {
+    this.state = "resting";
+  }
+
+  /** @param isSuspended also stops the monotonic clock */
+  pause(isSuspended: boolean): void {
+    this.backlog ??= [];
+    if (isSuspended) this.clock.suspend();
+  }
+
+  /** Ends a pause and mends the path. */
+  resume(): void {
+    const { backlog = [] } = this;
+    this.backlog = undefined;
+    this.isCutOff = false;
+    this.clock.wake();
+    for (const work of backlog) this.later(0, work);
+  }
+
+  /** Ends the process, with or without a goodbye. */
+  end(saysGoodbye: boolean): void {
+    this.state = "dead";
+    if (saysGoodbye) for (const source of this.sources.values()) this.poll(source, "leaving");
+  }
+
+  private poll(source: Source, intent: Poll["intent"]): void {
+    const { node, lender } = source;
+    const poll = this.copies.poll(lender, intent);
+    const sentAt = this.now();
+    source.isPolling = true;
+    const take = (reply: PollReply | undefined): void => {
+      this.note(node, "has a reply to its poll", { poll, reply });
+      source.isPolling = false;
+      if (reply === undefined) return;
+      this.copies.polled(lender, poll, sentAt, reply);
+      if (intent !== "reading" || lender.borrower === 0) return;
+      this.poll(source, reply.barredMs === 0 && this.state === "reading" ? "reading" : "resting");
+    };
+    this.ask<PollReply>(node, (cache, reply) => cache.poll(poll, reply), take);
+  }
+
+  private borrow(key: string, { node, lender: { borrower } }: Source): void {
+    const floor = this.judge.floor(key);
+    const serve = (cache: CacheHost, reply: (value: LentValue) => void): void => {
+      const lend = ({ version, value, expiresAtMs }: Copy): void => {
+        const lent = { text: text.decode(value.body), version, expiresInMs: cache.leftMs(expiresAtMs) };
+        this.judge.hit(floor, version, lent.text);
+        reply(cache.lend(key, version, borrower) ? lent : undefined);
+      };
+      const copy = cache.peek(key)?.copy;
+      if (copy !== undefined) return lend(copy);
+      cache.read(key, (end) => (end.type === "hit" ? node.later(0, () => lend(end.copy)) : reply(undefined)));
+    };
+    this.ask(node, serve, (value) => {
+      this.note(node, `has a reply to its request for ${key}`, value);
+      this.copies.borrowed(key, value);
+    });
+  }
+
+  /** Calls `take` once, with undefined after a timeout. The request can still reach the node after that. */
+  private ask<Reply>(
+    node: SimNode,
+    serve: (cache: CacheHost, reply: (reply: Reply) => void) => void,
+    take: (reply: Reply | undefined) => void,
+  ): void {
+    let isOver = false;
+    const end = (reply?: Reply): void => {
+      if (isOver) return;
+      isOver = true;
+      take(reply);
+    };
+    this.later(SIM_LEASE_MS, end);
+    if (this.isLost()) return;
+    node.later(this.delayMs(), () => {
+      const cache = node.process?.cache;
+      if (cache === undefined) return;
+      serve(cache, (reply) => {
+        if (!this.isLost()) this.later(this.delayMs(), () => end(reply));
+      });
+    });
+  }
+
+  private isLost(): boolean {
+    const { network, profile } = this.world;
+    return this.isCutOff || (network.isBad && this.random.chance(profile.loss / 5));
+  }
+
+  private delayMs(): number {
+    const { random, world } = this;
+    const { latencyMs, slowFrames, stragglers } = world.profile;
+    const delayMs = latencyMs.min + (latencyMs.max - latencyMs.min) * random.next();
+    if (!world.network.isBad) return delayMs;
+    if (random.chance(stragglers)) return 2 * SIM_LEASE_MS * random.next();
+    return random.chance(slowFrames) ? 10 * delayMs : delayMs;
+  }
+
+  private later(delayMs: number, work: () => void): void {
+    this.world.scheduler.after(delayMs, 0, () => {
+      if (this.backlog !== undefined) this.backlog.push(work);
+      else if (this.state !== "dead") work();
+    });
+  }
+
+  private now(): Moment {
+    return { monotonicMs: this.clock.monotonicMs(), wallMs: this.clock.wallMs() };
+  }
+
+  private note({ id }: SimNode, what: string, detail: unknown): void {
+    this.world.trace.add(this.world.scheduler.nowMs, id, `→ ${this.name}, which ${what}`, detail);
+  }
+}

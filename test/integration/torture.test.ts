@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import { defaultProgram } from "../support/cluster/process-cluster.ts";
 import { faultKinds, type FaultKind } from "../torture/faults.ts";
-import type { HistoryRecord, OperationName } from "../torture/history.ts";
+import { type HistoryRecord, NEAR, type OperationName } from "../torture/history.ts";
 import { sweepLeftovers } from "../torture/run-folders.ts";
 import { summaryOf } from "../torture/summary.ts";
 import { torture, type TortureOptions } from "../torture/torture.ts";
@@ -12,12 +12,13 @@ const LIMIT_MS = 420_000;
 type Chosen = Pick<TortureOptions, "minutes" | "network" | "faults" | "seed">;
 
 /** How often each operation must succeed. `observation` is a read that waits for a change, and `job` a completion. */
-type Counts = Partial<Record<OperationName | "observation" | "job", number>>;
+type Counts = Partial<Record<OperationName | "observation" | "job" | "near hit", number>>;
 
 function lacking(records: readonly HistoryRecord[], wanted: Counts): string[] {
   const succeeded = records.flatMap((record): string[] => {
     if (record.type === "job" && record.event === "completed") return ["job"];
     if (record.type !== "operation" || record.outcome !== "ok") return [];
+    if (record.node === NEAR) return ["near hit"];
     return record.input["wait"] === undefined ? [record.operation] : [record.operation, "observation"];
   });
   const groups = Map.groupBy(succeeded, (name) => name);
@@ -74,7 +75,7 @@ test(
   "cache clients under faults never read a value older than one already read or written",
   async () => {
     const faults = ["kill", "pause", "partition", "one-way", "clock-step"] as const;
-    const wanted = { "cache.read": 50, "cache.write": 20 };
+    const wanted = { "cache.read": 50, "cache.write": 20, "near hit": 50 };
     await survive({ minutes: 0.25, network: "proxy", faults, seed: 4, load: ["cache"] }, wanted);
   },
   LIMIT_MS,

@@ -1,5 +1,5 @@
 import { longestGap, longestGapWithMajority } from "./availability.ts";
-import type { HistoryRecord, OperationRecord } from "./history.ts";
+import { type HistoryRecord, NEAR, type OperationRecord } from "./history.ts";
 import type { Violation } from "./checks/violation.ts";
 import { type Load, loads } from "./workload/kinds.ts";
 import { receiptsOf } from "./workload/messages/consumers.ts";
@@ -28,6 +28,8 @@ export interface Figures {
   readonly grants: number;
   readonly deliveries: number;
   readonly jobs: number;
+  /** Reads that a near cache has answered. */
+  readonly near_hits: number;
   /** Terms with a leader, after the first. */
   readonly elections: number;
   /** The longest time without an acknowledged write, by load. */
@@ -53,6 +55,7 @@ export function figuresOf(records: readonly HistoryRecord[], violations: readonl
     grants: operations.filter(({ operation, outcome }) => operation.includes(".acquire") && outcome === "ok").length,
     deliveries: operations.reduce((sum, operation) => sum + receiptsOf(operation).length, 0),
     jobs: records.filter((record) => record.type === "job" && record.event === "kept").length,
+    near_hits: operations.filter(({ node }) => node === NEAR).length,
     elections: elections(records),
     unavailable: Object.fromEntries(used.map((load) => [load, unavailable(records, load)])),
     counters: counters?.totals ?? {},

@@ -43,6 +43,9 @@ export type NativeOperationName = Exclude<OperationName, SqsOperationName>;
 
 export type Fields = Readonly<Record<string, unknown>>;
 
+/** The `node` of a read that the client's near cache has answered. */
+export const NEAR = "near";
+
 /** One request to one node, from before sending until its outcome was known. Times are µs on one monotonic clock. */
 export interface OperationRecord {
   readonly type: "operation";

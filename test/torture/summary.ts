@@ -30,7 +30,7 @@ export function summaryOf({ records, violations, keptAt }: TortureReport): strin
       }[load];
       return `longest time without an acknowledged ${what}: ${longest}; while a majority was up and connected: ${withMajority}`;
     }),
-    `${figures.requests} operations, ${figures.grants} grants, ${figures.deliveries} deliveries, ${figures.jobs} jobs checked`,
+    `${figures.requests} operations, ${figures.grants} grants, ${figures.deliveries} deliveries, ${figures.near_hits} near hits, ${figures.jobs} jobs checked`,
     ...[...Map.groupBy(violations, ({ rule }) => rule)].map(([rule, broken]) => told(rule, broken, records)),
     ...(keptAt === undefined ? [] : [`history: ${keptAt}/history.jsonl`]),
     violations.length === 0 ? "no violation" : `${violations.length} violations`,

@@ -32,6 +32,7 @@ import type { WorkloadKind } from "./workload/kind.ts";
 import { type Load, lotsOf } from "./workload/kinds.ts";
 import { setQueues } from "./workload/messages/ends.ts";
 import { residue } from "./workload/names.ts";
+import { NearReaders } from "./workload/near-readers.ts";
 import { Sentinels } from "./workload/sentinels.ts";
 import { createSqsQueues, drainSqs } from "./workload/sqs/scenarios.ts";
 
@@ -199,7 +200,12 @@ class Run {
     await using jobs = options.load.includes("jobs")
       ? new JobApplications(urls, history, new Prng(options.seed))
       : undefined;
-    await this.strike(cluster, members, observer);
+    {
+      await using _readers = options.load.includes("cache")
+        ? new NearReaders(urls, history, new Prng(options.seed))
+        : undefined;
+      await this.strike(cluster, members, observer);
+    }
     const healedUs = history.nowUs();
 
     const recovery = new Recovery(cluster, members, history);

@@ -99,6 +99,13 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "More than 5% of requests fail."
+      # A single killed client is not worth an alert.
+      - alert: MufakatNearCacheSlowClients
+        expr: sum by (job) (increase(mufakat_near_cache_slow_clients_total[5m])) > 0
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "Slow clients of the near cache keep delaying writes."
       - alert: MufakatQueueStalled
         expr: max by (job, queue) (mufakat_queue_oldest_ready_age_seconds unless mufakat_queue_paused == 1) > 900
         for: 5m

@@ -41,6 +41,16 @@ export const nodeFigures = operation({
     fsync: Durations,
     turns: Durations,
     cache: cacheStatistics.output.omit({ latency: true }),
+    /** What this node has lent to clients. Nodes of 0.2.0 leave it out. */
+    near_cache: z
+      .strictObject({
+        clients: z.int(),
+        copies: z.int(),
+        hits: z.number(),
+        invalidations: z.int(),
+        slow_clients: z.int(),
+      })
+      .optional(),
     cache_ring: z.strictObject({ replicas: Numbers, virtual_nodes: z.int() }),
     /** Includes the highest batch that has reached each phase. */
     ledger: ledgerStatus.output.extend({ proposed: z.int(), prepared: z.int(), committed: z.int() }).nullable(),
@@ -75,6 +85,8 @@ export const nodeHistory = operation({
         hits: z.number(),
         misses: z.number(),
         invalidations: z.number(),
+        near_hits: z.number(),
+        near_invalidations: z.number(),
         ledger_entries: z.number(),
       }),
     ),

@@ -22,6 +22,8 @@ export interface Counters {
   readonly fsync: Durations;
   readonly turns: Durations;
   readonly cache: { readonly hits: number; readonly misses: number; readonly invalidations: number };
+  /** Nodes of 0.2.0 leave it out. */
+  readonly near_cache?: { readonly hits: number; readonly invalidations: number } | undefined;
   readonly ledger: { readonly sequence: number } | null;
 }
 
@@ -36,6 +38,8 @@ export interface Rates {
   readonly hits: number;
   readonly misses: number;
   readonly invalidations: number;
+  readonly near_hits: number;
+  readonly near_invalidations: number;
   readonly ledger_entries: number;
 }
 
@@ -61,6 +65,8 @@ export function ratesBetween(before: Counters, now: Counters): Rates | undefined
     hits: rate(({ cache }) => cache.hits),
     misses: rate(({ cache }) => cache.misses),
     invalidations: rate(({ cache }) => cache.invalidations),
+    near_hits: rate(({ near_cache }) => near_cache?.hits ?? 0),
+    near_invalidations: rate(({ near_cache }) => near_cache?.invalidations ?? 0),
     ledger_entries: rate(({ ledger }) => ledger?.sequence ?? 0),
   };
 }

@@ -59,6 +59,8 @@ const scenarios: readonly (readonly [what: string, series: Series, ...alerts: st
   ["snapshots fail", { snapshots_failed_total: rising(1) }, "SnapshotsFailing"],
   ["requests fail", { "requests_total operation=locks.acquire status=503": rising(9) }, "ServerErrors"],
   ["readiness checks fail", { "requests_total operation=node.readiness status=503": rising(9) }],
+  ["clients keep delaying writes", { near_cache_slow_clients_total: rising(1) }, "NearCacheSlowClients"],
+  ["a client with a near cache was killed", { near_cache_slow_clients_total: "0x66 1x3" }],
   ["a message waits", { queue_oldest_ready_age_seconds: 1000, queue_paused: 0 }, "QueueStalled"],
   ["a message waits in a paused queue", { queue_oldest_ready_age_seconds: 1000, queue_paused: 1 }],
   ["a queue has dead letters", { queue_dead_messages: 1 }, "DeadLetters"],

@@ -279,6 +279,40 @@ describe.if(has("chromium"))("the dashboard in Chromium", () => {
     await shows(card(page, "Hash ring"), /node\dis the key's home/);
   });
 
+  test("shows the near cache once a client has one, and counts a slow client", async () => {
+    const tile = (label: string): Locator => card(page, "Near cache").locator(`dt:text-is("${label}") + dd`);
+    await shows(card(page, "Near cache"), "No node reports a client");
+    {
+      await using near = connect(cluster.url("node1"), { ...cluster.credentials, nearCache: { maxBytes: 1 << 20 } });
+      const flags = near.cache("flags");
+      const showsRates = async (): Promise<boolean> => {
+        await flags.set(1);
+        for (let read = 0; read < 10; read++) await flags.get();
+        const texts = await Promise.all(
+          ["Clients", "Hits", "Invalidations"].map((label) => tile(label).allInnerTexts()),
+        );
+        return /^1 [1-9]\S*\/s [1-9]\S*\/s$/.test(texts.join(" "));
+      };
+      await eventually(showsRates, { what: "one client, its hits and its invalidations", intervalMs: 20 });
+    }
+    // This borrower never acknowledges the recall.
+    await using silent = connect(cluster.url("node1"), {
+      ...cluster.credentials,
+      discover: false,
+      followLeaders: false,
+    });
+    const { borrower } = await silent.call("cache.poll", {
+      borrower: 0,
+      round: 1,
+      acked: 0,
+      intent: "reading",
+      hits: 0,
+    });
+    await silent.call("cache.borrow", { key: "flags", borrower });
+    await client.cache("flags").set(2);
+    await shows(tile("Slow clients"), /^[1-9]/);
+  });
+
   test("verifies an entry with the cluster's genesis, and not with another", async () => {
     const other = join(cluster.directory, "other");
     writeGenesis(other, "test", new Map(cluster.ids.map((id) => [id, { host: "127.0.0.1", port: 1 }])));

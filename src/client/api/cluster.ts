@@ -290,6 +290,7 @@ export interface ClusterOperations {
         has_lease: boolean;
         epoch: number;
       };
+      near_cache?: { clients: number; copies: number; hits: number; invalidations: number; slow_clients: number };
       cache_ring: { replicas: readonly number[]; virtual_nodes: number };
       ledger: {
         node_id: string;
@@ -341,6 +342,8 @@ export interface ClusterOperations {
         hits: number;
         misses: number;
         invalidations: number;
+        near_hits: number;
+        near_invalidations: number;
         ledger_entries: number;
       }[];
     };

@@ -29,5 +29,7 @@ export function quantile(histograms: readonly Durations[], part: number): number
 
 /** Leaves out the routes whose duration is mostly a wait for a message or a change. */
 export function withoutLongPolls(requests: readonly RouteCounts[]): RouteCounts[] {
-  return requests.filter(({ route }) => !/subscribe|receive|locks\.inspect|^GET \/(queue|lock)\/[^/]+$/.test(route));
+  return requests.filter(
+    ({ route }) => !/subscribe|receive|locks\.inspect|cache\.poll|^GET \/(queue|lock)\/[^/]+$/.test(route),
+  );
 }

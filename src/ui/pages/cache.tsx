@@ -58,6 +58,7 @@ export function CachePage(): VNode {
           ],
         ]}
       />
+      <NearCache />
       <KeyExplorer />
       <ChartByNode
         title="Hit ratio"
@@ -81,6 +82,32 @@ export function CachePage(): VNode {
         <Table rows={members} columns={COLUMNS} keyOf={({ id }) => id} />
       </Card>
     </>
+  );
+}
+
+function NearCache(): VNode {
+  const { members, history } = useView();
+  const lenders = members.flatMap(({ feed }) => feed?.figures?.near_cache ?? []);
+  const now = history.at(-1);
+  if (lenders.every(({ clients, hits, slow_clients }) => clients + hits + slow_clients === 0)) {
+    return <Card title="Near cache" note="No node reports a client with the option nearCache" />;
+  }
+  return (
+    <Card title="Near cache" note="Reads that clients served from their own memory">
+      <Stats
+        items={[
+          // A client borrows from several nodes, so a sum would count it more than once.
+          ["Clients", count(Math.max(...lenders.map(({ clients }) => clients))), "the most on one node"],
+          [
+            "Hits",
+            rate(overNodes(now, (rates) => rates.near_hits)),
+            `copies lent: ${count(sum(lenders, ({ copies }) => copies))}`,
+          ],
+          ["Invalidations", rate(overNodes(now, (rates) => rates.near_invalidations)), "copies recalled"],
+          ["Slow clients", count(sum(lenders, (each) => each.slow_clients)), "times since the nodes started"],
+        ]}
+      />
+    </Card>
   );
 }
 

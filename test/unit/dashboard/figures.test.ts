@@ -1,9 +1,9 @@
 import { expect, test } from "bun:test";
 import { limits } from "../../../src/kernel/limits.ts";
-import { ratesBetween } from "../../../src/kernel/rates.ts";
+import { ratesBetween, type RouteCounts } from "../../../src/kernel/rates.ts";
 import { SharedSample } from "../../../src/server/telemetry/monitor/shared-sample.ts";
 import { type Observation, Timeline } from "../../../src/server/telemetry/monitor/timeline.ts";
-import { type Figures, quantile } from "../../../src/ui/data/rates.ts";
+import { type Figures, quantile, withoutLongPolls } from "../../../src/ui/data/rates.ts";
 import { clientOf, duration, exact, visible } from "../../../src/ui/format.ts";
 import { layOutWaits, MAX_DRAWN_OWNERS } from "../../../src/ui/pictures/wait-layout.ts";
 
@@ -53,10 +53,17 @@ test("rates use the node's clock, and do not span a restart", () => {
   };
   expect(ratesBetween(figures(1, 1_000, 100), figures(1, 3_000, 500))).toMatchObject({
     hits: 200,
+    // These figures are those of a node without a near cache.
+    near_hits: 0,
     cores: 0.2,
     requests: [{ failed: 200, counts: [200] }],
   });
   expect(ratesBetween(figures(1, 1_000, 100), figures(2, 3_000, 5))).toBeUndefined();
+});
+
+test("the polls of near caches do not count as latency", () => {
+  const requests = ["cache.poll", "cache.borrow"].map((route) => ({ route }) as RouteCounts);
+  expect(withoutLongPolls(requests).map(({ route }) => route)).toEqual(["cache.borrow"]);
 });
 
 test("a quantile spans the nodes' histograms, and is unknown without requests", () => {

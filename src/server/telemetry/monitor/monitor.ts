@@ -111,6 +111,7 @@ export class Monitor {
 
   private processCounters(): Pick<Figures, Exclude<keyof Counters, "cache" | "ledger">> {
     const { flushMs, turnMs } = this.sources.statistics();
+    const { clients, copies, counts } = this.sources.cache.host.node.loans;
     const { user, system } = process.cpuUsage();
     return {
       started_at_ms: Math.round(performance.timeOrigin),
@@ -120,6 +121,13 @@ export class Monitor {
       requests: [...this.sources.http.routes].flatMap(requestFigures),
       fsync: durations(flushMs),
       turns: durations(turnMs),
+      near_cache: {
+        clients,
+        copies,
+        hits: counts.hits,
+        invalidations: counts.recalls,
+        slow_clients: counts.slowClients,
+      },
     };
   }
 

@@ -1,11 +1,14 @@
 import { CacheNode } from "../../src/cache/cache-node.ts";
+import type { Loaded } from "../../src/cache/directory-entry.ts";
+import { homesOf } from "../../src/cache/homes.ts";
 import type { Change, Outcome } from "../../src/cache/line.ts";
+import type { PollReply } from "../../src/cache/loan-messages.ts";
 import type { CacheMessage, Condition } from "../../src/cache/messages.ts";
 import type { CacheEffect } from "../../src/cache/cache-context.ts";
-import { changedRoster, emptyRoster, type Member, type Roster } from "../../src/kernel/roster.ts";
+import { changedRoster, emptyRoster, type Member, type Roster, type RosterChange } from "../../src/kernel/roster.ts";
 import { clone } from "./clone.ts";
 import type { Model, Step } from "./explore.ts";
-import { keyOf } from "./state-key.ts";
+import { knownKey } from "./state-key.ts";
 
 /** How often each kind of event may occur in one run. */
 export interface Budget {
@@ -20,6 +23,8 @@ export interface Budget {
   readonly lapses?: number | undefined;
   readonly crashes?: number | undefined;
   readonly joins?: number | undefined;
+  /** Orderly departures, in which a node hands off its lines. */
+  readonly shutdowns?: number | undefined;
 }
 
 export interface CacheModelOptions extends Budget {
@@ -33,6 +38,12 @@ export interface CacheModelOptions extends Budget {
   readonly isGradual?: boolean;
   /** True checks only client-visible properties, not internal invariants. */
   readonly isSeenFromOutside?: boolean;
+  /** True lets a restarted node join before its predecessor's lease is over, which the roster keeper prevents. */
+  readonly joinsAtOnce?: boolean;
+  /** The TTL of every write. */
+  readonly ttlMs?: number;
+  /** True writes through to a store. The store has no fence, so no node may fail. */
+  readonly isStored?: boolean;
 }
 
 interface Packet {
@@ -64,7 +75,19 @@ interface Process {
   readonly applied: number;
 }
 
-interface State {
+interface Call {
+  readonly i: number;
+  readonly effect: Extract<CacheEffect, { type: "load" | "save" }>;
+}
+
+/** What a node does in one step. */
+interface Transition {
+  readonly node: CacheNode;
+  readonly effects: readonly CacheEffect[];
+  readonly result: unknown;
+}
+
+export interface State {
   readonly processes: readonly Process[];
   /** One FIFO queue per sender and receiver. */
   readonly links: ReadonlyMap<string, readonly Packet[]>;
@@ -77,10 +100,20 @@ interface State {
   readonly floors: Readonly<Record<string, string>>;
   /** Per key, a version that must still exist because no event could have lost it. */
   readonly safe: Readonly<Record<string, string>>;
-  /** A write may have been abandoned during invalidation, which drops the old value without replacing it. */
+  /** The cache may drop a value without replacing it: a write was abandoned during invalidation, or there is a TTL or a store. */
   readonly isAbandoned: boolean;
   /** Versions that a compare-and-set has replaced. */
   readonly replaced: readonly string[];
+  /** The store's version of each key, and the calls to it that are under way. Undefined without a store. */
+  readonly store: { readonly versions: Readonly<Record<string, string>>; readonly calls: readonly Call[] } | undefined;
+  /** Time passes only in the model of the near cache. */
+  readonly nowMs: number;
+  /** Per node, how long its lease must still last, because it has granted leases to clients under it. */
+  readonly leasesMs: readonly number[];
+  /** The last step's replies to polls, which the model of the near cache takes. */
+  readonly polled: readonly { readonly id: number; readonly reply: PollReply }[];
+  /** Shared by all states. A node has far fewer states than the cluster, so most of its steps are repetitions. */
+  readonly transitions: Map<string, Transition>;
 }
 
 const VALUE = { body: new Uint8Array(1), contentType: "" };
@@ -95,7 +128,7 @@ function place(key: string, nodes: readonly number[]): number {
 /** Models a small cluster whose nodes run the production cache code. */
 export function cacheModel(options: CacheModelOptions): Model<State> {
   return {
-    initial: settled(initialState(options), options),
+    initial: { ...settled(initialState(options), options), transitions: new Map() },
     steps: (state) => steps(state, options),
     key: stateKey,
     check: (state) => check(state, options.isSeenFromOutside !== true),
@@ -103,26 +136,26 @@ export function cacheModel(options: CacheModelOptions): Model<State> {
 }
 
 function initialState(options: CacheModelOptions): State {
-  const {
-    nodes,
-    members = nodes,
-    reads,
-    writes,
-    removals,
-    swaps,
-    evictions,
-    cancels,
-    lapses,
-    crashes,
-    joins,
-  } = options;
-  const budget = { reads, writes, removals, swaps, evictions, cancels, lapses, crashes, joins };
-  const processes = Array.from({ length: nodes }, (_unused, i) => newProcess(i + 1, 0, 0));
+  const { nodes, members = nodes, isStored = false } = options;
+  const { reads, writes, removals, swaps, evictions, cancels, lapses, crashes, joins, shutdowns } = options;
+  const budget = { reads, writes, removals, swaps, evictions, cancels, lapses, crashes, joins, shutdowns };
+  const processes = Array.from({ length: nodes }, (_unused, i) => newProcess(i + 1, 0, 0, isStored));
   const changes = processes
     .slice(0, members)
     .map(({ identity }, i) => ({ type: "join" as const, node: i + 1, identity }));
-  const common = { links: new Map(), pending: [], lastId: 0, floors: {}, safe: {}, isAbandoned: false, replaced: [] };
-  return { processes, rosters: [changedRoster(emptyRoster, changes)], left: budget, ...common };
+  const common = { links: new Map(), pending: [], lastId: 0, floors: {}, safe: {}, replaced: [] };
+  return {
+    ...common,
+    processes,
+    rosters: [changedRoster(emptyRoster, changes)],
+    left: budget,
+    isAbandoned: options.ttlMs !== undefined || isStored,
+    store: isStored ? { versions: {}, calls: [] } : undefined,
+    nowMs: 0,
+    leasesMs: processes.map(() => 0),
+    polled: [],
+    transitions: new Map(),
+  };
 }
 
 /** Skips the uninteresting startup: runs until all members have entered the first epoch and hold leases. */
@@ -135,28 +168,34 @@ function settled(start: State, options: CacheModelOptions): State {
   }
 }
 
-function newProcess(node: number, life: number, applied: number): Process {
+function newProcess(node: number, life: number, applied: number, isStored: boolean): Process {
   const bounds = { maxEntries: 1_000, maxBytes: 1_000_000 };
-  const options = { self: node, bounds, place, backing: "none" as const };
+  const options = { self: node, bounds, place, backing: isStored ? "store" : "none" } as const;
   return { node: new CacheNode(options), identity: 10 * node + life, isUp: true, hasLease: false, applied };
 }
 
 function* steps(
   state: State,
-  { keys, isOrdered = true, isGradual = false }: CacheModelOptions,
+  { keys, isOrdered = true, isGradual = false, joinsAtOnce = false, ttlMs }: CacheModelOptions,
 ): Generator<Step<State>> {
   yield* deliveries(state, isOrdered);
-  yield* epochs(state, isGradual);
+  yield* epochs(state, isGradual, joinsAtOnce);
   yield* leases(state);
+  yield* storeCalls(state);
+  const { members } = rosterOf(state, state.rosters.length);
+  for (const member of members) yield* shutdown(state, member);
   for (let i = 0; i < state.processes.length; i++) {
-    for (const key of keys) yield* requests(state, i, key);
+    const isClosed = state.rosters.some((roster) =>
+      roster.members.some((each) => each.node === i + 1 && each.isLeaving),
+    );
+    for (const key of isClosed ? [] : keys) yield* requests(state, i, key, ttlMs);
     if (has(state, "crashes")) yield { name: () => `node ${i + 1} crashes`, take: () => crashed(state, i) };
   }
   if (!has(state, "cancels")) return;
   for (const { id, node, key } of state.pending) {
     const name = () => `request ${id} is cancelled`;
     const take = (): State => {
-      const next = onNode(spend(state, "cancels"), node - 1, (process) => void process.cancel(id, key));
+      const next = onNode(spend(state, "cancels"), node - 1, `cancel ${id}`, (process) => void process.cancel(id, key));
       return { ...next, pending: next.pending.filter((each) => each.id !== id), safe: {}, isAbandoned: true };
     };
     yield { name, take };
@@ -186,12 +225,14 @@ function* delivery(state: State, link: string, packets: readonly Packet[], packe
     name: () => `${from?.node ?? "former member"} → ${i + 1}: ${JSON.stringify(packet.message)}`,
     take: () => {
       if (from === undefined) return { ...state, links };
-      return onNode({ ...state, links }, i, (node) => node.receive(from.node, packet.epoch, packet.message));
+      return onNode({ ...state, links }, i, knownKey(packet), (node) =>
+        node.receive(from.node, packet.epoch, packet.message),
+      );
     },
   };
 }
 
-function* epochs(state: State, isGradual: boolean): Generator<Step<State>> {
+function* epochs(state: State, isGradual: boolean, joinsAtOnce: boolean): Generator<Step<State>> {
   const last = rosterOf(state, state.rosters.length);
   for (const [i, process] of state.processes.entries()) {
     const roster = state.rosters[process.applied];
@@ -201,10 +242,13 @@ function* epochs(state: State, isGradual: boolean): Generator<Step<State>> {
         take: () => applied(state, i, roster, isGradual),
       };
     if (process.node["unsettled"] !== undefined) {
-      yield { name: () => `node ${i + 1} settles`, take: () => onNode(state, i, (node) => void node.settle(ALL)) };
+      yield {
+        name: () => `node ${i + 1} settles`,
+        take: () => onNode(state, i, "settle", (node) => void node.settle(ALL)),
+      };
     }
     const isMember = last.members.some(({ identity }) => identity === process.identity);
-    if (isMember || !has(state, "joins")) continue;
+    if (isMember || !has(state, "joins") || (state.leasesMs[i] !== 0 && !joinsAtOnce)) continue;
     const join = { type: "join" as const, node: i + 1, identity: process.identity };
     yield { name: () => `node ${i + 1} joins`, take: () => decided(spend(state, "joins"), join) };
   }
@@ -214,6 +258,7 @@ function* epochs(state: State, isGradual: boolean): Generator<Step<State>> {
 function* leases(state: State): Generator<Step<State>> {
   for (const { id, node, identity } of rosterOf(state, state.rosters.length).members) {
     const i = node - 1;
+    if (state.leasesMs[i] !== 0) continue;
     const process = state.processes[i] as Process;
     // Compare member ids, because a delayed duplicate of its join request can readmit a node that was excluded
     // unawares.
@@ -233,7 +278,51 @@ function* leases(state: State): Generator<Step<State>> {
   }
 }
 
-function* requests(state: State, i: number, key: string): Generator<Step<State>> {
+/** A node ends its clients' requests first. Once it has no lines, it is excluded although it still has a lease. */
+function* shutdown(state: State, { node, identity, isLeaving }: Member): Generator<Step<State>> {
+  const process = state.processes[node - 1] as Process;
+  if (!isLeaving) {
+    if (!has(state, "shutdowns") || state.pending.some((request) => request.node === node)) return;
+    const retire = { type: "retire" as const, node, identity };
+    yield { name: () => `node ${node} shuts down`, take: () => decided(spend(state, "shutdowns"), retire) };
+  } else if (membership(state, process)?.isLeaving === true) {
+    const take = (): State =>
+      process.node.lines.entries === 0
+        ? decided(state, { type: "leave", node, identity })
+        : onNode(state, node - 1, "depart", (each) => each.depart(1));
+    yield { name: () => `node ${node} departs with ${process.node.lines.entries} lines`, take };
+  }
+}
+
+function* storeCalls(state: State): Generator<Step<State>> {
+  if (state.store === undefined) return;
+  const { versions } = state.store;
+  for (const call of state.store.calls) {
+    const { i, effect } = call;
+    const calls = state.store.calls.filter((each) => each !== call);
+    const take = (): State => {
+      if (effect.type === "save") {
+        const { key, version, change } = effect;
+        const store = {
+          versions: change.value === undefined ? without(versions, key) : { ...versions, [key]: version },
+          calls,
+        };
+        return onNode({ ...state, store }, i, `saved ${change.id}`, (node) => node.saved(change.id, "saved"));
+      }
+      const version = versions[effect.key];
+      const loaded: Loaded =
+        version === undefined
+          ? { type: "nothing" }
+          : { type: "value", copy: { value: VALUE, version, expiresInMs: undefined }, by: "store" };
+      return onNode({ ...state, store: { versions, calls } }, i, `loaded ${effect.id} ${version}`, (node) =>
+        node.loaded(effect.id, loaded),
+      );
+    };
+    yield { name: () => `the store answers node ${i + 1}: ${effect.type} ${effect.key}`, take };
+  }
+}
+
+function* requests(state: State, i: number, key: string, ttlMs: number | undefined): Generator<Step<State>> {
   const { node } = state.processes[i] as Process;
   const line = node.lines.get(key);
   const ask = (kind: keyof Budget, work: (asked: CacheNode, id: number) => void, expects?: string): Step<State> => ({
@@ -244,17 +333,18 @@ function* requests(state: State, i: number, key: string): Generator<Step<State>>
       const pending = { id, node: i + 1, key, kind, floor: state.floors[key] ?? "", safe: state.safe[key], expects };
       const safe = kind === "reads" ? state.safe : without(state.safe, key);
       const asked = { ...spend(state, kind), safe, pending: [...state.pending, pending], lastId: id };
-      return onNode(asked, i, (each) => work(each, id));
+      return onNode(asked, i, `${kind} ${key} ${id} ${expects}`, (each) => work(each, id));
     },
   });
   const change = (id: number, condition: Condition, value: Change["value"]): Change => ({
     id,
     condition,
     value,
-    ttlMs: undefined,
+    ttlMs,
   });
   // Local hits need no step, because `check` verifies every copy in every state.
-  if (has(state, "reads") && line?.copy === undefined) yield ask("reads", (each, id) => each.read(id, key));
+  const isMiss = (line?.copy?.expiresAtMs ?? 0) <= state.nowMs;
+  if (has(state, "reads") && isMiss) yield ask("reads", (each, id) => each.read(id, key));
   if (has(state, "writes")) yield ask("writes", (each, id) => each.change(key, change(id, undefined, VALUE)));
   if (has(state, "removals")) yield ask("removals", (each, id) => each.change(key, change(id, undefined, undefined)));
   const version = state.floors[key];
@@ -264,7 +354,7 @@ function* requests(state: State, i: number, key: string): Generator<Step<State>>
   if (!has(state, "evictions") || line?.copy === undefined) return;
   yield {
     name: () => `node ${i + 1} evicts ${key}`,
-    take: () => onNode(spend(state, "evictions"), i, (each) => void each.giveUp(key)),
+    take: () => onNode(spend(state, "evictions"), i, `evict ${key}`, (each) => void each.giveUp(key)),
   };
 }
 
@@ -273,7 +363,7 @@ function crashed(state: State, i: number): State {
   const life = (process.identity % 10) + 1;
   const pending = state.pending.filter(({ node }) => node !== i + 1);
   const next = { ...spend(state, "crashes"), safe: {}, isAbandoned: true, pending };
-  return withoutLost(withProcess(next, i, newProcess(i + 1, life, state.rosters.length)));
+  return withoutLost(withProcess(next, i, newProcess(i + 1, life, state.rosters.length, state.store !== undefined)));
 }
 
 function applied(state: State, i: number, roster: Roster, isGradual: boolean): State {
@@ -281,13 +371,13 @@ function applied(state: State, i: number, roster: Roster, isGradual: boolean): S
   const hasLease = process.hasLease || process.node.epoch === 0;
   const heard = withProcess(state, i, { ...process, applied: process.applied + 1 });
   if (roster.members.some(({ identity }) => identity === process.identity)) {
-    return onNode(withProcess(heard, i, { ...process, applied: process.applied + 1, hasLease }), i, (node) => {
+    return onNode(withProcess(heard, i, { ...process, applied: process.applied + 1, hasLease }), i, "enter", (node) => {
       node.enter(roster);
       if (!isGradual) node.settle(ALL);
     });
   }
   if (process.node.epoch === 0) return heard;
-  const left = onNode(heard, i, (node) => node.leave());
+  const left = onNode(heard, i, "leave", (node) => node.leave());
   // The node may rejoin under a new identity.
   const next = { ...(left.processes[i] as Process), identity: process.identity + 1, hasLease: false };
   return withoutLost(withProcess(left, i, next));
@@ -314,26 +404,38 @@ function membership(state: State, { node, identity }: Process): Member | undefin
 }
 
 function leased(state: State, i: number, hasLease: boolean): State {
-  return onNode(withProcess(state, i, { ...(state.processes[i] as Process), hasLease }), i, () => {});
+  return onNode(withProcess(state, i, { ...(state.processes[i] as Process), hasLease }), i, "begin", () => {});
 }
 
-function decided(
-  state: State,
-  change: { readonly type: "join" | "leave"; readonly node: number; readonly identity: number },
-): State {
+function decided(state: State, change: RosterChange): State {
   return { ...state, rosters: [...state.rosters, changedRoster(rosterOf(state, state.rosters.length), [change])] };
 }
 
-/** Runs one step on a clone of the node and applies its effects. */
-function onNode(state: State, i: number, work: (node: CacheNode) => void): State {
+/** Runs one step on a clone of the node. @param name must determine what `work` does */
+export function transition(state: State, i: number, name: string, work: (node: CacheNode) => unknown): Transition {
   const process = state.processes[i] as Process;
+  const id = `${i} ${processKey(process)} ${rostersKey(state.rosters)} ${state.nowMs} ${name}`;
+  let known = state.transitions.get(id);
+  if (known !== undefined) return known;
   const node = clone(process.node);
-  node.begin(0, process.hasLease);
-  work(node);
+  node.begin(state.nowMs, process.hasLease);
+  const result = work(node);
+  state.transitions.set(id, (known = { node, effects: node.takeEffects(), result }));
+  return known;
+}
+
+/** Takes a {@link transition} and applies its effects. */
+export function onNode(state: State, i: number, name: string, work: (node: CacheNode) => unknown): State {
+  const process = state.processes[i] as Process;
+  const { node, effects } = transition(state, i, name, work);
   let next = withProcess(state, i, { ...process, node });
-  for (const effect of node.takeEffects()) {
+  for (const effect of effects) {
     if (effect.type === "answer") next = answered(next, effect.id, effect.outcome);
     else if (effect.type === "send") next = sent(next, process, effect);
+    else if (effect.type === "polled") next = { ...next, polled: [...next.polled, effect] };
+    else if (effect.type !== "round" && next.store !== undefined) {
+      next = { ...next, store: { ...next.store, calls: [...next.store.calls, { i, effect }] } };
+    }
   }
   return next;
 }
@@ -399,7 +501,16 @@ function check(state: State, looksInside: boolean): void {
     state.processes.flatMap(({ node }) => Array.from(node.lines.byKey.allUnpacked(), (line) => line.key)),
   );
   for (const key of keys) checkKey(state, key, looksInside);
-  if (isQuiet(state)) checkQuiet(state, looksInside);
+  if (isQuiet(state) && !isRecalling(state)) checkQuiet(state, looksInside);
+}
+
+/** Whether a line waits for a client. */
+export function isRecalling({ processes }: State): boolean {
+  return processes.some(({ node }) => {
+    for (let line = node.lines.oldestLent; line !== undefined; line = line.next)
+      if (line.loan?.awaited !== 0) return true;
+    return false;
+  });
 }
 
 function checkKey(state: State, key: string, looksInside: boolean): void {
@@ -417,18 +528,20 @@ function checkKey(state: State, key: string, looksInside: boolean): void {
 }
 
 /** No message is in flight, and every member is serving in the latest epoch. */
-function isQuiet(state: State): boolean {
+export function isQuiet(state: State): boolean {
   const { members } = rosterOf(state, state.rosters.length);
   const isThere = members.every(({ node, id }) => {
     const process = state.processes[node - 1];
     return process?.hasLease === true && membership(state, process)?.id === id && process.node.isSettled;
   });
   const isCurrent = state.processes.every(({ applied: heard }) => heard === state.rosters.length);
-  return isThere && isCurrent && [...state.links.values()].every((packets) => packets.length === 0);
+  const isSaved = (state.store?.calls.length ?? 0) === 0;
+  return isThere && isCurrent && isSaved && [...state.links.values()].every((packets) => packets.length === 0);
 }
 
 function checkQuiet(state: State, looksInside: boolean): void {
-  const { members } = rosterOf(state, state.rosters.length);
+  const roster = rosterOf(state, state.rosters.length);
+  const { members } = roster;
   const isMember = (node: number): boolean => members.some((member) => member.node === node);
   const stuck = state.pending.find(({ node }) => isMember(node));
   if (stuck !== undefined) throw new Error(`no deadlock: request ${stuck.id} is never answered`);
@@ -439,40 +552,40 @@ function checkQuiet(state: State, looksInside: boolean): void {
   }
   for (const { slot, node } of looksInside ? members : []) {
     for (const { key } of (state.processes[node - 1] as Process).node.lines.byKey.allUnpacked()) {
-      const home =
-        nodes[
-          members.findIndex(
-            (member) =>
-              member.node ===
-              place(
-                key,
-                members.map((each) => each.node),
-              ),
-          )
-        ]!;
+      const home = state.processes[place(key, homesOf(roster)) - 1]!.node;
       const holders = home["directory"]["entries"].get(key)?.holders ?? 0;
       if ((holders & (1 << slot)) === 0) throw new Error(`the directory lists every holder: ${key} at node ${node}`);
     }
   }
 }
 
-const known = new WeakMap<object, string>();
-
-/** Memoized, because successive states share their unchanged parts. */
-function knownKey(part: object): string {
-  let key = known.get(part);
-  if (key === undefined) known.set(part, (key = keyOf(part)));
-  return key;
+/** The default serialization omits members, because a node's follow from its epoch and the rosters. */
+function rostersKey(rosters: readonly Roster[]): string {
+  return knownKey(rosters, JSON.stringify);
 }
 
-function stateKey({ processes, links, rosters, left, pending, floors, safe, isAbandoned, replaced }: State): string {
-  const parts = processes.map(({ node, identity, hasLease, applied: heard }) => {
-    return `${knownKey(node)}${identity} ${hasLease} ${heard}`;
-  });
+function processKey({ node, identity, hasLease, applied: heard }: Process): string {
+  return `${knownKey(node)} ${identity} ${hasLease} ${heard}`;
+}
+
+function stateKey({
+  processes,
+  links,
+  rosters,
+  left,
+  pending,
+  floors,
+  safe,
+  isAbandoned,
+  replaced,
+  store,
+}: State): string {
+  const parts = processes.map(processKey);
   const names = [...links.keys()].sort();
-  for (const name of names) parts.push(name, ...(links.get(name) ?? []).map(knownKey));
-  for (const part of [rosters, left, pending, floors, safe, replaced]) parts.push(knownKey(part));
-  parts.push(String(isAbandoned));
+  for (const name of names) parts.push(name, ...(links.get(name) ?? []).map((packet) => knownKey(packet)));
+  for (const part of [left, pending, floors, safe, replaced]) parts.push(knownKey(part));
+  if (store !== undefined) parts.push(knownKey(store));
+  parts.push(rostersKey(rosters), String(isAbandoned));
   return parts.join("|");
 }
 

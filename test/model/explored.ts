@@ -6,7 +6,7 @@ import { sourceFiles } from "../support/source-files.ts";
 const RECORD = join(import.meta.dir, "explored.txt");
 /** The files that determine the state space. */
 const DECIDES =
-  /^(src\/cache\/|src\/kernel\/roster\.ts|test\/model\/(cache-model|configurations|explore|clone|state-key)\.ts)/;
+  /^(src\/cache\/|src\/kernel\/roster\.ts|test\/model\/(cache-model|near-model|configurations|explore|clone|state-key)\.ts)/;
 
 /** Hashes the transpiled code, so that comments and types can change without a new run. */
 function digest(): string {

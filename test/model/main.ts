@@ -8,8 +8,7 @@ import { exitCode } from "../../src/cli/support/exit-code.ts";
 import { StartError } from "../../src/kernel/start-error.ts";
 import { cliContext } from "../support/cli/cli-context.ts";
 import { withPatches } from "../planted/patch.ts";
-import { cacheModel } from "./cache-model.ts";
-import { configurations } from "./configurations.ts";
+import { configurations, modelOf } from "./configurations.ts";
 import { type Exploration, explore } from "./explore.ts";
 import { recordExplored } from "./explored.ts";
 import { modelPlants } from "./plants.ts";
@@ -28,7 +27,7 @@ const modelCommand = buildCommand<ModelFlags, [], CliContext>({
   docs: {
     brief: "Model-check the production cache code on small clusters",
     fullDescription:
-      "Explores every interleaving of messages, client requests, lease expiries, crashes and joins.\n\n" +
+      "Explores every interleaving of messages, client requests, polls, lease expiries, crashes and joins.\n\n" +
       "Exit codes: 0 no violation, 1 violation. With --plant: 0 the fault was detected, 1 it was not.",
   },
   parameters: {
@@ -68,7 +67,7 @@ const modelCommand = buildCommand<ModelFlags, [], CliContext>({
     let isWhole = only === "";
     for (const { about, ...options } of configurations.filter((each) => each.about.includes(only))) {
       const startMs = performance.now();
-      const result = explore(cacheModel(options), states);
+      const result = explore(modelOf(options), states);
       write(`${about}: ${textOf(result)}, ${((performance.now() - startMs) / 1_000).toFixed(1)} s`);
       isWhole &&= result.isComplete;
       if (result.violation === undefined) continue;
@@ -83,7 +82,7 @@ function isFound(name: string, states: number, write: (line: string) => void): b
   const plant = modelPlants[name];
   if (plant === undefined) throw new StartError(`Unknown planted fault "${name}".`);
   const options = { nodes: 3, keys: ["a"], isSeenFromOutside: true, ...plant.options };
-  const { violation, states: seen } = withPatches(plant.patches ?? [], () => explore(cacheModel(options), states));
+  const { violation, states: seen } = withPatches(plant.patches ?? [], () => explore(modelOf(options), states));
   write(`${name} (${plant.rules.join(", ")}): ${violation?.message ?? "not found"}, after ${seen} states`);
   return violation?.message.startsWith(plant.promise) === true;
 }

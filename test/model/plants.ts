@@ -1,11 +1,14 @@
 import { CacheNode } from "../../src/cache/cache-node.ts";
 import { Directory } from "../../src/cache/directory.ts";
 import { Homes } from "../../src/cache/homes.ts";
+import { LEASE_MS } from "../../src/cache/lease.ts";
 import { LineController } from "../../src/cache/line-controller.ts";
 import { type LineEvent, type LineState, lineTable, type LineTransition } from "../../src/cache/line-table.ts";
+import { Loans } from "../../src/cache/loans.ts";
+import { NearCopies } from "../../src/cache/near-copies.ts";
 import { CacheContext } from "../../src/cache/cache-context.ts";
 import { type Patch, patch, patchGetter } from "../planted/patch.ts";
-import type { CacheModelOptions } from "./cache-model.ts";
+import type { NearModelOptions } from "./near-model.ts";
 
 /** A protocol fault that the model checker must detect in the given configuration. */
 export interface ModelPlant {
@@ -14,10 +17,13 @@ export interface ModelPlant {
   /** The expected prefix of the violation message. */
   readonly promise: string;
   readonly patches?: readonly Patch[];
-  readonly options: Partial<CacheModelOptions>;
+  readonly options: Partial<NearModelOptions>;
 }
 
 const STALE = "C1 no read gives an older value";
+const STALE_COPY = "C8 no client serves an older value";
+const alone = { nodes: 1, clients: [[1]] };
+const two = { nodes: 2, clients: [[1]] };
 
 export const modelPlants: Readonly<Record<string, ModelPlant>> = {
   "value-overtakes": {
@@ -184,6 +190,201 @@ export const modelPlants: Readonly<Record<string, ModelPlant>> = {
       }),
     ],
     options: { writes: 2, reads: 1, lapses: 1 },
+  },
+  "writes-without-recall": {
+    rules: ["C8"],
+    breaks: "an owner changes a lent value at once",
+    promise: STALE_COPY,
+    patches: [
+      patch(LineController.prototype, LineController.prototype["apply"], (original) => {
+        return function apply(line, change) {
+          this.lines.setLoan(line, undefined);
+          return original.call(this, line, change);
+        };
+      }),
+    ],
+    options: { ...alone, writes: 1 },
+  },
+  "releases-without-recall": {
+    rules: ["C8"],
+    breaks: "a node acknowledges an invalidation while a client has a copy",
+    promise: STALE_COPY,
+    patches: [
+      patch(LineController.prototype, LineController.prototype.receive, (original) => {
+        return function receive(message) {
+          const line = this.lines.get(message.key);
+          if (message.type === "release" && line?.loan !== undefined) this.lines.setLoan(line, undefined);
+          original.call(this, message);
+        };
+      }),
+    ],
+    options: { ...two, writes: 1 },
+  },
+  "evicts-without-recall": {
+    rules: ["C8"],
+    breaks: "a node evicts a lent line and forgets its borrowers",
+    promise: STALE_COPY,
+    patches: [
+      patch(LineController.prototype, LineController.prototype.giveUp, (original) => {
+        return function giveUp(key) {
+          const line = this.lines.get(key);
+          if (line?.loan?.awaited === 0) this.lines.setLoan(line, undefined);
+          return original.call(this, key);
+        };
+      }),
+    ],
+    options: { ...two, writes: 1, evictions: 1 },
+  },
+  "grants-without-recalls": {
+    rules: ["C8"],
+    breaks: "a node does not list the keys that it recalled while the client rested",
+    promise: STALE_COPY,
+    patches: [
+      patch(Loans.prototype, Loans.prototype["answer"], (original) => {
+        return function answer(borrower, ownLeaseMs) {
+          borrower.recalls = borrower.recalls.filter(({ isOpen }) => isOpen);
+          original.call(this, borrower, ownLeaseMs);
+        };
+      }),
+    ],
+    options: { ...alone, writes: 1, rests: 1, polls: 1 },
+  },
+  "keeps-an-overtaken-loan": {
+    rules: ["C8"],
+    breaks: "a client keeps a value although its recall arrived first",
+    promise: STALE_COPY,
+    patches: [
+      patch(NearCopies.prototype, NearCopies.prototype.borrowed, (original) => {
+        return function borrowed(key, value) {
+          this["borrowings"].get(key)!.isRecalled = false;
+          original.call(this, key, value);
+        };
+      }),
+    ],
+    options: { ...alone, writes: 1, polls: 2, borrows: 1 },
+  },
+  "lends-what-has-changed": {
+    rules: ["C8"],
+    breaks: "a node lends a value that was replaced after the handler read it",
+    promise: STALE_COPY,
+    patches: [
+      patch(LineController.prototype, LineController.prototype.lend, (original) => {
+        return function lend(key, version, borrower) {
+          return original.call(this, key, this.lines.get(key)?.copy?.version ?? version, borrower);
+        };
+      }),
+    ],
+    options: { ...alone, writes: 2, polls: 2, borrows: 1 },
+  },
+  "believes-a-delayed-rest": {
+    rules: ["C8"],
+    breaks: "a delayed `resting` poll ends the lease that a later poll has won",
+    promise: STALE_COPY,
+    patches: [
+      patch(Loans.prototype, Loans.prototype.poll, (original) => {
+        return function poll(id, request, newId) {
+          original.call(this, id, { ...request, round: Number.MAX_VALUE }, newId);
+          for (const borrower of this["borrowers"].values()) borrower.round = 0;
+        };
+      }),
+    ],
+    options: { ...alone, writes: 1, rests: 1, polls: 1, waits: 1 },
+  },
+  "believes-a-delayed-lease": {
+    rules: ["C8"],
+    breaks: "a client that rests accepts a lease from the reply to an earlier poll",
+    promise: STALE_COPY,
+    patches: [
+      patch(NearCopies.prototype, NearCopies.prototype.polled, (original) => {
+        return function polled(lender, poll, sentAt, reply) {
+          original.call(this, lender, { ...poll, round: lender.round }, sentAt, reply);
+        };
+      }),
+    ],
+    options: { ...alone, writes: 1, rests: 2, polls: 1 },
+  },
+  "heeds-the-first-client": {
+    rules: ["C8"],
+    breaks: "a write waits for only one of two borrowers",
+    promise: STALE_COPY,
+    patches: [
+      patch(Loans.prototype, Loans.prototype.recall, (original) => {
+        return function recall(line) {
+          line.loan?.borrowers.splice(1);
+          return original.call(this, line);
+        };
+      }),
+    ],
+    options: { ...alone, clients: [[1], [1]], writes: 1, polls: 2 },
+  },
+  "outlasts-its-node": {
+    rules: ["C8"],
+    breaks: "a client's lease ends after that of its node",
+    promise: STALE_COPY,
+    patches: [
+      patch(Loans.prototype, Loans.prototype.answerDue, (original) => {
+        return function answerDue() {
+          original.call(this, LEASE_MS);
+        };
+      }),
+    ],
+    options: { ...two, writes: 1, lapses: 1, polls: 1, waits: 2 },
+  },
+  "leaves-without-recall": {
+    rules: ["C8"],
+    breaks: "a node that shuts down leaves the roster while a client has a copy",
+    promise: STALE_COPY,
+    patches: [
+      patch(Loans.prototype, Loans.prototype.recallOldest, () => {
+        return function recallOldest() {
+          const line = this["lines"].oldestLent;
+          if (line?.loan?.awaited === 0) this["lines"].setLoan(line, undefined);
+          return false;
+        };
+      }),
+    ],
+    options: { ...two, writes: 1, shutdowns: 1 },
+  },
+  "rejoins-at-once": {
+    rules: ["C8"],
+    breaks: "a restarted node joins while clients serve what its predecessor lent",
+    promise: STALE_COPY,
+    options: { ...two, writes: 1, crashes: 1, joins: 1, joinsAtOnce: true },
+  },
+  "keeps-the-predecessors-loans": {
+    rules: ["C8"],
+    breaks: "a client serves its old copies under a lease from the restarted node",
+    promise: STALE_COPY,
+    patches: [
+      patch(NearCopies.prototype, NearCopies.prototype.polled, (original) => {
+        return function polled(lender, poll, sentAt, reply) {
+          lender.borrower = reply.borrower;
+          original.call(this, lender, poll, sentAt, reply);
+        };
+      }),
+    ],
+    options: { ...alone, writes: 1, crashes: 1, joins: 1, polls: 1, waits: 1 },
+  },
+  "waits-for-a-dead-client": {
+    rules: ["C8"],
+    breaks: "a recall stays open after the client's lease has ended",
+    promise: "no deadlock",
+    patches: [patch(Loans.prototype, Loans.prototype["endLease"], () => function endLease() {})],
+    options: { ...alone, writes: 1 },
+  },
+  "forgets-the-release": {
+    rules: ["C8"],
+    breaks: "a node never answers an invalidation that waited for a recall",
+    promise: "no deadlock",
+    patches: [
+      patch(LineController.prototype, LineController.prototype.returned, (original) => {
+        return function returned(line) {
+          line.postponed = undefined;
+          original.call(this, line);
+        };
+      }),
+    ],
+    options: { ...two, writes: 1 },
   },
 };
 

@@ -1,7 +1,6 @@
 import { describe, expect, setDefaultTimeout, test } from "bun:test";
 import { withPatches } from "../../planted/patch.ts";
-import { cacheModel } from "../../model/cache-model.ts";
-import { configurations } from "../../model/configurations.ts";
+import { configurations, modelOf } from "../../model/configurations.ts";
 import { explore } from "../../model/explore.ts";
 import { isExplored } from "../../model/explored.ts";
 import { modelPlants } from "../../model/plants.ts";
@@ -13,19 +12,19 @@ setDefaultTimeout(isKnown ? 120_000 : 1_200_000);
 if (!isKnown) console.log("the cache has changed since `npm run model`: exploring all states, which takes minutes");
 
 describe("the cache model checker", () => {
-  // Rule C1.
+  // Rule C1 and rule C8.
   test.each(configurations.map((each) => [each.about, each] as const))(
     "finds no violation with %s",
     (_, configuration) => {
       const { isQuick = false } = configuration;
-      const { violation, isComplete, states } = explore(cacheModel(configuration), isQuick ? Infinity : MAX_STATES);
+      const { violation, isComplete, states } = explore(modelOf(configuration), isQuick ? Infinity : MAX_STATES);
       expect(violation).toBeUndefined();
       expect(isComplete || states >= MAX_STATES).toBe(true);
     },
   );
 
   test.each(Object.entries(modelPlants))("detects the planted fault %s", (_, { patches = [], options, promise }) => {
-    const model = cacheModel({ nodes: 3, keys: ["a"], isSeenFromOutside: true, ...options });
+    const model = modelOf({ nodes: 3, keys: ["a"], isSeenFromOutside: true, ...options });
     const { violation } = withPatches(patches, () => explore(model, 100_000));
     expect(violation?.message ?? "nothing was found").toStartWith(promise);
     expect(violation?.trace.length).toBeGreaterThan(0);

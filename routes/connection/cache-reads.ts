@@ -1,25 +1,49 @@
+/**
+ * These take the place of the handler of `cache.read`. They answer a local hit without a promise, and with the printed
+ * reply that HTTP uses too.
+ */
+import { ApiError } from "../../src/api/errors.ts";
 import { printJsonText } from "../../src/api/json-text.ts";
 import type { CacheApi } from "../../src/server/cache/cache-api.ts";
-import { entryOutput } from "../../src/server/cache/operations.ts";
+import { entryOutput, shownValue } from "../../src/server/cache/operations.ts";
 import type { Run, RunContext } from "../../src/server/dispatch/handler.ts";
-import { readyReply, rememberReply } from "../http/cache/entry-reply.ts";
+import { type CacheHit, ReadyReply, readyReply, rememberReply } from "../http/cache/entry-reply.ts";
 import type { CallEndpoint } from "./call.ts";
 
-/**
- * Takes the place of the handler of `cache.read`. It answers a local hit without a promise, and with the printed reply
- * that HTTP uses too.
- */
-export function cacheReads(cache: CacheApi): Pick<CallEndpoint, "handler" | "print"> {
-  const read = (_: unknown, { key }: { readonly key: string }, context: RunContext): unknown => {
-    const ready = readyReply(cache, key);
-    if (ready !== undefined) return ready.text;
-    const hit = cache.peek(key);
-    if (hit === undefined) return cache.read(key, context.signal).then((found) => entryOutput(key, found));
-    return rememberReply(cache, key, hit)?.text ?? entryOutput(key, hit);
+type Reads = Pick<CallEndpoint, "handler" | "print" | "takesKeyAlone">;
+
+export function entryReads(cache: CacheApi): Reads {
+  return {
+    handler: handlerOf(cache, entryOutput, async (key, { signal }) => entryOutput(key, await cache.read(key, signal))),
+    print: (output) => (output instanceof ReadyReply ? output.text : printJsonText(output)),
+  };
+}
+
+/** The short form `cache.value`: the input is the key, and the output has only the value, or nothing after a miss. */
+export function valueReads(cache: CacheApi): Reads {
+  const fetch = async (key: string, { signal }: RunContext): Promise<object> => {
+    const found = await cache.explained(cache.backend.read(key, { signal }));
+    if (found === "unreachable") throw new ApiError(found, { details: { key } });
+    return typeof found === "string" ? {} : shownValue(found.value);
   };
   return {
-    // The cast is safe: the dispatcher takes an output as well as a promise of one, and only `print` reads it.
-    handler: read as Run,
-    print: (output) => (typeof output === "string" ? output : printJsonText(output)),
+    takesKeyAlone: true,
+    handler: handlerOf(cache, (_, hit) => shownValue(hit.value), fetch),
+    print: (output) => (output instanceof ReadyReply ? `{"data":${output.data}}` : printJsonText(output)),
   };
+}
+
+function handlerOf(
+  cache: CacheApi,
+  show: (key: string, hit: CacheHit) => object,
+  fetch: (key: string, context: RunContext) => Promise<object>,
+): Run {
+  const read = (_: unknown, { key }: { readonly key: string }, context: RunContext): object => {
+    const ready = readyReply(cache, key);
+    if (ready !== undefined) return ready;
+    const hit = cache.peek(key);
+    return hit === undefined ? fetch(key, context) : (rememberReply(cache, key, hit) ?? show(key, hit));
+  };
+  // The cast is safe: the dispatcher takes an output as well as a promise of one, and only `print` reads it.
+  return read as Run;
 }

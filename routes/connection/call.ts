@@ -14,6 +14,8 @@ export interface CallEndpoint extends Endpoint {
   readonly print: (output: unknown) => string;
   /** Answers in place of the operation's handler. */
   readonly handler?: Run;
+  /** The input is not an object, but the value of its only field, `key`. */
+  readonly takesKeyAlone?: boolean;
 }
 
 /** What a call needs of its connection. */
@@ -106,8 +108,8 @@ export class Call implements Exchange<Call> {
   }
 
   read(): RawInput {
-    const { operation, segments } = this.endpoint;
-    return this.frame?.input(this.at, operation.payload, segments) ?? {};
+    const { operation, segments, takesKeyAlone } = this.endpoint;
+    return this.frame?.input(this.at, operation.payload, segments, takesKeyAlone) ?? {};
   }
 
   execute(input: unknown, run: Run): unknown {

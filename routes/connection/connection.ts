@@ -94,7 +94,7 @@ export class Connection implements SocketHandler, CallHost {
       if (this.state === "greeting") this.readHello(frame);
       else if (this.state === "verifying") this.holdUnverified(frame);
       else if (this.outbox.isPaused || this.heldBack.length > 0) this.holdBack(frame);
-      else this.startAll(new RequestFrame(frame));
+      else this.outbox.gather(() => this.startAll(new RequestFrame(frame)));
     } catch (error) {
       if (!(error instanceof ProtocolError)) throw error;
       this.reject(error.closeCode, error.message, error.limit);
@@ -228,9 +228,11 @@ export class Connection implements SocketHandler, CallHost {
     );
   }
 
-  private startAll(frame: RequestFrame): void {
+  /** @returns whether all calls have finished at once */
+  private startAll(frame: RequestFrame): boolean {
     const { calls, host } = this;
     const startMs = performance.now();
+    let areFinished = true;
     frame.requests.forEach(([id, name], at) => {
       if (name === "cancel") return calls.get(id)?.cancel();
       if (calls.get(id)) throw new ProtocolError(closeCodes.malformed, `request ${id} is already under way`);
@@ -238,7 +240,9 @@ export class Connection implements SocketHandler, CallHost {
       const call = new Call(this, host.endpoints.get(name) ?? host.unknown, id, frame, at, startMs, isCrowded);
       calls.add(call);
       void this.dispatcher.dispatch(call);
+      areFinished &&= call.status !== 0;
     });
+    return areFinished;
   }
 
   check({ endpoint, isCrowded }: Call, name: string): void {

@@ -16,7 +16,7 @@ import type { Front } from "../http/exchange.ts";
 import { hasTls } from "../http/guard.ts";
 import { documentRoute, type Route } from "../http/route.ts";
 import { type Router, routerOf } from "../http/router.ts";
-import { cacheReads } from "./cache-reads.ts";
+import { entryReads, valueReads } from "./cache-reads.ts";
 import type { CallEndpoint } from "./call.ts";
 import { Connection, type ConnectionHost } from "./connection.ts";
 import { afterMicrotasks, type Outbox } from "./outbox.ts";
@@ -73,11 +73,16 @@ export class Connections implements ConnectionHost {
       statistics: dispatcher.statistics.route("WS", operation.name),
       attributes: { "mufakat.transport": "connection" },
       print: operation.returnsPayload === true ? printJsonText : JSON.stringify,
-      ...(operation === readEntry && options.cache && cacheReads(options.cache)),
     });
-    this.endpoints = new Map(
+    const endpoints = new Map(
       offered.map(({ operation, segments }) => [operation.name, endpointOf(operation, segments)]),
     );
+    const reads = endpoints.get(readEntry.name);
+    if (reads !== undefined && options.cache !== undefined) {
+      endpoints.set(readEntry.name, { ...reads, ...entryReads(options.cache) });
+      endpoints.set("cache.value", { ...reads, ...valueReads(options.cache) });
+    }
+    this.endpoints = endpoints;
     this.unknown = endpointOf({ ...greet, name: "(none)" }, []);
   }
 

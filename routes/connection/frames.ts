@@ -65,8 +65,9 @@ export class RequestFrame {
   }
 
   /** The unvalidated input of one request, in the form that the HTTP route would have read. @throws {ApiError} */
-  input(at: number, payload: Payload | undefined, segments: readonly string[]): RawInput {
-    const input = this.requests[at]?.[2] ?? {};
+  input(at: number, payload: Payload | undefined, segments: readonly string[], isKey = false): RawInput {
+    const given = this.requests[at]?.[2];
+    const input = isKey ? { key: given } : (given ?? {});
     if (!isObject(input)) throw new ApiError("bad_request", { message: "The input must be a JSON object." });
     for (const field of segments) {
       // No URL can name these, so HTTP clients and the command line could never reach them.

@@ -35,9 +35,19 @@ export class Outbox {
 
   add(reply: Call | number): void {
     this.replies.push(reply);
-    if (this.isScheduled) return;
+    this.schedule();
+  }
+
+  /** Starts the calls of a frame. If `start` says that all have finished, their replies need not wait for others. */
+  gather(start: () => boolean): void {
+    if (this.isScheduled) return void start();
     this.isScheduled = true;
-    this.beforeFlush(() => this.flush());
+    try {
+      if (start()) this.flush();
+    } finally {
+      this.isScheduled = false;
+      if (this.replies.length > 0 && !this.isPaused) this.schedule();
+    }
   }
 
   /** Sends a frame of its own. While paused, only the newest is kept. */
@@ -55,6 +65,12 @@ export class Outbox {
   close(): void {
     this.isPaused = true;
     this.replies = [];
+  }
+
+  private schedule(): void {
+    if (this.isScheduled) return;
+    this.isScheduled = true;
+    this.beforeFlush(() => this.flush());
   }
 
   private flush(): void {

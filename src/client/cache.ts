@@ -128,7 +128,7 @@ const loadOptions: Known<LoadOptions> = {
 };
 
 /** These take the value as `JSON.parse` has read it with its reply, which saves finding its text. */
-const parsedRead = { ...cacheRoutes["cache.read"], returns: undefined };
+const parsedRead = { ...cacheRoutes["cache.read"], returns: undefined, short: "cache.value" };
 const parsedWrite = { ...cacheRoutes["cache.write"], returns: undefined };
 
 export function cacheMethods(caller: Caller, options?: NearCacheOptions): CacheMethods {
@@ -155,7 +155,9 @@ function cacheKey<T>(caller: Caller, loads: Loads, key: string): CacheKey<T> {
       checkOptions("cache.get", options, requestOptions);
       try {
         const route = caller.hasParser ? undefined : parsedRead;
-        const data: unknown = jsonOf(await caller.call("cache.read", { key }, { ...options, route }));
+        const found = await caller.call("cache.read", { key }, { ...options, route });
+        // The short form answers a miss with neither data nor content.
+        const data: unknown = found.content ? jsonOf(found) : found.data;
         return (data instanceof RawJson ? caller.parse(data) : data) as T;
       } catch (error) {
         return unlessMiss(error as MufakatError);

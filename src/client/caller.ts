@@ -196,7 +196,7 @@ export class Caller {
         let node: RemoteNode | undefined;
         try {
           if (this.isClosed) throw closedError();
-          if (signal?.aborted === true) throw abortError(signal);
+          if (signal?.aborted) throw abortError(signal);
           const wallMs = retries === undefined ? startWallMs : clock.wallMs();
           node = nodes.choose(name, input["queue"] ?? input["key_prefix"] ?? options.queue, input["key"], wallMs);
           if (node === undefined) {

@@ -40,11 +40,11 @@ export const systemClock: Clock = {
 /** @throws {MufakatError} `aborted` */
 export function sleep(clock: Clock, delayMs: number, signal?: AbortSignal): Promise<void> {
   return new Promise((resolve, reject) => {
-    if (signal?.aborted === true) throw abortError(signal);
+    if (signal?.aborted) throw abortError(signal);
     const end = (): void => {
       cancel();
       stopListening();
-      if (signal?.aborted === true) reject(abortError(signal));
+      if (signal?.aborted) reject(abortError(signal));
       else resolve();
     };
     const cancel = clock.after(delayMs, end);
@@ -65,7 +65,7 @@ export function settles(clock: Clock, work: Promise<unknown>, ms: number, signal
     const stopListening = onAbort(signal, () => end(false));
     const settled = (): void => end(true);
     work.then(settled, settled);
-    if (signal?.aborted === true) end(false);
+    if (signal?.aborted) end(false);
   });
 }
 

@@ -94,7 +94,7 @@ export class RemoteNode {
   ): Promise<unknown> {
     return new Promise((resolve, reject) => {
       if (this.link === undefined) throw connectionError(this.url, "the connection closed", "definite");
-      if (signal?.aborted === true) throw abortError(signal);
+      if (signal?.aborted) throw abortError(signal);
       // Otherwise the next call could drop the link as idle, and this request with it.
       if (this.pending.size === 0) this.usedAtMs = this.clock.wallMs();
       const end = (): boolean => {

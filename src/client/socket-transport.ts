@@ -114,7 +114,8 @@ class SocketLink implements Link {
       (idempotencyKey ?? traceparent) === undefined
         ? ""
         : `,${JSON.stringify({ idempotencyKey, traceparent, tracestate })}`;
-    const request = `,"${name}",${printJson(input, route.sends)}${options}]`;
+    const isShort = route.short && !options && this.abilities.has(route.short);
+    const request = `,"${isShort ? route.short : name}",${printJson(isShort ? input["key"] : input, route.sends)}${options}]`;
     // An oversized frame would close the connection under all other requests.
     if (request.length > FRAME_LENGTH && encoder.encode(request).length + MAX_ID_BYTES > limits.maxRequestFrameBytes)
       throw tooLarge();
@@ -163,9 +164,12 @@ class SocketLink implements Link {
 
   private write(request: string): void {
     if (this.unsent.length + request.length > FRAME_LENGTH) this.flush();
-    if (this.unsent === "") this.clock.defer(this.flush);
+    if (this.unsent === "") this.clock.defer(this.flushSoon);
     this.unsent += this.unsent === "" ? request : `,${request}`;
   }
+
+  /** One more turn lets the replies of other nodes arrive, so that the calls that follow them share this frame. */
+  private readonly flushSoon = (): void => this.clock.defer(this.flush);
 
   private readonly flush = (): void => {
     const { unsent } = this;

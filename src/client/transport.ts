@@ -16,6 +16,8 @@ export interface Route {
   readonly takesId?: boolean;
   /** It takes effect once for each idempotency key. So does every operation that accepts a `request_id`. */
   readonly takesKey?: boolean;
+  /** A short form that a connection may offer. Its input is the key alone. */
+  readonly short?: string;
   readonly sends?: JsonPlaces;
   readonly returns?: JsonPlaces | undefined;
 }

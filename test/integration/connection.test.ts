@@ -33,6 +33,37 @@ async function metric(id: string, name: string): Promise<number> {
 }
 
 describe.concurrent("the connection", () => {
+  test("answers the short form of a cache read, and repeats a reply only until the value changes", async () => {
+    using client = await greet();
+    const key = "short";
+    const value = (given: unknown = key) => client.call("cache.value", given as never);
+    expect(await value()).toEqual([200, {}]);
+    for (const [data, ttl] of [[1], [null], ["é".repeat(2_000)], [{ a: 2 }, 60]] as const) {
+      await observer.call("cache.write", { key, data, ttl });
+      // The first read fetches the line, the second prints its reply, and the third repeats that.
+      for (let read = 0; read < 3; read++) {
+        expect(await value()).toEqual([200, { data }]);
+        expect(await client.call("cache.read", { key })).toMatchObject([200, { key, data, line_state: "S" }]);
+      }
+    }
+    const content = { type: "a/b", base64: "AA==" };
+    await observer.call("cache.writeContent", { key, content });
+    expect(await value()).toEqual([200, { content }]);
+    for (const bad of [{ key }, "", "..", null]) expect(await value(bad)).toMatchObject([400, { code: "bad_request" }]);
+
+    await using cluster = connect(nodes.url("node1"));
+    expect(
+      await cluster
+        .cache(key)
+        .get()
+        .catch((error: unknown) => error),
+    ).toMatchObject({ code: "bad_reply" });
+    await cluster.cache(key).set(null);
+    expect(await cluster.cache(key).get()).toBeNull();
+    await cluster.cache(key).delete();
+    expect(await cluster.cache(key).get()).toBeUndefined();
+  });
+
   test("begins with a welcome that lists abilities, members and groups", async () => {
     using client = await greet();
     expect(client.socket.protocol).toBe("mufakat.v1");

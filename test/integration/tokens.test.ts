@@ -97,6 +97,7 @@ test("a connection has its token's rights, and ends with its waits when the toke
   success(await admin.acquire("held"));
   using wire = await hello("node2", token);
   expect((await wire.call("cache.read", { key: "k" }))[0]).toBe(403);
+  expect((await wire.call("cache.value", "k" as never))[0]).toBe(403);
   const waiting = wire.send("locks.acquire", { lock_name: "held", timeout: 60 });
   await eventually(async () => (await admin.inspect("held")).body.waiters.length === 1, { what: "the waiter" });
   await revoke(token);

@@ -3,8 +3,8 @@ import type { BunPlugin } from "bun";
 import { limits } from "../../../src/client/api/limits.ts";
 
 const SHORT_NAMES = "etnrsioaulcdhfpmgybwvkxjqzETNRSIOAULCDHFPMGYBWVKXJQZ";
-/** The transpiler prints each class in this form. A subclass is left alone, because its short names could hide others. */
-const CLASS = /^(?:export )?class (\w+) \{$.*?^\}$/gms;
+/** The transpiler prints each class in this form. */
+const CLASS = /^(?:export )?class (\w+) (extends \w+ )?\{$.*?^\}$/gms;
 /** The functions of these files do nothing in this build. Each file says why. */
 const LEFT_OUT = /client\/(key-homes|near-cache|process-name|tls)\.ts$/;
 /** Members that the client's files share, but that no user, node or other bundle sees. */
@@ -36,8 +36,13 @@ export const compact: BunPlugin = {
     build.onLoad({ filter: /./, namespace: "compact" }, () => ({ contents: "export let NOTHING;", loader: "js" }));
     build.onLoad({ filter: /\.ts$/ }, ({ path }) => {
       const source = readFileSync(path, "utf8");
-      const contents = withNumbers(transpiler.transformSync(source)).replace(CLASS, (text, name: string) =>
-        shortened(text.replace(/^ {2}\w+;\n/gm, ""), privatesOf(name, source)),
+      const contents = withNumbers(transpiler.transformSync(source)).replace(
+        CLASS,
+        (whole, name: string, parent?: string) => {
+          const text = whole.replace(/^ {2}\w+;\n/gm, "");
+          // The short names of a subclass could hide those of its parent.
+          return parent === undefined ? shortened(text, privatesOf(name, source)) : text;
+        },
       );
       return { contents: withShortUndefined(withPureTables(withShortInternals(contents))), loader: "js" };
     });
@@ -64,13 +69,16 @@ function withPureTables(code: string): string {
 
 /** The declarations stay, and the bundler drops those that are not exported. */
 function withNumbers(code: string): string {
-  const declared = code.matchAll(/^(?:export )?const ([A-Z_]+) = ([\d.e]+);$/gm);
-  const numbers = new Map<string, unknown>(declared.map(([, name = "", value]) => [name, value]));
-  for (const [name, value] of Object.entries(limits)) numbers.set(`limits.${name}`, value);
+  const numbers = new Map<string, unknown>(Object.entries(limits).map(([name, value]) => [`limits.${name}`, value]));
   numbers.set("Number.NEGATIVE_INFINITY", -Infinity).set("Number.POSITIVE_INFINITY", Infinity);
-  return code.replace(/(?<!const )\b((?:limits|Number)\.\w+|[A-Z_]+)\b/g, (name) =>
-    numbers.has(name) ? `(${String(numbers.get(name))})` : name,
-  );
+  const inlined = (text: string): string =>
+    text.replace(/(?<!const )\b((?:limits|Number)\.\w+|[A-Z_]+)\b/g, (name) =>
+      numbers.has(name) ? `(${String(numbers.get(name))})` : name,
+    );
+  for (const [, name = "", text = ""] of code.matchAll(/^(?:export )?const ([A-Z_]+) = (.+);$/gm)) {
+    if (/^[\d.e()*+ -]+$/.test(inlined(text))) numbers.set(name, inlined(text));
+  }
+  return inlined(code);
 }
 
 /** Leaves out a name that the class also reads from another object, because that may be an instance of the class. */

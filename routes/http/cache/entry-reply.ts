@@ -17,11 +17,13 @@ export function entryReply(key: string, hit: CacheHit, raw: boolean): Response {
 }
 
 /** The printed reply to a local hit. Printing is the most expensive part of a hit. */
-class ReadyReply {
+export class ReadyReply {
   private init: ResponseInit | undefined;
 
   constructor(
     readonly text: string,
+    /** The value alone. */
+    readonly data: string,
     readonly version: string,
   ) {}
 
@@ -40,15 +42,16 @@ export function readyReply({ backend }: CacheApi, key: string): ReadyReply | und
 }
 
 /**
- * Prints the reply for a small JSON value, and keeps it unless the value has a TTL.
+ * Prints and keeps the reply for a small JSON value without a TTL.
  *
  * @param hit what `peek` has just returned
  */
 export function rememberReply({ backend }: CacheApi, key: string, hit: CacheHit): ReadyReply | undefined {
+  if (hit.expiresInMs !== undefined) return undefined;
   const { contentType, body } = hit.value;
   if (contentType !== "application/json" || body.length > MAX_TEXT_BYTES) return undefined;
-  const ready = new ReadyReply(entryText(key, hit) as string, hit.version);
-  if (hit.expiresInMs === undefined) backend.remember(key, ready, ready.text.length + REPLY_BYTES);
+  const ready = new ReadyReply(entryText(key, hit) as string, utf8.decode(body), hit.version);
+  backend.remember(key, ready, ready.text.length + body.length + REPLY_BYTES);
   return ready;
 }
 

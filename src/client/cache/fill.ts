@@ -33,7 +33,7 @@ export function runLoader(caller: Caller, { loader, signal }: Load): Promise<Loa
   const close = async (): Promise<void> => loading.abort(closedError());
   caller.closers.leases.add(close);
   return new Promise((resolve, reject) => {
-    if (signal?.aborted === true) throw abortError(signal);
+    if (signal?.aborted) throw abortError(signal);
     onAbort(loading.signal, () => reject(loading.signal.reason));
     Promise.resolve(bindContext(loader)(loading.signal)).then(resolve, reject);
   })

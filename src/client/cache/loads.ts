@@ -89,7 +89,7 @@ export class Loads {
     const number = ++this.calls;
     let hasWaited = false;
     for (;;) {
-      if (signal?.aborted === true) throw abortError(signal);
+      if (signal?.aborted) throw abortError(signal);
       const outage = failOpen && !caller.isClosing && (this.outage ?? caller.outage);
       if (outage) return this.failOpen(call, outage);
       const { fillId } = call;
@@ -175,7 +175,7 @@ function failed(error: MufakatError): Reply {
 
 /** Why a call has stopped waiting for a request or a load that it shares. */
 function lateError({ key, signal }: Call, isWaiting: boolean): MufakatError {
-  if (signal?.aborted === true) return abortError(signal);
+  if (signal?.aborted) return abortError(signal);
   return isWaiting
     ? new MufakatError("lock_held", `Another caller is still loading "${key}" after waitMs.`)
     : new MufakatError("no_connection", `No node answered for "${key}" in time.`, { retryable: true });

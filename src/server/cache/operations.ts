@@ -33,8 +33,9 @@ function cacheEntryOperations(register: Register, cache: CacheApi): void {
 
   register(writeEntry, async ({ key, data, ...options }) => {
     const value = keptValue(data.bytes, "application/json");
-    const written = await cache.explained(backend.write(key, value, writeOptions(options)));
-    return { ...writtenOutput(key, written), ...cache.confirmed(), new_data: data };
+    const writing = backend.write(key, value, writeOptions(options));
+    const written = writing instanceof Promise ? await cache.explained(writing) : writing;
+    return Object.assign(writtenOutput(key, written), cache.confirmed(), { new_data: data });
   });
 
   register(writeContent, async ({ key, content, ...options }) => {

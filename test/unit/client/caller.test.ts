@@ -77,6 +77,16 @@ describe("a call", () => {
     expect(route()).toBe("abc");
   });
 
+  test.each([1, 999, 1_000, 1_001, 2_500])("gives up an attempt after exactly %d ms", async (timeoutMs) => {
+    const { cluster, end, clock, outputs } = scripted({ a: "ok", b: "ok", c: "ok" });
+    await end(cluster.status());
+    await end(sleep(clock, 300));
+    outputs["cache.write"] = "waits";
+    const startMs = clock.nowMs;
+    expect(await end(cluster.call("cache.write", write, { timeoutMs }))).toMatchObject({ code: "outcome_unknown" });
+    expect(clock.nowMs - startMs).toBeCloseTo(timeoutMs);
+  });
+
   test("asks only for the rest of its wait", async () => {
     const { cluster, end, sent } = scripted({ a: "no_leader", b: "ok", c: "ok" });
     await end(cluster.call("locks.acquire", { lock_name: "l", timeout: 20 }));

@@ -38,6 +38,7 @@ describe("a failure of fetch", () => {
 class SilentSocket extends EventTarget {
   static last: SilentSocket;
   readonly ends: string[] = [];
+  readonly requests: unknown[] = [];
   isBroken = false;
 
   constructor() {
@@ -49,13 +50,18 @@ class SilentSocket extends EventTarget {
       node_id: "n",
       members: [],
       groups: [],
-      abilities: ["cache.write"],
+      abilities: ["cache.read", "cache.write"],
     };
-    queueMicrotask(() => this.dispatchEvent(new MessageEvent("message", { data: JSON.stringify(welcome) })));
+    queueMicrotask(() => this.deliver(welcome));
   }
 
-  send(): void {
+  deliver(frame: unknown): void {
+    this.dispatchEvent(new MessageEvent("message", { data: JSON.stringify(frame) }));
+  }
+
+  send(frame: string): void {
     if (this.isBroken) throw new TypeError("The socket is closed.");
+    this.requests.push(...(JSON.parse(frame) as unknown[]));
   }
 
   close(code?: number): void {
@@ -78,6 +84,30 @@ describe("the connection", () => {
       { onSend: () => (SilentSocket.last.isBroken = true) },
     );
     await expect(write).rejects.toThrow("The socket is closed.");
+  });
+
+  test("reuses an id only after its final reply, and sends an older node no short form", async () => {
+    await using cluster = connect("http://node:1", options);
+    const sent = (count: number) => eventually(() => SilentSocket.last.requests.length === count, { what: "a frame" });
+    const withdrawal = new AbortController();
+    const withdrawn = cluster
+      .cache("a")
+      .get({ signal: withdrawal.signal })
+      .catch((error: unknown) => error);
+    await sent(1);
+    withdrawal.abort();
+    const second = cluster.cache("b").get();
+    await sent(3);
+    SilentSocket.last.deliver([[1, 200, { data: "a" }]]);
+    const third = cluster.cache("c").get();
+    await sent(4);
+    SilentSocket.last.deliver([
+      [1, 200, { data: "c" }],
+      [2, 404, { code: "absent", message: "" }],
+    ]);
+    expect([await withdrawn, await second, await third]).toMatchObject([{ code: "aborted" }, undefined, "c"]);
+    const read = (id: number, key: string) => [id, "cache.read", { key }];
+    expect(SilentSocket.last.requests).toEqual([read(1, "a"), [1, "cancel"], read(2, "b"), read(1, "c")]);
   });
 
   test("is destroyed if the node does not complete the closing handshake", async () => {

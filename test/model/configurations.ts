@@ -70,8 +70,8 @@ export const configurations: readonly Configuration[] = [
     polls: 2,
     waits: 1,
   },
-  { about: "a near cache whose node loses its lease", ...two, writes: 1, lapses: 1, joins: 1, polls: 1, waits: 1 },
-  { about: "a near cache whose node restarts", ...two, writes: 1, crashes: 1, joins: 1, polls: 1, waits: 1 },
+  { about: "a near cache whose node loses its lease", ...two, writes: 1, lapses: 1, joins: 1, polls: 1, waits: 2 },
+  { about: "a near cache whose node restarts", ...two, writes: 1, crashes: 1, joins: 1, polls: 1, waits: 2 },
   { about: "a near cache whose node shuts down", ...two, writes: 1, shutdowns: 1, polls: 2, borrows: 1 },
   {
     about: "a near cache in front of a store",

@@ -162,16 +162,14 @@ export function readMessage(reader: ByteReader): Message {
       return { type, group, from, to, term, prevIndex, prevTerm, commitIndex, leaseTimeMs, entries };
     }
     case "appendReply":
-    case "repairingAppendReply":
-      return {
-        type: "appendReply",
-        ...envelope,
-        success: readFlag(reader),
-        index: reader.varint(),
-        hintTerm: reader.varint(),
-        hintIndex: reader.varint(),
-        ...(type === "repairingAppendReply" && { repairing: true }),
-      };
+    case "repairingAppendReply": {
+      const success = readFlag(reader);
+      const index = reader.varint();
+      const hintTerm = reader.varint();
+      const hintIndex = reader.varint();
+      const reply = { type: "appendReply", group, from, to, term, success, index, hintTerm, hintIndex } as const;
+      return type === "appendReply" ? reply : { ...reply, repairing: true };
+    }
     case "heartbeat": {
       const round = reader.varint();
       return { type, group, from, to, term, round, commitIndex: reader.varint(), leaseTimeMs: reader.varint() };

@@ -340,7 +340,8 @@ export class Leadership {
     if (transfer === undefined || transfer.asked || this.follower(transfer.to)?.matchIndex !== this.log.lastIndex)
       return;
     transfer.asked = true;
-    this.outbox.send({ type: "timeoutNow", ...this.envelope(transfer.to) });
+    const { group, self: from } = this.options;
+    this.outbox.send({ type: "timeoutNow", group, from, to: transfer.to, term: this.term });
   }
 
   private appendEntry(kind: EntryKind, payload: Uint8Array): void {
@@ -413,7 +414,10 @@ export class Leadership {
     const lastIndex = prevIndex + entries.length;
     this.outbox.send({
       type: "append",
-      ...this.envelope(to),
+      group: this.options.group,
+      from: this.options.self,
+      to,
+      term: this.term,
       prevIndex,
       prevTerm: this.log.term(prevIndex) ?? 0,
       commitIndex: this.log.commitIndex,
@@ -468,10 +472,6 @@ export class Leadership {
     const { group, self: from } = this.options;
     const leaseTimeMs = this.leaseTime.nowMs;
     this.outbox.send({ type: "heartbeat", group, from, to, term: this.term, round, commitIndex, leaseTimeMs });
-  }
-
-  private envelope(to: ReplicaId): { group: number; from: ReplicaId; to: ReplicaId; term: number } {
-    return { group: this.options.group, from: this.options.self, to, term: this.term };
   }
 }
 

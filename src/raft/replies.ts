@@ -9,8 +9,18 @@ interface Envelope {
 }
 
 /** @param repairing the replica has lost entries, so its acknowledgement does not count towards a commit (rule D7) */
-export function accepted(envelope: Envelope, index: number, repairing: boolean): AppendReply {
-  const reply = { type: "appendReply", ...envelope, success: true, index, hintTerm: 0, hintIndex: 0 } as const;
+export function accepted({ group, from, to, term }: Envelope, index: number, repairing: boolean): AppendReply {
+  const reply = {
+    type: "appendReply",
+    group,
+    from,
+    to,
+    term,
+    success: true,
+    index,
+    hintTerm: 0,
+    hintIndex: 0,
+  } as const;
   return repairing ? { ...reply, repairing } : reply;
 }
 

@@ -42,7 +42,7 @@ export class SegmentCleaner {
   }
 
   private proceed(): void {
-    if (this.removing || this.lowest >= Math.min(this.oldestNeeded, ...this.pins.values())) return;
+    if (this.removing || this.lowest >= this.oldestNeeded || this.lowest >= Math.min(...this.pins.values())) return;
     this.removing = true;
     const number = this.lowest;
     this.options.volume.remove(segmentName(number), (error) => {

@@ -1,4 +1,4 @@
-import type { ReplicaId } from "../raft/types.ts";
+import type { GroupId, ReplicaId } from "../raft/types.ts";
 import type { PeerMessage } from "./peer-messages.ts";
 
 /** A peer that forwarded a request this recently is probably waiting for its commit. */
@@ -14,8 +14,9 @@ const BUSY_MS = 10;
  * Holding a frame is a network delay to Raft, so it cannot affect safety. The next tick sends whatever is still held.
  */
 export class CommitNotices {
-  private readonly forwardedAtMs = new Map<ReplicaId, number>();
-  /** The peers whose frames contain more than commit notices. */
+  /** By peer, then by group. Otherwise a node's periodic reads of the shards would make it count as waiting for locks. */
+  private readonly forwardedAtMs = new Map<ReplicaId, number[]>();
+  /** The peers whose frames contain more than commit notices that may wait. */
   private readonly urgent = new Set<ReplicaId>();
   private flushedAtMs = Number.NEGATIVE_INFINITY;
   /** The number of flushes in a row that followed the previous one closely. */
@@ -36,27 +37,34 @@ export class CommitNotices {
     this.flushedAtMs = this.nowMs;
   }
 
-  received(peer: ReplicaId, { type }: PeerMessage): void {
-    if (type === "proposals" || type === "readRequest") this.forwardedAtMs.set(peer, this.nowMs);
+  received(peer: ReplicaId, message: PeerMessage): void {
+    if (message.type !== "proposals" && message.type !== "readRequest") return;
+    const times = this.forwardedAtMs.get(peer) ?? [];
+    times[message.group] = this.nowMs;
+    this.forwardedAtMs.set(peer, times);
   }
 
   queued(peer: ReplicaId, message: PeerMessage): void {
     const isNotice = message.type === "raft" && message.message.type === "heartbeat" && message.message.round === 0;
-    if (!isNotice) this.urgent.add(peer);
+    if (!isNotice || this.isWaiting(peer, message.message.group)) this.urgent.add(peer);
   }
 
   /** Whether the peer's frame must leave now. */
   takeUrgency(peer: ReplicaId): boolean {
-    if (this.urgent.delete(peer) || !this.mayHold(peer)) return true;
+    if (this.urgent.delete(peer) || !this.mayHold) return true;
     this.isHolding = true;
     return false;
   }
 
   /** Whether the peer's entries may wait too, if a majority can spare it. The last flush ensures that a tick follows. */
-  readonly mayWait = (peer: ReplicaId): boolean => this.nowMs - this.flushedAtMs < BUSY_MS && this.mayHold(peer);
+  readonly mayWait = (peer: ReplicaId, group: GroupId): boolean =>
+    this.mayHold && this.nowMs - this.flushedAtMs < BUSY_MS && !this.isWaiting(peer, group);
 
-  private mayHold(peer: ReplicaId): boolean {
-    if (this.isTick || this.streak < MIN_STREAK) return false;
-    return this.nowMs - (this.forwardedAtMs.get(peer) ?? Number.NEGATIVE_INFINITY) >= WAITING_MS;
+  private get mayHold(): boolean {
+    return !this.isTick && this.streak >= MIN_STREAK;
+  }
+
+  private isWaiting(peer: ReplicaId, group: GroupId): boolean {
+    return this.nowMs - (this.forwardedAtMs.get(peer)?.[group] ?? Number.NEGATIVE_INFINITY) < WAITING_MS;
   }
 }

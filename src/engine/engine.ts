@@ -505,8 +505,8 @@ export class Engine implements PeerEvents, GroupServices {
   }
 
   private stepGroup(peer: ReplicaId, message: GroupMessage, nowMs: number): void {
-    this.notices.received(peer, message);
     const group = groupOf(message) ?? CONTROL_GROUP;
+    if (this.groups.has(group)) this.notices.received(peer, message);
     const isHeard = message.type !== "raft" || this.groups.get(group)?.enterGeneration(message.message.term) === true;
     if (isHeard) this.address(group, nowMs)?.receive(peer, message);
   }

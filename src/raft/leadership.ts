@@ -14,6 +14,7 @@ import type {
   Configuration,
   Entry,
   EntryKind,
+  GroupId,
   HeartbeatReply,
   ReplicaId,
   SnapshotReply,
@@ -46,6 +47,12 @@ export type ProposedConfiguration = "accepted" | "busy" | "invalid" | "noRoom" |
 
 /** "busy": a transfer to another replica is in progress. "unknown": the target is not another voter. */
 export type TransferStart = "started" | "busy" | "unknown";
+
+/**
+ * Whether a replica may get its entries in a later turn, provided that the majority can spare it. It then stores those
+ * of many turns with one sync. To the replica this is only a slower network.
+ */
+export type MayWait = (replica: ReplicaId, group: GroupId) => boolean;
 
 interface Transfer {
   readonly to: ReplicaId;
@@ -234,13 +241,8 @@ export class Leadership {
     return isAnswered ? Number.POSITIVE_INFINITY : this.options.electionTimeoutMs - this.sinceQuorumCheckMs;
   }
 
-  /**
-   * Queues this turn's messages: appends, commit index updates, and a heartbeat round for waiting reads.
-   *
-   * @param mayWait whether a replica may get its entries in a later turn, provided that the majority can spare it. It
-   * then stores those of many turns with one sync. To the replica this is only a slower network.
-   */
-  replicate(nowMs: number, mayWait?: (replica: ReplicaId) => boolean): void {
+  /** Queues this turn's messages: appends, commit index updates, and a heartbeat round for waiting reads. */
+  replicate(nowMs: number, mayWait?: MayWait): void {
     const reads = this.rounds.hasWaitingReads && this.established;
     if (reads && this.rounds.openCount < MAX_READ_ROUNDS) this.beginRound(nowMs);
     this.hasMoreToSend = false;
@@ -249,7 +251,8 @@ export class Leadership {
     this.seenCommitIndex = commitIndex;
     const hasSpares = !this.needsSpares && this.transfer === undefined;
     for (const [to, progress] of this.followers.entries()) {
-      if (hasSpares && progress.wasSentAll && this.followers.isSpare(progress) && mayWait?.(to) === true) continue;
+      const isSpare = hasSpares && progress.wasSentAll && this.followers.isSpare(progress);
+      if (isSpare && mayWait?.(to, this.options.group) === true) continue;
       if (progress.nextIndex <= this.log.compacted.index) this.sendSnapshot(to, progress, nowMs);
       else if (progress.held) this.sendTermStart(to, progress, nowMs);
       else this.sendAppends(to, progress, nowMs);

@@ -3,7 +3,13 @@ import { accepted, answerToLowerTerm, refused } from "./replies.ts";
 import { Ballot, Election, isCandidate, successionTimeoutMs } from "./election.ts";
 import { encodeConfiguration } from "./configuration.ts";
 import { firstTermOf } from "../kernel/group-generation.ts";
-import { Leadership, type Proposed, type ProposedConfiguration, type TransferStart } from "./leadership.ts";
+import {
+  Leadership,
+  type MayWait,
+  type Proposed,
+  type ProposedConfiguration,
+  type TransferStart,
+} from "./leadership.ts";
 import { LeaseTime } from "./lease-time.ts";
 import type { RaftLog } from "./log.ts";
 import type { FollowerView } from "./progress.ts";
@@ -356,8 +362,7 @@ export class Raft {
     return message.term >= this.term;
   }
 
-  /** @param mayWait see {@link Leadership.replicate} */
-  takeEffects(nowMs: number, mayWait?: (replica: ReplicaId) => boolean): Effects {
+  takeEffects(nowMs: number, mayWait?: MayWait): Effects {
     this.leadership?.replicate(nowMs, mayWait);
     if (this.leadership?.isOver === true) this.becomeFollower(this.term, 0);
     this.snapshots.proceed();

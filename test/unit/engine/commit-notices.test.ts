@@ -32,18 +32,21 @@ test("any other message sends the frame", () => {
   expect([busy.takeUrgency(2), busy.takeUrgency(2)]).toEqual([true, false]);
 });
 
-test("a follower that forwards requests hears of commits at once", () => {
+test("a follower that forwards requests hears at once of commits in their group only", () => {
   const busy = leader(1);
   busy.received(2, { type: "readRequest", group: 0, id: 1 });
+  busy.received(3, { type: "readRequest", group: 1, id: 1 });
+  for (const peer of [2, 3]) busy.queued(peer, heartbeat(0));
   expect([busy.takeUrgency(2), busy.takeUrgency(3)]).toEqual([true, false]);
 });
 
 test("entries wait only between the flushes of a busy leader, and never for a follower that forwards requests", () => {
   const busy = leader(1);
   busy.received(2, { type: "readRequest", group: 0, id: 1 });
-  expect([leader(100).mayWait(3), busy.mayWait(2), busy.mayWait(3)]).toEqual([false, false, true]);
+  expect([leader(100).mayWait(3, 0), busy.mayWait(2, 0)]).toEqual([false, false]);
+  expect([busy.mayWait(2, 1), busy.mayWait(3, 0)]).toEqual([true, true]);
   busy.beginTurn(21, true);
-  expect(busy.mayWait(3)).toBe(false);
+  expect(busy.mayWait(3, 0)).toBe(false);
   busy.beginTurn(500, false);
-  expect(busy.mayWait(3)).toBe(false);
+  expect(busy.mayWait(3, 0)).toBe(false);
 });

@@ -5,6 +5,8 @@ import { threeNodes } from "../servers/mufakat.ts";
 import { cpuSecondsOf } from "../servers/usage.ts";
 
 export const IDLE_QUEUES = 10_000;
+/** A new process spends its first minute compiling the code that an idle node runs. */
+const REST_MS = 60_000;
 
 /** Watches three nodes whose queues have one message each. The value is the mean node's share of a core. */
 export function idleWith(queues: number): Load {
@@ -16,6 +18,7 @@ export function idleWith(queues: number): Load {
         connection.call("POST", `/queue/idle-${i}`, bodyOf(100)),
       );
     });
+    await stage.once("the first minute", () => Bun.sleep(stage.sized(REST_MS)));
     const before = cpuSecondsOf(pids);
     await Bun.sleep(seconds * 1000);
     return { value: (100 * (cpuSecondsOf(pids) - before)) / seconds / pids.length };

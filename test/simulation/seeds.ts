@@ -108,6 +108,7 @@ export const recordedSeeds: readonly RecordedSeed[] = [
     cache: true,
     found: "C1: a home forgot its own copy because of its own older eviction notice",
   },
+  { seed: 236, cache: true, found: "checks: the last member shuts down, and has nowhere to send its values" },
   { seed: 576, queues: true, found: "R6: two leaving nodes kept handing leadership to each other" },
   {
     seed: 9088,

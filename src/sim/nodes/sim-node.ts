@@ -85,7 +85,7 @@ export class SimNode {
   private diskFactor = 1;
   private diskFails = false;
   /** The process is leaving the cache, and will exit. */
-  private isStopping = false;
+  isStopping = false;
   /** The value of `misreads` when the current process started. */
   private misreadsBefore = 0;
   private syncTimes = new SyncTimes();

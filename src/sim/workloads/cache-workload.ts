@@ -203,7 +203,11 @@ export class CacheWorkload {
     for (const { process } of this.nodes) {
       disturbances += (process?.cache?.node.counts.evictions ?? 0) + (process?.cache?.departures ?? 0);
     }
-    if (disturbances !== this.disturbances) this.judge.disturbed();
+    // If all members leave at once, they stay the homes, and have nowhere to send their values.
+    const isEmptying = this.nodes.some(
+      ({ id, isStopping, process }) => isStopping && process?.cache?.ring.nodes.includes(id),
+    );
+    if (isEmptying || disturbances !== this.disturbances) this.judge.disturbed();
     this.disturbances = disturbances;
     for (const request of this.abandoned) if (!isAtWork(request)) this.forget(request);
   }

@@ -213,6 +213,8 @@ export class Lines implements Packing<Line> {
   setLoan(line: Line, loan: Loan | undefined): void {
     this.listOf(line).remove(line);
     line.loan = loan;
+    // Unpin the line.
+    if (loan === undefined) this.byKey.get(line.key);
     this.listOf(line).add(line);
   }
 
@@ -283,6 +285,10 @@ export class Lines implements Packing<Line> {
 
   isIdle(line: Line): boolean {
     return line.loan === undefined && this.isAtRest(line);
+  }
+
+  isPinned(line: Line): boolean {
+    return line.loan !== undefined;
   }
 
   /** The line has a value, and nothing waits for it. */

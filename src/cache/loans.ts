@@ -282,9 +282,11 @@ export class Loans {
       const { next } = line;
       const loan = line.loan as Loan;
       const known = loan.borrowers.filter((id) => this.borrowers.has(id));
-      this.copies -= loan.borrowers.length - known.length;
+      const forgotten = loan.borrowers.length - known.length;
+      this.copies -= forgotten;
       loan.borrowers = known;
-      if (known.length === 0 && loan.awaited === 0 && this.recall(line)) left--;
+      // A line without borrowers is being recalled, and keeps its loan until it has been returned.
+      if (forgotten > 0 && known.length === 0 && this.recall(line)) left--;
       line = next;
     }
     this.needsSweep = left === 0;

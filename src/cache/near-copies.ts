@@ -26,7 +26,7 @@ export class Lender {
 }
 
 /** A value as a node has lent it. */
-interface LentValue {
+export interface LentValue {
   readonly text: string;
   readonly version: string;
   readonly expiresInMs: number | undefined;

@@ -6,6 +6,8 @@ import { PackedMap } from "./packed-map.ts";
 export interface Packing<Item> {
   /** Whether the item can be packed now. */
   isIdle(item: Item): boolean;
+  /** Whether the item will stay busy for long. It is not considered again until {@link PackedEntries.get} returns it. */
+  isPinned?(item: Item): boolean;
   /** The object must not be used afterwards. @returns the record's tag: see {@link PackedMap.tagAt} */
   pack(item: Item, writer: ByteWriter): number;
   unpack(key: string, at: PackedRef): Item;
@@ -35,6 +37,7 @@ export class PackedEntries<Item extends { readonly key: string }> {
   private young = new Map<string, Item>();
   /** Items that will be packed next, unless they are used first. */
   private old = new Map<string, Item>();
+  private readonly pinned = new Map<string, Item>();
   private packCursor: Iterator<Item> = this.old.values();
   /** Allocated on first use. */
   private packed: PackedMap | undefined;
@@ -49,15 +52,15 @@ export class PackedEntries<Item extends { readonly key: string }> {
   get(key: string): Item | undefined {
     const item = this.young.get(key);
     if (item !== undefined) return item;
-    const known = this.old.get(key) ?? this.unpack(this.packed?.find(key) ?? 0);
+    const known = this.old.get(key) ?? this.pinned.get(key) ?? this.unpack(this.packed?.find(key) ?? 0);
     if (known === undefined) return undefined;
-    this.old.delete(key);
+    if (!this.old.delete(key)) this.pinned.delete(key);
     this.young.set(key, known);
     return known;
   }
 
   findUnpacked(key: string): Item | undefined {
-    return this.young.get(key) ?? this.old.get(key);
+    return this.young.get(key) ?? this.old.get(key) ?? this.pinned.get(key);
   }
 
   findPacked(key: string): PackedRef | undefined {
@@ -81,6 +84,7 @@ export class PackedEntries<Item extends { readonly key: string }> {
   clear(): void {
     this.young.clear();
     this.old.clear();
+    this.pinned.clear();
     this.packed = undefined;
   }
 
@@ -98,7 +102,7 @@ export class PackedEntries<Item extends { readonly key: string }> {
       const item = next.value;
       this.old.delete(item.key);
       if (this.packing.isIdle(item)) this.pack(item);
-      else this.young.set(item.key, item);
+      else (this.packing.isPinned?.(item) === true ? this.pinned : this.young).set(item.key, item);
     }
   }
 
@@ -140,6 +144,7 @@ export class PackedEntries<Item extends { readonly key: string }> {
   *allUnpacked(): Generator<Item> {
     yield* this.young.values();
     yield* this.old.values();
+    yield* this.pinned.values();
   }
 
   private pack(item: Item): void {

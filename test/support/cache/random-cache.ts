@@ -417,6 +417,7 @@ export class RandomCache {
       case "load":
         this.later.push(() => this.load(member, effect));
         return;
+      case "polled":
       case "round":
     }
   }

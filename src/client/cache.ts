@@ -2,11 +2,11 @@ import { cacheRoutes } from "./api/cache.ts";
 import { limits } from "./api/limits.ts";
 import type { Loader } from "./cache/fill.ts";
 import { type LoadOptions, Loads } from "./cache/loads.ts";
+import { jsonOf, unlessMiss } from "./cache/replies.ts";
 import type { Caller, RequestOptions } from "./caller.ts";
-import { inRange, MufakatError } from "./errors.ts";
+import { inRange, type MufakatError } from "./errors.ts";
 import { RawJson } from "./json.ts";
 import { nearCache, type NearCacheOptions, type NearCacheStats } from "./near-cache.ts";
-import type { Output } from "./operations.ts";
 import { checkOptions, type Known, requestOptions } from "./options.ts";
 
 export interface CacheEntry<T> {
@@ -184,16 +184,7 @@ function cacheKey<T>(caller: Caller, loads: Loads, key: string): CacheKey<T> {
   };
 }
 
-function unlessMiss(error: MufakatError): undefined {
-  if (error.code !== "absent" && error.code !== "lost") throw error;
-}
-
 /** In seconds. */
 function ttlOf({ ttlMs }: CacheSetOptions): number | undefined {
   return ttlMs === undefined ? undefined : inRange("ttlMs", ttlMs, limits.minCacheTtlMs, limits.maxCacheTtlMs) / 1000;
-}
-
-function jsonOf({ data, content }: Pick<Output<"cache.read">, "data" | "content">): RawJson {
-  if (data !== undefined) return data;
-  throw new MufakatError("bad_reply", `The value is ${content?.type}, not JSON: use cluster.call("cache.read").`);
 }

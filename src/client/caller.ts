@@ -250,7 +250,7 @@ export class Caller {
   }
 
   /** Reads a message or a cached value with the user's `parse`. */
-  parse({ text }: RawJson): unknown {
+  parse({ text }: Pick<RawJson, "text">): unknown {
     try {
       return (this.options.parse ?? JSON.parse)(text);
     } catch (cause) {

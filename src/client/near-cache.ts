@@ -1,10 +1,13 @@
-import { leftMs, type NearCopy, NearCopies } from "../cache/near-copies.ts";
+import { ChurnMap } from "../kernel/churn.ts";
+import { leftMs, type LentValue, type NearCopy, NearCopies } from "../cache/near-copies.ts";
 import { limits } from "./api/limits.ts";
 import type { CacheEntry, CacheKey } from "./cache.ts";
+import type { Loader } from "./cache/fill.ts";
+import type { LoadOptions } from "./cache/loads.ts";
+import { jsonOf, unlessMiss } from "./cache/replies.ts";
 import { Lenders, momentOf } from "./cache/lenders.ts";
 import type { Caller, RequestOptions } from "./caller.ts";
-import { inRange, type MufakatError } from "./errors.ts";
-import { encoder, RawJson } from "./json.ts";
+import { inRange } from "./errors.ts";
 import type { Output } from "./operations.ts";
 import { checkOptions, requestOptions } from "./options.ts";
 import { isWorkerd } from "./runtime.ts";
@@ -31,9 +34,7 @@ export interface NearCacheStats {
 type HandleOf = (key: string) => CacheKey<unknown>;
 
 /** A run of hits lets the event loop turn after this long. Otherwise a loop of reads would never hear a recall. */
-const YIELD_MS = 1;
-
-const decoder = new TextDecoder();
+const YIELD_MS = 4;
 
 /**
  * The build for browsers and the edge leaves this file out. A hidden tab would delay writes, and on Workers the clocks
@@ -49,10 +50,12 @@ export function nearCache(caller: Caller, plain: HandleOf, options?: NearCacheOp
 export class NearCache {
   private readonly copies: NearCopies;
   private readonly lenders: Lenders;
+  /** The request under way for each key. */
+  private readonly requests = new ChurnMap<string, Promise<LentValue | undefined>>();
   private misses = 0;
   /** The present run of hits. It ends when the event loop turns. */
   private run: { readonly sinceMs: number; readonly ended: Promise<void> } | undefined;
-  /** What the last hit must wait for, if its run has lasted too long. */
+  /** What hits must wait for, because their run has lasted too long. */
   private pause: Promise<void> | undefined;
 
   /** @param plain makes a handle that asks the cluster */
@@ -76,32 +79,34 @@ export class NearCache {
       read: (options) => this.read(key, options),
       set: (value, options) => this.plain(key).set(value, options),
       delete: (options) => this.plain(key).delete(options),
-      getOrLoad: async (loader, options) => {
-        const text = this.find(key, options)?.value?.text;
-        if (text !== undefined) return this.served(text);
-        const value = await this.plain(key).getOrLoad(loader, options);
-        // A fill lends nothing, so the copy takes a request of its own. The caller does not wait for it.
-        if (value !== undefined) this.borrow(key)?.catch(() => {});
-        return value;
-      },
+      getOrLoad: (loader, options) => this.getOrLoad(key, loader, options),
     };
   }
 
   private async get(key: string, options?: RequestOptions): Promise<unknown> {
     checkOptions("cache.get", options, requestOptions);
-    const text = this.find(key, options)?.value?.text;
-    if (text === undefined) return (await this.fetch(key, options))?.value;
-    return this.served(text);
+    const hit = this.find(key, options)?.value;
+    // A function that contains an `await` costs more, even on a path without one.
+    if (hit === undefined) return this.fetch(key, options).then((found) => found && this.caller.parse(found));
+    return this.pause?.then(() => this.caller.parse(hit)) ?? this.caller.parse(hit);
   }
 
   private async read(key: string, options?: RequestOptions): Promise<CacheEntry<unknown> | undefined> {
     checkOptions("cache.read", options, requestOptions);
-    const copy = this.find(key, options);
-    if (copy?.value === undefined) return this.fetch(key, options);
-    const { text, version, expiresInMs } = copy.value;
-    const { clock } = this.caller;
-    const restMs = expiresInMs && Math.max(1, Math.ceil(leftMs(copy, clock.monotonicMs(), clock.wallMs())));
-    return { value: await this.served(text), text, version, expiresInMs: restMs };
+    const hit = this.aged(this.find(key, options));
+    if (hit !== undefined && this.pause !== undefined) await this.pause;
+    const found = hit ?? (await this.fetch(key, options));
+    return found && { value: this.caller.parse(found), ...found };
+  }
+
+  private async getOrLoad(key: string, loader: Loader<unknown>, options?: LoadOptions): Promise<unknown> {
+    const hit = this.find(key, options)?.value;
+    if (hit !== undefined && this.pause !== undefined) await this.pause;
+    if (hit !== undefined) return this.caller.parse(hit);
+    const value = await this.plain(key).getOrLoad(loader, options);
+    // A fill lends nothing, so the copy takes a request of its own. The caller does not wait for it.
+    if (value !== undefined) this.borrow(key)?.catch(() => {});
+    return value;
   }
 
   private find(key: string, options: RequestOptions | undefined): NearCopy | undefined {
@@ -125,24 +130,45 @@ export class NearCache {
     this.run = { sinceMs, ended };
   }
 
-  /** Each caller gets its own parsed value, so it may change that. */
-  private served(text: string): unknown {
-    const json = new RawJson(text);
-    return this.pause === undefined ? this.caller.parse(json) : this.pause.then(() => this.caller.parse(json));
+  /** The copy's value, with what is left of its TTL. */
+  private aged(copy: NearCopy | undefined): LentValue | undefined {
+    if (copy?.value?.expiresInMs === undefined) return copy?.value;
+    const { monotonicMs, wallMs } = momentOf(this.caller.clock);
+    return { ...copy.value, expiresInMs: Math.max(1, Math.ceil(leftMs(copy, monotonicMs, wallMs))) };
   }
 
-  private async fetch(key: string, options?: RequestOptions): Promise<CacheEntry<unknown> | undefined> {
-    const borrowed = this.borrow(key, options);
-    const reply = await borrowed;
-    if (borrowed !== undefined && reply === undefined) return undefined;
-    // The ordinary read explains a value that is not JSON.
-    if (reply?.data === undefined) return this.plain(key).read(options);
-    const { data, version, expires_in_ms: expiresInMs } = reply;
-    return { value: this.caller.parse(data), text: data.text, version, expiresInMs };
+  /**
+   * Reads a key that the near cache has missed. After a write, all readers of a hot key miss at once, so those without
+   * options wait for the request that is under way. They may take its copy, but not its reply, which can be older than
+   * they are (rule C1). Without a copy they share one more request.
+   */
+  private async fetch(key: string, options: RequestOptions | undefined): Promise<LentValue | undefined> {
+    if (options !== undefined) return this.request(key, options);
+    const { caller, requests } = this;
+    const earlier = requests.get(key);
+    let limited: RequestOptions | undefined;
+    if (earlier !== undefined) {
+      const dueMs = caller.clock.monotonicMs() + caller.timeoutMs;
+      await earlier.catch(() => {});
+      const { monotonicMs, wallMs } = momentOf(caller.clock);
+      const shared = this.aged(this.copies.find(key, monotonicMs, wallMs)) ?? requests.get(key);
+      if (shared !== undefined) return shared;
+      limited = { timeoutMs: Math.max(1, dueMs - monotonicMs) };
+    }
+    const request = this.request(key, limited).finally(() => requests.delete(key));
+    requests.set(key, request);
+    return request;
   }
 
-  /** @returns undefined if no loan is to be had. The promise resolves to undefined if the key has no value. */
-  private borrow(key: string, options?: RequestOptions): Promise<Output<"cache.borrow"> | undefined> | undefined {
+  private async request(key: string, options: RequestOptions | undefined): Promise<LentValue | undefined> {
+    const reply = await (this.borrow(key, options) ?? this.caller.call("cache.read", { key }, options)).catch(
+      unlessMiss,
+    );
+    return reply && { text: jsonOf(reply).text, version: reply.version, expiresInMs: reply.expires_in_ms };
+  }
+
+  /** @returns undefined if no loan is to be had */
+  private borrow(key: string, options?: RequestOptions): Promise<Output<"cache.borrow">> | undefined {
     const { caller, copies } = this;
     const now = momentOf(caller.clock);
     const lender = this.lenders.choose(key, now);
@@ -150,14 +176,11 @@ export class NearCache {
     return caller.call("cache.borrow", { key, borrower: lender.borrower }, options).then(
       (reply) => {
         const { data, lent, version, expires_in_ms: expiresInMs } = reply;
-        // A slice of the reply would keep the whole frame in memory.
-        const text = lent && data ? decoder.decode(encoder.encode(data.text)) : undefined;
-        copies.borrowed(key, text === undefined ? undefined : { text, version, expiresInMs });
+        copies.borrowed(key, lent && data ? { text: data.text, version, expiresInMs } : undefined);
         return reply;
       },
-      (error: MufakatError) => {
+      (error: unknown) => {
         copies.borrowed(key, undefined);
-        if (error.code === "absent" || error.code === "lost") return undefined;
         throw error;
       },
     );

@@ -90,6 +90,33 @@ describe("with TLS and tokens", () => {
     await expect(key.get()).rejects.toMatchObject({ code: "closed" });
   });
 
+  test("readers that miss at once share their requests, but none gets a reply that is older than it is", async () => {
+    const names: string[] = [];
+    let release = (): void => {};
+    let held: Promise<void> | undefined;
+    await using near = client({
+      nearCache,
+      async trace(name, call) {
+        const waited = name === "cache.borrow" || name === "cache.read" ? held : undefined;
+        names.push(name);
+        return call().finally(() => waited);
+      },
+    });
+    const key = near.cache("hot");
+    await key.set(0);
+    await untilHit(near, () => key.get());
+    await key.set(1);
+    held = new Promise((resolve) => (release = resolve));
+    names.length = 0;
+    const first = key.get();
+    await key.set(2);
+    const later = Promise.all(Array.from({ length: 20 }, () => key.get()));
+    release();
+    expect(new Set(await later)).toEqual(new Set([2]));
+    expect(await first).toBeOneOf([1, 2]);
+    expect(names).toHaveLength(3);
+  });
+
   test("a value that is not JSON fails as it does without a near cache", async () => {
     await using near = client({ nearCache });
     await near.cache("bytes").set(1);

@@ -48,7 +48,10 @@ export class Lenders {
     const node = this.isClosed ? undefined : this.caller.nodes.choose("cache.borrow", undefined, key, wallMs);
     if (node === undefined) return undefined;
     // A load balancer could send each poll to another node.
-    if (!node.isConnection) return void warnOnce("the near cache is off, because the client uses HTTP.");
+    if (!node.isConnection) {
+      warnOnce("the near cache is off, because the client uses HTTP.");
+      return undefined;
+    }
     let source = this.sources.get(node);
     if (source === undefined) {
       this.sources.set(node, (source = { node, lender: new Lender(), isPolling: false, readAtMs: 0 }));

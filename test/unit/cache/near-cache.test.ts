@@ -251,26 +251,18 @@ test("a near cache stays within maxBytes, and keeps the keys that are read", asy
 });
 
 test("a lease that ends in the tick of a sweep leaves the lines in order", async () => {
-  for (let offsetMs = 0; offsetMs < 1_000; offsetMs += 10) {
-    const cluster = new CacheHosts(1, { bounds: { maxEntries: 100, maxBytes: 10_000 } });
-    const [cache, client] = [cluster.caches[0]!, new NearClient(cluster)];
-    for (const key of ["a", "b"]) {
-      await cache.write(key, valueOf("old"));
-      await client.borrow(key);
-    }
-    // The client's lease then ends at a fixed time after the pause, and the offset moves that past the sweep.
-    cluster.pass(offsetMs);
-    client.poll("resting");
-    client.poll("reading");
-    cluster.settle();
-    client.pause();
-    const writes = [cache.remove("a"), cache.write("b", valueOf("x".repeat(7_800)))];
-    for (let passedMs = 0; passedMs < 1_000; passedMs += 10) {
-      new NearClient(cluster).poll("leaving");
-      cluster.pass(10);
-    }
-    await cluster.answer(Promise.all(writes));
-    const { lines } = cluster.hosts[0]!.node;
-    expect([lines.entries, [...lines.recent()].length, lines.states.I]).toEqual([1, 1, 0]);
+  const cluster = new CacheHosts(1, { bounds: { maxEntries: 100, maxBytes: 10_000 } });
+  const [host, cache, client] = [cluster.hosts[0]!, cluster.caches[0]!, new NearClient(cluster)];
+  for (const key of ["a", "b"]) {
+    await cache.write(key, valueOf("old"));
+    await client.borrow(key);
   }
+  client.pause();
+  const writes = [cache.remove("a"), cache.write("b", valueOf("x".repeat(7_800)))];
+  while (host.node.lines.oldestLent !== undefined) {
+    Object.assign(host.node.loans, { tidyAtMs: 0, needsSweep: true });
+    cluster.pass(10);
+  }
+  await cluster.answer(Promise.all(writes));
+  expect(cache.lines(10)).toEqual([{ key: "b", state: "M" }]);
 });

@@ -91,7 +91,7 @@ export class Holds implements LeaseHost {
     this.leases.add(lease);
     try {
       for (const lender of lenders) lender.throwIfAborted();
-      const releases = claim.names.map((name) => this.releases.get(name));
+      const releases = claim.names.flatMap((name) => this.releases.get(name) ?? []);
       await lease.acquire(isCutShort ? CLOSING_WAIT_MS : inRange("waitMs", waitMs, 0, Infinity), releases);
       const hold = new Hold(id, parts[0]?.name ?? claim.names.join(), parts, lease, owner, outer);
       outer?.assertHeld();

@@ -115,7 +115,7 @@ export class Lease {
    * @param releases this client's background releases of the same names. The request does not wait for them, because it
    * seldom overtakes them. If it is refused, it is sent once more when they have finished.
    */
-  async acquire(waitMs: number, releases: readonly (Promise<void> | undefined)[]): Promise<void> {
+  async acquire(waitMs: number, releases: readonly Promise<void>[]): Promise<void> {
     const { clock } = this.caller;
     const timeoutMs = inRange("timeoutMs", this.timeoutMs ?? this.caller.timeoutMs, 1, limits.maxRetryMs);
     const endMs = clock.monotonicMs() + waitMs;
@@ -135,7 +135,7 @@ export class Lease {
         if (this.remainingMs > 0 && !this.isOrphan && this.register()) return this.tick();
       } catch (error) {
         const { code } = error as MufakatError;
-        if (code === "lock_held" && releases.some(Boolean)) {
+        if (code === "lock_held" && releases.length > 0) {
           await this.inTime(Promise.all(releases), limitMs() / 2, this.waiting.signal);
           releases = [];
           continue;

@@ -99,7 +99,9 @@ describe("with TLS and tokens", () => {
       async trace(name, call) {
         const waited = name === "cache.borrow" || name === "cache.read" ? held : undefined;
         names.push(name);
-        return call().finally(() => waited);
+        const reply = await call();
+        await waited;
+        return reply;
       },
     });
     const key = near.cache("hot");

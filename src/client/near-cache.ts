@@ -7,7 +7,7 @@ import type { LoadOptions } from "./cache/loads.ts";
 import { jsonOf, unlessMiss } from "./cache/replies.ts";
 import { Lenders, momentOf } from "./cache/lenders.ts";
 import type { Caller, RequestOptions } from "./caller.ts";
-import { inRange } from "./errors.ts";
+import { inRange, type MufakatError } from "./errors.ts";
 import type { Output } from "./operations.ts";
 import { checkOptions, requestOptions } from "./options.ts";
 import { isWorkerd } from "./runtime.ts";
@@ -104,8 +104,11 @@ export class NearCache {
     if (hit !== undefined && this.pause !== undefined) await this.pause;
     if (hit !== undefined) return this.caller.parse(hit);
     const value = await this.plain(key).getOrLoad(loader, options);
-    // A fill lends nothing, so the copy takes a request of its own. The caller does not wait for it.
-    if (value !== undefined) this.borrow(key)?.catch(() => {});
+    const now = momentOf(this.caller.clock);
+    const isLeased = this.lenders.choose(key, now)?.lease.isAlive(now.monotonicMs, now.wallMs);
+    // A fill lends nothing, so the copy takes a request of its own, for which the caller does not wait. Without a lease
+    // the cache may be down, and such requests would pile up.
+    if (value !== undefined && isLeased === true) this.borrow(key)?.catch(() => {});
     return value;
   }
 
@@ -146,17 +149,25 @@ export class NearCache {
     if (options !== undefined) return this.request(key, options);
     const { caller, requests } = this;
     const earlier = requests.get(key);
-    let limited: RequestOptions | undefined;
-    if (earlier !== undefined) {
-      const dueMs = caller.clock.monotonicMs() + caller.timeoutMs;
-      await earlier.catch(() => {});
-      const { monotonicMs, wallMs } = momentOf(caller.clock);
-      const shared = this.aged(this.copies.find(key, monotonicMs, wallMs)) ?? requests.get(key);
-      if (shared !== undefined) return shared;
-      limited = { timeoutMs: Math.max(1, dueMs - monotonicMs) };
-    }
-    const request = this.request(key, limited).finally(() => requests.delete(key));
-    requests.set(key, request);
+    if (earlier === undefined) return this.share(key, undefined);
+    const dueMs = caller.clock.monotonicMs() + caller.timeoutMs;
+    const rest = (): RequestOptions => ({ timeoutMs: Math.max(1, dueMs - caller.clock.monotonicMs()) });
+    await earlier.catch(() => {});
+    const { monotonicMs, wallMs } = momentOf(caller.clock);
+    const hit = this.aged(this.copies.find(key, monotonicMs, wallMs));
+    if (hit !== undefined) return hit;
+    const later = requests.get(key);
+    if (later === undefined) return this.share(key, rest());
+    return later.catch((error: MufakatError) => {
+      // That request had the time limit of a reader that came earlier.
+      if (error.retryable && caller.clock.monotonicMs() < dueMs) return this.request(key, rest());
+      throw error;
+    });
+  }
+
+  private share(key: string, options: RequestOptions | undefined): Promise<LentValue | undefined> {
+    const request = this.request(key, options).finally(() => this.requests.delete(key));
+    this.requests.set(key, request);
     return request;
   }
 

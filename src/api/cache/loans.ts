@@ -1,5 +1,4 @@
 import { z } from "zod";
-import { NEAR_CACHE_LEVEL } from "../../kernel/feature-level.ts";
 import { integer } from "../names.ts";
 import { operation } from "../operation.ts";
 import { absences, CacheKey, entryFields } from "./fields.ts";
@@ -19,7 +18,6 @@ export const borrowEntry = operation({
   access: { role: "reader", scope: "cache", names: ({ key }) => [key] },
   retry: "read",
   audit: false,
-  since: NEAR_CACHE_LEVEL,
   returnsPayload: true,
 });
 
@@ -46,7 +44,7 @@ export const pollLoans = operation({
     recalls: z.int(),
     /** Counts from when the request was sent. 0 leaves the present lease as it is. */
     lease_ms: z.int(),
-    /** If positive, the client must rest for this long. */
+    /** If positive, the client must rest for this long: it was slow, the node stops, or the feature level is below 13. */
     barred_ms: z.int(),
   }),
   errors: [],
@@ -54,6 +52,5 @@ export const pollLoans = operation({
   // A repeated round gets an empty reply.
   retry: "unsafe",
   audit: false,
-  since: NEAR_CACHE_LEVEL,
   reserved: true,
 });

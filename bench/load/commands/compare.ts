@@ -31,7 +31,7 @@ export async function compare(flags: readonly string[]): Promise<void> {
   const comparison = await measure(flags, PUBLISHED);
   if (comparison === undefined) return;
   writePicture("compare", barsOf(comparison.rows));
-  publish("compare", comparison, comparisonPage(comparison));
+  publish("compare", "benchmarks", comparison, comparisonPage(comparison));
 }
 
 /** Measures BullMQ's own classes on each store, for a table of its own. */
@@ -40,12 +40,12 @@ export async function jobs(flags: readonly string[]): Promise<void> {
     flags,
     jobWorkloads.map(({ name }) => name),
   );
-  if (comparison !== undefined) publish("jobs", comparison, comparisonText(comparison));
+  if (comparison !== undefined) publish("jobs", "job-benchmarks", comparison, comparisonText(comparison));
 }
 
-function publish(command: string, comparison: Comparison, text: string): void {
+function publish(command: string, page: string, comparison: Comparison, text: string): void {
   writeJson(`${import.meta.dir}/../../results/${command}.json`, comparison);
-  writeMeasured("reference/benchmarks.md", command, text);
+  writeMeasured(`reference/${page}.md`, command, text);
 }
 
 /** Prints the results, and returns them if `--write` asks to publish them. */

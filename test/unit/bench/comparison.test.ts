@@ -122,8 +122,8 @@ describe("the report", () => {
   const files = readdirSync(new URL("../../../bench/results", import.meta.url)).filter(
     (name) => name !== "sizing.json",
   );
-  test.each(files)("in docs/reference/benchmarks.md matches the stored %s", async (name) => {
-    const page = await read("docs/reference/benchmarks.md").text();
+  test.each(files)("in the manual matches the stored %s", async (name) => {
+    const page = await read(`docs/reference/${name === "jobs.json" ? "job-" : ""}benchmarks.md`).text();
     const stored = (await read(`bench/results/${name}`).json()) as Comparison;
     const text = name === "compare.json" ? comparisonPage(stored) : comparisonText(stored);
     expect(page).toBe(withMeasured(page, name.replace(".json", ""), text));

@@ -141,7 +141,13 @@ export class Backups {
       if (remoteUrl === undefined) throw elsewhere(group);
       return { group, peer: await this.reach(remoteUrl, token), release: () => {} };
     }
-    await source.readBarrier();
+    try {
+      await source.readBarrier();
+    } catch (error) {
+      if (source.isHere()) throw error;
+      // The shard has moved away meanwhile.
+      return this.hold(source, token);
+    }
     const before = this.asked.get(group) ?? Promise.resolve();
     const pending = before.then(() => takeSnapshot(source));
     this.asked.set(

@@ -291,3 +291,13 @@ describe("GET /cluster/backup", () => {
     expect(asked).toEqual([readsParts]);
   });
 });
+
+test("a backup looks for a shard on another node if it moves away during the read barrier", async () => {
+  const node = new Node(2);
+  node.group.readBarrier = () => {
+    node.here.delete(1);
+    return Promise.reject(new GroupError("no_leader"));
+  };
+  const opened = node.backups.open(new AbortController().signal, 1);
+  await expect(opened).rejects.toMatchObject({ details: { reason: "elsewhere", group: 1 } });
+});

@@ -3,6 +3,7 @@ import { PassingStartError, StartError } from "../../../src/kernel/start-error.t
 import { version } from "../../../src/server/version.ts";
 import { cli, FakeNode, TestSignals } from "../../support/cli/cli-context.ts";
 import { eventually } from "../../support/eventually.ts";
+import { temporaryDirectory } from "../../support/temporary-directory.ts";
 
 describe("the command line", () => {
   test("lists the commands when run without arguments", async () => {
@@ -62,7 +63,8 @@ describe("serve --check", () => {
   const peers = "node1=127.0.0.1:9001,node2=127.0.0.1:9002,node3=127.0.0.1:9003";
 
   test("prints the peers and the quorum and starts nothing", async () => {
-    const { code, stdout, stderr } = await cli(["serve", "--check", "--peers", peers]);
+    using data = temporaryDirectory();
+    const { code, stdout, stderr } = await cli(["serve", "--check", "--peers", peers, "--data", data.path]);
     expect(code).toBe(0);
     expect(stdout).toContain("node1 127.0.0.1:9001 (this node)");
     expect(stdout).toContain("node3 127.0.0.1:9003\n");

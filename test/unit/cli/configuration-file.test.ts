@@ -138,10 +138,12 @@ describe("a configuration file", () => {
 
   test("is shown by serve --check", async () => {
     const path = fileOf('cluster = "shop"');
-    const { stdout } = await cli(["serve", "--check", "--config", path]);
+    const { stdout } = await cli(["serve", "--check", "--config", path, "--data", `${path}.data`]);
     expect(stdout).toContain(`file      ${path}\n`);
     expect(stdout).toContain("cluster   shop\n");
-    const asJson = await cli(["serve", "--check", "--json"], { environment: { MUFAKAT_CONFIG: path } });
+    const asJson = await cli(["serve", "--check", "--json", "--data", `${path}.data`], {
+      environment: { MUFAKAT_CONFIG: path },
+    });
     expect(JSON.parse(asJson.stdout)).toMatchObject({ cluster: "shop", configuration_file: path });
     expect(JSON.parse((await cli(["serve", "--check", "--json"])).stdout)).toMatchObject({ configuration_file: null });
   });

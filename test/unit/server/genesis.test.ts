@@ -88,7 +88,7 @@ describe("a node's ledger identity", () => {
     const { directory, genesis, secrets } = prepared();
     using _ = directory;
     const part = ["--genesis", genesis, "--secrets", secrets, "--peer-listen", "127.0.0.1:1"];
-    const check = () => cli(["serve", "--check", "--id", "node1", ...part]);
+    const check = () => cli(["serve", "--check", "--id", "node1", "--data", `${secrets}.data`, ...part]);
     expect(await check()).toMatchObject({ code: 0, stderr: "" });
     chmodSync(secrets, 0o644);
     expect(await check()).toMatchObject({ code: 0, stderr: expect.stringContaining(`chmod 600 ${secrets}`) });

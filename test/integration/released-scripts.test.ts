@@ -8,15 +8,19 @@ import { brokenFields } from "../support/releases/broken-fields.ts";
 import { defaultProgram, executableProgram, ProcessCluster, type Program } from "../support/cluster/process-cluster.ts";
 import { executableOf, isAfterFirst, type Release, releases, sourceOf } from "../support/releases/releases.ts";
 import { runCommand } from "../support/cli/run-command.ts";
+import { eventually } from "../support/eventually.ts";
 import { has } from "../support/needs.ts";
 
 /** Runs the release's tour of all operations on a new cluster of `program`. */
-async function tour(release: Release, program: Program) {
+async function tour(release: Release, program: Program, hasTokens: boolean) {
   const source = sourceOf(release);
   const script = (await import(join(source, "test/support/api-tour.ts"))) as { tourOf: typeof tourOf };
   const document = JSON.parse(readFileSync(join(source, "docs/openapi.json"), "utf8")) as ApiDocument;
-  const access = isAfterFirst(release) && ({ tokens: "accept" } as const);
+  const access = hasTokens && ({ tokens: "accept" } as const);
   await using cluster = await ProcessCluster.start({ size: 3, program, ledger: true, flags: ["--chaos"], ...access });
+  // The tour reads the ledger's first entry. With tokens, the audit log's anchor would race the tour's own entry for it.
+  const hasEntry = async () => (await cluster.client("node2").call("GET", "/pbft/log/1")).status === 200;
+  if (hasTokens) await eventually(hasEntry, { what: "the first anchor" });
   const replies = await script.tourOf(cluster.url("node2"), document, cluster.adminToken);
   const page = await (await fetch(`${cluster.url("node2")}/metrics`)).text();
   return {
@@ -46,9 +50,12 @@ test("the comparison of replies finds missing and changed fields, and allows new
 });
 
 describe.if(has("history"))("this version", () => {
-  test.each(releases)("gives the API tour of $version every field, status and metric", async (release) => {
-    const earlier = await tour(release, [executableOf(release)]);
-    const now = await tour(release, defaultProgram());
+  test.each([
+    ...releases.map((release) => [release.version, "without", release] as const),
+    ...releases.filter(isAfterFirst).map((release) => [release.version, "with", release] as const),
+  ])("gives the API tour of %s %s tokens every field, status and metric", async (_version, tokens, release) => {
+    const earlier = await tour(release, [executableOf(release)], tokens === "with");
+    const now = await tour(release, defaultProgram(), tokens === "with");
     expect(earlier.statuses.length).toBeGreaterThanOrEqual(40);
     expect(brokenFields(earlier.replies, now.replies, "replies")).toEqual([]);
     expect(now.statuses).toEqual(earlier.statuses);

@@ -21,7 +21,7 @@ import type { CallEndpoint } from "./call.ts";
 import { Connection, type ConnectionHost } from "./connection.ts";
 import { afterMicrotasks, type Outbox } from "./outbox.ts";
 
-/** How often the leaders are compared with the last announcement. Until then a former leader forwards requests. */
+/** How often the view is compared with the last announcement. Until then a former leader forwards requests. */
 const ANNOUNCE_MS = 250;
 
 /** Serves the upgrade. Like every route, it checks `Host` and `Origin` first (rule Q4). */
@@ -45,7 +45,7 @@ export function connectionRouter(front: Front, connections: Connections): Router
 /** The in-memory node uses `beforeFlush` and `hasFixedLeaders` to do without the global timers, which a test may have faked. */
 interface ConnectionsOptions extends Partial<Pick<ConnectionHost, "beforeFlush">> {
   readonly hasFixedLeaders?: boolean;
-  /** Enables the cheaper path for its reads. */
+  /** Enables the cheaper path for its reads, and announces its homes. */
   readonly cache?: CacheApi | undefined;
 }
 
@@ -98,15 +98,14 @@ export class Connections implements ConnectionHost {
 
   join(outbox: Outbox): void {
     const status = this.status();
-    this.announce(status);
+    const view = this.viewOf(status);
+    this.announce(view);
     this.listeners.add(outbox);
     if (this.options.hasFixedLeaders !== true)
-      this.timer ??= setInterval(() => this.announce(this.status()), ANNOUNCE_MS);
+      this.timer ??= setInterval(() => this.announce(this.viewOf(this.status())), ANNOUNCE_MS);
     const abilities = [...this.endpoints.keys()];
     const options = Object.keys(RequestOptions.shape);
-    outbox.announce(
-      JSON.stringify({ type: "welcome", version: status.version, ...viewOf(status), abilities, options }),
-    );
+    outbox.announce(JSON.stringify({ type: "welcome", version: status.version, ...view, abilities, options }));
   }
 
   leave(outbox: Outbox): void {
@@ -117,22 +116,24 @@ export class Connections implements ConnectionHost {
     this.timer = undefined;
   }
 
-  private announce(status: NodeStatus): void {
-    const frame = JSON.stringify({ type: "leaders", ...viewOf(status) });
+  private announce(view: object): void {
+    const frame = JSON.stringify({ type: "leaders", ...view });
     if (frame === this.announced) return;
     this.announced = frame;
     for (const outbox of this.listeners) outbox.announce(frame);
   }
-}
 
-function viewOf(status: NodeStatus): object {
-  const { clusterId, nodeId, members, groups, clientPort } = status;
-  return {
-    cluster_id: clusterId,
-    node_id: nodeId,
-    incarnations: incarnationsOf(status),
-    tls_port_offset: clientPort?.tlsPortOffset,
-    members: members.map(({ nodeId: id, address, replica }) => ({ node_id: id, address: address ?? null, replica })),
-    groups: groups.map(({ leader, term }) => ({ leader: leader ?? null, term })),
-  };
+  private viewOf(status: NodeStatus): object {
+    const ring = this.options.cache?.ring?.();
+    const { clusterId, nodeId, members, groups, clientPort } = status;
+    return {
+      cluster_id: clusterId,
+      node_id: nodeId,
+      incarnations: incarnationsOf(status),
+      tls_port_offset: clientPort?.tlsPortOffset,
+      members: members.map(({ nodeId: id, address, replica }) => ({ node_id: id, address: address ?? null, replica })),
+      groups: groups.map(({ leader, term }) => ({ leader: leader ?? null, term })),
+      cache: ring && { epoch: ring.epoch, homes: ring.nodes },
+    };
+  }
 }

@@ -1,5 +1,6 @@
 import { CACHE_VIRTUAL_NODES, HashRing } from "../ring/hash-ring.ts";
 import { type Clock, settles } from "./clock.ts";
+import { connectionError } from "./errors.ts";
 import type { RemoteNode } from "./remote-node.ts";
 import { isWorkerd } from "./runtime.ts";
 import type { ClusterView } from "./transport.ts";
@@ -30,6 +31,11 @@ export function keyHomes(links: Links, clock: Clock): KeyHomes | undefined {
  */
 export class KeyHomes {
   private ring: HashRing | undefined;
+  private clusterId: string | undefined;
+  /** The newest ring that a node has announced. */
+  private announced: ClusterView["cache"];
+  /** The replica ids on the ring. */
+  private homes: readonly string[] = [];
   /** The node ids by replica id. */
   private ids = new Map<string, string>();
   /** No request waits for these again, because an advertised address may be unreachable from here. */
@@ -40,12 +46,19 @@ export class KeyHomes {
     private readonly clock: Clock,
   ) {}
 
-  learn({ members }: ClusterView): void {
+  learn({ cluster_id, node_id: sender, members, cache }: ClusterView, nodes: readonly RemoteNode[]): void {
+    if (cluster_id !== this.clusterId) this.announced = undefined;
+    this.clusterId = cluster_id;
+    if (cache?.homes.length && cache.epoch > (this.announced?.epoch ?? 0)) this.announced = cache;
     // The connection of release 0.2.0 names no replicas. The founders of a cluster are numbered in order.
     const ids = new Map(members.map(({ node_id, replica }, at) => [String(replica ?? at + 1), node_id]));
-    if (ids.size === 0 || [...ids].join() === [...this.ids].join()) return;
-    this.ids = ids;
+    const homes = this.announced?.homes.map(String) ?? [...ids.keys()];
+    const gone = this.homes.filter((home) => !homes.includes(home)).map((home) => this.idOf(home));
+    if (ids.size > 0) this.ids = ids;
+    if (homes.length === 0 || homes.join() === this.homes.join()) return;
+    this.homes = homes;
     this.ring = undefined;
+    for (const node of nodes) if (node.id !== sender && gone.some((id) => id === node.id)) recallReads(node);
   }
 
   /** @returns undefined if no link works, or the request should first {@link reach} its home */
@@ -81,12 +94,19 @@ export class KeyHomes {
 
   /** Built on first use, because many clients never use the cache. */
   private currentRing(): HashRing | undefined {
-    if (this.ring !== undefined || this.ids.size === 0) return this.ring;
-    const members = Array.from(this.ids.keys(), (id) => ({ id, weight: 1 }));
+    if (this.ring !== undefined || this.homes.length === 0) return this.ring;
+    const members = this.homes.map((id) => ({ id, weight: 1 }));
     return (this.ring = new HashRing(members, CACHE_VIRTUAL_NODES));
   }
 
   private idOf(replica: string): string {
     return this.ids.get(replica) ?? "";
+  }
+}
+
+/** An excluded node is probably paused or cut off, so its reads are retried elsewhere. Its writes may still succeed. */
+function recallReads({ pending, url }: RemoteNode): void {
+  for (const attempt of pending.items) {
+    if (attempt?.route?.isRead === true) attempt.fail(connectionError(url, "it has left the cache", "unknown"));
   }
 }

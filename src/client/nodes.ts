@@ -151,7 +151,7 @@ export class Nodes {
     if (leader) Object.assign(this.incarnations, incarnations);
     node.view = view;
     node.id = view.node_id;
-    this.homes?.learn(view);
+    this.homes?.learn(view, this.nodes);
     this.groups = view.groups.map((group, at) => {
       const known = this.groups[at];
       return known !== undefined && (known.term > group.term || (known.term === group.term && !group.leader))

@@ -4,7 +4,7 @@ import type { Clock } from "./clock.ts";
 import { abortError, connectionError, messageOf, MufakatError } from "./errors.ts";
 import { routes } from "./operations.ts";
 import { Slots } from "./slots.ts";
-import type { Attempt, ClusterView, Link, Transport } from "./transport.ts";
+import type { Attempt, ClusterView, Link, Route, Transport } from "./transport.ts";
 
 const TICK_MS = 1_000;
 /**
@@ -20,6 +20,7 @@ const MAX_IDLE_MS = limits.connectionIdleMs - 6_000;
 /** An unanswered attempt, or the opening. */
 interface Pending {
   readonly fail: (error: MufakatError) => void;
+  readonly route: Route | undefined;
   readonly timeoutMs: number;
   /** On the monotonic clock. */
   readonly dueMs: number;
@@ -33,9 +34,9 @@ export class RemoteNode {
   view: ClusterView | undefined;
   /** Why the last link could not be opened. */
   failure: MufakatError | undefined;
+  readonly pending = new Slots<Pending>();
   private link: Link | undefined;
   private opening: Promise<void> | undefined;
-  private readonly pending = new Slots<Pending>();
   private avoidUntilMs = Number.NEGATIVE_INFINITY;
   private silentTicks = 0;
   /** On the wall clock, because the monotonic one may stop while the process is frozen. */
@@ -132,7 +133,7 @@ export class RemoteNode {
         },
       });
       const stopListening = signal && onAbort(signal, () => giveUp(abortError(signal, "unknown")));
-      const pending = this.watch(giveUp, timeoutMs, nowMs);
+      const pending = this.watch(giveUp, timeoutMs, route, nowMs);
     });
   }
 
@@ -195,8 +196,8 @@ export class RemoteNode {
     }
   }
 
-  private watch(fail: Pending["fail"], timeoutMs: number, nowMs = this.clock.monotonicMs()): Pending {
-    const pending = { fail, timeoutMs, dueMs: nowMs + timeoutMs, slot: 0, stopTimer: undefined };
+  private watch(fail: Pending["fail"], timeoutMs: number, route?: Route, nowMs = this.clock.monotonicMs()): Pending {
+    const pending = { fail, route, timeoutMs, dueMs: nowMs + timeoutMs, slot: 0, stopTimer: undefined };
     pending.slot = this.pending.add(pending);
     this.timeIfDue(pending, nowMs);
     this.stopTicking ??= this.clock.after(TICK_MS, this.tick);

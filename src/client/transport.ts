@@ -38,6 +38,8 @@ export interface ClusterView {
   readonly tls_port_offset?: number | undefined;
   /** The control group, then the queue shards in order. */
   readonly groups: readonly { readonly leader: string | null; readonly term: number }[];
+  /** The replicas on the cache's ring. Only a connection reports them, and not that of release 0.2.0. */
+  readonly cache?: { readonly epoch: number; readonly homes: readonly number[] } | undefined;
 }
 
 /** One request to one node. The link calls `resolve` or `reject` later, never from within `send`. */

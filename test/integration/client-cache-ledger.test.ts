@@ -1,6 +1,7 @@
 /** The client's cache and ledger under faults. The tests share a cluster, and the last ones stop its nodes. */
 import { afterAll, beforeAll, expect, test } from "bun:test";
 import { readFileSync } from "node:fs";
+import { type Clock, systemClock } from "../../src/client/clock.ts";
 import type { Fetch } from "../../src/client/runtime.ts";
 import { connect, type MufakatError } from "../../src/client/index.ts";
 import type { Identity } from "../../src/client/ledger/identities.ts";
@@ -16,6 +17,8 @@ beforeAll(async () => {
 afterAll(() => nodes[Symbol.asyncDispose]());
 
 const settled = (call: Promise<unknown>) => call.catch((error: unknown) => error);
+const hasLease = async (id: string) =>
+  (await nodes.client(id).call<{ has_lease: boolean }>("GET", "/cache")).body.has_lease;
 
 /** A client whose first POST requests each go through one of the faults. */
 function faulty(...faults: Fetch[]) {
@@ -87,8 +90,6 @@ test("a new client writes each value at its home, so that a crash loses only tha
   const keys = Array.from({ length: 90 }, (_, at) => `spread:${at}`);
   const place = homeRing();
   const homeOf = (key: string) => `node${place(key, [1, 2, 3])}`;
-  const hasLease = async (id: string) =>
-    (await nodes.client(id).call<{ has_lease: boolean }>("GET", "/cache")).body.has_lease;
   for (const id of nodes.ids) await eventually(() => hasLease(id), { what: `${id} to join the cache` });
   await Promise.all(keys.map((key) => cluster.cache(key).set(key)));
 
@@ -98,6 +99,23 @@ test("a new client writes each value at its home, so that a crash loses only tha
   expect(values.filter((value) => value === undefined).length).toBeWithin(20, 41);
   nodes.startNode("node1");
   await eventually(() => hasLease("node1").catch(() => false), { what: "node1 to return" });
+}, 120_000);
+
+test("reads leave a paused home as soon as the other nodes have excluded it", async () => {
+  // With these timers, the client never finds a node silent by itself.
+  const clock: Clock = { ...systemClock, after: (ms, run) => systemClock.after(ms < 1_000 ? ms : 600_000, run) };
+  await using cluster = connect(nodes.url("node1"), { clock, timeoutMs: 60_000 });
+  const keys = Array.from({ length: 30 }, (_, at) => `paused:${at}`);
+  const readAll = () => Promise.all(keys.map((key) => cluster.cache(key).get({ signal: AbortSignal.timeout(20_000) })));
+  await readAll();
+  nodes.signal("node2", "SIGSTOP");
+  try {
+    expect(await readAll()).toEqual(keys.map(() => undefined));
+    await Promise.all(keys.map((key) => cluster.cache(key).set(key)));
+  } finally {
+    nodes.signal("node2", "SIGCONT");
+  }
+  await eventually(() => hasLease("node2"), { what: "node2 to return" });
 }, 120_000);
 
 test("loads survive the death of their node, and never overwrite a later write", async () => {

@@ -12,7 +12,7 @@ export const INTERNAL = `ageMs askToStop asyncHooks avoid callUntilClosing canSt
   clusterReplaced deadlineMs dropIfIdle dueMs extension fillId firstUsable floorRaised flushSoon generation
   hasParser hasTimer isAbort isAvoided isClosing isConfirmed isConnection isDeferred isFinal isLeadership
   isOpen isPoll keepChecking learn leases lender linkTo loss mayTry mustResume nackAgain namesCalls onAcked
-  onReply outage pauseMs predecessor principal publishers reach releaseInTime remainingMs safeMs stepEndMs
+  onReply outage pauseMs pending predecessor principal publishers reach releaseInTime remainingMs safeMs stepEndMs
   stopSweep stopTimer tokenAt unanswered unopened untilMs validSinceMs verifyCluster watch withdraw`.split(/\s+/);
 
 /**

@@ -51,6 +51,13 @@ export interface CacheHostOptions {
   readonly leaseMs?: number | undefined;
 }
 
+/** The inputs of {@link homeRing} in one epoch. */
+export interface CacheRing {
+  readonly epoch: number;
+  readonly nodes: readonly ReplicaId[];
+  readonly virtualNodes: number;
+}
+
 export type CacheResult =
   | Outcome
   /** The request timed out. If `isDefinite`, it had no effect and never will. */
@@ -158,9 +165,8 @@ export class CacheHost {
     return this.requests.size > 0 || this.askAtMs === 0 || this.links.isBusy;
   }
 
-  /** The inputs of the current {@link homeRing}. */
-  get ring(): { readonly nodes: readonly ReplicaId[]; readonly virtualNodes: number } {
-    return { nodes: homesOf(this.roster), virtualNodes: CACHE_VIRTUAL_NODES };
+  get ring(): CacheRing {
+    return { epoch: this.roster.epoch, nodes: homesOf(this.roster), virtualNodes: CACHE_VIRTUAL_NODES };
   }
 
   get staleMessages(): number {

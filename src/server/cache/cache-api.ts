@@ -2,6 +2,7 @@ import type { CancelSignal } from "../../kernel/interrupt.ts";
 import type { Durability, QueueBackend } from "../queues/backend.ts";
 import { ApiError } from "../../api/errors.ts";
 import { type CacheBackend, CacheError, type CacheHit } from "../../engine/cache/cache-backend.ts";
+import type { CacheRing } from "../../engine/cache/cache-host.ts";
 import { DurationHistogram } from "../../engine/duration-histogram.ts";
 import { type NodeClock, systemClock } from "../../io/clocks.ts";
 import { Fills } from "./fills.ts";
@@ -18,6 +19,8 @@ export interface CacheApiOptions {
   readonly mayFill?: () => boolean;
   /** Whether all nodes accept a `fill_id`, so that a reply may offer one. Defaults to true. */
   readonly namesFills?: () => boolean;
+  /** Tells clients which nodes are homes. */
+  readonly ring?: () => CacheRing;
 }
 
 /**
@@ -30,18 +33,26 @@ export class CacheApi {
   readonly backend: CacheBackend;
   readonly fills: Fills;
   readonly namesFills: () => boolean;
+  readonly ring: CacheApiOptions["ring"];
 
   constructor(
     backend: CacheBackend,
     /** The durability of acknowledged writes (rule C7). Absent without a store. */
     private readonly store?: Pick<QueueBackend, "durability" | "replicas">,
-    { clock = systemClock, isReadOnly = false, mayFill = () => true, namesFills = () => true }: CacheApiOptions = {},
+    {
+      clock = systemClock,
+      isReadOnly = false,
+      mayFill = () => true,
+      namesFills = () => true,
+      ring,
+    }: CacheApiOptions = {},
   ) {
     const filter = new PlaceholderFilter(backend);
     // The filter reads before it deletes, which would send a request to the origin.
     this.backend = isReadOnly ? backend : filter;
     this.fills = new Fills(filter, mayFill, clock);
     this.namesFills = namesFills;
+    this.ring = ring;
   }
 
   /** The fields that a store adds to each write's reply. */

@@ -50,6 +50,7 @@ export function openCache(context: NodeContext): CacheSubsystem {
       : new EngineCache(host, bounds);
   const api = new CacheApi(backend, cacheStore?.router, {
     clock,
+    ring: () => host.ring,
     isReadOnly: backend instanceof OriginCache,
     mayFill: () => machine.featureLevel >= CLIENT_LEVEL,
     namesFills: () => machine.featureLevel >= WORKER_LEVEL,

@@ -7,7 +7,7 @@ import { inRange, MufakatError } from "./errors.ts";
 import { binaryText, type StoredResponse, toStored } from "./hono/stored-response.ts";
 import { encoder } from "./json.ts";
 import { MIN_TTL_MS } from "./locks/lease.ts";
-import type { Lock, LockOptions } from "./locks/types.ts";
+import type { HandlerOptions, Lock, LockOptions } from "./locks/types.ts";
 import { checkOptions } from "./options.ts";
 import { warnOnce } from "./warnings.ts";
 
@@ -49,9 +49,9 @@ const clients = new WeakMap<Lock, Cluster>();
 export function withLock(
   cluster: Cluster,
   name: NameOf,
-  options: Omit<LockOptions, "signal" | "within"> = {},
+  options: Omit<LockOptions & HandlerOptions, "signal" | "within"> = {},
 ): MiddlewareHandler<{ Variables: { lock: Lock } }> {
-  checkOptions("withLock", options, { ttlMs: 1, waitMs: 1, timeoutMs: 1, shared: 1, value: 1 });
+  checkOptions("withLock", options, { ttlMs: 1, waitMs: 1, timeoutMs: 1, shared: 1, value: 1, backgroundRelease: 1 });
   inRange("ttlMs", options.ttlMs ?? MIN_TTL_MS, MIN_TTL_MS, limits.maxTtlMs);
   inRange("waitMs", options.waitMs ?? 0, 0, Infinity);
   return async (c, next) => {

@@ -46,6 +46,17 @@ function locking(subject: ClientSubject): void {
     expect(() => withLock(cluster, name, { ttlMs: 30 })).toThrow("ttlMs");
   });
 
+  test("withLock with a background release answers before the release has finished", async () => {
+    const events: string[] = [];
+    const cluster = subject.connect({ trace: (name, call) => call().finally(() => events.push(name)) });
+    const app = new Hono().get("/", withLock(cluster, uniqueName(), { backgroundRelease: true }), (c) =>
+      c.text("reply"),
+    );
+    events.push(await (await app.request("/")).text());
+    await cluster.close();
+    expect(events).toEqual(["locks.acquire", "reply", "locks.release"]);
+  });
+
   test("withLock leaves errors to the app, and discards the response after a loss", async () => {
     await using cluster = subject.connect();
     const app = new Hono().onError((error, c) => c.text(error.message, 418)).use(withLock(cluster, uniqueName()));

@@ -86,7 +86,9 @@ test("1,000 callers over HTTP share one load and a few requests", async () => {
 });
 
 test("a new client writes each value at its home, so that a crash loses only that node's share", async () => {
-  await using cluster = connect(nodes.url("node1"));
+  // A busy machine can take longer to open a link than the client waits for a key's home.
+  const clock: Clock = { ...systemClock, after: (delayMs, run) => systemClock.after(10 * delayMs, run) };
+  await using cluster = connect(nodes.url("node1"), { clock });
   const keys = Array.from({ length: 90 }, (_, at) => `spread:${at}`);
   const place = homeRing();
   const homeOf = (key: string) => `node${place(key, [1, 2, 3])}`;

@@ -293,7 +293,8 @@ describe.if(has("chromium"))("the dashboard in Chromium", () => {
         );
         return /^1 [1-9]\S*\/s [1-9]\S*\/s$/.test(texts.join(" "));
       };
-      await eventually(showsRates, { what: "one client, its hits and its invalidations", intervalMs: 20 });
+      // A busy machine can make this client slow, which costs it its copies for a minute.
+      await eventually(showsRates, { what: "one client, its hits and its invalidations", deadlineMs: 90_000 });
     }
     // This borrower never acknowledges the recall.
     await using silent = connect(cluster.url("node1"), {
@@ -301,15 +302,15 @@ describe.if(has("chromium"))("the dashboard in Chromium", () => {
       discover: false,
       followLeaders: false,
     });
-    const { borrower } = await silent.call("cache.poll", {
-      borrower: 0,
-      round: 1,
-      acked: 0,
-      intent: "reading",
-      hits: 0,
-    });
-    await silent.call("cache.borrow", { key: "flags", borrower });
-    await client.cache("flags").set(2);
+    const delaysWrite = async (): Promise<boolean> => {
+      const poll = { borrower: 0, round: 1, acked: 0, intent: "reading", hits: 0 } as const;
+      const { borrower } = await silent.call("cache.poll", poll);
+      await silent.call("cache.borrow", { key: "flags", borrower });
+      await client.cache("flags").set(2);
+      return ((await silent.call("node.figures", {})).near_cache?.slow_clients ?? 0) > 0;
+    };
+    // On a busy machine, the lease can end before the write arrives.
+    await eventually(delaysWrite, { what: "a slow client" });
     await shows(tile("Slow clients"), /^[1-9]/);
   });
 

@@ -94,12 +94,14 @@ describe("with TLS and tokens", () => {
     const names: string[] = [];
     let release = (): void => {};
     let held: Promise<void> | undefined;
+    let isHolding = false;
     await using near = client({
       nearCache,
       async trace(name, call) {
         const waited = name === "cache.borrow" || name === "cache.read" ? held : undefined;
         names.push(name);
         const reply = await call();
+        isHolding ||= waited !== undefined;
         await waited;
         return reply;
       },
@@ -111,11 +113,12 @@ describe("with TLS and tokens", () => {
     held = new Promise((resolve) => (release = resolve));
     names.length = 0;
     const first = key.get();
+    await eventually(() => isHolding, { what: "the first reply" });
     await key.set(2);
     const later = Promise.all(Array.from({ length: 20 }, () => key.get()));
     release();
     expect(new Set(await later)).toEqual(new Set([2]));
-    expect(await first).toBeOneOf([1, 2]);
+    expect(await first).toBe(1);
     expect(names).toHaveLength(3);
   });
 
@@ -137,9 +140,14 @@ describe("with TLS and tokens", () => {
         .set(key)
         .then(() => untilHit(near, read(key)));
     await eventually(async () => (await metric("clients")) === 0, { what: "the client rests" });
-    const { misses } = near.nearCacheStats()!;
-    for (const key of keys) expect(await untilHit(near, read(key))).toEqual([key]);
-    expect(near.nearCacheStats()!.misses - misses).toBeLessThan(keys.length);
+    // Only the first key of each node misses, but as often as the test asks before the new lease arrives.
+    let missedKeys = 0;
+    for (const key of keys) {
+      const { misses } = near.nearCacheStats()!;
+      expect(await untilHit(near, read(key))).toEqual([key]);
+      if (near.nearCacheStats()!.misses > misses) missedKeys++;
+    }
+    expect(missedKeys).toBeLessThan(keys.length);
   });
 
   test("a reader's token needs the grant", async () => {
@@ -173,6 +181,7 @@ describe("with TLS and tokens", () => {
 
 test.if(has("history"))("with a node of the last release, every read goes to the node", async () => {
   await using nodes = await ProcessCluster.start({ size: 1, program: [executableOf(releases.at(-1)!)] });
+  await nodes.featureLevelRaised();
   await using near = connect(nodes.url("node1"), { nearCache });
   await near.cache("k").set(1);
   for (let n = 0; n < 20; n++) expect(await near.cache("k").get()).toBe(1);

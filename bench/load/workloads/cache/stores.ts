@@ -10,7 +10,7 @@ export interface Store {
 
 /** Room for every key. */
 const NEAR_CACHE = { maxBytes: 64 << 20 };
-/** A run of this many hits takes less than the millisecond after which our near cache lets the event loop turn. */
+/** A run of this many hits takes less than the 4 ms after which our near cache lets the event loop turn. */
 const HITS_PER_TURN = 1_000;
 
 export const STORES = {

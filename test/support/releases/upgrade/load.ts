@@ -1,7 +1,7 @@
 /** The clients that keep working while a cluster changes its version. */
 import { expect } from "bun:test";
 import { join } from "node:path";
-import type * as Client from "../../../../src/client/index.ts";
+import * as Client from "../../../../src/client/index.ts";
 import { eventually } from "../../eventually.ts";
 import { faultsOf } from "../../locks/lock-history.ts";
 import { LockLoad } from "../../locks/lock-load.ts";
@@ -25,7 +25,8 @@ const PAUSE_MS = 250;
 export async function startLoads(cluster: ProcessCluster, release: Release): Promise<Load[]> {
   const urls = cluster.ids.map((id) => cluster.url(id));
   const loads = [locks(cluster, urls), queues(cluster, urls), ledger(cluster)];
-  return isAfterFirst(release) ? [...loads, await releasedClient(cluster, urls, release)] : loads;
+  if (!isAfterFirst(release)) return loads;
+  return [...loads, nearCache(cluster, urls), await releasedClient(cluster, urls, release)];
 }
 
 function locks(cluster: ProcessCluster, urls: readonly string[]): Load {
@@ -114,6 +115,44 @@ async function entriesOf(cluster: ProcessCluster, id: string): Promise<Entry[]> 
     if (page.entries.length === 0) return entries;
     entries.push(...page.entries);
   }
+}
+
+/** One client writes a key, and another reads it through a near cache, which begins to hit when the level rises (rule C8). */
+function nearCache({ credentials }: ProcessCluster, urls: readonly string[]): Load {
+  const writer = Client.connect(urls, credentials);
+  const reader = Client.connect(urls, { ...credentials, nearCache: { maxBytes: 1 << 20 } });
+  const stale: string[] = [];
+  let writes = 0;
+  const stopping = new AbortController();
+  const running = (async () => {
+    for (let floor = ""; !stopping.signal.aborted; await Bun.sleep(PAUSE_MS)) {
+      const written = await writer
+        .cache("near")
+        .set(writes)
+        .catch(() => undefined);
+      if (written !== undefined) [floor, writes] = [written.version, writes + 1];
+      // The first read borrows the value, and the second hits.
+      for (let read = 0; read < 2; read++) {
+        const entry = await reader
+          .cache("near")
+          .read()
+          .catch(() => undefined);
+        if (entry !== undefined && entry.version < floor) stale.push(`${entry.version} after ${floor}`);
+      }
+    }
+  })();
+  return {
+    name: "the near cache",
+    done: () => writes,
+    async finish() {
+      const what = () => `hits: ${JSON.stringify(reader.nearCacheStats())}`;
+      await eventually(() => reader.nearCacheStats()!.hits >= 3, { deadlineMs: DEADLINE_MS, what });
+      stopping.abort();
+      await running;
+      await Promise.all([writer.close(), reader.close()]);
+      expect(stale).toEqual([]);
+    },
+  };
 }
 
 /** The release's own client publishes under request ids, and its worker subscribes over the connection. */

@@ -51,6 +51,11 @@ export interface ConnectOptions {
   readonly clock?: Clock | undefined;
 }
 
+/**
+ * How often a WebSocket is tried while HTTP works, once the client has had one. A load balancer can send several in
+ * a row to a node that is stopping, and a link that has fallen back stays on HTTP.
+ */
+const KNOWN_SOCKET_TRIES = 8;
 const DEFAULT_URL = "http://127.0.0.1:8001";
 const connectOptions: Known<ConnectOptions> = {
   name: 1,
@@ -153,21 +158,27 @@ function transportOf(options: ConnectOptions, clock: Clock): Transport {
 /** HTTP also explains a failure, which the WebSocket interface does not. */
 function withFallback(socket: Transport | undefined, http: Transport): Transport {
   let hasWarned = false;
-  const fallBack = (link: Link, why: string): Link => {
+  // The node may have finished starting between two tries.
+  let tries = 2;
+  return async (url, events) => {
+    let why = "There is no WebSocket.";
+    let link: Link | undefined;
+    for (let left = tries; socket && left > 0; left--) {
+      try {
+        link = await socket(url, events);
+        tries = KNOWN_SOCKET_TRIES;
+        return link;
+      } catch (error) {
+        events.signal.throwIfAborted();
+        why = (error as MufakatError).message;
+        link ??= await http(url, events);
+      }
+    }
+    link ??= await http(url, events);
     if (!hasWarned) warn(`the client uses HTTP, which is slower. To choose it, set transport: "http". ${why}`);
     hasWarned = true;
     return link;
   };
-  if (socket === undefined) return async (url, events) => fallBack(await http(url, events), "There is no WebSocket.");
-  return (url, events) =>
-    socket(url, events).catch(async () => {
-      const link = await http(url, events);
-      // The node may have finished starting between the two tries.
-      return socket(url, events).catch((error: MufakatError) => {
-        if (events.signal.aborted) throw error;
-        return fallBack(link, error.message);
-      });
-    });
 }
 
 function parseUrls(text: string): string[] {

@@ -257,3 +257,33 @@ test.each([
   expect(requests).toBe(4);
   expect(warn.mock.calls).toEqual(Array(count).fill([expect.stringContaining("uses HTTP")]));
 });
+
+test.each([
+  ["keeps to the connection if a load balancer sends some WebSockets to a node that is stopping", 4, "connection"],
+  ["falls back to HTTP if WebSockets stop working", Infinity, "http"],
+])("a client %s", async (_, refused, wanted) => {
+  silenceWarnings();
+  const view = { cluster_id: "ours", node_id: "a", members: [], groups: [] };
+  const sockets: EventTarget[] = [];
+  class WebSocket extends EventTarget {
+    constructor() {
+      super();
+      const isRefused = sockets.length > 0 && sockets.length <= refused;
+      sockets.push(this);
+      queueMicrotask(() => this.dispatchEvent(new Event(isRefused ? "error" : "open")));
+    }
+    send(text: string): void {
+      const frame = JSON.parse(text) as [id: number][] | object;
+      const reply = Array.isArray(frame)
+        ? frame.map(([id]) => [id, 200, { by: "connection" }])
+        : { ...view, type: "welcome", abilities: ["cluster.status"] };
+      queueMicrotask(() => this.dispatchEvent(new MessageEvent("message", { data: JSON.stringify(reply) })));
+    }
+    close(): void {}
+  }
+  const fetch = async (): Promise<Response> => Response.json({ ...view, by: "http" });
+  await using cluster = connect("balancer:1", { fetch, WebSocket: WebSocket as never });
+  await cluster.status();
+  sockets[0]!.dispatchEvent(new Event("error"));
+  expect(await cluster.status()).toMatchObject({ by: wanted });
+});

@@ -114,8 +114,9 @@ export class NearCopies {
     if (value === undefined || isRecalled || borrower !== lender.borrower) return;
     const bytes = COPY_BYTES + 2 * (key.length + value.text.length + value.version.length);
     const known = this.byKey.get(key);
-    if (known !== undefined) this.remove(known);
-    if (bytes > this.maxBytes) return;
+    if (bytes > this.maxBytes) return known && this.remove(known);
+    // The key stays in the map. Deleting it would leave a tombstone in its bucket, which every later hit must pass.
+    if (known !== undefined) this.unlist(known);
     while (this.bytes + bytes > this.maxBytes) this.evict();
     const copy: NearCopy = {
       key,
@@ -189,6 +190,10 @@ export class NearCopies {
 
   private remove(copy: NearCopy): void {
     this.byKey.delete(copy.key);
+    this.unlist(copy);
+  }
+
+  private unlist(copy: NearCopy): void {
     this.used.remove(copy);
     this.bytes -= copy.bytes;
     if (copy.value !== undefined) this.entries--;

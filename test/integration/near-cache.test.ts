@@ -1,6 +1,6 @@
 /** Rule C8 with real processes. */
 import { afterAll, beforeAll, describe, expect, setDefaultTimeout, test } from "bun:test";
-import { openSync, writeSync } from "node:fs";
+import { mkdirSync, openSync, rmdirSync, statSync, writeSync } from "node:fs";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { Readable } from "node:stream";
@@ -176,6 +176,22 @@ describe("with TLS and tokens", () => {
     nodes.startNode("node2");
     await nodes.ready("node2");
     await allHit();
+  });
+
+  test("a node lends only once its data directory records that", async () => {
+    await using alone = await ProcessCluster.start({ size: 1 });
+    await alone.featureLevelRaised();
+    const mark = join(alone.node("node1").dataDirectory, "has-lent");
+    await using near = connect(alone.url("node1"), { nearCache });
+    const key = near.cache("marked");
+    mkdirSync(mark);
+    await key.set(1);
+    const isRefused = async () => (await key.get()) === 1 && alone.node("node1").output.includes("get no copies");
+    await eventually(isRefused, { what: "the node's warning" });
+    expect(near.nearCacheStats()!.entries).toBe(0);
+    rmdirSync(mark);
+    await untilHit(near, () => key.get());
+    expect(statSync(mark).isFile()).toBe(true);
   });
 });
 

@@ -37,6 +37,13 @@ export interface Backing {
   save(key: string, version: string, change: Change, done: (end: SaveResult) => void): void;
 }
 
+/** Says whether this node has ever lent to a near cache. It outlasts the process (rule C8). */
+export interface LoanMark {
+  readonly isSet: boolean;
+  /** Sets the mark durably. After a failure it stays unset. */
+  set(): void;
+}
+
 export interface CacheHostOptions {
   readonly bounds: CacheOptions["bounds"];
   readonly clock: Clock;
@@ -45,6 +52,8 @@ export interface CacheHostOptions {
   /** The latest roster that this node has applied. */
   readonly roster: () => Roster;
   readonly backing?: Backing | undefined;
+  /** Without it, the node assumes that it has lent. */
+  readonly loanMark?: LoanMark | undefined;
   /** Called when this node learns that it was excluded, with the number of values that it discards. */
   readonly onExcluded?: (values: number) => void;
   /** Defaults to {@link LEASE_MS}. Must be the same on all nodes. */
@@ -239,8 +248,10 @@ export class CacheHost {
   poll(poll: Poll, done: (reply: PollReply) => void): void {
     const id = ++this.lastId;
     this.polls.set(id, done);
+    const mayLend = this.isLending && this.options.group.machine.featureLevel >= NEAR_CACHE_LEVEL;
+    if (mayLend && !this.hasLent) this.options.loanMark?.set();
     this.begin();
-    this.node.loans.setOpen(this.isLending && this.options.group.machine.featureLevel >= NEAR_CACHE_LEVEL);
+    this.node.loans.setOpen(mayLend && this.hasLent);
     this.node.poll(id, poll, () => this.options.random.identity());
     this.proceed();
   }
@@ -298,6 +309,10 @@ export class CacheHost {
     if (this.node.loans.hasDue) this.node.loans.answerDue(this.lease.leftMs(nowMs, this.checkedAtWallMs));
     this.carryOut();
     this.links.flush(nowMs, (to, parcel) => this.services.send(to, { type: "cache", parcel }));
+  }
+
+  private get hasLent(): boolean {
+    return this.options.loanMark?.isSet ?? true;
   }
 
   /** Repeats `step` while it returns true. Requests another turn if the time budget runs out first. */
@@ -430,8 +445,8 @@ export class CacheHost {
     this.self = isMember ? self : undefined;
     if (isMember) this.node.enter(roster);
     this.links.follow(this.self, roster, nowMs);
-    // A new member asks for its first lease at once.
-    if (isMember && self.since === roster.epoch) this.askAtMs = 0;
+    // A new member asks for its first lease at once, and a node that has lost its predecessor asks to join.
+    if (!isMember || self.since === roster.epoch) this.askAtMs = 0;
   }
 
   private renew(nowMs: number): void {
@@ -443,7 +458,7 @@ export class CacheHost {
     const id = ++this.lastRequest;
     this.asked.set(id, [nowMs, options.clock.wallMs()]);
     for (const old of this.asked.keys()) if (old <= id - MAX_ASKED) this.asked.delete(old);
-    const request: LeaseRequest = {
+    const request: LeaseRequest = this.predecessorsGoodbye() ?? {
       id,
       identity: this.identity,
       member: this.self?.id ?? 0,
@@ -453,6 +468,16 @@ export class CacheHost {
     };
     if (leader === services.self) this.keeper.asked(leader, request, nowMs);
     else services.send(leader, { type: "leaseRequest", request });
+  }
+
+  /** No client serves the values of a node that has never lent, so nobody need wait for its last membership to expire. */
+  private predecessorsGoodbye(): LeaseRequest | undefined {
+    if (this.self !== undefined || this.hasLent) return undefined;
+    const last = this.roster.members.find(({ node }) => node === this.services.self);
+    // The leader ignores a request that is older than the predecessor's own last one.
+    return (
+      last && { id: Number.MAX_SAFE_INTEGER, identity: last.identity, member: 0, epoch: 0, intent: "gone", hears: [] }
+    );
   }
 
   private granted({ id, member }: LeaseGrant): void {

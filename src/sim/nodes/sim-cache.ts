@@ -1,4 +1,4 @@
-import { CacheHost } from "../../engine/cache/cache-host.ts";
+import { CacheHost, type LoanMark } from "../../engine/cache/cache-host.ts";
 import type { Engine } from "../../engine/engine.ts";
 import type { GroupHost } from "../../engine/consensus/group-host.ts";
 import type { ControlMachine } from "../../control/control-machine.ts";
@@ -33,10 +33,18 @@ export function profileWithCache(profile: Profile, random: Prng): Profile {
   return { ...profile, thinkMs, everyMs };
 }
 
+export class SimLoanMark implements LoanMark {
+  isSet = false;
+
+  set(): void {
+    this.isSet = true;
+  }
+}
+
 /** Adds a cache host to the node's engine, if the run has a cache. */
 export function hostSimCache(
   world: World,
-  clock: SimClock,
+  { clock, loanMark }: { readonly clock: SimClock; readonly loanMark: LoanMark },
   engine: Engine,
   group: GroupHost<ControlCommand, ControlResult>,
   locks: ControlMachine,
@@ -44,7 +52,7 @@ export function hostSimCache(
   const { cacheBounds: bounds } = world;
   if (bounds === undefined) return undefined;
   const random = { identity: () => world.identity() };
-  const options = { bounds, clock, random, group, roster: () => locks.roster.current, leaseMs: SIM_LEASE_MS };
+  const options = { bounds, clock, loanMark, random, group, roster: () => locks.roster.current, leaseMs: SIM_LEASE_MS };
   const cache = new CacheHost(options, engine);
   locks.roster.onChange = (roster) => cache.rosterChanged(roster);
   engine.addCache(cache);

@@ -27,7 +27,7 @@ import { type ObservedGroup, ObservedLog, ObservedMachine } from "../checks/obse
 import { SIM_REPLICAS, SIM_SHARD } from "../profile.ts";
 import type { DiskCorruption } from "../faults/disk-corruption.ts";
 import type { SimEvent } from "../scheduler.ts";
-import { hostSimCache } from "./sim-cache.ts";
+import { hostSimCache, SimLoanMark } from "./sim-cache.ts";
 import { SimClock } from "../fakes/sim-clock.ts";
 import { SimDisk } from "../fakes/sim-disk.ts";
 import { SimMachines } from "./sim-machines.ts";
@@ -75,6 +75,7 @@ export class SimNode {
   /** Totals over all processes. */
   readonly crashes = { process: 0, power: 0 };
   readonly snapshots = { taken: 0, captured: 0, failed: 0, installed: 0, refused: 0 };
+  readonly loanMark = new SimLoanMark();
   private readonly journal = new MemoryJournal();
   private readonly machines: SimMachines;
   private turnRequested = false;
@@ -386,7 +387,7 @@ export class SimNode {
     const host = createGroup({ ...common, ...control, protocol: controlProtocol(name) }, engine, log, source);
     engine.addGroup(host);
     const groups: SimGroup[] = [{ host, machine: locks, checks }];
-    const cache = hostSimCache(world, this.clock, engine, host, locks);
+    const cache = hostSimCache(world, this, engine, host, locks);
     if (shardChecks === undefined) return { engine, host, locks, groups, cache, shard: undefined };
 
     const { machine: queueProgram, queues } = this.machines.queues();

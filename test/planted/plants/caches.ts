@@ -6,6 +6,7 @@ import { Loans } from "../../../src/cache/loans.ts";
 import { NearCopies } from "../../../src/cache/near-copies.ts";
 import { CacheHost } from "../../../src/engine/cache/cache-host.ts";
 import { RosterKeeper } from "../../../src/engine/cache/roster-keeper.ts";
+import type { SimLoanMark } from "../../../src/sim/nodes/sim-cache.ts";
 import { patch } from "../patch.ts";
 import type { Plants } from "../plant.ts";
 
@@ -208,6 +209,20 @@ export const cachePlants: Plants = {
             if (request?.member === 0 && request.identity > identity) state.grantedMs.set(id, Number.NEGATIVE_INFINITY);
           }
           return original.call(this, state);
+        };
+      }),
+    ],
+  },
+  "forgets-that-it-lent": {
+    cache: true,
+    rules: ["C8"],
+    breaks: "a node lends without recording it, and its successor ends its membership early",
+    check: STALE_COPY,
+    patches: [
+      patch(CacheHost.prototype, CacheHost.prototype.poll, (original) => {
+        return function poll(...inputs) {
+          original.apply(this, inputs);
+          (this["options"].loanMark as SimLoanMark).isSet = false;
         };
       }),
     ],

@@ -19,13 +19,15 @@ export class CacheHosts {
   nowMs = 1_000;
   /** How far the wall clock is ahead of the monotonic clock, which stops while the machine sleeps. */
   sleptMs = 0;
-  readonly hosts: CacheHost[];
-  readonly caches: CacheBackend[];
+  readonly hosts: CacheHost[] = [];
+  readonly caches: CacheBackend[] = [];
   /** Nodes that are partitioned from all others. */
   readonly silent = new Set<number>();
   /** Replies to clients, which {@link settle} delivers. */
   readonly deliveries: (() => void)[] = [];
   readonly machine = { featureLevel: FEATURE_LEVEL };
+  /** Replaces a node's host with a new process. */
+  readonly restart: (node: number) => void;
   private roster = emptyRoster;
   private readonly network: { readonly from: number; readonly to: number; readonly message: PeerMessage }[] = [];
 
@@ -48,7 +50,7 @@ export class CacheHosts {
     });
     let lastIdentity = 0;
     const bounds = { maxEntries: 100, maxBytes: 1_000_000 };
-    this.hosts = voters.map((self) => {
+    const start = (self: number): CacheHost => {
       const common = { bounds, roster: () => this.roster, random: { identity: () => ++lastIdentity }, ...options };
       const clock = { monotonicMs: () => this.nowMs, wallMs: () => this.nowMs + this.sleptMs };
       const group = {
@@ -65,12 +67,16 @@ export class CacheHosts {
           void this.network.push({ from: self, to, message: carried(message) }),
       };
       return new CacheHost({ ...common, clock, group }, services);
-    });
+    };
     const room = options.bounds ?? bounds;
     const nowMs = () => this.nowMs;
-    this.caches = this.hosts.map((host) =>
-      origin === undefined ? new EngineCache(host, room) : new OriginCache(host, { ...room, origin, nowMs }),
-    );
+    this.restart = (node) => {
+      const host = (this.hosts[node - 1] = start(node));
+      host.rosterChanged(this.roster);
+      this.caches[node - 1] =
+        origin === undefined ? new EngineCache(host, room) : new OriginCache(host, { ...room, origin, nowMs });
+    };
+    for (const node of voters) this.restart(node);
     this.pass(500);
   }
 

@@ -266,3 +266,33 @@ test("a lease that ends in the tick of a sweep leaves the lines in order", async
   await cluster.answer(Promise.all(writes));
   expect(cache.lines(10)).toEqual([{ key: "b", state: "M" }]);
 });
+
+describe("a node that crashes and restarts at once", () => {
+  const newMark = (isWritable = true) => ({
+    isSet: false,
+    set() {
+      this.isSet = isWritable;
+    },
+  });
+
+  test.each([1, 2])("serves without waiting for its old lease, if it has never lent (node %d)", (node) => {
+    const cluster = new CacheHosts(3, { loanMark: newMark() });
+    cluster.restart(node);
+    cluster.pass(500);
+    expect(cluster.hosts.map(({ hasLease }) => hasLease)).toEqual([true, true, true]);
+  });
+
+  test("lets no write pass a copy that it has lent", async () => {
+    const { cluster, client, write } = await lent({ loanMark: newMark() });
+    client.pause();
+    cluster.restart(1);
+    expect(await write(0, "new")).toBeGreaterThan(1_000);
+    expect(client.served("k")).toBeUndefined();
+  });
+
+  test("has lent nothing if it could not record that", async () => {
+    const cluster = new CacheHosts(1, { loanMark: newMark(false) });
+    await cluster.caches[0]!.write("k", valueOf("old"));
+    expect(await new NearClient(cluster).borrow("k")).toBe(false);
+  });
+});

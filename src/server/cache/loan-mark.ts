@@ -1,0 +1,26 @@
+import { existsSync } from "node:fs";
+import { join } from "node:path";
+import type { LoanMark } from "../../engine/cache/cache-host.ts";
+import { writeFileDurably } from "../../io/disk/durable-file.ts";
+import type { Logger } from "../running-node.ts";
+
+const FILE = "has-lent";
+
+/** The mark is an empty file in the data directory. */
+export function loanMarkIn(directory: string, log: Logger): LoanMark {
+  const path = join(directory, FILE);
+  let hasWarned = false;
+  const mark = {
+    isSet: existsSync(path),
+    set(): void {
+      try {
+        writeFileDurably(path, "");
+        mark.isSet = true;
+      } catch (error) {
+        if (!hasWarned) log.warn({ error: String(error) }, `near caches get no copies until ${path} can be written`);
+        hasWarned = true;
+      }
+    },
+  };
+  return mark;
+}

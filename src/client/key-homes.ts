@@ -1,6 +1,7 @@
 import { CACHE_VIRTUAL_NODES, HashRing } from "../ring/hash-ring.ts";
 import { type Clock, settles } from "./clock.ts";
 import { connectionError } from "./errors.ts";
+import { routes } from "./operations.ts";
 import type { RemoteNode } from "./remote-node.ts";
 import { isWorkerd } from "./runtime.ts";
 import type { ClusterView } from "./transport.ts";
@@ -31,7 +32,8 @@ export function keyHomes(links: Links, clock: Clock): KeyHomes | undefined {
  */
 export class KeyHomes {
   private ring: HashRing | undefined;
-  private clusterId: string | undefined;
+  /** Identifies the cluster whose epochs {@link announced} counts. */
+  private cluster = "";
   /** The newest ring that a node has announced. */
   private announced: ClusterView["cache"];
   /** The replica ids on the ring. */
@@ -46,9 +48,12 @@ export class KeyHomes {
     private readonly clock: Clock,
   ) {}
 
-  learn({ cluster_id, node_id: sender, members, cache }: ClusterView, nodes: readonly RemoteNode[]): void {
-    if (cluster_id !== this.clusterId) this.announced = undefined;
-    this.clusterId = cluster_id;
+  learn(view: ClusterView, nodes: readonly RemoteNode[]): void {
+    const { node_id: sender, members, cache } = view;
+    const cluster = JSON.stringify([view.cluster_id, view.incarnations]);
+    // After a rollback, no node would correct the last announcement.
+    if (cluster !== this.cluster || cache === undefined) this.announced = undefined;
+    this.cluster = cluster;
     if (cache?.homes.length && cache.epoch > (this.announced?.epoch ?? 0)) this.announced = cache;
     // The connection of release 0.2.0 names no replicas. The founders of a cluster are numbered in order.
     const ids = new Map(members.map(({ node_id, replica }, at) => [String(replica ?? at + 1), node_id]));
@@ -104,9 +109,11 @@ export class KeyHomes {
   }
 }
 
-/** An excluded node is probably paused or cut off, so its reads are retried elsewhere. Its writes may still succeed. */
+/** An excluded node is probably paused or cut off, so its cache reads are retried elsewhere. Its writes may still succeed. */
 function recallReads({ pending, url }: RemoteNode): void {
   for (const attempt of pending.items) {
-    if (attempt?.route?.isRead === true) attempt.fail(connectionError(url, "it has left the cache", "unknown"));
+    const route = attempt?.route;
+    const isRead = route?.isRead === true ? route.path.startsWith("/cache") : route === routes["cache.beginFill"];
+    if (isRead) attempt?.fail(connectionError(url, "it has left the cache", "unknown"));
   }
 }

@@ -1,6 +1,7 @@
 import { errorCodes, type ErrorCode } from "../../../src/api/errors.ts";
 import { connectionError, refusalError } from "../../../src/client/errors.ts";
 import { connect, type ConnectOptions, type Transport } from "../../../src/client/index.ts";
+import type { ClusterView } from "../../../src/client/transport.ts";
 import { Prng } from "../../../src/kernel/prng.ts";
 import { Timeline } from "../../simulation/client-locks/timeline.ts";
 
@@ -12,10 +13,12 @@ export function scripted(behaviours: Record<"a" | "b" | "c", Behaviour>, options
   const clock = new Timeline(new Prng(1));
   const sent: { node: string; input: Record<string, unknown> }[] = [];
   const breaks = new Map<string, (why: string) => void>();
+  /** By node: sends its view again, with the given changes. */
+  const announce = new Map<string, (changes: Partial<ClusterView>) => void>();
   const links = { open: 0, opened: 0 };
   /** By operation. Other operations answer with the name of the node. */
   const outputs: Record<string, unknown> = {};
-  const transport: Transport = async (url, { onBroken }) => {
+  const transport: Transport = async (url, { onBroken, onView }) => {
     const node = new URL(url).hostname as "a";
     const behaviour = behaviours[node];
     if (behaviour === "down") throw connectionError(url, "connection refused", "definite");
@@ -23,14 +26,16 @@ export function scripted(behaviours: Record<"a" | "b" | "c", Behaviour>, options
     breaks.set(node, onBroken);
     links.open++;
     links.opened++;
+    const view = {
+      cluster_id: behaviour === "foreign" ? "theirs" : "ours",
+      node_id: node,
+      incarnations: { 1: behaviour === "recreated" || behaviour === "wiped" ? "new" : "old" },
+      members: Object.keys(behaviours).map((id) => ({ node_id: id, address: `${id}:1` })),
+      groups: ["c", "b"].map((leader) => ({ leader: behaviour === "wiped" ? null : leader, term: 1 })),
+    };
+    announce.set(node, (changes) => onView({ ...view, ...changes }));
     return {
-      view: {
-        cluster_id: behaviour === "foreign" ? "theirs" : "ours",
-        node_id: node,
-        incarnations: { 1: behaviour === "recreated" || behaviour === "wiped" ? "new" : "old" },
-        members: Object.keys(behaviours).map((id) => ({ node_id: id, address: `${id}:1` })),
-        groups: ["c", "b"].map((leader) => ({ leader: behaviour === "wiped" ? null : leader, term: 1 })),
-      },
+      view,
       close: () => void links.open--,
       send({ name, input, resolve, reject }) {
         const code = behaviours[node] as ErrorCode;
@@ -51,5 +56,5 @@ export function scripted(behaviours: Record<"a" | "b" | "c", Behaviour>, options
     if (behaviour !== "silent") for (const onBroken of breaks.values()) onBroken("killed");
   };
   const route = (): string => sent.map(({ node }) => node).join("");
-  return { cluster, clock, sent, end, breaks, links, behaviours, outputs, become, route };
+  return { cluster, clock, sent, end, announce, breaks, links, behaviours, outputs, become, route };
 }

@@ -137,6 +137,40 @@ describe("the choice of a node", () => {
     expect(nodes.clock.nowMs - beforeMs).toBeLessThan(5);
   });
 
+  test.each([
+    ["a later epoch", { cache: { epoch: 10, homes: [1, 2, 3] } }, [1, 2, 3]],
+    ["an earlier epoch", { cache: { epoch: 8, homes: [1, 2, 3] } }, [1, 2]],
+    ["a release that announces no homes", {}, [1, 2, 3]],
+    ["a recreated cluster", { cache: { epoch: 1, homes: [1, 3] }, incarnations: { 2: "new" } }, [1, 3]],
+  ])("uses the announced homes, and then hears of %s", async (_, view, homes) => {
+    const nodes = scripted({ a: "ok", b: "ok", c: "ok" }, { followLeaders: true });
+    await spread(nodes);
+    nodes.announce.get("a")!({ cache: { epoch: 9, homes: [1, 2] } });
+    expect(await spread(nodes)).toBe(homesAmong([1, 2]));
+    nodes.announce.get("b")!(view);
+    expect(await spread(nodes)).toBe(homesAmong(homes));
+  });
+
+  test("takes only cache reads and fills away from a node that has left the cache", async () => {
+    const nodes = scripted({ a: "ok", b: "ok", c: "ok" }, { followLeaders: true });
+    const { cluster, clock, end, sent } = nodes;
+    const key = KEYS[(await spread(nodes)).indexOf("c")]!;
+    nodes.behaviours.c = "silent";
+    sent.length = 0;
+    const calls = [
+      cluster.call("cache.read", { key }),
+      cluster.call("cache.beginFill", { key }, { repeatable: true }),
+      cluster.call("cache.write", { ...write, key }),
+      cluster.call("locks.inspect", { lock_name: "l" }),
+    ].map((call) => call.catch(() => {}));
+    await end(sleep(clock, 100));
+    nodes.announce.get("a")!({ cache: { epoch: 9, homes: [1, 2] } });
+    await end(sleep(clock, 100));
+    expect(nodes.route()).toMatch(/^cccc[ab]{2}$/);
+    expect(sent.slice(4).map(({ input }) => input)).toEqual([{ key }, { key }]);
+    await end(Promise.all(calls));
+  });
+
   test.each([{ followLeaders: false }, { followLeaders: true, discover: false }])(
     "keeps cache requests at the given address with %j",
     async (options) => {

@@ -51,6 +51,8 @@ export interface ConnectOptions {
   readonly clock?: Clock | undefined;
 }
 
+/** The node may have finished starting between two tries. */
+const FIRST_SOCKET_TRIES = 2;
 /**
  * How often a WebSocket is tried while HTTP works, once the client has had one. A load balancer can send several in
  * a row to a node that is stopping, and a link that has fallen back stays on HTTP.
@@ -158,8 +160,7 @@ function transportOf(options: ConnectOptions, clock: Clock): Transport {
 /** HTTP also explains a failure, which the WebSocket interface does not. */
 function withFallback(socket: Transport | undefined, http: Transport): Transport {
   let hasWarned = false;
-  // The node may have finished starting between two tries.
-  let tries = 2;
+  let tries = FIRST_SOCKET_TRIES;
   return async (url, events) => {
     let why = "There is no WebSocket.";
     let link: Link | undefined;
@@ -169,7 +170,11 @@ function withFallback(socket: Transport | undefined, http: Transport): Transport
         tries = KNOWN_SOCKET_TRIES;
         return link;
       } catch (error) {
-        events.signal.throwIfAborted();
+        if (events.signal.aborted) {
+          // Otherwise slow refusals would use up the time of every opening.
+          tries = FIRST_SOCKET_TRIES;
+          throw error;
+        }
         why = (error as MufakatError).message;
         link ??= await http(url, events);
       }

@@ -87,7 +87,7 @@ function abandon(socket: Socket): void {
 class SocketLink implements Link {
   /** By id. A withdrawn request keeps its id, as null, until its final reply has come. */
   private attempts = new Slots<Attempt | null>();
-  private readonly abilities: ReadonlySet<string>;
+  private readonly offered: ReadonlySet<string>;
   /** The requests of this turn, separated by commas. */
   private unsent = "";
 
@@ -99,13 +99,13 @@ class SocketLink implements Link {
     private readonly events: LinkEvents,
   ) {
     if (view.type !== "welcome") throw new Error("the first frame is not a welcome");
-    this.abilities = new Set(view.abilities);
+    this.offered = new Set(view.abilities);
   }
 
   send(attempt: Attempt): () => void {
     const { name, route, input, idempotencyKey, traceparent } = attempt;
     const { url } = this;
-    if (!this.abilities.has(name)) {
+    if (!this.offered.has(name)) {
       throw new MufakatError("feature_level", `${url} does not support ${name}: upgrade it.`, { url, retryable: true });
     }
     // Release 0.2.0 lists no options, and refuses this one.
@@ -114,7 +114,7 @@ class SocketLink implements Link {
       (idempotencyKey ?? traceparent) === undefined
         ? ""
         : `,${JSON.stringify({ idempotencyKey, traceparent, tracestate })}`;
-    const isShort = route.short && !options && this.abilities.has(route.short);
+    const isShort = route.short && !options && this.offered.has(route.short);
     const request = `,"${isShort ? route.short : name}",${printJson(isShort ? input["key"] : input, route.sends)}${options}]`;
     // An oversized frame would close the connection under all other requests.
     if (request.length > FRAME_LENGTH && encoder.encode(request).length + MAX_ID_BYTES > limits.maxRequestFrameBytes)

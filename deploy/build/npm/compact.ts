@@ -11,7 +11,7 @@ const LEFT_OUT = /client\/(key-homes|near-cache|process-name|tls)\.ts$/;
 export const INTERNAL = `ageMs askToStop asyncHooks avoid callUntilClosing canStart closeTimedOut closers
   clusterReplaced deadlineMs dropIfIdle dueMs extension fillId firstUsable floorRaised flushSoon generation
   hasParser hasTimer isAbort isAvoided isClosing isConfirmed isConnection isDeferred isFinal isLeadership
-  isOpen isPoll keepChecking learn leases lender linkTo loss mayTry mustResume nackAgain namesCalls onAcked
+  isOpen isPoll keepChecking learn leases lender linkTo lose loss mayTry mustResume nackAgain namesCalls onAcked
   onReply outage pauseMs pending predecessor principal publishers reach releaseInTime remainingMs safeMs stepEndMs
   stopSweep stopTimer tokenAt unanswered unopened untilMs validSinceMs verifyCluster watch withdraw`.split(/\s+/);
 
@@ -59,7 +59,7 @@ function withShortInternals(code: string): string {
 
 /** A minifier writes `void 0`, and the name of a variable without a value is shorter. */
 function withShortUndefined(code: string): string {
-  return `import { NOTHING } from "compact:nothing";\n${code.replace(/(?<=[=?:,] )undefined\b/g, "NOTHING")}`;
+  return `import { NOTHING } from "compact:nothing";\n${code.replace(/(?<=[=?:,|] |[([])undefined\b/g, "NOTHING")}`;
 }
 
 /** The transpiler drops the comments that let a bundler remove an unused table. */

@@ -5,6 +5,8 @@ import { getEventListeners } from "node:events";
 import { hostname } from "node:os";
 import { sleep } from "../../../src/client/clock.ts";
 import { connect, type ConnectOptions, type Lock, type MufakatError } from "../../../src/client/index.ts";
+import { Prng } from "../../../src/kernel/prng.ts";
+import { Timeline } from "../../simulation/client-locks/timeline.ts";
 import { scripted } from "../../support/client/scripted-nodes.ts";
 
 const healthy = (options?: ConnectOptions) => scripted({ a: "ok", b: "ok", c: "ok" }, options);
@@ -259,9 +261,11 @@ test.each([
 });
 
 test.each([
-  ["keeps to the connection if a load balancer sends some WebSockets to a node that is stopping", 4, "connection"],
-  ["falls back to HTTP if WebSockets stop working", Infinity, "http"],
-])("a client %s", async (_, refused, wanted) => {
+  ["keeps to the connection if a load balancer sends some WebSockets to a node that is stopping", 4, 1, "connection"],
+  ["falls back to HTTP if WebSockets stop working", Infinity, 1, "http"],
+  ["falls back to HTTP if WebSockets are refused slowly", Infinity, 1_000, "http"],
+])("a client %s", async (_, refused, afterMs, wanted) => {
+  const clock = new Timeline(new Prng(1));
   silenceWarnings();
   const view = { cluster_id: "ours", node_id: "a", members: [], groups: [] };
   const sockets: EventTarget[] = [];
@@ -270,7 +274,7 @@ test.each([
       super();
       const isRefused = sockets.length > 0 && sockets.length <= refused;
       sockets.push(this);
-      queueMicrotask(() => this.dispatchEvent(new Event(isRefused ? "error" : "open")));
+      clock.after(afterMs, () => this.dispatchEvent(new Event(isRefused ? "error" : "open")));
     }
     send(text: string): void {
       const frame = JSON.parse(text) as [id: number][] | object;
@@ -282,8 +286,8 @@ test.each([
     close(): void {}
   }
   const fetch = async (): Promise<Response> => Response.json({ ...view, by: "http" });
-  await using cluster = connect("balancer:1", { fetch, WebSocket: WebSocket as never });
-  await cluster.status();
+  await using cluster = connect("balancer:1", { clock, fetch, WebSocket: WebSocket as never });
+  await clock.run(cluster.status());
   sockets[0]!.dispatchEvent(new Event("error"));
-  expect(await cluster.status()).toMatchObject({ by: wanted });
+  expect(await clock.run(cluster.status())).toMatchObject({ by: wanted });
 });

@@ -37,7 +37,7 @@ export interface Backing {
   save(key: string, version: string, change: Change, done: (end: SaveResult) => void): void;
 }
 
-/** Says whether this node has ever lent to a near cache. It outlasts the process (rule C8). */
+/** Says whether a near cache has ever used this node. It outlasts the process (rule C8). */
 export interface LoanMark {
   readonly isSet: boolean;
   /** Sets the mark durably. After a failure it stays unset. */
@@ -470,7 +470,7 @@ export class CacheHost {
     else services.send(leader, { type: "leaseRequest", request });
   }
 
-  /** No client serves the values of a node that has never lent, so nobody need wait for its last membership to expire. */
+  /** No client serves the values of a node that has never lent, so its last membership can end at once. */
   private predecessorsGoodbye(): LeaseRequest | undefined {
     if (this.self !== undefined || this.hasLent) return undefined;
     const last = this.roster.members.find(({ node }) => node === this.services.self);

@@ -54,7 +54,9 @@ export async function buildLibrary(folder: string, entries: readonly Entry[] = a
 
 /** Bun splits only ES modules into chunks, so each of them is converted by itself. */
 async function asCommonJs(path: string): Promise<string> {
-  const { outputs } = await Bun.build({ entrypoints: [path], format: "cjs", target: "node", external: ["*"] });
+  // The package holds all code twice. Shorter syntax makes this copy smaller, and keeps the names in stack traces.
+  const minify = { syntax: true, keepNames: true };
+  const { outputs } = await Bun.build({ entrypoints: [path], format: "cjs", target: "node", external: ["*"], minify });
   const text = (await outputs[0]?.text()) ?? "";
   const head = `"use strict";\n${/\bText(En|De)coder\b/.test(text) ? TEXT_CODERS : ""}`;
   // Bun's comment holds the path of the build.

@@ -52,7 +52,7 @@ spec:
           initContainers:
             - name: download
               args: [backup, /backups/new.backup, --force, --unconfirmed]
-              image: &image mufakat:0.3.0
+              image: &image mufakat:0.4.0
               env: &env
                 - name: MUFAKAT_URL
                   value: >-

@@ -107,7 +107,7 @@ spec:
         seccompProfile: { type: RuntimeDefault }
       containers:
         - name: mufakat
-          image: mufakat:0.3.0
+          image: mufakat:0.4.0
           env:
             - name: MUFAKAT_ID
               valueFrom: { fieldRef: { fieldPath: metadata.name } }

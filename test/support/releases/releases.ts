@@ -15,6 +15,7 @@ export interface Release {
 export const releases: Release[] = [
   { version: "0.1.0", commit: "cc42d79", level: 5 },
   { version: "0.2.0", commit: "b810a136", level: 7 },
+  { version: "0.3.0", commit: "ca5b757e", level: 13 },
 ];
 
 /** Whether the release has what 0.2.0 added: TLS, tokens, the audit log, the client, subscriptions and request ids. */

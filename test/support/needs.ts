@@ -1,6 +1,7 @@
 /** What some tests need from the machine. A test that lacks it is skipped, and test/run.ts prints the reason and the remedy. */
 import { relative } from "node:path";
 import { namespacesMissing } from "./cluster/namespace-network.ts";
+import { hasMountNamespaces } from "./cluster/read-only-machine.ts";
 import { CopyingDisk, SmallDisk } from "./cluster/small-disk.ts";
 import { hasCompose, hasDocker } from "./containers/docker.ts";
 import { postgresFolder } from "./postgres/postgres-server.ts";
@@ -28,6 +29,7 @@ const checks = {
   haproxy: program("haproxy"),
   history: () => !hasHistory() && "The releases' commits are missing. Use a git clone, and `git fetch --unshallow`.",
   linux: () => process.platform !== "linux" && "This system is not Linux. Run the tests in a Linux container.",
+  "mount namespaces": () => !hasMountNamespaces() && "There are no mount namespaces. Run as root on Linux.",
   namespaces: () => {
     const reason = namespacesMissing();
     return reason !== undefined && `There are no network namespaces: ${reason}. Run as root, with ip and iptables.`;

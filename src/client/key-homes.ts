@@ -3,7 +3,7 @@ import { type Clock, settles } from "./clock.ts";
 import { connectionError } from "./errors.ts";
 import { routes } from "./operations.ts";
 import type { RemoteNode } from "./remote-node.ts";
-import { isWorkerd } from "./runtime.ts";
+import { isServerRuntime } from "./runtime.ts";
 import type { ClusterView } from "./transport.ts";
 
 /** How long a request waits for the link to its key's home. */
@@ -19,11 +19,11 @@ interface Links {
 }
 
 /**
- * The build for browsers and the edge leaves this file out. Their clients are too short-lived to pay for more links: on
- * Workers, each request has its own.
+ * Browsers and the edge ignore homes. Their clients are too short-lived to pay for more links: on Workers, each request
+ * has its own.
  */
 export function keyHomes(links: Links, clock: Clock): KeyHomes | undefined {
-  return isWorkerd ? undefined : new KeyHomes(links, clock);
+  return isServerRuntime ? new KeyHomes(links, clock) : undefined;
 }
 
 /**

@@ -10,7 +10,7 @@ import type { Caller, RequestOptions } from "./caller.ts";
 import { inRange, type MufakatError } from "./errors.ts";
 import type { Output } from "./operations.ts";
 import { checkOptions, requestOptions } from "./options.ts";
-import { isWorkerd } from "./runtime.ts";
+import { isServerRuntime } from "./runtime.ts";
 
 export interface NearCacheOptions {
   /** The memory for the copies. A copy counts as 480 bytes, plus two for each character of its key, version and JSON. */
@@ -37,11 +37,11 @@ type HandleOf = (key: string) => CacheKey<unknown>;
 const YIELD_MS = 4;
 
 /**
- * The build for browsers and the edge leaves this file out. A hidden tab would delay writes, and on Workers the clocks
- * stand still between I/O.
+ * Browsers and the edge get no near cache. A hidden tab would delay writes, and on Workers the clocks stand still
+ * between I/O.
  */
 export function nearCache(caller: Caller, plain: HandleOf, options?: NearCacheOptions): NearCache | undefined {
-  if (!options || isWorkerd) return undefined;
+  if (!options || !isServerRuntime) return undefined;
   checkOptions("nearCache", options, { maxBytes: 1 });
   return new NearCache(caller, plain, inRange("nearCache.maxBytes", options.maxBytes, 1, limits.maxNearCacheBytes));
 }

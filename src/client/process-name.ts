@@ -1,12 +1,13 @@
-import { builtin, runtime } from "./runtime.ts";
+import { builtin, isServerRuntime, runtime } from "./runtime.ts";
 
 interface Globals {
   readonly process?: { readonly pid?: number };
   readonly Deno?: { readonly permissions: { querySync(permission: object): { readonly state: string } } };
 }
 
-/** The host and the pid. Browsers and the edge have neither, so their build leaves this file out. */
+/** The host and the pid. Browsers and the edge have neither. */
 export function processName(): string | undefined {
+  if (!isServerRuntime) return undefined;
   const { process, Deno } = globalThis as unknown as Globals;
   // Deno would otherwise prompt for the permission, or throw.
   const isAllowed = (Deno?.permissions.querySync({ name: "sys", kind: "hostname" }).state ?? "granted") === "granted";

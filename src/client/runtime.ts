@@ -25,7 +25,7 @@ interface Runtime {
 }
 
 interface Globals {
-  readonly process?: { getBuiltinModule(name: string): never };
+  readonly process?: { readonly versions?: { readonly node?: string }; getBuiltinModule(name: string): never };
   /** The Edge runtime of Next.js has it as a global. */
   readonly AsyncLocalStorage?: AsyncHooks["AsyncLocalStorage"];
 }
@@ -34,6 +34,10 @@ const { process, AsyncLocalStorage } = globalThis as unknown as Globals;
 
 /** Cloudflare Workers. */
 export const isWorkerd: boolean = "WebSocketPair" in globalThis;
+
+/** Node, Bun and Deno, as opposed to browsers and the edge. Workers and the Edge runtime of Next.js imitate `process`. */
+export const isServerRuntime: boolean =
+  !isWorkerd && !("EdgeRuntime" in globalThis) && ("Deno" in globalThis || process?.versions?.node !== undefined);
 
 /** `node.ts` completes it, because early releases of Node 20 lack `getBuiltinModule`. */
 export const runtime: Runtime = {

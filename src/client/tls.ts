@@ -1,5 +1,3 @@
-// The build for browsers and the edge empties these functions: its runtimes take no CA, and do not say why a handshake
-// has failed.
 import { connectionError, MufakatError } from "./errors.ts";
 import type { Network } from "./runtime.ts";
 import type { SocketClass } from "./socket-transport.ts";

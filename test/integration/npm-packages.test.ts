@@ -2,6 +2,7 @@
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { runInNewContext } from "node:vm";
 import { packClient, packExecutable, packLauncher } from "../../deploy/build/npm/packages.ts";
 import { ownTarget } from "../../deploy/build/targets.ts";
 import { connect } from "../../src/client/index.ts";
@@ -22,6 +23,11 @@ import { RedisServer } from "../support/redis/redis-server.ts";
 import { projectRoot } from "../support/source-files.ts";
 import { launchBrowser } from "../support/telemetry/browser.ts";
 import { temporaryDirectory } from "../support/temporary-directory.ts";
+
+/** These ceilings are about twice the real sizes. They catch an accident, such as the server's code in the client. */
+const MAX_INSTALLED_BYTES = 2_000_000;
+const MAX_GZIPPED_BYTES = 60_000;
+const MAX_GZIPPED_VERIFIER_BYTES = 16_000;
 
 const folder = temporaryDirectory();
 const tsc = join(projectRoot, "node_modules/.bin/tsc");
@@ -51,16 +57,22 @@ async function expectTypes(project: string, compiler: string, program: string, o
   expect(await runIn(project, compiler, "-p", "types.json")).toBe("");
 }
 
+function expectSize(what: string, bytes: number, ceiling: number): void {
+  console.log(`${what}: ${bytes.toLocaleString("en-US")} bytes`);
+  expect(bytes).toBeWithin(ceiling / 10, ceiling);
+}
+
 describe("the client package", () => {
   let project: string;
   beforeAll(async () => {
     project = await projectWith("client", client);
   });
 
-  test("installs alone, in under 1 MB", async () => {
+  test("installs without dependencies", async () => {
     expect(await runIn(project, "npm", "ls", "--all", "--parseable")).toMatch(/^.*\n.*@mufakat\/client\n$/);
     const files = [...new Bun.Glob("node_modules/**").scanSync({ cwd: project, absolute: true })];
-    expect(files.reduce((sum, path) => sum + Bun.file(path).size, 0)).toBeWithin(100_000, 1_000_000);
+    const bytes = files.reduce((sum, path) => sum + Bun.file(path).size, 0);
+    expectSize("@mufakat/client, installed", bytes, MAX_INSTALLED_BYTES);
   });
 
   test("carries the licence of ws", () => {
@@ -76,15 +88,29 @@ describe("the client package", () => {
     return outputs[0]!.text();
   }
 
-  test.each(["browser", "workerd", "edge-light"])("gives %s under 30 kB without a module of Node", async (platform) => {
+  test.each(["browser", "workerd", "edge-light"])("gives %s a client without a module of Node", async (platform) => {
     const code = await bundled('export * from "@mufakat/client";', { target: "node", conditions: [platform] });
     expect(code).not.toMatch(/\b(from|import|require)\s*\(?"node:/);
-    expect(Bun.gzipSync(code, { level: 9 }).length).toBeLessThan(30_000);
+    expectSize(`the client for ${platform}, minified and gzipped`, Bun.gzipSync(code).length, MAX_GZIPPED_BYTES);
+  });
+
+  test("ignores `nearCache` and has no host name where only the web's globals exist", async () => {
+    const program = `
+      import { connect } from "@mufakat/client";
+      const cluster = connect("127.0.0.1:1", { nearCache: { maxBytes: 1e6 } });
+      report({ name: cluster.name, stats: cluster.nearCacheStats() });
+      cluster.close();`;
+    const encoding = { TextEncoder, TextDecoder, URL, URLSearchParams, atob, btoa, crypto };
+    const web = { ...encoding, AbortController, AbortSignal, performance, setTimeout, clearTimeout, queueMicrotask };
+    const reports: unknown[] = [];
+    const code = await bundled(program, { target: "browser", format: "iife" });
+    runInNewContext(code, { ...web, report: (value: object) => reports.push({ ...value }) });
+    expect(reports).toEqual([{ name: "client", stats: undefined }]);
   });
 
   test("lets a bundler drop the client from a program that only verifies receipts", async () => {
     const code = await bundled('export { verifyReceipt } from "@mufakat/client";', { target: "browser" });
-    expect(Bun.gzipSync(code, { level: 9 }).length).toBeLessThan(8_000);
+    expectSize("verifyReceipt, minified and gzipped", Bun.gzipSync(code).length, MAX_GZIPPED_VERIFIER_BYTES);
   });
 
   test.each(["esm", "cjs"] as const)("runs on Node after a bundler has made one %s file of it", async (format) => {

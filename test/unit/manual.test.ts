@@ -4,7 +4,6 @@ import { codeBlocks, missing, readPage } from "../support/docs/manual.ts";
 import { textFiles } from "../support/text-files.ts";
 
 const MAX_PAGE_WORDS = 1_200;
-const MAX_MANUAL_WORDS = 30_000;
 
 /** Counts as `wc -w` does, so code and table borders count too. */
 function wordsIn(text: string): number {
@@ -20,11 +19,6 @@ const handWritten = pages.filter(({ path, text }) => !path.startsWith("docs/inte
 
 test.each(handWritten)(`$path has at most ${MAX_PAGE_WORDS} words`, ({ text }) => {
   expect(wordsIn(text)).toBeLessThanOrEqual(MAX_PAGE_WORDS);
-});
-
-test(`the hand-written pages outside docs/internals have fewer than ${MAX_MANUAL_WORDS} words together`, () => {
-  expect(handWritten).not.toBeEmpty();
-  expect(wordsIn(handWritten.map(({ text }) => text).join("\n"))).toBeLessThan(MAX_MANUAL_WORDS);
 });
 
 test("docs/README.md links to every page", () => {

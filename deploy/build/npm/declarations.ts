@@ -10,7 +10,6 @@ import { allEntries, type Entry, LIBRARY } from "./entries.ts";
 
 const RELATIVE_IMPORT = /(?<=from "|import\(")(\.[^"]+)\.ts(?=")/g;
 const IMPORT_FOR_EFFECT = /^import ".*\n/gm;
-const PRIVATE_COMMENT = /^ *\/\*\*(?:(?!\*\/).)*\*\/\n(?= *private )/gms;
 const HONO_IMPORT = /^(import .* from )"hono";/gm;
 /** The consumer's `lib` may predate `await using`. */
 const ENTRY_HEADER = '/// <reference lib="esnext.disposable" />\n';
@@ -30,8 +29,6 @@ export function buildDeclarations(folder: string, entries: readonly Entry[] = al
       for (const [, imported = ""] of source.matchAll(RELATIVE_IMPORT)) modules.add(join(dirname(module), imported));
       const text = source
         .replace(IMPORT_FOR_EFFECT, "")
-        .replace(PRIVATE_COMMENT, "")
-        .replaceAll("    ", "\t")
         .replace(RELATIVE_IMPORT, "$1.cjs")
         .replace(HONO_IMPORT, `${ESM_ONLY}$1"${relative(dirname(module), HONO_TYPES)}";`);
       const isEntry = entries.some((entry) => entry.module === module);

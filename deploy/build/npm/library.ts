@@ -5,7 +5,6 @@ import { libraries } from "../../../src/cli/commands/licenses/libraries.ts";
 import { noticesOf } from "../../../src/cli/commands/licenses/notices.ts";
 import { root } from "../command.ts";
 import { bundledWs } from "./bundled-ws.ts";
-import { compact } from "./compact.ts";
 import { allEntries, type Entry, LIBRARY } from "./entries.ts";
 import { portable } from "./portable.ts";
 
@@ -18,9 +17,9 @@ const TEXT_CODERS =
 /** Writes the modules into the package at `folder`. The entries share chunks, so a process loads the client once. */
 export async function buildLibrary(folder: string, entries: readonly Entry[] = allEntries): Promise<void> {
   const sourceOf = (module: string): string => join(root, "src", `${module}.ts`);
-  const places = { root: join(root, "src"), outdir: join(folder, LIBRARY) };
   const { outputs, metafile } = await Bun.build({
-    ...places,
+    root: join(root, "src"),
+    outdir: join(folder, LIBRARY),
     entrypoints: entries
       .flatMap(({ module, onNode }) => (onNode === undefined ? [module] : [module, onNode]))
       .map(sourceOf),
@@ -37,16 +36,6 @@ export async function buildLibrary(folder: string, entries: readonly Entry[] = a
     writeFileSync(path, readFileSync(path, "utf8").replace(NUMBERED_CLASS, "$1"));
     writeFileSync(path.replace(/\.js$/, ".cjs"), await asCommonJs(path));
   }
-  // A smaller copy replaces the ES module for browsers and the edge. The others keep all names in their stack traces.
-  const forWeb = entries.flatMap(({ module, onNode }) => (onNode === undefined ? [] : [sourceOf(module)]));
-  await Bun.build({
-    ...places,
-    entrypoints: forWeb,
-    target: "browser",
-    plugins: [compact],
-    minify: true,
-    emitDCEAnnotations: true,
-  });
   const bundled = Object.keys(metafile?.inputs ?? {}).flatMap((input) => PACKAGE_NAME.exec(input) ?? []);
   const notices = noticesOf(libraries(bundled));
   writeFileSync(join(folder, LIBRARY, "NOTICE"), `These files contain the following libraries.\n\n${notices}`);
@@ -54,9 +43,7 @@ export async function buildLibrary(folder: string, entries: readonly Entry[] = a
 
 /** Bun splits only ES modules into chunks, so each of them is converted by itself. */
 async function asCommonJs(path: string): Promise<string> {
-  // The package holds all code twice. Shorter syntax makes this copy smaller, and keeps the names in stack traces.
-  const minify = { syntax: true, keepNames: true };
-  const { outputs } = await Bun.build({ entrypoints: [path], format: "cjs", target: "node", external: ["*"], minify });
+  const { outputs } = await Bun.build({ entrypoints: [path], format: "cjs", target: "node", external: ["*"] });
   const text = (await outputs[0]?.text()) ?? "";
   const head = `"use strict";\n${/\bText(En|De)coder\b/.test(text) ? TEXT_CODERS : ""}`;
   // Bun's comment holds the path of the build.

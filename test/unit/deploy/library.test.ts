@@ -1,36 +1,8 @@
 import { expect, spyOn, test } from "bun:test";
 import { readFileSync } from "node:fs";
-import { join } from "node:path";
 import { clientFiles } from "../../../deploy/build/describe-client.ts";
-import { compact, INTERNAL } from "../../../deploy/build/npm/compact.ts";
 import { appendByte, appendHex, Bytes, fromHex, groupBy, instantAt } from "../../../deploy/build/npm/substitutes.ts";
 import { nextInstantOf } from "../../../src/server/queues/schedules/next-instant.ts";
-import { projectRoot } from "../../support/source-files.ts";
-
-test("the client for browsers and the edge is under 30 kB, minified and gzipped", async () => {
-  const entrypoints = [join(projectRoot, "src/client/index.ts")];
-  const { outputs } = await Bun.build({ entrypoints, minify: true, plugins: [compact] });
-  expect(Bun.gzipSync(await outputs[0]!.text(), { level: 9 }).length).toBeLessThan(30_000);
-});
-
-test("the compact build shortens no name that the manual, the API, a user's transport or the Hono entry uses", () => {
-  const sources = [
-    "docs/{guides,reference}/*.md",
-    "docs/openapi.json",
-    "src/client/{hono,transport}.ts",
-    "src/client/hono/*.ts",
-  ];
-  const paths = sources.flatMap((glob) => [...new Bun.Glob(glob).scanSync({ cwd: projectRoot, absolute: true })]);
-  const text = paths.map((path) => readFileSync(path, "utf8")).join();
-  expect(INTERNAL.filter((name) => new RegExp(`(?:[.\`"]|readonly )${name}\\b`).test(text))).toEqual([]);
-});
-
-test("the compact build shortens no word of a message", async () => {
-  const { outputs } = await Bun.build({ entrypoints: [join(projectRoot, "src/client/index.ts")], minify: true });
-  const code = await outputs[0]!.text();
-  const inProse = (name: string): RegExp => new RegExp(`(?<!get|async) ${name}\\b|["\`]${name} `);
-  expect(INTERNAL.filter((name) => inProse(name).test(code))).toEqual([]);
-});
 
 test("src/client/api is what `npm run openapi` generates", () => {
   for (const [path, text] of clientFiles()) expect(readFileSync(path, "utf8"), path).toBe(text);

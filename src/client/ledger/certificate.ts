@@ -1,6 +1,6 @@
 import { messageOf, MufakatError } from "../errors.ts";
 import type { Output } from "../operations.ts";
-import { type Bytes, count, demand, fromHex, join, MALFORMED, sha256, sized, toHex, utf8 } from "./encoding.ts";
+import { type Bytes, count, demand, fromHex, join, sha256, sized, toHex, utf8 } from "./encoding.ts";
 
 /** The proof of one entry (rule P7). */
 export type Certificate = Output<"ledger.entry">["certificate"];
@@ -29,7 +29,6 @@ interface ValidatorSet {
 const [LEAF, NODE, BUNDLE, BATCH, OUTCOME] = [0, 1, 2, 3, 4];
 /** The types of signed statements. */
 const [COMMIT, EXECUTED] = [3, 4];
-const FOREIGN = "a signature is wrong, or belongs to another ledger";
 
 /** Also fails if the runtime lacks Ed25519, which must not look like a forged receipt. */
 export async function readGenesis(given: Genesis | string): Promise<Genesis> {
@@ -61,7 +60,7 @@ export async function checkCertificate({ changes, ...entry }: Certificate, given
   for (; genesis.predecessor && genesis.cut && entry.sequence <= genesis.cut.sequence; genesis = genesis.predecessor) {
     end = genesis.cut.chain_hash;
   }
-  demand(!end || end === entry.executed?.chain_hash, "it needs the earlier genesis");
+  demand(!end || end === entry.executed?.chain_hash, "it needs the earlier genesis, or fetch the entry again");
   const sets = [{ validators: genesis.validators, number: 1, start: 0 }];
   const flaw = "a change of validators is wrong";
   demand(changes === undefined || changes.length > 0, flaw);
@@ -117,13 +116,13 @@ export function bytesOf(given: Certificate["operation"]): Bytes {
   if ("text" in given) return utf8(given.text);
   const bytes = fromHex(given.hex, given.hex.length >> 1);
   const decoded = new TextDecoder("utf-8", { ignoreBOM: true }).decode(bytes);
-  demand(toHex(utf8(decoded)) !== given.hex, MALFORMED);
+  demand(toHex(utf8(decoded)) !== given.hex, "a text was re-encoded");
   return bytes;
 }
 
 /** Rejects extra fields: the caller verifies only the known ones. */
 function exactly<Fields extends object>(fields: number, value: Fields): Fields {
-  demand(Object.keys(value ?? {}).length === fields, MALFORMED);
+  demand(Object.keys(value ?? {}).length === fields, "a field was added or removed");
   return value;
 }
 
@@ -173,7 +172,7 @@ async function checkVotes(
 
 function replicaOf({ validators }: ValidatorSet, name: string): number {
   const replica = validators.findIndex(({ node }) => node === name);
-  demand(replica >= 0, FOREIGN);
+  demand(replica >= 0, "it names a node that is not a validator");
   return replica;
 }
 
@@ -183,19 +182,20 @@ function importKey(key: string | undefined): ReturnType<typeof crypto.subtle.imp
 
 async function checkSignature(key: string | undefined, signature: string | undefined, signed: Bytes): Promise<void> {
   const isValid = await crypto.subtle.verify("Ed25519", await importKey(key), fromHex(signature, 64), signed);
-  demand(isValid, FOREIGN);
+  demand(isValid, "a signature is wrong, or belongs to another ledger");
 }
 
 /** Follows an inclusion path to its root (RFC 9162 §2.1.3.2). */
 async function rootOf(leaf: Bytes, place: Certificate["in_batch"]): Promise<Bytes> {
   const { index, size, path } = exactly(3, place);
-  demand(count(index) < count(size) && size <= 2 ** 31 && Array.isArray(place.path), MALFORMED);
+  const flaw = "a Merkle path is malformed";
+  demand(count(index) < count(size) && size <= 2 ** 31 && Array.isArray(place.path), flaw);
   let root = leaf;
   let used = 0;
   for (let at = index, last = size - 1; last > 0; at >>= 1, last >>= 1) {
     if (at % 2 === 1) root = await sha256(NODE, fromHex(path[used++]), root);
     else if (at < last) root = await sha256(NODE, root, fromHex(path[used++]));
   }
-  demand(used === path.length, MALFORMED);
+  demand(used === path.length, flaw);
   return root;
 }

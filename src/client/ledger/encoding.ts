@@ -7,20 +7,18 @@ export type Bytes = Uint8Array<ArrayBuffer>;
 /** Raw bytes, or an integer that is written as a varint. */
 type Part = Bytes | number;
 
-export const MALFORMED = "a field is missing, added or malformed";
-
 export function demand(holds: boolean, flaw: string): asserts holds {
   if (!holds) throw new Error(flaw);
 }
 
 export function count(value: number): number {
-  demand(Number.isSafeInteger(value) && value >= 0, MALFORMED);
+  demand(Number.isSafeInteger(value) && value >= 0, "a number is missing or malformed");
   return value;
 }
 
 export function fromHex(text: string | undefined, length = 32): Bytes {
   const isHex = typeof text === "string" && text.length === 2 * length && /^[0-9a-f]*$/.test(text);
-  demand(isHex, MALFORMED);
+  demand(isHex, "a hash, key or signature is missing or malformed");
   return Uint8Array.from({ length }, (_, at) => parseInt(text.slice(2 * at, 2 * at + 2), 16));
 }
 
@@ -30,7 +28,7 @@ export function toHex(bytes: Bytes): string {
 
 /** A lone surrogate would have the same bytes as U+FFFD. */
 export function utf8(text: string): Bytes {
-  demand(typeof text === "string" && !/\p{Cs}/u.test(text), MALFORMED);
+  demand(typeof text === "string" && !/\p{Cs}/u.test(text), "a text is missing or malformed");
   return encoder.encode(text);
 }
 

@@ -138,7 +138,9 @@ export class QueueWorker<Data> implements Worker {
 
   private accept(deliveries: readonly Delivery[]): void {
     if (deliveries[0] !== undefined && deliveries[0].message.failures === undefined) {
-      warnOnce("DeadLetterError, job.failures and job.isLastAttempt need feature level 9: upgrade all nodes.");
+      warnOnce(
+        "DeadLetterError, job.failures, job.isLastAttempt and crash isolation need feature level 9: upgrade all nodes.",
+      );
     }
     this.held.add(deliveries);
     this.waiting.push(...deliveries);

@@ -202,6 +202,16 @@ export const limits = {
   maxValidatorSets: 256,
   /** Bytes kept from one node that has already entered the next validator set. */
   maxEarlyFrameBytes: 1024 * 1024,
+  /** How long a backup pauses the writes of a healthy cluster, and of one where that was too short, in ms (rule M3). */
+  backupPauseMs: 200,
+  maxBackupPauseMs: 800,
+  /** How long the leaders may take to confirm a backup's moment, and how long a backup tries to find one, in ms. */
+  backupConfirmMs: 2_000,
+  maxBackupAttemptsMs: 10_000,
+  /** How long a node keeps a snapshot for another node's backup without hearing from that node, in ms. */
+  backupKeepMs: 10_000,
+  /** How long a backup waits for the other nodes to say which ledger they hold, and for its own to catch up, in ms. */
+  backupLedgerMs: 2_000,
   /** Nodes whose audit logs one backup may hold. */
   maxBackupAuditLogs: 64,
   /** One operation of the ledger, in bytes. */

@@ -127,7 +127,7 @@ test("a killed recovery loses nothing, and a rerun completes it", async () => {
   const command = [...cluster.program, "recover", "--from-survivor", "--accept-loss", "--data", dataDirectory];
   for (let i = 0; i < 12; i++) {
     const child = Bun.spawn(command, { stdio: ["ignore", "ignore", "ignore"], env: cleanEnvironment() });
-    const hasStarted = (): boolean => existsSync(`${dataDirectory}.recovered`) || child.exitCode !== null;
+    const hasStarted = (): boolean => existsSync(join(dataDirectory, "recovering")) || child.exitCode !== null;
     await eventually(hasStarted, { intervalMs: 1, what: "the recovery starts" });
     await Bun.sleep(20 * i);
     child.kill("SIGKILL");

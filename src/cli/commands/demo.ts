@@ -1,6 +1,7 @@
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
-import { join } from "node:path";
+import { join, resolve } from "node:path";
+import { StartError } from "../../kernel/start-error.ts";
 import { contendedLock, crashingConsumer, deadlock, failover, lyingPrimary, pausedReader } from "./demo/scenarios.ts";
 import { DemoCluster, type Stage } from "./demo/stage.ts";
 import { exitCode } from "../support/exit-code.ts";
@@ -14,11 +15,11 @@ export const demoCommand = command({
       "Byzantine. It takes under two minutes, prints a table of results and cleans up.",
   ],
   json: "[{claim, holds, seen}], with the narration on standard error",
-  exitCodes: "0 every claim holds, 1 a claim failed",
+  exitCodes: "0 every claim holds, 1 a claim failed, 78 no directory is writable",
   async run(context) {
     const tell = (line: string): void =>
       (context.json ? context.process.stderr : context.process.stdout).write(`${line}\n`);
-    const directory = mkdtempSync(join(tmpdir(), "mufakat-demo-"));
+    const directory = makeScratchDirectory();
     const cluster = new DemoCluster(context, directory);
     const unsubscribe = context.signals.subscribe(() => cluster.interrupt());
     let stage: Stage | undefined;
@@ -40,6 +41,22 @@ export const demoCommand = command({
     context.process.exitCode = claims.every(({ holds }) => holds) ? exitCode.ok : exitCode.failure;
   },
 });
+
+/** A container may have no writable temporary directory. Its working directory is then its data volume. */
+function makeScratchDirectory(): string {
+  const failures: string[] = [];
+  // A node accepts a hidden folder in its data directory.
+  for (const prefix of [join(tmpdir(), "mufakat-demo-"), ".mufakat-demo-"]) {
+    try {
+      return resolve(mkdtempSync(prefix));
+    } catch (error) {
+      failures.push((error as NodeJS.ErrnoException).code ?? String(error));
+    }
+  }
+  throw new StartError(
+    `The demo can write neither to ${tmpdir()} nor to the working directory (${failures.join(", ")}): set TMPDIR to a writable directory.`,
+  );
+}
 
 async function play(stage: Stage, verify: (file: string) => Promise<string | undefined>): Promise<void> {
   await contendedLock(stage);

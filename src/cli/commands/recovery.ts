@@ -263,8 +263,9 @@ const LOSS =
 export const recoverCommand = command({
   brief: "Rebuild a cluster from one node after losing the majority",
   details: [
-    "Creates a one-node cluster from a stopped node's snapshot and log. The old directory is kept as " +
-      "DIR.before-recovery, where a file named tokens records the new token floor. Without --accept-loss it " +
+    "Creates a one-node cluster from a stopped node's snapshot and log. The old files are kept in " +
+      "DIR.before-recovery, or in DIR/before-recovery if DIR is a mount point or its parent is read-only. There a " +
+      "file named tokens records the new token floor. Without --accept-loss it " +
       "only reports what the node has. The ledger keeps this node's entries and is closed: its keys sign " +
       "nothing more. An interrupted recovery can be run again.",
     LOSS,
@@ -302,10 +303,8 @@ export const recoverCommand = command({
       const text =
         `recovered ${countsText(counts)}, as of entry ${index} of term ${term}\n` +
         shards.filter(isLost).map(shardText).join("") +
-        (keptAt === undefined
-          ? "old data  next to the new directory, moved there by an earlier run\n"
-          : plain`old data  ${keptAt}\n`);
-      const asJson = { recovered: true, ...foundedJson(recovered), old_data: keptAt ?? null };
+        plain`old data  ${keptAt}\n`;
+      const asJson = { recovered: true, ...foundedJson(recovered), old_data: keptAt };
       context.print(asJson, text + foundedText(recovered, listen, programName(context.selfCommand)) + LOSS);
     } finally {
       bar.end();

@@ -59,8 +59,13 @@ export const LOG = "wal";
 export const LEDGER_FILE = "ledger.db";
 /** Holds the audit logs from a backup, in one folder for each node. */
 export const RESTORED_AUDIT = "restored";
+export const AUDIT = "audit";
 export const SNAPSHOTS = "snapshots";
 export const VOTES = "votes";
+/** Every folder that a node creates in its data directory. A recovery leaves other folders where they are. */
+export const NODE_FOLDERS: readonly string[] = [LOG, SNAPSHOTS, VOTES, AUDIT, RESTORED_AUDIT];
+/** The folder in which `recover` works. */
+export const RECOVERING = "recovering";
 /** These files distinguish a directory with a node's state from one whose creation was interrupted. */
 const STATE = [IDENTITY_FILE, PEERS_FILE, LOG, SNAPSHOTS, VOTES];
 const OURS = new Set(["VERSION", "lock", "lock-journal", "pid", MARK_FILE, SUSPECTS_FILE, ...STATE]);
@@ -204,7 +209,9 @@ function refuseForeign(path: string): void {
   const names = readdirSync(path);
   if (names.includes("VERSION")) return;
   const finished = (name: string): string => (name.endsWith(UNFINISHED) ? name.slice(0, -UNFINISHED.length) : name);
-  if (names.some((name) => finished(name) === UNFINISHED_MARK)) throw new StartError(cutShort(path));
+  if (names.some((name) => finished(name) === UNFINISHED_MARK || name === RECOVERING)) {
+    throw new StartError(cutShort(path));
+  }
   const foreign = names.find((name) => !OURS.has(finished(name)) && !name.startsWith(".") && name !== "lost+found");
   if (foreign === undefined) return;
   throw new StartError(

@@ -1,10 +1,11 @@
 import { existsSync, readdirSync, renameSync, rmdirSync, rmSync } from "node:fs";
-import { dirname, join } from "node:path";
+import { join } from "node:path";
 import { StartError } from "../../kernel/start-error.ts";
 import {
   LEDGER_FILE,
   LOG,
   makeDirectory,
+  RECOVERING,
   refuseDirectory,
   RESTORED_AUDIT,
   SNAPSHOTS,
@@ -39,55 +40,45 @@ export class NewDataDirectory {
    *
    * @throws {StartError} if it contains other files or another process holds its lock
    */
-  constructor(private at: string) {
-    this.isCreated = !existsSync(at);
-    this.lock = lockFree(at);
+  constructor(readonly path: string) {
+    this.isCreated = !existsSync(path);
+    this.lock = lockFree(path);
     try {
       // Check again under the lock.
-      requireFree(at);
-      const mark = join(at, UNFINISHED_MARK);
+      requireFree(path);
+      const mark = join(path, UNFINISHED_MARK);
       if (!existsSync(mark)) writeFileDurably(mark, VERSION_TEXT);
-      removeOurs(at);
-      this.logDirectory = join(at, LOG);
-      this.snapshotDirectory = join(at, SNAPSHOTS);
+      removeOurs(path);
+      this.logDirectory = join(path, LOG);
+      this.snapshotDirectory = join(path, SNAPSHOTS);
       makeDirectory(this.logDirectory);
       makeDirectory(this.snapshotDirectory);
     } catch (error) {
       this.lock.release();
-      throw refuseDirectory(at, error);
+      throw refuseDirectory(path, error);
     }
-  }
-
-  get path(): string {
-    return this.at;
   }
 
   /** Writes the identity, making {@link isSealed} true. All other files must already be durable. */
   seal(identity: DirectoryIdentity): void {
-    rewriteIdentity(this.at, identity);
-  }
-
-  /** @param path must not exist */
-  moveTo(path: string): void {
-    moveDirectory(this.at, path);
-    this.at = path;
+    rewriteIdentity(this.path, identity);
   }
 
   /** Makes the directory usable by a node. */
   finish(): void {
-    finishDirectory(this.at);
+    finishDirectory(this.path);
   }
 
   /** Removes what was written, and releases the lock. */
   discard(): void {
-    const { at } = this;
+    const { path } = this;
     try {
-      removeOurs(at);
-      for (const name of [UNFINISHED_MARK, ...BEFORE_MARK]) rmSync(join(at, name), { force: true });
+      removeOurs(path);
+      for (const name of [UNFINISHED_MARK, ...BEFORE_MARK]) rmSync(join(path, name), { force: true });
     } finally {
       this.close();
     }
-    if (this.isCreated && readdirSync(at).length === 0) rmdirSync(at);
+    if (this.isCreated && readdirSync(path).length === 0) rmdirSync(path);
   }
 
   /** Releases the lock. An unfinished directory stays unfinished. */
@@ -113,12 +104,6 @@ function lockFree(path: string): DirectoryLock {
   }
 }
 
-/** Durable on return. */
-export function moveDirectory(from: string, to: string): void {
-  renameSync(from, to);
-  syncDirectory(dirname(to));
-}
-
 export function finishDirectory(path: string): void {
   renameSync(join(path, UNFINISHED_MARK), join(path, "VERSION"));
   syncDirectory(path);
@@ -139,6 +124,11 @@ export function requireFree(path: string): void {
     throw refuseDirectory(path, error);
   }
   if (!names.includes("VERSION") && names.includes(UNFINISHED_MARK)) return;
+  if (!names.includes("VERSION") && names.includes(RECOVERING)) {
+    throw new StartError(
+      `The directory ${path} holds an interrupted recovery and was left unchanged: run "mufakat recover" again, or choose another --data.`,
+    );
+  }
   const found = names.find((name) => !name.startsWith(".") && name !== "lost+found" && !BEFORE_MARK.has(name));
   if (found === undefined) return;
   const owner = names.includes("VERSION") ? ownerOf(path) : `is not empty (it has ${found})`;

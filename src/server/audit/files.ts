@@ -1,11 +1,12 @@
 /** Finds and reads the files of an audit log. */
 import { existsSync, readdirSync } from "node:fs";
 import { join } from "node:path";
+import { AUDIT } from "../../io/disk/data-directory.ts";
 import { limits } from "../../kernel/limits.ts";
 import { readFileWithin } from "../../text/read-file.ts";
 import { isTorn } from "./line.ts";
 
-export const AUDIT_FOLDER = "audit";
+export const AUDIT_FOLDER = AUDIT;
 /** Exists while events wait in memory. It is empty, so most file systems can create it on a full disk. */
 export const UNWRITTEN_MARK = "unwritten";
 

@@ -163,12 +163,7 @@ export async function foundCluster(
 }
 
 /** @param machine the state at `point` */
-export function foundedOf(
-  path: string,
-  identity: DirectoryIdentity,
-  point: LogPoint,
-  machine: ControlMachine,
-): Founded {
+function foundedOf(path: string, identity: DirectoryIdentity, point: LogPoint, machine: ControlMachine): Founded {
   const { generation, lastToken: tokenFloor } = machine;
   const { counts } = machine.locks;
   return { path, identity, point, generation, tokenFloor, counts };

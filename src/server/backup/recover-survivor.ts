@@ -1,11 +1,14 @@
-import { existsSync, readdirSync } from "node:fs";
-import { join } from "node:path";
+import { existsSync, readdirSync, renameSync } from "node:fs";
+import { dirname, join } from "node:path";
 import { systemClock } from "../../io/clocks.ts";
-import { cutShort, refuseDirectory, UNFINISHED_MARK } from "../../io/disk/data-directory.ts";
+import { cutShort, RECOVERING, refuseDirectory, UNFINISHED_MARK } from "../../io/disk/data-directory.ts";
 import { checkVersion } from "../../io/disk/directory-identity.ts";
 import { lockDirectory } from "../../io/disk/directory-lock.ts";
-import { finishDirectory, isSealed, moveDirectory, NewDataDirectory } from "../../io/disk/new-data-directory.ts";
+import { settleSwap, stagingOf, swapIn } from "../../io/disk/directory-swap.ts";
+import { syncDirectory } from "../../io/disk/durable-file.ts";
+import { finishDirectory, isSealed, NewDataDirectory } from "../../io/disk/new-data-directory.ts";
 import { StartError } from "../../kernel/start-error.ts";
+import { runAtOnce } from "../../kernel/steps.ts";
 import type { ControlMachine } from "../../control/control-machine.ts";
 import { roleIn } from "../../raft/configuration.ts";
 import type { Floor, GroupId, LogPoint, ReplicaId } from "../../raft/types.ts";
@@ -13,7 +16,6 @@ import { CONTROL_GROUP, type MachineFor } from "../cluster/group-kinds.ts";
 import {
   foundCluster,
   type Founded,
-  foundedOf,
   type InheritedState,
   notedToken,
   noteToken,
@@ -62,18 +64,16 @@ export interface RecoverOptions {
 }
 
 export interface Recovered extends Founded {
-  /** Where the survivor's original data was moved. Undefined if this call only finished an interrupted recovery. */
-  readonly keptAt: string | undefined;
-  /** What the survivor had. Empty if this call only finished an interrupted recovery. */
+  /** The folder with the survivor's original files. */
+  readonly keptAt: string;
+  /** What the survivor had. */
   readonly shards: readonly ShardSurvey[];
 }
 
 /** The file in the survivor's directory that records the token floor: see {@link notedToken}. */
 const NOTE = "tokens";
-/** The suffix of the new directory while it is being written. */
+/** Releases before 0.4.0 built the new directory beside the old one, under this suffix. */
 const ASIDE = ".recovered";
-/** The suffix of the original directory after the recovery. */
-const KEPT = ".before-recovery";
 
 /**
  * Summarizes a survivor's data without changing it.
@@ -92,8 +92,8 @@ export function surveySurvivor(path: string, progress: Progress, machineFor?: Ma
 
 /**
  * Creates a single-node cluster from a survivor's data (rule M2). A new cluster id keeps the old nodes out. The
- * original directory is renamed and left unchanged, except for a note of the new token floor. Calling this again after
- * an interruption resumes or restarts the recovery.
+ * original files move to another folder, with a note of the new token floor. After an interruption, another call puts
+ * them back and starts over, so that the caller always learns the new admin token.
  *
  * @throws {StartError}
  */
@@ -103,7 +103,7 @@ export async function recoverSurvivor(
   options: RecoverOptions = {},
 ): Promise<Recovered> {
   try {
-    if (resume(path)) return { ...foundedBefore(path, progress, options.machineFor), keptAt: undefined, shards: [] };
+    settleInterruption(path);
     return await recoverLocked(path, progress, options);
   } catch (error) {
     throw refuseDirectory(path, error);
@@ -124,21 +124,27 @@ async function recoverLocked(
       takenAtMs: survivor.ledger?.changedAtMs,
     });
     const adminToken = keepAccessTokens ? undefined : voidAccessTokens(survivor.machine, wallMs);
-    const directory = new NewDataDirectory(path + ASIDE);
-    try {
-      if (survivor.ledger !== undefined) copyLedgerFiles(survivor.ledger, directory.path);
-      const founded = await foundCluster(directory, inheritedFrom(survivor), progress);
-      const unnoted = noteToken(note, founded.tokenFloor);
-      const keptAt = freeName(path + KEPT);
-      rename(path, () => moveDirectory(path, keptAt));
-      directory.moveTo(path);
-      directory.finish();
-      return { ...founded, unnoted, adminToken, path, keptAt, shards: shardSurveys(survivor) };
-    } finally {
-      directory.close();
-    }
+    const founded = await stage(path, survivor, progress);
+    const unnoted = noteToken(note, founded.tokenFloor);
+    const keptAt = runAtOnce(swapIn(path));
+    return { ...founded, unnoted, adminToken, path, keptAt, shards: shardSurveys(survivor) };
   } finally {
     lock.release();
+  }
+}
+
+/** Builds the new files beside the survivor's. A failure, such as a full disk, removes them again. */
+async function stage(path: string, survivor: Survivor, progress: Progress): Promise<Founded> {
+  let directory: NewDataDirectory | undefined;
+  try {
+    directory = new NewDataDirectory(stagingOf(path));
+    if (survivor.ledger !== undefined) copyLedgerFiles(survivor.ledger, directory.path);
+    return await foundCluster(directory, inheritedFrom(survivor), progress);
+  } catch (error) {
+    runAtOnce(settleSwap(path));
+    throw error;
+  } finally {
+    directory?.close();
   }
 }
 
@@ -171,24 +177,20 @@ function shardSurvey(
   return { group, last, missing, isMember: roleIn(configuration, replica) !== "none" };
 }
 
-/** Finishes an interrupted recovery whose files are complete. @returns whether there was one */
-function resume(path: string): boolean {
-  const aside = path + ASIDE;
-  if (!existsSync(path) && isSealed(aside)) moveDirectory(aside, path);
-  if (!isSealed(path)) return false;
+/** Leaves a whole data directory where an interrupted recovery left a partial one. */
+function settleInterruption(path: string): void {
+  if (!existsSync(path) && isSealed(path + ASIDE)) {
+    renameSync(path + ASIDE, path);
+    syncDirectory(dirname(path));
+  }
+  if (!isSealed(path) && !existsSync(join(path, RECOVERING))) return;
   const lock = lockDirectory(path);
   try {
-    finishDirectory(path);
+    if (isSealed(path)) finishDirectory(path);
+    runAtOnce(settleSwap(path));
   } finally {
     lock.release();
   }
-  return true;
-}
-
-/** Describes a recovered directory that no node has run in yet. */
-function foundedBefore(path: string, progress: Progress, machineFor: MachineFor | undefined): Founded {
-  const { identity, machine, last, ledger } = readSurvivor(path, progress, machineFor);
-  return { ...foundedOf(path, identity, last, machine), ledger };
 }
 
 function locked<Value>(path: string, work: () => Value): Value {
@@ -204,12 +206,12 @@ function locked<Value>(path: string, work: () => Value): Value {
 
 /** @throws {StartError} if the directory has no node data, is in use or has a newer format */
 function lockSurvivor(path: string): { release(): void } {
-  // A recovery killed between its two renames has lost nothing; report it as interrupted.
   if (!existsSync(path)) throw isSealed(path + ASIDE) ? new StartError(cutShort(path)) : noNodeData(path);
   try {
     const names = readdirSync(path);
     if (!names.includes("VERSION")) {
-      throw names.includes(UNFINISHED_MARK) ? new StartError(cutShort(path)) : noNodeData(path);
+      const isInterrupted = names.includes(UNFINISHED_MARK) || names.includes(RECOVERING);
+      throw isInterrupted ? new StartError(cutShort(path)) : noNodeData(path);
     }
     const lock = lockDirectory(path);
     try {
@@ -226,22 +228,4 @@ function lockSurvivor(path: string): { release(): void } {
 
 function noNodeData(path: string): StartError {
   return new StartError(`There is no node data in ${path}: give the data directory of a surviving node.`);
-}
-
-function freeName(path: string): string {
-  for (let i = 1; ; i++) {
-    const name = i === 1 ? path : `${path}-${i}`;
-    if (!existsSync(name)) return name;
-  }
-}
-
-function rename(path: string, work: () => void): void {
-  try {
-    work();
-  } catch (error) {
-    if (!(error instanceof Error)) throw error;
-    throw new StartError(
-      `The directory ${path} cannot be renamed (${error.message}): copy it to a place where it can, and pass the copy with --data.`,
-    );
-  }
 }

@@ -1,8 +1,12 @@
 import { afterEach, describe, expect, test } from "bun:test";
-import { mkdirSync, mkdtempSync, readdirSync, renameSync, rmSync, writeFileSync } from "node:fs";
+import { mkdtempSync, readdirSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { lockDirectory } from "../../../src/io/disk/directory-lock.ts";
+import { inspectDataDirectory } from "../../../src/io/disk/data-directory.ts";
+import { stagingOf, swapIn } from "../../../src/io/disk/directory-swap.ts";
+import { requireFree } from "../../../src/io/disk/new-data-directory.ts";
+import type { Progress } from "../../../src/server/backup/found-cluster.ts";
 import { SqliteCheckpoints } from "../../../src/io/sqlite/checkpoints.ts";
 import { ControlMachine } from "../../../src/control/control-machine.ts";
 import { recoverSurvivor, surveySurvivor } from "../../../src/server/backup/recover-survivor.ts";
@@ -170,35 +174,56 @@ describe("recovering a node with several groups", () => {
   });
 });
 
-describe("a recovery interrupted", () => {
-  test("while writing the new directory starts over", async () => {
-    await writeNodeData({ path, records: [hardState(0, 6, 1), entries(0, ...log)] });
-    await writeNodeData({ path: `${path}.recovered`, records: [] });
-    renameSync(join(`${path}.recovered`, "VERSION"), join(`${path}.recovered`, "unfinished"));
-    const { generation } = await recoverSurvivor(path, silent, { wallMs: 0 });
-    expect(generation).toBe(1);
+describe("an interrupted recovery", () => {
+  const write = (at = path): Promise<void> =>
+    writeNodeData({ path: at, records: [hardState(0, 6, 1), entries(0, ...log)] });
+
+  /** Leaves what a recovery has built before it moves the first file. */
+  async function writeStaged(): Promise<void> {
+    await writeNodeData({ path: stagingOf(path), records: [] });
+    renameSync(join(stagingOf(path), "VERSION"), join(stagingOf(path), "unfinished"));
+  }
+
+  test("starts over if it was still writing the new files", async () => {
+    await write();
+    await writeStaged();
+    const { generation, counts } = await recoverSurvivor(path, silent, { wallMs: 0 });
+    expect([generation, counts.holds]).toEqual([1, 2]);
     expect(readdirSync(folder).sort()).toEqual(["node2", "node2.before-recovery"]);
+    expect(readdirSync(path)).not.toContain("recovering");
   });
 
-  test("while writing the new directory's marker starts over", async () => {
-    await writeNodeData({ path, records: [hardState(0, 6, 1), entries(0, ...log)] });
-    mkdirSync(`${path}.recovered`);
-    writeFileSync(join(`${path}.recovered`, "unfinished.tmp"), "");
-    const { generation } = await recoverSurvivor(path, silent, { wallMs: 0 });
-    expect(generation).toBe(1);
-    expect(readdirSync(folder).sort()).toEqual(["node2", "node2.before-recovery"]);
+  test("keeps nodes and restores out while it moves the files, and then starts over", async () => {
+    await write();
+    await writeStaged();
+    const steps = swapIn(path);
+    for (let i = 0; i < 3; i++) steps.next();
+    const again = "was interrupted: run that command again";
+    expect(() => surveySurvivor(path, silent)).toThrow(again);
+    expect(() => inspectDataDirectory(path, { nodeId: "node2", clusterName: "orders", clusterId: "c0" })).toThrow(
+      again,
+    );
+    expect(() => requireFree(path)).toThrow("holds an interrupted recovery");
+    const { generation, counts, keptAt } = await recoverSurvivor(path, silent, { wallMs: 0 });
+    expect([generation, counts.holds, readSurvivor(keptAt, silent).identity.clusterId]).toEqual([1, 2, "c0"]);
   });
 
-  test.each(["between the two renames", "before the new directory was finished"])("%s, is finished", async (when) => {
-    await writeNodeData({ path, records: [hardState(0, 6, 1), entries(0, ...log)] });
-    const { identity } = await recoverSurvivor(path, silent, { wallMs: 0 });
-    renameSync(join(path, "VERSION"), join(path, "unfinished"));
-    if (when === "between the two renames") renameSync(path, `${path}.recovered`);
+  test("removes the new files if writing them fails", async () => {
+    await write();
+    const before = folderDigest(folder);
+    const fail: Progress = (step) => {
+      if (step === "writing") throw Object.assign(new Error("full"), { code: "ENOSPC" });
+    };
+    await expect(recoverSurvivor(path, fail, { wallMs: 0 })).rejects.toThrow("is full");
+    expect(folderDigest(folder)).toEqual(before);
+  });
+
+  test.each([`${path}.recovered`, path])("of release 0.3.0 is taken up again (%#)", async (at) => {
+    await write(at);
+    renameSync(join(at, "VERSION"), join(at, "unfinished"));
     expect(() => surveySurvivor(path, silent)).toThrow("was interrupted: run that command again");
-    const finished = await recoverSurvivor(path, silent, { wallMs: 0 });
-    expect(finished).toMatchObject({ identity, generation: 1, keptAt: undefined });
+    expect((await recoverSurvivor(path, silent, { wallMs: 0 })).counts.holds).toBe(2);
     expect(readdirSync(folder).sort()).toEqual(["node2", "node2.before-recovery"]);
-    expect(readdirSync(path)).toContain("VERSION");
   });
 });
 
@@ -253,12 +278,5 @@ describe("a recovery is refused, and changes nothing", () => {
     await refused(sentence);
     rmSync(segments, { recursive: true });
     await refused(sentence);
-  });
-
-  test("when other files occupy the path of the new directory", async () => {
-    await writeNodeData({ path, records: [hardState(0, 6, 1), entries(0, ...log)] });
-    await writeNodeData({ path: `${path}.recovered`, records: [] });
-    await expect(recoverSurvivor(path, silent, { wallMs: 0 })).rejects.toThrow("holds the data of node");
-    expect(readdirSync(folder).sort()).toEqual(["node2", "node2.recovered"]);
   });
 });

@@ -10,7 +10,7 @@ export interface Gap {
   readonly fromUs: number;
 }
 
-const reading = /inspect|list|stats|dead|read|invalidate/;
+const reading = /inspect|list|stats|dead|read|invalidate|take/;
 const UNNAMED = "";
 const NONE: Gap = { lengthUs: 0, fromUs: 0 };
 
@@ -49,6 +49,7 @@ function gapsOf(records: readonly HistoryRecord[], load: Load): Gap[] {
 function loadOf(operation: OperationName): Load {
   if (operation.startsWith("cache.")) return "cache";
   if (operation.startsWith("sqs.")) return "sqs";
+  if (operation.startsWith("items.")) return "pipelines";
   return operation.startsWith("queues.") ? "queues" : "locks";
 }
 
@@ -56,6 +57,7 @@ function loadOf(operation: OperationName): Load {
 function subjectOf({ operation, input }: OperationRecord): unknown {
   const load = loadOf(operation);
   if (load === "cache") return input["key"];
+  if (load === "pipelines") return input["place"];
   return load === "locks" ? "locks" : (input["queue"] ?? UNNAMED);
 }
 

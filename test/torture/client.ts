@@ -119,9 +119,8 @@ export class TortureClient {
       const { status, body } = await call<Fields>(method, url, { headers, timeoutMs, body: fields });
       const to_us = history.nowUs();
       if (status === 200) return history.add<OperationRecord>({ ...known, to_us, outcome: "ok", status, output: body });
-      const meanings: Readonly<Record<string, ErrorMeaning>> = errorCodes;
       const { code } = body.error;
-      const outcome = meanings[code]?.outcome === "definite" ? "error" : "unknown";
+      const outcome = outcomeOf(code);
       if (body.error.details?.["reason"] === "stopping" || code === "not_ready") nodes.turnAway(node);
       return history.add<OperationRecord>({ ...known, to_us, outcome, status, code, output: { ...body } });
     } catch (error) {
@@ -198,6 +197,11 @@ export class TortureClient {
       await this.think(RETRY_MS);
     }
   }
+}
+
+export function outcomeOf(errorCode: string): "error" | "unknown" {
+  const meanings: Readonly<Record<string, ErrorMeaning>> = errorCodes;
+  return meanings[errorCode]?.outcome === "definite" ? "error" : "unknown";
 }
 
 function address(operation: NativeOperationName, input: Fields): [method: string, path: string, body: unknown] {

@@ -11,11 +11,13 @@ export const losses: readonly string[] = ["shrink", "wipe", ...dataFaults];
 export const faultKinds = [...processFaults, ...networkFaults, ...clockFaults, ...memberFaults, ...dataFaults];
 /** Needs root and writes heavily, so it is not a default. */
 export const diskFaults = ["disk-full"] as const;
-export const everyFault = [...faultKinds, ...diskFaults];
+/** Discards confirmed changes, which only the checks of the pipelines expect, so it is not a default. */
+export const clusterFaults = ["restore"] as const;
+export const everyFault = [...faultKinds, ...diskFaults, ...clusterFaults];
 export type FaultKind = (typeof everyFault)[number];
 /** Faults within a lane run one after another. The lanes run concurrently. */
 export const lanes: readonly (readonly FaultKind[])[] = [
-  [...processFaults, ...memberFaults, ...dataFaults, ...diskFaults],
+  [...processFaults, ...memberFaults, ...dataFaults, ...diskFaults, ...clusterFaults],
   networkFaults,
   clockFaults,
 ];

@@ -28,6 +28,8 @@ export interface Figures {
   readonly grants: number;
   readonly deliveries: number;
   readonly jobs: number;
+  /** The confirmed items of the pipelines. */
+  readonly items: number;
   /** Reads that a near cache has answered. */
   readonly near_hits: number;
   /** Terms with a leader, after the first. */
@@ -55,6 +57,9 @@ export function figuresOf(records: readonly HistoryRecord[], violations: readonl
     grants: operations.filter(({ operation, outcome }) => operation.includes(".acquire") && outcome === "ok").length,
     deliveries: operations.reduce((sum, operation) => sum + receiptsOf(operation).length, 0),
     jobs: records.filter((record) => record.type === "job" && record.event === "kept").length,
+    items: operations
+      .filter(({ operation, outcome }) => operation === "items.put" && outcome === "ok")
+      .flatMap(({ input }) => input["items"]).length,
     near_hits: operations.filter(({ node }) => node === NEAR).length,
     elections: elections(records),
     unavailable: Object.fromEntries(used.map((load) => [load, unavailable(records, load)])),

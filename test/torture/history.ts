@@ -19,7 +19,8 @@ export type OperationName =
   | "semaphores.inspect"
   | QueueOperationName
   | CacheOperationName
-  | SqsOperationName;
+  | SqsOperationName
+  | ItemOperationName;
 
 export type QueueOperationName =
   | "queues.publish"
@@ -39,7 +40,9 @@ export type QueueOperationName =
 export type CacheOperationName = "cache.read" | "cache.write" | "cache.delete" | "cache.invalidate";
 
 export type SqsOperationName = "sqs.create" | "sqs.send" | "sqs.receive" | "sqs.delete" | "sqs.release";
-export type NativeOperationName = Exclude<OperationName, SqsOperationName>;
+/** A request of the pipelines, in any protocol, named after what it does to items. */
+export type ItemOperationName = "items.put" | "items.take" | "items.return" | "items.remove" | "items.clear";
+export type NativeOperationName = Exclude<OperationName, SqsOperationName | ItemOperationName>;
 
 export type Fields = Readonly<Record<string, unknown>>;
 
@@ -83,6 +86,18 @@ export interface JobRecord {
   readonly children?: readonly string[];
   readonly from_us?: number;
   readonly to_us: number;
+}
+
+/** Every item of the pipelines that the cluster has, after a restore or at the end. No client runs meanwhile. */
+export interface CensusRecord {
+  readonly type: "census";
+  readonly n: number;
+  /** The request for the backup from which the cluster has just been restored. */
+  readonly backup?: { readonly node: string; readonly from_us: number; readonly to_us: number };
+  readonly from_us: number;
+  readonly to_us: number;
+  /** The names of the items, by place. */
+  readonly places: Readonly<Record<string, readonly string[]>>;
 }
 
 /** An injected fault. */
@@ -141,6 +156,14 @@ export interface RecoveryRecord {
   readonly to_us: number;
 }
 
+/** The run itself went wrong: a step threw or never ended, or nothing caught a client's error. */
+export interface FailureRecord {
+  readonly type: "failure";
+  readonly n: number;
+  readonly what: string;
+  readonly at_us: number;
+}
+
 /** A node's local state at the end of the run. */
 export interface ReplicaRecord {
   readonly type: "replica";
@@ -191,10 +214,12 @@ export interface EndRecord {
 export type HistoryRecord =
   | OperationRecord
   | JobRecord
+  | CensusRecord
   | FaultRecord
   | ViewRecord
   | ExitRecord
   | RecoveryRecord
+  | FailureRecord
   | ReplicaRecord
   | CountersRecord
   | RunRecord
@@ -208,6 +233,7 @@ export class History {
   readonly records: HistoryRecord[] = [];
   private readonly startMs = performance.now();
   private readonly file: ReturnType<ReturnType<typeof Bun.file>["writer"]>;
+  private isClosed = false;
 
   constructor(readonly path: string) {
     this.file = Bun.file(path).writer({ highWaterMark: 1 << 16 });
@@ -218,15 +244,19 @@ export class History {
     return Math.round((performance.now() - this.startMs) * 1_000);
   }
 
+  /** A closed history drops the record, because the clients of a failed run may still be running. */
   add<R extends HistoryRecord>(unnumbered: Unnumbered<R>): R {
     // The cast is safe: R is its unnumbered form plus `n`.
     const record = { n: this.records.length + 1, ...unnumbered } as unknown as R;
+    if (this.isClosed) return record;
     this.records.push(record);
     void this.file.write(`${JSON.stringify(record)}\n`);
     return record;
   }
 
   async close(): Promise<void> {
+    if (this.isClosed) return;
+    this.isClosed = true;
     await this.file.end();
   }
 }

@@ -4,6 +4,7 @@ import { checkExits, checkLeaders, checkRecovery, checkReplicas } from "./checks
 import { checkCycles } from "./checks/cycles.ts";
 import { checkDeadlocks } from "./checks/deadlocks.ts";
 import { checkFences } from "./checks/fences.ts";
+import { checkItems } from "./checks/items.ts";
 import { checkJobCompletions, checkJobLoss, checkParents } from "./checks/jobs.ts";
 import { checkHoldsAreKept, checkLeases, checkReleases } from "./checks/leases.ts";
 import { checkCampaigns, checkRevisions, checkObservers } from "./checks/campaigns.ts";
@@ -74,6 +75,7 @@ const checks: readonly Check[] = [
   checkJobLoss,
   checkJobCompletions,
   checkParents,
+  checkItems,
   checkCachedValues,
   checkLeaders,
   checkExits,

@@ -11,7 +11,7 @@ import { everyFault, faultKinds } from "./faults.ts";
 import { readHistory } from "./history.ts";
 import { sweepLeftovers } from "./run-folders.ts";
 import { summaryOf } from "./summary.ts";
-import { torture, type TortureOptions } from "./torture.ts";
+import { conflictIn, torture, type TortureOptions } from "./torture.ts";
 import { verdictOn } from "./verdict.ts";
 import { loads } from "./workload/kinds.ts";
 
@@ -53,6 +53,8 @@ function readOptions(): Omit<TortureOptions, "signal" | "log"> | string {
     const asked = values.load.split(",");
     const load = loads.filter((kind) => asked.includes(kind));
     if (load.length !== asked.length) return refuseUsage(`--load: choose from ${loads.join(", ")}`);
+    const conflict = conflictIn({ load, faults: known });
+    if (conflict !== undefined) return refuseUsage(conflict);
     const faults = known.filter((kind) => kind !== "disk-full" || SmallDisk.available);
     if (faults.length < known.length) console.warn("SKIPPED disk-full: needs root and permission to mount a tmpfs.");
     if (network !== "proxy" && network !== "namespaces") return refuseUsage("--network: must be proxy or namespaces");

@@ -9,6 +9,7 @@ import { showCache } from "./workload/cached-values.ts";
 import type { JobApplications } from "./workload/jobs.ts";
 import { drain, showQueues } from "./workload/messages/ends.ts";
 import { circling, locks, messageQueues, residue, resources, semaphores, sentinel } from "./workload/names.ts";
+import type { Pipelines } from "./workload/pipelines/pipelines.ts";
 
 /** A generous deadline for elections, log replay and reconnection. */
 const DEADLINE_MS = 45_000;
@@ -80,6 +81,14 @@ export class Recovery {
   async jobsAreDone(jobs: JobApplications): Promise<void> {
     await this.demand("every job finishes", () => jobs.drain(DEADLINE_MS));
     await this.demand("the completed jobs can be listed", () => jobs.show());
+  }
+
+  /** Lets the pipelines finish their work, then records the items that the cluster still has. */
+  async pipelinesAreDrained(pipelines: Pipelines): Promise<void> {
+    const url = this.cluster.url(this.members.ids[0] ?? "");
+    await this.demand("the pipelines finish their work", () => pipelines.drain(url, DEADLINE_MS));
+    await pipelines.stop();
+    await this.demand("the items can be listed", () => pipelines.takeCensus(url));
   }
 
   /** Checks that every node reads the writes of every other node. */

@@ -27,10 +27,11 @@ export function summaryOf({ records, violations, keptAt }: TortureReport): strin
         jobs: "job",
         cache: "cache write",
         sqs: "SQS request",
+        pipelines: "change of an item",
       }[load];
       return `longest time without an acknowledged ${what}: ${longest}; while a majority was up and connected: ${withMajority}`;
     }),
-    `${figures.requests} operations, ${figures.grants} grants, ${figures.deliveries} deliveries, ${figures.near_hits} near hits, ${figures.jobs} jobs checked`,
+    `${figures.requests} operations, ${figures.grants} grants, ${figures.deliveries} deliveries, ${figures.near_hits} near hits, ${figures.jobs} jobs, ${figures.items} items checked`,
     ...[...Map.groupBy(violations, ({ rule }) => rule)].map(([rule, broken]) => told(rule, broken, records)),
     ...(keptAt === undefined ? [] : [`history: ${keptAt}/history.jsonl`]),
     violations.length === 0 ? "no violation" : `${violations.length} violations`,
@@ -40,10 +41,15 @@ export function summaryOf({ records, violations, keptAt }: TortureReport): strin
 function told(rule: string, broken: readonly Violation[], records: readonly HistoryRecord[]): string {
   const shown = broken.slice(0, SHOWN_VIOLATIONS).flatMap((found) => {
     const proof = records.filter(({ n }) => found.records.includes(n)).slice(0, SHOWN_RECORDS);
-    return [`  ${found.what}`, ...proof.map((record) => `    ${JSON.stringify(record)}`)];
+    return [`  ${found.what}`, ...proof.map((record) => `    ${JSON.stringify(record, withoutPlaces)}`)];
   });
   const more = broken.length - SHOWN_VIOLATIONS;
   return [`\nVIOLATION: ${rule}`, ...shown, ...(more > 0 ? [`  … and ${more} more of this rule`] : [])].join("\n");
+}
+
+/** A census may list thousands of items. */
+function withoutPlaces(name: string, value: unknown): unknown {
+  return name === "places" ? undefined : value;
 }
 
 function operationTable({ operations }: Figures): string {

@@ -26,6 +26,8 @@ import { heal, Nemesis } from "./nemesis.ts";
 import { Observer } from "./observer.ts";
 import { Recovery } from "./recovery.ts";
 import { keptFolder, runFolder } from "./run-folders.ts";
+import type { NemesisTools } from "./strikes/strike.ts";
+import { Supervisor } from "./supervisor.ts";
 import { verdictOn } from "./verdict.ts";
 import { JobApplications } from "./workload/jobs.ts";
 import type { WorkloadKind } from "./workload/kind.ts";
@@ -33,6 +35,7 @@ import { type Load, lotsOf } from "./workload/kinds.ts";
 import { setQueues } from "./workload/messages/ends.ts";
 import { residue } from "./workload/names.ts";
 import { NearReaders } from "./workload/near-readers.ts";
+import { Pipelines } from "./workload/pipelines/pipelines.ts";
 import { Sentinels } from "./workload/sentinels.ts";
 import { createSqsQueues, drainSqs } from "./workload/sqs/scenarios.ts";
 
@@ -71,13 +74,26 @@ const THINK_MS = 60;
 const CLIENTS_END_MS = 90_000;
 /** Extra time for faults in progress and for kinds that have not run yet. After it, they are abandoned. */
 const OVERTIME_MS = 240_000;
+/** The time for the set-up, and for abandoned faults to end. */
+const STEP_MS = 150_000;
+/** A cluster that does not recover would otherwise use up the deadline of each later request, for more than an hour. */
+const RECOVERY_MS = 300_000;
+
+/** @returns why the options do not fit together, if so */
+export function conflictIn({ load, faults }: Pick<TortureOptions, "load" | "faults">): string | undefined {
+  if (!faults.includes("restore") || load.join() === "pipelines") return undefined;
+  return "--faults restore needs --load pipelines alone: the other checks would take discarded changes for lost ones";
+}
 
 /**
- * Runs clients and faults against a cluster of real processes, requires recovery, and checks the history.
+ * Runs clients and faults against a cluster of real processes, requires recovery, and checks the history. Once
+ * the cluster has started, whatever goes wrong becomes a violation.
  *
  * @throws if the cluster cannot start or the signal aborts the run
  */
 export async function torture(options: TortureOptions): Promise<TortureReport> {
+  const conflict = conflictIn(options);
+  if (conflict !== undefined) throw new Error(conflict);
   const folder = runFolder();
   if (options.keep !== undefined) mkdirSync(options.keep, { recursive: true });
   const history = new History(join(options.keep ?? folder, "history.jsonl"));
@@ -86,12 +102,20 @@ export async function torture(options: TortureOptions): Promise<TortureReport> {
     await using cluster = await run.start();
     // The disks are unmounted before their parent folder is removed.
     using _disks = await run.mountDisks(cluster);
-    await Promise.race([run.go(cluster), aborted(options.signal)]);
+    using supervisor = new Supervisor(history);
+    const watching = supervisor.watch(run.go(cluster, supervisor));
+    try {
+      await Promise.race([watching, aborted(options.signal)]);
+    } finally {
+      await run.abandon();
+    }
     const { records } = history;
     const violations = verdictOn(records);
     const keptAt = options.keep ?? (violations.length > 0 ? keptFolder(options.seed) : undefined);
     if (keptAt !== undefined) writeFileSync(join(keptAt, "summary.json"), summaryJson(records, violations));
-    if (keptAt !== undefined && violations.length > 0) await keep(cluster, history, keptAt);
+    if (keptAt !== undefined && violations.length > 0) {
+      await keep(cluster, history, keptAt).catch((error: unknown) => options.log(`not all was kept: ${String(error)}`));
+    }
     return { records, violations, keptAt };
   } finally {
     await history.close();
@@ -106,6 +130,8 @@ class Run {
   private readonly prng: Prng;
   /** Ends the run even if a fault waits for a condition that never holds. */
   private readonly overtime = new AbortController();
+  /** Each stops something that runs in the background. */
+  private readonly stops: (() => unknown)[] = [];
 
   constructor(
     private readonly options: TortureOptions,
@@ -179,8 +205,23 @@ class Run {
     return this.options.faults.includes("disk-full");
   }
 
-  async go(cluster: ProcessCluster): Promise<void> {
+  /** Ends the history, and tells the clients and faults to stop. It does not wait for them, because they may be stuck. */
+  async abandon(): Promise<void> {
+    await this.history.close();
+    this.overtime.abort();
+    for (const stop of this.stops) void stop();
+  }
+
+  async go(cluster: ProcessCluster, supervisor: Supervisor): Promise<void> {
+    const healedUs = await this.exercise(cluster, supervisor);
+    // The applications have closed by now, so nothing is recorded after this.
+    this.history.add<EndRecord>({ type: "end", healed_us: healedUs, at_us: this.history.nowUs() });
+  }
+
+  /** @returns when the last fault ended */
+  private async exercise(cluster: ProcessCluster, supervisor: Supervisor): Promise<number> {
     const { history, options } = this;
+    supervisor.begin("the set-up", STEP_MS);
     const founders = cluster.ids.slice(0, options.nodes);
     // The checks expect the current behaviour.
     await cluster.featureLevelRaised();
@@ -190,6 +231,11 @@ class Run {
     const observer = new Observer(cluster, history);
     const counters = new Counters(cluster, history);
     const sentinels = await Sentinels.take(client("sentinel"));
+    this.stops.push(
+      () => (context.stopping = true),
+      () => sentinels.abandon(),
+      () => Promise.all([observer.stop(), counters.end()]),
+    );
     const usesQueues = options.load.includes("queues");
     if (usesQueues) await setQueues(client("settings"));
     if (options.load.includes("sqs")) await createSqsQueues(client("sqs"));
@@ -200,14 +246,25 @@ class Run {
     await using jobs = options.load.includes("jobs")
       ? new JobApplications(urls, history, new Prng(options.seed))
       : undefined;
+    await using pipelines = options.load.includes("pipelines")
+      ? await Pipelines.open({
+          history,
+          urls,
+          nodes: members.known,
+          clients: options.clients,
+          prng: new Prng(options.seed),
+        })
+      : undefined;
+    supervisor.begin("the phase of faults", options.minutes * 60_000 + OVERTIME_MS + STEP_MS);
     {
       await using _readers = options.load.includes("cache")
         ? new NearReaders(urls, history, new Prng(options.seed))
         : undefined;
-      await this.strike(cluster, members, observer);
+      await this.strike({ cluster, members, observer, pipelines });
     }
     const healedUs = history.nowUs();
 
+    supervisor.begin("the recovery", RECOVERY_MS);
     const recovery = new Recovery(cluster, members, history);
     await recovery.everyNodeServes(client("recovery"));
     await recovery.everyGroupIsWhole();
@@ -218,24 +275,24 @@ class Run {
     if (options.load.includes("sqs"))
       await drainSqs(client("sqs-drain"), history.records, AbortSignal.timeout(CLIENTS_END_MS));
     if (jobs !== undefined) await recovery.jobsAreDone(jobs);
+    if (pipelines !== undefined) await recovery.pipelinesAreDrained(pipelines);
     if (options.load.includes("cache")) await recovery.cachesAgree(client("cache"));
     await recovery.nothingIsLeft();
     await recovery.compareReplicas();
-    await sentinels.end();
+    await sentinels.end(options.faults.includes("restore"));
     await recovery.everyNodeShows(client("last"));
     await observer.stop();
     await counters.end();
-    history.add<EndRecord>({ type: "end", healed_us: healedUs, at_us: history.nowUs() });
+    supervisor.begin("closing the applications", STEP_MS);
+    return healedUs;
   }
 
   /** Runs the fault lanes concurrently until the time is up, then heals the cluster. */
-  private async strike(cluster: ProcessCluster, members: Members, observer: Observer): Promise<void> {
+  private async strike(given: Pick<NemesisTools, "cluster" | "members" | "observer" | "pipelines">): Promise<void> {
     const { namespaces, disks, clocks, history, options } = this;
     const tools = {
-      cluster,
-      members,
+      ...given,
       history,
-      observer,
       namespaces,
       disks,
       clocks,
@@ -252,7 +309,7 @@ class Run {
     const late = setTimeout(() => this.overtime.abort(), options.minutes * 60_000 + OVERTIME_MS);
     await Promise.all([...striking, timeIsUp]);
     clearTimeout(late);
-    heal(cluster, members);
+    heal(given.cluster, given.members);
     this.log("healed: the cluster must now recover");
   }
 
@@ -305,7 +362,6 @@ function aborted(signal: AbortSignal | undefined): Promise<never> {
 
 /** Saves the history and each node's output and data directory for debugging. */
 async function keep(cluster: ProcessCluster, history: History, folder: string): Promise<void> {
-  await history.close();
   const kept = join(folder, "history.jsonl");
   if (history.path !== kept) copyFileSync(history.path, kept);
   for (const { id, output, dataDirectory } of cluster.nodes) {

@@ -92,6 +92,7 @@ export class ProcessCluster implements AsyncDisposable {
   readonly directory: string;
   readonly nodes: NodeProcess[] = [];
   private network: ClusterNetwork = new LoopbackNetwork();
+  private isDisposed = false;
 
   /** The program for nodes that start from now on. */
   program: Program;
@@ -206,6 +207,8 @@ export class ProcessCluster implements AsyncDisposable {
 
   /** @param changed overrides flag values */
   startNode(id: string, changed: Readonly<Record<string, string>> = {}): void {
+    // A fault that is still in progress would otherwise leave a process behind.
+    if (this.isDisposed) return;
     const node = this.node(id);
     const child = Bun.spawn(this.command(id, changed), {
       stdin: "ignore",
@@ -338,6 +341,7 @@ export class ProcessCluster implements AsyncDisposable {
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
+    this.isDisposed = true;
     for (const node of this.nodes) {
       node.ending = true;
       node.process?.kill("SIGCONT");

@@ -7,7 +7,7 @@ const REFUSED = 78;
 /** Time allowed for noticing an exit and reading the last output. */
 const NOTICED_US = 1_000_000;
 
-/** Each term has at most one leader, and a node's term never falls unless its data was wiped. */
+/** Each term has at most one leader in a cluster, and a node's term never falls unless its data was wiped. */
 export const checkLeaders: Check = ({ records }) => {
   const found: Violation[] = [];
   const leaders = new Map<number, ViewRecord>();
@@ -22,7 +22,7 @@ export const checkLeaders: Check = ({ records }) => {
     terms.set(view.node, view);
     if (view.role !== "leader") continue;
     const other = leaders.get(view.term);
-    if (other !== undefined && other.node !== view.node) {
+    if (other !== undefined && other.node !== view.node && !wasRestored(records, other, view)) {
       const what = `${other.node} and ${view.node} both led term ${view.term}`;
       found.push({ rule: "one leader per term", what, records: [other.n, view.n] });
     }
@@ -36,6 +36,17 @@ function wasRenewed(records: readonly HistoryRecord[], node: string, before: Vie
     (record) =>
       record.type === "fault" &&
       record.renewed?.includes(node) === true &&
+      record.from_us < view.to_us &&
+      record.to_us > before.from_us,
+  );
+}
+
+/** A restored cluster continues from the term of its backup, so it may repeat later terms of the old one. */
+function wasRestored(records: readonly HistoryRecord[], before: ViewRecord, view: ViewRecord): boolean {
+  return records.some(
+    (record) =>
+      record.type === "fault" &&
+      record.fault === "restore" &&
       record.from_us < view.to_us &&
       record.to_us > before.from_us,
   );

@@ -96,7 +96,7 @@ async function refusedAsBefore(striker: Striker, id: string): Promise<void> {
  *
  * @param spared a node to leave alone: it may still appear to lead, and would restart without `--join`
  */
-async function withLeaderCrash(
+export async function withLeaderCrash(
   striker: Striker,
   prng: Prng,
   work: () => Promise<unknown>,

@@ -5,6 +5,7 @@ import { diskFull } from "./disk-full.ts";
 import { grow, replace, shrink } from "./membership.ts";
 import { oneWay, partition } from "./network.ts";
 import { kill, pause, restartAll, rolling, transfer } from "./processes.ts";
+import { restore } from "./restore.ts";
 import type { Strike } from "./strike.ts";
 
 /** Maps each kind of fault to the function that injects it. */
@@ -26,4 +27,5 @@ export const strikes: Readonly<Record<FaultKind, Strike>> = {
   "lose-file": lose,
   amnesia,
   "disk-full": diskFull,
+  restore,
 };

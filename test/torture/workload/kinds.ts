@@ -18,7 +18,7 @@ import { sessions } from "./sessions.ts";
 import { sqsConsumers, sqsSenders } from "./sqs/scenarios.ts";
 
 /** The subsystems that clients can exercise. */
-export const loads = ["locks", "queues", "jobs", "cache", "sqs"] as const;
+export const loads = ["locks", "queues", "jobs", "cache", "sqs", "pipelines"] as const;
 export type Load = (typeof loads)[number];
 
 const kinds: Readonly<Record<Load, readonly WorkloadKind[]>> = {
@@ -31,6 +31,8 @@ const kinds: Readonly<Record<Load, readonly WorkloadKind[]>> = {
   jobs: [],
   cache: [cachedValues],
   sqs: [sqsSenders, sqsConsumers],
+  // These have their own clients, which a restore replaces: see pipelines/pipelines.ts.
+  pipelines: [],
 };
 
 /** The scenarios of these loads, each repeated by its weight. */

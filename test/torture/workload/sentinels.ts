@@ -24,11 +24,20 @@ export class Sentinels {
     return sentinels;
   }
 
-  /** Stops the keepalives and re-enters every hold, so that the judge can compare the tokens. */
-  async end(): Promise<void> {
+  /**
+   * Stops the keepalives and re-enters every hold, so that the judge can compare the tokens.
+   *
+   * @param isRestored leaves that to the final reads, because re-entering a restored hold rightly gives a new token
+   */
+  async end(isRestored: boolean): Promise<void> {
     this.ended = true;
     await this.kept;
-    await this.ask();
+    if (!isRestored) await this.ask();
+  }
+
+  /** Stops the keepalives. */
+  abandon(): void {
+    this.ended = true;
   }
 
   private async ask(): Promise<void> {

@@ -1,6 +1,6 @@
 import { SQS, SQSServiceException } from "@aws-sdk/client-sqs";
 import type { OtherReply, TortureClient } from "../../client.ts";
-import type { Fields, OperationRecord, SqsOperationName } from "../../history.ts";
+import type { Fields, ItemOperationName, OperationRecord, SqsOperationName } from "../../history.ts";
 
 process.env["AWS_EC2_METADATA_DISABLED"] = "true";
 
@@ -12,7 +12,7 @@ const sdks = new Map<string, SQS>();
 /** Makes one request to one node through the AWS SDK, and records it. */
 export function callSqs(
   client: TortureClient,
-  name: SqsOperationName,
+  name: SqsOperationName | ItemOperationName,
   input: Fields,
   call: Call,
 ): Promise<OperationRecord> {

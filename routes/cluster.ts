@@ -1,8 +1,10 @@
 import { parseAccept } from "hono/utils/accept";
 import { clusterStatus, health, nodeStatus, readiness, recordBackup, transferLeadership } from "../src/api/cluster.ts";
 import { downloadBackup, readMetrics } from "../src/api/documents.ts";
+import { readsOnlyFirstBackups } from "../src/api/first-release.ts";
 import { addNode, recoverShard, removeNode } from "../src/api/members.ts";
 import type { ApplicationOptions } from "../src/server/application.ts";
+import { MOMENT_HEADER, UNAUDITED_HEADER } from "../src/server/backup/backup-caveats.ts";
 import { contentTypes, type TextFormat } from "../src/server/telemetry/exposition.ts";
 import type { Metrics } from "../src/server/telemetry/metrics.ts";
 import type { Front } from "./http/exchange.ts";
@@ -44,12 +46,21 @@ export function clusterRouter(front: Front, { backups, metrics }: ApplicationOpt
 const SILENCE_SECONDS = 240;
 
 function backupRoute({ dispatcher }: Front, backups: NonNullable<ApplicationOptions["backups"]>): Route {
-  return documentRoute("/cluster/backup", downloadBackup, async ({ group, part }, { request, controls, requester }) => {
+  return documentRoute("/cluster/backup", downloadBackup, async (input, { request, controls, requester }) => {
     controls?.timeout?.(request, SILENCE_SECONDS);
-    const headers = { "Content-Type": "application/octet-stream", ...NO_STORE };
-    // The command of 0.1.0 sends no `User-Agent`. It and that of 0.2.0 read only the first format.
-    const isReleased = /^(mufakat\/0\.2\.|$)/.test(request.headers.get("user-agent") ?? "");
-    const stream = await backups.open(request.signal, group ?? part, requester?.token, !isReleased);
+    const { stream, isOneMoment, unaudited } = await backups.open({
+      signal: request.signal,
+      only: input.group ?? input.part,
+      cut: input.cut,
+      token: requester?.token,
+      needsFirstFormat: readsOnlyFirstBackups(request),
+    });
+    const headers = {
+      "Content-Type": "application/octet-stream",
+      [MOMENT_HEADER]: String(isOneMoment),
+      ...(unaudited.length > 0 && { [UNAUDITED_HEADER]: unaudited.join(",") }),
+      ...NO_STORE,
+    };
     if (requester?.rights === undefined) return new Response(stream, { headers });
     // A download can outlast its token.
     const whileAllowed = new TransformStream<Uint8Array, Uint8Array>({

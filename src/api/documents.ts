@@ -29,6 +29,8 @@ export const downloadBackup = operation({
   input: z.strictObject({
     /** Back up only this group. A node uses this to fetch the groups that it does not replicate. */
     group: integer(0, limits.maxShards).optional(),
+    /** With `group`: the attempt of the other node's backup, for whose moment this node keeps a snapshot. */
+    cut: integer(1, Number.MAX_SAFE_INTEGER).optional(),
     /** Back up only this node's ledger or audit log, for another node's backup. */
     part: z.enum(["ledger", "audit"]).optional(),
   }),

@@ -9,13 +9,24 @@ const replies = released as unknown as Readonly<Record<string, Fields>>;
  * Whether the request may come from a command or a joining node of release 0.1.0, which rejects replies with unknown
  * fields. That release does not name itself, so this matches its requests as narrowly as their bytes allow.
  */
-export function isOfFirstRelease(operation: string, { headers, url }: Request): boolean {
+export function isOfFirstRelease(operation: string, request: Request): boolean {
+  if (!mayBeOfFirstRelease(request) || request.headers.get("accept") !== "application/json") return false;
+  if (replies[operation] === undefined) return false;
+  return operation !== "cluster.status" || new URL(request.url).search === "?consistency=local";
+}
+
+/** Whether a download may be for the `backup` command of 0.1.0 or 0.2.0, which cannot read a backup with parts. */
+export function readsOnlyFirstBackups(request: Request): boolean {
+  const { headers } = request;
+  if (headers.get("user-agent")?.startsWith("mufakat/0.2.") === true) return true;
+  return mayBeOfFirstRelease(request) && !headers.has("accept");
+}
+
+function mayBeOfFirstRelease({ headers, url }: Request): boolean {
   if (headers.has("user-agent") || headers.has("authorization")) return false;
-  if (headers.get("accept") !== "application/json" || replies[operation] === undefined) return false;
   // It uses each connection once. Behind a proxy, the `Connection` header is the proxy's.
   if (headers.get("connection") !== "close" && !headers.has("x-forwarded-for")) return false;
-  const { pathname, search } = new URL(url);
-  return !pathname.startsWith("/v1/") && (operation !== "cluster.status" || search === "?consistency=local");
+  return !new URL(url).pathname.startsWith("/v1/");
 }
 
 /** The reply of an operation without the fields that release 0.1.0 does not have. */

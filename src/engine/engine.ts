@@ -13,6 +13,7 @@ import type { AnyGroup } from "./consensus/group-host.ts";
 import type { GroupServices } from "./consensus/group-services.ts";
 import type { GroupStop } from "./consensus/group-stop.ts";
 import type { Members } from "./consensus/members.ts";
+import { Cuts } from "./cuts/cuts.ts";
 import type { DiskState } from "./disk-report.ts";
 import { DiskWatch } from "./disk-watch.ts";
 import type { JoinedFlush, LoopComponent } from "./loop-component.ts";
@@ -123,14 +124,15 @@ export class Engine implements PeerEvents, GroupServices {
   readonly turns: TurnWatch;
   readonly ticks: TickSchedule;
   readonly shards: Shards;
+  readonly cuts: Cuts;
+  /** Exchanges with the peers what each could add to a backup. */
+  holdings: Pick<LoopComponent, "receive"> | undefined;
   /** The ledger, if this node runs one. It shares the loop and the log, but is not a Raft group. */
   ledger: LoopComponent | undefined;
   /** The ledgers that this node's genesis continues, if any. */
   pastLedgers: Pick<LoopComponent, "receive"> | undefined;
   /** Whether each peer signs, if it has announced itself as a validator. Only a "no" outlasts a disconnect. */
   readonly validators = new Map<ReplicaId, boolean>();
-  /** The peers that have disconnected as validators since this process started. */
-  readonly pastValidators = new Set<ReplicaId>();
   private readonly groups = new Map<GroupId, AnyGroup>();
   /** The values of `groups`. */
   private hosts: readonly AnyGroup[] = [];
@@ -181,6 +183,7 @@ export class Engine implements PeerEvents, GroupServices {
     this.turns = new TurnWatch(() => this.nowMs());
     this.ticks = new TickSchedule(ports.heartbeatIntervalMs);
     this.shards = new Shards(this.groups, this, ports.shards);
+    this.cuts = new Cuts(this, ports.snapshots.store);
     ports.snapshots.store.stored = (group, error, snapshot, bytes) => {
       this.groups.get(group)?.snapshotStored(error, snapshot, bytes);
     };
@@ -290,7 +293,6 @@ export class Engine implements PeerEvents, GroupServices {
     this.chunks.forget(peer);
     this.disk.forget(peer);
     this.features.forget(peer);
-    if (this.validators.has(peer)) this.pastValidators.add(peer);
     if (this.validators.get(peer) === true) this.validators.delete(peer);
     if (this.members?.replicas.has(peer) === false) this.frames.delete(peer);
     for (const group of this.groups.values()) group.peerDisconnected(peer);
@@ -337,7 +339,7 @@ export class Engine implements PeerEvents, GroupServices {
   private get isBusy(): boolean {
     if (this.statistics.flushes !== this.settledFlushes || this.notices.isHolding || this.hasWaitingRequests)
       return true;
-    return this.cache?.isBusy === true || this.ledger?.isBusy === true;
+    return this.cache?.isBusy === true || this.ledger?.isBusy === true || this.cuts.isBusy;
   }
 
   turn(): void {
@@ -373,6 +375,7 @@ export class Engine implements PeerEvents, GroupServices {
     this.stepInbox(nowMs);
     turns.lap("inbox");
     if (isTick) this.tickGroups(nowMs);
+    if (isFull) this.cuts.turn(nowMs);
     if (isTidyDue) this.tidy(nowMs);
     else if (isFull && this.disksChanged) for (const group of this.hosts) group.checkDisks(nowMs);
     if (isFull) this.disksChanged = false;
@@ -475,6 +478,8 @@ export class Engine implements PeerEvents, GroupServices {
         this.ledger?.receive(peer, message.payload);
       } else if (message.type === "pastLedger") this.pastLedgers?.receive(peer, message.payload);
       else if (message.type === "validator") this.validators.set(peer, message.signs);
+      else if (message.type === "cut") this.cuts.receive(peer, message, nowMs);
+      else if (message.type === "holdings") this.holdings?.receive(peer, message.payload);
       else if (isForCache(message)) {
         this.due.cache = true;
         // A lease is granted after a read barrier.

@@ -22,6 +22,7 @@ import {
   type MembershipQuestion,
 } from "./consensus/membership-change.ts";
 import { type TransferRefusal, transferRefusals } from "./consensus/transfers.ts";
+import { type CutMessage, readCutMessage, writeCutMessage } from "./cuts/cut-messages.ts";
 import { type DiskReport, diskStates } from "./disk-report.ts";
 import { readShardMessage, type ShardMessage, writeShardMessage } from "./shards/shard-messages.ts";
 
@@ -66,6 +67,9 @@ export type PeerMessage =
   | { readonly type: "leaseRequest"; readonly request: LeaseRequest }
   | { readonly type: "leaseGrant"; readonly grant: LeaseGrant }
   | ShardMessage
+  | CutMessage
+  /** Asks or tells what a node could add to a backup besides the groups. The receiver must support `MOMENT_LEVEL`. */
+  | { readonly type: "holdings"; readonly payload: Uint8Array }
   /** PBFT traffic (`src/pbft/frames.ts`). The receiver must support `LEDGER_LEVEL`. */
   | { readonly type: "ledger"; readonly payload: Uint8Array }
   /** Asks for or carries batches of a ledger that was continued. The receiver must support `CONTINUITY_LEVEL`. */
@@ -87,12 +91,14 @@ export type PeerMessage =
 
 export type CacheHostMessage = Extract<PeerMessage, { type: "cache" | "leaseRequest" | "leaseGrant" }>;
 type LedgerMessage = Extract<PeerMessage, { type: "ledger" | "pastLedger" | "validator" }>;
+type BackupMessage = Extract<PeerMessage, { type: "cut" | "holdings" }>;
 /** The messages that a `GroupHost` handles. */
 export type GroupMessage = Exclude<
   PeerMessage,
   | CacheHostMessage
   | { type: "disk" | "memoryShort" | "features" | "places" | "shardReport" | "inSync" | "remnant" }
   | LedgerMessage
+  | BackupMessage
 >;
 
 export function isForCache(message: PeerMessage): message is CacheHostMessage {
@@ -141,6 +147,8 @@ const LEASE_REQUEST = 25;
 const LEASE_GRANT = 26;
 const PLACES = 27;
 const MEMORY_SHORT = 28;
+const CUT = 32;
+const HOLDINGS = 33;
 const LEDGER = 40;
 const VALIDATOR = 41;
 const PAST_LEDGER = 42;
@@ -196,8 +204,7 @@ export function writePeerMessage(writer: ByteWriter, message: PeerMessage): void
     case "cache":
     case "leaseRequest":
     case "leaseGrant":
-      writeCacheMessage(writer, message);
-      return;
+      return writeCacheMessage(writer, message);
     case "disk":
       writer.u8(DISK);
       writer.u8(diskStates.indexOf(message.state));
@@ -208,8 +215,10 @@ export function writePeerMessage(writer: ByteWriter, message: PeerMessage): void
     case "ledger":
     case "pastLedger":
     case "validator":
-      writeLedgerMessage(writer, message);
-      return;
+      return writeLedgerMessage(writer, message);
+    case "cut":
+    case "holdings":
+      return writeBackupMessage(writer, message);
     case "stateHash":
       writer.u8(STATE_HASH);
       for (const value of [message.group, message.formula, message.index, message.hash]) writer.varint(value);
@@ -222,6 +231,12 @@ export function writePeerMessage(writer: ByteWriter, message: PeerMessage): void
 function writeLedgerMessage(writer: ByteWriter, message: LedgerMessage): void {
   writer.u8(message.type === "ledger" ? LEDGER : message.type === "validator" ? VALIDATOR : PAST_LEDGER);
   if (message.type === "validator") writer.u8(Number(message.signs));
+  else writer.blob(message.payload);
+}
+
+function writeBackupMessage(writer: ByteWriter, message: BackupMessage): void {
+  writer.u8(message.type === "cut" ? CUT : HOLDINGS);
+  if (message.type === "cut") writeCutMessage(writer, message);
   else writer.blob(message.payload);
 }
 
@@ -328,12 +343,12 @@ function readPeerMessage(reader: ByteReader): PeerMessage {
       return { type: "validator", signs: readFlag(reader) };
     case FEATURES:
       return { type: "features", level: reader.varint() };
-    case PLACES: {
-      const count = announced(reader, 3);
-      const places: ReplicaAddress[] = [];
-      for (let i = 0; i < count; i++) places.push({ replica: reader.varint(), address: readAddress(reader) });
-      return { type: "places", places };
-    }
+    case PLACES:
+      return { type: "places", places: readPlaces(reader) };
+    case CUT:
+      return readCutMessage(reader);
+    case HOLDINGS:
+      return { type: "holdings", payload: reader.blob() };
     case CACHE:
       return { type: "cache", parcel: readParcel(reader) };
     case LEASE_REQUEST:
@@ -358,6 +373,13 @@ function readPeerMessage(reader: ByteReader): PeerMessage {
       return message;
     }
   }
+}
+
+function readPlaces(reader: ByteReader): ReplicaAddress[] {
+  return Array.from({ length: announced(reader, 3) }, () => ({
+    replica: reader.varint(),
+    address: readAddress(reader),
+  }));
 }
 
 function readRefused(reader: ByteReader): PeerMessage {

@@ -3,7 +3,7 @@ export class BackupError extends Error {
   override name = "BackupError";
 
   constructor(
-    readonly code: "not_a_backup" | "other_format" | "damaged_backup" | "foreign_backup",
+    readonly code: "not_a_backup" | "other_format" | "damaged_backup" | "foreign_backup" | "partial_backup",
     message: string,
   ) {
     super(message);

@@ -32,6 +32,8 @@ export class LeaseTime {
    * soon as space is freed (rules R9, T1).
    */
   halted = false;
+  /** Stops the clock while a backup pauses the leader, so that the pause shortens no lease (rule M3). */
+  paused = false;
 
   /** Rounded down, because state machines use only integers. */
   get nowMs(): number {
@@ -76,6 +78,7 @@ export class LeaseTime {
   }
 
   stop(): void {
+    this.paused = false;
     this.countedToMs = undefined;
     this.stampMs = undefined;
   }
@@ -83,7 +86,7 @@ export class LeaseTime {
   /** A majority confirmed a round whose heartbeats left at `sentAtMs`. */
   confirmed(sentAtMs: number): void {
     if (this.countedToMs === undefined || sentAtMs <= this.countedToMs) return;
-    if (!this.halted) {
+    if (!this.halted && !this.paused) {
       const nextMs = this.valueMs + Math.min(sentAtMs - this.countedToMs, this.maxStepMs);
       this.valueMs = Math.min(nextMs, this.mostAt(sentAtMs));
     }

@@ -169,7 +169,24 @@ export class Raft {
 
   /** @returns "notLeader" if the caller should retry at the current or next leader */
   propose(kind: Exclude<EntryKind, "configuration">, payload: Uint8Array, reserved = false): Proposed {
+    if (this.isPaused) return "notLeader";
     return this.leadership?.propose(kind, payload, reserved) ?? "notLeader";
+  }
+
+  /** Whether this leader refuses proposals, and stops lease time, for a backup (rule M3). Ends with its leadership. */
+  get isPaused(): boolean {
+    return this.leaseTime.paused;
+  }
+
+  /** @returns false unless this replica is an established leader that is not paused yet */
+  pause(): boolean {
+    if (!this.established || this.isPaused) return false;
+    this.leaseTime.paused = true;
+    return true;
+  }
+
+  resume(): void {
+    this.leaseTime.paused = false;
   }
 
   /** The target of the leadership transfer in progress, or 0. */

@@ -1,3 +1,4 @@
+import type { Backups } from "./backup/backups.ts";
 import type { CacheApi } from "./cache/cache-api.ts";
 import type { NodeStatus } from "./cluster/control-group.ts";
 import type { DispatcherOptions } from "./dispatch/dispatcher.ts";
@@ -17,15 +18,7 @@ export interface ApplicationOptions extends DispatcherOptions {
   /** Enables the protocol of SQS. */
   readonly sqs?: SqsCredentials | undefined;
   /** Enables `/cluster/backup`. */
-  readonly backups?: {
-    /** Streams a backup of the cluster, or of one group or part. @throws {ApiError} */
-    open(
-      signal: AbortSignal,
-      only?: number | "ledger" | "audit",
-      token?: string,
-      readsParts?: boolean,
-    ): Promise<ReadableStream<Uint8Array>>;
-  };
+  readonly backups?: Pick<Backups, "open">;
   /** Enables `/docs` by supplying its static files. */
   readonly assets?: (name: string) => Blob | undefined;
   /** Enables `/ui`. A page from one of the members' `addresses` may open a connection. */

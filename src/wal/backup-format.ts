@@ -35,6 +35,12 @@ export interface BackupPart {
   readonly bytes: Uint8Array;
 }
 
+/**
+ * Ends the version in the header of a backup that leaves out a part of the cluster. Earlier releases refuse a new field,
+ * and only print the version.
+ */
+export const PARTIAL = "+partial";
+
 /** The backup's header. */
 export interface BackupHead {
   /** Defaults to {@link FIRST_BACKUP_FORMAT}. */

@@ -39,6 +39,7 @@ const LONG_FILES = [
   "test/unit/cli/sim-history.test.ts",
   "test/unit/client/ledger-receipts.test.ts",
   "test/unit/client/queues.test.ts",
+  "test/unit/engine/cuts.test.ts",
   "test/unit/engine/shard-losses.test.ts",
   "test/unit/engine/shard-moves.test.ts",
   "test/unit/io/peer-tls.test.ts",

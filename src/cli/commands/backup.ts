@@ -40,7 +40,8 @@ type Context = ClientContext<FlagValues<typeof flags>>;
 export const backupCommand = clientCommand({
   brief: "Save the cluster's state to a file",
   details: [
-    "Downloads a consistent snapshot that includes every acknowledged write, while the cluster keeps serving. " +
+    "Downloads the state of the cluster at one moment, with every write that was acknowledged before. The cluster " +
+      "keeps serving, and pauses its writes for a few milliseconds. " +
       "It is written to FILE.partial and renamed once synced and verified. Keep it private: it contains session " +
       "ids, which are secrets.",
     "With - the backup goes to standard output, and the status to standard error. That stream, a named pipe or a " +
@@ -48,10 +49,10 @@ export const backupCommand = clientCommand({
     "The cluster records the time of a saved file, for its status and metrics. It cannot know what became of a " +
       "stream, so that counts only after --confirm has read the stored copy.",
   ],
-  json: "{file, bytes, cluster, cluster_id, last_index, last_term, taken_at, version, recorded, deleted}",
+  json: "{file, bytes, cluster, cluster_id, last_index, last_term, taken_at, version, recorded, deleted, warnings}",
   exitCodes:
     "0 saved, 1 refused (for example during another backup) or the reader has gone, 64 the output is a terminal, " +
-    "65 damaged, or of another cluster, 69 node unavailable, 78 the file exists or cannot be written",
+    "65 damaged, partial, or of another cluster, 69 node unavailable, 78 the file exists or cannot be written",
   args: [{ brief: "Backup file to write, or - for standard output", placeholder: "FILE" }],
   flags,
   async run(context, file) {
@@ -71,6 +72,8 @@ export const backupCommand = clientCommand({
       const deleted = keep === undefined ? [] : deleteOlderBackups(named, keep);
       const text = statusText(context, named, deleted, saved, isRecorded);
       context.process[stream?.isStandard === true ? "stderr" : "stdout"].write(text);
+      const warnings = context.json ? [] : (saved.warnings ?? []);
+      for (const warning of warnings) context.process.stderr.write(plain`mufakat: ${warning}.\n`);
     } catch (error) {
       throw explained(error, file, confirm);
     } finally {
@@ -158,14 +161,14 @@ function statusText(
   context: Context,
   file: string,
   deleted: readonly string[],
-  { head, snapshot, bytes }: SavedBackup,
+  { head, snapshot, bytes, warnings = [] }: SavedBackup,
   recorded: boolean,
 ): string {
   const { clusterName, clusterId, wallMs, version } = head;
   const { index, term } = snapshot;
   const takenAt = new Date(wallMs).toISOString();
   const shown = { file, bytes, cluster: clusterName, cluster_id: clusterId, last_index: index, last_term: term };
-  if (context.json) return jsonText({ ...shown, taken_at: takenAt, version, recorded, deleted });
+  if (context.json) return jsonText({ ...shown, taken_at: takenAt, version, recorded, deleted, warnings });
   const verb = context.flags.confirm ? "confirmed" : "saved";
   return (
     plain`${verb} ${file}: ${bytes} bytes, cluster ${clusterName} at ${takenAt}, entry ${index} of term ${term}\n` +
@@ -177,6 +180,7 @@ function explained(error: unknown, file: string, isStored: boolean): unknown {
   if (error instanceof BackupError) {
     const source = file === STANDARD_STREAM ? "standard input" : file;
     if (error.code === "foreign_backup") return new CliError(error.code, `${source} ${error.message}: check --url.`);
+    if (error.code === "partial_backup") return new CliError(error.code, `${source} ${error.message}: take another.`);
     if (isStored) return new CliError(error.code, `${source} ${error.message}; it is no backup: take another.`);
     return new CliError(
       error.code,

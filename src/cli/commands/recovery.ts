@@ -150,6 +150,7 @@ const remedies: Readonly<Record<BackupError["code"], string>> = {
   not_a_backup: ': pass a file that "mufakat backup" wrote',
   foreign_backup: ": check the file and --genesis",
   other_format: "",
+  partial_backup: ": take another backup",
 };
 
 export const restoreCommand = command({
@@ -162,10 +163,10 @@ export const restoreCommand = command({
   ],
   json:
     "{cluster, cluster_id, node_id, data, generation, token_floor, last_index, last_term, locks, semaphores, " +
-    "holds, waiters, sessions, fences, ledger: {closed, batches, proven_batches}, taken_at, version, audit_logs}, and " +
+    "holds, waiters, sessions, fences, ledger: {closed, batches, proven_batches}, taken_at, version, audit_logs, warnings}, and " +
     "admin_token if client tokens were voided; with --check, {valid, ledger: {cluster_id, sequence, batches} or null, …}",
   exitCodes:
-    "0 restored or valid, 65 not a valid backup for this version, 78 --data is not empty, in use or on a full disk",
+    "0 restored or valid, 65 not a valid backup for this version, or with --check only a part of one, 78 --data is not empty, in use or on a full disk",
   args: [{ brief: 'File written by "mufakat backup", or - for standard input', placeholder: "FILE" }],
   flags: {
     check: switchFlag("Only verify the checksums, the state and the ledger's signatures; write nothing"),
@@ -204,8 +205,17 @@ export const restoreCommand = command({
       const audit =
         audited.length === 0 ? "" : plain`audit     the logs of ${audited.join(", ")} are in ${auditPath}\n`;
       context.print(
-        { ...foundedJson(restored), taken_at: takenAt, version: backup.version, audit_logs: audited },
-        text + audit + foundedText(restored, listen, programName(context.selfCommand)),
+        {
+          ...foundedJson(restored),
+          taken_at: takenAt,
+          version: backup.version,
+          audit_logs: audited,
+          warnings: restored.warnings,
+        },
+        text +
+          audit +
+          warningsText(restored.warnings) +
+          foundedText(restored, listen, programName(context.selfCommand)),
       );
     } catch (error) {
       bar.end();
@@ -226,7 +236,7 @@ async function* readExport(context: CliContext, file: string): AsyncGenerator<Ui
   }
 }
 
-function checkedJson({ head, snapshot, machine, ledger, audited }: ReadBackup): object {
+function checkedJson({ head, snapshot, machine, ledger, audited, warnings }: ReadBackup): object {
   return {
     valid: true,
     cluster: head.clusterName,
@@ -241,10 +251,11 @@ function checkedJson({ head, snapshot, machine, ledger, audited }: ReadBackup): 
     audit_logs: audited,
     taken_at: new Date(head.wallMs).toISOString(),
     version: head.version,
+    warnings,
   };
 }
 
-function checkedText({ head, machine, shards, ledger, audited }: ReadBackup): string {
+function checkedText({ head, machine, shards, ledger, audited, warnings }: ReadBackup): string {
   const lines = [
     `valid     backup of cluster ${head.clusterName}, as of ${new Date(head.wallMs).toISOString()}, by release ${head.version}`,
     `has       ${countsText(machine.locks.counts)}, ${shards.length} queue shards`,
@@ -252,7 +263,11 @@ function checkedText({ head, machine, shards, ledger, audited }: ReadBackup): st
     `audit     ${audited.length === 0 ? "none" : `the logs of ${audited.join(", ")}`}`,
     "",
   ];
-  return lines.map(printable).join("\n");
+  return lines.map(printable).join("\n") + warningsText(warnings);
+}
+
+function warningsText(warnings: readonly string[]): string {
+  return warnings.map((warning) => `warning   ${warning}\n`).join("");
 }
 
 const LOSS =

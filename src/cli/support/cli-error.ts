@@ -13,6 +13,7 @@ export const ownCodes = {
   not_a_backup: exitCode.badData,
   damaged_backup: exitCode.badData,
   foreign_backup: exitCode.badData,
+  partial_backup: exitCode.badData,
   other_format: exitCode.badData,
   unreachable: exitCode.unavailable,
   refused: exitCode.failure,

@@ -5,6 +5,7 @@ import type { GroupId, ReplicaId, Snapshot, SnapshotChunk } from "../../raft/typ
 import type { GroupMessage } from "../peer-messages.ts";
 import { GroupSnapshots } from "../snapshots/group-snapshots.ts";
 import type { SnapshotMade } from "../snapshots/snapshot-maker.ts";
+import type { SnapshotMark } from "../snapshots/snapshot-marks.ts";
 import type { SnapshotPace } from "../snapshots/snapshot-points.ts";
 import { StateCaptures } from "../snapshots/state-captures.ts";
 import { Applier } from "./applier.ts";
@@ -292,7 +293,7 @@ export class GroupHost<Command, Result> {
 
   /** Whether the state can be reset: no snapshot work or question is in progress. */
   private get canReset(): boolean {
-    const isBusy = this.snapshots.isBusy || this.raft.snapshots.isInstalling;
+    const isBusy = this.snapshots.isBusy || this.snapshots.hasMarks || this.raft.snapshots.isInstalling;
     return !isBusy && !this.router.isAsking && this.machine.reset !== undefined;
   }
 
@@ -332,8 +333,24 @@ export class GroupHost<Command, Result> {
 
   /** Requests a snapshot that covers everything applied so far. Calls `done` once, in a later turn. */
   takeSnapshot(done: SnapshotMade): void {
-    this.snapshots.take(done);
+    const { log } = this.raft;
+    this.markSnapshot(log.appliedIndex, log.term(log.appliedIndex) ?? 0).build(done);
     this.services.wake();
+  }
+
+  /** Reserves a snapshot of exactly this entry. The mark fails if this replica has already applied a later one. */
+  markSnapshot(index: number, term: number): SnapshotMark {
+    return this.snapshots.mark(index, term);
+  }
+
+  /** Holds all requests back for a backup (rule M3). @returns false unless this replica leads and is not paused yet */
+  pauseWrites(): boolean {
+    return this.stopped === undefined && this.raft.pause();
+  }
+
+  resumeWrites(): void {
+    this.raft.resume();
+    this.router.proposeHeld();
   }
 
   /**

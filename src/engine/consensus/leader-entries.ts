@@ -57,8 +57,8 @@ export class LeaderEntries {
     const deadlineMs = this.machine.nextDeadlineMs();
     const { log, leaseTime } = this.raft;
     if (deadlineMs === undefined || log.appliedIndex < this.timeIndex) return false;
-    // Proposals are refused during a transfer or on a full disk, so returning true would make the loop spin.
-    if (this.raft.transferee !== 0 || !this.disks.takesTime) return false;
+    // Proposals are refused during a transfer or a pause and on a full disk, so true would make the loop spin.
+    if (this.raft.transferee !== 0 || this.raft.isPaused || !this.disks.takesTime) return false;
     return leaseTime.nowMs >= deadlineMs || leaseTime.nowMs - this.timeLeaseMs >= TIME_ENTRY_MS;
   }
 

@@ -37,6 +37,8 @@ export class Router<Command, Result> {
   private readonly relay: OutcomeRelay<Result>;
   /** Each peer's ingress and its latest attempt, so that an attempt is proposed or refused only once. */
   private readonly attempts = new Map<ReplicaId, { readonly ingress: number; last: number }>();
+  /** Forwarded proposals that arrived during a pause. A refusal would delay them until the peer's next retry. */
+  private held: { readonly peer: ReplicaId; readonly proposals: readonly Proposal[] }[] = [];
   /** The reported leader. Set only while this node is outside the group. */
   private outside: ShardLeader | undefined;
 
@@ -89,7 +91,7 @@ export class Router<Command, Result> {
   }
 
   private pumpHere(nowMs: number): void {
-    this.ingress.pump(nowMs, this.proposeHere);
+    if (!this.replica.raft.isPaused) this.ingress.pump(nowMs, this.proposeHere);
     this.barriers.pump(nowMs, this.readHere);
     // Questions can be left over from when this node was outside.
     this.questions.pump(nowMs, this.answerHere);
@@ -141,7 +143,8 @@ export class Router<Command, Result> {
     const { ingress, services } = this;
     switch (message.type) {
       case "proposals":
-        this.proposeFor(peer, message.proposals);
+        if (this.replica.raft.isPaused || this.held.length > 0) this.held.push({ peer, proposals: message.proposals });
+        else this.proposeFor(peer, message.proposals);
         return;
       case "refused":
         if (message.ingress === ingress.identity) ingress.refused(message.attempts, message.reason, services.nowMs());
@@ -167,6 +170,13 @@ export class Router<Command, Result> {
       default:
         unreachable(message);
     }
+  }
+
+  /** Proposes what peers have forwarded during a pause, which has ended. */
+  proposeHeld(): void {
+    const { held } = this;
+    this.held = [];
+    for (const { peer, proposals } of held) this.proposeFor(peer, proposals);
   }
 
   private proposeFor(peer: ReplicaId, proposals: readonly Proposal[]): void {

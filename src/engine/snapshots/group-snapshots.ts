@@ -7,7 +7,8 @@ import type { SnapshotStore } from "../../wal/snapshot-store.ts";
 import type { StateMachine } from "../consensus/state-machine.ts";
 import type { EngineStatistics } from "../statistics.ts";
 import { SnapshotInstaller } from "./snapshot-installer.ts";
-import type { SnapshotFailure, SnapshotMade, SnapshotMaker } from "./snapshot-maker.ts";
+import type { SnapshotFailure, SnapshotMaker } from "./snapshot-maker.ts";
+import type { SnapshotMark } from "./snapshot-marks.ts";
 import { type SnapshotPace, SnapshotPoints } from "./snapshot-points.ts";
 import { SnapshotScheduler } from "./snapshot-scheduler.ts";
 import type { StateCaptures } from "./state-captures.ts";
@@ -82,14 +83,19 @@ export class GroupSnapshots {
     this.installer.tidy();
   }
 
-  /** See {@link SnapshotScheduler.take}. */
-  take(done: SnapshotMade): void {
-    this.scheduler.take(done);
+  get hasMarks(): boolean {
+    return this.scheduler.hasMarks;
+  }
+
+  /** See {@link SnapshotMark}. */
+  mark(index: number, term: number): SnapshotMark {
+    return this.scheduler.mark(index, term);
   }
 
   /** Called after each applied entry. */
   applied(index: number, appliedBytes: number): void {
     if (this.points.advance(index, appliedBytes)) this.scheduler.reached();
+    if (this.scheduler.hasMarks) this.scheduler.noteMarks(index);
   }
 
   carryOut({ chunksToStore, install }: Effects): void {

@@ -28,9 +28,10 @@ export interface SnapshotOrder {
  * - `damaged`: the base snapshot or the log is unreadable.
  * - `diverged`: the rebuilt state differs from the loop's, so memory or disk is corrupt.
  * - `died`: the builder crashed, possibly while applying an entry.
+ * - `overtaken`: a backup asked for the snapshot of an entry that the replica has passed, or that was replaced.
  */
 export interface SnapshotFailure {
-  readonly reason: "noRoom" | "disk" | "damaged" | "diverged" | "died";
+  readonly reason: "noRoom" | "disk" | "damaged" | "diverged" | "died" | "overtaken";
   readonly message: string;
 }
 

@@ -4,17 +4,10 @@ import type { Raft } from "../../raft/raft.ts";
 import type { GroupId, ReplicaId, Snapshot } from "../../raft/types.ts";
 import type { WriteAheadLog } from "../../wal/records.ts";
 import type { SnapshotStore } from "../../wal/snapshot-store.ts";
-import type { SnapshotFailure, SnapshotMade, SnapshotMaker, SnapshotOrder } from "./snapshot-maker.ts";
+import type { SnapshotFailure, SnapshotMaker, SnapshotOrder } from "./snapshot-maker.ts";
+import { type Checkpoint, OVERTAKEN, SnapshotMark } from "./snapshot-marks.ts";
 import type { SnapshotPace } from "./snapshot-points.ts";
 import type { StateCaptures } from "./state-captures.ts";
-
-/** An applied index with a known state hash. */
-interface Checkpoint {
-  readonly index: number;
-  readonly stateHash: number;
-  /** The size of the entries applied from startup to this index. */
-  readonly appliedBytes: number;
-}
 
 /** The newest point that has no snapshot yet. */
 interface Pending extends Checkpoint {
@@ -66,8 +59,8 @@ export class SnapshotScheduler {
   private damaged: Snapshot | undefined;
   /** The builds that found damage since the last success. */
   private unreadable = 0;
-  /** A caller waiting for a snapshot at or after `index`. */
-  private asked: { readonly index: number; readonly done: SnapshotMade } | undefined;
+  /** The entries of which backups want a snapshot, in ascending order. */
+  private marks: SnapshotMark[] = [];
 
   constructor(private readonly options: SchedulerOptions) {
     this.previousPointMs = options.nowMs();
@@ -102,26 +95,41 @@ export class SnapshotScheduler {
   restart(): void {
     this.pending = undefined;
     this.snapshotBytes = this.options.present().appliedBytes;
+    for (const mark of this.marks) if (mark.index <= this.options.raft.log.appliedIndex) mark.end(OVERTAKEN);
   }
 
-  /** Requests a snapshot that covers everything applied so far. Calls `done` once, in a later turn. */
-  take(done: SnapshotMade): void {
-    assert(this.asked === undefined, "only one snapshot request is pending at a time");
-    this.asked = { index: this.options.present().index, done };
+  get hasMarks(): boolean {
+    return this.marks.length > 0;
   }
 
-  /** Fails a pending request, because the group has stopped applying. */
+  mark(index: number, term: number): SnapshotMark {
+    const mark = new SnapshotMark(index, term);
+    this.marks = [...this.marks, mark].toSorted((one, other) => one.index - other.index);
+    const { appliedIndex } = this.options.raft.log;
+    if (index < appliedIndex) mark.end(OVERTAKEN);
+    else this.noteMarks(appliedIndex);
+    return mark;
+  }
+
+  /** Records the state for the marks of the entry that was applied last. */
+  noteMarks(appliedIndex: number): void {
+    const { raft, present } = this.options;
+    for (const mark of this.marks) {
+      if (mark.index !== appliedIndex) continue;
+      if (raft.log.term(appliedIndex) === mark.term) mark.checkpoint = present();
+      else mark.end(OVERTAKEN);
+    }
+  }
+
+  /** Fails the marks, because the group has stopped applying. */
   stop(): void {
-    this.answer({ reason: "died", message: "the group has stopped" }, undefined);
+    for (const mark of this.marks.splice(0)) mark.end({ reason: "died", message: "the group has stopped" });
   }
 
   tick(nowMs: number): void {
     const { raft, captures } = this.options;
     if (this.isMaking || raft.snapshots.isInstalling) return;
-    if (this.asked !== undefined) {
-      this.makeAsked(this.asked.index, nowMs);
-      return;
-    }
+    if (this.hasMarks && this.serveMarks(nowMs)) return;
     const { pending } = this;
     if (pending === undefined || nowMs < this.notBeforeMs) return;
     // A retry replays, in case the capture was at fault.
@@ -131,17 +139,15 @@ export class SnapshotScheduler {
     } else if (nowMs >= pending.replayAtMs) this.make(pending, nowMs);
   }
 
-  private makeAsked(index: number, nowMs: number): void {
-    const { raft, present } = this.options;
-    const newest = raft.log.snapshot;
-    if (newest === undefined || newest.index < index || newest === this.damaged) this.make(present(), nowMs);
-    else this.answer(undefined, newest);
-  }
-
-  private answer(failure: SnapshotFailure | undefined, snapshot: Snapshot | undefined): void {
-    const { asked } = this;
-    this.asked = undefined;
-    asked?.done(failure, snapshot);
+  /** Answers the marks of the newest snapshot, and builds the next one. @returns whether later snapshots must wait */
+  private serveMarks(nowMs: number): boolean {
+    const newest = this.options.raft.log.snapshot;
+    for (const mark of this.marks) if (mark.isWanted && mark.index === newest?.index) mark.end(undefined, newest);
+    this.marks = this.marks.filter(({ isOpen }) => isOpen);
+    const [first] = this.marks;
+    if (first?.checkpoint === undefined) return false;
+    if (first.isWanted) this.make(first.checkpoint, nowMs);
+    return true;
   }
 
   private make(checkpoint: Checkpoint, startMs: number, captured?: readonly Uint8Array[]): void {
@@ -158,7 +164,7 @@ export class SnapshotScheduler {
     const target = store.target(group);
     const order: SnapshotOrder = { group, base, baseDatabase, target, captured, excerpt, point, stateHash };
     const { pending } = this;
-    this.pending = undefined;
+    if (pending !== undefined && pending.index <= index) this.pending = undefined;
     this.isMaking = true;
     maker.make(order, (failure, snapshot) => {
       this.isMaking = false;
@@ -211,6 +217,6 @@ export class SnapshotScheduler {
       this.unreadable += 1;
     }
     failed(point.index, found, this.unreadable > 1);
-    this.answer(found, undefined);
+    for (const mark of this.marks) if (mark.index === point.index) mark.end(found);
   }
 }

@@ -7,52 +7,17 @@ import { encodeCertificate } from "../../engine/ledger/batch-record.ts";
 import type { LedgerHost } from "../../engine/ledger/ledger-host.ts";
 import { errorCode } from "../../io/disk/durable-file.ts";
 import { ByteWriter } from "../../kernel/bytes.ts";
-import { CONTINUITY_LEVEL } from "../../kernel/feature-level.ts";
 import { limits } from "../../kernel/limits.ts";
-import type { ReplicaId } from "../../raft/types.ts";
 import type { BackupPart } from "../../wal/backup-format.ts";
-import { AUDIT_FOLDER, fileName, fileNumbers } from "../audit/files.ts";
+import { fileName, fileNumbers } from "../audit/files.ts";
 import type { LedgerGenesis } from "../ledger/genesis.ts";
 import { encodeLoggedBatch } from "../ledger/ledger-copy.ts";
-import type { LedgerSubsystem } from "../ledger/open.ts";
 import type { PastLedgers } from "../ledger/past-ledgers.ts";
 import type { Logger } from "../running-node.ts";
-import type { NodeContext } from "../subsystem.ts";
 
-/** How long a backup waits for the certificates of the batches that were in flight when it began. */
-const CERTIFICATE_MS = 2_000;
 const POLL_MS = 10;
 
-/** What a backup holds besides the groups. */
-export interface PartSources {
-  /** Whether every node has the feature level to send parts and to restore them. */
-  areKnown(): boolean;
-  /** Undefined if this node is no validator. @throws {ApiError} */
-  readonly ledger: (() => Promise<Iterable<BackupPart>>) | undefined;
-  /** Whether each peer signs, if it is a validator. */
-  readonly validators: ReadonlyMap<ReplicaId, boolean>;
-  /** The peers that have disconnected as validators. */
-  readonly pastValidators: ReadonlySet<ReplicaId>;
-  /** Undefined if this node keeps no audit log. */
-  readonly audit: (() => Iterable<BackupPart>) | undefined;
-}
-
-export function partSources(context: NodeContext, { service, past }: LedgerSubsystem): PartSources {
-  const { configuration, directory, engine, group, gate, log } = context;
-  const genesis = configuration.ledger?.genesis;
-  return {
-    areKnown: () => group.state.featureLevel >= CONTINUITY_LEVEL,
-    ledger: service && genesis && (() => holdLedger({ genesis, host: service.host, past }, log)),
-    validators: engine.validators,
-    pastValidators: engine.pastValidators,
-    audit:
-      gate === undefined || directory === undefined
-        ? undefined
-        : () => auditParts(configuration.nodeId, join(directory, AUDIT_FOLDER)),
-  };
-}
-
-interface LedgerSource {
+export interface LedgerSource {
   readonly genesis: LedgerGenesis;
   readonly host: LedgerHost;
   readonly past: PastLedgers | undefined;
@@ -73,7 +38,7 @@ export async function holdLedger(
     const unproven = executed - host.archive.lastCertified;
     return (checkpoint?.batch ?? 0) > executed || unproven > limits.checkpointEvery || past?.isFetching === true;
   };
-  const untilMs = performance.now() + CERTIFICATE_MS;
+  const untilMs = performance.now() + limits.backupLedgerMs;
   while ((isBehind() || host.archive.lastCertified < proposed) && performance.now() < untilMs) await Bun.sleep(POLL_MS);
   if (isBehind()) {
     const message = "This node is still fetching the ledger from the others: retry later, or use another node.";

@@ -7,6 +7,7 @@ import { NewDataDirectory, requireFree } from "../../io/disk/new-data-directory.
 import { assert } from "../../kernel/assert.ts";
 import { BackupError } from "../../kernel/backup-error.ts";
 import { DecodeError } from "../../kernel/bytes.ts";
+import { MOMENT_LEVEL } from "../../kernel/feature-level.ts";
 import { ControlMachine } from "../../control/control-machine.ts";
 import type { GroupId, Snapshot } from "../../raft/types.ts";
 import { isStoredFile } from "../../text/read-file.ts";
@@ -14,6 +15,7 @@ import type { BackupHead, BackupPart } from "../../wal/backup-format.ts";
 import { BackupReader } from "../../wal/backup-reader.ts";
 import { checkingMachine, CONTROL_GROUP, kindOf, type MachineFor, machineOf } from "../cluster/group-kinds.ts";
 import type { LedgerGenesis } from "../ledger/genesis.ts";
+import { NO_MOMENT, requireWhole, whyPartial } from "./backup-caveats.ts";
 import { forEachPiece } from "./file-pieces.ts";
 import {
   foundCluster,
@@ -55,7 +57,7 @@ export interface RestoreOptions extends BackupInput {
   readonly wallMs?: number;
 }
 
-export interface Restored extends Founded, Pick<ReadBackup, "audited"> {
+export interface Restored extends Founded, Pick<ReadBackup, "audited" | "warnings"> {
   readonly backup: BackupHead;
   /** The folder with the audit logs. */
   readonly auditPath: string;
@@ -75,6 +77,8 @@ export interface ReadBackup {
   readonly ledger: RestoredLedger | undefined;
   /** The nodes whose audit logs it holds. */
   readonly audited: readonly string[];
+  /** What it may lack. */
+  readonly warnings: readonly string[];
 }
 
 /**
@@ -106,7 +110,7 @@ export async function restoreBackup(options: RestoreOptions, progress: Progress)
   }
   const adminToken = options.keepAccessTokens === true ? undefined : voidAccessTokens(backup.machine, wallMs);
   try {
-    const { head, snapshot, machine, shards, ledger, audited } = backup;
+    const { head, snapshot, machine, shards, ledger, audited, warnings } = backup;
     const inherited: InheritedState = {
       ...inheritedFrom(machine, snapshot),
       machine,
@@ -120,7 +124,15 @@ export async function restoreBackup(options: RestoreOptions, progress: Progress)
     // Record the floor before a node can start and issue tokens.
     const unnoted = note === undefined ? "it came through a pipe" : noteToken(note, founded.tokenFloor);
     opened().finish();
-    return { ...founded, unnoted, adminToken, backup: head, audited, auditPath: join(founded.path, RESTORED_AUDIT) };
+    return {
+      ...founded,
+      unnoted,
+      adminToken,
+      backup: head,
+      audited,
+      warnings,
+      auditPath: join(founded.path, RESTORED_AUDIT),
+    };
   } finally {
     directory?.close();
   }
@@ -134,6 +146,7 @@ export async function restoreBackup(options: RestoreOptions, progress: Progress)
 export async function checkBackup(source: BackupInput, progress: Progress): Promise<ReadBackup> {
   const backup = await readBackup(source, progress);
   requireKnownLevels(backup);
+  requireWhole(backup.head);
   return backup;
 }
 
@@ -164,10 +177,15 @@ async function readBackup(source: BackupInput, progress: Progress, directory?: (
         ledger === undefined ? "no ledger" : `the ledger of another genesis (cluster id ${ledger.clusterId})`;
       throw new BackupError("foreign_backup", `holds ${what}`);
     }
-    return { ...groups, ledger, audited: [...parts.audited] };
+    return { ...groups, ledger, audited: [...parts.audited], warnings: warningsOf(groups) };
   } finally {
     parts.close();
   }
+}
+
+function warningsOf({ head, machine }: Pick<ReadBackup, "head" | "machine">): string[] {
+  const caveats = [whyPartial(head), machine.featureLevel < MOMENT_LEVEL ? NO_MOMENT : undefined];
+  return caveats.flatMap((caveat) => (caveat === undefined ? [] : `the backup ${caveat}`));
 }
 
 function inheritedFrom(machine: StateMachine<unknown>, snapshot: Snapshot): InheritedGroup {
@@ -220,7 +238,7 @@ class BackupContents {
   }
 
   /** @throws {BackupError} if the backup is intact but this release cannot decode it */
-  read(): Omit<ReadBackup, "ledger" | "audited"> {
+  read(): Omit<ReadBackup, "ledger" | "audited" | "warnings"> {
     const { machine, shards } = this;
     const { head, snapshot } = this.known;
     assert(head !== undefined, "a backup that was read has a head");

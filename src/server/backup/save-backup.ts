@@ -1,4 +1,5 @@
 import { closeSync, existsSync, fsyncSync, openSync, renameSync, rmSync, writeFileSync } from "node:fs";
+import type { IncomingHttpHeaders } from "node:http";
 import { dirname } from "node:path";
 import { messageOf } from "../../client/errors.ts";
 import { errorCode, replaceableFile, syncDirectory, unfinishedFile } from "../../io/disk/durable-file.ts";
@@ -10,6 +11,7 @@ import { BackupReader } from "../../wal/backup-reader.ts";
 import { CONTROL_GROUP } from "../cluster/group-kinds.ts";
 import { type HttpAnswer, httpDownload, RefusedDownload, tlsFault } from "../outgoing/http-request.ts";
 import type { NodeTarget } from "../outgoing/node-client.ts";
+import { MOMENT_HEADER, NO_MOMENT, requireWhole, UNAUDITED_HEADER } from "./backup-caveats.ts";
 import { forEachPiece } from "./file-pieces.ts";
 import type { Progress } from "./found-cluster.ts";
 
@@ -30,6 +32,8 @@ export interface SavedBackup {
   readonly snapshot: Snapshot;
   /** The file size. */
   readonly bytes: number;
+  /** What the node has said that the download lacks. */
+  readonly warnings?: readonly string[];
 }
 
 /** The node did not deliver a backup. */
@@ -93,26 +97,44 @@ function requireNew({ file, replaces }: SaveOptions): void {
  * @throws {NoBackupError} if the node delivers no backup
  * @throws {BackupError} if the download is damaged
  */
-export function streamBackup(
+export async function streamBackup(
   node: BackupNode,
   write: (bytes: Uint8Array) => void | Promise<void>,
   progress: Progress,
 ): Promise<SavedBackup> {
   // The node makes a snapshot first.
   progress("waiting", 0, 1);
-  return readThrough(download(node), async (chunk, bytes, total) => {
+  let warnings: string[] = [];
+  const chunks = download(node, (headers) => void (warnings = warningsOf(headers)));
+  const saved = await readThrough(chunks, async (chunk, bytes, total) => {
     await write(chunk);
     progress("saving", bytes, total);
   });
+  return { ...saved, warnings };
 }
 
-/** Verifies the checksums of a stored backup. @throws {BackupError} @throws {StartError} if the file cannot be read */
+/** A node before release 0.4.0 sends neither header. */
+function warningsOf(headers: IncomingHttpHeaders): string[] {
+  const unaudited = headers[UNAUDITED_HEADER.toLowerCase()];
+  return [
+    ...(headers[MOMENT_HEADER.toLowerCase()] === "true" ? [] : [`the backup ${NO_MOMENT}`]),
+    ...(typeof unaudited === "string"
+      ? [`the backup lacks the audit log of ${unaudited}, which could not be reached`]
+      : []),
+  ];
+}
+
+/** Verifies that a stored backup is intact and whole. @throws {BackupError} @throws {StartError} if the file cannot be read */
 export async function verifyStored(
   source: string | AsyncIterable<Uint8Array>,
   progress: Progress,
 ): Promise<SavedBackup> {
-  if (typeof source === "string") return check(source, progress);
-  return readThrough(source, (_, bytes, total) => progress("checking", bytes, total));
+  const saved =
+    typeof source === "string"
+      ? check(source, progress)
+      : await readThrough(source, (_, bytes, total) => progress("checking", bytes, total));
+  requireWhole(saved.head);
+  return saved;
 }
 
 async function readThrough(
@@ -156,10 +178,13 @@ function startReading(): Reading {
   };
 }
 
-async function* download({ url, token, ca, silenceMs = SILENCE_MS }: BackupNode): AsyncGenerator<Uint8Array, void> {
+async function* download(
+  { url, token, ca, silenceMs = SILENCE_MS }: BackupNode,
+  begun: (headers: IncomingHttpHeaders) => void,
+): AsyncGenerator<Uint8Array, void> {
   let hasBegun = false;
   try {
-    for await (const chunk of httpDownload(`${url}/cluster/backup`, { token, ca }, silenceMs)) {
+    for await (const chunk of httpDownload(`${url}/cluster/backup`, { token, ca }, silenceMs, begun)) {
       hasBegun = true;
       yield chunk;
     }

@@ -8,11 +8,10 @@ import type { TransferResult } from "../../engine/consensus/transfers.ts";
 import type { Engine } from "../../engine/engine.ts";
 import type { Random } from "../../engine/ports.ts";
 import { firstShardConfiguration } from "../../engine/shards/desired-placement.ts";
-import { formatHostPort } from "../../kernel/addresses.ts";
 import type { ControlCommand, ControlResult } from "../../control/types.ts";
 import { roleIn } from "../../raft/configuration.ts";
 import type { Configuration, GroupId, ReplicaId } from "../../raft/types.ts";
-import type { BackupSource } from "../backup/backups.ts";
+import type { BackupSource } from "../backup/held-groups.ts";
 import { type ControlGroup, GroupError } from "./control-group.ts";
 import { lostShard } from "./group-client.ts";
 import { CONTROL_GROUP, groupsOf, kindOf } from "./group-kinds.ts";
@@ -142,18 +141,17 @@ export class HostedGroups {
       return {
         group,
         isHere: () => isControl || (!host().isOutside && roleIn(host().raft.configuration, self) !== "none"),
-        remoteUrl: () => this.urlOfLeader(host()),
+        leader: () => this.reachableLeader(host()),
         readBarrier: () => (isControl ? control.readBarrier() : this.readBarrier(host())),
         take: (done) => host().takeSnapshot(done),
       };
     });
   }
 
-  private urlOfLeader(host: AnyHost): string | undefined {
-    const { replicas } = this.control.followMembers();
-    const leader = this.options.engine.shards.leaderOutside(host)?.leader ?? host.raft.leader;
-    const address = replicas.get(leader)?.clientAddress;
-    return address && `http://${formatHostPort(address)}`;
+  private reachableLeader(host: AnyHost): ReplicaId {
+    const { engine } = this.options;
+    const leader = engine.shards.leaderOutside(host)?.leader ?? host.raft.leader;
+    return leader === engine.self || engine.isConnected(leader) ? leader : 0;
   }
 
   /** The number of requests submitted here that have no outcome yet. */

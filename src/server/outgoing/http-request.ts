@@ -1,4 +1,10 @@
-import { type Agent, type ClientRequest, type IncomingMessage, request as send } from "node:http";
+import {
+  type Agent,
+  type ClientRequest,
+  type IncomingHttpHeaders,
+  type IncomingMessage,
+  request as send,
+} from "node:http";
 import { request as sendSecurely, type RequestOptions } from "node:https";
 import { concernsTls, openingFailure } from "../../client/fetch-once.ts";
 import { parseExactly } from "../../text/exact-json.ts";
@@ -149,6 +155,7 @@ export class RefusedDownload extends Error {
 /**
  * Streams a large GET response, no faster than it is consumed. A truncated response may look complete.
  *
+ * @param begun is called with the headers of a successful reply
  * @throws {RefusedDownload}
  * @throws {Error} if the connection fails, or if the consumer waits `silenceMs` for data
  */
@@ -156,6 +163,7 @@ export async function* httpDownload(
   url: string,
   credentials: Credentials,
   silenceMs: number,
+  begun?: (headers: IncomingHttpHeaders) => void,
 ): AsyncGenerator<Uint8Array, void> {
   const request = startRequest(url, { ...credentials, method: "GET" });
   const soon = <Value>(awaited: Promise<Value>): Promise<Value> => {
@@ -170,6 +178,7 @@ export async function* httpDownload(
     );
     const { statusCode: status = 0 } = response;
     if (status !== 200) throw new RefusedDownload({ status, body: await soon(refusalOf(response)) });
+    begun?.(response.headers);
     const chunks: AsyncIterator<Uint8Array, void> = response[Symbol.asyncIterator]();
     for (let next = await soon(chunks.next()); next.done !== true; next = await soon(chunks.next())) yield next.value;
   } finally {

@@ -5,7 +5,7 @@ import { TokenStore } from "../access/token-store.ts";
 import type { ApplicationOptions } from "../application.ts";
 import { openAudit } from "../audit/open.ts";
 import { Backups } from "../backup/backups.ts";
-import { partSources } from "../backup/backup-parts.ts";
+import { openPartSources } from "../backup/part-sources.ts";
 import type { EngineControlGroup } from "../cluster/engine-control-group.ts";
 import type { NodeConfiguration } from "../configuration.ts";
 import { createRun } from "../dispatch/run.ts";
@@ -81,10 +81,11 @@ export function applicationOptions(
       group,
       sources: groups.backupSources(group),
       store: context.engine.snapshots.store,
+      cuts: context.engine.cuts,
       wallMs: () => systemClock.wallMs(),
       cluster: () => context.identity,
       dial: context.dial,
-      parts: partSources(context, ledger),
+      parts: subsystems.add(openPartSources(context, ledger)),
       log,
     }),
     assets: pageAsset,

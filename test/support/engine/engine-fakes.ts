@@ -315,7 +315,7 @@ export class FakeNode {
         scheduler,
         heartbeatIntervalMs: 50,
         log: this.log,
-        snapshots: this,
+        snapshots: { store: this.store, maker: this.maker },
         syncTimes: this.syncTimes,
         featureLevel,
         shards: { replicas: 3 },

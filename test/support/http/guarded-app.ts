@@ -52,7 +52,12 @@ export class GuardedApp implements AsyncDisposable {
       metrics: metricsOver({ group, cache }, http, access),
       statistics: http,
       // The backup is endless.
-      backups: { open: async () => new ReadableStream({ pull: (stream) => stream.enqueue(new Uint8Array(1)) }) },
+      backups: {
+        open: async () => {
+          const stream = new ReadableStream({ pull: (controller) => controller.enqueue(new Uint8Array(1)) });
+          return { stream, isOneMoment: true, unaudited: [] };
+        },
+      },
       assets: () => new Blob(["asset"]),
       allowedHosts: [],
     });

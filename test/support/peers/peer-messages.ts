@@ -14,6 +14,7 @@ const proposal = fc.record({
   reserved: fc.boolean(),
   payload: fc.uint8Array({ maxLength: 40 }),
 });
+const cut = { type: fc.constant("cut" as const), cut: whole, group: whole };
 export const peerMessage: fc.Arbitrary<PeerMessage> = fc.oneof(
   fc.record({
     type: fc.constant("raft" as const),
@@ -82,6 +83,10 @@ export const peerMessage: fc.Arbitrary<PeerMessage> = fc.oneof(
     type: fc.constant("places" as const),
     places: fc.array(fc.constant({ replica: 3, address: { host: "node3.example", port: 9003 } }), { maxLength: 7 }),
   }),
+  fc.record({ ...cut, step: fc.constant("pause" as const), pauseMs: whole, keeps: fc.boolean() }),
+  fc.record({ ...cut, step: fc.constant("paused" as const), index: whole, term: whole }),
+  fc.record({ ...cut, step: fc.constantFrom(...(["resume", "confirmed", "refused", "keep", "drop"] as const)) }),
+  fc.record({ type: fc.constant("holdings" as const), payload: fc.uint8Array({ maxLength: 40 }) }),
   fc.record({ type: fc.constant("features" as const), level: whole }),
   fc.record({ type: fc.constant("memoryShort" as const) }),
   fc.record({ type: fc.constant("disk" as const), state: fc.constantFrom(...diskStates), medianSyncUs: whole }),

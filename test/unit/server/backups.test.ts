@@ -2,8 +2,13 @@ import { describe, expect, test } from "bun:test";
 import { ApiError } from "../../../src/api/errors.ts";
 import type { SnapshotMade } from "../../../src/engine/snapshots/snapshot-maker.ts";
 import type { Snapshot } from "../../../src/raft/types.ts";
-import type { PartSources } from "../../../src/server/backup/backup-parts.ts";
-import { Backups } from "../../../src/server/backup/backups.ts";
+import type { CutDone, CutGroup } from "../../../src/engine/cuts/cut.ts";
+import { MOMENT_LEVEL } from "../../../src/kernel/feature-level.ts";
+import { limits } from "../../../src/kernel/limits.ts";
+import { type BackupRequest, Backups, type OpenBackup } from "../../../src/server/backup/backups.ts";
+import type { HeldLedger, Holdings } from "../../../src/server/backup/holdings.ts";
+import type { PartSources } from "../../../src/server/backup/part-sources.ts";
+import { verifyStored } from "../../../src/server/backup/save-backup.ts";
 import { GroupError } from "../../../src/server/cluster/control-group.ts";
 import { BackupReader } from "../../../src/wal/backup-reader.ts";
 import { appOver } from "../../support/http/app.ts";
@@ -24,20 +29,36 @@ class Node {
   bytes = content;
   /** The groups that the node replicates. */
   readonly here = new Set([0, 1]);
-  /** The URL of the node that has the other groups. */
+  /** The URL of replica 2, which leads the other groups. */
   remoteUrl: string | undefined;
+  /** The cuts so far, and the group that makes each of the next ones fail. */
+  readonly cuts: { groups: readonly CutGroup[]; pauseMs: number; isOpen: boolean }[] = [];
+  readonly failures: number[] = [];
   readonly warnings: string[] = [];
   readonly backups: Backups;
 
   /** @param groups the number of groups, including the control group */
-  constructor(groups = 1, parts?: PartSources) {
+  constructor(groups = 1, parts?: PartSources, attemptsMs = 0) {
+    const status = this.group.status();
+    const addressOf = (replica: number) => (replica === 2 ? this.remoteUrl?.slice("http://".length) : undefined);
+    this.group.status = () => ({
+      ...status,
+      members: status.members.map((member) => ({ ...member, address: addressOf(member.replica) })),
+    });
+    const start = (parts: readonly CutGroup[], pauseMs: number, done: CutDone) => {
+      const cut = { groups: parts, pauseMs, isOpen: true };
+      queueMicrotask(() => done(this.failures.shift()));
+      return { id: this.cuts.push(cut), end: () => void (cut.isOpen = false) };
+    };
     this.backups = new Backups({
+      cuts: { start, snapshot: (_cut, _group, done) => void this.asked.push(done) },
+      attemptsMs,
       group: this.group,
       log: { warn: (_fields, message) => void this.warnings.push(message) },
       sources: Array.from({ length: groups }, (_, group) => ({
         group,
         isHere: () => this.here.has(group),
-        remoteUrl: () => this.remoteUrl,
+        leader: () => (this.here.has(group) ? 1 : this.remoteUrl === undefined ? 0 : 2),
         readBarrier: () => this.group.readBarrier(),
         take: (done) => void this.asked.push(done),
       })),
@@ -59,18 +80,49 @@ class Node {
 
   /** Opens a backup and completes its snapshots immediately. */
   async open(signal = new AbortController().signal): Promise<ReadableStream<Uint8Array>> {
-    const opened = this.backups.open(signal);
-    await settled();
-    for (let next = this.asked.shift(); next !== undefined; next = this.asked.shift()) {
-      next(undefined, this.snapshot);
-      await settled();
-    }
+    return (await this.request({ signal })).stream;
+  }
+
+  async request(request: Partial<BackupRequest> = {}): Promise<OpenBackup> {
+    const opened = this.backups.open({ signal: new AbortController().signal, ...request });
+    const isOver = opened.then(Boolean, Boolean);
+    do this.asked.shift()?.(undefined, this.snapshot);
+    while (!(await Promise.race([isOver, settled()])));
     return opened;
+  }
+
+  set level(featureLevel: number) {
+    Object.assign(this.group.state, { featureLevel });
   }
 }
 
-async function settled(): Promise<void> {
-  for (let i = 0; i < 5; i++) await Promise.resolve();
+function settled(): Promise<void> {
+  return new Promise((resolve) => setImmediate(resolve));
+}
+
+const ledger: HeldLedger = {
+  chain: ["a"],
+  missing: [],
+  certified: 5,
+  prepared: 5,
+  validators: 3,
+  quorum: 2,
+  signs: true,
+};
+
+/** The parts of a node without an audit log. @param peers the answers of the other nodes, by replica */
+function partsOf(own: Holdings["ledger"], peers: Record<number, Holdings["ledger"]> = {}) {
+  const holdings = (held: Holdings["ledger"]): Holdings => ({ hasAudit: false, ledger: held });
+  return {
+    areKnown: () => true,
+    exist: () => own !== "none",
+    ledger: typeof own === "string" ? undefined : async () => [{ kind: "genesis" as const, bytes: Buffer.from("own") }],
+    audit: undefined,
+    own: () => holdings(own),
+    ask: async () => new Map(Object.entries(peers).map(([peer, held]) => [Number(peer), holdings(held)])),
+    validators: new Map<number, boolean>(),
+    ledgerPeers: new Set<number>(),
+  } satisfies PartSources;
 }
 
 async function codeOf(work: Promise<unknown>): Promise<string | undefined> {
@@ -106,18 +158,86 @@ describe("a backup of a node", () => {
     expect(node.pins).toBe(0);
   });
 
-  test("that is no validator fails while the validators are away, because it would lack the ledger", async () => {
-    const pastValidators = new Set<number>();
-    const parts = { areKnown: () => true, ledger: undefined, audit: undefined, validators: new Map(), pastValidators };
-    const node = new Node(1, parts);
-    const status = node.group.status();
-    const members = status.members.map((member) => ({ ...member, connected: member.replica !== 3 }));
-    node.group.status = () => ({ ...status, members });
-    // A connected node that no longer announces itself has given up its ledger.
-    pastValidators.add(2);
-    await (await node.open()).cancel();
-    pastValidators.add(3);
-    expect([await codeOf(node.open()), node.pins]).toEqual(["backup_failed", 0]);
+  test.each([MOMENT_LEVEL - 1, MOMENT_LEVEL])(
+    "that is no validator fails while the validators are away, because it would lack the ledger: level %d",
+    async (level) => {
+      const parts = partsOf("none", { 2: "none" });
+      const node = new Node(1, parts);
+      node.level = level;
+      const status = node.group.status();
+      const members = status.members.map((member) => ({ ...member, connected: member.replica !== 3 }));
+      node.group.status = () => ({ ...status, members });
+      // A connected node that no longer runs a ledger has given it up.
+      parts.ledgerPeers.add(2);
+      await (await node.open()).cancel();
+      parts.ledgerPeers.add(3);
+      expect([await codeOf(node.open()), node.pins]).toEqual(["backup_failed", 0]);
+    },
+  );
+
+  // Rule M4.
+  test("takes the ledger from another node if its own has an earlier genesis", async () => {
+    const newer = { ...ledger, chain: ["a", "b"] };
+    const [node, other] = [new Node(1, partsOf(ledger, { 2: newer, 3: newer })), new Node(1, partsOf(newer))];
+    const asked: string[] = [];
+    await using server = Bun.serve({
+      hostname: "127.0.0.1",
+      port: 0,
+      fetch: async ({ url }) => {
+        asked.push(url.slice(url.lastIndexOf("/")));
+        return new Response(url.endsWith("/healthz") ? "" : (await other.request({ only: "ledger" })).stream);
+      },
+    });
+    node.remoteUrl = `http://127.0.0.1:${server.port}`;
+    await verifyStored(await node.open(), () => {});
+    expect(asked).toEqual(["/healthz", "/backup?part=ledger"]);
+  });
+
+  test.each([
+    ["one group", { only: 0 }, "holds only a part"],
+    ["the first format, while there is a ledger", { needsFirstFormat: true }, "lacks the ledger"],
+  ])("cannot be confirmed if it is %s", async (_, request, cause) => {
+    const { stream } = await new Node(2, partsOf(ledger)).request(request);
+    const refusal = { code: "partial_backup", message: expect.stringContaining(cause) };
+    await expect(verifyStored(stream, () => {})).rejects.toMatchObject(refusal);
+  });
+
+  test("of the first format can be confirmed if the cluster has nothing else", async () => {
+    const { stream } = await new Node(2, partsOf("none")).request({ needsFirstFormat: true });
+    expect((await verifyStored(stream, () => {})).head.format).toBeUndefined();
+  });
+
+  // Rule M3.
+  test("tries the cut again after a failure, and ends all cuts with the backup", async () => {
+    const node = new Node(2, undefined, 60_000);
+    node.failures.push(1, 0, 1, 1);
+    const { stream, isOneMoment } = await node.request();
+    const [short, long] = [limits.backupPauseMs, limits.maxBackupPauseMs];
+    expect([isOneMoment, node.cuts.map(({ pauseMs }) => pauseMs)]).toEqual([true, [short, short, short, short, long]]);
+    await stream.cancel();
+    expect([node.cuts.some(({ isOpen }) => isOpen), node.warnings]).toEqual([false, []]);
+  });
+
+  test("fails if no cut succeeds in time, and names the group", async () => {
+    const node = new Node(2);
+    node.failures.push(1);
+    await expect(node.open()).rejects.toMatchObject({ code: "backup_failed", details: { reason: "moment", group: 1 } });
+  });
+
+  test("below the feature level makes no cut, and says so", async () => {
+    const node = new Node(2);
+    node.level = MOMENT_LEVEL - 1;
+    const { isOneMoment } = await node.request();
+    expect([isOneMoment, node.cuts, node.warnings]).toEqual([false, [], [expect.stringContaining("not one moment")]]);
+  });
+
+  test("begins again with a cut if the feature level rises during its snapshots", async () => {
+    const node = new Node(2);
+    node.level = MOMENT_LEVEL - 1;
+    const opened = node.request();
+    while (node.pins === 0) await settled();
+    node.level = MOMENT_LEVEL;
+    expect([(await opened).isOneMoment, node.cuts.length]).toEqual([true, 1]);
   });
 
   // Rule M2.
@@ -126,7 +246,7 @@ describe("a backup of a node", () => {
     node.group.barrier = () => {
       throw new GroupError("no_leader");
     };
-    expect(await codeOf(node.backups.open(new AbortController().signal))).toBe("no_leader");
+    expect(await codeOf(node.backups.open({ signal: new AbortController().signal }))).toBe("no_leader");
     expect(node.asked).toEqual([]);
     node.group.barrier = () => 42;
     expect(await codeOf(node.open())).toBeUndefined();
@@ -162,7 +282,7 @@ describe("a backup of a node", () => {
   test("includes every group, each after its own barrier, and pins all snapshots until it ends", async () => {
     const node = new Node(2);
     const stream = await node.open();
-    expect([node.group.barriers, node.pins]).toEqual([2, 2]);
+    expect([node.group.barriers, node.pins]).toEqual([3, 2]);
     const groups: number[] = [];
     const reader = new BackupReader({ groupEnd: (group) => groups.push(group) });
     for await (const piece of stream) reader.take(piece);
@@ -179,13 +299,10 @@ describe("a backup of a node", () => {
       port: 0,
       fetch: async ({ url }) => {
         if (url.endsWith("/healthz")) return new Response();
-        const opening = other.backups.open(
-          new AbortController().signal,
-          Number(new URL(url).searchParams.get("group")),
-        );
-        while (other.asked.length === 0) await Bun.sleep(1);
-        other.asked.shift()?.(undefined, other.snapshot);
-        const bytes = await new Response(await opening).bytes();
+        const query = new URL(url).searchParams;
+        expect(Number(query.get("cut"))).toBe(node.cuts.length);
+        const { stream } = await other.request({ only: Number(query.get("group")), cut: Number(query.get("cut")) });
+        const bytes = await new Response(stream).bytes();
         return new Response(cut ? bytes.slice(0, -30) : bytes);
       },
     });
@@ -201,7 +318,7 @@ describe("a backup of a node", () => {
       await expect(new Response(stream).bytes()).rejects.toMatchObject({ code: "backup_failed" });
       expect([node.pins, node.warnings]).toEqual([0, [expect.stringMatching(/127\.0\.0\.1.*truncated/)]]);
       // A single-group backup is available only for local groups.
-      expect(await codeOf(node.backups.open(new AbortController().signal, 1))).toBe("backup_failed");
+      expect(await codeOf(node.request({ only: 1 }))).toBe("backup_failed");
     } finally {
       await server.stop(true);
     }
@@ -222,7 +339,7 @@ describe("a backup of a node", () => {
     expect(await codeOf(node.open())).toBe("backup_failed");
     expect(node.pins).toBe(0);
     node.here.add(1);
-    const opened = node.backups.open(new AbortController().signal);
+    const opened = node.backups.open({ signal: new AbortController().signal });
     await settled();
     node.asked.shift()?.(undefined, node.snapshot);
     await settled();
@@ -237,7 +354,7 @@ describe("a backup of a node", () => {
     const refusals = { noRoom: "disk_full", damaged: "backup_failed", died: "backup_failed" } as const;
     for (const [reason, code] of Object.entries(refusals)) {
       const node = new Node();
-      const opened = node.backups.open(new AbortController().signal);
+      const opened = node.backups.open({ signal: new AbortController().signal });
       await settled();
       node.asked.shift()?.({ reason: reason as keyof typeof refusals, message: "/secret/path" }, undefined);
       const error: unknown = await opened.catch((caught: unknown) => caught);
@@ -262,9 +379,10 @@ describe("a backup of a node", () => {
 describe("GET /cluster/backup", () => {
   test("returns bytes on success and JSON on error", async () => {
     const node = new Node();
-    const { app } = appOver(node.group, { open: () => node.open() });
+    const { app } = appOver(node.group, { open: () => node.request() });
     const response = await app.request("/cluster/backup");
     expect([response.status, response.headers.get("content-type")]).toEqual([200, "application/octet-stream"]);
+    expect(response.headers.get("mufakat-backup-one-moment")).toBe("true");
     expect((await response.bytes()).length).toBeGreaterThan(content.length);
     expect((await app.request("/v1/cluster/backup")).status).toBe(200);
     const refused = await app.request("/cluster/backup");
@@ -278,17 +396,21 @@ describe("GET /cluster/backup", () => {
   });
 
   test.each([
-    [undefined, false],
-    ["mufakat/0.2.0", false],
-    ["mufakat/0.3.0", true],
-    ["curl/8.5.0", true],
-  ])("has parts only for a client that can read them: User-Agent %p, %p", async (agent, readsParts) => {
+    ["/cluster/backup", { connection: "close" }, true],
+    ["/cluster/backup", { "x-forwarded-for": "192.0.2.1" }, true],
+    ["/cluster/backup", { "user-agent": "mufakat/0.2.0" }, true],
+    ["/cluster/backup", {}, false],
+    ["/cluster/backup", { connection: "close", accept: "*/*" }, false],
+    ["/v1/cluster/backup", { connection: "close" }, false],
+    ["/cluster/backup", { connection: "close", "user-agent": "mufakat/0.3.0" }, false],
+  ])("leaves out the parts only for the commands of 0.1.0 and 0.2.0: %s with %j", async (path, headers, isOld) => {
     const asked: unknown[] = [];
-    const { app } = appOver(new ScriptedControlGroup(), {
-      open: async (_signal, _only, _token, reads) => (asked.push(reads), new Blob([]).stream()),
-    });
-    await app.request("/cluster/backup", { headers: agent === undefined ? {} : { "user-agent": agent } });
-    expect(asked).toEqual([readsParts]);
+    const open = async ({ needsFirstFormat }: BackupRequest): Promise<OpenBackup> => {
+      asked.push(needsFirstFormat);
+      return { stream: new Blob([]).stream(), isOneMoment: true, unaudited: [] };
+    };
+    await appOver(new ScriptedControlGroup(), { open }).app.request(path, { headers });
+    expect(asked).toEqual([isOld]);
   });
 });
 
@@ -298,6 +420,6 @@ test("a backup looks for a shard on another node if it moves away during the rea
     node.here.delete(1);
     return Promise.reject(new GroupError("no_leader"));
   };
-  const opened = node.backups.open(new AbortController().signal, 1);
+  const opened = node.request({ only: 1 });
   await expect(opened).rejects.toMatchObject({ details: { reason: "elsewhere", group: 1 } });
 });

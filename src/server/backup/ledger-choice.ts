@@ -1,0 +1,88 @@
+/** Decides what a backup's ledger must contain to be whole, and which nodes have that (rule M4). */
+import { ApiError } from "../../api/errors.ts";
+import type { HeldLedger, Holdings } from "./holdings.ts";
+
+/** What is known of one member. */
+export interface LedgerReport {
+  readonly nodeId: string;
+  /** `away`: the node has run a ledger, and does not answer now. */
+  readonly ledger: Holdings["ledger"] | "away";
+}
+
+export interface WholeLedger {
+  /** The genesis id of the newest ledger. */
+  readonly id: string;
+  /** The ids of its predecessors that some node has. */
+  readonly predecessors: readonly string[];
+  /** The last batch that may have been confirmed to a client. */
+  readonly batch: number;
+}
+
+interface Holder extends HeldLedger {
+  readonly nodeId: string;
+}
+
+/**
+ * @returns undefined if the cluster has no ledger
+ * @throws {ApiError} if the nodes that answer may lack entries, or run unrelated ledgers
+ */
+export function wholeLedger(reports: readonly LedgerReport[]): WholeLedger | undefined {
+  const holders = reports.flatMap(({ nodeId, ledger }) => (typeof ledger === "string" ? [] : { ...ledger, nodeId }));
+  const absent = reports.find(({ ledger }) => ledger === "away" || ledger === "locked");
+  const [newest] = holders.toSorted((one, other) => other.chain.length - one.chain.length);
+  if (newest === undefined) {
+    if (absent !== undefined) throw mayHaveMore(absent);
+    return undefined;
+  }
+  const stranger = holders.find((holder) => !newest.chain.includes(idOf(holder)));
+  if (stranger !== undefined) {
+    const message = `${newest.nodeId} and ${stranger.nodeId} run different ledgers, and a backup holds only one: start both with the same genesis file.`;
+    throw new ApiError("backup_failed", { message, details: { reason: "ledger" } });
+  }
+  const id = idOf(newest);
+  const current = holders.filter((holder) => idOf(holder) === id);
+  const predecessors = newest.chain.slice(0, -1).filter((each) => holders.some((holder) => has(holder, each)));
+  if (absent === undefined) return { id, predecessors, batch: Math.max(...current.map(({ certified }) => certified)) };
+  // A quorum has voted for each confirmed batch, so one of that quorum must be among those that answer. A validator
+  // that does not sign may have lost its records.
+  const meetsEveryQuorum = ({ validators, quorum }: Holder): boolean =>
+    current.filter(({ signs }) => signs).length > validators - quorum;
+  if (!current.every(meetsEveryQuorum) || predecessors.length < newest.chain.length - 1) throw mayHaveMore(absent);
+  return { id, predecessors, batch: Math.max(...current.map(({ prepared }) => prepared)) };
+}
+
+/** Whether the node runs the ledger and has its predecessors. It may still lack the last batches. */
+export function follows(ledger: HeldLedger, whole: WholeLedger): boolean {
+  return idOf(ledger) === whole.id && whole.predecessors.every((id) => has(ledger, id));
+}
+
+export function isWhole(ledger: LedgerReport["ledger"], whole: WholeLedger): boolean {
+  return typeof ledger !== "string" && follows(ledger, whole) && ledger.certified >= whole.batch;
+}
+
+/** Explains why no node has the whole ledger. */
+export function withoutWholeLedger(reports: readonly LedgerReport[], whole: WholeLedger): ApiError {
+  const earlier = reports.find(({ ledger }) => typeof ledger !== "string" && idOf(ledger) !== whole.id);
+  const absent = reports.find(({ ledger }) => ledger === "away" || ledger === "locked");
+  if (earlier === undefined && absent !== undefined) return mayHaveMore(absent);
+  const remedy = earlier === undefined ? "retry later" : `restart ${earlier.nodeId} with the newest genesis file`;
+  const message = `No node has the whole ledger yet: ${remedy}.`;
+  return new ApiError("backup_failed", { message, details: { reason: "ledger" } });
+}
+
+function idOf({ chain }: HeldLedger): string {
+  return chain.at(-1) ?? "";
+}
+
+function has({ chain, missing }: HeldLedger, id: string): boolean {
+  return chain.includes(id) && !missing.includes(id);
+}
+
+/** Otherwise a night without validators would count as a success, and replace a backup that has the whole ledger. */
+function mayHaveMore({ nodeId, ledger }: LedgerReport): ApiError {
+  const message =
+    ledger === "locked"
+      ? `The backup would lack ledger entries that ${nodeId} has: start that node with its --genesis and --secrets. To give the ledger up instead, delete ledger.db in its data directory, and restart it.`
+      : `The backup could lack ledger entries that ${nodeId} has: start that node, or remove it from the cluster.`;
+  return new ApiError("backup_failed", { message, details: { reason: ledger === "locked" ? "ledger" : "peer" } });
+}

@@ -1,0 +1,95 @@
+/** Connects a backup to what this node has besides the groups: its ledger and its audit log. */
+import { existsSync } from "node:fs";
+import { join } from "node:path";
+import { LEDGER_GROUP } from "../../engine/ledger/ledger-host.ts";
+import { RecordLog } from "../../engine/ledger/record-log.ts";
+import { LEDGER_FILE } from "../../io/disk/data-directory.ts";
+import { CONTINUITY_LEVEL, MOMENT_LEVEL } from "../../kernel/feature-level.ts";
+import type { ReplicaId } from "../../raft/types.ts";
+import type { BackupPart } from "../../wal/backup-format.ts";
+import { AUDIT_FOLDER } from "../audit/files.ts";
+import { predecessorsOf } from "../ledger/genesis.ts";
+import { databaseFiles } from "../ledger/ledger-files.ts";
+import type { LedgerSubsystem } from "../ledger/open.ts";
+import { sha256 } from "../ledger/sha256.ts";
+import type { NodeContext, Subsystem } from "../subsystem.ts";
+import { auditParts, holdLedger, type LedgerSource } from "./backup-parts.ts";
+import { type HeldLedger, type Holdings, HoldingsExchange } from "./holdings.ts";
+import { LedgerPeers } from "./ledger-peers.ts";
+
+export interface PartSources {
+  /** Whether every node has the feature level to send parts and to restore them. */
+  areKnown(): boolean;
+  /** Whether a backup without parts may lack something. */
+  exist(): boolean;
+  /** Undefined if this node runs no ledger. @throws {ApiError} */
+  readonly ledger: (() => Promise<Iterable<BackupPart>>) | undefined;
+  /** Undefined if this node keeps no audit log. */
+  readonly audit: (() => Iterable<BackupPart>) | undefined;
+  own(): Holdings;
+  /** @returns the holdings of the peers that answer */
+  ask(peers: readonly ReplicaId[]): Promise<ReadonlyMap<ReplicaId, Holdings>>;
+  /** Whether each peer signs, if it has announced that it runs a ledger. */
+  readonly validators: ReadonlyMap<ReplicaId, boolean>;
+  /** The peers that have run a ledger, connected or not. */
+  readonly ledgerPeers: ReadonlySet<ReplicaId>;
+}
+
+export function openPartSources(context: NodeContext, { service, past }: LedgerSubsystem): PartSources & Subsystem {
+  const { configuration, directory, engine, group, gate, log } = context;
+  const genesis = configuration.ledger?.genesis;
+  const source = service && genesis && { genesis, host: service.host, past };
+  const idle = source === undefined && hasStoredEntries(context) ? "locked" : "none";
+  const auditFolder = gate && directory && join(directory, AUDIT_FOLDER);
+  const own = (): Holdings => ({ hasAudit: auditFolder !== undefined, ledger: source ? heldLedger(source) : idle });
+  const exchange = new HoldingsExchange(engine, own);
+  const peers = new LedgerPeers(directory);
+  engine.holdings = exchange;
+  return {
+    areKnown: () => group.state.featureLevel >= CONTINUITY_LEVEL,
+    exist() {
+      const { hasAudit, ledger } = own();
+      if (hasAudit || ledger === "locked") return true;
+      return ledger === "none" ? peers.all.size > 0 : ledger.prepared > 0 || ledger.chain.length > 1;
+    },
+    ledger: source && (() => holdLedger(source, log)),
+    audit: auditFolder === undefined ? undefined : () => auditParts(configuration.nodeId, auditFolder),
+    own,
+    async ask(asked) {
+      const answers = await exchange.ask(asked);
+      for (const [peer, { ledger }] of answers) {
+        if (ledger === "none") peers.all.delete(peer);
+        else peers.all.add(peer);
+      }
+      return answers;
+    },
+    validators: engine.validators,
+    ledgerPeers: peers.all,
+    tick() {
+      for (const peer of engine.validators.keys()) peers.all.add(peer);
+      if (group.state.featureLevel >= MOMENT_LEVEL) peers.save();
+    },
+    close: () => void (engine.holdings = undefined),
+  };
+}
+
+function heldLedger({ genesis, host, past }: LedgerSource): HeldLedger {
+  const { count: validators, quorum } = host.term.validators;
+  return {
+    chain: [...predecessorsOf(genesis).map((earlier) => earlier.genesis.clusterId), genesis.clusterId],
+    missing: past?.all.filter(({ archive }) => archive === undefined).map((each) => each.genesis.clusterId) ?? [],
+    certified: host.archive.lastCertified,
+    prepared: host.replica.progress.prepared,
+    validators,
+    quorum,
+    signs: host.signs,
+  };
+}
+
+/** A ledger that was opened but never used does not count, since `init` writes ledger keys for every cluster. */
+function hasStoredEntries({ directory, engine }: NodeContext): boolean {
+  if (directory === undefined || !existsSync(join(directory, LEDGER_FILE))) return false;
+  const isContinued = databaseFiles(directory).some((name) => name.startsWith(`${LEDGER_FILE}.`));
+  const records = new RecordLog(engine.log, LEDGER_GROUP).read(sha256);
+  return isContinued || records.some(({ type }) => type === "decided" || type === "stable" || type === "certified");
+}

@@ -1,0 +1,55 @@
+// Rule M4.
+import { expect, test } from "bun:test";
+import type { HeldLedger } from "../../../src/server/backup/holdings.ts";
+import {
+  isWhole,
+  type LedgerReport,
+  wholeLedger,
+  withoutWholeLedger,
+} from "../../../src/server/backup/ledger-choice.ts";
+
+const held = (changes: Partial<HeldLedger> = {}): HeldLedger => {
+  return { chain: ["a"], missing: [], certified: 5, prepared: 5, validators: 3, quorum: 2, signs: true, ...changes };
+};
+const continued = (changes: Partial<HeldLedger> = {}) => held({ chain: ["a", "b"], ...changes });
+
+/** @returns the nodes that have the whole ledger, or the refusal */
+function choice(ledgers: LedgerReport["ledger"][]): string {
+  const reports = ledgers.map((ledger, i) => ({ nodeId: `node${i + 1}`, ledger }));
+  try {
+    const whole = wholeLedger(reports);
+    if (whole === undefined) return "no ledger";
+    const sources = reports.filter(({ ledger }) => isWhole(ledger, whole)).map(({ nodeId }) => nodeId);
+    return sources.length > 0 ? sources.join() : withoutWholeLedger(reports, whole).message;
+  } catch (error) {
+    return (error as Error).message;
+  }
+}
+
+test.each<[string, LedgerReport["ledger"][], RegExp]>([
+  ["no node runs one", ["none", "none"], /^no ledger$/],
+  ["one node lags", [held({ certified: 2, prepared: 2 }), held(), "none"], /^node2$/],
+  ["one node has missed the successor", [held({ certified: 9 }), continued(), continued()], /^node2,node3$/],
+  ["one node lacks the predecessor", [continued({ missing: ["a"] }), continued()], /^node2$/],
+  ["every node has lost the predecessor", [continued({ missing: ["a"] })], /^node1$/],
+  ["a batch is in flight, and all nodes answer", [held({ prepared: 6 }), held()], /^node1,node2$/],
+  ["one validator of three is away", [held(), held(), "away"], /^node1,node2$/],
+  ["two validators of three are away", [held(), "away", "away"], /could lack .* node2 has: start that node/],
+  ["the only validator is away", ["none", "away"], /could lack .* node2/],
+  [
+    "a node of a closed ledger is away",
+    [held({ signs: false }), held({ signs: false }), "away"],
+    /could lack .* node3/,
+  ],
+  ["an absent node may have certified a batch", [held({ prepared: 6 }), held(), "away"], /could lack .* node3/],
+  ["an absent node may have the predecessor", [...Array(2).fill(continued({ missing: ["a"] })), "away"], /node3/],
+  ["the node runs without its keys", ["locked"], /node1 has: start that node with its --genesis/],
+  [
+    "only a node with the earlier genesis has the predecessor",
+    [held(), continued({ missing: ["a"] })],
+    /restart node1/,
+  ],
+  ["two nodes run unrelated ledgers", [held(), held({ chain: ["z"] })], /node1 and node2 run different ledgers/],
+])("a backup's ledger when %s", (_, ledgers, expected) => {
+  expect(choice(ledgers)).toMatch(expected);
+});

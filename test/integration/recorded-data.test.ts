@@ -1,13 +1,18 @@
 /** This version opens the files that each release wrote. Nothing here depends on the date. */
 import { describe, expect, test } from "bun:test";
-import { readFileSync } from "node:fs";
+import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
+import { connect } from "../../src/client/index.ts";
 import { loadTokens } from "../../src/server/access/saved-tokens.ts";
+import { currentLibrary, sqsAt } from "../support/releases/clients.ts";
 import { commandsOf, currentCommands } from "../support/releases/command-tour.ts";
 import { NodeClient, success } from "../support/cluster/node-client.ts";
 import { defaultProgram } from "../support/cluster/process-cluster.ts";
-import { type RecordedNode, unpack, withNode } from "../support/releases/recorded-data.ts";
-import { isAfterFirst, releases } from "../support/releases/releases.ts";
+import { adoptKeys, type RecordedNode, type Samples, unpack, withNode } from "../support/releases/recorded-data.ts";
+import { isAfterFirst, isAfterSecond, releases } from "../support/releases/releases.ts";
+import { expectJobs, finishJobs } from "../support/releases/sample-jobs.ts";
+import { drainSqs, expectSqs, sendAgain } from "../support/releases/sample-sqs.ts";
+import { eventually } from "../support/eventually.ts";
 import { runCommand } from "../support/cli/run-command.ts";
 import { temporaryDirectory } from "../support/temporary-directory.ts";
 import { has } from "../support/needs.ts";
@@ -15,13 +20,16 @@ import { has } from "../support/needs.ts";
 const program = defaultProgram();
 
 /** Checks the locks that `record-release.ts` wrote. */
-async function expectLocks(client: NodeClient): Promise<void> {
+async function expectLocks(client: NodeClient, path: string): Promise<void> {
   expect(success(await client.inspect("exclusive"))).toMatchObject({ owners: ["a"], value: "10.0.0.1:80" });
   expect(success(await client.inspect("shared")).owners).toEqual(["b"]);
   for (const name of ["account-7", "account-9", "many-0", "many-999", "with-a-key"]) {
     expect(success(await client.inspect(name)).owners).toEqual(["a"]);
   }
-  expect(success(await client.inspect("of-a-session")).owners).toEqual(["session-1"]);
+  // From 0.3.0 on, the names of sessions start from the clock.
+  const session = Bun.file(join(path, "session.json"));
+  const { owner } = (await session.exists()) ? ((await session.json()) as { owner: string }) : { owner: "session-1" };
+  expect(success(await client.inspect("of-a-session")).owners).toEqual([owner]);
   expect(success(await client.semaphore("gpu"))).toMatchObject({ limit: 3, available: 1 });
   expect((await client.fence("table", 6)).status).toBe(409);
 }
@@ -80,8 +88,81 @@ async function succeed(variables: RecordedNode["variables"], ...words: readonly 
   return stdout;
 }
 
+function samplesOf(path: string, stage: Stage): Samples {
+  return JSON.parse(readFileSync(join(path, `${stage}-samples.json`), "utf8")) as Samples;
+}
+
+function clientsOf({ client, ca, variables }: RecordedNode, { keyPair }: Samples) {
+  const admin = connect(client.url, { ca, token: variables["MUFAKAT_TOKEN"] });
+  const clients = { admin, bullmq: currentLibrary.bullmq(admin), sqs: sqsAt(client.url, ca, keyPair) };
+  return { ...clients, [Symbol.asyncDispose]: () => admin.close() };
+}
+
+/** Reads the jobs and the SQS queues, and changes nothing. */
+async function expectSamples(node: RecordedNode, samples: Samples): Promise<void> {
+  await using clients = clientsOf(node, samples);
+  await expectJobs(clients.bullmq, samples.jobs);
+  await expectSqs(clients.sqs, samples.sqs);
+}
+
+/** Works off the jobs and the SQS messages. @returns the ids of the messages by body */
+async function finishSamples(node: RecordedNode, samples: Samples): Promise<Record<string, string>> {
+  await using clients = clientsOf(node, samples);
+  await finishJobs(clients.bullmq, samples.jobs);
+  const repeated = await sendAgain(clients.sqs, samples.sqs);
+  const ids = await drainSqs(clients.sqs, samples.sqs);
+  expect(repeated).toBe(ids["second"]!);
+  return ids;
+}
+
+async function expectNearCache({ client, ca, variables }: RecordedNode, samples: Samples): Promise<void> {
+  await using admin = connect(client.url, { ca, token: variables["MUFAKAT_TOKEN"] });
+  await using near = connect(client.url, { ca, token: samples.nearToken, nearCache: { maxBytes: 1 << 20 } });
+  await admin.cache("k").set(1);
+  const hits = async () => (await near.cache("k").get()) === 1 && near.nearCacheStats()!.hits > 0;
+  await eventually(hits, { what: "a hit of the near cache" });
+  await admin.cache("k").set(2);
+  expect(await near.cache("k").get()).toBe(2);
+}
+
+/** The hash of the history after each batch of an export, which covers all entries up to it. */
+function historyOf(exported: string): string[] {
+  const hashes = [...exported.matchAll(/"chain_hash":"([0-9a-f]{64})"/g)].map(([, hash]) => hash!);
+  expect(hashes.length).toBeGreaterThan(2);
+  return [...new Set(hashes)];
+}
+
+/** Fetched again, the entry of an old receipt verifies with the present genesis. */
+async function expectKept(variables: RecordedNode["variables"], path: string, receipt: string): Promise<void> {
+  const { sequence, digest } = (await Bun.file(join(path, receipt)).json()) as { sequence: number; digest: string };
+  const entry = await succeed(variables, "ledger", "get", String(sequence), "--json");
+  expect(JSON.parse(entry)).toMatchObject({ sequence, digest });
+  await Bun.write(join(path, "entry.json"), entry);
+  await succeed({}, "ledger", "verify", join(path, "entry.json"), "--genesis", join(path, "genesis.json"));
+}
+
+/** The node serves the entries of every validator set and of the predecessor, and old and new proofs verify. */
+async function expectLedgers({ variables }: RecordedNode, path: string, stage: Stage): Promise<void> {
+  const verify = (proof: string, genesis: string) =>
+    succeed({}, "ledger", "verify", join(path, proof), "--genesis", join(path, genesis));
+  const expectExport = async (recorded: string, genesis: string) => {
+    const exported = await succeed(variables, "ledger", "export", "--genesis", join(path, genesis));
+    expect(historyOf(exported)).toEqual(expect.arrayContaining(historyOf(recorded)));
+    await Bun.write(join(path, "export.jsonl"), exported);
+    await verify("export.jsonl", genesis);
+  };
+  await expectExport(samplesOf(path, stage).ledger, "genesis.json");
+  await expectExport(readFileSync(join(path, "earlier/ledger.jsonl"), "utf8"), "earlier/genesis.json");
+  await expectKept(variables, path, "earlier/second-set.json");
+  for (const proof of ["early-receipt.json", "late-receipt.json"]) await verify(proof, "genesis.json");
+  for (const proof of ["first-set.json", "second-set.json", "ledger.jsonl"]) {
+    await verify(`earlier/${proof}`, "earlier/genesis.json");
+  }
+}
+
 describe.each(releases)("the recording of $version", (release) => {
   const stages: readonly Stage[] = isAfterFirst(release) ? ["early", "late"] : [];
+  const sampled = isAfterSecond(release) ? stages : [];
 
   test("has a data directory that opens with all its state", async () => {
     using data = temporaryDirectory();
@@ -92,14 +173,24 @@ describe.each(releases)("the recording of $version", (release) => {
       expect(known).toContain(issued(data.path, stage).valid.id);
       expect(known).not.toContain(issued(data.path, stage).revoked.id);
     }
+    expect(existsSync(file("node1/has-lent"))).toBe(isAfterSecond(release));
     // The second start also reads the data that this version appended.
     for (const start of [1, 2]) {
       await withNode(program, data.path, "node1", async (node) => {
         const { client, variables } = node;
-        await expectLocks(client);
+        await expectLocks(client, data.path);
         await expectQueues(client);
         for (const stage of stages) await expectWork(client, data.path, stage, 1 + start);
         for (const stage of stages) await expectTokens(node, data.path, stage);
+        for (const samples of sampled.map((stage) => samplesOf(data.path, stage))) {
+          await expectSamples(node, samples);
+          if (start === 1) await expectNearCache(node, samples);
+          else expect(samples.sqs.ids).toMatchObject(await finishSamples(node, samples));
+        }
+        if (isAfterSecond(release)) {
+          await expectLedgers(node, data.path, "late");
+          await succeed(variables, "ledger", "rotate", "node1", "--dir", data.path);
+        }
         expect(success(await client.acquire(`new-${start}`)).fencing_token).toBeGreaterThan(1_000);
         await succeed(variables, "ledger", "submit", "{}");
         const { sequence, digest } = (await Bun.file(file("receipt.json")).json()) as {
@@ -114,7 +205,9 @@ describe.each(releases)("the recording of $version", (release) => {
     for (const proof of ["receipt.json", "ledger.jsonl"])
       await succeed({}, "ledger", "verify", file(proof), ...genesis);
     if (!isAfterFirst(release)) return;
-    await succeed({}, "audit", "verify", "--data", file("node1"), ...genesis, "--ledger", file("ledger.jsonl"));
+    const earlier = isAfterSecond(release) ? ["--earlier-ledger", file("earlier/ledger.jsonl")] : [];
+    const ledgers = ["--ledger", file("ledger.jsonl"), ...earlier];
+    await succeed({}, "audit", "verify", "--data", file("node1"), ...genesis, ...ledgers);
     expect(await succeed({}, "audit", "tail", "--data", file("node1"), "--lines", "100")).toContain("tokens.revoke");
     await succeed({}, "certs", "issue", "node2", "--dir", data.path);
   });
@@ -125,7 +218,7 @@ describe.each(releases)("the recording of $version", (release) => {
     const restore = ["restore", join(data.path, "backup"), "--data", join(data.path, "new"), "--keep-access-tokens"];
     expect(await runCommand([...program, ...restore])).toMatchObject({ code: 0 });
     await withNode(program, data.path, "new", async (node) => {
-      await expectLocks(node.client);
+      await expectLocks(node.client, data.path);
       await expectQueues(node.client);
       if (isAfterFirst(release)) {
         await expectWork(node.client, data.path, "early", 2);
@@ -135,6 +228,20 @@ describe.each(releases)("the recording of $version", (release) => {
         const { code, stderr } = await commandsOf(release)(line.split(" "), node.variables);
         expect(code, `${line}: ${stderr}`).toBe(0);
       }
+      if (!isAfterSecond(release)) return;
+      const samples = samplesOf(data.path, "early");
+      await expectSamples(node, samples);
+      await finishSamples(node, samples);
+      await expectNearCache(node, samples);
+      await expectLedgers(node, data.path, "early");
+      await succeed(node.variables, "ledger", "continue", join(data.path, "next"), "--dir", data.path);
+    });
+    if (!isAfterSecond(release)) return;
+    adoptKeys(join(data.path, "next"), data.path);
+    await withNode(program, data.path, "new", async ({ variables }) => {
+      await succeed(variables, "ledger", "submit", "{}");
+      for (const receipt of ["earlier/first-set.json", "early-receipt.json"])
+        await expectKept(variables, data.path, receipt);
     });
   });
 });

@@ -1,34 +1,55 @@
 /**
- * `bun test/support/releases/record-release.ts COMMIT`, in a checkout of that commit, records a release in test/recorded: a data
- * directory with its keys, a receipt and a backup, and logs of both state machines with their state hashes.
+ * `bun test/support/releases/record-release.ts` records the last release of `releases.ts` in test/recorded: a data directory
+ * with its keys, receipts and a backup, and logs of both state machines with their state hashes.
+ *
+ * The release's own code, from the git history, writes all of it. So the script also runs in a later checkout.
  */
-import { readdirSync, writeFileSync } from "node:fs";
+import { readdirSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { CORRECTIONS_LEVEL, FEATURE_LEVEL } from "../../../src/kernel/feature-level.ts";
+import { CORRECTIONS_LEVEL } from "../../../src/kernel/feature-level.ts";
+import { Prng } from "../../../src/kernel/prng.ts";
 import type { MachineEntry } from "../../../src/machine/types.ts";
-import { certificatesPem, keyPem } from "../../../src/server/tls/pem-file.ts";
-import { certifyNode, createAuthority } from "../../../src/server/tls/signing.ts";
-import { lockLog, queueRun, SMALL_QUEUES } from "../../fuzz/machine-logs.ts";
+import type * as PemFile from "../../../src/server/tls/pem-file.ts";
+import type * as Signing from "../../../src/server/tls/signing.ts";
+import type * as JobWorkload from "../../../src/sim/workloads/job-client.ts";
+import type * as MachineLogs from "../../fuzz/machine-logs.ts";
+import type * as QueueHarness from "../../unit/queue/harness.ts";
 import { eventually } from "../eventually.ts";
 import { type NodeClient, success } from "../cluster/node-client.ts";
-import { sourceProgram } from "../cluster/process-cluster.ts";
-import { dataArchive, type RecordedNode, withNode } from "./recorded-data.ts";
-import { hashesOf, logsArchive, type RecordedLog } from "./recorded-logs.ts";
+import { keyPairOf, libraryOf, sqsAt } from "./clients.ts";
+import { adoptKeys, dataArchive, type RecordedNode, type Samples, withNode } from "./recorded-data.ts";
+import type * as RecordedLogs from "./recorded-logs.ts";
+import { logsArchive, type RecordedLog } from "./recorded-logs.ts";
+import { importFrom, releases, sourceOf } from "./releases.ts";
+import { storeJobs } from "./sample-jobs.ts";
+import { storeSqs } from "./sample-sqs.ts";
 import { runCommand } from "../cli/run-command.ts";
 import { temporaryDirectory } from "../temporary-directory.ts";
+
+const release = releases.at(-1)!;
+const preload = join(sourceOf(release), "test/support/preloads/small-snapshots.ts");
+const program = [process.execPath, "--preload", preload, join(sourceOf(release), "src/main.ts")];
 
 /** One day in seconds. */
 const DAY = 86_400;
 /** This many locks and messages trigger snapshots under the limits of `small-snapshots.ts`. */
 const MANY = 1_000;
 
-async function run(...command: readonly string[]): Promise<void> {
-  const { code, stderr } = await runCommand(command);
-  if (code !== 0) throw new Error(stderr);
+async function run(...command: readonly string[]): Promise<string> {
+  const { code, stdout, stderr } = await runCommand(command);
+  if (code !== 0) throw new Error(`${command.join(" ")}\n${stdout}${stderr}`);
+  return stdout;
+}
+
+/** Runs a command of the release against the node. */
+function mufakat({ variables }: RecordedNode, ...words: readonly string[]): Promise<string> {
+  return run("env", ...Object.entries(variables).map(([name, value]) => `${name}=${value}`), ...program, ...words);
 }
 
 /** Replaces the certificates of `init`, which last at most ten years, so that the recording does not expire. */
 async function certifyForCenturies(path: string): Promise<void> {
+  const { certificatesPem, keyPem } = await importFrom<typeof PemFile>(release, "src/server/tls/pem-file.ts");
+  const { certifyNode, createAuthority } = await importFrom<typeof Signing>(release, "src/server/tls/signing.ts");
   const validity = { notBefore: new Date("2020-01-01"), notAfter: new Date("2220-01-01") };
   const authority = await createAuthority("recorded", validity);
   const { key, certificate } = await certifyNode(authority, "node1", ["localhost", "127.0.0.1"], validity);
@@ -37,8 +58,33 @@ async function certifyForCenturies(path: string): Promise<void> {
   writeFileSync(join(path, "node1.tls.pem"), keyPem(key) + certificatesPem([certificate, authority.certificate]));
 }
 
+/**
+ * Gives the ledger a predecessor, in which the validator's key has changed. `earlier/` keeps that ledger's genesis, its
+ * export and a receipt of each validator set.
+ */
+async function continueLedger(path: string): Promise<void> {
+  const backup = join(path, "backup");
+  const earlier = (name: string) => join(path, "earlier", name);
+  await withNode(program, path, "node1", async (node) => {
+    await Bun.write(earlier("first-set.json"), await mufakat(node, "ledger", "submit", '{"set":1}', "--json"));
+    await mufakat(node, "ledger", "rotate", "node1", "--dir", path);
+    await Bun.write(earlier("second-set.json"), await mufakat(node, "ledger", "submit", '{"set":2}', "--json"));
+    await mufakat(node, "backup", backup);
+  });
+  rmSync(join(path, "node1"), { recursive: true });
+  await run(...program, "restore", backup, "--data", join(path, "node1"), "--keep-access-tokens");
+  for (const file of [backup, `${backup}.tokens`]) rmSync(file);
+  await withNode(program, path, "node1", async (node) => {
+    await Bun.write(earlier("ledger.jsonl"), await mufakat(node, "ledger", "export"));
+    await mufakat(node, "ledger", "continue", join(path, "next"), "--dir", path);
+  });
+  await Bun.write(earlier("genesis.json"), Bun.file(join(path, "genesis.json")));
+  adoptKeys(join(path, "next"), path);
+}
+
 /** Creates every kind of state, so that the recording covers them all. */
-async function fill({ client, variables }: RecordedNode, path: string): Promise<void> {
+async function fill(node: RecordedNode, path: string): Promise<void> {
+  const { client } = node;
   for (let i = 0; i < MANY; i += 100) {
     const names = Array.from({ length: 100 }, (_, j) => `many-${i + j}`);
     await Promise.all(names.map(async (name) => success(await client.acquire(name, { owner: "a", ttl: DAY }))));
@@ -50,7 +96,8 @@ async function fill({ client, variables }: RecordedNode, path: string): Promise<
   success(await client.acquireAll(["account-7", "account-9"], { owner: "a", ttl: DAY }));
   success(await client.acquirePermits("gpu", { owner: "a", limit: 3, permits: 2, ttl: DAY }));
   const { session } = success(await client.openSession(DAY));
-  success(await client.acquire("of-a-session", { session }));
+  const { owner } = success(await client.acquire("of-a-session", { session }));
+  writeFileSync(join(path, "session.json"), JSON.stringify({ owner }));
   success(await client.fence("table", 7));
   const keyed = { headers: { "Idempotency-Key": "once" } };
   success(await client.acquire("with-a-key", { owner: "a", ttl: DAY }, keyed));
@@ -60,14 +107,39 @@ async function fill({ client, variables }: RecordedNode, path: string): Promise<
   writeFileSync(join(path, "receipt.json"), JSON.stringify(receipt));
   // A backup makes the node take snapshots, so what follows it is only in the log.
   await fillWorkAndTokens(client, path, "early");
-  const assignments = Object.entries(variables).map(([name, value]) => `${name}=${value}`);
-  await run("env", ...assignments, ...sourceProgram, "backup", join(path, "backup"));
+  await fillSamples(node, path, "early");
+  await mufakat(node, "backup", join(path, "backup"));
+  await fillSamples(node, path, "late");
   await fillWorkAndTokens(client, path, "late");
-  const isAnchored = async () => {
-    const { entries } = success(await client.call<{ entries: unknown[] }>("GET", "/pbft/log"));
-    return entries.length > 1;
-  };
+  const { sequence } = (await Bun.file(join(path, "late-receipt.json")).json()) as { sequence: number };
+  const isAnchored = async () => (await client.call("GET", `/pbft/log/${sequence + 1}`)).status === 200;
   await eventually(isAnchored, { what: "an anchor of the audit log" });
+}
+
+/** Jobs, SQS queues, a loan to a near cache and a new validator set, with what the test needs in `name`-samples.json. */
+async function fillSamples(node: RecordedNode, path: string, name: "early" | "late"): Promise<void> {
+  const { client, ca, variables } = node;
+  const { connect, bullmq } = await libraryOf(release);
+  await using admin = connect(client.url, { ca, token: variables["MUFAKAT_TOKEN"] });
+  const jobs = await storeJobs(bullmq(admin), name);
+  const keyPair = keyPairOf(await mufakat(node, "token", "env", "--json"));
+  const sqs = await storeSqs(sqsAt(client.url, ca, keyPair), `sqs-${name}`);
+
+  const { token: nearToken } = await admin.call("tokens.create", {
+    role: "reader",
+    allow: ["cache:*", "near-cache:*"],
+  });
+  await using near = connect(client.url, { ca, token: nearToken, nearCache: { maxBytes: 1 << 20 } });
+  await admin.cache(name).set(1);
+  const hits = async () => (await near.cache(name).get()) === 1 && near.nearCacheStats()!.hits > 0;
+  await eventually(hits, { what: "a hit of the near cache" });
+
+  await mufakat(node, "ledger", "rotate", "node1", "--dir", path);
+  const receipt = await mufakat(node, "ledger", "submit", JSON.stringify({ name }), "--json");
+  writeFileSync(join(path, `${name}-receipt.json`), receipt);
+  const ledger = await mufakat(node, "ledger", "export");
+  const samples: Samples = { jobs, sqs, keyPair, nearToken, ledger };
+  writeFileSync(join(path, `${name}-samples.json`), JSON.stringify(samples));
 }
 
 async function fillQueue(client: NodeClient): Promise<void> {
@@ -98,32 +170,51 @@ async function fillWorkAndTokens(client: NodeClient, path: string, name: "early"
   writeFileSync(join(path, `${name}.json`), JSON.stringify({ id, valid, revoked, expired }));
 }
 
-async function recordData(commit: string): Promise<void> {
+async function recordData(): Promise<void> {
   using data = temporaryDirectory();
-  await run(...sourceProgram, "init", data.path, "--nodes", "node1=127.0.0.1:9001");
+  await run(...program, "init", data.path, "--nodes", "node1=127.0.0.1:9001");
   await certifyForCenturies(data.path);
-  const program = sourceProgram.toSpliced(1, 0, "--preload", join(import.meta.dir, "../preloads/small-snapshots.ts"));
+  await continueLedger(data.path);
   await withNode(program, data.path, "node1", (node) => fill(node, data.path));
   const flags = ["--owner=0", "--group=0", "--use-compress-program=gzip -9"];
-  await run("tar", ...flags, "-cf", dataArchive(commit), "-C", data.path, ...readdirSync(data.path));
+  await run("tar", ...flags, "-cf", dataArchive(release.commit), "-C", data.path, ...readdirSync(data.path));
 }
 
-function recorded(machine: RecordedLog["machine"], limits: RecordedLog["limits"], log: MachineEntry[]): RecordedLog {
-  const entries = log.map(({ kind, leaseTimeMs, payload }) => [kind, leaseTimeMs, payload.toBase64()] as const);
-  return { machine, limits, entries, hashes: hashesOf({ machine, limits, entries }) };
+async function jobLog(seed: number, length: number): Promise<MachineEntry[]> {
+  const { QUEUE_LIMITS } = await importFrom<typeof MachineLogs>(release, "test/fuzz/machine-logs.ts");
+  const { Harness } = await importFrom<typeof QueueHarness>(release, "test/unit/queue/harness.ts");
+  const { JobClient } = await importFrom<typeof JobWorkload>(release, "src/sim/workloads/job-client.ts");
+  const harness = new Harness(QUEUE_LIMITS);
+  const client = new JobClient(1, new Prng(seed), () => harness.nowMs);
+  while (harness.index < length) {
+    const request = client.next();
+    client.learn(request, harness.ask(request)!);
+    if (harness.index % 8 === 0) harness.pass(100);
+  }
+  return harness.log;
 }
 
-function recordLogs(commit: string): void {
+async function recordLogs(): Promise<void> {
+  const { lockLog, queueRun, SMALL_QUEUES } = await importFrom<typeof MachineLogs>(
+    release,
+    "test/fuzz/machine-logs.ts",
+  );
+  const { hashesOf } = await importFrom<typeof RecordedLogs>(release, "test/support/releases/recorded-logs.ts");
+  const recorded = (machine: RecordedLog["machine"], limits: RecordedLog["limits"], log: MachineEntry[]) => {
+    const entries = log.map(({ kind, leaseTimeMs, payload }) => [kind, leaseTimeMs, payload.toBase64()] as const);
+    return { machine, limits, entries, hashes: hashesOf({ machine, limits, entries }) };
+  };
   const tight = { maxHolds: 9, maxWaiters: 12, maxIdempotencyKeys: 9, maxExpiriesPerEntry: 3 };
-  const logs = [
-    recorded("locks", {}, lockLog(FEATURE_LEVEL, 1, 3_000)),
-    recorded("locks", tight, lockLog(FEATURE_LEVEL, 2, 1_500)),
-    recorded("queues", SMALL_QUEUES, queueRun(FEATURE_LEVEL, 3, 3_000).log),
+  const logs: RecordedLog[] = [
+    recorded("locks", {}, lockLog(release.level, 1, 3_000)),
+    recorded("locks", tight, lockLog(release.level, 2, 1_500)),
+    // This log includes the commands of SQS.
+    recorded("queues", SMALL_QUEUES, queueRun(release.level, 3, 3_000).log),
     recorded("queues", SMALL_QUEUES, queueRun(CORRECTIONS_LEVEL, 4, 1_500).log),
+    recorded("queues", SMALL_QUEUES, await jobLog(5, 3_000)),
   ];
-  writeFileSync(logsArchive(commit), Bun.gzipSync(JSON.stringify(logs), { level: 9 }));
+  writeFileSync(logsArchive(release.commit), Bun.gzipSync(JSON.stringify(logs), { level: 9 }));
 }
 
-const [commit = ""] = process.argv.slice(2);
-await recordData(commit);
-recordLogs(commit);
+await recordData();
+await recordLogs();

@@ -1,11 +1,14 @@
 /** Opens the files that `record-release.ts` wrote with a release. */
-import { existsSync, readFileSync } from "node:fs";
+import { existsSync, readdirSync, readFileSync, renameSync, rmdirSync } from "node:fs";
 import { join } from "node:path";
 import { eventually } from "../eventually.ts";
 import { freePorts } from "../free-ports.ts";
 import { NodeClient } from "../cluster/node-client.ts";
 import { cleanEnvironment, type Program } from "../cluster/process-cluster.ts";
 import { projectRoot } from "../source-files.ts";
+import type { KeyPair } from "../sqs/signer.ts";
+import type { SampleJobs } from "./sample-jobs.ts";
+import type { SampleSqs } from "./sample-sqs.ts";
 
 export function dataArchive(commit: string): string {
   return join(projectRoot, "test/recorded", `${commit}-data.tar.gz`);
@@ -15,6 +18,24 @@ export function dataArchive(commit: string): string {
 export function unpack(commit: string, path: string): void {
   const { exitCode, stderr } = Bun.spawnSync(["tar", "--no-same-owner", "-xzf", dataArchive(commit), "-C", path]);
   if (exitCode !== 0) throw new Error(stderr.toString());
+}
+
+/** The content of `early-samples.json` and `late-samples.json`, which recordings have from 0.3.0 on. */
+export interface Samples {
+  readonly jobs: SampleJobs;
+  readonly sqs: SampleSqs;
+  /** The release derived it from `sqs.key` and the first admin token. */
+  readonly keyPair: KeyPair;
+  /** A reader's token with the grant `near-cache:*`. */
+  readonly nearToken: string;
+  /** The ledger's export, up to an entry that a new validator set has signed. */
+  readonly ledger: string;
+}
+
+/** Replaces the genesis and the secrets in `keys` with those that `ledger continue` has written to `next`. */
+export function adoptKeys(next: string, keys: string): void {
+  for (const name of readdirSync(next)) renameSync(join(next, name), join(keys, name));
+  rmdirSync(next);
 }
 
 export interface RecordedNode {

@@ -1,6 +1,6 @@
 /** The releases that this version stays compatible with, and their programs, built from the git history. */
 import { existsSync, mkdirSync, symlinkSync } from "node:fs";
-import { join } from "node:path";
+import { basename, join } from "node:path";
 import { projectRoot } from "../source-files.ts";
 
 export interface Release {
@@ -23,6 +23,11 @@ export function isAfterFirst(release: Release): boolean {
   return release !== releases[0];
 }
 
+/** Whether the release has what 0.3.0 added: jobs, SQS, changes of validators, `ledger continue` and the near cache. */
+export function isAfterSecond(release: Release): boolean {
+  return releases.indexOf(release) > 1;
+}
+
 function git(...inputs: readonly string[]): Bun.SyncSubprocess<"pipe", "ignore"> {
   return Bun.spawnSync(["git", ...inputs], { cwd: projectRoot, stdout: "pipe", stderr: "ignore" });
 }
@@ -41,6 +46,12 @@ export function sourceOf({ commit }: Release): string {
   Bun.spawnSync(["tar", "-x", "-C", folder], { stdin: git("archive", "--format=tar", commit).stdout });
   symlinkSync(join(projectRoot, "node_modules"), join(folder, "node_modules"));
   return folder;
+}
+
+/** Loads a module of a release. Before 0.3.0, test/support had no folders. */
+export function importFrom<Module>(release: Release, path: string): Promise<Module> {
+  const isFlat = path.startsWith("test/support/") && !isAfterSecond(release);
+  return import(join(sourceOf(release), isFlat ? `test/support/${basename(path)}` : path)) as Promise<Module>;
 }
 
 /** Builds a release's executable, once. */

@@ -1,0 +1,48 @@
+/** The clients with which the tests of releases reach a cluster: those of a release, or those of this version. */
+import { withBackend } from "bullmq";
+import { backend } from "../../../src/bullmq/index.ts";
+import { type Cluster, connect } from "../../../src/client/index.ts";
+import { type KeyPair, signed, sqsHeaders } from "../sqs/signer.ts";
+import type { SqsReply } from "../sqs/sqs-requests.ts";
+import { importFrom, type Release } from "./releases.ts";
+
+export type Bullmq = ReturnType<typeof withBackend>;
+
+export interface Library {
+  readonly connect: typeof connect;
+  /** BullMQ's classes, which keep their jobs in the cluster. */
+  bullmq(cluster: Cluster): Bullmq;
+}
+
+export const currentLibrary: Library = { connect, bullmq: (cluster) => withBackend(backend(cluster)) };
+
+/** The library of a release that has jobs. */
+export async function libraryOf(release: Release): Promise<Library> {
+  const client = await importFrom<{ connect: typeof connect }>(release, "src/client/index.ts");
+  const jobs = await importFrom<{ backend: typeof backend }>(release, "src/bullmq/index.ts");
+  return { connect: client.connect, bullmq: (cluster) => withBackend(jobs.backend(cluster)) };
+}
+
+/** @throws unless the action succeeds */
+export type Sqs = (action: string, input: object) => Promise<Omit<SqsReply, "error"> & Pick<SqsReply, "Messages">>;
+
+/** @param printed the output of `mufakat token env --json` */
+export function keyPairOf(printed: string): KeyPair {
+  const variables = JSON.parse(printed) as Record<"AWS_ACCESS_KEY_ID" | "AWS_SECRET_ACCESS_KEY", string>;
+  return { accessKeyId: variables.AWS_ACCESS_KEY_ID, secretAccessKey: variables.AWS_SECRET_ACCESS_KEY };
+}
+
+/** Signs requests as an SDK does, and repeats those that a node refuses during an election. */
+export function sqsAt(url: string, ca: string | undefined, keyPair: KeyPair): Sqs {
+  return async (action, input) => {
+    const body = JSON.stringify(input);
+    for (let tries = 1; ; tries++) {
+      const headers = signed(sqsHeaders(action, new URL(url).host, Date.now()), body, keyPair);
+      const response = await fetch(url, { method: "POST", headers, body, tls: { ca }, keepalive: false });
+      const text = await response.text();
+      if (response.ok) return JSON.parse(text) as SqsReply;
+      if (response.status !== 503 || tries === 100) throw new Error(`${action}: ${response.status} ${text}`);
+      await Bun.sleep(100);
+    }
+  };
+}

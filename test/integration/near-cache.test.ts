@@ -195,8 +195,8 @@ describe("with TLS and tokens", () => {
   });
 });
 
-test.if(has("history"))("with a node of the last release, every read goes to the node", async () => {
-  await using nodes = await ProcessCluster.start({ size: 1, program: [executableOf(releases.at(-1)!)] });
+test.if(has("history"))("with a node of 0.2.0, every read goes to the node", async () => {
+  await using nodes = await ProcessCluster.start({ size: 1, program: [executableOf(releases[1]!)] });
   await nodes.featureLevelRaised();
   await using near = connect(nodes.url("node1"), { nearCache });
   await near.cache("k").set(1);

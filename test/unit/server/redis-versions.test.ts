@@ -1,9 +1,8 @@
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
-import { join } from "node:path";
 import type { QueueBackend } from "../../../src/server/queues/backend.ts";
 import { Prng } from "../../../src/kernel/prng.ts";
 import type { Delivery, NewMessage } from "../../../src/queue/types.ts";
-import { sourceOf, releases } from "../../support/releases/releases.ts";
+import { importFrom, releases } from "../../support/releases/releases.ts";
 import { eventually } from "../../support/eventually.ts";
 import { openRedisQueues } from "../../support/redis/redis-queues.ts";
 import { RedisServer } from "../../support/redis/redis-server.ts";
@@ -96,9 +95,10 @@ describe.if(has("redis-server", "history")).each(releases)(
     let nodes: Nodes;
     beforeAll(async () => {
       server = await RedisServer.start();
-      const earlier = (await import(join(sourceOf(release), "test/support/redis-queues.ts"))) as {
-        openRedisQueues: typeof openRedisQueues;
-      };
+      const earlier = await importFrom<{ openRedisQueues: typeof openRedisQueues }>(
+        release,
+        "test/support/redis/redis-queues.ts",
+      );
       nodes = {
         earlier: (await earlier.openRedisQueues(server.url, { nodeId: "earlier" })).queues,
         later: (await openRedisQueues(server.url, { nodeId: "later" })).queues,

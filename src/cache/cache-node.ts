@@ -179,8 +179,8 @@ export class CacheNode {
   }
 
   /** See {@link LineController.lend}. */
-  lend(key: string, version: string, borrower: number): boolean {
-    return this.run(() => this.controller.lend(key, version, borrower));
+  lend(key: string, version: string, borrower: number, ttlMs: number): boolean {
+    return this.run(() => this.controller.lend(key, version, borrower, ttlMs));
   }
 
   /** See {@link Loans.poll}. */

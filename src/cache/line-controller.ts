@@ -82,10 +82,10 @@ export class LineController {
   }
 
   /** Lends the value to a client if it still has that version. @returns whether the client may keep it */
-  lend(key: string, version: string, borrower: number): boolean {
+  lend(key: string, version: string, borrower: number, ttlMs: number): boolean {
     const line = this.lines.get(key);
     if (line?.copy?.version !== version || !this.lines.isAtRest(line) || this.hasExpired(line)) return false;
-    return this.context.isServing && !this.context.isLeaving && this.loans.lend(line, borrower);
+    return this.context.isServing && !this.context.isLeaving && this.loans.lend(line, borrower, ttlMs);
   }
 
   /** Resumes what waited for a line's recall. */

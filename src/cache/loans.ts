@@ -1,7 +1,8 @@
+import { Heap, type HeapElement } from "../kernel/heap.ts";
 import { limits } from "../kernel/limits.ts";
 import type { CacheContext } from "./cache-context.ts";
 import { DRIFT, LEASE_MS } from "./lease.ts";
-import type { Line } from "./line.ts";
+import type { Copy, Line } from "./line.ts";
 import type { Lines } from "./lines.ts";
 import type { Poll, PollReply } from "./loan-messages.ts";
 
@@ -10,12 +11,24 @@ export interface Loan {
   borrowers: number[];
   /** The recalls that are still open. While there is one, the line is not lent again. */
   awaited: number;
+  /** By then every copy has reached the end of its own TTL, on the clock of {@link Loans}. */
+  lapsesAtMs: number;
+  /** Defined while a copy could outlast the value. */
+  earlyRecall: EarlyRecall | undefined;
+}
+
+/** A recall that begins in time to end before the value expires. */
+interface EarlyRecall extends HeapElement {
+  readonly key: string;
+  /** On the node's monotonic clock. */
+  readonly atMs: number;
 }
 
 interface Recall {
   readonly key: string;
   readonly atMs: number;
-  /** The line waits for the acknowledgement or for the end of the lease. */
+  readonly lapsesAtMs: number;
+  /** The line waits for the acknowledgement, or for the end of the lease or of the copy's TTL. */
   isOpen: boolean;
 }
 
@@ -29,17 +42,21 @@ interface Borrower {
   leaseEndMs: number;
   barredUntilMs: number;
   acked: number;
-  /** The recalls after the first `acked`, oldest first. The open ones come last. */
+  /** The recalls after the first `acked`, oldest first. */
   recalls: Recall[];
 }
 
-/** The longest wait of a poll. This and the next two constants are fractions of a lease. */
+/** The longest wait of a poll. This and the next four constants are fractions of a lease. */
 const POLL = 0.2;
 /** A client is slow if a recall waits for it this long. */
 const SLOW = 0.25;
 /** A longer step of the node's clock is a pause or a jump. It counts as this much, which the drift margin covers. */
 const MAX_STEP = 0.1;
-/** The most loans that a tick takes back from forgotten borrowers (rule D10). */
+/** A value's last stretch before it expires. A recall that begins with it ends in time, even after a late tick. */
+const LAST_STRETCH = 1.25;
+/** Covers the time between reading a value's TTL and lending it. */
+const TTL_SLACK = 0.01;
+/** The most loans that a tick takes back from forgotten borrowers, and the most that it recalls early (rule D10). */
 const MAX_SWEPT = 2_000;
 
 /**
@@ -48,6 +65,9 @@ const MAX_SWEPT = 2_000;
  *
  * A recall ends when its borrower acknowledges it or has no lease. In the second case the key stays on the borrower's
  * list, and every reply that grants a lease carries the whole list.
+ *
+ * An expiry waits for no client. A copy that is lent in the value's last stretch gets a shorter TTL, so that it ends
+ * first even by a slow clock. An older copy is recalled when that stretch begins.
  */
 export class Loans {
   readonly counts = { hits: 0, loans: 0, recalls: 0, slowClients: 0 };
@@ -60,6 +80,7 @@ export class Loans {
   private readonly active = new Set<Borrower>();
   /** The ids of the borrowers whose poll must be answered in this turn. */
   private readonly due = new Set<number>();
+  private earlyRecalls = new Heap(isEarlier);
   private isOpen = false;
   private needsSweep = false;
   /** The node's monotonic clock without its jumps and pauses, which must not end a lease or make a client slow. */
@@ -97,19 +118,33 @@ export class Loans {
     this.isOpen = isOpen;
   }
 
-  /** Records that a client gets a copy of an idle line. @returns false if the client must not keep it */
-  lend(line: Line, id: number): boolean {
+  /** The TTL for a copy of a value that expires in `leftMs`. It is 0 if a loan is no longer worthwhile. */
+  copyTtlMs(leftMs: number): number {
+    if (leftMs > LAST_STRETCH * this.leaseMs) return Math.floor(leftMs);
+    return Math.max(0, Math.floor(leftMs - this.driftMs(leftMs) - TTL_SLACK * this.leaseMs));
+  }
+
+  /**
+   * Records that a client gets a copy of an idle line.
+   *
+   * @param ttlMs the TTL that the client is told
+   * @returns false if the client must not keep the copy
+   */
+  lend(line: Line, id: number, ttlMs: number): boolean {
     const borrower = this.borrowers.get(id);
     if (borrower === undefined || this.barredMs(borrower) > 0 || (line.loan?.awaited ?? 0) > 0) return false;
-    if (line.loan?.borrowers.includes(id) === true) return true;
-    if (this.copies >= limits.maxLoans || (line.loan === undefined && !this.lines.mayLend(line))) {
-      this.recallOldest();
-      return false;
+    if (ttlMs <= 0) return false;
+    if (line.loan?.borrowers.includes(id) !== true) {
+      if (this.copies >= limits.maxLoans || (line.loan === undefined && !this.lines.mayLend(line))) {
+        this.recallOldest();
+        return false;
+      }
+      if (line.loan !== undefined) line.loan.borrowers.push(id);
+      else this.lines.setLoan(line, { borrowers: [id], awaited: 0, lapsesAtMs: 0, earlyRecall: undefined });
+      this.copies++;
+      this.counts.loans++;
     }
-    if (line.loan === undefined) this.lines.setLoan(line, { borrowers: [id], awaited: 0 });
-    else line.loan.borrowers.push(id);
-    this.copies++;
-    this.counts.loans++;
+    this.extend(line, ttlMs + this.driftMs(ttlMs));
     return true;
   }
 
@@ -121,11 +156,14 @@ export class Loans {
   recall(line: Line): boolean {
     const { key, loan } = line;
     if (loan === undefined) return true;
+    const { lapsesAtMs, earlyRecall } = loan;
+    if (earlyRecall !== undefined) this.earlyRecalls.remove(earlyRecall);
+    loan.earlyRecall = undefined;
     for (const id of loan.borrowers) {
       const borrower = this.borrowers.get(id);
-      if (borrower === undefined) continue;
+      if (borrower === undefined || lapsesAtMs <= this.nowMs) continue;
       const isOpen = borrower.leaseEndMs > this.nowMs;
-      borrower.recalls.push({ key, atMs: this.nowMs, isOpen });
+      borrower.recalls.push({ key, atMs: this.nowMs, lapsesAtMs, isOpen });
       this.counts.recalls++;
       if (isOpen) loan.awaited++;
       if (borrower.poll !== 0) this.due.add(id);
@@ -182,10 +220,12 @@ export class Loans {
     this.due.clear();
   }
 
-  /** Ends leases, bars slow clients, and marks the polls that have waited long enough. */
+  /** Begins and ends the recalls that are due, ends leases, bars slow clients, and marks the polls that have waited long enough. */
   tick(): void {
     const { nowMs, leaseMs } = this;
+    this.recallEarly();
     for (const borrower of this.active) {
+      if (borrower.recalls.length > 0) this.close(borrower.recalls.filter(({ lapsesAtMs }) => lapsesAtMs <= nowMs));
       const waitedMs = nowMs - this.waitsSinceMs(borrower);
       if (waitedMs >= SLOW * leaseMs && borrower.barredUntilMs <= nowMs) {
         borrower.barredUntilMs = nowMs + (limits.slowClientMs / LEASE_MS) * leaseMs;
@@ -206,8 +246,32 @@ export class Loans {
   clear(): void {
     for (const { poll } of this.active) if (poll !== 0) this.refuse(poll);
     for (const each of [this.borrowers, this.active, this.due]) each.clear();
+    this.earlyRecalls = new Heap(isEarlier);
     this.returned = [];
     this.copies = 0;
+  }
+
+  /** How much longer than `ms` a client may take to count that time. A jump of this node's clock is covered too. */
+  private driftMs(ms: number): number {
+    return DRIFT * Math.max(ms, this.leaseMs);
+  }
+
+  /** Notes that a copy of the line may be served for `forMs` from now. */
+  private extend(line: Line, forMs: number): void {
+    const loan = line.loan as Loan;
+    const { expiresAtMs } = line.copy as Copy;
+    loan.lapsesAtMs = Math.max(loan.lapsesAtMs, this.nowMs + forMs);
+    if (loan.earlyRecall !== undefined || this.context.nowMs + forMs <= expiresAtMs) return;
+    loan.earlyRecall = { key: line.key, atMs: expiresAtMs - LAST_STRETCH * this.leaseMs, heapIndex: -1 };
+    this.earlyRecalls.push(loan.earlyRecall);
+  }
+
+  private recallEarly(): void {
+    for (let left = MAX_SWEPT; left > 0; left--) {
+      const first = this.earlyRecalls.peek();
+      if (first === undefined || first.atMs > this.context.nowMs) return;
+      this.recall(this.lines.get(first.key) as Line);
+    }
   }
 
   private admit(id: number): Borrower {
@@ -291,4 +355,8 @@ export class Loans {
     }
     this.needsSweep = left === 0;
   }
+}
+
+function isEarlier(one: EarlyRecall, other: EarlyRecall): boolean {
+  return one.atMs === other.atMs ? one.key < other.key : one.atMs < other.atMs;
 }

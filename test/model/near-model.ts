@@ -200,7 +200,7 @@ function* borrowing(state: State, exchange: Borrowing): Generator<Step<State>> {
         CacheNode["peek"]
       >;
       if (line === undefined) return answered(undefined);
-      const expiresInMs = Number.isFinite(line.expiresAtMs) ? line.expiresAtMs - cluster.nowMs : undefined;
+      const expiresInMs = cluster.processes[node - 1]!.node.loans.copyTtlMs(line.expiresAtMs - cluster.nowMs);
       const read = { text: "", version: line.copy.version, expiresInMs };
       return replaced(state, exchange, { ...exchange, stage: "read", value: read });
     };
@@ -211,7 +211,7 @@ function* borrowing(state: State, exchange: Borrowing): Generator<Step<State>> {
         cluster,
         node - 1,
         knownKey(exchange),
-        (each: CacheNode) => each.lend(key, value!.version, borrower),
+        (each: CacheNode) => each.lend(key, value!.version, borrower, value!.expiresInMs!),
       ] as const;
       return withCluster(answered(transition(...lend).result === true ? value : undefined), onNode(...lend));
     };

@@ -269,8 +269,8 @@ export const modelPlants: Readonly<Record<string, ModelPlant>> = {
     promise: STALE_COPY,
     patches: [
       patch(LineController.prototype, LineController.prototype.lend, (original) => {
-        return function lend(key, version, borrower) {
-          return original.call(this, key, this.lines.get(key)?.copy?.version ?? version, borrower);
+        return function lend(key, version, borrower, ttlMs) {
+          return original.call(this, key, this.lines.get(key)?.copy?.version ?? version, borrower, ttlMs);
         };
       }),
     ],
@@ -302,6 +302,19 @@ export const modelPlants: Readonly<Record<string, ModelPlant>> = {
       }),
     ],
     options: { ...alone, writes: 1, rests: 2, polls: 1 },
+  },
+  "trusts-the-ttl-too-soon": {
+    rules: ["C8"],
+    breaks: "a node takes a copy for expired while its client still serves it",
+    promise: STALE_COPY,
+    patches: [
+      patch(Loans.prototype, Loans.prototype["extend"], (original) => {
+        return function extend(line) {
+          original.call(this, line, 0);
+        };
+      }),
+    ],
+    options: { ...alone, writes: 1, ttlMs: LEASE_MS },
   },
   "heeds-the-first-client": {
     rules: ["C8"],

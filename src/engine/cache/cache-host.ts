@@ -236,12 +236,18 @@ export class CacheHost {
     return existed;
   }
 
-  /** Lends a value that a read has just returned to a client's near cache. @returns whether the client may keep it */
-  lend(key: string, version: string, borrower: number): boolean {
+  /**
+   * Lends a value that a read has just returned to a client's near cache.
+   *
+   * @param leftMs the rest of the value's TTL, if it has one
+   * @returns the TTL of the client's copy, which may be infinite, or undefined if the client must not keep it
+   */
+  lend(key: string, version: string, borrower: number, leftMs = Number.POSITIVE_INFINITY): number | undefined {
     this.begin();
-    const isLent = this.node.lend(key, version, borrower);
+    const ttlMs = this.node.loans.copyTtlMs(leftMs);
+    const isLent = this.node.lend(key, version, borrower, ttlMs);
     this.proceed();
-    return isLent;
+    return isLent ? ttlMs : undefined;
   }
 
   /** Takes a near cache's poll. Calls `done` once, possibly synchronously, and within a fifth of a lease. */

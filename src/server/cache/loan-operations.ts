@@ -10,9 +10,9 @@ import { shownValue } from "./operations.ts";
 export function loanOperations(register: Register, cache: CacheApi, host: Pick<CacheHost, "lend" | "poll">): void {
   register(borrowEntry, async ({ key, borrower }, context) => {
     const { value, version, expiresInMs } = cache.peek(key) ?? (await cache.read(key, context.signal));
-    const lent = expiresInMs !== 0 && host.lend(key, version, borrower);
-    // Rounding up would let a copy outlive its TTL.
-    return { ...shownValue(value), version, expires_in_ms: expiresInMs && Math.floor(expiresInMs), lent };
+    const copyMs = host.lend(key, version, borrower, expiresInMs);
+    const ttlMs = expiresInMs && (copyMs ?? Math.floor(expiresInMs));
+    return { ...shownValue(value), version, expires_in_ms: ttlMs, lent: copyMs !== undefined };
   });
 
   register(pollLoans, async (poll, context) => {

@@ -126,9 +126,10 @@ export class NearClient {
     const floor = this.judge.floor(key);
     const serve = (cache: CacheHost, reply: (value: LentValue) => void): void => {
       const lend = ({ version, value, expiresAtMs }: Copy): void => {
-        const lent = { text: text.decode(value.body), version, expiresInMs: cache.leftMs(expiresAtMs) };
+        const expiresInMs = cache.lend(key, version, borrower, cache.leftMs(expiresAtMs));
+        const lent = { text: text.decode(value.body), version, expiresInMs };
         this.judge.hit(floor, version, lent.text);
-        reply(cache.lend(key, version, borrower) ? lent : undefined);
+        reply(expiresInMs === undefined ? undefined : lent);
       };
       const copy = cache.peek(key)?.copy;
       if (copy !== undefined) return lend(copy);

@@ -34,9 +34,10 @@ export class NearClient {
     if (!this.copies.borrow(key, this.lender, this.now)) return false;
     const hit = await this.cluster.answer(this.cluster.caches[this.at]!.read(key));
     if (typeof hit === "string") throw new Error(hit);
-    const { version, expiresInMs } = hit;
+    const { version } = hit;
+    const expiresInMs = this.cluster.hosts[this.at]!.lend(key, version, this.lender.borrower, hit.expiresInMs);
     const value = { text: new TextDecoder().decode(hit.value.body), version, expiresInMs };
-    const isLent = this.cluster.hosts[this.at]!.lend(key, version, this.lender.borrower);
+    const isLent = expiresInMs !== undefined;
     await meanwhile?.();
     this.copies.borrowed(key, isLent ? value : undefined);
     return isLent;

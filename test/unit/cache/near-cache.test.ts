@@ -167,11 +167,53 @@ test("a pause of the node does not make its clients slow", async () => {
 
 test("a copy ends with its TTL, and no node serves the value afterwards", async () => {
   const { cluster, client } = await lent({}, 500);
-  cluster.pass(490);
+  cluster.pass(360);
   expect(client.served("k")).toBe("old");
-  cluster.pass(10);
+  cluster.pass(140);
   expect(client.served("k")).toBeUndefined();
   for (const at of [1, 0]) expect(await cluster.answer(cluster.caches[at]!.read("k"))).toBe("absent");
+});
+
+describe.each([300, 1_200, 1_300, 30_000])("a value with a TTL of %d ms, whose near cache is paused", (ttlMs) => {
+  /** The client keeps its copy fresh until 150 ms before the expiry. */
+  async function expired() {
+    const all = await lent({}, ttlMs);
+    const { cluster, client } = all;
+    const expiresAtMs = cluster.nowMs + ttlMs;
+    for (; cluster.nowMs < expiresAtMs - 150; cluster.pass(10)) {
+      if (client.served("k") === undefined) await client.borrow("k");
+      expect(client.served("k")).toBe("old");
+    }
+    client.pause();
+    cluster.pass(150);
+    expect(client.served("k")).toBeUndefined();
+    return { ...all, expiresAtMs };
+  }
+
+  test.each([0, 1])("is a miss at once on node %d", async (at) => {
+    const { cluster, expiresAtMs } = await expired();
+    expect(await cluster.answer(cluster.caches[at]!.read("k"))).toBe("absent");
+    expect(cluster.nowMs).toBe(expiresAtMs);
+  });
+
+  test.each([0, 1])("can be replaced at once through node %d", async (at) => {
+    const { write } = await expired();
+    expect(await write(at, "new")).toBe(0);
+  });
+});
+
+test("a write that waits for a paused client waits no longer than the copy lives", async () => {
+  const { client, write } = await lent({}, 300);
+  client.pause();
+  expect(await write(1, "new")).toBeLessThanOrEqual(300);
+  expect(client.served("k")).toBeUndefined();
+});
+
+test("a jump of the node's clock expires a value, but a write still waits for its copy", async () => {
+  const { cluster, client, write } = await lent({}, 600);
+  client.pause();
+  cluster.nowMs += 700;
+  expect(await write(0, "new")).toBeGreaterThanOrEqual(400);
 });
 
 test("a full node keeps its lent lines, and lends at most half of its cache", async () => {

@@ -22,3 +22,9 @@ export class Interrupt {
 
 /** An `AbortSignal` or an {@link Interrupt}. */
 export type CancelSignal = Readonly<Omit<Interrupt, "abort">>;
+
+/** The client of a write that could undo a later one. Whatever makes that write wait asks here before it goes on. */
+export interface Sender {
+  /** The client may have given up and confirmed a later write, so this one must not begin (rule Q5). */
+  readonly isLate: boolean;
+}

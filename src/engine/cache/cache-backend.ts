@@ -1,4 +1,4 @@
-import type { CancelSignal } from "../../kernel/interrupt.ts";
+import type { CancelSignal, Sender } from "../../kernel/interrupt.ts";
 import type { DurationHistogram } from "../duration-histogram.ts";
 
 /** A value as the client supplied it. It is opaque to the cache. */
@@ -37,8 +37,13 @@ export type Absence = "absent" | "lost" | "unreachable";
 /** The condition for a change: an exact version, `none` (absent or lost, never unreachable), or no condition. */
 export type Precondition = { readonly version: string } | "none" | undefined;
 
-export interface WriteOptions {
+export interface RemoveOptions {
   readonly condition?: Precondition;
+  /** A change that waits is refused once its sender is late (rule Q5). */
+  readonly sender?: Sender | undefined;
+}
+
+export interface WriteOptions extends RemoveOptions {
   /** 1…`maxCacheTtlMs`. Without a TTL the value stays until it is evicted. */
   readonly ttlMs?: number | undefined;
 }
@@ -71,6 +76,11 @@ export class CacheError extends Error {
   ) {
     super(message);
   }
+}
+
+export function lateChange(): CacheError {
+  const message = "The write waited on this node for too long, and could have undone a later one. It had no effect.";
+  return new CacheError("unreachable", undefined, message);
 }
 
 /** The latencies measured here, in ms. Callers of `peek` time local hits: two clock reads cost more than the hit. */
@@ -127,7 +137,7 @@ export interface CacheBackend {
   write(key: string, value: CachedValue, options?: WriteOptions): Written | Promise<Written>;
 
   /** @returns whether there was a value */
-  remove(key: string, options?: { readonly condition?: Precondition }): Promise<boolean>;
+  remove(key: string, options?: RemoveOptions): Promise<boolean>;
 
   /** Drops this node's line, first writing it back to its home if modified. @returns whether there was a line */
   invalidate(key: string): Promise<boolean>;

@@ -8,6 +8,7 @@ import type { Change, Outcome, SeenLine } from "../../cache/line.ts";
 import type { Poll, PollReply } from "../../cache/loan-messages.ts";
 import { unreachable } from "../../kernel/assert.ts";
 import { NEAR_CACHE_LEVEL } from "../../kernel/feature-level.ts";
+import type { Sender } from "../../kernel/interrupt.ts";
 import { emptyRoster, type Member, type Roster } from "../../kernel/roster.ts";
 import { firstEpochAt } from "../../control/generation.ts";
 import type { ReplicaId } from "../../raft/types.ts";
@@ -69,13 +70,14 @@ export interface CacheRing {
 
 export type CacheResult =
   | Outcome
-  /** The request timed out. If `isDefinite`, it had no effect and never will. */
-  | { readonly type: "unreachable"; readonly isDefinite: boolean };
+  /** The request timed out, or its sender `isLate`. If `isDefinite`, it had no effect and never will. */
+  | { readonly type: "unreachable"; readonly isDefinite: boolean; readonly isLate?: true };
 
 interface CacheRequest {
   readonly key: string;
   readonly isRead: boolean;
   readonly startMs: number;
+  readonly sender: Sender | undefined;
   readonly done: (end: CacheResult) => void;
 }
 
@@ -90,6 +92,10 @@ const MAX_ASKED = 8;
 /** Request timeouts. They are long enough for a crashed node to be excluded first. */
 const READ_WAIT_MS = 3_000;
 const CHANGE_WAIT_MS = 5_000;
+/** Senders are asked about changes that have waited this long. Asking about all would slow down a busy node. */
+const WAITING_MS = 50;
+/** The senders that are asked in a millisecond, on average. */
+const SENDERS_PER_MS = 200;
 /** Lines handled per step when entering an epoch or leaving the cache. A turn repeats steps for `STEPS_MS`. */
 const STEP = 64;
 const STEPS_MS = 5;
@@ -132,6 +138,10 @@ export class CacheHost {
   private checkedAtWallMs = 0;
   private askAtMs = 0;
   private intent: LeaseRequest["intent"] = "staying";
+  private askSendersAtMs = 0;
+  /** Whether the last look at the clocks found the lease alive. */
+  private hadLease = false;
+  private wasExcluded = false;
 
   constructor(
     private readonly options: CacheHostOptions,
@@ -162,6 +172,9 @@ export class CacheHost {
 
   /** Counts the members that have left the roster since this node started. */
   departures = 0;
+
+  /** Called when this node learns that it was excluded, and again when it is back. */
+  onAbsence: ((event: "excluded" | "readmitted") => void) | undefined;
 
   /** Whether lines may be served locally. */
   get hasLease(): boolean {
@@ -211,11 +224,16 @@ export class CacheHost {
 
   /** Calls `done` once, possibly synchronously. @returns an id for {@link cancel} */
   read(key: string, done: CacheRequest["done"]): number {
-    return this.request(key, true, done, (id) => this.node.read(id, key));
+    return this.request(key, true, done, undefined, (id) => this.node.read(id, key));
   }
 
-  change(key: string, { condition, value, ttlMs }: Omit<Change, "id">, done: CacheRequest["done"]): number {
-    return this.request(key, false, done, (id) => this.node.change(key, { id, condition, value, ttlMs }));
+  change(
+    key: string,
+    { condition, value, ttlMs }: Omit<Change, "id">,
+    done: CacheRequest["done"],
+    sender?: Sender,
+  ): number {
+    return this.request(key, false, done, sender, (id) => this.node.change(key, { id, condition, value, ttlMs }));
   }
 
   /** Cancels a request whose client has disconnected. Its `done` is not called. */
@@ -347,13 +365,40 @@ export class CacheHost {
     const nowMs = clock.monotonicMs();
     const wallMs = clock.wallMs();
     this.checkedAtWallMs = wallMs;
-    this.node.begin(nowMs, this.lease.isAlive(nowMs, wallMs));
+    const hasLease = this.lease.isAlive(nowMs, wallMs);
+    if (hasLease && !this.hadLease) this.dropLateChanges(nowMs, 0);
+    else if (nowMs >= this.askSendersAtMs) this.dropLateChanges(nowMs, WAITING_MS);
+    this.hadLease = hasLease;
+    this.node.begin(nowMs, hasLease);
     return nowMs;
   }
 
-  private request(key: string, isRead: boolean, done: CacheRequest["done"], work: (id: number) => void): number {
+  /** Runs before each event, since any event could apply a change that has waited (rule Q5). */
+  private dropLateChanges(nowMs: number, minAgeMs: number): void {
+    this.askSendersAtMs = nowMs + 1;
+    let isDropping = false;
+    for (const [id, { key, startMs, sender }] of this.requests) {
+      if (nowMs - startMs < minAgeMs) break;
+      this.askSendersAtMs += 1 / SENDERS_PER_MS;
+      if (sender?.isLate !== true) continue;
+      // Without a lease the node serves nothing, so cancelling one late change cannot apply the next.
+      this.node.begin(nowMs, false);
+      if (!this.node.cancel(id, key)) continue;
+      isDropping = true;
+      this.end(id, { type: "unreachable", isDefinite: true, isLate: true });
+    }
+    if (isDropping) this.services.wakeComponents();
+  }
+
+  private request(
+    key: string,
+    isRead: boolean,
+    done: CacheRequest["done"],
+    sender: Sender | undefined,
+    work: (id: number) => void,
+  ): number {
     const id = ++this.lastId;
-    this.requests.set(id, { key, isRead, startMs: this.begin(), done });
+    this.requests.set(id, { key, isRead, startMs: this.begin(), sender, done });
     work(id);
     this.proceed();
     return id;
@@ -443,6 +488,8 @@ export class CacheHost {
     if (!isMember && (this.self ?? self) !== undefined) {
       const { entries } = this.node.lines;
       if (this.intent === "staying" && entries > 0) this.options.onExcluded?.(entries);
+      this.wasExcluded = true;
+      this.onAbsence?.("excluded");
       this.node.leave();
       this.lease.end();
       this.identity = this.options.random.identity();
@@ -490,6 +537,8 @@ export class CacheHost {
     const asked = this.asked.get(id);
     if (asked === undefined || member !== this.self?.id) return;
     this.asked.delete(id);
+    if (this.wasExcluded) this.onAbsence?.("readmitted");
+    this.wasExcluded = false;
     this.lease.renewed(...asked);
     this.begin();
   }

@@ -9,8 +9,9 @@ import {
   CacheError,
   type CacheHit,
   type CacheStatistics,
+  lateChange,
   type LineState,
-  type Precondition,
+  type RemoveOptions,
   type ServedBy,
   type WriteOptions,
   type Written,
@@ -109,18 +110,18 @@ export class EngineCache implements CacheBackend {
     return "unreachable";
   }
 
-  write(key: string, value: CachedValue, { condition, ttlMs }: WriteOptions = {}): Written | Promise<Written> {
+  write(key: string, value: CachedValue, options: WriteOptions = {}): Written | Promise<Written> {
     if (sizeOf(key, value) > this.options.maxBytes) {
       return Promise.reject(new CacheError("limit", undefined, "the value is larger than the cache"));
     }
-    const end = this.change(key, value, condition, ttlMs);
+    const end = this.change(key, value, options);
     // A write by the owner is local, and a promise would cost more than the write.
     if (end instanceof Promise || end.type !== "written") return written(end);
     return { version: end.version, lineState: "M" };
   }
 
-  async remove(key: string, { condition }: { readonly condition?: Precondition } = {}): Promise<boolean> {
-    const end = await settled(this.change(key, undefined, condition, undefined));
+  async remove(key: string, options: RemoveOptions = {}): Promise<boolean> {
+    const end = await settled(this.change(key, undefined, options));
     return end.type === "removed" && end.existed;
   }
 
@@ -165,13 +166,8 @@ export class EngineCache implements CacheBackend {
     return { value, version, servedBy, lineState, expiresInMs };
   }
 
-  private change(
-    key: string,
-    value: CachedValue | undefined,
-    condition: Precondition,
-    ttlMs: number | undefined,
-  ): Ended {
-    return this.request((done) => this.host.change(key, { value, condition, ttlMs }, done), undefined);
+  private change(key: string, value: CachedValue | undefined, { condition, ttlMs, sender }: WriteOptions): Ended {
+    return this.request((done) => this.host.change(key, { value, condition, ttlMs }, done, sender), undefined);
   }
 
   /** Returns synchronously if `work` completes at once. Resolves to undefined if the signal aborts first. */
@@ -211,6 +207,7 @@ async function settled(ended: Ended): Promise<CacheResult> {
   const end = await ended;
   if (end?.type === "mismatch") throw new CacheError("version_mismatch", end.version);
   if (end?.type === "unavailable") throw new CacheError(end.isDefinite ? "store_unavailable" : "outcome_unknown");
+  if (end?.type === "unreachable" && end.isLate === true) throw lateChange();
   if (end === undefined || end.type === "unreachable") {
     throw new CacheError(end?.isDefinite === true ? "unreachable" : "outcome_unknown");
   }

@@ -1,4 +1,5 @@
 import { ChurnMap } from "../../kernel/churn.ts";
+import type { Sender } from "../../kernel/interrupt.ts";
 import { limits } from "../../kernel/limits.ts";
 
 /** One attempt to get an operation into the log. The payload is opaque to the leader; a refusal quotes the ids. */
@@ -59,6 +60,8 @@ export interface OperationOptions {
   readonly cancellable?: boolean;
   /** How long the operation may wait in the state machine, in ms of lease time. */
   readonly waitMs?: number;
+  /** Once it is late, the operation is proposed no more (rule Q5). Not for an operation that may wait. */
+  readonly sender?: Sender | undefined;
 }
 
 interface PendingOperation<Result> extends Proposal {
@@ -68,6 +71,7 @@ interface PendingOperation<Result> extends Proposal {
   onQueued: (() => void) | undefined;
   readonly onProposed: (() => void) | undefined;
   readonly cancellable: boolean;
+  readonly sender: Sender | undefined;
   readonly createdAtMs: number;
   /** When the operation was submitted or last resumed. */
   sinceMs: number;
@@ -197,6 +201,7 @@ export class Ingress<Command, Result> {
       onQueued,
       onProposed,
       cancellable: options.cancellable ?? false,
+      sender: options.sender,
       createdAtMs: nowMs,
       sinceMs: nowMs,
       resumed: false,
@@ -382,6 +387,12 @@ export class Ingress<Command, Result> {
   }
 
   private offer(operation: PendingOperation<Result>, nowMs: number, propose: Propose): void {
+    if (operation.sender?.isLate === true) {
+      // An earlier attempt may be committed already, so its outcome can still arrive.
+      if (operation.open.length > 0) operation.retryAtMs = Number.POSITIVE_INFINITY;
+      else this.expire(operation, nowMs);
+      return;
+    }
     operation.attempt = this.nextAttempt++;
     operation.retryAtMs = nowMs + REPROPOSE_MS;
     const tried = propose(operation);

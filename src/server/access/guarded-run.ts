@@ -139,6 +139,10 @@ class TokenContext implements RunContext, Watch {
     return this.transport.signal;
   }
 
+  get sender(): RunContext["sender"] {
+    return this.transport.sender;
+  }
+
   get request(): RunContext["request"] {
     return this.transport.request;
   }

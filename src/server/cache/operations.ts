@@ -7,12 +7,19 @@ import { cacheStateOf, sourceOf } from "../../api/cache/words.ts";
 import { ApiError } from "../../api/errors.ts";
 import { type JsonBytes, JsonText } from "../../api/json-text.ts";
 import type { OperationOutput } from "../../api/operation.ts";
-import type { CachedValue, CacheHit, Precondition, WriteOptions, Written } from "../../engine/cache/cache-backend.ts";
+import {
+  type CachedValue,
+  type CacheHit,
+  lateChange,
+  type Precondition,
+  type WriteOptions,
+  type Written,
+} from "../../engine/cache/cache-backend.ts";
 import type { DurationHistogram } from "../../engine/duration-histogram.ts";
-import type { CancelSignal } from "../../kernel/interrupt.ts";
+import type { Sender } from "../../kernel/interrupt.ts";
 import { limits } from "../../kernel/limits.ts";
 import type { CacheApi } from "./cache-api.ts";
-import type { Register } from "../dispatch/handler.ts";
+import type { Register, RunContext } from "../dispatch/handler.ts";
 import { randomId } from "../random-id.ts";
 
 /** Registers the cache handlers. HTTP reads bypass theirs: `routes/cache.ts` serves them from `CacheApi`. */
@@ -31,21 +38,21 @@ function cacheEntryOperations(register: Register, cache: CacheApi): void {
     entryOutput(key, cache.peek(key) ?? (await cache.read(key, context.signal))),
   );
 
-  register(writeEntry, async ({ key, data, ...options }) => {
+  register(writeEntry, async ({ key, data, ...options }, { sender }) => {
     const value = keptValue(data.bytes, "application/json");
-    const writing = backend.write(key, value, writeOptions(options));
+    const writing = backend.write(key, value, writeOptions(options, sender));
     const written = writing instanceof Promise ? await cache.explained(writing) : writing;
     return Object.assign(writtenOutput(key, written), cache.confirmed(), { new_data: data });
   });
 
-  register(writeContent, async ({ key, content, ...options }) => {
+  register(writeContent, async ({ key, content, ...options }, { sender }) => {
     const value = keptValue(content.bytes, content.type);
-    const written = await cache.explained(backend.write(key, value, writeOptions(options)));
+    const written = await cache.explained(backend.write(key, value, writeOptions(options, sender)));
     return { ...writtenOutput(key, written), ...cache.confirmed(), content_type: content.type };
   });
 
-  register(deleteEntry, async ({ key, if_version: version }) => {
-    const found = await cache.explained(backend.remove(key, { condition: precondition(version) }));
+  register(deleteEntry, async ({ key, if_version: version }, { sender }) => {
+    const found = await cache.explained(backend.remove(key, { condition: precondition(version), sender }));
     return { status: found ? ("deleted" as const) : ("absent" as const), key, ...cache.confirmed() };
   });
 
@@ -92,11 +99,14 @@ function voidToken(): ApiError {
   return new ApiError("stale_token", { message });
 }
 
-function writeOptions(input: {
-  readonly ttl?: number | undefined;
-  readonly if_version?: string | undefined;
-}): WriteOptions {
-  return { condition: precondition(input.if_version), ttlMs: input.ttl };
+function writeOptions(
+  input: {
+    readonly ttl?: number | undefined;
+    readonly if_version?: string | undefined;
+  },
+  sender: Sender | undefined,
+): WriteOptions {
+  return { condition: precondition(input.if_version), ttlMs: input.ttl, sender };
 }
 
 function precondition(version: string | undefined): Precondition {
@@ -106,8 +116,8 @@ function precondition(version: string | undefined): Precondition {
 type StepResult = OperationOutput<typeof runCacheBatch>["results"][number];
 
 function cacheBatchOperations(register: Register, cache: CacheApi): void {
-  register(runCacheBatch, async ({ operations }, { signal }) => {
-    const batch = new Batch(cache, signal);
+  register(runCacheBatch, async ({ operations }, context) => {
+    const batch = new Batch(cache, context);
     return { results: await Promise.all(operations.map((step) => batch.run(step))) };
   });
 }
@@ -119,7 +129,7 @@ class Batch {
 
   constructor(
     private readonly cache: CacheApi,
-    private readonly signal: CancelSignal | undefined,
+    private readonly context: RunContext,
   ) {}
 
   run(step: CacheStep): Promise<StepResult> {
@@ -142,9 +152,12 @@ class Batch {
   private async perform(step: CacheStep): Promise<StepResult> {
     const { cache } = this;
     const { key } = step;
+    const { sender } = this.context;
+    // A step may have waited for the one before it.
+    if (step.op !== "get" && sender?.isLate === true) return cache.explained(Promise.reject(lateChange()));
     switch (step.op) {
       case "get": {
-        const hit = cache.peek(key) ?? (await cache.read(key, this.signal));
+        const hit = cache.peek(key) ?? (await cache.read(key, this.context.signal));
         this.foundBytes += hit.value.body.length;
         // Bound the reply: a few kilobytes of request can ask for a thousand 1 MB values.
         if (this.foundBytes > limits.maxCacheReplyBytes) {
@@ -154,12 +167,12 @@ class Batch {
       }
       case "set": {
         const value = keptValue(step.data.bytes, "application/json");
-        const written = await cache.explained(cache.backend.write(key, value, writeOptions(step)));
+        const written = await cache.explained(cache.backend.write(key, value, writeOptions(step, sender)));
         return { ...writtenOutput(key, written), ...cache.confirmed() };
       }
       case "delete": {
         const condition = precondition(step.if_version);
-        const found = await cache.explained(cache.backend.remove(key, { condition }));
+        const found = await cache.explained(cache.backend.remove(key, { condition, sender }));
         return { status: found ? "deleted" : "absent", key, ...cache.confirmed() };
       }
     }

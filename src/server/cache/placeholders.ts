@@ -5,8 +5,10 @@ import {
   CacheError,
   type CacheHit,
   type CacheStatistics,
+  lateChange,
   type LineState,
   type Precondition,
+  type RemoveOptions,
   type WriteOptions,
   type Written,
 } from "../../engine/cache/cache-backend.ts";
@@ -97,15 +99,15 @@ export class PlaceholderFilter implements CacheBackend {
 
   write(key: string, value: CachedValue, options?: WriteOptions): Written | Promise<Written> {
     if (options?.condition === undefined) return this.inner.write(key, value, options);
-    return this.changeIf(key, options.condition, (condition) =>
-      this.inner.write(key, value, { ...options, condition }),
-    );
+    return this.changeIf(key, options, (condition) => this.inner.write(key, value, { ...options, condition }));
   }
 
-  async remove(key: string, options?: { readonly condition?: Precondition }): Promise<boolean> {
-    const wanted = options?.condition;
+  async remove(key: string, options: RemoveOptions = {}): Promise<boolean> {
+    const wanted = options.condition;
     if (wanted !== undefined) {
-      const existed = await this.changeIf(key, wanted, (condition) => this.inner.remove(key, { condition }));
+      const existed = await this.changeIf(key, options, (condition) =>
+        this.inner.remove(key, { ...options, condition }),
+      );
       return existed && wanted !== "none";
     }
     // Queue both at once, so that the delete keeps its timeout and its place among this node's changes. The read only
@@ -135,7 +137,7 @@ export class PlaceholderFilter implements CacheBackend {
   /** Makes a conditional change. A placeholder satisfies `none`, and a mismatch never reports its version. */
   private async changeIf<Result>(
     key: string,
-    wanted: Precondition,
+    { condition: wanted, sender }: RemoveOptions,
     change: (condition: Precondition) => Result | Promise<Result>,
   ): Promise<Result> {
     let condition = wanted;
@@ -150,6 +152,7 @@ export class PlaceholderFilter implements CacheBackend {
       const version = typeof found === "string" ? undefined : found.version;
       if (version !== undefined && tokenIn(found) === undefined) throw new CacheError("version_mismatch", version);
       if (wanted !== "none") throw new CacheError("version_mismatch");
+      if (sender?.isLate === true) throw lateChange();
       condition = version === undefined ? "none" : { version };
     }
     throw contended();

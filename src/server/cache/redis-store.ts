@@ -10,6 +10,8 @@ import save from "./lua/cache-save.lua" with { type: "text" };
 
 /** How long fences and tombstones are kept to reject delayed writes. */
 const KEEP_MS = 120_000;
+/** How long a write may take to reach Redis. The rest of `KEEP_MS` allows for a difference between the clocks. */
+const TRAVEL_MS = KEEP_MS / 4;
 
 const prelude = `local KEEP_MS = ${KEEP_MS}\n${entry}\n`;
 const functions = { load: luaFunction(prelude + load), save: luaFunction(prelude + save) };
@@ -23,11 +25,14 @@ const UNTIL_CHANGED_MS = 0;
  */
 export class RedisCacheStore implements CacheStore {
   readonly servedBy = "store";
+  /** How far Redis's clock is ahead of this node's, if it has refused a write because of that. */
+  private aheadMs = 0;
 
   /** @param clusterName the key prefix: clusters with the same name share their values */
   constructor(
     private readonly router: RedisRouter,
     private readonly clusterName: string,
+    private readonly wallMs: () => number = Date.now,
   ) {}
 
   async load(key: string, fence: string): Promise<StoredValue | undefined> {
@@ -51,10 +56,18 @@ export class RedisCacheStore implements CacheStore {
     ttlMs: number | undefined,
   ): Promise<"saved" | "superseded"> {
     const inputs: RedisArgument[] =
-      value === undefined
-        ? [version, NO_VALUE_MS]
-        : [version, ttlMs ?? UNTIL_CHANGED_MS, value.contentType, bufferOver(value.body)];
-    return (await this.run("save", key, inputs, "kept")) === 1 ? "saved" : "superseded";
+      value === undefined ? [NO_VALUE_MS] : [ttlMs ?? UNTIL_CHANGED_MS, value.contentType, bufferOver(value.body)];
+    const startMs = this.wallMs();
+    const send = (): Promise<unknown> =>
+      this.run("save", key, [version, startMs + this.aheadMs + TRAVEL_MS, ...inputs], "kept");
+    let reply = (await send()) as number;
+    // A write that was quick and yet too late shows that Redis's clock is ahead.
+    if (reply > 1 && this.wallMs() - startMs < TRAVEL_MS / 2) {
+      this.aheadMs = Math.max(this.aheadMs, reply - this.wallMs());
+      reply = (await send()) as number;
+    }
+    if (reply > 1) throw new CacheError("store_unavailable", undefined, "The write took too long to reach Redis.");
+    return reply === 1 ? "saved" : "superseded";
   }
 
   private async run(name: keyof typeof functions, key: string, inputs: RedisArgument[], effect: Effect) {

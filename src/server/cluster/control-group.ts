@@ -1,4 +1,4 @@
-import type { CancelSignal } from "../../kernel/interrupt.ts";
+import type { CancelSignal, Sender } from "../../kernel/interrupt.ts";
 import { ApiError } from "../../api/errors.ts";
 import type { MembershipChange, MembershipResult } from "../../engine/consensus/membership-change.ts";
 import type { TransferResult } from "../../engine/consensus/transfers.ts";
@@ -33,6 +33,7 @@ export interface SubmitOptions {
   readonly idempotencyKey?: string | undefined;
   /** Aborts when the client disconnects. A log entry then cancels the waiter (rule L7). */
   readonly signal?: CancelSignal | undefined;
+  readonly sender?: Sender | undefined;
   /** Receives a function that takes the grant back, for a transport that then cannot deliver it (rule L7). */
   readonly onGranted?: ((revoke: () => void) => void) | undefined;
   /** Only reserved capacity is left (rule R9), so an acquire is rejected unless it is a renewal. */

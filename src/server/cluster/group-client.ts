@@ -52,9 +52,11 @@ export class GroupClient<Command, Result> {
    * @throws {GroupError}
    * @throws {ApiError} `group_stopped`
    */
-  submit(command: Command, { idempotencyKey, signal, onWaiting, onGranted }: SubmitOptions = {}): Promise<Result> {
+  submit(command: Command, options: SubmitOptions = {}): Promise<Result> {
+    const { idempotencyKey, signal, sender, onWaiting, onGranted } = options;
     const { promise, resolve, reject } = Promise.withResolvers<Result>();
-    const ingressOptions = this.options.optionsOf(command, idempotencyKey);
+    const declared = this.options.optionsOf(command, idempotencyKey);
+    const ingressOptions = sender === undefined ? declared : { ...declared, sender };
     const { reserved = false } = ingressOptions;
     const refusal = this.refusal(signal, reserved) ?? this.noRoom(reserved);
     if (refusal !== undefined) {

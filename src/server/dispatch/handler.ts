@@ -1,5 +1,5 @@
 import type { z } from "zod";
-import type { CancelSignal } from "../../kernel/interrupt.ts";
+import type { CancelSignal, Sender } from "../../kernel/interrupt.ts";
 import type { Operation, OperationInput, OperationOutput } from "../../api/operation.ts";
 import type { AccessToken } from "../../control/access/table.ts";
 import type { Rights } from "../access/rights.ts";
@@ -34,6 +34,8 @@ export interface RunContext {
   readonly signal?: CancelSignal | undefined;
   /** Aborts `signal`. A request that has a token and may wait must have it. */
   cancel?(): void;
+  /** Defined if the request `overwrites`. The handler passes it on with the change. */
+  readonly sender?: Sender | undefined;
   /** Undefined if the node does not check tokens. */
   readonly requester?: Requester | undefined;
   /** Only reserved capacity is left: see `SubmitOptions`. */

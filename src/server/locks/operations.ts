@@ -50,7 +50,7 @@ function singleLockOperations(register: Register, group: ControlGroup): void {
     return grantOutput(expectGrant(result, "granted", context.idempotencyKey), group.leadership());
   });
 
-  register(releaseLock, async (input, { idempotencyKey }) => {
+  register(releaseLock, async (input, { idempotencyKey, sender }) => {
     // No abort signal: a release proceeds even if the client disconnects.
     const result = await group.submit(
       {
@@ -59,7 +59,7 @@ function singleLockOperations(register: Register, group: ControlGroup): void {
         holder: holderOf(input, group.nodeId),
         fencingToken: input.fencing_token,
       },
-      { idempotencyKey },
+      { idempotencyKey, sender },
     );
     return releasedOutput(expectRelease(result, "released", input));
   });
@@ -87,7 +87,7 @@ function semaphoreOperations(register: Register, group: ControlGroup): void {
     return permitsOutput(expectGrant(result, "permitsGranted", context.idempotencyKey), group.leadership());
   });
 
-  register(releasePermits, async (input, { idempotencyKey }) => {
+  register(releasePermits, async (input, { idempotencyKey, sender }) => {
     // No abort signal: a release proceeds even if the client disconnects.
     const result = await group.submit(
       {
@@ -96,7 +96,7 @@ function semaphoreOperations(register: Register, group: ControlGroup): void {
         holder: holderOf(input, group.nodeId),
         fencingToken: input.fencing_token,
       },
-      { idempotencyKey },
+      { idempotencyKey, sender },
     );
     return permitsReleasedOutput(expectRelease(result, "permitsReleased", input));
   });

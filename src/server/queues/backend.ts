@@ -1,5 +1,5 @@
 import type { RedisDurability } from "../../io/redis/server-checks.ts";
-import type { CancelSignal } from "../../kernel/interrupt.ts";
+import type { CancelSignal, Sender } from "../../kernel/interrupt.ts";
 import type { QueueSettings } from "../../kernel/queue-settings.ts";
 import type { QueueAnswer } from "../../queue/answers.ts";
 import type { Declared } from "../../queue/command.ts";
@@ -66,6 +66,7 @@ export interface ChangeOptions extends QueryOptions {
   readonly idempotencyKey?: string | undefined;
   /** The same for a client that numbers its requests. It excludes `idempotencyKey`. */
   readonly requestId?: RequestId | undefined;
+  readonly sender?: Sender | undefined;
 }
 
 export interface ReceiveRequest {
@@ -129,7 +130,13 @@ export interface QueueDescription {
 export interface QueueRecords {
   describe(queue: string): Promise<QueueDescription>;
   /** Sets the record and the settings in one step. @returns false unless the record had `version`, or 0 for none */
-  setRecord(queue: string, version: number, record: QueueRecord, changes: Partial<QueueSettings>): Promise<boolean>;
+  setRecord(
+    queue: string,
+    version: number,
+    record: QueueRecord,
+    changes: Partial<QueueSettings>,
+    options?: ChangeOptions,
+  ): Promise<boolean>;
   /** Like {@link QueueBackend.list}, for the queues that have a record, and this dead-letter queue if one is given. */
   names(request: {
     prefix: string;
@@ -138,7 +145,7 @@ export interface QueueRecords {
     deadLetterQueue?: string | undefined;
   }): Promise<string[]>;
   /** Drops the messages that are ready, delayed or in flight. @returns how many */
-  purgeAll(queue: string): Promise<number>;
+  purgeAll(queue: string, options?: ChangeOptions): Promise<number>;
   /** Drops the queue's messages, dedupe ids, settings, schedules and record. @returns the number of messages */
   delete(queue: string, options?: ChangeOptions): Promise<number>;
   /** A receive that may take several messages of a group, in order. The group then waits until none is in flight. */

@@ -27,9 +27,10 @@ export function queueChangeActions(
     const seconds = change.attributes?.MessageRetentionPeriod ?? Infinity;
     const isShortened =
       (queue.version > 0 || queue.isUsed) && seconds < (queue.attributes.MessageRetentionPeriod ?? Infinity);
-    if (gate === undefined || !isShortened) return queues.write(queue, change);
+    const options = { sender: context.sender };
+    if (gate === undefined || !isShortened) return queues.write(queue, change, options);
     let isWritten = false;
-    const shorten = async () => ({ isWritten: (isWritten = await queues.write(queue, change)) });
+    const shorten = async () => ({ isWritten: (isWritten = await queues.write(queue, change, options)) });
     await gate.guard(shorten as Run)(shortenRetention, { queue: queue.name, seconds }, context);
     return isWritten;
   };
@@ -63,15 +64,15 @@ export function queueChangeActions(
     })),
   );
 
-  register(actions.PurgeQueue, async ({ queue }) => {
+  register(actions.PurgeQueue, async ({ queue }, { sender }) => {
     await queues.existing(queue);
-    await queues.records.purgeAll(queue);
+    await queues.records.purgeAll(queue, { sender });
     return {};
   });
 
-  register(actions.DeleteQueue, async ({ queue }) => {
+  register(actions.DeleteQueue, async ({ queue }, { sender }) => {
     await queues.existing(queue);
-    await queues.delete(queue);
+    await queues.delete(queue, { sender });
     return {};
   });
 }

@@ -7,7 +7,7 @@ import { limits } from "../../kernel/limits.ts";
 import type { QueueSettings } from "../../kernel/queue-settings.ts";
 import { utf8Length } from "../../kernel/utf8.ts";
 import type { QueueRecord, QueueStatistics } from "../../queue/types.ts";
-import type { QueueRecords } from "../queues/backend.ts";
+import type { ChangeOptions, QueueRecords } from "../queues/backend.ts";
 import { recordsFor } from "../queues/capabilities.ts";
 import type { QueueStore } from "../queues/operations/store.ts";
 
@@ -98,7 +98,11 @@ export class SqsQueues {
   }
 
   /** Creates or changes the record. @returns false if it has changed since `queue` was read */
-  async write(queue: SqsQueue, { attributes: given, tags = queue.tags }: QueueChange): Promise<boolean> {
+  async write(
+    queue: SqsQueue,
+    { attributes: given, tags = queue.tags }: QueueChange,
+    options: ChangeOptions,
+  ): Promise<boolean> {
     const isNew = queue.version === 0 && !queue.isUsed;
     // A native queue would drop nothing and give up after five deliveries. It keeps both when SQS adopts it.
     const changes = isNew
@@ -118,11 +122,13 @@ export class SqsQueues {
     }
     const deadLetterQueue = RedrivePolicy?.deadLetterTargetArn;
     const record = { content, retentionMs: MessageRetentionPeriod * 1000, deadLetterQueue };
-    return this.records.setRecord(queue.name, queue.version, record, settingsOf(changes)).finally(() => this.forget());
+    return this.records
+      .setRecord(queue.name, queue.version, record, settingsOf(changes), options)
+      .finally(() => this.forget());
   }
 
-  async delete(name: string): Promise<void> {
-    await this.records.delete(name).finally(() => this.forget());
+  async delete(name: string, options: ChangeOptions): Promise<void> {
+    await this.records.delete(name, options).finally(() => this.forget());
   }
 
   private forget(): void {

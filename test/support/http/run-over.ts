@@ -38,7 +38,7 @@ interface Backends {
 }
 
 const lendsNothing: Parameters<typeof loanOperations>[2] = {
-  lend: () => false,
+  lend: () => undefined,
   poll: (_, done) => done({ borrower: 0, recalled: [], recalls: 0, leaseMs: 0, barredMs: 1_000 }),
 };
 

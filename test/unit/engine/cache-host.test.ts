@@ -146,3 +146,29 @@ describe("the backing store", () => {
     expect(stored.get("k")?.text).toBe("c");
   });
 });
+
+// Rule Q5.
+describe("changes that wait on a node that is cut off", () => {
+  test.each([
+    ["renews its lease", 0],
+    ["is excluded", 3_000],
+  ])("are refused if their senders are late when the node %s", async (_, cutMs) => {
+    const hosts = await shared();
+    const events: string[] = [];
+    hosts.hosts[1]!.onAbsence = (event) => void events.push(event);
+    hosts.silent.add(2);
+    hosts.pass(cutMs);
+    // A step of the wall clock ends the lease without an exclusion.
+    hosts.sleptMs += 1_000;
+    const sender = { isLate: false };
+    const late = ["a", "b"].map((text) => refused(hosts.caches[1]!.write("k", valueOf(text), { sender })));
+    const waiting = hosts.caches[1]!.write("other", valueOf("kept"), { sender: { isLate: false } });
+    sender.isLate = true;
+    hosts.silent.clear();
+    hosts.hosts[0]!.connected(2);
+    expect(await hosts.answer(Promise.all(late))).toMatchObject([{ code: "unreachable" }, { code: "unreachable" }]);
+    await hosts.answer(waiting);
+    expect(["old", "absent", "lost"]).toContain(textOf(await hosts.answer(hosts.caches[2]!.read("k"))));
+    expect(events).toEqual(cutMs > 0 ? ["excluded", "readmitted"] : []);
+  });
+});

@@ -71,6 +71,20 @@ if (has("redis-server")) {
       expect((await store.load("order", "1.2"))?.version).toBe("1.2");
     });
 
+    // Rule Q5.
+    test("refuses a write that was under way for so long that a later deletion may be forgotten", async () => {
+      const readings = [Date.now() - 130_000];
+      const paused = new RedisCacheStore(opened.connection, "c1", () => readings.pop() ?? Date.now());
+      expect(await codeOf(paused.save("late", text("old"), "1", undefined))).toBe("store_unavailable");
+      expect(await store.load("late", "2")).toBeUndefined();
+    });
+
+    test("takes the writes of a node whose clock is an hour behind", async () => {
+      const behind = new RedisCacheStore(opened.connection, "c1", () => Date.now() - 3_600_000);
+      for (const version of ["1", "2"])
+        expect(await behind.save("behind", text("a"), version, undefined)).toBe("saved");
+    });
+
     test("compares versions bytewise in any locale", async () => {
       await store.save("bytewise", text("a"), "a", undefined);
       expect(await store.save("bytewise", text("B"), "B", undefined)).toBe("superseded");

@@ -2,10 +2,12 @@
 Writes or deletes a cached value, unless its version has been superseded.
 
 ARGV[1]  version
-ARGV[2]  TTL in ms; 0: no expiry; -1: delete the value
-ARGV[3]  content type
-ARGV[4]  body
-returns  1 if this version is saved, now or earlier; 0 if there is a later version or fence
+ARGV[2]  the time in ms after which a later deletion's entry may be gone, so that this write must not run
+ARGV[3]  TTL in ms; 0: no expiry; -1: delete the value
+ARGV[4]  content type
+ARGV[5]  body
+returns  1 if this version is saved, now or earlier; 0 if there is a later version or fence; this server's time
+         if it is too late
 ]]
 local known = call('HMGET', key, 'seen', 'version')
 if known[2] == ARGV[1] then
@@ -15,9 +17,10 @@ if known[2] == ARGV[1] then
   return 1
 end
 if known[1] and not isLater(ARGV[1], known[1]) then return 0 end
+if nowMs() > tonumber(ARGV[2]) then return nowMs() end
 
 demand({ 'HSET', 'HDEL', 'PEXPIRE', 'PERSIST' })
-local ttlMs = tonumber(ARGV[2])
+local ttlMs = tonumber(ARGV[3])
 if ttlMs < 0 then
   -- Delete first: a full Redis allows that, and then all later writes.
   call('HDEL', key, 'type', 'body', 'until')
@@ -25,7 +28,7 @@ if ttlMs < 0 then
   call('PEXPIRE', key, KEEP_MS)
   return 1
 end
-call('HSET', key, 'seen', ARGV[1], 'version', ARGV[1], 'type', ARGV[3], 'body', ARGV[4])
+call('HSET', key, 'seen', ARGV[1], 'version', ARGV[1], 'type', ARGV[4], 'body', ARGV[5])
 if ttlMs == 0 then
   call('HDEL', key, 'until')
   call('PERSIST', key)

@@ -72,8 +72,14 @@ export class EmbeddedQueues implements QueueBackend {
     execute: (declared, fields, options = {}) => {
       const shard = this.shard((fields as unknown as { queue: string }).queue);
       // It passes no abort signal: a change is never cancelled.
-      const { idempotencyKey, requestId } = options;
-      return submit(shard, declared, fields, requestId === undefined ? { idempotencyKey } : undefined, requestId);
+      const { idempotencyKey, requestId, sender } = options;
+      return submit(
+        shard,
+        declared,
+        fields,
+        requestId === undefined ? { idempotencyKey, sender } : { sender },
+        requestId,
+      );
     },
     query: (question, answer) => query(this.shard(question.queue), question, answer),
     messageNumber: (queue, id) => numberOf(this.shard(queue), id),
@@ -84,8 +90,8 @@ export class EmbeddedQueues implements QueueBackend {
       const { record, isUsed, view } = await this.commands.query({ type: "record", queue }, "record");
       return { record, isUsed, settings: view.settings, statistics: this.statisticsOf(view) };
     },
-    setRecord: async (queue, version, record, changes) =>
-      (await this.commands.execute(setRecord, { queue, version, record, changes })).count > 0,
+    setRecord: async (queue, version, record, changes, options) =>
+      (await this.commands.execute(setRecord, { queue, version, record, changes }, options)).count > 0,
     names: async ({ prefix, after, limit, deadLetterQueue }) => {
       const asked = this.options.shards.map(async (shard) => {
         await reachLevel(shard, SQS_LEVEL);
@@ -93,7 +99,7 @@ export class EmbeddedQueues implements QueueBackend {
       });
       return (await Promise.all(asked)).flat().sort().slice(0, limit);
     },
-    purgeAll: async (queue) => (await this.commands.execute(purgeAll, { queue })).count,
+    purgeAll: async (queue, options) => (await this.commands.execute(purgeAll, { queue }, options)).count,
     delete: async (queue, options) => (await this.commands.execute(deleteQueue, { queue }, options)).count,
     receiveRuns: (queue, request, options) => this.take(receiveRuns, queue, request, options),
     ackLate: async (queue, receipts) => {

@@ -54,7 +54,8 @@ export function queueStore({ nodeId, queues, conflict, workerLevel, wallMs = Dat
 }
 
 /**
- * The key or request id of a change. There is no abort signal: a change proceeds even if the client disconnects.
+ * The key or request id of a change. There is no abort signal: a change proceeds even if the client disconnects,
+ * unless its sender is late.
  *
  * @param isSettlement beyond the window, drop the id instead of refusing: a receipt settles only once anyway (rule R9).
  *   Otherwise one publish that is stuck on a leaderless shard would block the client's extensions on every shard.
@@ -62,17 +63,17 @@ export function queueStore({ nodeId, queues, conflict, workerLevel, wallMs = Dat
  */
 export function changeOptions(
   requestId: RequestId | undefined,
-  { idempotencyKey }: RunContext,
+  { idempotencyKey, sender }: RunContext,
   isSettlement: boolean = false,
 ): ChangeOptions {
-  if (requestId === undefined) return { idempotencyKey };
+  if (requestId === undefined) return { idempotencyKey, sender };
   if (idempotencyKey !== undefined) throw badField("request_id", "cannot be combined with Idempotency-Key");
   // The floor only rises between attempts, so this never refuses the retry of an executed request (rule Q2).
   if (requestId.sequence - requestId.floor >= limits.maxRequestWindow) {
     if (isSettlement) return {};
     throw new ApiError("limit", { details: { limit: "maxRequestWindow" } });
   }
-  return { requestId };
+  return { requestId, sender };
 }
 
 /** Converts a {@link QueueError} to an `ApiError`. Other errors pass through. */

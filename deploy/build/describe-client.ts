@@ -8,6 +8,7 @@ import { bodyFieldOf, pathOf, schemaOf } from "../../routes/http/openapi.ts";
 import type { Route as HttpRoute } from "../../routes/http/route.ts";
 import type { Schema } from "../../routes/http/shared-schemas.ts";
 import { registry } from "../../routes/registry.ts";
+import type { Shape } from "../../src/client/inputs.ts";
 import type { JsonPlaces } from "../../src/client/json.ts";
 import type { Route } from "../../src/client/transport.ts";
 import { limits } from "../../src/kernel/limits.ts";
@@ -25,7 +26,42 @@ const FILES = {
 
 /** The generated files by path, formatted. */
 export function clientFiles(): Map<string, string> {
-  return new Map([...operationFiles(), [join(root, "src/client/api/limits.ts"), limitsFile()]]);
+  return new Map([
+    ...operationFiles(),
+    [join(root, "src/client/api/limits.ts"), limitsFile()],
+    [join(root, "src/client/api/input-shapes.ts"), shapesFile()],
+  ]);
+}
+
+function shapesFile(): string {
+  const lines = registry.map(({ operation: { name, input } }) => {
+    const shape = JSON.stringify(shapeOf(schemaOf(input))).replaceAll(/"(\w+)":/g, " $1: ");
+    return `  "${name}": ${shape.replaceAll(/(?<!\{)\}/g, " }")},`;
+  });
+  return [
+    "// Generated from src/api/ by `npm run openapi`. Do not edit.",
+    'import type { Shape } from "../inputs.ts";\n',
+    "// oxfmt-ignore",
+    "export const inputShapes: Readonly<Record<string, Shape>> = {",
+    ...lines,
+    "};\n",
+  ].join("\n");
+}
+
+function shapeOf(schema: Schema): Shape {
+  const { type, items, properties = {} } = schema as { type?: string; items: Schema } & Schema;
+  if (type === "string") return "text";
+  if (type === "number" || type === "integer") return "number";
+  if (type === "boolean") return "switch";
+  if (type === "array") return [shapeOf(items)];
+  if (isAnyJson(schema)) return "json";
+  // The variants of an input are objects, whose common fields have the same types.
+  const variants = variantsOf(schema)?.map(shapeOf);
+  if (variants !== undefined) return Object.assign({}, ...variants) as Shape;
+  const content: Shape = { type: "text", base64: "text" };
+  return Object.fromEntries(
+    Object.entries(properties).map(([name, field]) => [name, name === "content" ? content : shapeOf(field)]),
+  );
 }
 
 /** A bundler cannot drop unused members of an object, so the client gets only the limits that it names. */

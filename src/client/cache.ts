@@ -7,7 +7,8 @@ import type { Caller, RequestOptions } from "./caller.ts";
 import { inRange, type MufakatError } from "./errors.ts";
 import { RawJson } from "./json.ts";
 import { nearCache, type NearCacheOptions, type NearCacheStats } from "./near-cache.ts";
-import { checkOptions, type Known, requestOptions } from "./options.ts";
+import { type Known, readOptions, requestOptions } from "./options.ts";
+import { readFlag, readLimit, readListener, readNumber, readText } from "./values.ts";
 
 export interface CacheEntry<T> {
   readonly value: T;
@@ -116,15 +117,15 @@ export interface CacheMethods {
   nearCacheStats(): NearCacheStats | undefined;
 }
 
-const setOptions: Known<CacheSetOptions> = { ...requestOptions, ifVersion: 1, ttlMs: 1 };
-const deleteOptions: Known<CacheDeleteOptions> = { ...requestOptions, ifVersion: 1, repeatable: 1 };
+const setOptions: Known<CacheSetOptions> = { ...requestOptions, ifVersion: readText, ttlMs: readNumber };
+const deleteOptions: Known<CacheDeleteOptions> = { ...requestOptions, ifVersion: readText, repeatable: readFlag };
 const loadOptions: Known<LoadOptions> = {
   ...requestOptions,
-  ttlMs: 1,
-  waitMs: 1,
-  leaseMs: 1,
-  failOpen: 1,
-  onFailOpen: 1,
+  ttlMs: readNumber,
+  waitMs: readLimit,
+  leaseMs: readNumber,
+  failOpen: readFlag,
+  onFailOpen: readListener,
 };
 
 /** These take the value as `JSON.parse` has read it with its reply, which saves finding its text. */
@@ -136,23 +137,32 @@ export function cacheMethods(caller: Caller, options?: NearCacheOptions): CacheM
   const plain = (key: string): CacheKey<unknown> => cacheKey(caller, loads, key);
   const near = nearCache(caller, plain, options);
   return {
-    cache: <T>(key: string) => (near ? near.handle(key) : plain(key)) as CacheKey<T>,
+    cache<T>(given: string) {
+      try {
+        const key = readText(given, "The key");
+        return (near ? near.handle(key) : plain(key)) as CacheKey<T>;
+      } catch (error) {
+        // Making a handle never fails: its methods do.
+        const refuse = (): Promise<never> => Promise.reject(error);
+        return { get: refuse, read: refuse, set: refuse, delete: refuse, getOrLoad: refuse };
+      }
+    },
     nearCacheStats: () => near?.stats(),
   };
 }
 
 function cacheKey<T>(caller: Caller, loads: Loads, key: string): CacheKey<T> {
   return {
-    async read(options) {
-      checkOptions("cache.read", options, requestOptions);
+    async read(given) {
+      const options = readOptions("cache.read", given, requestOptions);
       const found = await caller.call("cache.read", { key }, options).catch(unlessMiss);
       if (found === undefined) return undefined;
       const json = jsonOf(found);
       const value = caller.parse(json) as T;
       return { value, text: json.text, version: found.version, expiresInMs: found.expires_in_ms };
     },
-    async get(options) {
-      checkOptions("cache.get", options, requestOptions);
+    async get(given) {
+      const options = readOptions("cache.get", given, requestOptions);
       try {
         const route = caller.hasParser ? undefined : parsedRead;
         const found = await caller.call("cache.read", { key }, { ...options, route });
@@ -163,20 +173,20 @@ function cacheKey<T>(caller: Caller, loads: Loads, key: string): CacheKey<T> {
         return unlessMiss(error as MufakatError);
       }
     },
-    async set(value, options = {}) {
-      checkOptions("cache.set", options, setOptions);
+    async set(value, given) {
+      const options = readOptions("cache.set", given, setOptions);
       // Any other option of `call` could make the write repeat.
       const { signal, timeoutMs } = options;
       const input = { key, data: caller.stringify(value), ttl: ttlOf(options), if_version: options.ifVersion };
       return { version: (await caller.call("cache.write", input, { signal, timeoutMs, route: parsedWrite })).version };
     },
-    async delete(options) {
-      checkOptions("cache.delete", options, deleteOptions);
-      const { status } = await caller.call("cache.delete", { key, if_version: options?.ifVersion }, options);
+    async delete(given) {
+      const options = readOptions("cache.delete", given, deleteOptions);
+      const { status } = await caller.call("cache.delete", { key, if_version: options.ifVersion }, options);
       return status === "deleted";
     },
-    async getOrLoad(loader, options = {}) {
-      checkOptions("cache.getOrLoad", options, loadOptions);
+    async getOrLoad(loader, given) {
+      const options = readOptions("cache.getOrLoad", given, loadOptions);
       const found = await loads.getOrLoad(key, loader, ttlOf(options), options);
       // The loader's caller also gets the parsed JSON, so that a Date has the same type on a miss as on a hit.
       return (found && caller.parse(jsonOf(found))) as T;

@@ -3,12 +3,14 @@ import type { Caller, CallOptions, CloseOptions, RequestOptions } from "./caller
 import type { ConnectionState } from "./connection-watch.ts";
 import { bindContext, detached } from "./context.ts";
 import { asyncDispose } from "./dispose.ts";
+import { readInput } from "./inputs.ts";
 import { type LedgerMethods, ledgerMethods } from "./ledger.ts";
 import { type LockMethods, lockMethods } from "./locks.ts";
 import type { NearCacheOptions } from "./near-cache.ts";
 import type { Input, OperationName, Output } from "./operations.ts";
-import { checkOptions, type Known, requestOptions } from "./options.ts";
+import { type Known, readOptions, requestOptions } from "./options.ts";
 import { type QueueMethods, queueMethods } from "./queue.ts";
+import { readFlag, readHook, readLimit, readListener, readNumber, readText } from "./values.ts";
 
 /** A client of one cluster. */
 export interface Cluster extends LockMethods, QueueMethods, CacheMethods, LedgerMethods, AsyncDisposable {
@@ -61,12 +63,12 @@ export interface Cluster extends LockMethods, QueueMethods, CacheMethods, Ledger
 
 const callOptions: Known<CallOptions> = {
   ...requestOptions,
-  idempotencyKey: 1,
-  repeatable: 1,
-  attemptMs: 1,
-  retryMs: 1,
-  onSend: 1,
-  onWaiting: 1,
+  idempotencyKey: readText,
+  repeatable: readFlag,
+  attemptMs: readLimit,
+  retryMs: readLimit,
+  onSend: readHook,
+  onWaiting: readListener,
 };
 
 export function clusterOver(caller: Caller, nearCache?: NearCacheOptions): Cluster {
@@ -80,21 +82,20 @@ export function clusterOver(caller: Caller, nearCache?: NearCacheOptions): Clust
       caller.watch.keepChecking();
       return caller.watch.state;
     },
-    status(options) {
-      checkOptions("status", options, requestOptions);
-      return caller.call("cluster.status", { consistency: "local" }, options);
-    },
-    call(name, input, options) {
-      checkOptions("call", options, callOptions);
-      const onSend = bindContext(options?.onSend);
-      const onWaiting = options?.onWaiting && detached(options.onWaiting);
-      return caller.callUntilClosing(name, input, { ...options, onSend, onWaiting });
+    status: async (options) =>
+      caller.call("cluster.status", { consistency: "local" }, readOptions("status", options, requestOptions)),
+    async call(operation, input, given) {
+      const name = readText(operation, "The operation") as typeof operation;
+      const options = readOptions("call", given, callOptions);
+      const onSend = bindContext(options.onSend);
+      const onWaiting = options.onWaiting && detached(options.onWaiting);
+      return caller.callUntilClosing(name, readInput(name, input) as typeof input, { ...options, onSend, onWaiting });
     },
     // Without the default, `afterAll(cluster.close)` would wait for a `done` callback.
-    close(options = {}) {
+    async close(given = {}) {
       // `process.on("SIGTERM", cluster.close)` passes the signal's name.
-      if (typeof options !== "string") checkOptions("close", options, { timeoutMs: 1 });
-      return caller.close(options?.timeoutMs);
+      const options = typeof given === "string" ? {} : readOptions("close", given, { timeoutMs: readNumber });
+      return caller.close(options.timeoutMs);
     },
     [asyncDispose]: () => caller.close(),
   };

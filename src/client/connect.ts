@@ -5,25 +5,26 @@ import { type Cluster, clusterOver } from "./cluster.ts";
 import type { ConnectionState } from "./connection-watch.ts";
 import { bindContext, detached } from "./context.ts";
 import { inRange, MufakatError } from "./errors.ts";
+import { type FileContents, isFileContents, readFileText, readPem } from "./file-contents.ts";
 import { httpTransport } from "./http-transport.ts";
 import { encoder } from "./json.ts";
 import type { NearCacheOptions } from "./near-cache.ts";
-import { checkOptions, type Known } from "./options.ts";
+import { type Known, readOptions } from "./options.ts";
 import { perRequest } from "./per-request.ts";
 import { processName } from "./process-name.ts";
 import { type Fetch, isWorkerd, networkOf } from "./runtime.ts";
 import { type SocketClass, socketTransport } from "./socket-transport.ts";
-import { caFault } from "./tls.ts";
 import type { Link, Transport } from "./transport.ts";
+import { isPromise, readFlag, readHook, readListener, readNumber, readText, wrongValue } from "./values.ts";
 import { warn } from "./warnings.ts";
 
 export interface ConnectOptions {
   /** Shows operators which process holds a lock or works on a queue. Defaults to `HOST:PID`. */
   readonly name?: string | undefined;
-  /** A bearer token. Defaults to MUFAKAT_TOKEN. */
-  readonly token?: string | undefined;
-  /** The text of the cluster's `ca.pem`, to trust instead of the public CAs. Node, Bun and Deno support it. */
-  readonly ca?: string | undefined;
+  /** A bearer token, or the contents of its file. Defaults to MUFAKAT_TOKEN. */
+  readonly token?: FileContents | undefined;
+  /** The contents of the cluster's `ca.pem`, to trust instead of the public CAs. Node, Bun and Deno support it. */
+  readonly ca?: FileContents | undefined;
   /** How long a call may take with its retries, on top of any wait that it asks for. Defaults to 15,000. */
   readonly timeoutMs?: number | undefined;
   /** The time limit of `close()` and `await using`. Without one, they wait for every running job. */
@@ -51,6 +52,9 @@ export interface ConnectOptions {
   readonly clock?: Clock | undefined;
 }
 
+/** The options once their files are text. */
+type Settings = ConnectOptions & { readonly token?: string | undefined; readonly ca?: string | undefined };
+
 /** The node may have finished starting between two tries. */
 const FIRST_SOCKET_TRIES = 2;
 /**
@@ -60,23 +64,26 @@ const FIRST_SOCKET_TRIES = 2;
 const KNOWN_SOCKET_TRIES = 8;
 const DEFAULT_URL = "http://127.0.0.1:8001";
 const connectOptions: Known<ConnectOptions> = {
-  name: 1,
-  token: 1,
-  ca: 1,
-  timeoutMs: 1,
-  closeTimeoutMs: 1,
-  onConnectionChange: 1,
-  onClusterReplaced: 1,
-  transport: 1,
-  discover: 1,
-  followLeaders: 1,
-  nearCache: 1,
-  parse: 1,
-  stringify: 1,
-  trace: 1,
-  fetch: 1,
-  WebSocket: 1,
-  clock: 1,
+  name: readText,
+  token: readFileText,
+  ca: readPem,
+  timeoutMs: readNumber,
+  closeTimeoutMs: readNumber,
+  onConnectionChange: readListener,
+  onClusterReplaced: readListener,
+  transport: (value, name) => (typeof value === "function" ? value : readText(value, name)),
+  discover: readFlag,
+  followLeaders: readFlag,
+  nearCache: (value) => value || undefined,
+  parse: readHook,
+  stringify: readHook,
+  trace: readHook,
+  fetch: readHook,
+  WebSocket: readHook,
+  clock(value, name) {
+    if (typeof (value as Clock).monotonicMs === "function") return value;
+    throw wrongValue(name, "a Clock", value);
+  },
 };
 
 /**
@@ -96,14 +103,12 @@ export function connect(
   first?: string | URL | readonly (string | URL)[] | ConnectOptions,
   second?: ConnectOptions,
 ): Cluster {
-  const isOptions = typeof first === "object" && !Array.isArray(first) && !("href" in first);
-  const options = (isOptions ? (first as ConnectOptions) : second) ?? {};
-  checkOptions("connect", options, connectOptions);
-  const given = isOptions ? undefined : (first as string | URL | undefined)?.toString();
-  const urls = parseUrls(given ?? variable("MUFAKAT_URL") ?? DEFAULT_URL);
+  const isOptions = isOptionsObject(first);
+  const options = readOptions("connect", isOptions ? first : second, connectOptions) as Settings;
+  const urls = parseUrls(addressText((isOptions ? undefined : first) ?? variable("MUFAKAT_URL") ?? DEFAULT_URL));
   const { clock = systemClock, ca, trace, closeTimeoutMs, onClusterReplaced = warnOfReplacement } = options;
-  const fault = caFault(ca, urls);
-  if (fault) throw badOption(fault);
+  if (ca !== undefined && urls.some((url) => url.startsWith("http:")))
+    throw badOption("`ca` needs https:// addresses.");
   if (closeTimeoutMs !== undefined) inRange("closeTimeoutMs", closeTimeoutMs, 0, limits.maxVisibilityMs);
   const create = (isShared?: boolean): Caller => {
     const caller = new Caller({
@@ -124,12 +129,25 @@ export function connect(
   return isWorkerd ? perRequest(create) : clusterOver(create(), options.nearCache);
 }
 
+/** Anything that is wrongly taken for the options would send the client to the default address. */
+function isOptionsObject(first: unknown): first is ConnectOptions {
+  if (typeof first !== "object" || first === null) return false;
+  return !("href" in first || Symbol.iterator in first || isPromise(first) || isFileContents(first));
+}
+
+/** A list may have gaps, such as an unset variable. */
+function addressText(given: unknown): string {
+  const name = "A node's address";
+  if (typeof given !== "object" || isFileContents(given) || given instanceof String) return readFileText(given, name);
+  if (!(Symbol.iterator in (given as object))) return readText(given, name);
+  return Array.from(given as Iterable<unknown>, (each) => addressText(each ?? "")).join();
+}
+
 function nameOf({ name }: ConnectOptions): string {
   const max = limits.maxClientNameBytes;
   if (name === undefined) return (processName() ?? "client").replace(/[^ -~]/g, "?").slice(-max);
   // Control characters could forge lines in a terminal or a log.
-  const isText = typeof name === "string" && /^[^\p{C}\p{Zl}\p{Zp}]+$/u.test(name);
-  if (isText && encoder.encode(name).length <= max) return name;
+  if (/^[^\p{C}\p{Zl}\p{Zp}]+$/u.test(name) && encoder.encode(name).length <= max) return name;
   throw badOption(`name must be text of 1 to ${max} bytes, without control characters.`);
 }
 
@@ -137,7 +155,7 @@ function warnOfReplacement(): void {
   warn("the cluster was restored or recreated. All locks and deliveries are lost; settings and schedules may be too.");
 }
 
-function transportOf(options: ConnectOptions, clock: Clock): Transport {
+function transportOf(options: Settings, clock: Clock): Transport {
   const { transport } = options;
   if (typeof transport === "function") return transport;
   const token = (options.token ?? variable("MUFAKAT_TOKEN"))?.trim() || undefined;

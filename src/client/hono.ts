@@ -1,14 +1,17 @@
 // The public interface of `mufakat/hono`. It imports only types from Hono.
 import type { Context, MiddlewareHandler, Next } from "hono";
 import { limits } from "./api/limits.ts";
+import type { CacheKey } from "./cache.ts";
 import { systemClock } from "./clock.ts";
 import type { Cluster } from "./cluster.ts";
 import { inRange, MufakatError } from "./errors.ts";
-import { binaryText, type StoredResponse, toStored } from "./hono/stored-response.ts";
-import { encoder } from "./json.ts";
+import { hashedKey } from "./hono/hashed-key.ts";
+import { type StoredResponse, toStored } from "./hono/stored-response.ts";
 import { MIN_TTL_MS } from "./locks/lease.ts";
+import { withLockOptions } from "./locks/options.ts";
 import type { HandlerOptions, Lock, LockOptions } from "./locks/types.ts";
-import { checkOptions } from "./options.ts";
+import { type Known, readOptions } from "./options.ts";
+import { readFlag, readHook, readListener, readNumber, readObject, readText } from "./values.ts";
 import { warnOnce } from "./warnings.ts";
 
 export interface CachedOptions {
@@ -16,7 +19,7 @@ export interface CachedOptions {
   /** The request headers that the response depends on. */
   readonly vary?: readonly string[] | undefined;
   /** Replaces the URL. Without `vary` it is the cache key itself, so `cluster.cache(key).delete()` invalidates it. */
-  readonly key?: ((c: Context) => string) | undefined;
+  readonly key?: ((c: Context) => string | Promise<string>) | undefined;
   /** How long to wait for the cache, or for another request's response, before running the route. Defaults to 2,000. */
   readonly waitMs?: number | undefined;
   /** False makes every request wait for an unavailable cache. By default only those that discover the outage do. */
@@ -29,6 +32,16 @@ const DEFAULT_WAIT_MS = 2_000;
 /** How long requests skip the cache after a response that could not be stored. Otherwise they would take turns. */
 const PASS_MS = 1_000;
 const BYPASS_HEADERS = ["authorization", "cookie", "range", "upgrade"];
+
+const { signal: _signal, within: _within, ...middlewareLockOptions } = withLockOptions;
+const cachedOptions: Known<CachedOptions> = {
+  ttlMs: readNumber,
+  vary: readHeaderNames,
+  key: readHook,
+  waitMs: readNumber,
+  failOpen: readFlag,
+  onError: readListener,
+};
 
 /** A fixed name, or one that depends on the request. */
 export type NameOf = string | ((c: Context) => string | Promise<string>);
@@ -51,11 +64,13 @@ export function withLock(
   name: NameOf,
   options: Omit<LockOptions & HandlerOptions, "signal" | "within"> = {},
 ): MiddlewareHandler<{ Variables: { lock: Lock } }> {
-  checkOptions("withLock", options, { ttlMs: 1, waitMs: 1, timeoutMs: 1, shared: 1, value: 1, backgroundRelease: 1 });
+  readObject(cluster, "The cluster");
+  const nameOf = readNameOf(name, "The lock's name");
+  options = readOptions("withLock", options, middlewareLockOptions);
   inRange("ttlMs", options.ttlMs ?? MIN_TTL_MS, MIN_TTL_MS, limits.maxTtlMs);
   inRange("waitMs", options.waitMs ?? 0, 0, Infinity);
   return async (c, next) => {
-    const lockName = typeof name === "string" ? name : await name(c);
+    const lockName = await nameOf(c);
     const outer = c.get("lock");
     const within = clients.get(outer) === cluster ? outer : undefined;
     let hasRun = false;
@@ -96,8 +111,10 @@ export function requireFence(
   resource: NameOf,
   options: { readonly header?: string; readonly timeoutMs?: number } = {},
 ): MiddlewareHandler<{ Variables: { fencingToken: number } }> {
-  checkOptions("requireFence", options, { header: 1, timeoutMs: 1 });
-  const { header = "Fencing-Token", timeoutMs } = options;
+  readObject(cluster, "The cluster");
+  const nameOf = readNameOf(resource, "The resource");
+  const known = { header: readText, timeoutMs: readNumber };
+  const { header = "Fencing-Token", timeoutMs } = readOptions("requireFence", options, known);
   return async (c, next) => {
     const text = c.req.header(header);
     const token = Number(text);
@@ -105,7 +122,7 @@ export function requireFence(
       const message = `The ${header} header must hold a fencing token.`;
       return c.json({ error: { code: "bad_request", message } }, text === undefined ? 428 : 400);
     }
-    const name = typeof resource === "string" ? resource : await resource(c);
+    const name = await nameOf(c);
     try {
       await cluster.checkFence(name, token, { timeoutMs, signal: c.req.raw.signal });
     } catch (error) {
@@ -127,10 +144,24 @@ export function requireFence(
  * ```
  */
 export function cached(cluster: Cluster, options: CachedOptions): MiddlewareHandler {
-  checkOptions("cached", options, { ttlMs: 1, vary: 1, key: 1, waitMs: 1, failOpen: 1, onError: 1 });
-  inRange("ttlMs", options?.ttlMs, limits.minCacheTtlMs, limits.maxCacheTtlMs);
+  readObject(cluster, "The cluster");
+  options = readOptions("cached", options, cachedOptions);
+  inRange("ttlMs", options.ttlMs, limits.minCacheTtlMs, limits.maxCacheTtlMs);
   inRange("waitMs", options.waitMs ?? 1, 1, limits.maxWaitMs);
   return (c, next) => serveCached(cluster, options, c, next);
+}
+
+/** The client reads what a function returns. */
+function readNameOf(given: NameOf, name: string): Exclude<NameOf, string> {
+  if (typeof given === "function") return given;
+  const text = readText(given, name);
+  return () => text;
+}
+
+/** Text lists the names as a `Vary` header does. */
+function readHeaderNames(value: unknown, name: string): string[] {
+  if (Array.isArray(value)) return value.map((each) => readText(each, name));
+  return readText(value, name).match(/[^\s,]+/g) ?? [];
 }
 
 /** The cluster's own messages name its nodes and other holders, so they go only to `c.error`. */
@@ -153,7 +184,16 @@ async function serveCached(cluster: Cluster, options: CachedOptions, c: Context,
   const { ttlMs, vary = [], waitMs = DEFAULT_WAIT_MS, failOpen = true, onError = warnIfLasting } = options;
   // The client must give up before the request does. Otherwise it would not learn of the outage.
   const timeoutMs = failOpen ? Math.ceil(waitMs / 2) : waitMs;
-  const entry = cluster.cache<StoredResponse | null | undefined>(await keyOf(c, options));
+  const custom: unknown = await options.key?.(c);
+  let entry: CacheKey<StoredResponse | null | undefined>;
+  try {
+    entry = cluster.cache(
+      options.key && vary.length === 0 ? (custom as string) : await hashedKey(c.req.raw, custom, vary),
+    );
+  } catch (error) {
+    onError(error, c);
+    return next();
+  }
   const patience = new AbortController();
   const stopTimer = systemClock.after(waitMs, () => patience.abort(new Error(`No response within ${waitMs} ms.`)));
   let outage: MufakatError | undefined;
@@ -184,12 +224,6 @@ function warnIfLasting(error: unknown): void {
   if (error instanceof MufakatError && !error.retryable && !/^(aborted|closed|lock_held)$/.test(error.code)) {
     warnOnce(`cached() runs its route without the cache: ${error.code}. Its option onError receives the details.`);
   }
-}
-
-async function keyOf(c: Context, { key, vary = [] }: CachedOptions): Promise<string> {
-  if (key !== undefined && vary.length === 0) return key(c);
-  const text = JSON.stringify([key?.(c) ?? c.req.url, vary.map((name) => [name, c.req.header(name)])]);
-  return `http:${btoa(binaryText(new Uint8Array(await crypto.subtle.digest("SHA-256", encoder.encode(text)))))}`;
 }
 
 async function runRoute(c: Context, next: Next, vary: readonly string[]): Promise<StoredResponse | undefined> {

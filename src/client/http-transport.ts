@@ -110,7 +110,10 @@ function requestOf({ route, input, idempotencyKey, traceparent, tracestate }: Ht
   const hasQuery = route.body !== undefined || method === "GET" || method === "DELETE";
   let body: Uint8Array<ArrayBuffer> | null = null;
   if (route.body === "content") {
-    const { type, base64 } = take("content") as { type: string; base64: string };
+    const { type, base64 } = (take("content") ?? {}) as { type?: string; base64?: string };
+    if (type === undefined || base64 === undefined) {
+      throw new MufakatError("bad_request", "content: must have a type and base64");
+    }
     headers["content-type"] = type;
     body = Uint8Array.from(atob(base64), (character) => character.charCodeAt(0));
   } else if (route.body !== undefined || !hasQuery) {

@@ -5,6 +5,7 @@ export type { Cluster } from "./cluster.ts";
 export { connect, type ConnectOptions } from "./connect.ts";
 export type { ConnectionState } from "./connection-watch.ts";
 export { MufakatError } from "./errors.ts";
+export type { FileContents } from "./file-contents.ts";
 export { RawJson } from "./json.ts";
 export type { Input, OperationName, Output } from "./operations.ts";
 export type { Transport } from "./transport.ts";

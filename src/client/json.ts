@@ -1,6 +1,8 @@
 import { valueSlices } from "../text/json-slices.ts";
 import { brand } from "./brand.ts";
 import { messageOf, MufakatError } from "./errors.ts";
+import { type FileContents, isFileContents, readFileText } from "./file-contents.ts";
+import { describeValue, isPromise, wrongValue } from "./values.ts";
 
 /**
  * JSON that the client sends and returns exactly as written, so that integers beyond 2⁵³ survive.
@@ -15,17 +17,20 @@ export class RawJson {
     brand(this, "RawJson");
   }
 
-  /** @param text must be valid JSON; {@link from} checks that */
-  constructor(readonly text: string) {}
+  readonly text: string;
 
-  /** @throws {MufakatError} `bad_request` unless the text is JSON */
-  static from(text: string): RawJson {
-    try {
-      JSON.parse(text);
-    } catch (cause) {
-      throw new MufakatError("bad_request", `The text is not JSON: ${messageOf(cause)}`, { cause });
-    }
-    return new RawJson(text);
+  /** @param text must be valid JSON; {@link from} checks that */
+  constructor(text: string) {
+    this.text = typeof text === "string" && !text.startsWith("\uFEFF") ? text : RawJson.from(text).text;
+  }
+
+  /**
+   * @param text JSON, or the contents of a file with JSON
+   * @throws {MufakatError} `bad_request` unless the text is JSON
+   */
+  static from(text: FileContents): RawJson {
+    if (isPromise(text)) throw wrongValue("The text", "JSON", text);
+    return checkedJson(isFileContents(text) ? readFileText(text, "The text") : String(text));
   }
 
   /** The value as `JSON.parse` reads it. */
@@ -43,9 +48,20 @@ export interface JsonPlaces {
 export const encoder: { encode(text: string): Uint8Array<ArrayBuffer> } = new TextEncoder();
 const decoder = new TextDecoder();
 
+/** Unlike {@link RawJson.from}, it refuses a byte order mark. @throws {MufakatError} `bad_request` */
+export function checkedJson(text: string): RawJson {
+  try {
+    JSON.parse(text);
+  } catch (cause) {
+    throw new MufakatError("bad_request", `The text is not JSON: ${messageOf(cause)}`, { cause });
+  }
+  return new RawJson(text);
+}
+
 /** @throws {MufakatError} `bad_request` for a value that JSON cannot hold */
 export function toRawJson(value: unknown, stringify?: (value: unknown) => string): RawJson {
   if (value instanceof RawJson) return value;
+  if (isPromise(value)) throw wrongValue("The value", "JSON", value);
   let text: string | undefined;
   try {
     text = (stringify ?? JSON.stringify)(value);
@@ -54,7 +70,11 @@ export function toRawJson(value: unknown, stringify?: (value: unknown) => string
   }
   if (text === undefined) throw new MufakatError("bad_request", `JSON cannot hold a value of type ${typeof value}.`);
   // Invalid text would corrupt the other requests of its frame.
-  return stringify === undefined ? new RawJson(text) : RawJson.from(text);
+  if (stringify !== undefined) return RawJson.from(text);
+  // `JSON.stringify` writes these as if they were null or empty.
+  const isLost = text === "null" ? typeof value === "number" : text === "{}" && (value as Set<unknown>).size > 0;
+  if (isLost) throw new MufakatError("bad_request", `JSON cannot hold ${describeValue(value)} as a value.`);
+  return new RawJson(text);
 }
 
 /** Like `JSON.stringify`, but copies each {@link RawJson} at the given places verbatim. */

@@ -1,16 +1,18 @@
 import type { Caller, RequestOptions } from "./caller.ts";
 import { MufakatError } from "./errors.ts";
+import type { FileContents } from "./file-contents.ts";
 import type { RawJson } from "./json.ts";
 import { type Certificate, checkCertificate, type Genesis, readGenesis } from "./ledger/certificate.ts";
 import { demand } from "./ledger/encoding.ts";
 import { Identities, type Identity } from "./ledger/identities.ts";
 import { badProof, entryOf, jsonOf, type LedgerEntry, type Parse, type Receipt, receiptOf } from "./ledger/receipt.ts";
 import type { Output } from "./operations.ts";
-import { checkOptions, type Known, requestOptions } from "./options.ts";
+import { type Known, readOptions, requestOptions } from "./options.ts";
+import { keepAsGiven, readNumber, readObject, readText } from "./values.ts";
 
 export interface ReceiptOptions extends RequestOptions {
   /** The contents of genesis.json. The call then fails with `bad_proof` unless the receipt proves the wanted entry. */
-  readonly genesis?: Genesis | string | undefined;
+  readonly genesis?: Genesis | FileContents | undefined;
 }
 
 export interface SubmitOptions extends ReceiptOptions {
@@ -82,7 +84,9 @@ export interface LedgerMethods {
 
 /** The names that one submission tries while other processes' timestamps conflict with its own. */
 const MAX_NAMES = 8;
-const receiptOptions: Known<ReceiptOptions> = { ...requestOptions, genesis: 1 };
+/** A genesis of `null` is refused. If it counted as absent, the receipt would silently go unverified. */
+const receiptOptions: Known<ReceiptOptions> = { ...requestOptions, genesis: keepAsGiven };
+const submitOptions: Known<SubmitOptions> = { ...receiptOptions, identity: readIdentity };
 
 export function ledgerMethods(caller: Caller): LedgerMethods {
   const identities = new Identities(caller.clock);
@@ -91,23 +95,24 @@ export function ledgerMethods(caller: Caller): LedgerMethods {
   caller.on("replaced", () => clusters++);
   const reader =
     (name: "ledger.entry" | "ledger.proof"): Ledger["entry"] =>
-    async (sequence, options = {}) => {
-      checkOptions(name, options, receiptOptions);
+    async (givenSequence, given) => {
+      const sequence = readNumber(givenSequence, "The sequence");
+      const options = readOptions(name, given, receiptOptions);
       const genesis = await genesisOf(options);
       const { certificate } = await caller.call(name, { sequence }, options);
       await verify(certificate, genesis, "definite", () => certificate.sequence === sequence);
       return receiptOf(certificate, parse);
     };
   const ledger: Ledger = {
-    async submit(operation, options = {}) {
-      checkOptions("ledger.submit", options, { ...receiptOptions, identity: 1 });
+    async submit(operation, given) {
+      const options = readOptions("ledger.submit", given, submitOptions);
       return receiptOf(await submit(caller, identities, caller.stringify(operation), options), parse);
     },
     entry: reader("ledger.entry"),
     proof: reader("ledger.proof"),
-    async *entries<T>(options: Parameters<Ledger["entries"]>[0]) {
-      checkOptions("ledger.entries", options, { ...requestOptions, from: 1 });
-      let from = options?.from;
+    async *entries<T>(given: Parameters<Ledger["entries"]>[0]) {
+      const options = readOptions("ledger.entries", given, { ...requestOptions, from: readNumber });
+      let { from } = options;
       let firstCluster: number | undefined;
       do {
         const page = await caller.call("ledger.entries", { from }, options);
@@ -119,10 +124,7 @@ export function ledgerMethods(caller: Caller): LedgerMethods {
         from = page.entries.length === 0 ? undefined : page.next;
       } while (from !== undefined);
     },
-    status(options) {
-      checkOptions("ledger.status", options, requestOptions);
-      return caller.call("ledger.status", {}, options);
-    },
+    status: async (options) => caller.call("ledger.status", {}, readOptions("ledger.status", options, requestOptions)),
   };
   return { ledger };
 }
@@ -139,8 +141,6 @@ async function submit(
   for (let names = 1; ; names++) {
     const identity = options.identity ?? identities.next();
     const { client, timestamp } = identity;
-    // The node would accept a request without both, and execute each retry.
-    if (client === undefined) throw new MufakatError("bad_request", "identity must have a client and a timestamp.");
     try {
       const input = { operation, client, timestamp };
       const timeoutMs = names === 1 ? budgetMs : Math.max(1, startMs + budgetMs - caller.clock.monotonicMs());
@@ -163,6 +163,12 @@ async function submit(
       identities.abandon(client);
     }
   }
+}
+
+/** The node would accept a request without both members, and execute each retry. */
+function readIdentity(value: unknown, name: string): Identity {
+  const { client, timestamp } = readObject(value, name);
+  return { client: readText(client, `${name}.client`), timestamp: readNumber(timestamp, `${name}.timestamp`) };
 }
 
 async function genesisOf({ genesis }: ReceiptOptions): Promise<Genesis | undefined> {

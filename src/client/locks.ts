@@ -1,5 +1,5 @@
 import type { Caller, RequestOptions } from "./caller.ts";
-import { MufakatError } from "./errors.ts";
+import type { MufakatError } from "./errors.ts";
 import { type LockRequest, permitClaim } from "./locks/claims.ts";
 import { election } from "./locks/election.ts";
 import type { Hold } from "./locks/hold.ts";
@@ -15,7 +15,8 @@ import type {
   PermitOptions,
   Semaphore,
 } from "./locks/types.ts";
-import { checkOptions, requestOptions } from "./options.ts";
+import { readOptions, requestOptions } from "./options.ts";
+import { keepAsGiven, readFlag, readForHandle, readList, readNumber, readText } from "./values.ts";
 
 export interface LockMethods {
   /**
@@ -101,41 +102,45 @@ export interface LockMethods {
 
 export function lockMethods(caller: Caller): LockMethods {
   const holds = new Holds(caller);
-  const lock = (method: string, name: string, options: LockOptions | undefined, known = lockOptions): Promise<Hold> => {
-    checkOptions(method, options, known);
-    return holds.lock([{ name, shared: options?.shared }], options);
-  };
+  const lock = (name: unknown, options: LockOptions): Promise<Hold> =>
+    holds.lock([{ name: readText(name, "The lock's name"), shared: options.shared }], options);
   return {
-    lock: (name, options) => lock("lock", name, options),
-    tryLock: (name, options) =>
-      lock("tryLock", name, { ...options, waitMs: options?.waitMs ?? 0 }).catch((error: MufakatError) => {
-        if (error.code !== "lock_held") throw error;
+    lock: async (name, options) => lock(name, readOptions("lock", options, lockOptions)),
+    async tryLock(name, given) {
+      const options = readOptions("tryLock", given, lockOptions);
+      try {
+        return await lock(name, { ...options, waitMs: options.waitMs ?? 0 });
+      } catch (error) {
+        if ((error as MufakatError).code !== "lock_held") throw error;
         return undefined;
-      }),
+      }
+    },
     withLock: (name, handler, options) =>
-      holds.run(() => lock("withLock", name, options, withLockOptions), handler, options),
-    async lockAll(locks, options) {
-      if (!Array.isArray(locks)) throw new MufakatError("bad_request", "lockAll takes a list of names.");
-      checkOptions("lockAll", options, holdOptions);
-      const requests = locks.map((name: string | LockRequest) => (typeof name === "string" ? { name } : { ...name }));
-      for (const request of requests) checkOptions<LockRequest>("A lock of lockAll", request, { name: 1, shared: 1 });
-      return holds.lock(requests, options);
-    },
-    semaphore(name, limit) {
-      const acquire = (method: string, options: PermitOptions | undefined, known = permitOptions): Promise<Hold> => {
-        checkOptions(method, options, known);
-        return holds.acquire(permitClaim(caller, name, limit, options?.permits), [], options);
-      };
+      holds.run("withLock", (read) => lock(name, read), handler, options, withLockOptions),
+    lockAll: async (locks, options) =>
+      holds.lock(readList(locks, "The locks").map(readLockRequest), readOptions("lockAll", options, holdOptions)),
+    semaphore(givenName, givenLimit) {
+      const name = readForHandle(readText, givenName, "The semaphore's name");
+      const limit = readForHandle(readNumber, givenLimit, "The semaphore's limit");
+      const acquire = (options: PermitOptions): Promise<Hold> =>
+        holds.acquire(permitClaim(caller, name(), limit(), options.permits), [], options);
       return {
-        acquire: (options) => acquire("semaphore.acquire", options),
-        with: (handler, options) =>
-          holds.run(() => acquire("semaphore.with", options, withPermitOptions), handler, options),
+        acquire: async (options) => acquire(readOptions("semaphore.acquire", options, permitOptions)),
+        with: (handler, options) => holds.run("semaphore.with", acquire, handler, options, withPermitOptions),
       };
     },
-    election: (name) => election(caller, holds, name),
-    async checkFence(resource, token, options) {
-      checkOptions("checkFence", options, requestOptions);
-      await caller.call("fences.check", { resource, token }, { ...options, repeatable: true });
+    election: (name) => election(caller, holds, readForHandle(readText, name, "The election's name")),
+    async checkFence(resource, token, given) {
+      const options = readOptions("checkFence", given, requestOptions);
+      const input = { resource: readText(resource, "The resource"), token: readNumber(token, "The token") };
+      await caller.call("fences.check", input, { ...options, repeatable: true });
     },
   };
+}
+
+function readLockRequest(given: unknown): LockRequest {
+  const isRequest = typeof given === "object" && given !== null && "name" in given;
+  const request = (isRequest ? given : { name: given }) as LockRequest;
+  const { name, shared } = readOptions("A lock of lockAll", request, { name: keepAsGiven, shared: readFlag });
+  return { name: readText(name, "The lock's name"), shared };
 }

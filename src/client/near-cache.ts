@@ -9,8 +9,9 @@ import { Lenders, momentOf } from "./cache/lenders.ts";
 import type { Caller, RequestOptions } from "./caller.ts";
 import { inRange, type MufakatError } from "./errors.ts";
 import type { Output } from "./operations.ts";
-import { checkOptions, requestOptions } from "./options.ts";
+import { readOptions, requestOptions } from "./options.ts";
 import { isServerRuntime } from "./runtime.ts";
+import { readNumber } from "./values.ts";
 
 export interface NearCacheOptions {
   /** The memory for the copies. A copy counts as 480 bytes, plus two for each character of its key, version and JSON. */
@@ -42,8 +43,8 @@ const YIELD_MS = 4;
  */
 export function nearCache(caller: Caller, plain: HandleOf, options?: NearCacheOptions): NearCache | undefined {
   if (!options || !isServerRuntime) return undefined;
-  checkOptions("nearCache", options, { maxBytes: 1 });
-  return new NearCache(caller, plain, inRange("nearCache.maxBytes", options.maxBytes, 1, limits.maxNearCacheBytes));
+  const { maxBytes } = readOptions("nearCache", options, { maxBytes: readNumber });
+  return new NearCache(caller, plain, inRange("nearCache.maxBytes", maxBytes, 1, limits.maxNearCacheBytes));
 }
 
 /** Answers a client's cache reads from its own memory, and borrows the values that it misses (rule C8). */
@@ -83,16 +84,16 @@ export class NearCache {
     };
   }
 
-  private async get(key: string, options?: RequestOptions): Promise<unknown> {
-    checkOptions("cache.get", options, requestOptions);
+  private async get(key: string, given?: RequestOptions): Promise<unknown> {
+    const options = given ? readOptions("cache.get", given, requestOptions) : undefined;
     const hit = this.find(key, options)?.value;
     // A function that contains an `await` costs more, even on a path without one.
     if (hit === undefined) return this.fetch(key, options).then((found) => found && this.caller.parse(found));
     return this.pause?.then(() => this.caller.parse(hit)) ?? this.caller.parse(hit);
   }
 
-  private async read(key: string, options?: RequestOptions): Promise<CacheEntry<unknown> | undefined> {
-    checkOptions("cache.read", options, requestOptions);
+  private async read(key: string, given?: RequestOptions): Promise<CacheEntry<unknown> | undefined> {
+    const options = given ? readOptions("cache.read", given, requestOptions) : undefined;
     const hit = this.aged(this.find(key, options));
     if (hit !== undefined && this.pause !== undefined) await this.pause;
     const found = hit ?? (await this.fetch(key, options));

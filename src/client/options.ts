@@ -1,30 +1,55 @@
 import { limits } from "./api/limits.ts";
+import { isPromise, keepAsGiven, type Reader, readNumber, readSignal, wrongValue } from "./values.ts";
 import { warnOnce } from "./warnings.ts";
 
-/** Names every member of an interface of options. A table that lacks one does not compile. */
-export type Known<Options> = Readonly<Record<keyof Options, 1>>;
+/** Has a reader for every member of an interface of options. A table that lacks one does not compile. */
+export type Known<Options> = Readonly<Record<keyof Options, Reader>>;
 
-/** The names of `RequestOptions`. */
-export const requestOptions = { signal: 1, timeoutMs: 1 } as const;
+/** The readers of `RequestOptions`. */
+export const requestOptions = { signal: readSignal, timeoutMs: readNumber } as const;
+
+const NO_OPTIONS = Object.freeze({});
 
 /**
- * Warns once about each option that a method does not know, because JavaScript has no compiler to do so. Only public
- * methods call it, so a method may pass its options on to an inner function that knows fewer.
+ * Returns the options with the types that their interface declares. `null` counts as absent, and an unknown option gets
+ * one warning. Only public methods call it, so a method may pass its options on to an inner function that knows fewer.
+ *
+ * @throws {MufakatError} `bad_request`
  */
-export function checkOptions<Options extends object>(
+export function readOptions<Options extends object>(
   method: string,
-  options: Options | undefined,
+  given: Options | undefined,
   known: Known<NoInfer<Options>>,
-): void {
-  if (options === undefined || options === null) return;
-  if (typeof options !== "object")
-    return warnOnce(`${method} takes its options as an object, not a ${typeof options}.`);
-  for (const name of Object.keys(options)) {
-    if (Object.hasOwn(known, name)) continue;
-    const shown = name.slice(0, limits.maxShownName);
-    const meant = nearest(shown, Object.keys(known));
-    warnOnce(`${method} ignores the unknown option ${JSON.stringify(shown)}. The nearest known one is "${meant}".`);
+): Options {
+  if (given === undefined || given === null) return NO_OPTIONS as Options;
+  if (isPromise(given)) throw wrongValue(`The options of ${method}`, "an object", given);
+  if (typeof given !== "object") {
+    warnOnce(`${method} takes its options as an object, not a ${typeof given}.`);
+    return given;
   }
+  let options = given;
+  for (const name in given) {
+    if (!Object.hasOwn(known, name)) {
+      if (Object.hasOwn(given, name)) warnOfUnknown(method, name, Object.keys(known));
+      continue;
+    }
+    const value = given[name];
+    const read = known[name];
+    if (value === undefined || read === keepAsGiven) continue;
+    const meant = value === null ? undefined : read(value, name);
+    if (meant === value) continue;
+    // The caller's object stays as it is. Options that need no change, as most do, are not copied.
+    if (options === given)
+      options = Object.assign(Object.create(Object.getPrototypeOf(given) as object), given) as Options;
+    options[name] = meant as typeof value;
+  }
+  return options;
+}
+
+function warnOfUnknown(method: string, name: string, known: readonly string[]): void {
+  const shown = name.slice(0, limits.maxShownName);
+  const meant = nearest(shown, known);
+  warnOnce(`${method} ignores the unknown option ${JSON.stringify(shown)}. The nearest known one is "${meant}".`);
 }
 
 /** Compares pairs of adjacent letters. Unlike an edit distance, that also finds `ttlMs` for `ttl`. */

@@ -1,8 +1,8 @@
 import { countSettings, limits } from "./api/limits.ts";
 import type { Caller, RequestOptions } from "./caller.ts";
 import { MufakatError } from "./errors.ts";
-import type { Output } from "./operations.ts";
-import { checkOptions, type Known, requestOptions } from "./options.ts";
+import type { Input, Output } from "./operations.ts";
+import { type Known, readOptions, requestOptions } from "./options.ts";
 import type { Job } from "./queue/delivery.ts";
 import {
   type BatchMessage,
@@ -15,6 +15,16 @@ import {
 import { Publisher } from "./queue/publisher.ts";
 import type { Worker, WorkOptions } from "./queue/worker-types.ts";
 import { QueueWorker } from "./queue/worker.ts";
+import {
+  keepAsGiven,
+  readForHandle,
+  readLimit,
+  readList,
+  readNumber,
+  readObject,
+  readText,
+  wrongValue,
+} from "./values.ts";
 
 type CamelCase<Name> = Name extends `${infer Head}_${infer Rest}` ? `${Head}${Capitalize<CamelCase<Rest>>}` : Name;
 /** A reply's own fields, under the client's names. */
@@ -201,72 +211,108 @@ export function queueMethods(caller: Caller): QueueMethods {
   return { queue: (name) => queueOf(caller, publisher, name) };
 }
 
+/** Their whole input is the queue's name. */
+type WholeQueueOperation = "queues.workers" | "queues.stats" | "queues.pause" | "queues.resume";
+
 const publishOptions = { ...messageOptions, ...requestOptions };
-const batchMessage = { ...messageOptions, data: 1 } as const;
+const batchMessage = { ...messageOptions, data: keepAsGiven };
 const scheduleOptions: Known<ScheduleOptions<unknown>> = {
   ...requestOptions,
-  data: 1,
-  delayMs: 1,
-  priority: 1,
-  group: 1,
-  expiresMs: 1,
-  cron: 1,
-  everyMs: 1,
-  zone: 1,
-  missed: 1,
-  overlap: 1,
+  data: keepAsGiven,
+  delayMs: messageOptions.delayMs,
+  priority: messageOptions.priority,
+  group: messageOptions.group,
+  expiresMs: messageOptions.expiresMs,
+  cron: readText,
+  everyMs: readNumber,
+  zone: readText,
+  missed: readText,
+  overlap: readText,
 };
+const purgeOptions = { ...requestOptions, part: readText };
+const redriveOptions = { ...requestOptions, max: readLimit };
 
-function queueOf<Data>(caller: Caller, publisher: Publisher, queue: string): Queue<Data> {
+function queueOf<Data>(caller: Caller, publisher: Publisher, givenName: string): Queue<Data> {
+  const queue = readForHandle(readText, givenName, "The queue's name");
+  const ask = async <Name extends WholeQueueOperation>(name: Name, method: string, options?: RequestOptions) =>
+    caller.call(name, { queue: queue() } as Input<Name>, checked(method, options));
   return {
-    name: queue,
-    async publish(data, options) {
-      checkOptions("queue.publish", options, publishOptions);
-      return (await publisher.publish(queue, [{ ...options, data }], options))[0] as Published;
+    name: nameOrGiven(queue, givenName),
+    async publish(data, given) {
+      const options = readOptions("queue.publish", given, publishOptions);
+      return (await publisher.publish(queue(), [{ ...options, data }], options))[0] as Published;
     },
-    publishBatch(messages, options) {
-      if (Array.isArray(messages))
-        for (const each of messages) checkOptions("A message of publishBatch", each, batchMessage);
-      return publisher.publish(queue, messages, checked("publishBatch", options));
-    },
-    work: (handler, options) => new QueueWorker(caller, queue, handler, options),
+    publishBatch: async (messages, options) =>
+      publisher.publish(queue(), readList(messages, "messages").map(readMessage), checked("publishBatch", options)),
+    work: (handler, options) => new QueueWorker(caller, queue(), handler, options),
     async workers(options) {
-      const call = caller.call("queues.workers", { queue }, checked("workers", options));
+      const call = ask("queues.workers", "workers", options);
       return (await call.catch(adviseUpgrade("not_found", "workers()"))).workers.map(fieldsOf);
     },
-    stats: async (options) => fieldsOf(await caller.call("queues.stats", { queue }, checked("stats", options))),
-    configure: async (settings, options) =>
-      fieldsOf(
-        await caller.call("queues.configure", { ...settingsInput(settings), queue }, checked("configure", options)),
-      ),
-    pause: async (options) => void (await caller.call("queues.pause", { queue }, checked("pause", options))),
-    resume: async (options) => void (await caller.call("queues.resume", { queue }, checked("resume", options))),
-    async purge(options) {
-      checkOptions("queue.purge", options, { ...requestOptions, part: 1 });
-      return (await caller.call("queues.purge", { queue, part: options?.part }, options)).purged;
+    stats: async (options) => fieldsOf(await ask("queues.stats", "stats", options)),
+    async configure(settings, options) {
+      const input = { ...settingsInput(settings), queue: queue() };
+      return fieldsOf(await caller.call("queues.configure", input, checked("configure", options)));
     },
-    async redrive(options) {
-      checkOptions("queue.redrive", options, { ...requestOptions, max: 1 });
-      return (await caller.call("queues.redrive", { queue, max: options?.max }, options)).redriven;
+    pause: async (options) => void (await ask("queues.pause", "pause", options)),
+    resume: async (options) => void (await ask("queues.resume", "resume", options)),
+    async purge(given) {
+      // A warning would come too late for the live messages.
+      if ((given as unknown) === "dead") throw wrongValue("The options of queue.purge", '{ part: "dead" }', given);
+      const options = readOptions("queue.purge", given, purgeOptions);
+      return (await caller.call("queues.purge", { queue: queue(), part: options.part }, options)).purged;
     },
-    deadLetters: (options) => deadLetters(caller, queue, checked("deadLetters", options)),
-    async schedule(schedule, options) {
-      checkOptions("queue.schedule", options, scheduleOptions);
-      const { cron, zone, missed, data } = options;
-      const every = seconds("everyMs", options.everyMs, limits.minScheduleIntervalMs, limits.maxScheduleIntervalMs);
-      // Release 0.2.0 refuses the field, also with its default.
-      const overlap = options.overlap === "allow" ? undefined : options.overlap;
-      const input = { ...messageInput(caller, data, options), queue, schedule, cron, every, zone, missed, overlap };
-      let call = caller.call("schedules.set", input, options);
-      if ((every ?? overlap) !== undefined) call = call.catch(adviseUpgrade("bad_request", "everyMs or overlap"));
-      return { nextAtMs: (await call).next_at_ms };
+    async redrive(given) {
+      const options = readOptions("queue.redrive", given, redriveOptions);
+      const max = options.max === Infinity ? undefined : options.max;
+      return (await caller.call("queues.redrive", { queue: queue(), max }, options)).redriven;
     },
-    unschedule: (schedule, options) =>
-      caller.call("schedules.remove", { queue, schedule }, checked("unschedule", options)).then(
+    async *deadLetters(options) {
+      yield* deadLetters<Data>(caller, queue(), checked("deadLetters", options));
+    },
+    schedule: async (name, options) =>
+      setSchedule(caller, queue(), readScheduleName(name), readOptions("queue.schedule", options, scheduleOptions)),
+    async unschedule(name, options) {
+      const input = { queue: queue(), schedule: readScheduleName(name) };
+      return caller.call("schedules.remove", input, checked("unschedule", options)).then(
         () => true,
         (error: MufakatError) => (error.code === "not_found" ? false : Promise.reject(error)),
-      ),
+      );
+    },
   };
+}
+
+function nameOrGiven(queue: () => string, given: string): string {
+  try {
+    return queue();
+  } catch {
+    return given;
+  }
+}
+
+function readMessage(message: unknown): BatchMessage<unknown> {
+  const name = "A message of publishBatch";
+  return readOptions(name, readObject(message, name) as unknown as BatchMessage<unknown>, batchMessage);
+}
+
+function readScheduleName(name: unknown): string {
+  return readText(name, "The schedule's name");
+}
+
+async function setSchedule(
+  caller: Caller,
+  queue: string,
+  schedule: string,
+  options: ScheduleOptions<unknown>,
+): Promise<{ nextAtMs: number }> {
+  const { cron, zone, missed, data } = options;
+  const every = seconds("everyMs", options.everyMs, limits.minScheduleIntervalMs, limits.maxScheduleIntervalMs);
+  // Release 0.2.0 refuses the field, also with its default.
+  const overlap = options.overlap === "allow" ? undefined : options.overlap;
+  const input = { ...messageInput(caller, data, options), queue, schedule, cron, every, zone, missed, overlap };
+  let call = caller.call("schedules.set", input, options);
+  if ((every ?? overlap) !== undefined) call = call.catch(adviseUpgrade("bad_request", "everyMs or overlap"));
+  return { nextAtMs: (await call).next_at_ms };
 }
 
 /** An older node has no code of its own for an operation or a field that it lacks. */
@@ -277,9 +323,8 @@ function adviseUpgrade(code: string, feature: string): (error: MufakatError) => 
   };
 }
 
-function checked(method: string, options: RequestOptions | undefined): RequestOptions | undefined {
-  checkOptions(`queue.${method}`, options, requestOptions);
-  return options;
+function checked(method: string, options: RequestOptions | undefined): RequestOptions {
+  return readOptions(`queue.${method}`, options, requestOptions);
 }
 
 const DEAD_LETTERS_PER_PAGE = 50;
@@ -317,13 +362,16 @@ function fieldsOf<Reply extends object>(reply: Reply): Fields<Reply> {
 /** The node checks each setting's own range, and refuses unknown names. */
 function settingsInput(settings: Partial<QueueSettings>): Record<string, number | undefined> {
   return Object.fromEntries(
-    Object.entries(settings).map(([name, value]) => {
+    Object.entries(readObject(settings, "The settings")).map(([name, value]) => {
       // The node would read BullMQ's `backoff: 1000` as seconds.
       if (!name.endsWith("Ms") && !countSettings.includes(name)) {
         throw new MufakatError("bad_request", `There is no setting ${name}. Durations end in Ms.`);
       }
       const field = name.replace(/Ms$/, "").replace(/[A-Z]/g, "_$&").toLowerCase();
-      return [field, name.endsWith("Ms") ? seconds(name, value, 0, limits.maxExpiresMs) : value];
+      if (value === undefined || value === null) return [field, undefined];
+      if (name.endsWith("Ms")) return [field, seconds(name, readNumber(value, name), 0, limits.maxExpiresMs)];
+      // For each count, 0 means no limit.
+      return [field, value === Infinity ? 0 : readNumber(value, name)];
     }),
   );
 }

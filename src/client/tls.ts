@@ -36,13 +36,6 @@ export function tlsFailure(url: string, code: string): MufakatError | undefined 
   return connectionError(url, "it closed the connection; if it requires TLS, use https://", "definite");
 }
 
-/** @returns what is wrong with the option `ca` */
-export function caFault(ca: string | undefined, urls: readonly string[]): string | undefined {
-  if (ca === undefined) return undefined;
-  if (urls.some((url) => url.startsWith("http:"))) return "`ca` needs https:// addresses.";
-  return ca.includes("-----BEGIN") ? undefined : "`ca` must be the text of ca.pem, not its path.";
-}
-
 /** Applies `ca` to Bun's `fetch` and `WebSocket`. @returns undefined on other runtimes */
 export function bunNetwork(ca: string, { fetch, WebSocket }: Network): Network | undefined {
   if (!("Bun" in globalThis)) return undefined;

@@ -4,7 +4,8 @@ import type { Cluster } from "../client/cluster.ts";
 import { connect, type ConnectOptions } from "../client/connect.ts";
 import { asyncDispose } from "../client/dispose.ts";
 import { inRange, MufakatError } from "../client/errors.ts";
-import { checkOptions } from "../client/options.ts";
+import { readOptions } from "../client/options.ts";
+import { isPromise, readNumber, wrongValue } from "../client/values.ts";
 import { formatHostPort } from "../kernel/addresses.ts";
 import { limits } from "../kernel/limits.ts";
 import { MemoryClock } from "./memory-clock.ts";
@@ -93,15 +94,22 @@ export function memoryCluster(options?: MemoryOptions): MemoryCluster {
   const network = { transport: "connection", WebSocket: socketsTo(node, clock), token: "", discover: false } as const;
   const closers: Cluster["close"][] = [];
   let closing: Promise<void> | undefined;
+  const stop = async (): Promise<void> => {
+    await node.stop();
+    clock.stop();
+  };
   const close: Cluster["close"] = (given) =>
-    (closing ??= Promise.all(closers.map((closeClient) => closeClient(given)))
-      .then(() => node.stop())
-      .then(() => clock.stop()));
+    (closing ??= Promise.all(closers.map((closeClient) => closeClient(given))).then(stop, (error: unknown) => {
+      // The clients have refused the options, and are still open.
+      closing = undefined;
+      throw error;
+    }));
   const checkOpen = (): void => {
     if (closing !== undefined) throw new MufakatError("closed", "The in-memory cluster is closed.");
   };
   const addClient = (own?: MemoryOptions): Cluster => {
     checkOpen();
+    if (isPromise(own)) throw wrongValue("The options", "an object", own);
     const client = connect(formatHostPort(ADDRESS), {
       ...own,
       ...network,
@@ -120,11 +128,11 @@ export function memoryCluster(options?: MemoryOptions): MemoryCluster {
       now: () => clock.wallMs(),
       async advance(ms: number) {
         checkOpen();
-        await advance(clock, node, handlers, inRange("ms", ms, 0, limits.maxAdvanceMs));
+        await advance(clock, node, handlers, inRange("ms", readNumber(ms, "ms"), 0, limits.maxAdvanceMs));
       },
-      async idle(given: IdleOptions = {}) {
-        checkOptions("idle", given, { timeoutMs: 1 });
-        await idle(clock, handlers, inRange("timeoutMs", given.timeoutMs ?? DEFAULT_IDLE_MS, 1, limits.maxRetryMs));
+      async idle(given?: IdleOptions) {
+        const { timeoutMs = DEFAULT_IDLE_MS } = readOptions("idle", given, { timeoutMs: readNumber });
+        await idle(clock, handlers, inRange("timeoutMs", timeoutMs, 1, limits.maxRetryMs));
       },
     });
   } catch (error) {

@@ -26,7 +26,7 @@ export class RunningHandlers {
     const open = client.queue.bind(client);
     client.queue = <Data>(name: string): Queue<Data> => {
       const queue = open<Data>(name);
-      return { ...queue, work: (handler, options) => queue.work(this.track(name, handler), options) };
+      return { ...queue, work: (handler, options) => queue.work(this.track(queue.name, handler), options) };
     };
     return client;
   }

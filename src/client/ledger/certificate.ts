@@ -1,5 +1,7 @@
 import { messageOf, MufakatError } from "../errors.ts";
+import { type FileContents, isFileContents, readFileText } from "../file-contents.ts";
 import type { Output } from "../operations.ts";
+import { isPromise, wrongValue } from "../values.ts";
 import { type Bytes, count, demand, fromHex, join, sha256, sized, toHex, utf8 } from "./encoding.ts";
 
 /** The proof of one entry (rule P7). */
@@ -31,9 +33,11 @@ const [LEAF, NODE, BUNDLE, BATCH, OUTCOME] = [0, 1, 2, 3, 4];
 const [COMMIT, EXECUTED] = [3, 4];
 
 /** Also fails if the runtime lacks Ed25519, which must not look like a forged receipt. */
-export async function readGenesis(given: Genesis | string): Promise<Genesis> {
+export async function readGenesis(given: Genesis | FileContents): Promise<Genesis> {
+  if (isPromise(given)) throw wrongValue("The genesis", "the contents of genesis.json", given);
+  const text = isFileContents(given) ? readFileText(given, "The genesis") : undefined;
   try {
-    const genesis = typeof given === "string" ? (JSON.parse(given) as Genesis) : given;
+    const genesis = (text === undefined ? given : JSON.parse(text)) as Genesis;
     await checkGenesis(genesis);
     return genesis;
   } catch (cause) {

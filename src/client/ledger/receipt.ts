@@ -1,7 +1,9 @@
 import { messageOf, MufakatError } from "../errors.ts";
-import { RawJson } from "../json.ts";
+import { type FileContents, isFileContents, readFileText } from "../file-contents.ts";
+import { checkedJson, RawJson } from "../json.ts";
 import type { Output } from "../operations.ts";
-import { checkOptions } from "../options.ts";
+import { readOptions } from "../options.ts";
+import { isPromise, readHook } from "../values.ts";
 import { bytesOf, type Certificate, checkCertificate, type Genesis, readGenesis } from "./certificate.ts";
 import { demand, toHex } from "./encoding.ts";
 
@@ -37,7 +39,7 @@ export type Parse = (json: RawJson) => unknown;
 /**
  * Verifies a receipt offline, and returns the entry that the validators signed.
  *
- * @param receipt a receipt, its certificate or an HTTP reply that has one, as an object or as JSON text
+ * @param receipt a receipt, its certificate or an HTTP reply that has one, as an object or as the contents of a JSON file
  * @param genesis the contents of genesis.json, from a source that you trust
  * @param options `parse` replaces `JSON.parse`, and must be the one that parsed the receipt's `operation`
  * @throws {MufakatError} `bad_proof`, or `bad_request` if the genesis is invalid
@@ -50,15 +52,16 @@ export type Parse = (json: RawJson) => unknown;
  */
 export async function verifyReceipt<T = unknown>(
   receipt: Receipt<T> | object | string,
-  genesis: Genesis | string,
+  genesis: Genesis | FileContents,
   options: { readonly parse?: ((text: string) => unknown) | undefined } = {},
 ): Promise<LedgerEntry<T>> {
-  checkOptions("verifyReceipt", options, { parse: 1 });
+  const { parse: parseText = JSON.parse } = readOptions("verifyReceipt", options, { parse: readHook });
   const trusted = await readGenesis(genesis);
-  const parse: Parse = ({ text }) => (options.parse ?? JSON.parse)(text);
+  const parse: Parse = ({ text }) => parseText(text);
   try {
-    const isText = typeof receipt === "string";
-    const given = (isText ? JSON.parse(receipt) : receipt) as Partial<Receipt> | null;
+    demand(!isPromise(receipt), "it is a promise, so await it first");
+    const isText = isFileContents(receipt);
+    const given = (isText ? JSON.parse(readFileText(receipt, "it")) : receipt) as Partial<Receipt> | null;
     const { certificate: original, ...claims } = (given?.certificate ? given : { certificate: given ?? {} }) as Receipt;
     // A copy holds only JSON values, and cannot change between the check and the result.
     const certificate = JSON.parse(JSON.stringify(original)) as Certificate;
@@ -74,7 +77,10 @@ export async function verifyReceipt<T = unknown>(
 }
 
 export function badProof(cause: unknown, outcome?: MufakatError["outcome"]): MufakatError {
-  return new MufakatError("bad_proof", `The receipt is not valid: ${messageOf(cause)}.`, { cause, outcome });
+  return new MufakatError("bad_proof", `The receipt is not valid: ${messageOf(cause).replace(/\.$/, "")}.`, {
+    cause,
+    outcome,
+  });
 }
 
 /** Takes every field from the certificate, so that verifying the certificate verifies the receipt. */
@@ -97,7 +103,7 @@ export function entryOf<T>(
 /** A faulty validator can commit bytes that are not JSON. They appear as a hexadecimal string, as in the HTTP API. */
 export function jsonOf(bytes: Certificate["operation"]): RawJson {
   try {
-    return RawJson.from("text" in bytes ? bytes.text : "");
+    return checkedJson("text" in bytes ? bytes.text : "");
   } catch {
     return new RawJson(`"${toHex(bytesOf(bytes))}"`);
   }

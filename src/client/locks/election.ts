@@ -1,9 +1,10 @@
 import { onAbort } from "../abort.ts";
 import type { Caller } from "../caller.ts";
 import { sleep } from "../clock.ts";
-import { MufakatError } from "../errors.ts";
+import type { MufakatError } from "../errors.ts";
 import type { Output } from "../operations.ts";
-import { checkOptions, requestOptions } from "../options.ts";
+import { readOptions, requestOptions } from "../options.ts";
+import { readSignal, readText } from "../values.ts";
 import type { Holds } from "./holds.ts";
 import { holdOptions } from "./options.ts";
 import type { Election, Leader } from "./types.ts";
@@ -13,18 +14,19 @@ import { Withdrawal } from "./waiting.ts";
 const POLL_SECONDS = 10;
 const RETRY_MS = 500;
 
-export function election(caller: Caller, holds: Holds, name: string): Election {
+export function election(caller: Caller, holds: Holds, name: () => string): Election {
   const campaigns = new Set<() => Promise<unknown>>();
   return {
-    async campaign(value, options = {}) {
-      if (typeof value !== "string") throw new MufakatError("bad_request", "A candidate's value must be a string.");
-      checkOptions("election.campaign", options, holdOptions);
+    async campaign(candidate, given) {
+      const requests = [{ name: name() }];
+      const value = readText(candidate, "A candidate's value");
+      const options = readOptions("election.campaign", given, holdOptions);
       const { signal, waitMs = Infinity } = options;
       const stop = new Withdrawal();
       const abort = (): void => stop.abort(signal?.reason);
       if (signal?.aborted === true) abort();
       const stopListening = onAbort(signal, abort);
-      const won = holds.lock([{ name }], { ...options, waitMs, value, signal: stop.signal }, true);
+      const won = holds.lock(requests, { ...options, waitMs, value, signal: stop.signal }, true);
       const resign = (): Promise<unknown> => {
         abort();
         return won.then((lock) => lock.release());
@@ -42,13 +44,12 @@ export function election(caller: Caller, holds: Holds, name: string): Election {
       }
     },
     resign: async () => void (await Promise.allSettled([...campaigns].map((resign) => resign()))),
-    async leader(options) {
-      checkOptions("election.leader", options, requestOptions);
-      return leaderOf(await caller.call("locks.inspect", { lock_name: name }, options));
+    async leader(given) {
+      const options = readOptions("election.leader", given, requestOptions);
+      return leaderOf(await caller.call("locks.inspect", { lock_name: name() }, options));
     },
-    leaders(options) {
-      checkOptions("election.leaders", options, { signal: 1 });
-      return leaders(caller, name, options?.signal);
+    async *leaders(options) {
+      yield* leaders(caller, name(), readOptions("election.leaders", options, { signal: readSignal }).signal);
     },
   };
 }

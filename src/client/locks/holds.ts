@@ -4,6 +4,7 @@ import { type Caller, CLOSING_WAIT_MS } from "../caller.ts";
 import { randomId } from "../clock.ts";
 import { bindContext } from "../context.ts";
 import { abortError, closedError, inRange, MufakatError } from "../errors.ts";
+import { type Known, readOptions } from "../options.ts";
 import { warn } from "../warnings.ts";
 import { type Claim, lockClaim, type LockRequest } from "./claims.ts";
 import { Hold, type Owner, type Part } from "./hold.ts";
@@ -106,16 +107,19 @@ export class Holds implements LeaseHost {
     }
   }
 
-  async run<Result>(
-    acquire: () => Promise<Hold>,
+  async run<Result, Options extends HoldOptions & HandlerOptions>(
+    method: string,
+    acquire: (options: Options) => Promise<Hold>,
     handler: (hold: Hold) => Result,
-    options: (HoldOptions & HandlerOptions) | undefined,
+    given: Options | undefined,
+    known: Known<Options>,
   ): Promise<Awaited<Result>> {
     if (typeof handler !== "function") {
       throw new MufakatError("bad_request", "The handler must be a function, and the options come after it.");
     }
+    const options = readOptions(method, given, known);
     const handle = bindContext(handler);
-    const hold = await acquire();
+    const hold = await acquire(options);
     const { lease } = hold;
     let outcome: { readonly result: Awaited<Result> } | { readonly cause: unknown };
     this.handlers.add(lease);
@@ -127,8 +131,8 @@ export class Holds implements LeaseHost {
     }
     hold.check();
     // A nested lock shares its owner. If the owner's next request overtook the release, it could look like a deadlock.
-    if (options?.backgroundRelease && !options.within) this.releaseInBackground(hold);
-    else await lease.releaseInTime(options?.signal);
+    if (options.backgroundRelease && !options.within) this.releaseInBackground(hold);
+    else await lease.releaseInTime(options.signal);
     this.handlers.delete(lease);
     if (this.handlers.size === 0) this.onHandlersDone?.();
     const { loss } = lease;
@@ -152,7 +156,7 @@ export class Holds implements LeaseHost {
 
   private outerOf(options: HoldOptions): Hold | undefined {
     if (this.isClosed) throw closedError();
-    if (typeof options !== "object" || options === null) {
+    if (typeof options !== "object") {
       throw new MufakatError("bad_request", "The options must be an object, such as { ttlMs: 5000 }.");
     }
     const { within } = options;

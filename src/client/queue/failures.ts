@@ -1,6 +1,7 @@
 import { limits } from "../api/limits.ts";
 import { brand } from "../brand.ts";
-import { checkOptions } from "../options.ts";
+import { readOptions } from "../options.ts";
+import { keepAsGiven } from "../values.ts";
 
 /**
  * A handler throws it to make its message a dead letter at once.
@@ -39,8 +40,7 @@ export class RetryLaterError extends Error {
 
   constructor(message: string, options: { readonly delayMs: number; readonly cause?: unknown }) {
     super(message, options);
-    checkOptions("RetryLaterError", options, { delayMs: 1, cause: 1 });
-    this.delayMs = options?.delayMs;
+    this.delayMs = readOptions("RetryLaterError", options, { delayMs: keepAsGiven, cause: keepAsGiven }).delayMs;
   }
 }
 

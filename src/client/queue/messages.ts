@@ -4,6 +4,7 @@ import type { Caller } from "../caller.ts";
 import { inRange, MufakatError } from "../errors.ts";
 import type { Input } from "../operations.ts";
 import type { Known } from "../options.ts";
+import { orWarning, readNumber, readText } from "../values.ts";
 
 export interface MessageOptions {
   /** The time until the message is due. */
@@ -18,7 +19,14 @@ export interface MessageOptions {
   readonly expiresMs?: number | undefined;
 }
 
-export const messageOptions: Known<MessageOptions> = { delayMs: 1, priority: 1, group: 1, dedupeId: 1, expiresMs: 1 };
+export const messageOptions: Known<MessageOptions> = {
+  delayMs: readNumber,
+  // `Number(undefined)` is no reason to refuse a message.
+  priority: (value, name) => (Number.isNaN(value) ? orWarning(readNumber) : readNumber)(value, name),
+  group: readText,
+  dedupeId: readText,
+  expiresMs: readNumber,
+};
 
 export interface BatchMessage<Data> extends MessageOptions {
   readonly data: Data;
@@ -52,6 +60,7 @@ export function seconds(name: string, ms: number | undefined, minMs: number, max
 }
 
 export function messageInput(caller: Caller, data: unknown, options: MessageOptions) {
+  if (data === undefined) throw new MufakatError("bad_request", "A message needs data.");
   return {
     data: caller.stringify(data),
     delay: seconds("delayMs", options.delayMs, 0, limits.maxDelayMs),
@@ -64,10 +73,8 @@ export function messageInput(caller: Caller, data: unknown, options: MessageOpti
 
 /** Serialises the messages, so that later changes to their objects are not published, and splits them at the limits. */
 export function split(caller: Caller, messages: readonly BatchMessage<unknown>[]): Part[] {
-  if (!Array.isArray(messages as unknown)) throw new MufakatError("bad_request", "messages must be an array.");
   const parts: Part[] = [];
   for (const message of messages) {
-    if (message?.data === undefined) throw new MufakatError("bad_request", "A message needs data.");
     const input = messageInput(caller, message.data, message);
     // An escaped character takes six bytes.
     const bytes = utf8Length(input.data.text) + FIELD_BYTES + 6 * `${input.group ?? ""}${input.dedupe_id ?? ""}`.length;

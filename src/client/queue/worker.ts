@@ -6,7 +6,8 @@ import { bindContext } from "../context.ts";
 import { asyncDispose } from "../dispose.ts";
 import { closedError, inRange, MufakatError } from "../errors.ts";
 import type { Input } from "../operations.ts";
-import { checkOptions, type Known } from "../options.ts";
+import { type Known, readOptions } from "../options.ts";
+import { readListener, readNumber, readSignal } from "../values.ts";
 import { warnOnce } from "../warnings.ts";
 import { type Delivery, instant, type Job, tokensOf } from "./delivery.ts";
 import { failureOf } from "./failures.ts";
@@ -16,14 +17,14 @@ import { backOffMs, STOP_ATTEMPT_MS, Subscription } from "./subscription.ts";
 import type { StopOptions, Worker, WorkerHealth, WorkOptions } from "./worker-types.ts";
 
 const workOptions: Known<WorkOptions> = {
-  concurrency: 1,
-  prefetch: 1,
-  visibilityMs: 1,
-  handlerTimeoutMs: 1,
-  signal: 1,
-  onCompleted: 1,
-  onDeadLetter: 1,
-  onError: 1,
+  concurrency: readNumber,
+  prefetch: readNumber,
+  visibilityMs: readNumber,
+  handlerTimeoutMs: readNumber,
+  signal: readSignal,
+  onCompleted: readListener,
+  onDeadLetter: readListener,
+  onError: readListener,
 };
 
 /** The core does not retry these, but a full shard or a proxy's error page can pass. */
@@ -58,9 +59,9 @@ export class QueueWorker<Data> implements Worker {
     private readonly caller: Caller,
     private readonly queue: string,
     handler: (data: Data, job: Job) => unknown,
-    options: WorkOptions<Data> = {},
+    given?: WorkOptions<Data>,
   ) {
-    checkOptions("queue.work", options, workOptions);
+    const options = readOptions("queue.work", given, workOptions);
     const { concurrency = 1, prefetch = 0, handlerTimeoutMs, signal } = options;
     if (caller.isClosing) throw closedError();
     if (typeof handler !== "function") throw new MufakatError("bad_request", "The handler must be a function.");
@@ -69,8 +70,8 @@ export class QueueWorker<Data> implements Worker {
     this.options = {
       handlerTimeoutMs,
       signal,
-      onCompleted: bindContext(options.onCompleted?.bind(options)),
-      onDeadLetter: bindContext(options.onDeadLetter?.bind(options)),
+      onCompleted: bindContext(options.onCompleted?.bind(given)),
+      onDeadLetter: bindContext(options.onDeadLetter?.bind(given)),
       onError: bindContext(options.onError),
     };
     this.concurrency = count("concurrency", concurrency, 1, limits.maxWorkerMessages);
@@ -116,8 +117,7 @@ export class QueueWorker<Data> implements Worker {
   }
 
   async stop(options: StopOptions = {}): Promise<void> {
-    checkOptions("worker.stop", options, { timeoutMs: 1 });
-    const { timeoutMs } = options;
+    const { timeoutMs } = readOptions("worker.stop", options, { timeoutMs: readNumber });
     if (timeoutMs !== undefined) {
       this.after(inRange("timeoutMs", timeoutMs, 0, limits.maxVisibilityMs), () => this.cutOff());
     }

@@ -230,8 +230,8 @@ describe("a client's name", () => {
     expect(connect("a:1", { name: "kasa İzmir/2" }).name).toBe("kasa İzmir/2");
   });
 
-  test.each(["", "a\nb", "\u001B[31m", "a\u202Eb", "\uD800", "ğ".repeat(65), 7])("cannot be %j", (name) => {
-    expect(() => connect("a:1", { name: name as string })).toThrow("name must be text of 1 to 128 bytes");
+  test.each(["", "a\nb", "\u001B[31m", "a\u202Eb", "\uD800", "ğ".repeat(65)])("cannot be %j", (name) => {
+    expect(() => connect("a:1", { name })).toThrow("name must be text of 1 to 128 bytes");
   });
 });
 

@@ -98,8 +98,8 @@ describe("advance", () => {
     expect([runs, errors, (await cluster.queue("stuck").stats()).acked]).toEqual([[0], [], 1]);
   });
 
-  test.each([-1, Number.NaN, "5" as never])("refuses %p", async (ms) => {
-    await expect(cluster.advance(ms)).rejects.toThrow("ms must be a number from 0");
+  test.each([-1, Number.NaN, "5s" as never])("refuses %p", async (ms) => {
+    await expect(cluster.advance(ms)).rejects.toThrow(/^ms must be a .*number/);
   });
 });
 

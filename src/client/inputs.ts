@@ -1,0 +1,35 @@
+import { inputShapes } from "./api/input-shapes.ts";
+import { readList, readNumber, readObject, readText, wrongValue } from "./values.ts";
+
+/** The type of a field of an operation's input. A list has the shape of its elements. `json` is the user's own value. */
+export type Shape = "text" | "number" | "switch" | "json" | readonly [Shape] | { readonly [field: string]: Shape };
+
+/**
+ * Reads the input of `cluster.call`. Without this, HTTP would turn each value into a URL's text and the connection into
+ * JSON, and the two differ. The node refuses unknown and missing fields, and checks the ranges.
+ */
+export function readInput(operation: string, input: unknown): unknown {
+  return read(input ?? {}, "The input", inputShapes[operation]);
+}
+
+function read(value: unknown, name: string, shape: Shape | undefined): unknown {
+  if (shape === undefined || shape === "json") return value;
+  if (shape === "text") return readText(value, name);
+  if (shape === "number") return readNumber(value, name);
+  if (shape === "switch") return readSwitch(value, name);
+  if (Array.isArray(shape)) return readList(value, name).map((element) => read(element, name, shape[0] as Shape));
+  const fields: Record<string, unknown> = { ...readObject(value, name) };
+  for (const field of Object.keys(fields)) {
+    const own = Object.hasOwn(shape, field) ? (shape as Record<string, Shape>)[field] : undefined;
+    const given = fields[field];
+    if (own !== "json") fields[field] = given === undefined || given === null ? undefined : read(given, field, own);
+  }
+  return fields;
+}
+
+/** Takes only what the node takes, because a switch such as `accept_loss` must not be set by accident. */
+function readSwitch(value: unknown, name: string): boolean {
+  if (value === true || value === 1 || value === "true" || value === "1") return true;
+  if (value === false || value === 0 || value === "false" || value === "0") return false;
+  throw wrongValue(name, "true or false", value);
+}

@@ -1,0 +1,134 @@
+// JavaScript has no compiler to enforce the client's types. Each public function therefore passes its arguments through
+// these readers, and the code behind them can trust its types.
+import { limits } from "./api/limits.ts";
+import { MufakatError } from "./errors.ts";
+import { warnOnce } from "./warnings.ts";
+
+/** Returns what a caller means by a value. @throws {MufakatError} `bad_request`, with `name` in its message */
+export type Reader<Value = unknown> = (value: unknown, name: string) => Value;
+
+const DECIMAL = /^\s*-?\d+(\.\d+)?\s*$/;
+const NO = /^\s*(false|no|off|0)\s*$/i;
+
+/** Reads a name, a key or other text. A number, or an object such as a URL or a database id, stands for its text. */
+export function readText(value: unknown, name: string): string {
+  if (typeof value === "string") return value;
+  const plain = primitiveOf(value);
+  if (typeof plain === "string" || typeof plain === "bigint" || Number.isFinite(plain)) return String(plain);
+  throw wrongValue(name, "text", value);
+}
+
+/** Reads a finite number. Environment variables give it as text, and database drivers also as a bigint. */
+export function readNumber(value: unknown, name: string): number {
+  const plain = primitiveOf(value);
+  const isNumeric = typeof plain === "bigint" || (typeof plain === "string" && DECIMAL.test(plain));
+  const number = isNumeric ? Number(plain) : plain;
+  if (Number.isFinite(number)) return number as number;
+  throw wrongValue(name, "a finite number", value);
+}
+
+/** Reads a number for which `Infinity` means "no limit". */
+export function readLimit(value: unknown, name: string): number {
+  return value === Infinity ? value : readNumber(value, name);
+}
+
+/** Reads a switch as `if` does, except that text such as "false" means what it says. Empty text is an unset variable. */
+export function readFlag(value: unknown, name: string): boolean | undefined {
+  if (isPromise(value)) throw wrongValue(name, "true or false", value);
+  if (typeof value !== "string") return Boolean(value);
+  return value === "" ? undefined : !NO.test(value);
+}
+
+export function readFunction(value: unknown, name: string): unknown {
+  if (typeof value === "function") return value;
+  throw wrongValue(name, "a function", value);
+}
+
+/** Reads an optional function, which `isEnabled && hook` leaves out. */
+export function readHook(value: unknown, name: string): unknown {
+  return value ? readFunction(value, name) : undefined;
+}
+
+/** Reads a function that is only told of events. The call works without it. */
+export const readListener: Reader = orWarning(readHook);
+
+export function readSignal(value: unknown, name: string): AbortSignal | undefined {
+  if (!value) return undefined;
+  // A signal of another realm or of a polyfill is no instance of `AbortSignal`.
+  if (typeof (value as AbortSignal).addEventListener === "function") return value as AbortSignal;
+  throw wrongValue(name, "an AbortSignal, such as controller.signal", value);
+}
+
+export function readObject(value: unknown, name: string): Readonly<Record<string, unknown>> {
+  if (typeof value === "object" && value !== null && !isPromise(value)) return value as Record<string, unknown>;
+  throw wrongValue(name, "an object", value);
+}
+
+export function readList(value: unknown, name: string): readonly unknown[] {
+  if (Array.isArray(value)) return value;
+  throw wrongValue(name, "a list", value);
+}
+
+/** For a value that the code behind it checks. Unlike every other reader, it also gets `null`. */
+export function keepAsGiven(value: unknown): unknown {
+  return value;
+}
+
+/** Makes a reader warn about a wrong value, and leave it out. */
+export function orWarning(read: Reader): Reader {
+  return (value, name) => {
+    try {
+      return read(value, name);
+    } catch (error) {
+      return warnOnce(`${(error as MufakatError).message} The option is ignored.`);
+    }
+  };
+}
+
+/**
+ * Reads the argument of a handle, such as a queue's name. Making a handle never fails: its methods do.
+ *
+ * @returns a function that returns the value as it is now, or throws the reader's error
+ */
+export function readForHandle<Value>(read: Reader<Value>, value: unknown, name: string): () => Value {
+  try {
+    const result = read(value, name);
+    return () => result;
+  } catch (error) {
+    return () => {
+      throw error;
+    };
+  }
+}
+
+export function isPromise(value: unknown): boolean {
+  return typeof value === "object" && typeof (value as PromiseLike<unknown> | null)?.then === "function";
+}
+
+export function wrongValue(name: string, wanted: string, value: unknown): MufakatError {
+  const remedy = isPromise(value) ? ": await it first" : "";
+  return new MufakatError("bad_request", `${name} must be ${wanted}, not ${describeValue(value)}${remedy}.`);
+}
+
+/** An object's contents are not shown, because they may be secret. */
+export function describeValue(value: unknown): string {
+  if (typeof value === "string") return JSON.stringify(value.slice(0, limits.maxShownName));
+  if (typeof value === "function" || typeof value === "symbol") return `a ${typeof value}`;
+  if (typeof value !== "object" || value === null) return String(value as number);
+  if (isPromise(value)) return "a promise";
+  if (Array.isArray(value)) return "a list";
+  if (ArrayBuffer.isView(value)) return "bytes";
+  const type = (value.constructor as { readonly name: string } | undefined)?.name;
+  return type && type !== "Object" ? `an instance of ${type}` : "a plain object";
+}
+
+/** @returns the one value that an object stands for, or undefined if different objects could give the same one */
+function primitiveOf(value: unknown): unknown {
+  if (typeof value !== "object" || value === null) return value;
+  if (Array.isArray(value) || ArrayBuffer.isView(value) || isPromise(value)) return undefined;
+  const { toJSON, toString } = value as { toJSON?: unknown; toString?: unknown };
+  // `toJSON` comes first, because a Date's `toString` depends on the time zone and drops the milliseconds.
+  if (typeof toJSON === "function") return toJSON.call(value);
+  const text: unknown = typeof toString === "function" && !("stack" in value) ? toString.call(value) : undefined;
+  return typeof text === "string" && text.startsWith("[object ") ? undefined : text;
+}

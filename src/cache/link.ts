@@ -27,6 +27,9 @@ const ANSWER_MS = 20;
 /** Maximum packets per parcel. */
 const MAX_PACKETS = 256;
 const MAX_IN_FLIGHT = 4_096;
+/** A parcel, and the packets in flight, end with the value that reaches this size. A parcel must fit into a frame. */
+const MAX_PARCEL_BYTES = 512 * 1024;
+const MAX_IN_FLIGHT_BYTES = 4 * 1024 * 1024;
 
 /**
  * Delivers messages between two members exactly once and in order (go-back-N), over a network that can lose, duplicate
@@ -38,6 +41,9 @@ export class Link {
   private acknowledged = 0;
   /** How many of `waiting` have been sent. */
   private sent = 0;
+  /** The size of the values in `waiting`, and in its sent part. */
+  bytes = 0;
+  private sentBytes = 0;
   private lastSentMs = 0;
   private received = 0;
   private owesSinceMs: number | undefined;
@@ -69,11 +75,12 @@ export class Link {
 
   send(packet: Packet): void {
     this.waiting.push(packet);
+    this.bytes += valueBytes(packet);
   }
 
   /** Retransmits everything, because packets in flight on the old connection may be lost. */
   reconnected(): void {
-    this.sent = 0;
+    this.sent = this.sentBytes = 0;
   }
 
   /** Requests retransmission of the packets that arrived too early. */
@@ -86,9 +93,12 @@ export class Link {
 
   /** @returns the parcel to send now, if any */
   next(nowMs: number): Parcel | undefined {
-    if (this.sent > 0 && nowMs - this.lastSentMs >= RESEND_MS) this.sent = 0;
-    const room = Math.min(MAX_PACKETS, MAX_IN_FLIGHT - this.sent);
-    const packets = this.waiting.slice(this.sent, this.sent + Math.max(0, room));
+    if (this.sent > 0 && nowMs - this.lastSentMs >= RESEND_MS) this.sent = this.sentBytes = 0;
+    const lastEnd = Math.min(this.waiting.length, this.sent + MAX_PACKETS, MAX_IN_FLIGHT);
+    const maxSentBytes = Math.min(this.sentBytes + MAX_PARCEL_BYTES, MAX_IN_FLIGHT_BYTES);
+    let end = this.sent;
+    while (end < lastEnd && this.sentBytes < maxSentBytes) this.sentBytes += valueBytes(this.waiting[end++] as Packet);
+    const packets = this.waiting.slice(this.sent, end);
     const isAnswerDue = this.owesSinceMs !== undefined && (this.isMissing || nowMs - this.owesSinceMs >= ANSWER_MS);
     if (packets.length === 0 && !isAnswerDue) return undefined;
     const { self: from, peer: to, received, isMissing } = this;
@@ -107,13 +117,16 @@ export class Link {
   receive(parcel: Parcel, nowMs: number, canTake: (packet: Packet) => boolean): Packet[] {
     const news = parcel.received - this.acknowledged;
     if (news > 0 && news <= this.waiting.length) {
-      this.waiting.splice(0, news);
+      let bytes = 0;
+      for (const packet of this.waiting.splice(0, news)) bytes += valueBytes(packet);
+      this.bytes -= bytes;
+      this.sentBytes = Math.max(0, this.sentBytes - bytes);
       this.acknowledged += news;
       this.sent = Math.max(0, this.sent - news);
       this.lastSentMs = nowMs;
     }
     // Ignore a delayed report of an old gap, which would retransmit packets that have since arrived.
-    if (parcel.isMissing && parcel.received === this.acknowledged) this.sent = 0;
+    if (parcel.isMissing && parcel.received === this.acknowledged) this.sent = this.sentBytes = 0;
     const taken: Packet[] = [];
     for (const [i, packet] of parcel.packets.entries()) {
       const number = parcel.first + i;
@@ -127,4 +140,8 @@ export class Link {
     if (parcel.packets.length > 0) this.owesSinceMs ??= nowMs;
     return taken;
   }
+}
+
+function valueBytes({ message }: Packet): number {
+  return "copy" in message ? message.copy.value.body.length : 0;
 }

@@ -31,6 +31,13 @@ export class MemberLinks {
     return false;
   }
 
+  /** The size of the values that other members have not acknowledged yet. */
+  get bytes(): number {
+    let bytes = 0;
+    for (const link of this.links.values()) bytes += link.bytes;
+    return bytes;
+  }
+
   send(to: ReplicaId, epoch: number, message: CacheMessage): void {
     this.links.get(to)?.send({ epoch, message });
   }

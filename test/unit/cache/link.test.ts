@@ -1,5 +1,6 @@
 import { describe, expect, test } from "bun:test";
 import { Link, type Packet } from "../../../src/cache/link.ts";
+import { limits } from "../../../src/kernel/limits.ts";
 import { Prng } from "../../../src/kernel/prng.ts";
 import { explore } from "../../model/explore.ts";
 import { linkModel } from "../../model/link-model.ts";
@@ -18,6 +19,24 @@ describe("a link", () => {
     expect(violation).toBeUndefined();
     expect(isComplete).toBe(true);
     expect(states).toBeGreaterThan(100);
+  });
+
+  test("sends large values in parcels that fit into a frame, and only a few before an answer", () => {
+    const [sender, receiver] = [new Link(1, 2), new Link(2, 1)];
+    const value = { body: new Uint8Array(limits.maxBodyBytes), contentType: "" };
+    const message = { type: "yield", key: "k", copy: { value } } as Packet["message"];
+    for (let count = 0; count < 20; count++) sender.send({ epoch: 1, message });
+    const rounds: number[] = [];
+    for (let nowMs = 0; sender.length > 0; nowMs += 50) {
+      let taken = 0;
+      for (let parcel = sender.next(nowMs); parcel !== undefined; parcel = sender.next(nowMs)) {
+        expect(parcel.packets.length * limits.maxBodyBytes).toBeLessThan(limits.maxFrameBytes);
+        taken += receiver.receive(parcel, nowMs, () => true).length;
+      }
+      rounds.push(taken);
+      sender.receive(receiver.next(nowMs + 25)!, nowMs + 25, () => true);
+    }
+    expect([rounds, sender.bytes]).toEqual([[4, 4, 4, 4, 4], 0]);
   });
 
   test("fails the model check if it ignores sequence numbers", () => {

@@ -1,6 +1,6 @@
 import { assert } from "../kernel/assert.ts";
 import { ByteWriter } from "../kernel/bytes.ts";
-import { CONTINUITY_LEVEL, CORRECTIONS_LEVEL, FEATURE_LEVEL } from "../kernel/feature-level.ts";
+import { CONTINUITY_LEVEL, CORRECTIONS_LEVEL, FEATURE_LEVEL, MOMENT_LEVEL } from "../kernel/feature-level.ts";
 import { limits } from "../kernel/limits.ts";
 import { NO_EFFECTS, onlySends } from "../raft/outbox.ts";
 import type { FlushMark } from "../raft/raft.ts";
@@ -468,7 +468,7 @@ export class Engine implements PeerEvents, GroupServices {
         this.disk.heard(peer, message, nowMs);
         if (!hadRoom || !this.disk.allHaveRoom) this.diskChanged();
       } else if (message.type === "features") this.features.heard(peer, message.level);
-      else if (message.type === "memoryShort") this.memory.heard(peer, nowMs);
+      else if (message.type === "memoryShort") this.memory.heard(peer, nowMs, message.holders);
       else if (message.type === "places") this.heardPlaces(message.places);
       else if (message.type === "shardReport") this.heardShard(peer, message, nowMs);
       else if (message.type === "inSync") this.shards.health.heard(message, nowMs);
@@ -610,7 +610,9 @@ export class Engine implements PeerEvents, GroupServices {
 
   private reportShortMemory(): void {
     for (const peer of this.frames.keys()) {
-      if (this.features.knows(peer, CONTINUITY_LEVEL)) this.send(peer, { type: "memoryShort" });
+      const { features, memory } = this;
+      if (features.knows(peer, MOMENT_LEVEL)) this.send(peer, { type: "memoryShort", holders: memory.holders });
+      else if (features.knows(peer, CONTINUITY_LEVEL)) this.send(peer, { type: "memoryShort" });
     }
   }
 

@@ -8,6 +8,9 @@ const STALE_MS = 2_000;
 export class MemoryReports {
   /** Set by the host. */
   isShort = false;
+  /** Set by the host while it is short: what holds this node's memory, in words. */
+  holders = "";
+  private readonly heardHolders = new Map<ReplicaId, string>();
   private readonly heardAtMs = new Map<ReplicaId, number>();
   private reportAtMs = Number.NEGATIVE_INFINITY;
 
@@ -21,13 +24,23 @@ export class MemoryReports {
     return [...(this.isShort ? [this.self] : []), ...this.heardAtMs.keys()];
   }
 
-  heard(peer: ReplicaId, nowMs: number): void {
+  /** What holds the memory of a node that is short. It is empty if that node's release does not say. */
+  holdersOf(replica: ReplicaId): string {
+    return replica === this.self ? this.holders : (this.heardHolders.get(replica) ?? "");
+  }
+
+  heard(peer: ReplicaId, nowMs: number, holders: string = ""): void {
     this.heardAtMs.set(peer, nowMs);
+    this.heardHolders.set(peer, holders);
   }
 
   /** @returns whether this node should tell its peers now that it is short */
   tick(nowMs: number): boolean {
-    for (const [peer, atMs] of this.heardAtMs) if (nowMs - atMs >= STALE_MS) this.heardAtMs.delete(peer);
+    for (const [peer, atMs] of this.heardAtMs) {
+      if (nowMs - atMs < STALE_MS) continue;
+      this.heardAtMs.delete(peer);
+      this.heardHolders.delete(peer);
+    }
     if (!this.isShort || nowMs < this.reportAtMs) return false;
     this.reportAtMs = nowMs + REPORT_MS;
     return true;

@@ -78,8 +78,8 @@ export type PeerMessage =
   | { readonly type: "validator"; readonly signs: boolean }
   /** The state of the sender's disk, which all its groups share. */
   | ({ readonly type: "disk" } & DiskReport)
-  /** The sender is short of memory. The receiver must support `CONTINUITY_LEVEL`. */
-  | { readonly type: "memoryShort" }
+  /** The sender is short of memory. The receiver must support `CONTINUITY_LEVEL`, and `MOMENT_LEVEL` for `holders`. */
+  | { readonly type: "memoryShort"; readonly holders?: string }
   /** The sender's state hash at `index` (rule R8). Only hashes with the same `formula` are comparable. */
   | {
       readonly type: "stateHash";
@@ -149,6 +149,7 @@ const PLACES = 27;
 const MEMORY_SHORT = 28;
 const CUT = 32;
 const HOLDINGS = 33;
+const MEMORY_HOLDERS = 34;
 const LEDGER = 40;
 const VALIDATOR = 41;
 const PAST_LEDGER = 42;
@@ -211,7 +212,7 @@ export function writePeerMessage(writer: ByteWriter, message: PeerMessage): void
       writer.varint(message.medianSyncUs);
       return;
     case "memoryShort":
-      return writer.u8(MEMORY_SHORT);
+      return writeMemoryShort(writer, message.holders);
     case "ledger":
     case "pastLedger":
     case "validator":
@@ -238,6 +239,11 @@ function writeBackupMessage(writer: ByteWriter, message: BackupMessage): void {
   writer.u8(message.type === "cut" ? CUT : HOLDINGS);
   if (message.type === "cut") writeCutMessage(writer, message);
   else writer.blob(message.payload);
+}
+
+function writeMemoryShort(writer: ByteWriter, holders: string | undefined): void {
+  writer.u8(holders === undefined ? MEMORY_SHORT : MEMORY_HOLDERS);
+  if (holders !== undefined) writer.string(holders);
 }
 
 function writePlaces(writer: ByteWriter, places: readonly ReplicaAddress[]): void {
@@ -359,6 +365,8 @@ function readPeerMessage(reader: ByteReader): PeerMessage {
       return { type: "disk", state: readOneOf(reader, diskStates), medianSyncUs: reader.varint() };
     case MEMORY_SHORT:
       return { type: "memoryShort" };
+    case MEMORY_HOLDERS:
+      return { type: "memoryShort", holders: reader.string() };
     case STATE_HASH:
       return {
         type: "stateHash",

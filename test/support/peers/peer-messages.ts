@@ -88,7 +88,7 @@ export const peerMessage: fc.Arbitrary<PeerMessage> = fc.oneof(
   fc.record({ ...cut, step: fc.constantFrom(...(["resume", "confirmed", "refused", "keep", "drop"] as const)) }),
   fc.record({ type: fc.constant("holdings" as const), payload: fc.uint8Array({ maxLength: 40 }) }),
   fc.record({ type: fc.constant("features" as const), level: whole }),
-  fc.record({ type: fc.constant("memoryShort" as const) }),
+  fc.record({ type: fc.constant("memoryShort" as const), holders: fc.string() }, { requiredKeys: ["type"] }),
   fc.record({ type: fc.constant("disk" as const), state: fc.constantFrom(...diskStates), medianSyncUs: whole }),
   fc.record({ type: fc.constant("stateHash" as const), group: whole, formula: whole, index: whole, hash: whole }),
 );

@@ -10,7 +10,7 @@ import type { Message } from "./records.ts";
 import { done, settled } from "./results.ts";
 import { isLastAttempt } from "./settings.ts";
 import type { QueueState } from "./state.ts";
-import { isInCompany } from "./suspects.ts";
+import { becomesSuspect } from "./suspects.ts";
 import { changes } from "./transitions.ts";
 import type { Settlement, SettlementResult } from "./types.ts";
 
@@ -99,13 +99,11 @@ export function timeOut(state: QueueState, message: Message): void {
   const { queue } = message;
   state.touched.add(queue);
   queue.counters.timedOut += 1;
-  const isLast = isLastAttempt(queue.settings, message.failures);
-  // A single timeout is usually an ordinary crash, which should not make a worker run its messages one by one.
-  if (isInCompany(message) && (isLast || message.failures > 0)) {
+  if (becomesSuspect(state, message)) {
     state.transitions.note(changes.suspected, message.number);
     message.isSuspect = true;
-    // Another message may be to blame, so this timeout does not count (rule U5).
-    if (isLast) return requeue(state, message, 0);
+    // Only below `MOMENT_LEVEL` does a last attempt make a suspect. That timeout does not count.
+    if (isLastAttempt(queue.settings, message.failures)) return requeue(state, message, 0);
   }
   fail(state, message, 0);
 }

@@ -6,6 +6,7 @@ import {
   CORRECTIONS_LEVEL,
   JOBS_LEVEL,
   MEMBERSHIP_LEVEL,
+  MOMENT_LEVEL,
   SQS_LEVEL,
   WORKER_LEVEL,
 } from "../kernel/feature-level.ts";
@@ -165,6 +166,11 @@ export class QueueState extends MachineState<QueueTypes> implements PageHost, Jo
   /** Whether the shard has reached {@link SQS_LEVEL}. */
   get keepsRecords(): boolean {
     return this.featureLevel >= SQS_LEVEL;
+  }
+
+  /** Whether a timeout on the last attempt makes a dead letter even if the worker held other messages (rule U5). */
+  get countsEveryTimeout(): boolean {
+    return this.featureLevel >= MOMENT_LEVEL;
   }
 
   get minPagedBodyBytes(): number {

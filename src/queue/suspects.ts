@@ -1,15 +1,22 @@
 import type { Queue } from "./queue.ts";
 import type { Message, Subscriber } from "./records.ts";
+import { isLastAttempt } from "./settings.ts";
+import type { QueueState } from "./state.ts";
 
 /*
  * A message that kills its worker's process makes every other message of that worker time out with it. The queue cannot
- * tell which one is to blame, so it delivers each of them alone before a timeout may dead-letter it (rule U5).
+ * tell which one is to blame, so it delivers each of them alone, as far as `maxDeliveries` allows (rule U5).
  * lua/endings.lua and lua/subscribe.lua do the same in Redis.
  */
 
-/** Whether the message is in flight to a worker that may hold others beside it. */
-export function isInCompany(message: Message): boolean {
-  return !message.isSuspect && holdsSeveral(message.subscriber);
+/** Whether the timeout of this delivery makes its message a suspect. */
+export function becomesSuspect(state: QueueState, { isSuspect, subscriber, failures, queue }: Message): boolean {
+  if (isSuspect || !holdsSeveral(subscriber)) return false;
+  const isLast = isLastAttempt(queue.settings, failures);
+  if (!state.countsEveryTimeout) return isLast || failures > 0;
+  // A single timeout is usually an ordinary crash, which should not make a worker run its messages one by one. But if
+  // only one delivery is left, that is the only chance to deliver the message alone.
+  return !isLast && (failures > 0 || isLastAttempt(queue.settings, failures + 1));
 }
 
 /** Whether a suspect keeps the worker from the next ready message: the worker holds one, or is too busy to take one. */

@@ -39,6 +39,7 @@ describe("a simulated cluster with queues", () => {
       "returned",
       "late",
       "timedOutInCompany",
+      "isolated",
       "partlyAcked",
       "relayed to a worker",
       "followers",

@@ -1,5 +1,5 @@
 import type { Outcome } from "../../engine/consensus/state-machine.ts";
-import { CORRECTIONS_LEVEL } from "../../kernel/feature-level.ts";
+import { CORRECTIONS_LEVEL, MOMENT_LEVEL } from "../../kernel/feature-level.ts";
 import { decodeCommand, type QueueCommand, type QueueEnvelope } from "../../queue/commands.ts";
 import type { DeliveryId } from "../../queue/fields.ts";
 import type { QueueResult, TakenMessage } from "../../queue/results.ts";
@@ -34,6 +34,10 @@ interface LiveMessage {
   /** The message may have been redriven, which exempts it from group order. */
   redriven: boolean;
   hasTimedOut: boolean;
+  /** The deliveries that ended in a nack or a timeout. */
+  failures: number;
+  /** Its next delivery to a worker must be the only one there (rule U5). */
+  isSuspect: boolean;
   /** Lease time. */
   readonly publishedMs: number;
 }
@@ -285,6 +289,8 @@ export class ShardJudge {
         group: asked.groupKey,
         redriven: false,
         hasTimedOut: false,
+        failures: 0,
+        isSuspect: false,
         publishedMs: nowMs,
       };
       this.live.set(number, { ...known, attempt: 0, nonce: 0, inFlight: undefined });
@@ -313,10 +319,22 @@ export class ShardJudge {
       return `message ${taken.message} is delivered at ${nowMs} ms, but is in flight until ${inFlight?.untilMs}`;
     });
     this.inTurn(message, operation, machine);
+    // A redrive resets the count, and lower levels do not count every timeout.
+    if (message.redriven || this.level < MOMENT_LEVEL) message.failures = taken.history?.failures ?? 0;
     message.attempt = taken.attempt;
     message.nonce = taken.nonce;
     message.inFlight = { operation, untilMs };
     this.deliveries++;
+    this.isolates(message);
+  }
+
+  /** Checks that no suspect shares the worker that has just got this message. */
+  private isolates(delivered: LiveMessage): void {
+    const worker = this.workerOf(delivered);
+    if (worker === undefined) return;
+    const held = [...this.live.values()].filter((message) => this.workerOf(message) === worker);
+    const suspect = held.find(({ isSuspect }) => isSuspect);
+    if (suspect !== undefined) this.subscriptions.holdsSuspect(suspect.number, held.length);
   }
 
   /** Checks that a group delivers to one receive at a time, in publish order. */
@@ -354,6 +372,10 @@ export class ShardJudge {
         if (settlement.type === "extend") message.inFlight.untilMs = nowMs + settlement.visibilityMs;
         else message.inFlight = undefined;
         if (settlement.type === "ack") this.ackedOne(message);
+        else if (settlement.type !== "extend") {
+          message.failures++;
+          message.isSuspect = false;
+        }
       } else {
         const inFlight = message?.inFlight;
         check(inFlight === undefined || inFlight.untilMs <= nowMs, "U1 a receipt is valid until its timeout", () => {
@@ -380,7 +402,11 @@ export class ShardJudge {
 
   /** The result does not say which messages were redriven, so mark all of them. */
   private redriven(queue: string): void {
-    for (const message of this.live.values()) if (message.queue === queue) message.redriven = true;
+    for (const message of this.live.values()) {
+      if (message.queue !== queue) continue;
+      message.redriven = true;
+      message.isSuspect = false;
+    }
   }
 
   private givenBack(operation: number): void {
@@ -398,7 +424,22 @@ export class ShardJudge {
       message.hasTimedOut = true;
       const hadCompany = workers[i] !== undefined && workers.some((other, k) => k !== i && other === workers[i]);
       if (hadCompany) this.subscriptions.timesOutInCompany(message.queue, message.number, machine);
+      if (machine.featureLevel >= MOMENT_LEVEL) this.countsTimeout(message, hadCompany, machine);
     }
+  }
+
+  private countsTimeout(message: LiveMessage, hadCompany: boolean, machine: QueueMachine): void {
+    const { queue, number } = message;
+    const { maxDeliveries } = machine.view(queue).settings;
+    const failures = ++message.failures;
+    const found = machine.message(queue, number);
+    // A message whose retention has ended is gone.
+    if (found === undefined) return;
+    const isUsedUp = maxDeliveries > 0 && failures >= maxDeliveries;
+    check(isUsedUp === (found.deadReason === "deliveries"), "U5 max_deliveries is a bound", () => {
+      return `message ${number} of ${queue} is ${found.state} after ${failures} failures of ${maxDeliveries}`;
+    });
+    if (hadCompany && (failures > 1 || failures + 1 === maxDeliveries)) message.isSuspect = true;
   }
 
   /** The subscription to which the message is in flight, if any. */

@@ -1,3 +1,4 @@
+import { MOMENT_LEVEL } from "../../kernel/feature-level.ts";
 import type { DeliveryId } from "../../queue/fields.ts";
 import type { Subscribe } from "../../queue/subscribe.ts";
 import type { QueueMachine } from "../../queue/queue-machine.ts";
@@ -8,7 +9,7 @@ import { check } from "./violation.ts";
  * Assumes that subscription ids differ across queues, and that every worker reports a capacity above 1.
  */
 export class SubscriptionChecks {
-  readonly counts = { kept: 0, returned: 0, late: 0, timedOutInCompany: 0 };
+  readonly counts = { kept: 0, returned: 0, late: 0, timedOutInCompany: 0, isolated: 0 };
   /** The epoch of each subscription's latest resume. */
   private readonly epochs = new Map<number, number>();
   /** The applied requests without a result, by operation. */
@@ -49,11 +50,18 @@ export class SubscriptionChecks {
     if (messages > 0) this.checkCurrent(request);
   }
 
-  /** Checks the timeout of a delivery whose worker held others too. */
+  /** Checks the timeout of a delivery whose worker held others too. Below `MOMENT_LEVEL` it makes no dead letter. */
   timesOutInCompany(queue: string, message: number, machine: QueueMachine): void {
     this.counts.timedOutInCompany++;
+    if (machine.featureLevel >= MOMENT_LEVEL) return;
     const isKilled = machine.message(queue, message)?.deadReason === "deliveries";
     check(!isKilled, "U5 a timeout in company makes no dead letter", () => `message ${message} of ${queue}`);
+  }
+
+  /** @param held how many messages the suspect's worker holds */
+  holdsSuspect(message: number, held: number): void {
+    this.counts.isolated++;
+    check(held === 1, "U5 a suspect is delivered alone", () => `message ${message} is one of ${held} on its worker`);
   }
 
   /** @param mayBeHeldBack whether a suspect can explain the wait of this request */

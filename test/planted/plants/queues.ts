@@ -8,9 +8,9 @@ import type { QueueResult } from "../../../src/queue/results.ts";
 import { requeue } from "../../../src/queue/messages.ts";
 import { PagedList } from "../../../src/queue/paged-list.ts";
 import type { QueueMachine } from "../../../src/queue/queue-machine.ts";
-import { QueueDeadlines, type QueueState } from "../../../src/queue/state.ts";
+import { QueueDeadlines, QueueState } from "../../../src/queue/state.ts";
 import { withApply } from "../machines.ts";
-import { patch } from "../patch.ts";
+import { patch, patchGetter } from "../patch.ts";
 import { type RewriteQueueCommand, rewritten, takeAnyReceipt } from "../queue-commands.ts";
 import type { Plants } from "../plant.ts";
 
@@ -233,10 +233,17 @@ export const queuePlants: Plants = {
   "neighbours-die-too": {
     workers: true,
     rules: ["U5"],
-    breaks: "a timeout dead-letters a message although its worker held others",
-    check: "U5 a timeout in company makes no dead letter",
+    breaks: "a suspect is delivered beside other messages",
+    check: "U5 a suspect is delivered alone",
     queueMachine: (machine) =>
       rewriting(machine, (command) => (command.type === "subscribe" ? { ...command, report: undefined } : command)),
+  },
+  "one-delivery-more": {
+    workers: true,
+    rules: ["U5"],
+    breaks: "a timeout on the last attempt does not count if the worker held other messages",
+    check: "U5 max_deliveries is a bound",
+    patches: [patchGetter(QueueState.prototype, "countsEveryTimeout", () => () => false)],
   },
 };
 

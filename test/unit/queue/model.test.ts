@@ -3,6 +3,7 @@ import {
   CONTINUITY_LEVEL,
   CORRECTIONS_LEVEL,
   FEATURE_LEVEL,
+  MOMENT_LEVEL,
   SQS_LEVEL,
   WORKER_LEVEL,
 } from "../../../src/kernel/feature-level.ts";
@@ -254,8 +255,12 @@ describe("the queue machine matches the reference model", () => {
   });
 
   test("in runs that isolate suspects, and reach all that SQS needs", () => {
-    const { isolations, effects } = run(50, 1_500).model;
+    const { isolations, effects } = run(51, 1_500).model;
     for (const [name, count] of Object.entries({ isolations, ...effects })) expect(count, name).toBeGreaterThan(1);
+  });
+
+  test("below MOMENT_LEVEL, where a suspect gets one more delivery", () => {
+    expect(run(50, 1_500, MOMENT_LEVEL - 1).model.isolations).toBeGreaterThan(1);
   });
 
   test.each([0, 1, 2, 3, 4])("below WORKER_LEVEL, with seed %i", (seed) => {

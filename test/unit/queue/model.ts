@@ -1,4 +1,4 @@
-import { CORRECTIONS_LEVEL, WORKER_LEVEL } from "../../../src/kernel/feature-level.ts";
+import { CORRECTIONS_LEVEL, MOMENT_LEVEL, WORKER_LEVEL } from "../../../src/kernel/feature-level.ts";
 import { backOffMs, deliveryNonce } from "../../../src/queue/back-off.ts";
 import type { QueueCommand } from "../../../src/queue/commands.ts";
 import type { DeliveryId } from "../../../src/queue/fields.ts";
@@ -530,6 +530,12 @@ export class Model {
 
   private timeOut(message: ModelMessage): void {
     const hadCompany = this.holdsSeveral(message.worker) && !message.isSuspect;
+    if (this.level >= MOMENT_LEVEL) {
+      this.fail(message, 0);
+      const isAlive = message.state !== "dead";
+      if (isAlive && hadCompany && (message.failures > 1 || this.isLast(message))) message.isSuspect = true;
+      return;
+    }
     const isSpared = hadCompany && this.isLast(message);
     if (isSpared || (hadCompany && message.failures > 0)) message.isSuspect = true;
     if (isSpared) this.requeue(message, 0);

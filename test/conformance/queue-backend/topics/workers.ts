@@ -28,7 +28,7 @@ async function crash(queue: TestQueue, deliveries: readonly Delivery[]): Promise
 
 /** Makes each of these messages a suspect. */
 async function suspect(queue: TestQueue, ...texts: string[]): Promise<void> {
-  await queue.configure({ maxDeliveries: 1 });
+  await queue.configure({ maxDeliveries: 2 });
   await queue.publish(...texts);
   await crash(queue, await ask(queue, 99));
 }
@@ -58,18 +58,12 @@ export const suspects: Topic = {
   name: "a message that kills its worker (rule U5)",
   promises: {
     "becomes a dead letter without its nine neighbours": async (queue) => {
-      const runs = [
-        [1, 2],
-        [2, 3],
-        [3, 3],
-        [5, 5],
-      ] as const;
       await Promise.all(
-        runs.map(async ([maxDeliveries, deaths]) => {
+        [2, 3, 5].map(async (maxDeliveries) => {
           const own = queue.another();
           await own.configure({ maxDeliveries });
           await own.publish(...numbered(4), "poison", ...numbered(5));
-          expect(await workOff(own)).toBe(deaths);
+          expect(await workOff(own)).toBe(maxDeliveries);
           const dead = await own.browse("dead");
           expect(dead.map((each) => [textOf(each), each.failures, each.deadReason])).toEqual([
             ["poison", maxDeliveries, "deliveries"],
@@ -77,6 +71,26 @@ export const suspects: Topic = {
           expect(await own.statistics()).toMatchObject({ acked: 9, deadLettered: 1, ready: 0, nacked: 0 });
         }),
       );
+    },
+
+    "is not delivered again if maxDeliveries is 1, and neither are its neighbours": async (queue) => {
+      await queue.configure({ maxDeliveries: 1 });
+      await queue.publish("poison", "neighbour");
+      await crash(queue, await ask(queue, 1));
+      expect(await ask(queue, 2)).toEqual([]);
+      expect((await queue.browse("dead")).map(({ attempt, failures }) => [attempt, failures])).toEqual([
+        [1, 1],
+        [1, 1],
+      ]);
+    },
+
+    "gets no further delivery if nacks have used up the others": async (queue) => {
+      await queue.configure({ maxDeliveries: 2 });
+      await queue.publish("a");
+      await queue.nack((await ask(queue, 1))[0]!, 0);
+      await queue.publish("b");
+      await crash(queue, await ask(queue, 1));
+      expect([textsOf(await ask(queue, 2)), (await queue.browse("dead")).map(textOf)]).toEqual([["b"], ["a"]]);
     },
 
     "is not suspected after one crash, which costs a failure": async (queue) => {
@@ -115,7 +129,7 @@ export const suspects: Topic = {
     },
 
     "is not given to a request that has waited, whose worker may be dead": async (queue) => {
-      await queue.configure({ maxDeliveries: 1 });
+      await queue.configure({ maxDeliveries: 2 });
       await queue.publish("a", "b");
       const held = await ask(queue, 1);
       const waiting = inBackground(ask(queue, 1, { waitMs: limits.maxWaitMs }));

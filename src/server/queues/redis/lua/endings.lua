@@ -103,12 +103,12 @@ if dueOut or dueTimers or NEEDS_ENDINGS then
 
   -- Mirrors `timeOut` of the embedded queues (rule U5).
   local function timeOut(message)
-    local mark, isLast = 's' .. message.number, isLastAttempt(message)
-    if (isLast or message.failures > 0) and tonumber(call('HGET', deliveries, mark) or -1) == message.nonce then
+    local mark = 's' .. message.number
+    local isSuspicious = not isLastAttempt(message) and (message.failures > 0 or settings.maxDeliveries == 2)
+    if isSuspicious and tonumber(call('HGET', deliveries, mark) or -1) == message.nonce then
       -- Remove first, so that a full Redis accepts the writes that follow.
       call('ZREM', flight, message.number)
       call('HSET', deliveries, mark, SUSPECT)
-      if isLast then return requeue(message, 0) end
     end
     fail(message, 0)
   end

@@ -24,6 +24,7 @@ export class LazyVerification {
 
   /** @returns true if the message needs neither verification nor further handling */
   skipsVerification(from: ReplicaId, message: Message): boolean {
+    if (message.type === "evidence") return this.core.conflicts.isProven(message.evidence.first.replica);
     if (message.type !== "prepare" && message.type !== "commit" && message.type !== "executed") return false;
     const slot = this.core.window.find(message.batch);
     if (slot === undefined || message.replica !== from || slot.mustVerify.has(from)) return false;

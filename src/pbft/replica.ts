@@ -356,17 +356,17 @@ export class Replica {
 
   /**
    * Broadcasts each vote that conflicts with the pre-prepare, with that pre-prepare: another replica may hold the other
-   * half of the evidence.
+   * half of the evidence. That includes a pre-prepare that came too late to be accepted.
    */
   private reportConflicts(slot: Slot): void {
     const { proposal, isAccepted, prepares, commits, reported } = slot;
     const { suspicions, outbox } = this.core;
-    if (proposal === undefined || !isAccepted) return;
+    if (proposal === undefined) return;
     for (const votes of [prepares, commits]) {
       for (const vote of votes.values()) {
         if (vote.digest === proposal.digest || reported.has(vote.replica)) continue;
         reported.add(vote.replica);
-        suspicions.add(vote.replica, "oddVote");
+        if (isAccepted) suspicions.add(vote.replica, "oddVote");
         outbox.send("all", { type: "witness", votes: [this.proposalVote(proposal), vote] });
       }
     }

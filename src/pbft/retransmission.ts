@@ -170,6 +170,7 @@ export class Retransmission {
     if (message.type === "status") {
       this.spend(from, STATUS_ANSWER_BYTES);
       this.resendMissing(from, message);
+      this.resendEvidence(from);
       return;
     }
     if (message.type === "fetch") {
@@ -219,6 +220,17 @@ export class Retransmission {
     for (let ahead = 1; ahead <= BATCHES_TOLD; ahead++) {
       const slot = window.find(status.executed + ahead);
       if (slot !== undefined) this.tellVotes(to, slot);
+    }
+  }
+
+  /**
+   * A replica that was down or cut off at a conviction has missed the broadcast, and its status does not say so (rule
+   * P4). Evidence from an earlier validator set is left out, because a message cannot name the set that it was signed in.
+   */
+  private resendEvidence(to: ReplicaId): void {
+    const { conflicts, outbox } = this.core;
+    for (const evidence of conflicts.all.values()) {
+      if (evidence.set === undefined) outbox.send(to, { type: "evidence", evidence });
     }
   }
 

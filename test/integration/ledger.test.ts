@@ -96,7 +96,15 @@ describe("a ledger of four nodes", () => {
   }, 120_000);
 
   test("reports an equivocating primary with verifiable evidence, and keeps committing", async () => {
-    const { primary } = await statusOf("node1");
+    // The primary may lie to a single validator. Nothing is proven if that one is still starting.
+    const primary = await eventually(
+      async () => {
+        const statuses = await Promise.all(cluster.ids.map(statusOf));
+        const isSettled = statuses.every(({ reachable, view }) => reachable === 4 && view === statuses[0]?.view);
+        return isSettled && statuses[0]?.primary;
+      },
+      { what: "all validators are connected and in one view" },
+    );
     const [one = "", two = "", three = ""] = cluster.others(primary);
     const path = "/pbft/simulate-byzantine?behavior_type=equivocator";
     expect(await cluster.client(primary).call("POST", path)).toMatchObject({ status: 200 });

@@ -45,6 +45,31 @@ describe("an equivocating primary", () => {
     expect([two, three]).toEqual([one, one]);
   });
 
+  test("is also reported by a replica that was down at its conviction (rule P4)", () => {
+    const cluster = new PbftCluster(7);
+    cluster.node(5).isUp = false;
+    equivocate(cluster);
+    cluster.submit(0, "one");
+    cluster.pass(3_000);
+    expect(cluster.node(1).replica.evidence.has(0)).toBe(true);
+    cluster.restart(5);
+    cluster.pass(3_000);
+    expect(cluster.node(5).replica.evidence.has(0)).toBe(true);
+  });
+
+  test("is convicted even if its second proposal arrives after the first was committed (rule P4)", () => {
+    const cluster = new PbftCluster(4);
+    cluster.passes = ({ from, to }) => !(from === 0 && to === 3);
+    cluster.submit(1, "one");
+    cluster.settle();
+    cluster.passes = () => true;
+    const commit = cluster.sent.find(({ from, to, message }) => from === 0 && to === 3 && message.type === "commit");
+    cluster.deliver(commit!);
+    equivocate(cluster);
+    cluster.pass(500);
+    expect([1, 2, 3].map((replica) => cluster.node(replica).replica.evidence.has(0))).toEqual([true, true, true]);
+  });
+
   test("still counts in the certificates that it signed (rule P3)", () => {
     const cluster = new PbftCluster(4);
     cluster.submit(1, "kept");

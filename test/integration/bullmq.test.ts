@@ -1,5 +1,5 @@
 /** BullMQ's classes against real nodes. test/unit/bullmq has what needs no process. */
-import { afterAll, beforeAll, describe, expect, test } from "bun:test";
+import { afterAll, beforeAll, describe, expect, mock, test } from "bun:test";
 import { rmSync } from "node:fs";
 import { join } from "node:path";
 import { ConnectionClosedError, type Processor } from "bullmq";
@@ -123,7 +123,8 @@ describe("three nodes that require tokens", () => {
 test("after a restore, a running listener and worker miss nothing, and no job gets the id of a lost one", async () => {
   await using nodes = await ProcessCluster.start({ size: 1 });
   await nodes.featureLevelRaised();
-  await using app = appOn(nodes, { timeoutMs: 60_000 });
+  const onClusterReplaced = mock();
+  await using app = appOn(nodes, { timeoutMs: 60_000, onClusterReplaced });
   const [queue, events] = [app.queue(), app.events()];
   const untilCancelled: Processor = (_job, _token, signal) =>
     new Promise((resolve) => signal!.addEventListener("abort", () => resolve(signal!.reason)));
@@ -148,6 +149,7 @@ test("after a restore, a running listener and worker miss nothing, and no job ge
   nodes.startNode("node1");
   expect(await runJob()).toBeGreaterThan(Math.max(...lost));
   expect([await queue.getCompletedCount(), app.errors]).toEqual([2, []]);
+  expect(onClusterReplaced).toHaveBeenCalledTimes(1);
 }, 120_000);
 
 async function expectRefusal(flags: readonly string[], remedy: RegExp): Promise<void> {

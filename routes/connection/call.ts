@@ -28,6 +28,8 @@ export interface CallHost {
   check(call: Call, name: string): void;
   /** Sends the final reply, or the interim one if the call has no status yet. */
   reply(call: Call): void;
+  /** Returns the call's `workBytes` to the node's intake. */
+  ended(call: Call): void;
 }
 
 /** Translates one request of a connection, from its arrival until its reply is written. */
@@ -38,6 +40,10 @@ export class Call implements Exchange<Call> {
   status = 0;
   body: unknown;
   isAbandoned = false;
+  /** What a call that stores data counts towards the node's intake. */
+  workBytes = 0;
+  /** False if the call stores data, and the node has no memory for it. */
+  hasRoom = true;
   private options: unknown;
   private timer: ReturnType<typeof setTimeout> | undefined;
   private revoke: (() => void) | undefined;
@@ -85,7 +91,7 @@ export class Call implements Exchange<Call> {
   }
 
   get isBusy(): boolean {
-    return this.isCrowded || this.host.dispatcher.isBusy;
+    return this.isCrowded || !this.hasRoom || this.host.dispatcher.isBusy;
   }
 
   /** Created lazily, since many operations never read it. */
@@ -123,6 +129,10 @@ export class Call implements Exchange<Call> {
 
   fail(error: ApiError, traceId: string | undefined): this {
     return this.finish(error.status, errorReply(error, traceId));
+  }
+
+  end(): void {
+    if (this.workBytes > 0) this.host.ended(this);
   }
 
   /** Ends a wait. Other operations finish and reply as usual. */

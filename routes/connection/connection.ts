@@ -15,6 +15,7 @@ import { Call, type CallEndpoint, type CallHost, errorReply } from "./call.ts";
 import { CallTable } from "./call-table.ts";
 import { ProtocolError, readHello, RequestFrame } from "./frames.ts";
 import { Outbox } from "./outbox.ts";
+import { type FrameTarget, Throttle } from "./throttle.ts";
 
 /** What the connections of a node share. */
 export interface ConnectionHost {
@@ -37,6 +38,8 @@ const CLEAN: ReadonlySet<number> = new Set([1000, 1001, 1005]);
 /** A stopping node takes a request that is unanswered for this long for a waiting one. */
 const FINISH_MS = 500;
 const POLL_MS = 5;
+/** What a call counts beyond its text, for its objects and promises. */
+const CALL_BYTES = 512;
 
 /**
  * One client's WebSocket (docs/reference/connection.md). It is *greeting* until the client's first frame, *verifying* while
@@ -44,9 +47,9 @@ const POLL_MS = 5;
  *
  * The dispatcher serves each request as it would over HTTP. The engine's next turn comes after all
  * frames that have arrived, so their requests share one write to the log. While the client does not read, its further
- * frames are held back.
+ * frames are held back. While the node has no memory for them, they wait in the {@link Throttle}.
  */
-export class Connection implements SocketHandler, CallHost {
+export class Connection implements SocketHandler, CallHost, FrameTarget {
   readonly dispatcher: Dispatcher;
   token: string | undefined;
   requester: Requester | undefined;
@@ -54,6 +57,7 @@ export class Connection implements SocketHandler, CallHost {
   /** The calls whose final reply has not been written. */
   private readonly calls = new CallTable();
   private readonly outbox: Outbox;
+  private readonly throttle: Throttle | undefined;
   /** Set once the connection counts towards its token. */
   private share: TokenShare | undefined;
   private watch: Watch | undefined;
@@ -68,6 +72,7 @@ export class Connection implements SocketHandler, CallHost {
     readonly hasTls: boolean,
   ) {
     this.dispatcher = host.dispatcher;
+    this.throttle = this.dispatcher.intake && new Throttle(this.dispatcher.intake, socket, this);
     const slowReader = (): void => this.reject(closeCodes.limit, "the client does not read its replies", "maxStallMs");
     this.outbox = new Outbox(
       socket,
@@ -94,10 +99,23 @@ export class Connection implements SocketHandler, CallHost {
       if (this.state === "greeting") this.readHello(frame);
       else if (this.state === "verifying") this.holdUnverified(frame);
       else if (this.outbox.isPaused || this.heldBack.length > 0) this.holdBack(frame);
-      else this.outbox.gather(() => this.startAll(new RequestFrame(frame)));
+      else if (this.throttle === undefined) this.start(frame, true);
+      else this.throttle.offer(frame);
     } catch (error) {
-      if (!(error instanceof ProtocolError)) throw error;
-      this.reject(error.closeCode, error.message, error.limit);
+      this.rejectFor(error);
+    }
+  }
+
+  stores(frame: string): boolean {
+    return new RequestFrame(frame).requests.some(([, name]) => this.host.endpoints.get(name)?.operation.stores);
+  }
+
+  start(frame: string, hasRoom: boolean): void {
+    if (this.state === "closed") return;
+    try {
+      this.outbox.gather(() => this.startAll(new RequestFrame(frame), frame.length, hasRoom));
+    } catch (error) {
+      this.rejectFor(error);
     }
   }
 
@@ -105,7 +123,9 @@ export class Connection implements SocketHandler, CallHost {
     if (this.state === "closed" || !this.outbox.isPaused) return;
     clearTimeout(this.timer);
     this.outbox.resume();
-    if (!this.outbox.isPaused) for (const frame of this.takeHeldBack()) this.received(frame);
+    if (this.outbox.isPaused) return;
+    if (this.throttle?.isPaused !== true) this.socket.resume?.();
+    for (const frame of this.takeHeldBack()) this.received(frame);
   }
 
   /** Standing receives end at once. After an unclean close, waiters for locks stay until their client can retry. */
@@ -117,6 +137,7 @@ export class Connection implements SocketHandler, CallHost {
     this.state = "closed";
     clearTimeout(this.timer);
     this.takeHeldBack();
+    this.throttle?.close();
     this.host.greeting.delete(this);
     if (this.share !== undefined) this.share.connections--;
     if (wasOpen) this.dispatcher.statistics.insecureConnections.add(this.token !== undefined, this.hasTls, -1);
@@ -129,6 +150,7 @@ export class Connection implements SocketHandler, CallHost {
 
   async stop(graceMs: number): Promise<void> {
     if (this.state === "open") this.state = "stopping";
+    this.throttle?.flush();
     await this.whileCallsRemain(Math.min(FINISH_MS, graceMs / 2));
     this.closed(closeCodes.stopping);
     this.socket.close(closeCodes.stopping, "the node is stopping");
@@ -192,6 +214,7 @@ export class Connection implements SocketHandler, CallHost {
 
   private holdUnverified(frame: string): void {
     this.heldBack.push(frame);
+    this.dispatcher.intake?.hold(frame.length);
     this.heldBackLength += Math.max(1, utf8Length(frame));
     if (this.heldBackLength <= limits.maxHelloBytes) return;
     throw new ProtocolError(
@@ -204,14 +227,18 @@ export class Connection implements SocketHandler, CallHost {
   private takeHeldBack(): string[] {
     if (this.share !== undefined) this.share.heldBackBytes -= this.heldBackLength;
     const frames = this.heldBack;
+    for (const frame of frames) this.dispatcher.intake?.free(frame.length);
     this.heldBack = [];
     this.heldBackLength = 0;
     return frames;
   }
 
   private holdBack(frame: string): void {
+    const { intake } = this.dispatcher;
     this.heldBack.push(frame);
     this.heldBackLength += frame.length;
+    intake?.hold(frame.length);
+    if (intake?.holdsTooMuch === true) this.socket.pause?.();
     if (this.share !== undefined) this.share.heldBackBytes += frame.length;
     if ((this.share?.heldBackBytes ?? 0) > limits.maxTokenHeldBackBytes) {
       throw new ProtocolError(
@@ -229,8 +256,9 @@ export class Connection implements SocketHandler, CallHost {
   }
 
   /** @returns whether all calls have finished at once */
-  private startAll(frame: RequestFrame): boolean {
-    const { calls, host } = this;
+  private startAll(frame: RequestFrame, length: number, hasRoom: boolean): boolean {
+    const { calls, host, throttle } = this;
+    const workBytes = CALL_BYTES + Math.ceil(length / frame.requests.length);
     const startMs = performance.now();
     let areFinished = true;
     frame.requests.forEach(([id, name], at) => {
@@ -239,17 +267,26 @@ export class Connection implements SocketHandler, CallHost {
       const isCrowded = calls.size >= UNRESERVED_CALLS;
       const call = new Call(this, host.endpoints.get(name) ?? host.unknown, id, frame, at, startMs, isCrowded);
       calls.add(call);
+      if (throttle !== undefined && call.endpoint.operation.stores === true) {
+        call.hasRoom = hasRoom;
+        call.workBytes = workBytes;
+        throttle.begin(workBytes);
+      }
       void this.dispatcher.dispatch(call);
       areFinished &&= call.status !== 0;
     });
     return areFinished;
   }
 
-  check({ endpoint, isCrowded }: Call, name: string): void {
+  check({ endpoint, isCrowded, hasRoom }: Call, name: string): void {
     if (this.state === "stopping") throw stoppingError();
     if (endpoint === this.host.unknown) {
       throw new ApiError("not_found", { message: `Unknown operation ${shownName(name)}.` });
     }
+    // An operation with a reserve sees `isBusy`, and then lets only its renewals and acks through.
+    const refusal =
+      hasRoom || endpoint.operation.reserved !== undefined ? undefined : this.dispatcher.intake?.refusal();
+    if (refusal !== undefined) throw refusal;
     if (!isCrowded) return;
     const hasReserve =
       this.calls.size <= limits.maxConnectionRequests && this.dispatcher.hasRoomFor(endpoint.operation);
@@ -260,6 +297,15 @@ export class Connection implements SocketHandler, CallHost {
 
   reply(call: Call): void {
     if (this.state !== "closed") this.outbox.add(call.status === 0 ? call.id : call);
+  }
+
+  ended({ workBytes }: Call): void {
+    this.throttle?.end(workBytes);
+  }
+
+  private rejectFor(error: unknown): void {
+    if (!(error instanceof ProtocolError)) throw error;
+    this.reject(error.closeCode, error.message, error.limit);
   }
 
   private abandon(isChosen: (call: Call) => boolean): void {

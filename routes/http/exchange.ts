@@ -5,6 +5,7 @@ import { printJson } from "../../src/api/json-text.ts";
 import { type Operation, waitMsOf } from "../../src/api/operation.ts";
 import { assert } from "../../src/kernel/assert.ts";
 import { limits } from "../../src/kernel/limits.ts";
+import { memoryLimits } from "../../src/kernel/memory-limits.ts";
 import { utf8Length } from "../../src/kernel/utf8.ts";
 import type { Requester, Run } from "../../src/server/dispatch/handler.ts";
 import type { Dispatcher } from "../../src/server/dispatch/dispatcher.ts";
@@ -13,6 +14,7 @@ import type { RawInput } from "../../src/server/dispatch/validate.ts";
 import { bearerToken, type Guard, hasTls } from "./guard.ts";
 import {
   badHeader,
+  bodyBytes,
   hasBody,
   readBody,
   readQuery,
@@ -23,6 +25,7 @@ import {
 } from "./input.ts";
 import { closeIfSurplus, errorResponse, NO_STORE } from "./replies.ts";
 import type { Controls, Route } from "./route.ts";
+import { Upload } from "./upload.ts";
 
 /** What the routers of an application share. */
 export interface Front {
@@ -84,6 +87,8 @@ export class HttpExchange implements Exchange<Response> {
   requester: Requester | undefined;
   /** Only for a wait that must also end with its token. */
   private controller: AbortController | undefined;
+  /** Only for a body that may be large. */
+  private upload: Upload | undefined;
 
   /** @param path as `routedPath` gives it */
   constructor(
@@ -177,7 +182,21 @@ export class HttpExchange implements Exchange<Response> {
     if (method === "GET" || endpoint.isPublic) return input;
     if (ignoresBodyWithTail === true && tail !== undefined && tail in input) return input;
     const needsBody = payload !== undefined && "content" in payload;
-    return needsBody || hasBody(request) ? readBody(input, request, payload, tail) : input;
+    return needsBody || hasBody(request) ? readBody(input, this, payload, tail) : input;
+  }
+
+  body(): Promise<Uint8Array> {
+    return this.countedBody(limits.maxBodyBytes, false);
+  }
+
+  /** Reads the body within the node's memory for requests. @param isUnverified its signature has not been checked */
+  protected countedBody(maxBytes: number, isUnverified: boolean): Promise<Uint8Array> {
+    const { request, endpoint } = this;
+    const { intake } = endpoint.front.dispatcher;
+    const isSmall = Number(request.headers.get("content-length") ?? Infinity) <= memoryLimits.smallRequestBytes;
+    if (isSmall || intake === undefined) return bodyBytes(request, maxBytes);
+    this.upload = new Upload(intake, endpoint.operation, isUnverified);
+    return this.upload.read(request, maxBytes);
   }
 
   execute(input: unknown, run: Run): unknown {
@@ -199,6 +218,10 @@ export class HttpExchange implements Exchange<Response> {
 
   fail(error: ApiError, traceId: string | undefined): Response {
     return this.limitSockets(errorResponse(error, traceId));
+  }
+
+  end(): void {
+    this.upload?.end();
   }
 
   private printed(output: unknown): Response {

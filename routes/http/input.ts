@@ -85,6 +85,12 @@ export function refuseInQuery(input: RawInput, payload: Payload): void {
   if (Object.hasOwn(input, field)) throw badField(field, "must be sent in the body, as JSON");
 }
 
+/** A request whose body has not been read. */
+export interface BodySource {
+  readonly request: Request;
+  body(): Promise<Uint8Array>;
+}
+
 /**
  * Adds the fields of the body, if any. A JSON body may have any content type, because `curl -d` sends a wrong one.
  *
@@ -92,12 +98,12 @@ export function refuseInQuery(input: RawInput, payload: Payload): void {
  */
 export async function readBody(
   input: RawInput,
-  request: Request,
+  source: BodySource,
   payload?: Payload,
   wordField?: string,
 ): Promise<RawInput> {
-  if (payload !== undefined && "content" in payload) return add(input, payload.content, await readContent(request));
-  const bytes = withoutMark(await bodyBytes(request));
+  if (payload !== undefined && "content" in payload) return add(input, payload.content, await readContent(source));
+  const bytes = withoutMark(await source.body());
   if (bytes.length === 0) return input;
   const word = wordField === undefined ? undefined : wordOf(bytes);
   if (wordField !== undefined && word !== undefined) return add(input, wordField, word);
@@ -124,7 +130,8 @@ export function bodyFields(bytes: Uint8Array, kept?: Member): RawInput {
 }
 
 /** Reads a body of any content type. A body labelled as JSON must be valid JSON. */
-async function readContent(request: Request): Promise<Content> {
+async function readContent(source: BodySource): Promise<Content> {
+  const { request } = source;
   const type = request.headers.get("content-type") ?? "application/octet-stream";
   if (type.length > limits.maxContentTypeBytes) {
     throw badHeader("Content-Type", `must be at most ${limits.maxContentTypeBytes} bytes`);
@@ -133,7 +140,7 @@ async function readContent(request: Request): Promise<Content> {
   if (!/^(identity)?$/i.test(request.headers.get("content-encoding") ?? "")) {
     throw badHeader("Content-Encoding", "is not supported: omit it, and describe the bytes with Content-Type");
   }
-  return checkedContent(await bodyBytes(request), type);
+  return checkedContent(await source.body(), type);
 }
 
 /** @throws {ApiError} if the type says JSON and the bytes are not */
@@ -173,14 +180,23 @@ export function hasBody(request: Request): boolean {
   return length === null ? request.body !== null : length !== "0";
 }
 
-/** Reads the whole body. @throws {ApiError} if it exceeds `maxBytes` */
+/**
+ * Reads the whole body.
+ *
+ * @param hold learns the size so far before the bytes are kept, and may refuse them by throwing
+ * @throws {ApiError} if it exceeds `maxBytes`
+ */
 export async function bodyBytes(
   request: Request,
   maxBytes: number = limits.maxBodyBytes,
+  hold?: (size: number) => void,
 ): Promise<Uint8Array<ArrayBuffer>> {
   const length = request.headers.get("content-length");
   if (Number(length) > maxBytes) throw tooLarge(maxBytes);
-  if (length !== null) return new Uint8Array(await request.arrayBuffer());
+  if (length !== null) {
+    hold?.(Number(length));
+    return new Uint8Array(await request.arrayBuffer());
+  }
   // A chunked body has no declared length, so enforce the limit while reading.
   const chunks: Uint8Array[] = [];
   let size = 0;
@@ -188,9 +204,12 @@ export async function bodyBytes(
   if (reader === undefined) return new Uint8Array(0);
   for (let part = await reader.read(); !part.done; part = await reader.read()) {
     size += part.value.length;
-    if (size > maxBytes) {
+    try {
+      if (size > maxBytes) throw tooLarge(maxBytes);
+      hold?.(size);
+    } catch (refusal) {
       await reader.cancel();
-      throw tooLarge(maxBytes);
+      throw refusal;
     }
     chunks.push(part.value);
   }

@@ -5,7 +5,7 @@ import type { TokenProof } from "../../src/server/dispatch/handler.ts";
 import type { RawInput } from "../../src/server/dispatch/validate.ts";
 import type { SqsCredentials } from "../../src/server/sqs/credentials.ts";
 import { type HttpEndpoint, HttpExchange } from "../http/exchange.ts";
-import { bodyBytes, bodyFields } from "../http/input.ts";
+import { bodyFields } from "../http/input.ts";
 import type { Controls } from "../http/route.ts";
 
 const NO_CREDENTIALS = "This request needs the credentials of a token: `mufakat token env` prints them.";
@@ -49,8 +49,9 @@ export class SqsExchange extends HttpExchange {
     return this.limitSockets(new Response(body, { status, headers }));
   }
 
-  private body(): Promise<Uint8Array> {
-    return (this.bytes ??= bodyBytes(this.request, limits.maxSqsRequestBytes).catch((error: unknown) => {
+  override body(): Promise<Uint8Array> {
+    const isUnverified = this.proof !== undefined;
+    return (this.bytes ??= this.countedBody(limits.maxSqsRequestBytes, isUnverified).catch((error: unknown) => {
       // Otherwise any client that knows a key id could fill the log with internal errors, by hanging up.
       throw this.isAbandoned ? new ApiError("outcome_unknown") : error;
     }));

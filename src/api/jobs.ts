@@ -67,6 +67,7 @@ export const executeJobs = operation({
   audit: ["queues", "acts"],
   since: JOBS_LEVEL,
   reserved: "renewals",
+  stores: true,
 });
 
 function actName(act: { readonly type: string; readonly paused?: boolean }): string {

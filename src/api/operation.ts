@@ -40,6 +40,8 @@ export interface Operation<
    * `renewals` if the handler checks `isBusy` and admits only renewals.
    */
   readonly reserved?: true | "renewals";
+  /** The operation stores the client's data, so it waits while the node has no memory for further such requests. */
+  readonly stores?: true;
   /** A request that waits keeps its place in the line for a moment after its connection breaks. */
   readonly keepsPlace?: true;
   /** Where the input holds the client's own data, which every transport passes on byte for byte. */

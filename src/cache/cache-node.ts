@@ -198,6 +198,11 @@ export class CacheNode {
     return this.run(() => this.controller.sendHome(maxLines));
   }
 
+  /** See {@link LineController.resize}. */
+  resize(maxBytes: number, maxLines: number): boolean {
+    return this.run(() => this.controller.resize(maxBytes, maxLines));
+  }
+
   /** Handles a message from another member. `epoch` is the sender's and must not be ahead of this node's. */
   receive(from: NodeId, epoch: number, message: CacheMessage): void {
     assert(epoch <= this.epoch, "a message must not be from a future epoch");

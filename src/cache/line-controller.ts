@@ -110,6 +110,26 @@ export class LineController {
     return true;
   }
 
+  /**
+   * Moves the limit towards `maxBytes`. It falls only as lines are evicted, so that no write has to evict many.
+   *
+   * @returns whether more lines can be evicted at once
+   */
+  resize(maxBytes: number, maxLines: number): boolean {
+    const { lines } = this;
+    let left = maxLines;
+    for (; left > 0 && lines.bytes > maxBytes; left--) {
+      const victim = lines.firstToLeave ?? lines.coldest(isEvictable);
+      if (victim === undefined && !this.loans.recallOldest()) break;
+      if (victim === undefined) continue;
+      if (victim.state !== "SI") this.counts.evictions++;
+      // A write-back would keep the value in memory, and add copies of it, until its home has answered.
+      this.remove(victim);
+    }
+    lines.maxBytes = Math.max(maxBytes, lines.bytes);
+    return left === 0;
+  }
+
   /** Retries stalled requests once this node serves again. */
   resume(): void {
     const stalled = [...this.stalled];
@@ -339,7 +359,7 @@ export class LineController {
 
   /** Frees room immediately. Lines in SI are dropped first, because their values have been sent to the home. */
   private makeRoom(line: Line, bytes: number): boolean {
-    if (bytes > this.lines.bounds.maxBytes || this.lines.bounds.maxEntries < 1) return false;
+    if (bytes > this.lines.maxBytes || this.lines.bounds.maxEntries < 1) return false;
     while (!this.lines.hasRoom(line, bytes)) {
       const victim = this.lines.firstToLeave ?? this.lines.coldest((other) => other !== line && isEvictable(other));
       if (victim === undefined) return false;

@@ -70,7 +70,11 @@ export class Lines implements Packing<Line> {
   /** Number of lines in each state. */
   readonly states: Record<LineState, number> = { M: 0, E: 0, S: 0, I: 0, IS: 0, IM: 0, SM: 0, EM: 0, SI: 0 };
 
+  /** The limit in force. It is below that of `bounds` while the node needs the memory for something else. */
+  maxBytes: number;
+
   constructor(readonly bounds: CacheBounds) {
+    this.maxBytes = bounds.maxBytes;
     this.byKey = new PackedEntries(this, bounds.maxUnpacked);
   }
 
@@ -201,7 +205,7 @@ export class Lines implements Packing<Line> {
     const { lent, bounds } = this;
     return (
       2 * (lent.entries + 1) <= Math.min(bounds.maxEntries, 2 * limits.maxLentLines) &&
-      2 * (lent.bytes + bytes) <= bounds.maxBytes
+      2 * (lent.bytes + bytes) <= this.maxBytes
     );
   }
 
@@ -226,20 +230,21 @@ export class Lines implements Packing<Line> {
 
   hasRoom(line: Line, bytes: number): boolean {
     const entries = this.entries + (line.copy === undefined ? 1 : 0);
-    return entries <= this.bounds.maxEntries && this.bytes - line.bytes + bytes <= this.bounds.maxBytes;
+    return entries <= this.bounds.maxEntries && this.bytes - line.bytes + bytes <= this.maxBytes;
   }
 
   /** Whether another value fits without using the reserve. */
   hasRoomToSpare(bytes: number): boolean {
-    const { maxEntries, maxBytes } = this.bounds;
+    const { maxEntries } = this.bounds;
+    const { maxBytes } = this;
     const isAmple = this.entries < maxEntries - Math.max(0, spareOf(maxEntries) - this.leaving.entries);
     return isAmple && this.bytes + bytes <= maxBytes - Math.max(0, spareOf(maxBytes) - this.leaving.bytes);
   }
 
   /** The reserve is in use, and pending write-backs will not free it. */
   get isNearlyFull(): boolean {
-    const { maxEntries, maxBytes } = this.bounds;
-    const { entries, bytes, leaving } = this;
+    const { maxEntries } = this.bounds;
+    const { entries, bytes, leaving, maxBytes } = this;
     return (
       entries - leaving.entries > maxEntries - spareOf(maxEntries) ||
       bytes - leaving.bytes > maxBytes - spareOf(maxBytes)

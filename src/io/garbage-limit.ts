@@ -6,6 +6,9 @@ const YOUNG_BYTES = 16 * MIB;
 /** The growth of the heap after which all objects are collected. A large heap takes longer, so it may grow more. */
 const MIN_OLD_BYTES = 48 * MIB;
 const OLD_SHARE = 1 / 4;
+/** With a small budget, these shares of it replace the two sizes above. */
+const YOUNG_BUDGET_SHARE = 1 / 64;
+const OLD_BUDGET_SHARE = 1 / 24;
 
 /** The garbage collector of one thread. */
 export interface Collector {
@@ -23,8 +26,16 @@ export interface Collector {
 export class GarbageLimit {
   private lowestResidentBytes = Number.POSITIVE_INFINITY;
   private lowestHeapBytes = Number.POSITIVE_INFINITY;
+  private readonly youngBytes: number;
+  private readonly minOldBytes: number;
 
-  constructor(private readonly collector: Collector) {}
+  constructor(
+    private readonly collector: Collector,
+    budgetBytes: number = Number.POSITIVE_INFINITY,
+  ) {
+    this.youngBytes = Math.min(YOUNG_BYTES, YOUNG_BUDGET_SHARE * budgetBytes);
+    this.minOldBytes = Math.min(MIN_OLD_BYTES, OLD_BUDGET_SHARE * budgetBytes);
+  }
 
   check(): void {
     const { collector } = this;
@@ -32,10 +43,10 @@ export class GarbageLimit {
     const residentBytes = collector.residentBytes();
     this.lowestHeapBytes = Math.min(this.lowestHeapBytes, heapBytes);
     this.lowestResidentBytes = Math.min(this.lowestResidentBytes, residentBytes);
-    if (heapBytes >= this.lowestHeapBytes + Math.max(MIN_OLD_BYTES, OLD_SHARE * this.lowestHeapBytes)) {
+    if (heapBytes >= this.lowestHeapBytes + Math.max(this.minOldBytes, OLD_SHARE * this.lowestHeapBytes)) {
       collector.collectAll();
       this.lowestHeapBytes = collector.heapBytes();
-    } else if (residentBytes >= this.lowestResidentBytes + YOUNG_BYTES) collector.collectYoung();
+    } else if (residentBytes >= this.lowestResidentBytes + this.youngBytes) collector.collectYoung();
     else return;
     this.lowestResidentBytes = collector.residentBytes();
   }

@@ -101,6 +101,11 @@ export class QueueMachine extends ReplicatedMachine<QueueTypes, QueueState> {
     return 4 * state.queues.size + state.hotMessages + pages + remembered + consumers + jobs;
   }
 
+  /** See `StateMachine.bodyBytes`. */
+  get bodyBytes(): number {
+    return this.state.hotBytes;
+  }
+
   /** Checksums the snapshot, which holds exactly what later entries can depend on. */
   digest(): string {
     let crc = 0;

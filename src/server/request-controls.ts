@@ -20,6 +20,9 @@ export interface ClientSocket {
   /** @returns −1 if the frame was queued behind unread ones, 0 if it was dropped, and otherwise its size */
   send(text: string): number;
   close(code: number, reason: string): void;
+  /** Stops reading, which slows the client. Frames that have been read are still delivered. */
+  pause?(): void;
+  resume?(): void;
 }
 
 export interface SocketHandler {

@@ -125,7 +125,7 @@ class PlainWrite extends Shortcut {
   private data: Uint8Array | undefined;
 
   override read(): Promise<RawInput> {
-    return this.request.arrayBuffer().then((body) => this.parse(new Uint8Array(body)));
+    return this.body().then((body) => this.parse(body));
   }
 
   override execute(input: unknown, run: Run): unknown {

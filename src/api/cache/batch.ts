@@ -61,6 +61,7 @@ export const runCacheBatch = operation({
   },
   retry: "unsafe",
   audit: false,
+  stores: true,
   payload: { list: "operations", member: "data" },
   returnsPayload: true,
 });

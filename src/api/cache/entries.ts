@@ -45,6 +45,7 @@ export const writeEntry = operation({
   access: { role: "writer", scope: "cache", names: ({ key }) => [key] },
   retry: "unsafe",
   audit: false,
+  stores: true,
   payload: { member: "data" },
   returnsPayload: true,
 });
@@ -63,6 +64,7 @@ export const writeContent = operation({
   access: { role: "writer", scope: "cache", names: ({ key }) => [key] },
   retry: "unsafe",
   audit: false,
+  stores: true,
   payload: { content: "content" },
 });
 

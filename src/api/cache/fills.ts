@@ -48,6 +48,7 @@ export const completeFill = operation({
   access: { role: "writer", scope: "cache", names: ({ key }) => [key], spared: true },
   retry: "unsafe",
   audit: false,
+  stores: true,
   payload: { member: "data" },
 });
 

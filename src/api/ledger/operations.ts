@@ -76,6 +76,7 @@ export const submitEntry = operation({
   },
   retry: { insteadOfKey: "`client` and `timestamp`" },
   audit: ["public_key", "sequence", "status"],
+  stores: true,
   payload: { whole: "operation" },
   returnsPayload: true,
 });

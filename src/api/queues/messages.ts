@@ -48,6 +48,7 @@ export const publishMessage = operation({
   access: { role: "writer", scope: "queues", names: ({ queue }) => [queue] },
   retry: "request_id",
   audit: false,
+  stores: true,
   payload: { whole: "data" },
   returnsPayload: true,
 });
@@ -81,6 +82,7 @@ export const publishBatch = operation({
   access: { role: "writer", scope: "queues", names: ({ queue }) => [queue] },
   retry: "request_id",
   audit: false,
+  stores: true,
   payload: { list: "messages", member: "data" },
 });
 

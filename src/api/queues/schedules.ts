@@ -50,6 +50,7 @@ export const setSchedule = operation({
   access: { role: "writer", scope: "queues", names: ({ queue }) => [queue] },
   retry: "request_id",
   audit: false,
+  stores: true,
   payload: { member: "data" },
 });
 

@@ -134,6 +134,8 @@ export class CacheHost {
   /** When each unanswered lease request was sent, on both clocks. */
   private readonly asked = new Map<number, readonly [monotonicMs: number, wallMs: number]>();
   private lastRequest = 0;
+  /** The size that the node's memory allows. The turns evict lines until the cache is within it. */
+  limitBytes: number;
   /** The wall time at which both clocks were last read. */
   private checkedAtWallMs = 0;
   private askAtMs = 0;
@@ -156,6 +158,7 @@ export class CacheHost {
       backing: backing?.kind ?? "none",
       leaseMs,
     });
+    this.limitBytes = bounds.maxBytes;
     this.identity = random.identity();
     this.lease = new Lease(this.leaseMs);
     this.keeper = new RosterKeeper(
@@ -294,6 +297,17 @@ export class CacheHost {
     this.services.wakeComponents();
   }
 
+  /** @param bytes at most the `maxBytes` of the bounds */
+  limitTo(bytes: number): void {
+    this.limitBytes = bytes;
+    this.services.wakeComponents();
+  }
+
+  /** The size of the values that are on their way to other nodes. */
+  get unsentBytes(): number {
+    return this.links.bytes;
+  }
+
   get hasLeft(): boolean {
     return this.intent !== "staying" && this.self === undefined;
   }
@@ -325,6 +339,7 @@ export class CacheHost {
     this.rosters = [];
     for (const roster of rosters) this.follow(roster, nowMs);
     this.repeat(() => !this.node.settle(STEP));
+    if (this.node.lines.maxBytes !== this.limitBytes) this.repeat(() => this.node.resize(this.limitBytes, STEP));
     if (this.self?.isLeaving === true) {
       this.repeat(() => this.node.depart(STEP));
       if (this.node.lines.entries === 0) this.intent = "gone";

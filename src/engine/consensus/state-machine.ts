@@ -40,6 +40,8 @@ export interface StateMachine<Result> {
    * without it is never encoded on the loop.
    */
   readonly records?: number | undefined;
+  /** The bytes of clients' data that the state keeps in memory beside its records. */
+  readonly bodyBytes?: number | undefined;
   /**
    * The whole state as of the last applied entry, as pages and pieces of at most `limits.maxSnapshotChunkBytes`. No
    * entry may be applied during iteration. Replicas at the same entry produce the same bytes (`snapshotBytes`), whether

@@ -4,6 +4,7 @@ import { limits } from "../../kernel/limits.ts";
 import type { AccessGate } from "../access/gate.ts";
 import { overLimit } from "../access/refusals.ts";
 import type { TokenShare } from "../access/token-share.ts";
+import type { Intake } from "../memory/intake.ts";
 import { HttpStatistics } from "../telemetry/http-statistics.ts";
 import { hasSpans, parseTraceparent, type RequestTrace, type Tracer } from "../telemetry/tracing/trace.ts";
 import type { Requester, Run } from "./handler.ts";
@@ -16,6 +17,8 @@ export interface DispatcherOptions {
   /** Enables token checks. */
   readonly access?: AccessGate | undefined;
   readonly statistics?: HttpStatistics;
+  /** Bounds the bytes of the requests under way. The transports consult it, because they know the sizes. */
+  readonly intake?: Intake | undefined;
   /** Enables spans. */
   readonly tracer?: Tracer | undefined;
   /** Receives unexpected errors. The client sees only `internal`. */
@@ -39,10 +42,12 @@ type AnyExchange = Exchange<{ readonly status: number }>;
 export class Dispatcher {
   readonly access: AccessGate | undefined;
   readonly statistics: HttpStatistics;
+  readonly intake: Intake | undefined;
   private readonly run: Run;
 
   constructor(private readonly options: DispatcherOptions) {
     this.access = options.access;
+    this.intake = options.intake;
     this.statistics = options.statistics ?? new HttpStatistics();
     this.run = this.guard(options.run);
   }
@@ -92,6 +97,7 @@ export class Dispatcher {
     } finally {
       this.statistics.inFlight--;
       share?.end();
+      exchange.end();
     }
     const status = reply.status === 504 && exchange.isAbandoned ? CLIENT_CLOSED_REQUEST : reply.status;
     counters.observe(status, performance.now() - exchange.startMs);

@@ -53,4 +53,6 @@ export interface Exchange<Reply extends { readonly status: number }> extends Run
   succeed(output: unknown): Reply;
   /** Must not throw. */
   fail(error: ApiError, traceId: string | undefined): Reply;
+  /** Returns the memory that the request took from the node's intake. Must not throw. */
+  end(): void;
 }

@@ -44,6 +44,8 @@ export interface LedgerParts {
   /** Whether each peer signs, by replica id, if it is a validator. */
   readonly validators?: ReadonlyMap<number, boolean>;
   readonly dial?: DialMember | undefined;
+  /** Throws if the nodes have no memory for further entries. */
+  readonly admit?: () => void;
 }
 
 /** The present ledger, or one that it continues. */
@@ -63,7 +65,13 @@ export function ledgerOperations(register: Register, parts: LedgerParts): void {
 
   const submit = submitOrForward(parts, new SubmitForwarder(dial));
   validatorOperations(register, served, submit);
-  register(submitEntry, (input, { requester }) => submit(input, requester?.token, () => append(served(), input)));
+  register(submitEntry, (input, { requester }) =>
+    submit(input, requester?.token, () => {
+      const service = served();
+      parts.admit?.();
+      return append(service, input);
+    }),
+  );
 
   register(readEntry, async ({ sequence }) => {
     const source = readable(served(), past?.of(sequence));

@@ -1,13 +1,25 @@
 /** Shares of the budget. The rest is for the work that goes on. */
 const SHORT_SHARE = 0.8;
 const RECOVERED_SHARE = 0.7;
-/** Above this share, a node refuses work without waiting for a collection. */
+/** Above this share, a node does not wait for a collection before its cache gives way or it refuses work. */
 const URGENT_SHARE = 0.9;
-/** The runtime returns freed memory to the system within this time after a collection. */
+/** The cache may grow up to the first share. It shrinks back to that if a collection leaves more than the second. */
+const CACHE_SHARE = 0.65;
+const CACHE_YIELDS_SHARE = RECOVERED_SHARE;
+/** Growth by this share ends the pause after a collection. */
+const GROWTH_SHARE = 1 / 24;
+/** The runtime returns freed memory to the system within this time after a collection in the background. */
 const SETTLE_MS = 500;
 /** A collection takes a core, so it is followed by a pause of this length, or of several times its own duration. */
 const MIN_PAUSE_MS = 1_000;
 const PAUSE_FACTOR = 4;
+
+/**
+ * - `collecting`: memory is nearly used up, and a collection will show how much of it is garbage.
+ * - `tight`: it is nearly used up, but the cache can still shrink or requests can still finish.
+ * - `short`: the cluster must refuse new work.
+ */
+export type Pressure = "none" | "collecting" | "tight" | "short";
 
 /** The snapshot worker loads a second copy of a group's records. */
 export interface SnapshotCopy {
@@ -19,32 +31,86 @@ export interface SnapshotCopy {
 
 export interface ProcessMemory {
   residentBytes(): number;
-  /** Starts to free all garbage. */
+  /** Frees all garbage, or starts to. */
   collectAll(): void;
+  /** Whether a collection continues in the background. */
   isCollecting(): boolean;
 }
 
+/** The cache, as memory that the budget can take back. */
+export interface YieldingCache {
+  readonly bytes: number;
+  /** Whether it holds more than its least size. */
+  readonly canShrink: boolean;
+  /** Whether it is still evicting to reach its limit. */
+  readonly isShrinking: boolean;
+  lowerLimit(bytes: number): void;
+  raiseLimit(bytes: number): void;
+}
+
 /**
- * Decides whether a node is short of memory. Resident memory includes garbage, and an idle runtime may keep that
- * indefinitely. So the budget collects before it reports a shortage, and repeatedly during one.
+ * Keeps a node within its memory. Near the budget it takes three steps, in this order: it collects garbage, it shrinks
+ * the cache, and it reports a shortage. An idle runtime may keep garbage indefinitely, so it also collects repeatedly
+ * during a shortage.
  *
  * It keeps room for the next snapshot. Otherwise a backlog that grew between two snapshots could make every later one
  * end the process, also after a restart.
  */
 export class MemoryBudget {
-  isShort = false;
+  pressure: Pressure = "none";
   /** The start of the collection that is running. */
   private startedAtMs: number | undefined;
   private collectAtMs = Number.NEGATIVE_INFINITY;
-  private settledAtMs = Number.NEGATIVE_INFINITY;
+  /** When the result of the last collection will show. Undefined once it has been judged. */
+  private settledAtMs: number | undefined;
+  /** What the last collection left resident. */
+  private collectedBytes = 0;
+  /** What the cache evicts stays resident until a later collection, so nothing is judged before that one has ended. */
+  private eviction: "none" | "evicting" | "collecting" = "none";
 
   constructor(
     readonly bytes: number,
     private readonly memory: ProcessMemory,
+    private readonly cache: YieldingCache,
   ) {}
 
-  /** Call a few times a second. */
-  check(nowMs: number, copy: SnapshotCopy): void {
+  get isShort(): boolean {
+    return this.pressure === "short";
+  }
+
+  /** @param requestBytes the memory of the requests under way, which ends with them and so is no shortage */
+  check(nowMs: number, copy: SnapshotCopy, requestBytes: number): void {
+    const { cache, isShort, bytes } = this;
+    // A build that has only begun to load its copy must not end a shortage.
+    const copyBytes = copy.isLoaded && !isShort ? 0 : copy.bytes;
+    const limitBytes = (isShort ? RECOVERED_SHARE : SHORT_SHARE) * bytes;
+    const residentBytes = this.collect(nowMs, limitBytes - copyBytes);
+    const usedBytes = residentBytes + copyBytes;
+    const isSettled = this.settledAtMs !== undefined && nowMs >= this.settledAtMs;
+    if (isSettled) {
+      this.settledAtMs = undefined;
+      this.collectedBytes = residentBytes;
+    }
+    if ((isSettled && this.eviction === "collecting") || (usedBytes < limitBytes && !cache.isShrinking)) {
+      this.eviction = "none";
+    }
+    const isCertain = this.eviction === "none" && (isSettled || residentBytes >= URGENT_SHARE * bytes);
+    const lastingBytes = usedBytes - requestBytes;
+    const cacheBytes = cache.bytes + CACHE_SHARE * bytes - lastingBytes;
+    if (isCertain && lastingBytes >= CACHE_YIELDS_SHARE * bytes && cache.canShrink) {
+      cache.lowerLimit(cacheBytes);
+      this.eviction = "evicting";
+      this.pressure = isShort ? "short" : "tight";
+      return;
+    }
+    if (usedBytes < CACHE_SHARE * bytes) cache.raiseLimit(cacheBytes);
+    if (usedBytes < limitBytes) this.pressure = "none";
+    else if (isShort || (isCertain && lastingBytes >= limitBytes)) this.pressure = "short";
+    else this.pressure = this.settledAtMs === undefined ? "tight" : "collecting";
+  }
+
+  /** Collects if that is due and the process has reached `limitBytes`. @returns its resident bytes afterwards */
+  private collect(nowMs: number, limitBytes: number): number {
     const { memory } = this;
     if (this.startedAtMs !== undefined && !memory.isCollecting()) {
       this.settledAtMs = nowMs + SETTLE_MS;
@@ -52,18 +118,18 @@ export class MemoryBudget {
       this.startedAtMs = undefined;
     }
     const residentBytes = memory.residentBytes();
-    // A build that has only begun to load its copy must not end a shortage.
-    const share = (residentBytes + (copy.isLoaded && !this.isShort ? 0 : copy.bytes)) / this.bytes;
-    if (share < (this.isShort ? RECOVERED_SHARE : SHORT_SHARE)) {
-      this.isShort = false;
-      return;
-    }
-    if (nowMs >= this.collectAtMs) {
-      memory.collectAll();
+    if (residentBytes < limitBytes || this.settledAtMs !== undefined) return residentBytes;
+    const hasGrown = residentBytes >= this.collectedBytes + GROWTH_SHARE * this.bytes;
+    if (this.eviction === "evicting" && !this.cache.isShrinking) this.eviction = "collecting";
+    else if (!hasGrown && nowMs < this.collectAtMs) return residentBytes;
+    memory.collectAll();
+    if (memory.isCollecting()) {
       this.startedAtMs = nowMs;
-      this.collectAtMs = Number.POSITIVE_INFINITY;
       this.settledAtMs = Number.POSITIVE_INFINITY;
+      return residentBytes;
     }
-    if (residentBytes >= URGENT_SHARE * this.bytes || nowMs >= this.settledAtMs) this.isShort = true;
+    this.settledAtMs = nowMs;
+    this.collectAtMs = nowMs + MIN_PAUSE_MS;
+    return memory.residentBytes();
   }
 }

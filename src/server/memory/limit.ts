@@ -4,6 +4,11 @@ import { totalmem } from "node:os";
 /** A line of /proc/self/cgroup: no controllers for version 2, or a list of them for version 1. */
 const MEMBERSHIP = /^\d+:(|(?:.*,)?memory(?:,.*)?):(\/.*)$/gm;
 
+/** The budget that `--memory-mib` selects. */
+export function budgetBytesOf({ memoryMib = 0 }: { readonly memoryMib?: number }): number {
+  return memoryMib > 0 ? memoryMib * 2 ** 20 : memoryLimitBytes();
+}
+
 /**
  * The memory that this process may use: the lowest limit of its cgroup and of that group's ancestors, or else the
  * machine's memory.

@@ -1,76 +1,202 @@
-import { BackgroundCollector, GarbageLimit } from "../../io/garbage-limit.ts";
+import type { CacheHost } from "../../engine/cache/cache-host.ts";
+import { BackgroundCollector, blockingCollector, GarbageLimit } from "../../io/garbage-limit.ts";
+import { CONTROL_GROUP } from "../cluster/group-kinds.ts";
 import { DEFAULT_CACHE, type NodeConfiguration } from "../configuration.ts";
 import type { NodeContext, Subsystem } from "../subsystem.ts";
-import { MemoryBudget, type SnapshotCopy } from "./budget.ts";
-import { memoryLimitBytes } from "./limit.ts";
+import { MemoryBudget, type ProcessMemory } from "./budget.ts";
+import { CacheShare } from "./cache-share.ts";
+import { describeUse, tooSmallBudget } from "./holders.ts";
+import { Intake } from "./intake.ts";
+import { budgetBytesOf, memoryLimitBytes } from "./limit.ts";
 
 const MIB = 2 ** 20;
-/** Caps the estimate of a copy, because the heap also holds the cache and the connections. */
+/** Caps the estimate of a record, because the heap also holds the cache and the connections. */
 const MAX_RECORD_BYTES = 1024;
 /** Below this share of its budget, a process has room even for a snapshot's copy of its whole heap. */
 const SMALL_SHARE = 0.3;
+/** Up to this size of the heap's objects, a full collection is short enough to run on the loop. */
+const MAX_BLOCKING_HEAP_BYTES = 48 * MIB;
+/** The next check comes before a process that grows at this rate can reach `NEAR_SHARE` of its budget. */
+const GROWTH_BYTES_PER_MS = MIB;
+const NEAR_SHARE = 0.75;
+const MIN_INTERVAL_MS = 10;
+const TICK_MS = 250;
 
 type MemoryConfiguration = Pick<NodeConfiguration, "memoryMib" | "cache">;
+type MemoryContext = Pick<NodeContext, "engine" | "clock" | "log" | "configuration">;
 
-/** Watches the process's memory, and tells the engine when it is short. The in-memory node has no budget. */
+export interface MemorySubsystem extends Subsystem {
+  readonly intake: Intake;
+}
+
+/** Keeps the process within its budget, and tells the engine when it is short. The in-memory node has no budget. */
 export function openMemory(
-  { engine, clock, log }: Pick<NodeContext, "engine" | "clock" | "log">,
+  context: MemoryContext,
   configuration: MemoryConfiguration,
-): Subsystem {
-  const collector = new BackgroundCollector(memoryLimitBytes());
-  const budget = new MemoryBudget(budgetBytesOf(configuration), collector);
-  const garbage = new GarbageLimit(collector);
-  for (const warning of memoryWarnings(configuration)) log.warn({}, warning);
-  let checkedBytes = 0;
+  cache: CacheHost,
+): MemorySubsystem {
+  for (const warning of memoryWarnings(configuration)) context.log.warn({}, warning);
+  const watch = new MemoryWatch(context, budgetBytesOf(configuration), cache);
+  const { budget, intake } = watch;
   return {
-    tick() {
-      // The checks cost a tenth of an idle node's time. They can find nothing while a small process keeps its size.
-      const residentBytes = collector.residentBytes();
-      if (Math.abs(residentBytes - checkedBytes) < MIB && residentBytes < SMALL_SHARE * budget.bytes) return;
-      checkedBytes = residentBytes;
-      garbage.check();
-      budget.check(clock.monotonicMs(), snapshotCopyOf(engine));
-      if (budget.isShort === engine.memory.isShort) return;
-      engine.memory.isShort = budget.isShort;
-      const fields = { resident_bytes: residentBytes, budget_bytes: budget.bytes };
-      if (budget.isShort) log.warn(fields, "memory is short; refusing publishes and new locks");
-      else log.info(fields, "memory is no longer short");
-    },
+    intake,
+    tick: () => watch.tick(),
+    tickMs: TICK_MS,
+    close: () => watch.close(),
     metrics: {
       figures: () => [
         ["mufakat_memory_budget_bytes", "gauge", "The node's memory budget in bytes.", budget.bytes],
         [
           "mufakat_memory_short",
           "gauge",
-          "1 if this node is so near its memory budget that the cluster refuses publishes and new locks, else 0.",
+          "1 if this node is so near its memory budget that the cluster refuses publishes, ledger entries and new locks, else 0.",
           Number(budget.isShort),
+        ],
+        [
+          "mufakat_memory_cache_limit_bytes",
+          "gauge",
+          "The size that the memory budget leaves to the cache, at most `--cache-mib`.",
+          cache.limitBytes,
+        ],
+        [
+          "mufakat_memory_delays_total",
+          "counter",
+          "Times that a request or a connection had to wait until the node had memory for it.",
+          intake.delays,
         ],
       ],
     },
   };
 }
 
-/** Divides the heap's objects among the groups by their records. */
-function snapshotCopyOf(engine: NodeContext["engine"]): SnapshotCopy {
-  const groups = engine.allGroups();
-  const records = groups.map(({ machine }) => machine.records ?? 0);
-  const recordBytes = process.memoryUsage().heapTotal / records.reduce((sum, count) => sum + count, 1);
-  return {
-    bytes: Math.max(...records) * Math.min(recordBytes, MAX_RECORD_BYTES),
-    isLoaded: groups.some((group) => group.isBuildingSnapshot),
-  };
-}
-
 export function memoryWarnings(configuration: MemoryConfiguration): string[] {
   const { maxBytes } = configuration.cache ?? DEFAULT_CACHE;
   const budgetBytes = budgetBytesOf(configuration);
-  if (maxBytes <= budgetBytes / 2) return [];
+  const tooSmall = tooSmallBudget(budgetBytes);
+  if (tooSmall !== undefined) return [tooSmall];
+  if (maxBytes <= Math.max(DEFAULT_CACHE.maxBytes, budgetBytes / 2)) return [];
   return [
-    `The cache may take ${maxBytes / MIB} MiB of a memory budget of ${Math.floor(budgetBytes / MIB)} MiB, so a full ` +
-      "cache can stop publishes and new locks: lower --cache-mib, or give the node more memory.",
+    `The cache may take ${maxBytes / MIB} MiB of a memory budget of ${Math.floor(budgetBytes / MIB)} MiB, so it may ` +
+      "evict values before it is full: lower --cache-mib, or give the node more memory.",
   ];
 }
 
-function budgetBytesOf({ memoryMib = 0 }: MemoryConfiguration): number {
-  return memoryMib > 0 ? memoryMib * MIB : memoryLimitBytes();
+/** Measures the process, more often the nearer it is to its budget, and passes on what the budget decides. */
+class MemoryWatch {
+  readonly budget: MemoryBudget;
+  readonly intake: Intake;
+  private readonly collector = new BackgroundCollector(memoryLimitBytes());
+  private readonly garbage: GarbageLimit;
+  private readonly cache: CacheShare;
+  private checkedBytes = 0;
+  private appliedEntries = 0;
+  private timer: ReturnType<typeof setTimeout> | undefined;
+  private isClosed = false;
+
+  constructor(
+    private readonly context: MemoryContext,
+    budgetBytes: number,
+    private readonly host: CacheHost,
+  ) {
+    this.garbage = new GarbageLimit(this.collector, budgetBytes);
+    this.cache = new CacheShare(host, () => context.clock.monotonicMs());
+    this.budget = new MemoryBudget(budgetBytes, promptly(this.collector), this.cache);
+    this.intake = new Intake(context.configuration.nodeId, budgetBytes, () => this.checkIfNear());
+  }
+
+  tick(): void {
+    const { budget, collector } = this;
+    // The checks cost a tenth of an idle node's time. They can find nothing while a small process keeps its size.
+    const residentBytes = collector.residentBytes();
+    const isSteady = Math.abs(residentBytes - this.checkedBytes) < MIB;
+    if (isSteady && residentBytes < SMALL_SHARE * budget.bytes && this.intake.hasRoom) return;
+    this.garbage.check();
+    this.check();
+  }
+
+  close(): void {
+    this.isClosed = true;
+    clearTimeout(this.timer);
+  }
+
+  private get requestBytes(): number {
+    return this.intake.bytes + this.host.unsentBytes;
+  }
+
+  private checkIfNear(): void {
+    if (this.collector.residentBytes() >= SMALL_SHARE * this.budget.bytes) this.check();
+  }
+
+  private check(): void {
+    if (this.isClosed) return;
+    const { budget, intake } = this;
+    const { engine, clock } = this.context;
+    const groups = this.groupBytes();
+    const copyBytes = Math.max(...groups.values());
+    const isLoaded = engine.allGroups().some((group) => group.isBuildingSnapshot);
+    const { requestBytes } = this;
+    budget.check(clock.monotonicMs(), { bytes: copyBytes, isLoaded }, requestBytes);
+    intake.follow(budget.pressure, this.host.unsentBytes);
+    const residentBytes = this.collector.residentBytes();
+    if (budget.isShort || engine.memory.isShort) this.report(residentBytes, groups, copyBytes);
+    const isChanging = Math.abs(residentBytes - this.checkedBytes) >= MIB;
+    this.checkedBytes = residentBytes;
+    const untilNearMs = (NEAR_SHARE * budget.bytes - residentBytes - copyBytes) / GROWTH_BYTES_PER_MS;
+    clearTimeout(this.timer);
+    // An idle node is left to the ticks, because a timer would wake it.
+    if (untilNearMs >= TICK_MS || !(isChanging || requestBytes > 0 || this.isApplying())) return;
+    this.timer = setTimeout(() => this.check(), Math.max(MIN_INTERVAL_MS, untilNearMs));
+  }
+
+  /** Whether the node has applied an entry since the last call. */
+  private isApplying(): boolean {
+    const before = this.appliedEntries;
+    this.appliedEntries = this.context.engine.statistics.appliedEntries;
+    return this.appliedEntries > before;
+  }
+
+  /** Estimates each group's state. It divides the heap's objects among the groups by their records. */
+  private groupBytes(): Map<number, number> {
+    const groups = this.context.engine.allGroups();
+    const records = groups.reduce((sum, { machine }) => sum + (machine.records ?? 0), 1);
+    const recordBytes = Math.min(process.memoryUsage().heapTotal / records, MAX_RECORD_BYTES);
+    return new Map(
+      groups.map(({ group, machine }) => [group, (machine.records ?? 0) * recordBytes + (machine.bodyBytes ?? 0)]),
+    );
+  }
+
+  private report(residentBytes: number, groups: ReadonlyMap<number, number>, snapshotBytes: number): void {
+    const { budget } = this;
+    const { engine, log, configuration } = this.context;
+    const lockBytes = groups.get(CONTROL_GROUP) ?? 0;
+    const holders = describeUse({
+      nodeId: configuration.nodeId,
+      budgetBytes: budget.bytes,
+      residentBytes,
+      queueBytes: [...groups.values()].reduce((sum, bytes) => sum + bytes, -lockBytes),
+      lockBytes,
+      cacheBytes: this.cache.bytes,
+      requestBytes: this.requestBytes,
+      connectionBytes: this.intake.bufferBytes,
+      snapshotBytes,
+    });
+    engine.memory.holders = holders;
+    if (budget.isShort === engine.memory.isShort) return;
+    engine.memory.isShort = budget.isShort;
+    const fields = { resident_bytes: residentBytes, budget_bytes: budget.bytes };
+    if (budget.isShort) log.warn({ ...fields, holders }, "memory is short; refusing publishes and new locks");
+    else log.info(fields, "memory is no longer short");
+  }
+}
+
+/** Collects a small heap on the loop, because only that returns the memory to the system at once. */
+function promptly(collector: BackgroundCollector): ProcessMemory {
+  return {
+    residentBytes: () => collector.residentBytes(),
+    isCollecting: () => collector.isCollecting(),
+    collectAll() {
+      if (process.memoryUsage().heapTotal <= MAX_BLOCKING_HEAP_BYTES) blockingCollector.collectAll();
+      else collector.collectAll();
+    },
+  };
 }

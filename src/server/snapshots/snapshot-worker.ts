@@ -21,6 +21,8 @@ export interface WorkerOrder {
   readonly kind: GroupKind;
   readonly logDirectory: string;
   readonly snapshotDirectory: string;
+  /** The memory budget of the whole process. */
+  readonly budgetBytes: number | undefined;
 }
 
 /** The worker's reply, sent once per order. */
@@ -71,7 +73,7 @@ self.onmessage = ({ data }: MessageEvent<WorkerOrder>): void => {
       Bun.gc(true);
     });
   });
-  const garbage = new GarbageLimit(blockingCollector);
+  const garbage = new GarbageLimit(blockingCollector, data.budgetBytes);
   for (let restAtMs = performance.now() + WORK_MS; build.step();) {
     if (performance.now() < restAtMs) continue;
     garbage.check();

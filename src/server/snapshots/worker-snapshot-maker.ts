@@ -23,6 +23,8 @@ export interface WorkerMakerOptions {
   readonly files: Pick<SnapshotFiles, "list" | "remove">;
   /** Selects the worker's state machine. Defaults to the standard kind for each group number. */
   readonly kindOf?: (group: GroupId) => GroupKind;
+  /** The node's memory budget. With a small one, the worker collects its garbage sooner. */
+  readonly budgetBytes?: number | undefined;
   /** Defaults to ten minutes. */
   readonly deadlineMs?: number;
 }
@@ -55,7 +57,7 @@ export class WorkerSnapshotMaker implements SnapshotMaker {
 
   make(order: SnapshotOrder, done: SnapshotMade): void {
     assert(this.maker?.end === undefined && !this.closed, "one snapshot is made at a time");
-    const { logDirectory, snapshotDirectory, deadlineMs = DEADLINE_MS } = this.options;
+    const { logDirectory, snapshotDirectory, budgetBytes, deadlineMs = DEADLINE_MS } = this.options;
     const kind = (this.options.kindOf ?? kindOf)(order.group);
     clearTimeout(this.retiring);
     const maker = (this.maker ??= this.start());
@@ -70,7 +72,7 @@ export class WorkerSnapshotMaker implements SnapshotMaker {
       if (failure?.reason === "died") this.sweep();
       done(failure, snapshot);
     };
-    const told: WorkerOrder = { order, kind, logDirectory, snapshotDirectory };
+    const told: WorkerOrder = { order, kind, logDirectory, snapshotDirectory, budgetBytes };
     maker.worker.postMessage(told);
   }
 

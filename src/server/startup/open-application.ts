@@ -57,7 +57,7 @@ export function applicationOptions(
 ): ApplicationOptions {
   const { configuration, group, groups, gate, counters, log } = context;
   const { advertise, listen, hostNames = [] } = configuration;
-  subsystems.add(openMemory(context, configuration));
+  const { intake } = subsystems.add(openMemory(context, configuration, cache.host));
   if (gate !== undefined) subsystems.add(openAudit(configuration, gate, ledger.service, log));
   const sqs = openSqs({
     store: queues.store,
@@ -75,6 +75,7 @@ export function applicationOptions(
       subsystems.all.flatMap(({ metrics }) => metrics ?? []),
     ),
     statistics: counters.http,
+    intake,
     cache: cache.api,
     sqs: sqs.credentials,
     backups: new Backups({

@@ -16,6 +16,7 @@ import { WorkerSnapshotMaker } from "../snapshots/worker-snapshot-maker.ts";
  * @param opened registers a cleanup function
  * @param log receives a warning for each damaged file
  * @param signal aborts loading
+ * @param budgetBytes the node's memory budget
  * @throws {SnapshotFormatError} or a system error
  */
 export async function openSnapshots(
@@ -23,6 +24,7 @@ export async function openSnapshots(
   opened: (close: () => Promise<void>) => void,
   log: Logger,
   signal: AbortSignal | undefined,
+  budgetBytes?: number,
 ): Promise<SnapshotPorts> {
   const files = new SnapshotDirectory(snapshotDirectory);
   opened(() => files.close());
@@ -37,7 +39,7 @@ export async function openSnapshots(
       log.warn({ group, file }, "a snapshot is damaged: using the previous one, or one from another node");
     }
   }
-  const maker = new WorkerSnapshotMaker({ logDirectory, snapshotDirectory, files });
+  const maker = new WorkerSnapshotMaker({ logDirectory, snapshotDirectory, files, budgetBytes });
   opened(() => maker.close());
   return { store, maker: new SnapshotQueue(maker) };
 }

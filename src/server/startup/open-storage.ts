@@ -16,6 +16,7 @@ import { groupsOf } from "../cluster/group-kinds.ts";
 import { controlDefinition, HostedGroups } from "../cluster/hosted-groups.ts";
 import { logLevelHold } from "../cluster/level-log.ts";
 import type { NodeConfiguration } from "../configuration.ts";
+import { budgetBytesOf } from "../memory/limit.ts";
 import type { Logger, OnClose } from "../running-node.ts";
 import { commit, version } from "../version.ts";
 import { openNodeLog } from "./open-node-log.ts";
@@ -56,7 +57,7 @@ export function canRepair(directory: DataDirectory, { voters }: Configuration): 
 export async function openStorage(opening: Opening): Promise<Storage> {
   const { configuration, directory, founders, signal, onClose } = opening;
   const syncTimes = new SyncTimes();
-  const snapshots = await openSnapshots(directory, onClose, opening.log, signal);
+  const snapshots = await openSnapshots(directory, onClose, opening.log, signal, budgetBytesOf(configuration));
   const log = await openNodeLog(directory, {
     nodeId: configuration.nodeId,
     groups: groupsOf(directory.identity.shards),

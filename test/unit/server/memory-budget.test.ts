@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import { MemoryBudget } from "../../../src/server/memory/budget.ts";
+import { MemoryBudget, type YieldingCache } from "../../../src/server/memory/budget.ts";
 
 /** A process with a budget of 100 bytes, whose memory falls when a collection ends. */
 class Process {
@@ -7,17 +7,27 @@ class Process {
   garbage = 0;
   copy = { bytes: 0, isLoaded: false };
   collections = 0;
+  /** 0 collects on the loop. */
   collectionMs = 1;
+  requests = 0;
+  cacheLimit = 40;
+  /** Evicts 10 bytes between two checks, which become garbage. */
+  cached = 0;
   private nowMs = 0;
   private collectedAtMs = Number.POSITIVE_INFINITY;
-  private readonly budget = new MemoryBudget(100, {
-    residentBytes: () => this.live + this.garbage,
-    collectAll: () => {
-      this.collections += 1;
-      this.collectedAtMs = this.nowMs + this.collectionMs;
+  readonly budget = new MemoryBudget(
+    100,
+    {
+      residentBytes: () => this.live + this.garbage + this.cached + this.requests,
+      collectAll: () => {
+        this.collections += 1;
+        if (this.collectionMs === 0) this.garbage = 0;
+        else this.collectedAtMs = this.nowMs + this.collectionMs;
+      },
+      isCollecting: () => this.collectedAtMs < Number.POSITIVE_INFINITY,
     },
-    isCollecting: () => this.collectedAtMs < Number.POSITIVE_INFINITY,
-  });
+    cacheOf(this),
+  );
 
   /** @returns whether it was short at each check */
   checks(count: number): boolean[] {
@@ -27,11 +37,54 @@ class Process {
         this.garbage = 0;
         this.collectedAtMs = Number.POSITIVE_INFINITY;
       }
-      this.budget.check(this.nowMs, this.copy);
+      const evicted = Math.max(0, Math.min(10, this.cached - this.cacheLimit));
+      this.cached -= evicted;
+      this.garbage += evicted;
+      this.budget.check(this.nowMs, this.copy, this.requests);
       return this.budget.isShort;
     });
   }
 }
+
+/** A cache of 2 to 40 bytes. */
+function cacheOf(node: { cached: number; cacheLimit: number }): YieldingCache {
+  return {
+    get bytes() {
+      return node.cached;
+    },
+    get canShrink() {
+      return node.cached > 2;
+    },
+    get isShrinking() {
+      return node.cached > node.cacheLimit;
+    },
+    lowerLimit: (bytes) => void (node.cacheLimit = Math.max(2, Math.min(bytes, node.cacheLimit))),
+    raiseLimit: (bytes) => void (node.cacheLimit = Math.min(40, Math.max(bytes, node.cacheLimit))),
+  };
+}
+
+describe.each([0, 1])("with collections of %d ms, the cache", (collectionMs) => {
+  test("gives way before work is refused, and grows again afterwards", () => {
+    const node = Object.assign(new Process(), { live: 52, cached: 40, collectionMs });
+    expect(node.checks(20)).not.toContain(true);
+    expect(node.cached).toBe(13);
+    Object.assign(node, { live: 20, garbage: 0 });
+    node.checks(1);
+    expect(node.cacheLimit).toBe(40);
+  });
+
+  test("keeps its values if a collection makes room", () => {
+    const node = Object.assign(new Process(), { live: 20, cached: 40, garbage: 25, collectionMs });
+    node.checks(20);
+    expect(node.cached).toBe(40);
+  });
+
+  test("is at its least size when work is refused", () => {
+    const node = Object.assign(new Process(), { live: 80, cached: 40, collectionMs });
+    for (let left = 20; left > 0 && !node.budget.isShort; left--) node.checks(1);
+    expect([node.budget.isShort, node.cached]).toEqual([true, 2]);
+  });
+});
 
 describe("a memory budget", () => {
   test("collects nothing while there is room, and does not refuse work for garbage", () => {
@@ -57,6 +110,21 @@ describe("a memory budget", () => {
     expect(node.checks(8).at(-1)).toBe(true);
     node.copy = { bytes: 30, isLoaded: true };
     expect(node.checks(8)).not.toContain(false);
+  });
+
+  test("slows producers during a collection, and refuses nothing for requests that will end", () => {
+    const node = Object.assign(new Process(), { live: 60, requests: 25 });
+    node.checks(1);
+    expect(node.budget.pressure).toBe("collecting");
+    expect([node.checks(3).includes(true), node.budget.pressure]).toEqual([false, "tight"]);
+  });
+
+  test("collects again as soon as a flood has made new garbage", () => {
+    const node = Object.assign(new Process(), { live: 60, collectionMs: 0 });
+    for (let round = 1; round <= 3; round++) {
+      node.garbage = 21;
+      expect([node.checks(1), node.collections]).toEqual([[false], round]);
+    }
   });
 
   test("is short at once from 90 %", () => {

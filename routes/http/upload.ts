@@ -1,0 +1,89 @@
+import { ApiError } from "../../src/api/errors.ts";
+import type { Operation } from "../../src/api/operation.ts";
+import { memoryLimits } from "../../src/kernel/memory-limits.ts";
+import type { Intake } from "../../src/server/memory/intake.ts";
+import { bodyBytes } from "./input.ts";
+
+/** Producers can fill the room for held requests. Acks and other requests that store nothing may take a little more. */
+const RESERVED_SHARE = 1.25;
+/** The id of an SQS key is public, so bodies whose signatures are unchecked must leave room for the others. */
+const UNVERIFIED_SHARE = 0.5;
+
+/**
+ * Counts one large body towards the node's {@link Intake}. The body is read before it waits, because the runtime buffers
+ * a megabyte of an unread body anyway.
+ */
+export class Upload {
+  private heldBytes = 0;
+  private workBytes = 0;
+  private readonly share: number;
+
+  constructor(
+    private readonly intake: Intake,
+    private readonly operation: Operation,
+    isUnverified: boolean,
+  ) {
+    this.share = (operation.stores === true ? 1 : RESERVED_SHARE) * (isUnverified ? UNVERIFIED_SHARE : 1);
+  }
+
+  /** Resolves when the body has arrived and the node has room to work on it. @throws {ApiError} */
+  async read(request: Request, maxBytes: number): Promise<Uint8Array> {
+    try {
+      const bytes = await this.arrival(request, maxBytes);
+      if (this.operation.stores !== true || bytes.length <= memoryLimits.smallRequestBytes) return bytes;
+      if (this.intake.hasRoom) this.begin(bytes.length);
+      else await this.turn(request, bytes.length);
+      return bytes;
+    } finally {
+      this.free();
+    }
+  }
+
+  /** Call when the request has been answered. */
+  end(): void {
+    this.intake.end(this.workBytes);
+  }
+
+  private async arrival(request: Request, maxBytes: number): Promise<Uint8Array> {
+    const { intake } = this;
+    const { promise, resolve, reject } = Promise.withResolvers<Uint8Array>();
+    let isAborted = false;
+    const abort = (): void => {
+      isAborted = true;
+      this.free();
+      reject(intake.refusal());
+    };
+    const hold = (size: number): void => {
+      if (size <= memoryLimits.smallRequestBytes) return;
+      const moreBytes = size - this.heldBytes;
+      if (isAborted || !intake.tryHold(moreBytes, this.share)) throw intake.refusal();
+      // Making room may have aborted this very upload. The end of `read` then frees these bytes.
+      this.heldBytes += moreBytes;
+    };
+    bodyBytes(request, maxBytes, hold).then(resolve, reject);
+    intake.uploadBegan(abort);
+    return promise.finally(() => intake.uploadEnded(abort));
+  }
+
+  private turn(request: Request, bytes: number): Promise<void> {
+    return new Promise((resolve, reject) => {
+      this.intake.wait((hasRoom) => {
+        // A write whose client has given up must not take effect now, after that client's later ones.
+        if (request.signal.aborted) return reject(new ApiError("outcome_unknown"));
+        if (!hasRoom) return reject(this.intake.refusal());
+        this.begin(bytes);
+        resolve();
+      }, memoryLimits.maxIntakeWaitMs);
+    });
+  }
+
+  private begin(bytes: number): void {
+    this.workBytes = bytes;
+    this.intake.begin(bytes);
+  }
+
+  private free(): void {
+    this.intake.free(this.heldBytes);
+    this.heldBytes = 0;
+  }
+}

@@ -6,6 +6,7 @@ import { bindContext } from "../context.ts";
 import { abortError, closedError, inRange, MufakatError } from "../errors.ts";
 import type { Output } from "../operations.ts";
 import { fill, type Load, type Loaded, type Loader, runLoader } from "./fill.ts";
+import { FAIL_OPEN_MS, Outages } from "./outages.ts";
 
 export interface LoadOptions extends RequestOptions {
   /** The TTL of the loaded value. */
@@ -16,7 +17,7 @@ export interface LoadOptions extends RequestOptions {
   readonly leaseMs?: number | undefined;
   /**
    * While the cache is unavailable, run the loader at once and store nothing. `timeoutMs` then defaults to 1,000, and
-   * only the calls that discover the outage wait that long.
+   * only the calls that discover the outage wait that long. A single slow key affects only its own calls.
    */
   readonly failOpen?: boolean | undefined;
   /** Receives the cause, just before the loader runs because of `failOpen`. */
@@ -47,7 +48,6 @@ interface Round {
 
 const DEFAULT_WAIT_MS = 60_000;
 const DEFAULT_LEASE_MS = 10_000;
-const FAIL_OPEN_MS = 1_000;
 /** The longest wait of one request. Short, because the runtime may queue an extension behind waiting requests. */
 const POLL_MS = 2_000;
 
@@ -61,11 +61,11 @@ const POLL_MS = 2_000;
 export class Loads {
   private readonly rounds = new Map<string, Round>();
   private calls = 0;
-  /** Why the cache is unavailable, until a probe finds that it answers. The caller learns of silent nodes much later. */
-  private outage: MufakatError | undefined;
-  private isProbing = false;
+  private readonly outages: Outages;
 
-  constructor(private readonly caller: Caller) {}
+  constructor(private readonly caller: Caller) {
+    this.outages = new Outages(caller);
+  }
 
   /** @param ttl in seconds */
   getOrLoad(key: string, loader: Loader<unknown>, ttl: number | undefined, options: LoadOptions): Promise<Loaded> {
@@ -90,7 +90,7 @@ export class Loads {
     let hasWaited = false;
     for (;;) {
       if (signal?.aborted) throw abortError(signal);
-      const outage = failOpen && !caller.isClosing && (this.outage ?? caller.outage);
+      const outage = failOpen && !caller.isClosing && this.outages.causeFor(call.key);
       if (outage) return this.failOpen(call, outage);
       const { fillId } = call;
       const isWaiting = fillId !== undefined;
@@ -105,12 +105,16 @@ export class Loads {
       const nowMs = clock.monotonicMs();
       if (reply.status === "failed") {
         const { error } = reply;
-        if (failOpen && error.retryable) return this.failOpen(call, (this.outage = error));
+        if (failOpen && error.retryable) {
+          this.outages.failed(call.key, error, call.stepEndMs);
+          return this.failOpen(call, error);
+        }
         // Another call's signal or earlier deadline is no reason to fail this one.
         const isForeign = error.retryable ? dueMs > round.dueMs + timeoutMs / 10 : error.code === "aborted";
         if (joined && isAnswered && isForeign) continue;
         throw error;
       }
+      this.outages.answered(nowMs);
       const isFresh = number <= round.calls;
       if (reply.status === "found" && isFresh) return reply;
       const isReplaced = reply.status === "loading" && fillId && reply.fill_id !== fillId;
@@ -137,6 +141,7 @@ export class Loads {
   private ask(lane: string, { key, leaseMs, timeoutMs, signal, options, stepEndMs, fillId }: Call): Round {
     const waitMs = stepEndMs - this.caller.clock.monotonicMs();
     const input = { key, lease: leaseMs / 1000, wait: Math.max(0, waitMs) / 1000, fill_id: fillId || undefined };
+    const stopWatching = options.failOpen ? this.outages.watch(Math.max(0, waitMs + timeoutMs / 2)) : undefined;
     const reply = this.caller
       .call("cache.beginFill", input, {
         signal,
@@ -145,7 +150,10 @@ export class Loads {
         retryMs: options.failOpen ? 0 : undefined,
       })
       .catch(failed)
-      .finally(() => this.rounds.delete(lane));
+      .finally(() => {
+        stopWatching?.();
+        this.rounds.delete(lane);
+      });
     const round = { calls: this.calls, dueMs: stepEndMs + timeoutMs, reply };
     this.rounds.set(lane, round);
     return round;
@@ -153,19 +161,8 @@ export class Loads {
 
   /** A loader without a token stores nothing, so it cannot undo a write that it has missed. */
   private failOpen(call: Call, outage: MufakatError): Promise<Loaded> {
-    if (!this.isProbing) void this.probe(call.key);
     bindContext(call.options.onFailOpen)?.(outage);
     return runLoader(this.caller, call);
-  }
-
-  /** A lasting refusal ends the outage too, so that the next call reports it. */
-  private async probe(key: string): Promise<void> {
-    this.isProbing = true;
-    this.outage = await this.caller.call("cache.read", { key }, { attemptMs: FAIL_OPEN_MS }).then(
-      () => undefined,
-      (error: MufakatError) => (error.retryable ? error : undefined),
-    );
-    this.isProbing = false;
   }
 }
 

@@ -19,7 +19,7 @@ const found = (text: string) => ({ status: "found", data: RawJson.from(text) });
 /** Three nodes that answer within `replyMs`. Every key is missing, unless `outputs` says otherwise. */
 function scripted(state: State = "ok") {
   const clock = new Timeline(new Prng(1));
-  const script = { state, clusterId: "ours", replyMs: 10, lostReplies: 0 };
+  const script = { state, clusterId: "ours", replyMs: 10, lostReplies: 0, slowKeys: /^$/ };
   const outputs: Record<string, object> = { "cache.beginFill": { status: "granted", fill_token: "t" } };
   const sent: string[] = [];
   const inputs: Readonly<Record<string, unknown>>[] = [];
@@ -33,7 +33,7 @@ function scripted(state: State = "ok") {
       close() {},
       send({ name, input, resolve, reject }) {
         const { state: code } = script;
-        if (code === "paused") return () => {};
+        if (code === "paused" || script.slowKeys.test(String(input["key"]))) return () => {};
         const isGone = code === "killed" || view.cluster_id !== script.clusterId;
         if (!isGone && name.startsWith("cache.")) sent.push(name);
         inputs.push(input);
@@ -166,6 +166,39 @@ describe("failOpen", () => {
       expect([sent.at(-1), causes.length]).toEqual(["cache.completeFill", 5]);
     },
   );
+
+  test("takes one slow key for no outage", async () => {
+    const { cluster, key, script, outputs, timed, end } = scripted();
+    outputs["cache.beginFill"] = found('"cached"');
+    script.slowKeys = /^k$/;
+    const load = (of: typeof key) => of.getOrLoad(() => "loaded", { failOpen: true });
+    expect(await end(load(key))).toBe("loaded");
+    expect(await end(load(cluster.cache("other")))).toBe("cached");
+    expect(await timed(load(key))).toEqual(["loaded", 0]);
+  });
+
+  test("lets cached() serve other pages while one is slow, and that one once it answers", async () => {
+    const { cluster, clock, script, outputs, end } = scripted();
+    outputs["cache.beginFill"] = found(JSON.stringify({ headers: [], base64: btoa("cached"), storedAtMs: 0 }));
+    script.slowKeys = /slow/;
+    const middleware = cached(cluster, { ttlMs: 1_000, key: (c) => c.req.path, onError: () => {} });
+    const app = new Hono().get("*", middleware, (c) => c.text("fresh"));
+    const get = async (path: string) => (await app.request(path)).text();
+    expect([await end(get("/slow")), await end(get("/other"))]).toEqual(["fresh", "cached"]);
+    script.slowKeys = /^$/;
+    await end(sleep(clock, 2_000));
+    expect(await end(get("/slow"))).toBe("cached");
+  });
+
+  test("takes three slow keys for an outage if no other answers, although the cluster has a leader", async () => {
+    const { cluster, script, timed } = scripted();
+    script.slowKeys = /^key/;
+    const waited: boolean[] = [];
+    for (const n of [1, 2, 3, 4]) {
+      waited.push((await timed(cluster.cache(`key${n}`).getOrLoad(() => 1, { failOpen: true })))[1] > 0);
+    }
+    expect(waited).toEqual([true, true, true, false]);
+  });
 
   test("does not wait for a cluster that other calls have found unreachable", async () => {
     const { key, timed, end } = scripted("paused");

@@ -160,8 +160,14 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "A Redis primary for the {{ $labels.store }} of {{ $labels.instance }} has too few replicas."
+      - alert: MufakatRedisConflict
+        expr: mufakat_redis_conflicts > 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.instance }} finds a foreign Redis, or sentinels that disagree, for its {{ $labels.store }}."
       - alert: MufakatRedisUnfit
-        expr: mufakat_redis_problems > 0
+        expr: mufakat_redis_problems > 0 unless mufakat_redis_problems == mufakat_redis_conflicts
         for: 10m
         labels: { severity: warning }
         annotations:

@@ -34,6 +34,14 @@ export const nodeStatus = operation({
   audit: false,
 });
 
+/** How a node recognizes its Redis deployment. */
+export const RedisIdentity = z.strictObject({
+  /** The id that the nodes have stored there. Absent until one has. */
+  mark: z.string().optional(),
+  /** The servers of each shard, with the primary first. Empty for a single server. */
+  shards: z.array(z.array(z.strictObject({ host: z.string(), port: z.int(), node_id: z.string().optional() }))),
+});
+
 export const clusterStatus = operation({
   name: "cluster.status",
   summary: "List the members and consensus groups of the cluster.",
@@ -98,6 +106,8 @@ export const clusterStatus = operation({
       )
       .readonly()
       .optional(),
+    /** A node that joins takes this over. Only with `detail=all`, and if a store is in Redis. */
+    redis_identity: RedisIdentity.optional(),
     /** The certificate of `--client-cert`, if one is set. Only with `detail`. */
     client_certificate: z
       .strictObject({

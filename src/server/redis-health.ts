@@ -1,5 +1,6 @@
 /** Shows the state of a node's Redis stores in its status and its metrics. */
-import type { RedisReport } from "../io/redis/health.ts";
+import type { KnownDeployment } from "../io/redis/deployment.ts";
+import type { RedisHealth, RedisReport } from "../io/redis/health.ts";
 import type { NodeContext, Subsystem } from "./subsystem.ts";
 import { seriesBy } from "./telemetry/exposition.ts";
 
@@ -38,6 +39,12 @@ const FIGURES: readonly RedisFigure[] = [
     "Findings that fail requests, now or after a failover.",
     (r) => r.problems.length,
   ],
+  [
+    "mufakat_redis_conflicts",
+    "gauge",
+    "Those problems that are a foreign server, or sentinels that disagree.",
+    (r) => r.conflicts,
+  ],
   ["mufakat_redis_warnings", "gauge", "Other findings, such as an unreachable sentinel.", (r) => r.warnings.length],
 ];
 
@@ -52,6 +59,20 @@ export function openRedisHealth({ redisHealth = [] }: NodeContext): Subsystem {
         }
       },
     },
+  };
+}
+
+/** The fields of a node's status about Redis, if it uses one. */
+export function redisStatus(stores: readonly RedisHealth[]) {
+  const known = stores[0]?.known;
+  return known && { redis: stores.map((each) => redisView(each.report())), redis_identity: identityView(known) };
+}
+
+/** The form of a deployment in the status and in the data directory. */
+export function identityView({ markId, shards }: KnownDeployment) {
+  return {
+    mark: markId,
+    shards: shards.map((servers) => servers.map(({ host, port, nodeId }) => ({ host, port, node_id: nodeId }))),
   };
 }
 

@@ -132,6 +132,20 @@ export const nodeSettings = {
     up: "flag",
     brief: "Name in the certificates of all Redis servers",
   },
+  redisCert: {
+    type: "text",
+    placeholder: "FILE",
+    up: "flag",
+    brief: "Client certificate for Redis and its sentinels",
+    note: "New connections use a renewed file without a restart.",
+  },
+  redisKey: {
+    type: "text",
+    placeholder: "FILE",
+    unset: "the file of --redis-cert",
+    up: "flag",
+    brief: "Private key of --redis-cert",
+  },
   redisSentinelUser: { type: "text", placeholder: "USER", up: "variable", brief: "User at the sentinels" },
   redisSentinelPassword: {
     type: "text",

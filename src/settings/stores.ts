@@ -36,17 +36,29 @@ function readRedis(settings: StoreSettings, environment: Environment): NonNullab
   }
   const wait = settings.value("redisWait");
   const tlsName = settings.find("redisTlsName");
-  if (tlsName !== undefined && options.tls === undefined) {
-    throw new StartError(`${tlsName.source} needs TLS: begin ${source} with rediss.`);
+  const cert = findPath(settings, "redisCert");
+  const key = findPath(settings, "redisKey");
+  const forTls = tlsName ?? cert ?? key;
+  if (forTls !== undefined && options.tls === undefined) {
+    throw new StartError(`${forTls.source} needs TLS: begin ${source} with rediss.`);
   }
+  if (key !== undefined && cert === undefined)
+    throw new StartError(`${key.source} needs its certificate: set --redis-cert.`);
   const [username, password] = [settings.find("redisSentinelUser")?.text, settings.find("redisSentinelPassword")?.text];
   const credentials = { ...(username && { username }), ...(password && { password }) };
   return {
     ...address,
     ...(topology?.type === "sentinel" && { topology: { ...topology, credentials } }),
     ...(tlsName && { tlsName: tlsName.text }),
+    ...(cert && { certificateFiles: { cert: cert.text, key: (key ?? cert).text } }),
     ...(wait > 0 && { wait }),
   };
+}
+
+/** An empty path counts as none, as in a template that leaves it open. */
+function findPath(settings: StoreSettings, name: "redisCert" | "redisKey"): Setting | undefined {
+  const setting = settings.find(name);
+  return setting?.text === "" ? undefined : setting;
 }
 
 /** Builds the URL from the legacy variables REDIS_HOST and REDIS_PORT. */

@@ -74,6 +74,7 @@ const scenarios: readonly (readonly [what: string, series: Series, ...alerts: st
   ["a survey fails", { queue_survey_success: 0 }, "QueuesUnreadable"],
   ["a Redis primary is down", { redis_up: 0 }, "RedisDown"],
   ["a Redis replica is missing", { redis_replicas: 1, redis_replicas_wanted: 2 }, "RedisUnderReplicated"],
+  ["the sentinels disagree", { redis_up: 1, redis_problems: 1, redis_conflicts: 1 }, "RedisConflict"],
   ["a Redis replica evicts keys", { redis_up: 1, redis_problems: 1 }, "RedisUnfit"],
   ["no validator signs", { ...lostQuorum, ledger_closed: 0 }, "LedgerNoQuorum", "LedgerNotSigning"],
   ["no validator of 0.2.0 signs", lostQuorum, "LedgerNoQuorum", "LedgerNotSigning"],

@@ -54,6 +54,7 @@ const LONG_FILES = [
   "test/conformance/queue-backend/redis-topologies.test.ts",
   "test/conformance/queue-backend/valkey.test.ts",
   "test/unit/server/redis-cluster.test.ts",
+  "test/unit/server/redis-deployments.test.ts",
   "test/unit/server/redis-sentinel.test.ts",
   "test/unit/server/redis-growth.test.ts",
   "test/unit/server/redis-queues.test.ts",

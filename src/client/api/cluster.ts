@@ -55,6 +55,10 @@ export interface ClusterOperations {
         problems: readonly string[];
         warnings: readonly string[];
       }[];
+      redis_identity?: {
+        mark?: string;
+        shards: readonly (readonly { host: string; port: number; node_id?: string }[])[];
+      };
       client_certificate?: { expires_at_ms: number; needs_restart: boolean; renew_at_ms?: number; problem?: string };
       tls_port_offset?: number;
       tls?: {
@@ -216,6 +220,10 @@ export interface ClusterOperations {
           problems: readonly string[];
           warnings: readonly string[];
         }[];
+        redis_identity?: {
+          mark?: string;
+          shards: readonly (readonly { host: string; port: number; node_id?: string }[])[];
+        };
         client_certificate?: { expires_at_ms: number; needs_restart: boolean; renew_at_ms?: number; problem?: string };
         tls_port_offset?: number;
         tls?: {

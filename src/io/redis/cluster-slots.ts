@@ -1,7 +1,7 @@
+import type { Redis } from "ioredis";
 import { formatHostPort, type HostPort } from "../../kernel/addresses.ts";
-import { optionsFor, type RedisAddress } from "./address.ts";
-import { type Informants, type Locator, messageOf, type RedisShard, type Trouble } from "./informants.ts";
-import { barredBy } from "./server-checks.ts";
+import type { RedisShard, ServerPlace } from "./informants.ts";
+import { factsOfPairs } from "./server-checks.ts";
 
 export const SLOTS = 16_384;
 
@@ -17,61 +17,36 @@ export function slotOf(key: string): number {
   return crc % SLOTS;
 }
 
-/** An empty host means the host that was asked. */
-type Server = readonly [host: string | null, port: number];
+/** The endpoint of a server that is to be announced by its host name, but has none. It need not be the server that replies. */
+export const UNKNOWN_ENDPOINT = "?";
+
+/** A null or empty endpoint means the host that was asked. */
+type Server = readonly [endpoint: string | null, port: number, nodeId: string, metadata?: readonly string[]];
 type Range = readonly [first: number, last: number, primary: Server, ...replicas: Server[]];
 
-/** Reads a Cluster's slots from its servers in turn, so that one dead or isolated server cannot hide a failover. */
-export class ClusterSlots implements Locator {
-  private known: readonly HostPort[] = [];
-  private turn = 0;
+export interface SlotsReply {
+  readonly shards: readonly RedisShard[];
+  /** Some server has no endpoint. It is listed by its IP address, or left out if that is unknown too. */
+  readonly lacksEndpoints: boolean;
+}
 
-  constructor(
-    private readonly address: RedisAddress,
-    private readonly seeds: readonly HostPort[],
-    private readonly informants: Informants,
-    private readonly onLayout: (shards: readonly RedisShard[]) => void,
-  ) {}
-
-  async locate(): Promise<readonly Trouble[]> {
-    if (this.known.length === 0) return (await Promise.all(this.seeds.map((seed) => this.ask(seed)))).flat();
-    // The seeds stay, because all other addresses may change at once.
-    const servers = [...this.known, ...this.seeds];
-    const at = this.turn++ % servers.length;
-    await Promise.all(servers.slice(at, at + 1).map((server) => this.ask(server)));
-    // The checks of primaries and replicas report a server that is down.
-    return [];
-  }
-
-  private async ask(server: HostPort): Promise<Trouble[]> {
-    const shown = formatHostPort(server);
-    try {
-      const options = optionsFor(this.address, server);
-      const ranges = (await this.informants.ask(options, (redis) => redis.call("CLUSTER", "SLOTS"))) as Range[];
-      if (ranges.length === 0) return [{ text: `${shown} knows no slots: create the Cluster`, isRefusal: false }];
-      const placeOf = ([host, port]: Server): HostPort => ({ host: host || server.host, port });
-      const byPrimary = Map.groupBy(ranges, ([, , primary]) => formatHostPort(placeOf(primary)));
-      const shards = [...byPrimary.values()].flatMap((own) =>
-        own.slice(0, 1).map(([, , primary, ...replicas]) => ({
-          primary: placeOf(primary),
-          replicas: replicas.map(placeOf),
-          slots: own.map(([first, last]) => [first, last] as const),
-        })),
-      );
-      this.known = shards.flatMap(({ primary, replicas }) => [primary, ...replicas]);
-      this.onLayout(shards);
-      return [];
-    } catch (error) {
-      const reason = messageOf(error);
-      const refusal = this.refusalOf(shown, reason);
-      return [{ text: refusal ?? `${shown} is unreachable: ${reason}`, isRefusal: refusal !== undefined }];
-    }
-  }
-
-  private refusalOf(shown: string, reason: string): string | undefined {
-    if (/cluster support disabled|unknown command/.test(reason))
-      return `${shown} is not part of a Cluster: use redis://`;
-    if (!reason.startsWith("NOPERM")) return barredBy(reason, shown)?.slice(0, -1);
-    return `${shown} hides its slots: ACL SETUSER ${this.address.options.username ?? "default"} +cluster|slots`;
-  }
+/** @param asked the address of the server behind `redis` */
+export async function readSlots(redis: Redis, asked: HostPort): Promise<SlotsReply> {
+  const ranges = (await redis.call("CLUSTER", "SLOTS")) as readonly Range[];
+  const placesOf = ([endpoint, port, nodeId, metadata = []]: Server): ServerPlace[] => {
+    const host = endpoint === UNKNOWN_ENDPOINT ? factsOfPairs(metadata)["ip"] : endpoint || asked.host;
+    return host ? [{ host, port, nodeId }] : [];
+  };
+  const placed = ranges.flatMap(([first, last, primary, ...replicas]) =>
+    placesOf(primary).map((place) => ({ primary: place, replicas, range: [first, last] as const })),
+  );
+  const shards = [...Map.groupBy(placed, ({ primary }) => formatHostPort(primary)).values()].flatMap((own) =>
+    own.slice(0, 1).map(({ primary, replicas }) => ({
+      primary,
+      replicas: replicas.flatMap(placesOf),
+      slots: own.map(({ range }) => range),
+    })),
+  );
+  const lacksEndpoints = ranges.some(([, , ...servers]) => servers.some(([endpoint]) => endpoint === UNKNOWN_ENDPOINT));
+  return { shards, lacksEndpoints };
 }

@@ -2,12 +2,14 @@ import { Redis } from "ioredis";
 import { formatHostPort, type HostPort } from "../../kernel/addresses.ts";
 import type { PeerLogger } from "../peer/options.ts";
 import { optionsFor, type RedisAddress } from "./address.ts";
+import type { DeploymentMemory } from "./deployment.ts";
 import { failureOf, isForbidden, RedisError, type RedisFailure, unreachable, withRemedy } from "./failures.ts";
-import { barredBy, examine, type Fitness, type RedisDurability } from "./server-checks.ts";
+import { barredBy, certificateRefusal, examine, type Fitness, type RedisDurability } from "./server-checks.ts";
 import { Heartbeat } from "./heartbeat.ts";
 import { messageOf } from "./informants.ts";
 import { permitted, type RedisUse } from "./permissions.ts";
 import { answerHasSubscribers } from "./quiet-tracing.ts";
+import type { Recognizer } from "./recognizer.ts";
 
 export interface RedisOptions {
   readonly address: RedisAddress;
@@ -18,6 +20,8 @@ export interface RedisOptions {
   /** What is stored there. It selects the required permissions and appears in messages. */
   readonly keeps: RedisUse;
   readonly clusterName: string;
+  /** What the node knows about its deployment. By default it knows nothing at first. */
+  readonly memory?: DeploymentMemory | undefined;
   /** The class of error to throw in place of {@link RedisError}. */
   readonly failWith?: new (code: RedisFailure, message: string) => Error;
 }
@@ -69,8 +73,8 @@ export type Send<T> = (next: () => Redis) => Promise<T>;
  * The connection to one primary.
  *
  * It is in one of three states. Away: Redis does not answer. Unfit: Redis is reachable, but its settings or permissions
- * are unsuitable. Usable: requests are sent, and the settings are rechecked periodically. A missed heartbeat closes the
- * connection and fails all calls in flight. Commands are never resent.
+ * are unsuitable, or it belongs to another deployment. Usable: requests are sent, and the checks are repeated periodically.
+ * A missed heartbeat closes the connection and fails all calls in flight. Commands are never resent.
  */
 export class RedisConnection {
   readonly redis: Redis;
@@ -88,6 +92,8 @@ export class RedisConnection {
   private isExamining = false;
   /** The permission check has passed on this connection. */
   private isAllowed = false;
+  /** The last examination on this connection found a primary of this node's deployment. */
+  private isAdmitted = false;
   /** `SELECT` failed, so this connection is on the wrong database. */
   private isOnWrongDatabase = false;
   private hasAnswered = false;
@@ -105,6 +111,7 @@ export class RedisConnection {
   constructor(
     private readonly options: RedisOptions,
     readonly server: HostPort,
+    private readonly recognizer: Recognizer,
     private readonly onChange: (isBack: boolean) => void,
   ) {
     answerHasSubscribers();
@@ -156,6 +163,8 @@ export class RedisConnection {
   /** The last known reason why Redis is unusable. */
   get reason(): string {
     const { options, topology } = this.options.address;
+    const rejection = certificateRefusal(this.why);
+    if (rejection !== undefined) return `it ${rejection}`;
     const reason = withRemedy(this.why, options.tls !== undefined);
     if (topology === undefined || this.hasAnswered || !/ECONN|ETIMEDOUT|ENOTFOUND|UNREACH|not answer/.test(reason))
       return reason;
@@ -166,10 +175,10 @@ export class RedisConnection {
   /** Why Redis stays unusable until its settings or the node's change, with the remedy. */
   get misconfiguration(): string | undefined {
     if (this.fitness?.refusal !== undefined && !this.fitness.isTransient) return this.fitness.refusal;
-    return barredBy(this.reason, this.shown);
+    return barredBy(this.why, this.shown);
   }
 
-  /** Whether requests fail at once. A replica that is named as a primary is about to be promoted or replaced. */
+  /** Whether requests fail at once. A replica or a foreign server that is named as a primary is about to be promoted or replaced. */
   get isRefused(): boolean {
     const { fitness } = this;
     return fitness?.refusal !== undefined && !(fitness.isTransient && this.options.address.topology !== undefined);
@@ -264,15 +273,18 @@ export class RedisConnection {
   private async examine(): Promise<void> {
     if (this.isExamining || this.isClosed || this.isOnWrongDatabase || this.redis.status !== "ready") return;
     this.isExamining = true;
-    const { redis, shown, options } = this;
+    const { redis, shown, options, socket } = this;
     let isAgain = true;
     try {
       const before = this.fitness;
       const found = await examine(redis, shown, options.address.topology?.type);
-      const fitness = this.isAllowed ? found : await permitted(redis, found, shown, options);
+      const allowed = this.isAllowed ? found : await permitted(redis, found, shown, options);
+      const fitness = await this.admitted(allowed);
       // The cast undoes type narrowing: the connection may have been closed during the await.
       if (this.isClosed as boolean) return;
-      this.isAllowed ||= fitness === found && found.refusal === undefined;
+      if (socket !== this.socket) return;
+      this.isAllowed ||= allowed === found && found.refusal === undefined;
+      this.isAdmitted = fitness.refusal === undefined;
       this.fitness = fitness;
       this.isTried = this.hasAnswered = true;
       if (fitness.refusal !== undefined) this.unfit(fitness.refusal, before?.refusal);
@@ -285,6 +297,13 @@ export class RedisConnection {
       clearTimeout(this.again);
       if (isAgain && !this.isClosed) this.again = setTimeout(() => void this.examine(), this.timings.againMs);
     }
+  }
+
+  private async admitted(fitness: Fitness): Promise<Fitness> {
+    if (fitness.refusal !== undefined) return fitness;
+    const refusal = await this.recognizer.admit(this.redis, this.server, this.shown, this.isAdmitted);
+    // The node starts all the same, because the right server may come back, and locks do not need it.
+    return refusal === undefined ? fitness : { ...fitness, refusal, isTransient: true, isForeign: true };
   }
 
   private back(before: Fitness | undefined): void {
@@ -324,6 +343,7 @@ export class RedisConnection {
   private lost(reason: string): void {
     this.fitness = undefined;
     this.isAllowed = false;
+    this.isAdmitted = false;
     this.isOnWrongDatabase = false;
     this.socket += 1;
     if (this.awaySinceMs !== Number.POSITIVE_INFINITY) return;

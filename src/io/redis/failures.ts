@@ -1,4 +1,5 @@
 import type { HostPort } from "../../kernel/addresses.ts";
+import { UNKNOWN_ENDPOINT } from "./cluster-slots.ts";
 
 /** `outcome_unknown`: the command may have run. The other codes are definite (rule Q2). */
 export type RedisFailure = "store_unavailable" | "store_full" | "outcome_unknown";
@@ -79,6 +80,8 @@ export function detourOf(error: unknown, from: HostPort): Detour | undefined {
   if (/^(TRYAGAIN|CLUSTERDOWN|READONLY|LOADING) /.test(message) || message.startsWith(UNSENT)) return { type: "later" };
   const [, code, host, port] = /^(MOVED|ASK) \d+ (.*):(\d+)$/.exec(message) ?? [];
   if (code === undefined) return undefined;
+  // The next layout has that server's IP address.
+  if (host === UNKNOWN_ENDPOINT) return { type: "later" };
   return { type: code === "ASK" ? "ask" : "moved", to: { host: host || from.host, port: Number(port) } };
 }
 

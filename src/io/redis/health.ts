@@ -2,7 +2,8 @@ import { formatHostPort, type HostPort } from "../../kernel/addresses.ts";
 import { optionsFor } from "./address.ts";
 import { SLOTS } from "./cluster-slots.ts";
 import type { RedisConnection } from "./connection.ts";
-import { messageOf } from "./informants.ts";
+import type { KnownDeployment } from "./deployment.ts";
+import { messageOf, type Trouble } from "./informants.ts";
 import { permitted, type RedisUse } from "./permissions.ts";
 import type { RedisRouter } from "./router.ts";
 import { barredBy, examine, type Fitness, type RedisDurability, weakest } from "./server-checks.ts";
@@ -28,6 +29,8 @@ export interface RedisReport {
   readonly outages: readonly string[];
   /** What makes requests fail, now or after a failover. */
   readonly problems: readonly string[];
+  /** How many of the problems are foreign servers, or sentinels that disagree. */
+  readonly conflicts: number;
   readonly warnings: readonly string[];
 }
 
@@ -58,6 +61,11 @@ export class RedisHealth {
     void look();
   }
 
+  /** What the node knows about its deployment. */
+  get known(): KnownDeployment {
+    return this.router.recognizer.known;
+  }
+
   close(): void {
     clearInterval(this.timer);
     this.timer = undefined;
@@ -69,11 +77,12 @@ export class RedisHealth {
   }
 
   report(): RedisReport {
-    const { options, primaries, durability, replaced, reason } = this.router;
+    const { options, primaries, durability, replaced, reason, troubles } = this.router;
     const { shown, topology, wait = 0 } = options.address;
     const { problems, warnings } = this.findings();
     const own = primaries.flatMap(({ fitness, shortage }) => [...(fitness?.notices ?? []), fitness?.refusal, shortage]);
     const away = primaries.filter(({ isUsable, fitness }) => !isUsable && fitness?.refusal === undefined);
+    const conflicts = troubles.filter(({ kind }) => kind === "conflict").length;
     const outageOf = (each: RedisConnection): string =>
       topology === undefined
         ? each.reason
@@ -91,21 +100,25 @@ export class RedisHealth {
       })),
       isUp: primaries.length > 0 && primaries.every(({ isUsable }) => isUsable) && this.uncovered() === 0,
       replaced,
-      outages: primaries.length === 0 ? [reason] : away.map(outageOf),
+      outages: primaries.length === 0 && conflicts === 0 ? [reason] : away.map(outageOf),
       problems: [...own.filter((text) => text !== undefined), ...problems],
+      conflicts: conflicts + primaries.filter(({ fitness }) => fitness?.isForeign === true).length,
       warnings,
     };
   }
 
   /** What the connections to the primaries do not log themselves. */
   private findings(): { problems: string[]; warnings: string[] } {
-    const { options, primaries, troubles, durability } = this.router;
+    const { options, primaries, troubles, durability, recognizer } = this.router;
     const { shown } = options.address;
-    const [problems, warnings]: [string[], string[]] = [[], []];
+    const sentenceOf = ({ text }: Trouble): string => `For ${shown}, ${text}.`;
+    const problems = troubles.filter(({ kind }) => kind === "conflict").map(sentenceOf);
+    const warnings: string[] = [];
     if (primaries.length === 0) return { problems, warnings };
     const uncovered = this.uncovered();
     if (uncovered > 0) problems.push(`${shown} has ${uncovered} slots without a primary: run redis-cli --cluster fix.`);
-    warnings.push(...troubles.map(({ text }) => `For ${shown}, ${text}.`));
+    warnings.push(...troubles.filter(({ kind }) => kind !== "conflict").map(sentenceOf));
+    if (recognizer.warning !== undefined) warnings.push(recognizer.warning);
     warnings.push(...primaries.flatMap(({ fitness }) => fitness?.warnings ?? []));
     for (const [replica, found] of this.replicas) {
       if (typeof found === "string") warnings.push(`${replica} is unreachable: ${found}.`);

@@ -3,19 +3,27 @@ import { formatHostPort, type HostPort } from "../../kernel/addresses.ts";
 import type { ServerOptions } from "./address.ts";
 import { withRemedy } from "./failures.ts";
 
+/** A server's address, and in a Cluster its id. */
+export interface ServerPlace extends HostPort {
+  readonly nodeId?: string | undefined;
+}
+
 /** A primary with its replicas. */
 export interface RedisShard {
-  readonly primary: HostPort;
-  readonly replicas: readonly HostPort[];
+  readonly primary: ServerPlace;
+  readonly replicas: readonly ServerPlace[];
   /** Inclusive ranges. Absent if the primary holds all keys. */
   readonly slots?: readonly (readonly [first: number, last: number])[];
 }
 
-/** Why a server gave no layout. */
+/** Why a server gave no layout, or what is wrong with the one that it gave. */
 export interface Trouble {
   readonly text: string;
-  /** The settings are wrong, so waiting does not help. */
-  readonly isRefusal: boolean;
+  /**
+   * `refusal`: the settings are wrong, so waiting does not help. `conflict`: servers contradict each other, or one belongs to
+   * another deployment.
+   */
+  readonly kind: "passing" | "refusal" | "conflict";
 }
 
 /** Finds the primaries of a Sentinel set or a Cluster, and reports each layout to a callback. */
@@ -74,7 +82,6 @@ export class Informants {
   private connect(options: ServerOptions, onOpen: ((redis: Redis) => void) | undefined): Informant {
     const redis = new Redis({
       ...options,
-      db: 0,
       connectionName: this.name,
       lazyConnect: true,
       disconnectTimeout: 200,

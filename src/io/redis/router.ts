@@ -1,7 +1,8 @@
 import type { Redis } from "ioredis";
 import { formatHostPort, type HostPort } from "../../kernel/addresses.ts";
 import { StartError } from "../../kernel/start-error.ts";
-import { ClusterSlots, slotOf, SLOTS } from "./cluster-slots.ts";
+import { ClusterLocator } from "./cluster-locator.ts";
+import { slotOf, SLOTS } from "./cluster-slots.ts";
 import {
   type Effect,
   type RedisArgument,
@@ -14,6 +15,7 @@ import {
 import { detourOf, RedisError, unreachable } from "./failures.ts";
 import { Informants, type Locator, type RedisShard, type Trouble } from "./informants.ts";
 import type { LuaFunction } from "./lua-function.ts";
+import { Recognizer } from "./recognizer.ts";
 import { Sentinels } from "./sentinels.ts";
 import { type RedisDurability, weakest } from "./server-checks.ts";
 
@@ -45,6 +47,7 @@ export class RedisRouter {
   replaced = 0;
   readonly isCluster: boolean;
   readonly informants: Informants;
+  readonly recognizer: Recognizer;
   readonly timings: RedisTimings;
   private readonly locator: Locator | undefined;
   private readonly connections = new Map<string, RedisConnection>();
@@ -65,12 +68,13 @@ export class RedisRouter {
     const follow = (shards: readonly RedisShard[]): void => this.follow(shards);
     this.timings = { ...TIMINGS, ...options.timings };
     this.informants = new Informants(name);
+    this.recognizer = new Recognizer(options, this.informants);
     this.isCluster = topology?.type === "cluster";
     this.owners = Array.from({ length: this.isCluster ? SLOTS : 1 }, () => undefined);
     this.locator =
       topology?.type === "sentinel"
-        ? new Sentinels(address, topology, this.informants, follow)
-        : topology && new ClusterSlots(address, topology.seeds, this.informants, follow);
+        ? new Sentinels(address, topology, this.informants, this.recognizer, follow)
+        : topology && new ClusterLocator(address, topology.seeds, this.informants, this.recognizer, follow);
   }
 
   /** That of the weakest usable primary, or the weakest level without one. */
@@ -104,10 +108,10 @@ export class RedisRouter {
     }
     const deadlineMs = performance.now() + this.timings.startMs;
     while (this.primaries.some(({ isTried }) => !isTried) && performance.now() < deadlineMs) await this.changed();
-    const refused = this.primaries.length === 0 ? this.troubles.find(({ isRefusal }) => isRefusal) : undefined;
+    const refused = this.primaries.length === 0 ? this.troubles.find(({ kind }) => kind === "refusal") : undefined;
     if (refused !== undefined) throw new StartError(`${address.shown} is unusable, because ${refused.text}.`);
     for (const { misconfiguration } of this.primaries) if (misconfiguration) throw new StartError(misconfiguration);
-    const away = this.primaries.filter(({ isUsable }) => !isUsable);
+    const away = this.primaries.filter(({ isUsable, fitness }) => !isUsable && fitness?.isForeign !== true);
     for (const { shown, reason } of this.primaries.length === 0 ? [{ ...address, reason: this.reason }] : away) {
       log.warn(
         { redis: shown, reason },
@@ -170,6 +174,8 @@ export class RedisRouter {
         const sinceMs = Math.min(startedAtMs, connection === undefined ? this.createdAtMs : connection.awaySinceMs);
         const isOver = performance.now() - sinceMs >= patienceMs || connection?.isRefused === true || this.isClosed;
         if (isOver) throw this.reported(connection?.outage() ?? this.unowned(key));
+        // After a redirection to a foreign server, only a new layout leads back.
+        if (connection?.fitness?.isForeign === true) this.locateAtMs = 0;
         await this.changed();
         continue;
       }
@@ -254,7 +260,8 @@ export class RedisRouter {
 
   private connectionTo(server: HostPort): RedisConnection {
     const key = formatHostPort(server);
-    const connection = this.connections.get(key) ?? new RedisConnection(this.options, server, (is) => this.tell(is));
+    const connection =
+      this.connections.get(key) ?? new RedisConnection(this.options, server, this.recognizer, (is) => this.tell(is));
     this.connections.set(key, connection);
     return connection;
   }

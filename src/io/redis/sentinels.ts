@@ -1,11 +1,15 @@
 import type { Redis } from "ioredis";
 import { formatHostPort, type HostPort } from "../../kernel/addresses.ts";
 import { optionsFor, type RedisAddress, type RedisTopology } from "./address.ts";
+import { type Inspected, isSameAddress } from "./deployment.ts";
 import { type Informants, type Locator, messageOf, type RedisShard, type Trouble } from "./informants.ts";
-import { factsOfPairs } from "./server-checks.ts";
+import type { Recognizer } from "./recognizer.ts";
+import { certificateRefusal, factsOfPairs } from "./server-checks.ts";
 
-interface Answer extends RedisShard {
-  /** Each failover raises it. */
+interface Answer extends Inspected {
+  /** The address of the primary. */
+  readonly primary: string;
+  /** Each failover raises it. Sentinels that restart from fresh files count from 0 again. */
   readonly epoch: number;
 }
 
@@ -20,36 +24,84 @@ export class Sentinels implements Locator {
     private readonly address: RedisAddress,
     private readonly topology: Extract<RedisTopology, { type: "sentinel" }>,
     private readonly informants: Informants,
+    private readonly recognizer: Recognizer,
     private readonly onLayout: (shards: readonly RedisShard[]) => void,
   ) {}
 
   async locate(): Promise<readonly Trouble[]> {
-    const { seeds } = this.topology;
-    const epoch = this.followed?.epoch;
+    const before = this.followed;
     const answers: Answer[] = [];
     const troubles: Trouble[] = [];
-    const asked = seeds.map(async (sentinel) => {
+    const asked = this.topology.seeds.map(async (sentinel) => {
       try {
         const answer = await this.ask(sentinel);
         answers.push(answer);
-        const { followed } = this;
-        const isSame = answer.epoch === followed?.epoch && isSamePrimary(answer, followed);
-        if (isSame || answer.epoch > (followed?.epoch ?? -1)) this.follow(answer);
+        // A failover must not wait for a silent sentinel.
+        if (this.isFailover(answer)) this.follow(answer);
       } catch (error) {
         troubles.push(this.troubleOf(formatHostPort(sentinel), messageOf(error)));
       }
     });
     await Promise.all(asked);
-    // Sentinels that were set up again count from epoch 0. Only a unanimous answer tells them from outdated ones.
-    const [newest] = answers.toSorted((a, b) => b.epoch - a.epoch);
-    const isUnanimous = newest && troubles.length === 0 && answers.every((each) => isSamePrimary(each, newest));
-    if (isUnanimous === true && epoch === this.followed?.epoch) this.follow(newest);
+    const accepted = this.recognizer.accepted(answers);
+    const [best] = ranked(accepted);
+    const isBetter = best !== undefined && (before === undefined || (await this.outranks(best, before, accepted)));
+    // Calls overlap, so these answers may be older than a failover that has been followed meanwhile.
+    const isCurrent = this.followed?.epoch === before?.epoch && this.followed?.primary === before?.primary;
+    if (isCurrent && isBetter) this.follow(best);
+    else if (isCurrent && before !== undefined && best?.primary === before.primary) {
+      this.follow({ ...best, epoch: before.epoch });
+    }
+    if (isCurrent) troubles.push(...this.conflictsOf(answers, accepted));
     return troubles.toSorted((a, b) => a.text.localeCompare(b.text));
+  }
+
+  private isFailover({ epoch, verdict, isReplica, shards }: Answer): boolean {
+    if (this.followed === undefined || epoch <= this.followed.epoch || isReplica === true) return false;
+    const isKnown = ({ primary }: RedisShard): boolean =>
+      this.recognizer.knownServers.some((server) => isSameAddress(server, primary));
+    return verdict === "own" || (verdict === "new" && shards.some(isKnown));
+  }
+
+  /**
+   * Without a higher epoch, an answer may come from a sentinel that has missed the last failover. It counts if most
+   * sentinels answer, or if the followed primary has become a replica.
+   */
+  private async outranks(best: Answer, followed: Answer, accepted: readonly Answer[]): Promise<boolean> {
+    if (best.epoch > followed.epoch || 2 * accepted.length > this.topology.seeds.length) return true;
+    if (best.primary === followed.primary) return false;
+    const { isReplica, verdict } = await this.recognizer.inspect(followed.source, followed.shards);
+    return isReplica === true || verdict === "foreign";
   }
 
   private follow(answer: Answer): void {
     this.followed = answer;
-    this.onLayout([answer]);
+    this.recognizer.remember(answer);
+    this.onLayout(answer.shards);
+  }
+
+  private conflictsOf(answers: readonly Answer[], accepted: readonly Answer[]): Trouble[] {
+    const { followed } = this;
+    const naming = ({ source, primary }: Answer): string => `${formatHostPort(source)} names ${primary}`;
+    const refused = answers.filter((answer) => !accepted.includes(answer));
+    const foreign = refused.filter(({ verdict }) => verdict === "foreign" || verdict === "blank");
+    const texts = (accepted.length > 0 ? foreign : refused).map((answer) =>
+      accepted.length > 0
+        ? `the sentinel ${naming(answer)}, which belongs to another Redis deployment: remove it from --redis, or correct it`
+        : this.recognizer.refusalOf(answer),
+    );
+    const others = answers.filter((answer) => !foreign.includes(answer));
+    const primaries = new Set(others.map(({ primary }) => primary));
+    const named = others.map(naming).toSorted().join(", ");
+    const used = `this node uses ${followed?.primary ?? "none"}`;
+    const remedy = "correct the wrong ones with SENTINEL REMOVE and SENTINEL MONITOR";
+    if (primaries.size > 1) texts.push(`the sentinels disagree about the primary (${named}), and ${used}: ${remedy}`);
+    else if (followed !== undefined && primaries.size === 1 && !primaries.has(followed.primary)) {
+      texts.push(
+        `the sentinels disagree with their earlier answers (${named}), and ${used}: start the other sentinels`,
+      );
+    }
+    return [...new Set(texts)].map((text) => ({ text, kind: "conflict" }));
   }
 
   private async ask(sentinel: HostPort): Promise<Answer> {
@@ -58,7 +110,7 @@ export class Sentinels implements Locator {
     // The epoch comes first: with a newer address it is harmless. The address in MASTER lags during a failover.
     const questions = ["MASTER", "GET-MASTER-ADDR-BY-NAME", "REPLICAS"];
     const [master, [host, port], listed] = (await this.informants.ask(
-      { ...options, ...credentials },
+      { ...options, ...credentials, db: 0 },
       (redis) => Promise.all(questions.map((question) => redis.call("SENTINEL", question, masterName))),
       (redis) => this.listen(redis),
     )) as [string[], [string, string], string[][]];
@@ -66,7 +118,9 @@ export class Sentinels implements Locator {
       .map(factsOfPairs)
       .filter((replica) => replica["ip"] !== host || replica["port"] !== port)
       .map((replica) => ({ host: replica["ip"] ?? "", port: Number(replica["port"]) }));
-    return { primary: { host, port: Number(port) }, replicas, epoch: Number(factsOfPairs(master)["config-epoch"]) };
+    const primary = { host, port: Number(port) };
+    const layout = await this.recognizer.inspect(sentinel, [{ primary, replicas }]);
+    return { ...layout, primary: formatHostPort(primary), epoch: Number(factsOfPairs(master)["config-epoch"]) };
   }
 
   /** The sentinel that leads a failover announces the switch only at its end, but the promotion at once. */
@@ -77,7 +131,7 @@ export class Sentinels implements Locator {
   }
 
   private troubleOf(sentinel: string, reason: string): Trouble {
-    const refusal = (text: string): Trouble => ({ text: `the sentinel ${sentinel} ${text}`, isRefusal: true });
+    const refusal = (text: string): Trouble => ({ text: `the sentinel ${sentinel} ${text}`, kind: "refusal" });
     if (reason.includes("No such master")) {
       return refusal(`knows no master named ${JSON.stringify(this.topology.masterName)}: see SENTINEL MASTERS`);
     }
@@ -87,13 +141,23 @@ export class Sentinels implements Locator {
     if (reason.startsWith("NOPERM")) {
       return refusal("denies permissions: allow +sentinel|master +sentinel|get-master-addr-by-name +sentinel|replicas");
     }
+    const rejection = certificateRefusal(reason);
+    if (rejection !== undefined) return refusal(rejection);
     if (!reason.startsWith("ERR unknown command")) {
-      return { text: `the sentinel ${sentinel} is unreachable: ${reason}`, isRefusal: false };
+      return { text: `the sentinel ${sentinel} is unreachable: ${reason}`, kind: "passing" };
     }
-    return { text: `${sentinel} is not a sentinel: name the sentinels' ports, or use redis://`, isRefusal: true };
+    return { text: `${sentinel} is not a sentinel: name the sentinels' ports, or use redis://`, kind: "refusal" };
   }
 }
 
-function isSamePrimary(one: RedisShard, other: RedisShard): boolean {
-  return formatHostPort(one.primary) === formatHostPort(other.primary);
+/** The best answer first. The order does not depend on the node, so all nodes that get the same answers use the same primary. */
+function ranked(answers: readonly Answer[]): Answer[] {
+  const votesFor = ({ primary }: Answer): number => answers.filter((answer) => answer.primary === primary).length;
+  return answers.toSorted(
+    (a, b) =>
+      Number(a.isReplica === true) - Number(b.isReplica === true) ||
+      b.epoch - a.epoch ||
+      votesFor(b) - votesFor(a) ||
+      Number(a.primary > b.primary) - Number(a.primary < b.primary),
+  );
 }

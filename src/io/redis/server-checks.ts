@@ -18,6 +18,8 @@ export interface Fitness {
   readonly refusal: string | undefined;
   /** The refusal may be temporary, because a replica can be promoted. */
   readonly isTransient: boolean;
+  /** The refusal says that the server belongs to another deployment. */
+  readonly isForeign?: boolean;
   /** Non-fatal configuration problems, each with its remedy. */
   readonly notices: readonly string[];
   /** Risks under Sentinel or in a Cluster that an operator may accept. */
@@ -135,6 +137,8 @@ export function barredBy(reason: string, shown: string): string | undefined {
   if (/^(WRONGPASS|ERR invalid password)/.test(reason)) {
     return `${shown} rejects the user name or password: ${remedy}.`;
   }
+  const rejection = certificateRefusal(reason);
+  if (rejection !== undefined) return `${shown} ${rejection}.`;
   if (reason.startsWith("DENIED")) {
     return `${shown} accepts only local connections (protected mode): give it a password.`;
   }
@@ -146,6 +150,19 @@ export function barredBy(reason: string, shown: string): string | undefined {
   return `${shown} does not let its user select a database: allow it (ACL SETUSER … +select), or omit the database.`;
 }
 
+/** Explains a TLS alert that a server sends about the client's certificate. Returns undefined for other errors. */
+export function certificateRefusal(reason: string): string | undefined {
+  const alert = /(?:TLSV1|TLSV13|SSLV3)_ALERT_([A-Z_]+)/.exec(reason)?.[1] ?? "";
+  const remedy = "set --redis-cert and --redis-key";
+  if (alert === "CERTIFICATE_REQUIRED") return `demands a client certificate: ${remedy}`;
+  // TLS 1.2 has no alert of its own for a missing certificate.
+  if (alert === "HANDSHAKE_FAILURE")
+    return `ends the TLS handshake, probably for lack of a client certificate: ${remedy}`;
+  if (!/CERTIFICATE|UNKNOWN_CA|DECRYPT_ERROR/.test(alert)) return undefined;
+  const cause = alert.toLowerCase().replaceAll("_", " ");
+  return `rejects the certificate of --redis-cert (${cause}): use a valid client certificate from the CA in its tls-ca-cert-file`;
+}
+
 function noticesOf(facts: RedisFacts, shown: string): string[] {
   const limit = Number(/\bnormal (\d+)/.exec(facts["client-output-buffer-limit"] ?? "")?.[1] ?? 0);
   if (limit === 0 || limit >= REPLY_BYTES) return [];
@@ -153,7 +170,7 @@ function noticesOf(facts: RedisFacts, shown: string): string[] {
   return [`${shown} closes connections whose replies exceed ${limit} bytes, which large receives can: ${remedy}.`];
 }
 
-function factsOfInfo(text: string): RedisFacts {
+export function factsOfInfo(text: string): RedisFacts {
   const lines = text.matchAll(/^([a-z_\d]+):([^\r\n]*)/gm);
   return Object.fromEntries([...lines].map(([, name = "", value = ""]) => [name, value]));
 }
@@ -179,7 +196,7 @@ function factsOfGreeting(fields: readonly unknown[]): RedisFacts {
 const NOT_NOW = /^(LOADING|BUSY|NOAUTH|MASTERDOWN|CLUSTERDOWN|MISCONF|NOREPLICAS|READONLY)\b/;
 
 /** @returns undefined if the command is forbidden or unknown */
-async function ifAllowed<T>(asked: Promise<T>): Promise<T | undefined> {
+export async function ifAllowed<T>(asked: Promise<T>): Promise<T | undefined> {
   try {
     return await asked;
   } catch (error) {

@@ -5,6 +5,7 @@ import { RedisCacheStore } from "./redis-store.ts";
 import { RedisRouter } from "../../io/redis/router.ts";
 import { LOAD_MS } from "./backing.ts";
 import type { CacheConfiguration } from "../configuration.ts";
+import type { RedisAccess } from "../startup/redis-access.ts";
 import type { Logger } from "../running-node.ts";
 
 export interface OpenStore {
@@ -22,12 +23,19 @@ export interface OpenStore {
 export async function openCacheStore(
   behind: NonNullable<CacheConfiguration["behind"]>,
   { clusterName, nodeId, log }: { readonly clusterName: string; readonly nodeId: string; readonly log: Logger },
+  redis?: RedisAccess,
 ): Promise<OpenStore> {
   switch (behind.type) {
     case "redis": {
       const name = `${clusterName}-${nodeId}-cache`;
-      const { address } = behind;
-      const router = new RedisRouter({ address, name, log, keeps: "cached values", clusterName });
+      const router = new RedisRouter({
+        address: behind.address,
+        ...redis,
+        name,
+        log,
+        keeps: "cached values",
+        clusterName,
+      });
       const store = new RedisCacheStore(router, clusterName);
       try {
         await router.start();

@@ -45,11 +45,19 @@ export class ExistingCluster {
   }
 
   /** Tries once. @returns undefined if no node answers */
-  async statusIfReachable(): Promise<ClusterStatus | undefined> {
-    const options = { timeoutMs: LOOK_MS, signal: this.signal };
+  statusIfReachable(): Promise<ClusterStatus | undefined> {
+    return this.look({ consistency: "local" }, LOOK_MS);
+  }
+
+  /** Like {@link statusIfReachable}, but with all details, and with more patience. */
+  detailsIfReachable(): Promise<ClusterStatus | undefined> {
+    return this.look({ consistency: "local", detail: "all" }, LAST_RETRY_MS);
+  }
+
+  private async look(input: Input<"cluster.status">, timeoutMs: number): Promise<ClusterStatus | undefined> {
+    const options = { timeoutMs, signal: this.signal };
     for (const url of this.urls) {
-      const call = async () =>
-        callNode({ url, ...this.credentials() }, "cluster.status", { consistency: "local" }, options);
+      const call = async () => callNode({ url, ...this.credentials() }, "cluster.status", input, options);
       const answer = await call().catch(() => undefined);
       this.signal?.throwIfAborted();
       const status = parseReply(clusterStatus.output, answer).data;

@@ -5,7 +5,7 @@ import type { RedisHealth } from "../../io/redis/health.ts";
 import { unreachable } from "../../kernel/assert.ts";
 import { CONTINUITY_LEVEL } from "../../kernel/feature-level.ts";
 import { NO_SECURITY } from "../configuration.ts";
-import { redisView } from "../redis-health.ts";
+import { redisStatus } from "../redis-health.ts";
 import type { ControlGroup, GroupStatus, NodeStatus, RemnantStatus } from "./control-group.ts";
 import { incarnationsOf } from "./incarnations.ts";
 import { stoppedError } from "./stopped-group.ts";
@@ -44,8 +44,8 @@ export function clusterOperations(
     const index = consistency === "local" ? group.state.appliedIndex : await group.readBarrier();
     const status = group.status();
     const details = detail && (detail === "all" ? allView(status, group.state.lastBackupAtMs) : fullView(status));
-    const redis = detail === "all" ? redisHealth.map((each) => redisView(each.report())) : [];
-    return { ...clusterView(status), ...details, ...(redis.length > 0 && { redis }), as_of_index: index };
+    const redis = detail === "all" && redisStatus(redisHealth);
+    return { ...clusterView(status), ...details, ...redis, as_of_index: index };
   });
 
   register(transferLeadership, async ({ to }) => {

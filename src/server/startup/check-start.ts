@@ -34,7 +34,7 @@ export async function checkStart(configuration: NodeConfiguration): Promise<Star
     await (await openCacheStore(cache.behind, { clusterName, nodeId, log })).close();
   }
   if (security !== undefined && security.tokens !== "off") signerOf(configuration, log);
-  const probes = await probeStores(configuration, clusterName);
+  const probes = await probeStores(configuration, clusterName, log);
   warnings.push(...new Set([probes.queues, probes.cache].flatMap((probe) => probe?.found?.warnings ?? [])));
   return { plan, probes, warnings };
 }

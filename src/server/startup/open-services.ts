@@ -5,6 +5,7 @@ import { openCacheStore } from "../cache/open-store.ts";
 import type { NodeConfiguration } from "../configuration.ts";
 import { openRedisQueues } from "../queues/redis/redis-queues.ts";
 import { randomNonce } from "../random-id.ts";
+import { openRedisAccess } from "./redis-access.ts";
 import type { Logger, OnClose } from "../running-node.ts";
 import type { NodeContext } from "../subsystem.ts";
 import type { OtlpTracer } from "../telemetry/tracing/otlp-tracer.ts";
@@ -24,16 +25,18 @@ export async function openTracer(
 
 /** @throws {StartError} if a store is misconfigured */
 export async function openStores(
-  { nodeId, redis: address, cache }: NodeConfiguration,
+  configuration: NodeConfiguration,
   clusterName: string,
   log: Logger,
   onClose: OnClose,
 ): Promise<Pick<NodeContext, "queueStore" | "cacheStore" | "redisHealth">> {
+  const { nodeId, redis, cache } = configuration;
+  const access = await openRedisAccess(configuration, log, false);
   const user = { clusterName, nodeId, log };
   const wallMs = (): number => systemClock.wallMs();
-  const queueStore = address && (await openRedisQueues({ ...user, address, nonce: randomNonce, wallMs }));
+  const queueStore = redis && access && (await openRedisQueues({ ...user, ...access, nonce: randomNonce, wallMs }));
   onClose(() => queueStore?.close());
-  const cacheStore = cache?.behind && (await openCacheStore(cache.behind, user));
+  const cacheStore = cache?.behind && (await openCacheStore(cache.behind, user, access));
   onClose(() => cacheStore?.close());
   const redisHealth = [queueStore?.router, cacheStore?.router].flatMap((router) =>
     router ? [new RedisHealth(router)] : [],

@@ -3,13 +3,13 @@ import { certifiedHosts, validityFault } from "../../io/crypto/certificates.ts";
 import { StartError } from "../../kernel/start-error.ts";
 import { certificatesPem, checkKeyFileMode, keyPem, readPemFile } from "./pem-file.ts";
 
-/** The paths of `--client-cert` and `--client-key`. They may name the same file. */
+/** The paths of `--client-cert` and `--client-key`, or of `--redis-cert` and `--redis-key`. They may name the same file. */
 export interface OutsideFiles {
   readonly cert: string;
   readonly key: string;
 }
 
-/** A certificate for the client port that the cluster's CA did not issue. It holds the key, so it must never be logged. */
+/** A certificate for the client port or for Redis that the cluster's CA did not issue. It holds the key, so it must never be logged. */
 export interface OutsideCertificate {
   readonly pem: { readonly key: string; readonly cert: string };
   readonly certificate: X509Certificate;
@@ -20,10 +20,16 @@ export interface OutsideCertificate {
 
 export const OUTSIDE_RENEWAL = "get a new one from its issuer";
 
-/** @throws {StartError} if the key is not private, or if every client would refuse the certificate */
-export function readOutsideCertificate(files: OutsideFiles, nowMs: number = Date.now()): OutsideCertificate {
-  const remedy =
-    "Give --client-cert the certificate followed by its intermediates, and --client-key its key, both as PEM.";
+/**
+ * @param prefix the first word of the two flags, for the messages
+ * @throws {StartError} if the key is not private, or if every peer would refuse the certificate
+ */
+export function readOutsideCertificate(
+  files: OutsideFiles,
+  nowMs: number = Date.now(),
+  prefix: "client" | "redis" = "client",
+): OutsideCertificate {
+  const remedy = `Give --${prefix}-cert the certificate followed by its intermediates, and --${prefix}-key its key, both as PEM.`;
   const { certificates } = readPemFile(files.cert, remedy);
   const [certificate] = certificates;
   if (certificate === undefined) throw new StartError(`The file ${files.cert} has no certificate. ${remedy}`);

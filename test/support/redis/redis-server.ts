@@ -1,4 +1,4 @@
-import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { Redis } from "ioredis";
@@ -13,6 +13,8 @@ export interface ServerOptions {
   readonly image?: string | false;
   /** Makes every port and link use TLS, with this self-signed certificate. */
   readonly tls?: { readonly keyFile: string; readonly certificateFile: string } | undefined;
+  /** With `tls`: clients must present that certificate too, as Redis demands by default. */
+  readonly demandsCertificate?: boolean;
   /** The lines of its configuration file. */
   readonly lines?: readonly string[];
 }
@@ -50,8 +52,8 @@ export class RedisServer implements AsyncDisposable {
 
   /** Starts the server. After {@link kill}, it recovers from its disk. @param more further arguments */
   async start(...more: readonly string[]): Promise<void> {
-    const { program = "redis-server", image = false, tls } = this.options;
-    const port = tls === undefined ? ["--port", String(this.port)] : tlsSettings(this.port, tls);
+    const { program = "redis-server", image = false, tls, demandsCertificate = false } = this.options;
+    const port = tls === undefined ? ["--port", String(this.port)] : tlsSettings(this.port, tls, demandsCertificate);
     const own = [this.file, ...port, "--bind", "127.0.0.1", "--dir", this.directory, "--save", ""];
     const inputs = [...own, ...this.settings, ...more];
     const folders = [this.directory, ...(tls === undefined ? [] : [dirname(tls.keyFile)])];
@@ -71,6 +73,15 @@ export class RedisServer implements AsyncDisposable {
     await running?.kill();
   }
 
+  /** Restarts the server at the same address without its data, from a configuration file with these lines. */
+  async startFresh(...lines: readonly string[]): Promise<void> {
+    await this.kill();
+    rmSync(this.directory, { recursive: true });
+    mkdirSync(this.directory);
+    writeFileSync(this.file, lines.join("\n"));
+    await this.start();
+  }
+
   async signal(signal: NodeJS.Signals): Promise<void> {
     await this.running?.signal(signal);
   }
@@ -78,7 +89,12 @@ export class RedisServer implements AsyncDisposable {
   /** Sends one command on a new connection. */
   async ask(command: string, ...inputs: (string | number)[]): Promise<unknown> {
     const plain = { retryStrategy: () => null, lazyConnect: true, enableReadyCheck: false, protocol: 2 } as const;
-    const tls = this.options.tls && { rejectUnauthorized: false };
+    const files = this.options.tls;
+    const tls = files && {
+      rejectUnauthorized: false,
+      cert: readFileSync(files.certificateFile),
+      key: readFileSync(files.keyFile),
+    };
     const redis = new Redis({ host: "127.0.0.1", port: this.port, ...plain, ...(tls && { tls }) });
     redis.on("error", () => {});
     try {
@@ -106,10 +122,14 @@ function runProcess(command: string[]): Running {
   };
 }
 
-function tlsSettings(port: number, { keyFile, certificateFile }: NonNullable<ServerOptions["tls"]>): string[] {
+function tlsSettings(
+  port: number,
+  { keyFile, certificateFile }: NonNullable<ServerOptions["tls"]>,
+  demandsCertificate: boolean,
+): string[] {
   return [
     ...["--port", "0", "--tls-port", String(port), "--tls-replication", "yes", "--tls-cluster", "yes"],
     ...["--tls-key-file", keyFile, "--tls-cert-file", certificateFile, "--tls-ca-cert-file", certificateFile],
-    ...["--tls-auth-clients", "no"],
+    ...(demandsCertificate ? [] : ["--tls-auth-clients", "no"]),
   ];
 }

@@ -164,6 +164,18 @@ export class RedisCluster implements AsyncDisposable {
     return { moveKeys, finish };
   }
 
+  /** Gives the slots of `server` to `heir`, and takes it out as `redis-cli --cluster del-node` does: it keeps its id. */
+  async remove(server: RedisServer, heir: RedisServer): Promise<void> {
+    const id = String(await server.ask("CLUSTER", "MYID"));
+    const ranges = (await server.ask("CLUSTER", "SLOTS")) as [number, number, [string, number]][];
+    await server.ask("FLUSHALL");
+    await server.ask("CLUSTER", "RESET", "SOFT");
+    for (const other of this.servers) if (other !== server) await other.ask("CLUSTER", "FORGET", id);
+    for (const [first, last, [, port]] of ranges) {
+      if (port === server.port) await heir.ask("CLUSTER", "ADDSLOTSRANGE", first, last);
+    }
+  }
+
   [Symbol.asyncDispose] = () => dispose(this.servers);
 
   private async form(primaries: number, buses: readonly number[]): Promise<void> {
@@ -187,4 +199,11 @@ export class RedisCluster implements AsyncDisposable {
     };
     for (const each of servers) await eventually(() => isFormed(each), { intervalMs: 100, what: "the Cluster is up" });
   }
+}
+
+/** Makes a server without slots a Cluster of its own, and waits until that takes writes. */
+export async function takeAllSlots(server: RedisServer): Promise<void> {
+  await server.ask("CLUSTER", "ADDSLOTSRANGE", 0, SLOTS - 1);
+  const isUp = async (): Promise<boolean> => String(await server.ask("CLUSTER", "INFO")).includes("cluster_state:ok");
+  await eventually(isUp, { intervalMs: 100, what: "the Cluster is up" });
 }

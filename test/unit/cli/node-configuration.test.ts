@@ -195,6 +195,12 @@ describe("the queue store", () => {
       topology: { credentials: { password: "p" } },
     });
     expect(refusal({ ...flags, redis: "redis://a" })).toContain("--redis-tls-name needs TLS");
+    expect(configure({ ...flags, redisCert: "a.pem" }).redis?.certificateFiles).toEqual({
+      cert: "a.pem",
+      key: "a.pem",
+    });
+    expect(refusal({ ...flags, redisKey: "a.key" })).toContain("--redis-key needs its certificate");
+    expect(refusal({ queueStore: "redis", redisCert: "a.pem" })).toContain("--redis-cert needs TLS");
     expect(refusal({ queueStore: "redis", redis: "redis+cluster://a/1" })).toContain("only database 0");
     const cache = { cacheStore: "redis", redis: "redis+cluster://a" };
     expect(refusal(cache)).toContain("Set --redis-wait");

@@ -1,4 +1,5 @@
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
+import { markKey } from "../../../src/io/redis/mark.ts";
 import type { QueueError } from "../../../src/server/queues/backend.ts";
 import { limits } from "../../../src/kernel/limits.ts";
 import type { Delivery } from "../../../src/queue/types.ts";
@@ -302,7 +303,7 @@ describe.if(has("redis-server"))("queues in Redis", () => {
 });
 
 describe.if(has("redis-server"))("a dedicated Redis", () => {
-  test("is empty after idle queues are swept", async () => {
+  test("keeps only its mark after idle queues are swept", async () => {
     await using server = await RedisServer.start();
     const { queues, parts } = await openRedisQueues(server.url);
     await queues.publish("a", [message("x", { groupKey: "g", expiresMs: 1_000 }), message("y", { delayMs: 1 })]);
@@ -312,7 +313,7 @@ describe.if(has("redis-server"))("a dedicated Redis", () => {
     while (taken.length < 2) taken.push(...(await queues.receive("a", SOON)));
     const receipts = taken.map(({ receipt }) => receipt);
     expect(await queues.settle("a", receipts, { type: "ack" })).toEqual(["done", "done"]);
-    const count = async () => Number(await server.ask("DBSIZE"));
+    const keys = async () => String(await server.ask("KEYS", "*"));
     const listed = async () => (await queues.list({ prefix: "", after: "", limit: 9 })).map(({ queue }) => queue);
 
     expect(await parts.index.sweep()).toBe(0);
@@ -323,7 +324,9 @@ describe.if(has("redis-server"))("a dedicated Redis", () => {
     expect(await parts.index.sweep(0)).toBe(1);
     expect(await listed()).toEqual(["b"]);
     await queues.purge("b", "live");
-    await eventually(async () => (await parts.index.sweep(0), (await count()) === 0), { what: "nothing is left" });
+    await eventually(async () => (await parts.index.sweep(0), (await keys()) === markKey("test")), {
+      what: "only the mark is left",
+    });
     await queues.close();
   });
 

@@ -46,16 +46,17 @@ describe.if(has("redis-server"))("Redis under Sentinel", () => {
     expect(one.parts.router.replaced).toBe(1);
   }, 120_000);
 
-  test("follows the highest epoch, and goes back only if all sentinels agree", async () => {
+  test("follows the highest epoch, and goes back only if most sentinels answer", async () => {
     await using stale = await RedisServer.start();
     await using current = await RedisServer.start();
+    for (const server of [stale, current]) await server.ask("HSET", "test:cache:", "id", "one deployment");
     await using behind = await sentinelOf(stale.port);
     await using ahead = await sentinelOf(current.port, "sentinel config-epoch main 5");
     await using node = await openRedisQueues(urlOf(behind, ahead), { timings: { beatMs: 50, againMs: 50 } });
     await ahead.kill();
-    await eventually(() => node.parts.router.troubles.length === 1, { what: "it misses a sentinel" });
+    await eventually(() => node.parts.router.reason.includes("is unreachable"), { what: "it misses a sentinel" });
     await node.queues.publish("q", [message("a")]);
-    expect(await stale.ask("DBSIZE")).toBe(0);
+    expect(await stale.ask("KEYS", "*{q}*")).toEqual([]);
 
     await ahead.start();
     await ahead.ask("SENTINEL", "REMOVE", "main");

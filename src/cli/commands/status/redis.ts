@@ -21,7 +21,16 @@ export function redisText(nodes: readonly { node_id: string; redis: readonly Red
     const ids = new Set(own.map(({ id }) => id));
     return ids.size === reporting ? plain`${line}\n` : plain`${line} (seen by ${[...ids].join(", ")})\n`;
   });
-  return lines.join("");
+  return lines.join("") + splitText(nodes.flatMap(({ redis = [] }) => redis));
+}
+
+/** Nodes that reach different sentinels can use different primaries, and none of them sees a disagreement. */
+function splitText(views: readonly RedisView[]): string {
+  const primaries = views.flatMap((view) => (view.topology === "sentinel" ? view.primaries : []));
+  const used = [...new Set(primaries.filter(({ usable }) => usable).map(({ address }) => address))];
+  if (used.length < 2) return "";
+  const remedy = "give all nodes the same sentinels, and check that they reach them";
+  return plain`Redis problem: The nodes use different primaries (${used.toSorted().join(", ")}): ${remedy}.\n`;
 }
 
 function linesOf(view: RedisView): string[] {

@@ -1,9 +1,11 @@
 import type { RedisAddress } from "../../../io/redis/address.ts";
+import { type KnownDeployment, NO_DEPLOYMENT } from "../../../io/redis/deployment.ts";
 import { RedisHealth } from "../../../io/redis/health.ts";
 import type { RedisUse } from "../../../io/redis/permissions.ts";
 import { RedisRouter } from "../../../io/redis/router.ts";
 import { StartError } from "../../../kernel/start-error.ts";
 import type { NodeConfiguration } from "../../configuration.ts";
+import { openRedisAccess } from "../../startup/redis-access.ts";
 import { redisView } from "../../redis-health.ts";
 import type { Logger } from "../../running-node.ts";
 
@@ -24,17 +26,31 @@ export interface RedisProbes {
   readonly cache: RedisProbe | undefined;
 }
 
-export async function probeStores({ redis, cache }: NodeConfiguration, clusterName: string): Promise<RedisProbes> {
+/** @param log gets the warnings about the node's own files */
+export async function probeStores(
+  configuration: NodeConfiguration,
+  clusterName: string,
+  log: Logger,
+): Promise<RedisProbes> {
+  const { redis, cache } = configuration;
+  const access = await openRedisAccess(configuration, log, true);
+  const probe = (keeps: RedisUse) => access && probeRedis(access.address, clusterName, keeps, access.memory.known);
   const [queues, values] = await Promise.all([
-    redis && probeRedis(redis, clusterName, "queues"),
-    cache?.behind?.type === "redis" ? probeRedis(cache.behind.address, clusterName, "cached values") : undefined,
+    redis && probe("queues"),
+    cache?.behind?.type === "redis" ? probe("cached values") : undefined,
   ]);
   return { queues, cache: values };
 }
 
 /** Checks everything that a node needs from Redis, and leaves no keys there. */
-export async function probeRedis(address: RedisAddress, clusterName: string, keeps: RedisUse): Promise<RedisProbe> {
-  const router = new RedisRouter({ address, name: "check", log: silent, keeps, clusterName });
+export async function probeRedis(
+  address: RedisAddress,
+  clusterName: string,
+  keeps: RedisUse,
+  known: KnownDeployment = NO_DEPLOYMENT,
+): Promise<RedisProbe> {
+  const memory = { known, isReadOnly: true };
+  const router = new RedisRouter({ address, memory, name: "check", log: silent, keeps, clusterName });
   try {
     await router.start();
     const health = new RedisHealth(router);

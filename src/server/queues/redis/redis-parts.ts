@@ -1,5 +1,6 @@
 import type { RedisAddress } from "../../../io/redis/address.ts";
 import type { RedisTimings } from "../../../io/redis/connection.ts";
+import type { DeploymentMemory } from "../../../io/redis/deployment.ts";
 import { RedisRouter } from "../../../io/redis/router.ts";
 import { RedisKeys } from "./keys.ts";
 import { RedisNotifications } from "./notifications.ts";
@@ -17,6 +18,7 @@ import { type LostReply, LostDeliveries } from "./lost-deliveries.ts";
 
 export interface RedisQueuesOptions {
   readonly address: RedisAddress;
+  readonly memory?: DeploymentMemory | undefined;
   /** The key prefix: clusters with the same name share their queues. */
   readonly clusterName: string;
   readonly nodeId: string;
@@ -48,11 +50,12 @@ export class RedisParts {
   private readonly firer: ScheduleFirer;
   private readonly timers: ReturnType<typeof setInterval>[] = [];
 
-  constructor({ address, clusterName, nodeId, log, nonce, wallMs, timings = {} }: RedisQueuesOptions) {
+  constructor({ address, memory, clusterName, nodeId, log, nonce, wallMs, timings = {} }: RedisQueuesOptions) {
     this.keys = new RedisKeys(clusterName);
     const name = `${clusterName}-${nodeId}`;
     this.router = new RedisRouter({
       address,
+      memory,
       name,
       log,
       timings,

@@ -60,7 +60,7 @@ export const clusterStatus = operation({
     /** The random id of this node's data directory, which changes after a wipe (rule M1). */
     incarnation: z.string(),
     /**
-     * The known incarnations of the members, by replica id. If one changes, the cluster has been recreated or that node
+     * The known incarnations of the voters, by replica id. If one changes, the cluster has been recreated or that node
      * has been wiped. Only with `detail=all`.
      */
     incarnations: z.record(z.string(), z.string()).optional(),

@@ -102,6 +102,8 @@ export interface NodeConfiguration {
   readonly chaos?: (() => Promise<Adversaries>) | undefined;
   /** Defaults to {@link NO_SECURITY}. */
   readonly security?: SecurityConfiguration;
+  /** Where the numbers of a cluster that this node founds start. Defaults to `clock`. */
+  readonly numbersFrom?: "clock" | "1";
   /** The feature level past which this node keeps the cluster from rising. */
   readonly holdLevel?: number;
   /** Allows addresses beyond loopback without TLS and tokens. */

@@ -96,6 +96,16 @@ export const nodeSettings = {
     brief: "Replicas per queue, fixed at cluster creation",
     note: "Must match on all nodes of a new cluster.",
   },
+  numbersFrom: {
+    type: "choice",
+    placeholder: "START",
+    choices: ["clock", "1"],
+    default: "clock",
+    field: "numbersFrom",
+    up: "flag",
+    brief: "Where a new cluster's fencing tokens and lock revisions start",
+    note: "Give it to all founders. With 1, they fit a 32-bit column, but repeat those of an earlier cluster.",
+  },
   data: { type: "text", placeholder: "DIR", unset: ".mufakat/ID", example: ".mufakat/node1", brief: "Data directory" },
   queueStore: {
     type: "choice",

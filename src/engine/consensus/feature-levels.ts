@@ -8,7 +8,7 @@ export interface LevelPolicy {
   readonly hold: number | undefined;
   /** The level that this node's replica of the control group has applied. */
   controlLevel(): number;
-  /** The clock from which a new cluster's numbers start. */
+  /** The clock from which a new cluster's numbers start. If it returns 0, they start at 1. */
   wallMs(): number;
 }
 

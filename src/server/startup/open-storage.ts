@@ -14,6 +14,7 @@ import { SnapshotFormatError } from "../../wal/errors.ts";
 import type { SegmentedLog } from "../../wal/log.ts";
 import { groupsOf } from "../cluster/group-kinds.ts";
 import { controlDefinition, HostedGroups } from "../cluster/hosted-groups.ts";
+import { warnOfLargeNumbers } from "../cluster/first-numbers.ts";
 import { logLevelHold } from "../cluster/level-log.ts";
 import type { NodeConfiguration } from "../configuration.ts";
 import { budgetBytesOf } from "../memory/limit.ts";
@@ -73,15 +74,16 @@ export async function openStorage(opening: Opening): Promise<Storage> {
 
 /** The subsystems add their own groups later. */
 export function hostControlGroup(opening: Opening, engine: Engine): { groups: HostedGroups; machine: ControlMachine } {
-  const { nodeId, electionTimeoutMs, heartbeatIntervalMs, holdLevel } = opening.configuration;
+  const { nodeId, electionTimeoutMs, heartbeatIntervalMs, holdLevel, numbersFrom } = opening.configuration;
   const control = controlDefinition(nodeId, opening.founders);
   const { machine } = control;
   engine.features.policy = {
     hold: holdLevel,
     controlLevel: () => machine.featureLevel,
-    wallMs: () => systemClock.wallMs(),
+    wallMs: () => (numbersFrom === "1" ? 0 : systemClock.wallMs()),
   };
   opening.onClose(logLevelHold(engine.features, opening.log));
+  if (numbersFrom === "1") opening.onClose(warnOfLargeNumbers(machine, opening.log));
   const groups = new HostedGroups(control, {
     engine,
     random: systemRandom,

@@ -72,6 +72,7 @@ describe("a configuration file", () => {
       idleSeconds: 240,
       memoryMib: 0,
       metricsQueues: 100,
+      numbersFrom: "clock",
       insecure: true,
       heartbeatIntervalMs: 20,
       electionTimeoutMs: 100,

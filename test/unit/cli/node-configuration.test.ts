@@ -35,6 +35,7 @@ describe("a node's configuration", () => {
       idleSeconds: 240,
       memoryMib: 0,
       metricsQueues: 100,
+      numbersFrom: "clock",
       insecure: false,
       heartbeatIntervalMs: 50,
       electionTimeoutMs: 300,

@@ -16,6 +16,7 @@ import { type MachineRules, ReplicatedMachine } from "../machine/replicated-mach
 import { AccessPart } from "./access/access-part.ts";
 import { controlCommands } from "./commands.ts";
 import { type EarlierTokens, raiseGeneration, startFromClock } from "./generation.ts";
+import type { KeyClaim } from "./key-claims.ts";
 import { RosterPart } from "./roster/roster-part.ts";
 import { controlSnapshot } from "./snapshot.ts";
 import { ControlState, type ControlTypes } from "./state.ts";
@@ -72,11 +73,12 @@ export class ControlMachine extends ReplicatedMachine<ControlTypes, ControlState
   }
 
   digest(): string {
-    const { roster, access, lastBackupAtMs } = this.state;
+    const { roster, access, lastBackupAtMs, keyClaims } = this.state;
     const hash = hashLockState(new Hash(), this.state);
     if (roster.epoch > 0) hash.value(roster);
     if (access.revision > 0) hash.value(access);
     if (lastBackupAtMs > 0) hash.value(lastBackupAtMs);
+    if (keyClaims.length > 0) hash.value(keyClaims);
     return hash.finish().toString(16).padStart(14, "0");
   }
 
@@ -121,6 +123,11 @@ export class ControlMachine extends ReplicatedMachine<ControlTypes, ControlState
   /** The wall time at which the newest verified backup was taken, or 0. */
   get lastBackupAtMs(): number {
     return this.state.lastBackupAtMs;
+  }
+
+  /** The first user of each ledger key. */
+  get keyClaims(): readonly KeyClaim[] {
+    return this.state.keyClaims;
   }
 
   /** Every later token is larger. */

@@ -55,6 +55,9 @@ function noteFields(notes: Transitions, result: ControlResult): void {
     case "backupRecorded":
       notes.note(changes.result, result.lastAtMs);
       return;
+    case "keyClaimed":
+      notes.note(changes.result, result.incarnation);
+      return;
     case "error":
       noteError(notes, result);
       return;
@@ -132,6 +135,7 @@ const resultCodes: Readonly<Record<Exclude<ControlResult["type"], "error">, numb
   fenceAccepted: 11,
   accessChanged: 12,
   backupRecorded: 13,
+  keyClaimed: 14,
 };
 
 const errorCodes: Readonly<Record<LockError["code"], number>> = {

@@ -1,5 +1,5 @@
 import type { SnapshotFormat } from "../kernel/block-restoration.ts";
-import { CONTINUITY_LEVEL, RESTORE_LEVEL } from "../kernel/feature-level.ts";
+import { CONTINUITY_LEVEL, MOMENT_LEVEL, RESTORE_LEVEL } from "../kernel/feature-level.ts";
 import { readRoster, writeRoster } from "../kernel/roster.ts";
 import { id } from "../locks/fields.ts";
 import { readCounters, writeCounters } from "../locks/snapshot/counters.ts";
@@ -8,18 +8,22 @@ import { flag } from "../machine/fields.ts";
 import type { SnapshotCodec } from "../machine/snapshot.ts";
 import { readAccessTable, wallMs, writeAccessTable } from "./access/codec.ts";
 import { storedResult } from "./commands.ts";
+import { keyClaims } from "./key-claims.ts";
 import type { ControlState, ControlTypes } from "./state.ts";
 
 /**
  * Format 2 adds the access table; below `RESTORE_LEVEL`, a cluster that has never had a token writes format 1. Format 3
- * adds two counters, and a flag for the access table. Format 4 adds the time of the last backup.
+ * adds two counters, and a flag for the access table. Format 4 adds the time of the last backup, and format 5 the
+ * claims of ledger keys.
  */
-export const CONTROL_SNAPSHOT: SnapshotFormat = { magic: "MUFLOCKS", format: 4, oldest: 1, of: "the lock machine" };
+export const CONTROL_SNAPSHOT: SnapshotFormat = { magic: "MUFLOCKS", format: 5, oldest: 1, of: "the lock machine" };
 
 export const controlSnapshot: SnapshotCodec<ControlTypes, ControlState> = {
   format: CONTROL_SNAPSHOT,
-  formatOf: ({ access, featureLevel }) =>
-    featureLevel >= CONTINUITY_LEVEL ? 4 : featureLevel >= RESTORE_LEVEL ? 3 : access.revision > 0 ? 2 : 1,
+  formatOf({ access, featureLevel }) {
+    if (featureLevel >= MOMENT_LEVEL) return 5;
+    return featureLevel >= CONTINUITY_LEVEL ? 4 : featureLevel >= RESTORE_LEVEL ? 3 : access.revision > 0 ? 2 : 1;
+  },
   writeCounters,
   readCounters,
   readNodeId: id.read,
@@ -29,6 +33,7 @@ export const controlSnapshot: SnapshotCodec<ControlTypes, ControlState> = {
   *writeTables(out, state, ingresses) {
     yield* writeLockTables(out, state, ingresses, storedResult);
     if (state.featureLevel >= CONTINUITY_LEVEL) wallMs.write(out.bytes, state.lastBackupAtMs);
+    if (state.featureLevel >= MOMENT_LEVEL) keyClaims.write(out.bytes, state.keyClaims);
     if (state.featureLevel >= RESTORE_LEVEL) flag.write(out.bytes, state.access.revision > 0);
     if (state.access.revision > 0) yield* writeAccessTable(out, state.access);
     // The roster fits into the last block. It is optional, so that releases without a cache can read the snapshot.
@@ -38,6 +43,7 @@ export const controlSnapshot: SnapshotCodec<ControlTypes, ControlState> = {
   *readTables(input, state, ingresses) {
     yield* readLockTables(input, state, ingresses, storedResult);
     if (input.format >= 4) state.lastBackupAtMs = wallMs.read(input.bytes);
+    if (input.format >= 5) state.keyClaims = keyClaims.read(input.bytes);
     if (input.format >= 3 ? flag.read(input.bytes) : input.format === 2) state.access = yield* readAccessTable(input);
     if (!input.isEmpty) state.roster = readRoster(input.bytes);
   },

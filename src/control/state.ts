@@ -3,6 +3,7 @@ import type { LockOperation } from "../locks/records.ts";
 import type { LockError } from "../locks/results.ts";
 import { LockState, type LockTypes } from "../locks/state.ts";
 import type { AccessTable } from "./access/table.ts";
+import type { KeyClaim } from "./key-claims.ts";
 import { noteResult } from "./result-hash.ts";
 import type { ControlResult, OwnControlCommand } from "./types.ts";
 
@@ -25,6 +26,8 @@ export class ControlState extends LockState {
   roster = emptyRoster;
   /** The wall time at which the newest verified backup was taken, or 0. */
   lastBackupAtMs = 0;
+  /** The first user of each ledger key, oldest first. */
+  keyClaims: readonly KeyClaim[] = [];
 
   protected noteOutcome(ingress: number, sequence: number, result: ControlResult | undefined): void {
     noteResult(this.transitions, ingress, sequence, result);

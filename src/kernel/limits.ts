@@ -200,6 +200,8 @@ export const limits = {
   maxValidators: 10,
   /** Validator sets under one genesis. A receipt carries a proof of every change before it. */
   maxValidatorSets: 256,
+  /** Ledger keys whose first use the cluster remembers. The oldest are forgotten. */
+  maxClaimedKeys: 64,
   /** Bytes kept from one node that has already entered the next validator set. */
   maxEarlyFrameBytes: 1024 * 1024,
   /** How long a backup pauses the writes of a healthy cluster, and of one where that was too short, in ms (rule M3). */

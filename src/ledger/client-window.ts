@@ -15,12 +15,17 @@ export interface Remembered {
  */
 export class ClientWindow {
   /** Timestamps up to this one are stale. Never decreases. */
-  private floor = 0;
+  floor = 0;
   /** Sorted by timestamp; all are above the floor. */
   private readonly executed: Remembered[] = [];
 
   get size(): number {
     return this.executed.length;
+  }
+
+  /** Sorted by timestamp. */
+  get remembered(): readonly Remembered[] {
+    return this.executed;
   }
 
   find(timestamp: number): Remembered | undefined {

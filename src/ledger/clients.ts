@@ -30,7 +30,8 @@ export interface ClientBounds {
  * because each bundle is executed only once.
  */
 export class Clients {
-  private readonly windows = new Map<string, ClientWindow>();
+  /** By {@link windowKey}. */
+  readonly windows = new Map<string, ClientWindow>();
   private readonly quotas = new Map<ReplicaId, Quota>();
 
   constructor(
@@ -42,7 +43,7 @@ export class Clients {
   /** @returns the earlier execution, the reason for refusal, or undefined if the request is new */
   lookUp(node: ReplicaId, client: Client, timestamp: number, leaf: Uint8Array): Remembered | Refusal | undefined {
     if (isNameless(client)) return undefined;
-    const own = this.windows.get(keyOf(node, client));
+    const own = this.windows.get(windowKey(node, client));
     const known = own?.find(timestamp) ?? this.elsewhere(node, client, timestamp, leaf);
     if (known !== undefined) return known;
     if (own?.isStale(timestamp) === true) return "stale_timestamp";
@@ -50,10 +51,16 @@ export class Clients {
     return isFull ? "too_many_clients" : undefined;
   }
 
+  /** Whether {@link lookUp} would find an earlier execution. Changes nothing, so one replica alone may call it. */
+  has(node: ReplicaId, client: Client, timestamp: number, leaf: Uint8Array): boolean {
+    const own = this.windows.get(windowKey(node, client));
+    return (own?.find(timestamp) ?? this.elsewhere(node, client, timestamp, leaf)) !== undefined;
+  }
+
   private elsewhere(node: ReplicaId, client: Client, timestamp: number, leaf: Uint8Array): Remembered | undefined {
     if (client.type === "signed") return undefined;
     for (let other = 0; other < this.nodes; other++) {
-      const found = other === node ? undefined : this.windows.get(keyOf(other, client))?.find(timestamp);
+      const found = other === node ? undefined : this.windows.get(windowKey(other, client))?.find(timestamp);
       if (found !== undefined && areEqual(found.leaf, leaf)) return found;
     }
     return undefined;
@@ -62,7 +69,7 @@ export class Clients {
   /** The request must be new according to `lookUp`. */
   remember(node: ReplicaId, client: Client, remembered: Remembered): void {
     if (isNameless(client)) return;
-    const key = keyOf(node, client);
+    const key = windowKey(node, client);
     const quota = this.quota(node);
     let window = this.windows.get(key);
     if (window === undefined) {
@@ -143,6 +150,7 @@ function areEqual(one: Uint8Array, other: Uint8Array): boolean {
   return one.length === other.length && one.every((byte, i) => byte === other[i]);
 }
 
-function keyOf(node: ReplicaId, client: Client): string {
+/** @param node the place of the node among all that were ever validators */
+export function windowKey(node: ReplicaId, client: Client): string {
   return client.type === "signed" ? client.publicKey.toHex() : `${node}/${client.name}`;
 }

@@ -2,11 +2,13 @@ import { assert } from "../kernel/assert.ts";
 import { ByteReader, ByteWriter, demand } from "../kernel/bytes.ts";
 import type { Digest, Sha256 } from "../kernel/digest.ts";
 import { merkleRoot } from "../kernel/merkle.ts";
+import { requestLeaf } from "../pbft/content.ts";
 import type { Application } from "../pbft/options.ts";
 import type { Batch, Bundle, Client, ReplicaId, PbftRequest } from "../pbft/types.ts";
 import { type ClientBounds, Clients, type Refusal } from "./clients.ts";
 import { batchLeaf, type BatchSummary, type LedgerEntry, resultLeaf } from "./entries.ts";
 import { HistoryTree } from "./history-tree.ts";
+import { PastIdentities } from "./past-identities.ts";
 import {
   type Change,
   changeBytes,
@@ -109,10 +111,25 @@ export class Ledger implements Application {
 
   private enter(set: ValidatorSet): void {
     this.sets.push(set);
-    const all = [...new Set(this.sets.flatMap(({ nodes }) => nodes))];
+    const all = this.everValidators;
     this.clients.nodes = all.length;
     this.places = set.nodes.map((node) => all.indexOf(node));
     this.lastBundles = set.nodes.map(() => 0);
+  }
+
+  private get everValidators(): string[] {
+    return [...new Set(this.sets.flatMap(({ nodes }) => nodes))];
+  }
+
+  /** Whether the request, if it came through the node, would be answered with an entry of this ledger. */
+  remembers(node: string, request: PbftRequest): boolean {
+    const leaf = requestLeaf(this.options.sha256, request);
+    return this.clients.has(this.everValidators.indexOf(node), request.client, request.timestamp, leaf);
+  }
+
+  /** Copies what a successor must know about the clients. */
+  identities(): PastIdentities {
+    return new PastIdentities(this.everValidators, this.clients.windows);
   }
 
   get set(): ValidatorSet {

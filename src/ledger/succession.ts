@@ -38,6 +38,8 @@ export interface SuccessionPorts {
   readonly clock: { monotonicMs(): number; wallMs(): number };
   /** Whether all validators understand a change. */
   readonly mayEnd: () => boolean;
+  /** See `ReplicaOptions`. */
+  readonly isClosed?: () => boolean;
   /** Whether this node's records would hold every vote of a key that became its own in this set (rule P5). */
   readonly mayUseNewKey: (set: ValidatorSet) => boolean;
   readonly onExecuted: (execution: BatchExecution) => void;
@@ -92,13 +94,13 @@ export class Succession<Ticket> {
   private open(records: readonly LedgerRecord[], observes: boolean): Term {
     const { settings, ports, ledger } = this;
     const { sha256, bounds, timing } = settings;
-    const { history, mayEnd, clock } = ports;
+    const { history, mayEnd, isClosed, clock } = ports;
     const { set } = ledger;
     const realm = { clusterId: settings.genesis.clusterId, validatorSet: set.number };
     const shared = { replicas: set.nodes.length, realm, start: set.start, sha256, bounds, timing, history, mayEnd };
     return new Term(set, realm, settings, (self) => {
       this.pending.restart(self);
-      const options = { ...shared, self, sign: this.signer(), application: ledger, observes };
+      const options = { ...shared, self, sign: this.signer(), application: ledger, observes, isClosed };
       return new Replica(options, records, clock.monotonicMs(), clock.wallMs());
     });
   }

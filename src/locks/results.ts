@@ -165,4 +165,5 @@ export type ResultOf<Type extends LockResult["type"]> = Extract<LockResult, { ty
 export type StoredResult =
   | LockResult
   | { readonly type: "accessChanged"; readonly revision: number }
-  | { readonly type: "backupRecorded"; readonly lastAtMs: number };
+  | { readonly type: "backupRecorded"; readonly lastAtMs: number }
+  | { readonly type: "keyClaimed"; readonly incarnation: number };

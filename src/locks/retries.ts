@@ -24,7 +24,7 @@ import { endOf, refusingHolders, refusingPermitHolders } from "./views.ts";
  */
 
 /** Any command of the control machine. */
-type Submitted = LockCommand | CommonCommand | { readonly type: "access" | "recordBackup" };
+type Submitted = LockCommand | CommonCommand | { readonly type: "access" | "recordBackup" | "claimLedgerKey" };
 
 export function claimKey(state: LockState, key: string, fingerprint: number, command: Submitted): LockKey {
   const record = new LockKey(key, fingerprint, isAcquire(command) ? command.principal : undefined, state.nextSerial());

@@ -50,6 +50,7 @@ export const changes = {
   roster: 39,
   access: 40,
   backup: 41,
+  ledgerKey: 42,
 } as const;
 export type Change = (typeof changes)[keyof typeof changes];
 

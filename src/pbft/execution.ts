@@ -119,7 +119,7 @@ export class Execution {
   /** Takes a whole certificate. Only a silent replica needs one that is not stable: the others sign outcomes again. */
   receiveCertificate(certificate: ExecutedCertificate): void {
     const { certificates, signer, window } = this.core;
-    if (certificates.isStable(certificate)) this.adopt(certificate);
+    if (certificates.isStable(certificate) || this.standsInForCheckpoint(certificate)) this.adopt(certificate);
     else if (signer.isSilent && certificates.isExecuted(certificate)) {
       const slot = window.find(certificate.batch);
       if (slot !== undefined) this.compare(slot, certificate);
@@ -127,7 +127,17 @@ export class Execution {
     }
   }
 
-  /** `certificate` must prove a stable checkpoint. */
+  /**
+   * A ledger that was restored from an export has no checkpoint, and never gets one because it is closed. A replica that
+   * never votes needs one only to move its window, and for that the word of one honest validator is enough.
+   */
+  private standsInForCheckpoint(certificate: ExecutedCertificate): boolean {
+    const { certificates, signer, window, options } = this.core;
+    const isNeeded = certificate.batch > window.high || this.isLast(certificate.batch);
+    return isNeeded && signer.isSilenced && options.isClosed?.() === true && certificates.isExecuted(certificate);
+  }
+
+  /** `certificate` must prove a stable checkpoint, or stand in for one. */
   adopt(certificate: ExecutedCertificate): void {
     const { window, outbox } = this.core;
     if (certificate.batch <= window.stable) return;

@@ -53,6 +53,8 @@ export interface ReplicaOptions {
   readonly start?: number;
   /** Whether all validators know that a set can end, and so have a checkpoint, at any batch. */
   readonly mayEnd?: () => boolean;
+  /** Whether a restore or recovery has ended the ledger, so that no validator signs again. */
+  readonly isClosed?: (() => boolean) | undefined;
   readonly application: Application;
   readonly history: History;
   readonly bounds: Bounds;

@@ -15,7 +15,6 @@ import { nodeStatistics, nodeStatus, type ReportSources } from "./cluster/node-r
 import type { NodeConfiguration } from "./configuration.ts";
 import { type HttpServer, startHttpServer } from "./http-server.ts";
 import { openValidator } from "./ledger/open-validator.ts";
-import { PastLedgers } from "./ledger/past-ledgers.ts";
 import { succeedLedger } from "./ledger/succession.ts";
 import type { Logger, OnClose, Reloaded, RunningNode } from "./running-node.ts";
 import { ClusterBootstrap } from "./startup/cluster-bootstrap.ts";
@@ -150,10 +149,8 @@ class Node implements RunningNode {
       log,
       directory: directory.path,
       openValidator:
-        keys && (() => openValidator(directory, keys, chaos, { engine, groups, control: machine, log, onClose })),
-      openPastLedgers:
-        keys?.genesis.predecessor &&
-        (() => new PastLedgers(directory.path, keys.genesis, { engine, monotonicMs: () => engine.nowMs(), log })),
+        keys &&
+        (() => openValidator(directory, keys, chaos, { engine, groups, group, control: machine, log, onClose })),
       queueConflict: () => peers.stores.conflict(),
       gate: openGate(opening, group, files),
       dial: files.clientPort.dial,

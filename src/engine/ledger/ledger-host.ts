@@ -57,6 +57,8 @@ export interface LedgerPorts extends PeerPorts {
   readonly maySign: () => boolean | undefined;
   /** Whether this node's records would hold every vote of a key that became its own in this set (rule P5). */
   readonly mayUseNewKey?: (set: ValidatorSet) => boolean;
+  /** Whether a restore or recovery has ended the ledger. */
+  readonly isClosed?: () => boolean;
   /** Called when the next validator set has taken over. */
   readonly changed?: (set: ValidatorSet) => void;
   /** Called before signed messages leave. */
@@ -131,6 +133,7 @@ export class LedgerHost implements LoopComponent {
         replay: (ledger, last) => replayStored(ledger, store, last),
         clock,
         mayEnd: () => this.mayChange,
+        isClosed: () => ports.isClosed?.() === true,
         mayUseNewKey: (set) => ports.mayUseNewKey?.(set) === true,
         onExecuted: (execution) => this.archive.executed(execution),
         onMessage: (from, message) => this.verifier.receive(from, message, this.term.claimsOf(message)),
@@ -243,6 +246,11 @@ export class LedgerHost implements LoopComponent {
   nextTimestamp(): number {
     this.lastTimestamp = Math.max(this.lastTimestamp + 1, Math.floor(this.ports.clock.wallMs() * 1_000));
     return this.lastTimestamp;
+  }
+
+  /** Whether this ledger has an entry for the request's identity. */
+  remembers(request: PbftRequest): boolean {
+    return this.succession.ledger.remembers(this.settings.node, request);
   }
 
   /** The caller must have verified the client's signature, if there is one. */

@@ -135,6 +135,15 @@ export class SqliteLedger implements LedgerStore {
     this.spoken = true;
   }
 
+  /** Whether every validator has said that it lacks this ledger, which a later one continues. */
+  get isLost(): boolean {
+    return fact(this.database, "lost") !== undefined;
+  }
+
+  markLost(): void {
+    this.change((database) => remember(database, "lost", "yes"));
+  }
+
   append(batches: readonly KeptBatch[]): void {
     this.change((database) => {
       const insert = database.query("INSERT INTO batch VALUES (?, ?, ?, ?, ?, ?)");

@@ -16,6 +16,7 @@ import {
 import { requestBytes } from "../../pbft/statement.ts";
 import type { Client, PbftRequest } from "../../pbft/types.ts";
 import { Validators } from "../../pbft/validators.ts";
+import type { OwnKeyClaim } from "./key-claim.ts";
 import type { OwnKeys } from "./own-keys.ts";
 import { refusalError } from "./refusals.ts";
 import type { Silence } from "./silence.ts";
@@ -55,6 +56,7 @@ export class LedgerService {
     readonly adversaries: Adversaries | undefined,
     private readonly silence: Pick<Silence, "isClosed" | "reason">,
     private readonly ownKeys?: Pick<OwnKeys, "present">,
+    readonly claim?: Pick<OwnKeyClaim, "tick">,
   ) {}
 
   /** The node's newest key pair as a validator, if it has a secrets file. */
@@ -184,7 +186,8 @@ export class LedgerService {
     throw new ApiError("no_quorum", { message: `${why} The change had no effect.`, details: { needed, reachable } });
   }
 
-  private async checkSignature({ client, timestamp = 0, operation }: WantedEntry): Promise<void> {
+  /** @throws {ApiError} unless a client with a key has signed the request for this ledger */
+  async checkSignature({ client, timestamp = 0, operation }: WantedEntry): Promise<void> {
     if (client?.type !== "signed") return;
     const { publicKey: signer, signature } = client;
     const bytes = requestBytes(this.host.settings.realm.clusterId, timestamp, operation);

@@ -16,6 +16,7 @@ import { CONTROL_GROUP } from "../cluster/group-kinds.ts";
 import { clusterId as idOfCluster, firstConfiguration } from "../cluster/membership.ts";
 import type { Logger, OnClose } from "../running-node.ts";
 import type { LedgerGenesis, LedgerIdentity } from "./genesis.ts";
+import { OwnKeyClaim } from "./key-claim.ts";
 import { isMarkedUsed, markUsed, USED } from "./key-use.ts";
 import { type Adversaries, LedgerService } from "./ledger-service.ts";
 import { OwnKeys } from "./own-keys.ts";
@@ -27,7 +28,7 @@ import type { NodeContext } from "../subsystem.ts";
 
 const SHARED = { sha256, program: appendProgram, bounds: limits, timing: ledgerTiming };
 
-interface ValidatorParts extends Pick<NodeContext, "engine" | "groups" | "log"> {
+interface ValidatorParts extends Pick<NodeContext, "engine" | "groups" | "group" | "log"> {
   readonly control: ControlMachine;
   readonly onClose: OnClose;
 }
@@ -37,7 +38,7 @@ export function openValidator(
   { path: directory, identity: owner }: { readonly path: string; readonly identity: DirectoryIdentity },
   identity: LedgerIdentity,
   chaos: Adversaries | undefined,
-  { engine, groups, control, log, onClose }: ValidatorParts,
+  { engine, groups, group, control, log, onClose }: ValidatorParts,
 ): LedgerService {
   const { genesis } = identity;
   const store = new SqliteLedger(ledgerPath(directory, genesis.clusterId), genesis.clusterId, sha256);
@@ -50,15 +51,19 @@ export function openValidator(
     else log.warn({ error: refusal.message }, `the ledger is paused: the disk of ${directory} is full`);
   };
   // The directory of a node that joined lists no voters, and its log is empty until the node has run.
-  const isNewcomer = owner.membership?.voters.length === 0 && !engine.log.recovered.has(CONTROL_GROUP);
-  const silence = new Silence(identity, control, isNewcomer && isFoundedBy(genesis.nodes, owner), owner.clusterId);
+  const hasJoined = owner.membership?.voters.length === 0;
+  const isReplacement = hasJoined && !engine.log.recovered.has(CONTROL_GROUP) && isFoundedBy(genesis.nodes, owner);
+  const own = { key: identity.keys.publicKey.toHex(), incarnation: owner.incarnation };
+  const isGenesisKey = genesis.keys.some((key) => key.toHex() === own.key);
+  const mayFollowOthers = hasJoined || genesis.predecessor !== undefined;
+  const claim = isGenesisKey ? new OwnKeyClaim(own, mayFollowOthers, { group, control, log }) : undefined;
+  const silence = new Silence(identity, control, isReplacement, owner.clusterId, claim);
   const mark = marker(identity.secretsPath, log);
   const signing = (): void => mark(ownKeys.present.publicKey);
   const silenced = (): void => {
     log.error({ ledger: genesis.clusterId }, silence.reason);
     // The key may have signed before it had a mark, and the mark outlasts this directory. A later key may still be new.
-    const { publicKey } = identity.keys;
-    if (genesis.keys.some((key) => key.toHex() === publicKey.toHex())) mark(publicKey);
+    if (isGenesisKey) mark(identity.keys.publicKey);
   };
   const { maySign } = silence;
   // A directory that is older than a key has seen all that the key signed here. A copy of a directory looks younger.
@@ -78,6 +83,7 @@ export function openValidator(
     checks,
     roomChanged,
     maySign,
+    isClosed: () => silence.isClosed,
     mayUseNewKey,
     changed: ({ number, nodes: validators }) =>
       log.info({ set: number, validators }, "the ledger's validators changed"),
@@ -86,7 +92,7 @@ export function openValidator(
   });
   if (host.signs) signing();
   engine.ledger = host;
-  return new LedgerService(host, checks, chaos, silence, ownKeys);
+  return new LedgerService(host, checks, chaos, silence, ownKeys, claim);
 }
 
 /** A cluster's id is a hash of its founders' names. */

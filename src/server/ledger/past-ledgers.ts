@@ -6,11 +6,11 @@ import { replayStored } from "../../engine/ledger/replay.ts";
 import { SqliteLedger } from "../../io/sqlite/ledger.ts";
 import { ByteReader, ByteWriter, DecodeError } from "../../kernel/bytes.ts";
 import { readDigest, writeDigest } from "../../kernel/digest.ts";
-import { CONTINUITY_LEVEL } from "../../kernel/feature-level.ts";
+import { CONTINUITY_LEVEL, MOMENT_LEVEL } from "../../kernel/feature-level.ts";
 import { limits } from "../../kernel/limits.ts";
 import { appendProgram } from "../../ledger/appending.ts";
 import { Ledger } from "../../ledger/ledger.ts";
-import type { ValidatorSet } from "../../ledger/validator-sets.ts";
+import type { PastIdentities } from "../../ledger/past-identities.ts";
 import type { ReplicaId } from "../../raft/types.ts";
 import { isNoRoom } from "../../wal/errors.ts";
 import type { Logger } from "../running-node.ts";
@@ -22,6 +22,8 @@ import { LedgerTexts } from "./texts.ts";
 
 /** How long a node waits for batches before it asks the next peer. */
 const ANSWER_MS = 500;
+/** In place of a batch number, this says that the sender lacks the ledger. Earlier releases ignore it. */
+const LACKING = 0;
 
 export interface PastLedger {
   readonly genesis: LedgerGenesis;
@@ -29,6 +31,17 @@ export interface PastLedger {
   texts: LedgerTexts;
   /** Undefined until this node has the whole ledger. */
   archive: Archive | undefined;
+  /** Undefined as long as `archive` is. */
+  identities: PastIdentities | undefined;
+  /** Whether this node and every other validator have lacked the ledger. The node still asks for it. */
+  isLost: boolean;
+}
+
+/** A ledger on its way to this node. It is executed piece by piece, because doing so at its end would stall the node. */
+interface Fetch {
+  readonly past: PastLedger;
+  readonly copy: LedgerCopy;
+  readonly state: Ledger;
 }
 
 interface PastLedgerPorts {
@@ -37,18 +50,24 @@ interface PastLedgerPorts {
   };
   readonly monotonicMs: () => number;
   readonly log: Pick<Logger, "info" | "warn">;
+  /** The cluster's feature level. */
+  readonly level?: () => number;
+  /** The other members that are validators, or undefined while this node has not learned the members. */
+  readonly otherValidators?: () => readonly ReplicaId[] | undefined;
 }
 
 /**
  * A message names a ledger and a batch. Without batches it asks for those from there on. Only a node with the whole
- * ledger answers. The receiver trusts no peer: it checks every signature, and the end against the cut.
+ * ledger sends batches, and any other says that it lacks them. The receiver trusts no peer: it checks every signature, and the end against the cut.
  */
 export class PastLedgers {
   /** Oldest first. */
   readonly all: readonly PastLedger[];
   private readonly stores = new Map<PastLedger, SqliteLedger>();
-  /** The copy of {@link wanted}, from the first answer on. */
-  private copy: LedgerCopy | undefined;
+  /** The peers that have said that they lack a ledger. */
+  private readonly lacking = new Map<PastLedger, Set<ReplicaId>>();
+  /** Set from the first batch that arrives. */
+  private fetch: Fetch | undefined;
   private asked = { peer: 0, atMs: Number.NEGATIVE_INFINITY };
   private lastFailure = "";
 
@@ -58,11 +77,22 @@ export class PastLedgers {
     private readonly ports: PastLedgerPorts,
   ) {
     this.all = predecessorsOf(present).map(({ genesis, cut }) => {
-      return { genesis, cut, texts: new LedgerTexts(genesis.nodes), archive: undefined };
+      return {
+        genesis,
+        cut,
+        texts: new LedgerTexts(genesis.nodes),
+        archive: undefined,
+        identities: undefined,
+        isLost: false,
+      };
     });
     for (const past of this.all) {
       const store = this.open(past);
-      if (reachesCut(store, past.cut)) serve(past, store, setsOf(past, store));
+      past.isLost = store.isLost;
+      if (!reachesCut(store, past.cut)) continue;
+      const state = emptyState(past);
+      replayStored(state, store, past.cut.batch);
+      serve(past, store, state);
     }
   }
 
@@ -73,17 +103,25 @@ export class PastLedgers {
 
   /** Whether another node is sending a ledger. */
   get isFetching(): boolean {
-    return this.copy !== undefined;
+    return this.fetch !== undefined;
+  }
+
+  /** A ledger that this node lacks and can still expect. Without it, the node could take a retry for a new request. */
+  get awaited(): PastLedger | undefined {
+    // Below this level no peer says that it lacks a ledger, so a node would wait indefinitely for one that is lost.
+    if ((this.ports.level?.() ?? 0) < MOMENT_LEVEL) return this.fetch?.past;
+    return this.all.findLast(({ archive, isLost }) => archive === undefined && !isLost);
   }
 
   /** The newest comes first, because an older one is more likely to be lost everywhere. */
   private get wanted(): PastLedger | undefined {
-    return this.all.findLast(({ archive }) => archive === undefined);
+    return this.fetch?.past ?? this.awaited ?? this.all.findLast(({ archive }) => archive === undefined);
   }
 
   tick(): void {
     const { engine, monotonicMs } = this.ports;
     if (this.wanted === undefined || monotonicMs() - this.asked.atMs < ANSWER_MS) return;
+    this.noteLoss(this.wanted);
     const peers = [...engine.validators.keys()]
       .filter((peer) => engine.isConnected(peer) && engine.features.knows(peer, CONTINUITY_LEVEL))
       .toSorted((a, b) => a - b);
@@ -97,7 +135,8 @@ export class PastLedgers {
       const [clusterId, from] = [readDigest(reader), reader.varint()];
       const past = this.all.find(({ genesis }) => genesis.clusterId === clusterId);
       if (past === undefined) return;
-      if (reader.remaining === 0) this.answer(peer, past, from);
+      if (from === LACKING) this.heardLacking(peer, past);
+      else if (reader.remaining === 0) this.answer(peer, past, from);
       else if (past === this.wanted && from === this.nextBatch) this.take(peer, past, reader);
     } catch (error) {
       if (!(error instanceof DecodeError)) throw error;
@@ -109,7 +148,24 @@ export class PastLedgers {
   }
 
   private get nextBatch(): number {
-    return (this.copy?.end.batch ?? 0) + 1;
+    return (this.fetch?.copy.end.batch ?? 0) + 1;
+  }
+
+  private heardLacking(peer: ReplicaId, past: PastLedger): void {
+    if (this.ports.otherValidators?.()?.includes(peer) !== true) return;
+    this.lacking.getOrInsertComputed(past, () => new Set()).add(peer);
+  }
+
+  /** The note is durable. Otherwise every restart would refuse requests until all validators were up. */
+  private noteLoss(past: PastLedger): void {
+    const { otherValidators, log } = this.ports;
+    const lacking = this.lacking.get(past);
+    if (past.isLost || otherValidators?.()?.every((peer) => lacking?.has(peer) === true) !== true) return;
+    past.isLost = true;
+    this.fetch = undefined;
+    const message = `no validator has the earlier ledger that ends with entry ${past.cut.sequence}: a retry of one of its entries is appended again`;
+    log.warn({ ledger: past.genesis.clusterId }, message);
+    unlessFull(() => this.open(past).markLost());
   }
 
   private ask(peer: ReplicaId): void {
@@ -120,10 +176,11 @@ export class PastLedgers {
   }
 
   private answer(peer: ReplicaId, past: PastLedger, from: number): void {
+    if (past.archive === undefined) return this.send(peer, messageAbout(past, LACKING));
     const message = messageAbout(past, from);
     const empty = message.length;
     for (let i = 0; i < limits.maxBatchesAhead && message.length < limits.maxBatchBytes; i++) {
-      const kept = from + i <= past.cut.batch ? past.archive?.find(from + i) : undefined;
+      const kept = from + i <= past.cut.batch ? past.archive.find(from + i) : undefined;
       if (kept === undefined) break;
       message.blob(encodeLoggedBatch(kept));
     }
@@ -132,19 +189,26 @@ export class PastLedgers {
 
   private take(peer: ReplicaId, past: PastLedger, batches: ByteReader): void {
     const { genesis, cut } = past;
+    this.lacking.get(past)?.delete(peer);
     try {
-      const copy = (this.copy ??= new LedgerCopy(genesis, this.emptied(past)));
-      while (batches.remaining > 0 && copy.end.batch < cut.batch) copy.add(decodeLoggedBatch(batches.blob()));
+      this.fetch ??= { past, copy: new LedgerCopy(genesis, this.emptied(past)), state: emptyState(past) };
+      const { copy, state } = this.fetch;
+      while (batches.remaining > 0 && copy.end.batch < cut.batch) {
+        const batch = decodeLoggedBatch(batches.blob());
+        copy.add(batch);
+        if (state.isEnded) state.handOver();
+        state.execute(batch.body);
+      }
       if (copy.end.batch === cut.batch) {
         copy.finish(cut);
-        serve(past, this.open(past), copy.sets);
-        this.copy = undefined;
+        serve(past, this.open(past), state);
+        this.fetch = undefined;
         this.ports.log.info({ ledger: genesis.clusterId }, `this node now has the entries up to ${cut.sequence}`);
       }
       this.ask(peer);
     } catch (error) {
       // A full disk or a lying peer must not stop the node. The next tick starts again with another peer.
-      this.copy = undefined;
+      this.fetch = undefined;
       const why = messageOf(error);
       if (why !== this.lastFailure) this.ports.log.warn({ peer }, `cannot copy the earlier ledger: ${why}`);
       this.lastFailure = why;
@@ -167,27 +231,34 @@ export class PastLedgers {
   private emptied(past: PastLedger): SqliteLedger {
     this.stores.get(past)?.close();
     this.stores.delete(past);
+    past.isLost = false;
     removeDatabase(ledgerPath(this.directory, past.genesis.clusterId));
     return this.open(past);
   }
 }
 
-function serve(past: PastLedger, store: SqliteLedger, sets: readonly ValidatorSet[]): void {
+function emptyState({ genesis }: PastLedger): Ledger {
+  return new Ledger({ sha256, founders: genesis, program: appendProgram, onExecuted: () => {} });
+}
+
+/** @param state the state at the cut. It is saved, so that a later start need not execute the ledger again */
+function serve(past: PastLedger, store: SqliteLedger, state: Ledger): void {
+  const { batch } = past.cut;
+  if (store.stateUpTo(batch)?.batches !== batch) unlessFull(() => store.saveState(batch, state.save()));
+  if (state.isEnded) state.handOver();
+  const { sets } = state;
+  past.identities = state.identities();
   past.texts = new LedgerTexts(past.genesis.nodes, sets);
   past.archive = new Archive(sha256, store, () => sets);
 }
 
-/** Saves the state at the cut, so that only the first start executes the ledger again. */
-function setsOf({ genesis, cut }: PastLedger, store: SqliteLedger): readonly ValidatorSet[] {
-  const ledger = new Ledger({ sha256, founders: genesis, program: appendProgram, onExecuted: () => {} });
-  replayStored(ledger, store, cut.batch);
+/** Runs a write that only saves work later. */
+function unlessFull(write: () => void): void {
   try {
-    if (store.stateUpTo(cut.batch)?.batches !== cut.batch) store.saveState(cut.batch, ledger.save());
+    write();
   } catch (error) {
     if (!(error instanceof Error && isNoRoom(error))) throw error;
   }
-  if (ledger.isEnded) ledger.handOver();
-  return ledger.sets;
 }
 
 function messageAbout({ genesis }: PastLedger, batch: number): ByteWriter {

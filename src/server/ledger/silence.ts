@@ -1,6 +1,7 @@
 /** Decides whether a validator without ledger records may sign, and explains why one does not (rule P5). */
 import type { ControlMachine } from "../../control/control-machine.ts";
 import type { LedgerIdentity } from "./genesis.ts";
+import type { OwnKeyClaim } from "./key-claim.ts";
 import { isCreatedAfter, isMarkedUsed, USED } from "./key-use.ts";
 
 /** Begins the notice of a closed ledger. */
@@ -13,12 +14,14 @@ export class Silence {
   /**
    * @param isReplacement the node has just joined a cluster that it helped to found
    * @param clusterId the id of the node's cluster, not of its ledger
+   * @param claim undefined for a key that is not in the genesis
    */
   constructor(
     private readonly identity: LedgerIdentity,
     private readonly control: Pick<ControlMachine, "appliedIndex" | "restoredAtMs">,
     private readonly isReplacement: boolean,
     private readonly clusterId: string,
+    private readonly claim?: Pick<OwnKeyClaim, "isFirst">,
   ) {
     this.wasUsed = isMarkedUsed(identity.secretsPath, identity.keys.publicKey);
   }
@@ -26,12 +29,14 @@ export class Silence {
   /**
    * A restored cluster's log begins with a snapshot, so any applied entry tells whether the cluster was restored.
    *
-   * @returns undefined until then
+   * @returns undefined until then, and until the cluster has said whether another directory has had the key
    */
   readonly maySign = (): boolean | undefined => {
     if (this.isReplacement) return false;
     // A used key waits too. Otherwise the node of a closed ledger would log that a rotation helps.
-    return this.control.appliedIndex === 0 ? undefined : !this.wasUsed && !this.isClosed;
+    if (this.control.appliedIndex === 0) return undefined;
+    if (this.wasUsed || this.isClosed) return false;
+    return this.claim === undefined || this.claim.isFirst;
   };
 
   /** Whether the cluster was restored or recovered, and the old cluster may have used these keys. */

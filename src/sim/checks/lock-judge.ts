@@ -234,6 +234,7 @@ export class LockJudge {
       case "fence":
       case "access":
       case "recordBackup":
+      case "claimLedgerKey":
         return;
     }
   }

@@ -147,6 +147,7 @@ function requestOf(
       return { type: "releasePermits", semaphore: command.semaphore, ...meant(command) };
     case "access":
     case "recordBackup":
+    case "claimLedgerKey":
     case "registerIngress":
     case "cancel":
     // Already split by `apart`.
@@ -198,6 +199,7 @@ function answerOf(command: ControlCommand, result: ControlResult): ClientAnswer 
       return { type: "nothing" };
     case "accessChanged":
     case "backupRecorded":
+    case "keyClaimed":
     case "registered":
     case "grantedAll":
       return undefined;

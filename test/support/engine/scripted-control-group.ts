@@ -234,6 +234,8 @@ function granted(command: ControlCommand): ControlResult {
       return { type: "sessionOpened", session: command.session, name: "session-1", expiresInMs: command.ttlMs };
     case "closeSession":
       return { type: "sessionClosed", released: ["x"], releasedSemaphores: ["s"] };
+    case "claimLedgerKey":
+      return { type: "keyClaimed", incarnation: command.incarnation };
     case "recordBackup":
       return { type: "backupRecorded", lastAtMs: command.takenAtMs };
     case "access":

@@ -1,6 +1,6 @@
 import { afterEach, describe, expect, test } from "bun:test";
 import { InvariantError } from "../../../src/kernel/assert.ts";
-import { CLIENT_LEVEL, CONTINUITY_LEVEL, encodeFeatureLevel } from "../../../src/kernel/feature-level.ts";
+import { CLIENT_LEVEL, CONTINUITY_LEVEL, encodeFeatureLevel, MOMENT_LEVEL } from "../../../src/kernel/feature-level.ts";
 import { limits } from "../../../src/kernel/limits.ts";
 import { ControlMachine } from "../../../src/control/control-machine.ts";
 import { SESSION_EXPIRED } from "../../../src/locks/operations.ts";
@@ -117,7 +117,7 @@ describe("the state hash", () => {
     const places = new Map<Change, number>();
     const noted = notedBy(() => void new Replica(log));
     for (const [place, change] of noted.entries()) places.set(change, place);
-    const byNoEntryHere = ["undecodable", "generation", "access", "backup"];
+    const byNoEntryHere = ["undecodable", "generation", "access", "backup", "ledgerKey"];
     const missing = Object.entries(changes).filter(
       ([name, change]) => !byNoEntryHere.includes(name) && !places.has(change),
     );
@@ -234,6 +234,7 @@ const kinds: Readonly<
     notes: ["access"],
   },
   recordBackup: { command: { type: "recordBackup", takenAtMs: 1, nowMs: 2 }, notes: ["backup"] },
+  claimLedgerKey: { command: { type: "claimLedgerKey", key: "ab".repeat(32), incarnation: 7 }, notes: ["ledgerKey"] },
 };
 
 describe.each(Object.entries(kinds))("%s", (type, { command, notes, before = [] }) => {
@@ -241,6 +242,7 @@ describe.each(Object.entries(kinds))("%s", (type, { command, notes, before = [] 
     const harness = new Harness();
     if (type === "access") harness.entry("feature", encodeFeatureLevel(CLIENT_LEVEL));
     if (type === "recordBackup") harness.entry("feature", encodeFeatureLevel(CONTINUITY_LEVEL));
+    if (type === "claimLedgerKey") harness.entry("feature", encodeFeatureLevel(MOMENT_LEVEL));
     for (const earlier of before) harness.run(earlier);
     return harness;
   };

@@ -98,6 +98,7 @@ function requestOf(command: Command): { readonly operation: string; readonly inp
       return { operation: "fences.check", input: { resource: command.resource, token: command.token } };
     case "access":
     case "recordBackup":
+    case "claimLedgerKey":
     case "registerIngress":
     case "cancel":
       // Only nodes issue these commands.
@@ -198,6 +199,7 @@ function outputOf(command: Command, result: Exclude<Result, { type: "error" }>):
       return { accepted: true, highest: result.highest };
     case "accessChanged":
     case "backupRecorded":
+    case "keyClaimed":
     case "registered":
     case "cancelled":
       return {};

@@ -1,0 +1,39 @@
+/** Records which data directory ran first with each ledger key, so that no later one signs with it (rule P5). */
+import { readDigest, writeDigest } from "../kernel/digest.ts";
+import { MOMENT_LEVEL } from "../kernel/feature-level.ts";
+import { hashText } from "../kernel/hash-table.ts";
+import { limits } from "../kernel/limits.ts";
+import { changes } from "../locks/transitions.ts";
+import { commandsOf } from "../machine/commands.ts";
+import { type Field, list, positive, struct, type Values } from "../machine/fields.ts";
+import { variant, type VariantValue } from "../machine/variants.ts";
+import type { ControlContext } from "./state.ts";
+
+/** `key` is a public key in hexadecimal, and `incarnation` identifies a data directory (rule M1). */
+const claim = { key: { write: writeDigest, read: readDigest }, incarnation: positive };
+export type KeyClaim = Values<typeof claim>;
+
+export const keyClaims: Field<readonly KeyClaim[]> = list(struct(claim), 0, limits.maxClaimedKeys);
+
+/** Names the directory that has the key, which may be another one than the claimant. */
+export const keyClaimed = variant({ type: "keyClaimed", code: 16, fields: { incarnation: positive } });
+export type KeyClaimResult = VariantValue<typeof keyClaimed>;
+
+export const claimKeyCommand = commandsOf<ControlContext>()({
+  type: "claimLedgerKey",
+  code: 14,
+  since: MOMENT_LEVEL,
+  keyed: false,
+  reserved: true,
+  fields: claim,
+  result: keyClaimed,
+  execute(state, { key, incarnation }) {
+    const first = state.keyClaims.find((earlier) => earlier.key === key);
+    if (first !== undefined) return { type: "keyClaimed", incarnation: first.incarnation };
+    // Only the keys of a genesis are claimed, so the oldest claims belong to ledgers that have ended.
+    state.keyClaims = [...state.keyClaims, { key, incarnation }].slice(-limits.maxClaimedKeys);
+    state.transitions.note(changes.ledgerKey, hashText(key), incarnation);
+    return { type: "keyClaimed", incarnation };
+  },
+});
+export type KeyClaimCommand = VariantValue<typeof claimKeyCommand>;

@@ -1,0 +1,55 @@
+/** What a ledger remembered of its clients when it ended, so that its successors recognize a retry (rule P8). */
+import type { Client } from "../pbft/types.ts";
+import type { ClientWindow } from "./client-window.ts";
+import { windowKey } from "./clients.ts";
+
+/** A client's window without its hashes, which would take most of the memory. */
+interface PastWindow {
+  readonly floor: number;
+  /** Ascending. */
+  readonly timestamps: readonly number[];
+  readonly sequences: readonly number[];
+}
+
+/** The entries that have an identity. The caller compares their operations with the request's. */
+export interface PastUse {
+  /** The entry in the window that the request would use. No other operation may have its identity. */
+  readonly own: number | undefined;
+  /** The entries that the same name has sent through other nodes. */
+  readonly others: readonly number[];
+  /** Whether the request's window has forgotten timestamps this old. */
+  readonly isStale: boolean;
+}
+
+export class PastIdentities {
+  private readonly windows = new Map<string, PastWindow>();
+
+  /** @param nodes every node that was ever a validator, in the order that the keys of `windows` use */
+  constructor(
+    private readonly nodes: readonly string[],
+    windows: ReadonlyMap<string, ClientWindow>,
+  ) {
+    for (const [key, { floor, remembered }] of windows) {
+      const timestamps = remembered.map(({ timestamp }) => timestamp);
+      this.windows.set(key, { floor, timestamps, sequences: remembered.map(({ sequence }) => sequence) });
+    }
+  }
+
+  /** @param node the node that has received the request, which need not have been a validator then */
+  find(node: string, client: Client, timestamp: number): PastUse {
+    const place = this.nodes.indexOf(node);
+    const own = this.windows.get(windowKey(place, client));
+    const others: number[] = [];
+    for (let other = 0; client.type === "vouched" && other < this.nodes.length; other++) {
+      const sequence = other === place ? undefined : sequenceIn(this.windows.get(windowKey(other, client)), timestamp);
+      if (sequence !== undefined) others.push(sequence);
+    }
+    return { own: sequenceIn(own, timestamp), others, isStale: own !== undefined && timestamp <= own.floor };
+  }
+}
+
+function sequenceIn(window: PastWindow | undefined, timestamp: number): number | undefined {
+  // Timestamps rise, so a new request is almost always beyond the last one.
+  if (window === undefined || timestamp > (window.timestamps.at(-1) ?? 0)) return undefined;
+  return window.sequences[window.timestamps.indexOf(timestamp)];
+}

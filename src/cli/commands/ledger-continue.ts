@@ -4,6 +4,8 @@ import type { Output } from "../../client/operations.ts";
 import type { HostPort } from "../../kernel/addresses.ts";
 import { CONTINUITY_LEVEL } from "../../kernel/feature-level.ts";
 import { limits } from "../../kernel/limits.ts";
+import { Validators } from "../../pbft/validators.ts";
+import { ACCESS_FILE, SQS_KEY_FILE, tlsFileName } from "../../server/configuration.ts";
 import {
   type Cut,
   GENESIS_FILE,
@@ -16,25 +18,19 @@ import {
   writeGenesis,
 } from "../../server/ledger/genesis.ts";
 import { LedgerCopy } from "../../server/ledger/ledger-copy.ts";
-import { CLOSED } from "../../server/ledger/silence.ts";
 import { NotProvenError } from "../../server/ledger/verify-text.ts";
-import { callNode, nodeCaller, type NodeTarget } from "../../server/outgoing/node-client.ts";
+import { nodeCaller } from "../../server/outgoing/node-client.ts";
 import { parseHostPort, parsePeers } from "../../settings/addresses.ts";
 import { checkWorkingDirectory } from "../../settings/working-directory.ts";
 import { shellWord } from "../../text/shell-word.ts";
 import { CliError } from "../support/cli-error.ts";
 import { chooseNode } from "../support/cluster/choose-node.ts";
-import { callCluster, type ClusterStatus, memberTarget, queryStatus } from "../support/cluster/cluster-client.ts";
+import { callCluster, type ClusterStatus, queryStatus } from "../support/cluster/cluster-client.ts";
 import { clientCommand } from "../support/definition/client-command.ts";
 import { optionalFlag, textFlag } from "../support/definition/flags.ts";
 import { printable } from "../support/streams/output.ts";
-
-const STATUS_MS = 10_000;
-
-export interface Validator {
-  readonly target: NodeTarget;
-  readonly status: Output<"ledger.status">;
-}
+import { carryFiles } from "./ledger/carry-files.ts";
+import { closedLedger, STATUS_MS, type Validator, validatorsOf } from "./ledger/closed-ledger.ts";
 
 export const continueCommand = clientCommand({
   brief: "Continue a closed ledger under a new genesis",
@@ -42,16 +38,20 @@ export const continueCommand = clientCommand({
     "Use it after a restore or recovery, or when too few validators can ever sign again. It verifies the longest " +
       "ledger among the running nodes, and writes new keys and a genesis file that continues it. The cluster " +
       "changes only when you restart each validator with those files.",
+    "It warns of every node that may have later entries. It also copies the certificates, the CA, access.json and " +
+      "sqs.key from KEYS, because a node looks for its files beside its secrets file.",
   ],
-  json: "{cluster_id, genesis, predecessor, cut: {sequence, batch, chain_hash}, nodes: [{node, secrets}]}",
+  json: "{cluster_id, genesis, predecessor, cut: {sequence, batch, chain_hash}, nodes: [{node, secrets}], absent, copied}",
   exitCodes:
     "0 written, 1 the ledger is not closed, 65 it does not verify, 69 cluster unavailable, 78 wrong keys or DIR has keys",
   args: [{ brief: "Directory for the new keys", placeholder: "DIR" }],
   flags: {
     dir: textFlag(`Directory with the closed ledger's ${GENESIS_FILE} (default .mufakat)`, "KEYS"),
     operator: textFlag(`Its operator's key (default KEYS/${secretsFile("operator")})`, "FILE"),
-    nodes: optionalFlag("New validators: node1=HOST:PEERPORT,… (default: the same nodes)", "LIST", (input) =>
-      parsePeers({ text: input, source: "--nodes" }),
+    nodes: optionalFlag(
+      "New validators: node1=HOST:PEERPORT,… (default: the same nodes, without removed ones)",
+      "LIST",
+      (input) => parsePeers({ text: input, source: "--nodes" }),
     ),
   },
   async run(context, directory) {
@@ -71,30 +71,36 @@ export const continueCommand = clientCommand({
         `this needs feature level ${CONTINUITY_LEVEL}: upgrade all nodes, and remove --hold-level.`,
       );
     }
-    const source = longestClosed(await validatorsOf(first, cluster), genesis);
-    const nodes = context.flags.nodes ?? sameNodes(source, cluster, genesis);
+    const answers = await validatorsOf(first, cluster);
+    const { source, successors, absent } = closedLedger(answers, cluster, genesis);
+    const nodes = context.flags.nodes ?? addressesOf(successors, cluster, genesis);
     if (!nodes.has(source.status.node_id)) {
       throw new CliError("usage", `--nodes must include ${source.status.node_id}, which passes the entries on.`);
     }
     const cut = await verifiedEnd(source, genesis);
-    const successor = writeGenesis(directory, genesis.cluster, nodes, {
-      genesis,
-      cut,
-      runsIn: cluster.cluster_id,
-      operator,
-    });
+    const continued = { genesis, cut, runsIn: cluster.cluster_id, operator };
+    const successor = writeGenesis(directory, genesis.cluster, nodes, continued);
+    const { copied, failed } = carryFiles(dir, directory);
     const written = {
       cluster_id: successor.clusterId,
       genesis: join(directory, GENESIS_FILE),
       predecessor: genesis.clusterId,
       cut: { sequence: cut.sequence, batch: cut.batch, chain_hash: cut.chainHash },
       nodes: successor.nodes.map((node) => ({ node, secrets: join(directory, secretsFile(node)) })),
+      absent,
+      copied,
     };
+    const uncopied = failed.length === 0 ? [] : [`Copy these files from ${dir} to ${directory}: ${failed.join(", ")}.`];
+    const warnings = [...lossWarnings(cut, absent, answers), ...uncopied];
+    context.process.stderr.write(warnings.map((warning) => `warning: ${printable(warning)}\n`).join(""));
     const lines = [
       `The ledger goes on with entry ${cut.sequence + 1} once its validators restart with their new keys:`,
       ...written.nodes.map(
         ({ node, secrets }) => `  ${node}: --genesis ${shellWord(written.genesis)} --secrets ${shellWord(secrets)}`,
       ),
+      ...memberSteps(successor.nodes, answers, cluster),
+      `A node looks for ${tlsFileName("NODE")}, ${ACCESS_FILE} and ${SQS_KEY_FILE} beside its secrets file, so keep them together.`,
+      ...(copied.length === 0 ? [] : [`${directory} has copies of ${copied.join(", ")}. Use it in place of ${dir}.`]),
       `Give the new ${GENESIS_FILE} to everyone who verifies. Earlier receipts verify with the earlier file.`,
       `Keep the new ${secretsFile("operator")} off the nodes, and take a backup.`,
       "",
@@ -103,47 +109,40 @@ export const continueCommand = clientCommand({
   },
 });
 
-/** The members that answer as validators. */
-async function validatorsOf(first: NodeTarget, cluster: ClusterStatus): Promise<Validator[]> {
-  const targets = cluster.members.flatMap((member) => memberTarget(first, cluster, member) ?? []);
-  const answers = await Promise.allSettled(
-    targets.map(async (target) => ({
-      target,
-      status: await callNode(target, "ledger.status", {}, { timeoutMs: STATUS_MS }),
-    })),
-  );
-  return answers.flatMap((answer) => (answer.status === "fulfilled" ? [answer.value] : []));
+/** Names every node that may have entries after the cut. */
+export function lossWarnings(cut: Cut, absent: readonly string[], answers: readonly Validator[]): string[] {
+  const kept = `The new ledger keeps ${cut.sequence === 0 ? "no entries" : `the entries up to ${cut.sequence}`}.`;
+  const unproven = answers
+    .filter(({ status }) => status.sequence > cut.sequence)
+    .map(({ status }) => `${kept} ${status.node_id} lists entries up to ${status.sequence}, but has not proven them.`);
+  if (absent.length === 0) return unproven;
+  return [
+    `${kept} ${absent.join(", ")} did not answer for the ledger, and may have later entries. If such a node still has its ` +
+      "data, start it with its usual --genesis and --secrets, and run this again before any node gets the new keys.",
+    ...unproven,
+  ];
 }
 
-/** A validator that does not answer may still sign, so only those count that say that they do not, or are convicted. */
-export function longestClosed(validators: readonly Validator[], genesis: LedgerGenesis): Validator {
-  if (validators.length === 0) {
-    throw new CliError("no_ledger", "no validator answers: start the nodes with their usual --genesis and --secrets.");
-  }
-  const other = validators.find(({ status }) => status.cluster_id !== genesis.clusterId);
-  if (other !== undefined) {
-    throw new CliError(
-      "configuration",
-      `${other.status.node_id} runs under another genesis file, with the cluster id ${other.status.cluster_id}.`,
-    );
-  }
-  const longest = validators.reduce((a, b) => (b.status.batch > a.status.batch ? b : a));
-  const { validators: names, quorum_size: quorum, notices } = longest.status;
-  const lost = validators.flatMap(({ status }) => [
-    ...status.byzantine_nodes,
-    ...(status.signs ? [] : [status.node_id]),
-  ]);
-  const left = names.filter((name) => !lost.includes(name));
-  if (notices.some((notice) => notice.startsWith(CLOSED)) || left.length < quorum) return longest;
-  throw new CliError(
-    "refused",
-    "the ledger is not closed, and a quorum of its validators may still sign: start those that are down.",
-  );
+/** What to do about nodes that are members but not validators, and the reverse. */
+function memberSteps(validators: readonly string[], answers: readonly Validator[], cluster: ClusterStatus): string[] {
+  const outside = validators.filter((node) => !cluster.members.some((member) => member.node_id === node));
+  const former = answers.map(({ status }) => status.node_id).filter((node) => !validators.includes(node));
+  const needed = `The ledger needs ${new Validators(validators.length).quorum} of its ${validators.length} validators.`;
+  return [
+    ...(outside.length === 0 ? [] : [`Start ${outside.join(", ")} with an empty data directory and --join. ${needed}`]),
+    ...(former.length === 0
+      ? []
+      : [`Restart ${former.join(", ")} without --genesis and --secrets. Under TLS, give --tls instead.`]),
+  ];
 }
 
-function sameNodes({ status }: Validator, { members }: ClusterStatus, genesis: LedgerGenesis): Map<string, HostPort> {
+function addressesOf(
+  nodes: readonly string[],
+  { members }: ClusterStatus,
+  genesis: LedgerGenesis,
+): Map<string, HostPort> {
   return new Map(
-    status.validators.map((node) => {
+    nodes.map((node) => {
       const address =
         members.find((member) => member.node_id === node)?.peer_address ??
         genesis.addresses[genesis.nodes.indexOf(node)];

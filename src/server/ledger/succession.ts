@@ -77,7 +77,9 @@ function seal(directory: string, { genesis, cut }: Predecessor, engine: Engine):
     const { newest, lastCertified } = archive;
     if (lastCertified > cut.batch) {
       throw new StartError(
-        `This node has ${lastCertified} batches of the earlier ledger, but the new genesis keeps only ${cut.batch}: start it with the earlier genesis file, and run "mufakat ledger continue" again.`,
+        `This node has ${lastCertified} batches of the earlier ledger, but the new genesis keeps only ${cut.batch}: start it with its earlier keys. ` +
+          'If no node has started with the new ones, run "mufakat ledger continue" again. Otherwise save its entries with ' +
+          '"mufakat ledger export", and replace it.',
       );
     }
     if (newest?.outcome.chainHash !== cut.chainHash) return;

@@ -204,7 +204,14 @@ export class ClusterBootstrap {
   private checkNamed({ path, identity }: InspectedDirectory, known: KnownNodes): void {
     const { members = new Map<string, HostPort>(), join: url } = this.configuration;
     const unknownNodes = [...members.keys()].filter((nodeId) => !known.all.has(nodeId));
-    if (url === undefined && 2 * (unknownNodes.length - known.unnamed) >= members.size && unknownNodes.length > 0) {
+    // A successor genesis names this very cluster, and may list validators that have yet to join it.
+    const isOwn = this.configuration.ledger?.genesis.predecessor?.runsIn === identity.clusterId;
+    if (
+      url === undefined &&
+      !isOwn &&
+      2 * (unknownNodes.length - known.unnamed) >= members.size &&
+      unknownNodes.length > 0
+    ) {
       const cluster = `cluster "${identity.clusterName}" of ${known.names}`;
       throw new StartError(
         `The data directory ${path} belongs to ${cluster}, but --peers also names ${unknownNodes.join(", ")}: drop --peers to stay in ` +

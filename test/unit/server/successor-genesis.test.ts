@@ -1,8 +1,11 @@
 import { afterAll, expect, test } from "bun:test";
-import { mkdtempSync, rmSync } from "node:fs";
+import { mkdirSync, mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { longestClosed, type Validator } from "../../../src/cli/commands/ledger-continue.ts";
+import { lossWarnings } from "../../../src/cli/commands/ledger-continue.ts";
+import { carryFiles } from "../../../src/cli/commands/ledger/carry-files.ts";
+import { closedLedger, type Validator } from "../../../src/cli/commands/ledger/closed-ledger.ts";
+import type { ClusterStatus } from "../../../src/cli/support/cluster/cluster-client.ts";
 import { newEd25519KeyPair } from "../../../src/io/crypto/ed25519.ts";
 import { distrust } from "../../../src/server/audit/keys.ts";
 import {
@@ -14,7 +17,7 @@ import {
   writeGenesis,
 } from "../../../src/server/ledger/genesis.ts";
 import { markUsed } from "../../../src/server/ledger/key-use.ts";
-import { Silence } from "../../../src/server/ledger/silence.ts";
+import { CLOSED, Silence } from "../../../src/server/ledger/silence.ts";
 
 const root = mkdtempSync(join(tmpdir(), "mufakat-successor-"));
 afterAll(() => rmSync(root, { recursive: true }));
@@ -71,14 +74,57 @@ test("a node with a used key falls silent only once it can tell whether its ledg
   expect([silence.maySign(), silence.reason]).toEqual([false, expect.stringContaining("ledger continue")]);
 });
 
+const VALIDATORS = ["a", "b", "c", "d"];
+
+function answer(node: string, changed: Partial<Validator["status"]> = {}, proven = 1): Validator {
+  const common = { cluster_id: first.clusterId, validators: VALIDATORS, quorum_size: 3, batch: 1, sequence: 1 };
+  const status = { ...common, node_id: node, signs: true, byzantine_nodes: [], notices: [], ...changed };
+  return { status, proven } as unknown as Validator;
+}
+
+/** @param awaited the members that were replaced and have not joined again */
+function membership(names: readonly string[], awaited: readonly string[] = []): ClusterStatus {
+  const members = names.map((node, i) => {
+    return { node_id: node, replica: i + 1, role: awaited.includes(node) ? "learner" : "voter" };
+  });
+  return { members, incarnations: {} } as unknown as ClusterStatus;
+}
+
 test("ledger continue does not count on a convicted validator, whatever that one says of itself", () => {
-  const validators = ["a", "b", "wiped", "liar"];
   const asked = (convicted: readonly string[]): Validator[] =>
-    validators.map((node) => {
-      const common = { cluster_id: first.clusterId, validators, quorum_size: 3, batch: 1, notices: [] };
-      const own = { node_id: node, signs: node !== "wiped", byzantine_nodes: node === "liar" ? [] : convicted };
-      return { status: { ...common, ...own } } as unknown as Validator;
-    });
-  expect(() => longestClosed(asked([]), first)).toThrow("may still sign");
-  expect(longestClosed(asked(["liar"]), first).status.node_id).toBe("a");
+    VALIDATORS.map((node) => answer(node, { signs: node !== "c", byzantine_nodes: node === "d" ? [] : convicted }));
+  expect(() => closedLedger(asked([]), membership(VALIDATORS), first)).toThrow("may still sign");
+  expect(closedLedger(asked(["d"]), membership(VALIDATORS), first).source.status.node_id).toBe("a");
+});
+
+test("ledger continue waits for validators that are down, but not for removed or replaced ones", () => {
+  const answers = [answer("a"), answer("b")];
+  expect(() => closedLedger(answers, membership(VALIDATORS), first)).toThrow(/start c, d with .*cluster remove/);
+  expect(closedLedger(answers, membership(["a", "b", "c"], ["c"]), first)).toMatchObject({
+    successors: ["a", "b", "c"],
+    absent: ["c", "d"],
+  });
+});
+
+test("ledger continue keeps the longest proven ledger, and names each node that may have more", () => {
+  const closed = { signs: false, notices: [CLOSED] };
+  const answers = [answer("a", { ...closed, batch: 9, sequence: 9 }, 2), answer("b", { ...closed, sequence: 5 }, 5)];
+  const { source, successors, absent } = closedLedger(answers, membership(["restored", "a", "b"]), first);
+  expect([source.status.node_id, successors, absent]).toEqual(["b", VALIDATORS, ["restored", "c", "d"]]);
+  expect(lossWarnings({ sequence: 5, batch: 5, chainHash: "" }, absent, answers)).toEqual([
+    expect.stringMatching(/keeps the entries up to 5. restored, c, d did not answer/),
+    expect.stringContaining("a lists entries up to 9"),
+  ]);
+});
+
+test("ledger continue copies the files that a node needs with their modes, and reports one that it cannot read", () => {
+  const [from, to] = [join(root, "first"), join(root, "second")];
+  for (const name of ["a.tls.pem", "sqs.key", "admin.token"]) writeFileSync(join(from, name), name, { mode: 0o600 });
+  writeFileSync(join(to, "sqs.key"), "own");
+  mkdirSync(join(from, "access.json"));
+  expect(carryFiles(from, to)).toEqual({ copied: ["a.tls.pem"], failed: ["access.json (EISDIR)"] });
+  expect([statSync(join(to, "a.tls.pem")).mode & 0o777, readFileSync(join(to, "sqs.key"), "utf8")]).toEqual([
+    0o600,
+    "own",
+  ]);
 });

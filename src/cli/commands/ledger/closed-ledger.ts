@@ -1,0 +1,103 @@
+/** Finds out whether a ledger can be continued, which node has most of it, and which nodes may have more. */
+import { MufakatError } from "../../../client/errors.ts";
+import type { Output } from "../../../client/operations.ts";
+import type { LedgerGenesis } from "../../../server/ledger/genesis.ts";
+import { CLOSED } from "../../../server/ledger/silence.ts";
+import { callNode, type NodeTarget } from "../../../server/outgoing/node-client.ts";
+import { CliError } from "../../support/cli-error.ts";
+import { type ClusterStatus, commandError, memberTarget } from "../../support/cluster/cluster-client.ts";
+
+export const STATUS_MS = 10_000;
+
+/** A node that runs the ledger. It may have left the validators. */
+export interface Validator {
+  readonly target: NodeTarget;
+  readonly status: Output<"ledger.status">;
+  /** The last batch that the node can prove. It may have executed more. */
+  readonly proven: number;
+}
+
+export interface ClosedLedger {
+  /** The node with the longest proven ledger. */
+  readonly source: Validator;
+  /** The validators that the successor gets unless the operator names others. */
+  readonly successors: readonly string[];
+  /** The nodes that did not answer as validators, and may have entries that the source lacks. */
+  readonly absent: readonly string[];
+}
+
+type Membership = Pick<ClusterStatus, "members" | "incarnations">;
+
+/** The members that answer as validators. */
+export async function validatorsOf(first: NodeTarget, cluster: ClusterStatus): Promise<Validator[]> {
+  const targets = cluster.members.flatMap((member) => memberTarget(first, cluster, member) ?? []);
+  const options = { timeoutMs: STATUS_MS };
+  const answers = await Promise.allSettled(
+    targets.map(async (target) => ({
+      target,
+      status: await callNode(target, "ledger.status", {}, options),
+      proven: (await callNode(target, "ledger.batches", { from: Number.MAX_SAFE_INTEGER }, options)).last,
+    })),
+  );
+  // Any node would refuse this token.
+  const refused = answers.find((answer) => answer.status === "rejected" && isForbidden(answer.reason));
+  if (refused?.status === "rejected") throw commandError(refused.reason as MufakatError);
+  return answers.flatMap((answer) => (answer.status === "fulfilled" ? [answer.value] : []));
+}
+
+function isForbidden(error: unknown): boolean {
+  return error instanceof MufakatError && error.status === 403;
+}
+
+/** @throws {CliError} unless the ledger is closed, or can never reach a quorum again */
+export function closedLedger(answers: readonly Validator[], cluster: Membership, genesis: LedgerGenesis): ClosedLedger {
+  const source = longest(answers, genesis);
+  const { validators } = source.status;
+  const answered = new Set(answers.map(({ status }) => status.node_id));
+  const absent = validators.filter((name) => !answered.has(name));
+  if (answers.some(({ status }) => status.notices.some((notice) => notice.startsWith(CLOSED)))) {
+    // The oldest member is the one that was restored. It has the entries, even if it has left the validators.
+    const [restored] = cluster.members.toSorted((a, b) => a.replica - b.replica);
+    if (restored !== undefined && !answered.has(restored.node_id)) absent.unshift(restored.node_id);
+    return { source, successors: validators, absent: [...new Set(absent)] };
+  }
+  requireNoQuorum(source, answers, cluster);
+  const successors = validators.filter((name) => cluster.members.some((member) => member.node_id === name));
+  return { source, successors, absent };
+}
+
+function longest(answers: readonly Validator[], genesis: LedgerGenesis): Validator {
+  const other = answers.find(({ status }) => status.cluster_id !== genesis.clusterId);
+  if (other !== undefined) {
+    throw new CliError(
+      "configuration",
+      `${other.status.node_id} runs under another genesis file, with the cluster id ${other.status.cluster_id}: ` +
+        "restart the nodes that lack the newest genesis file with it, and check --dir.",
+    );
+  }
+  // Among equals a validator comes first, because the source must be one of the successor's.
+  const isInSet = ({ status }: Validator): number => Number(status.validators.includes(status.node_id));
+  const [source] = answers.toSorted((a, b) => b.proven - a.proven || isInSet(b) - isInSet(a));
+  if (source !== undefined) return source;
+  throw new CliError("no_ledger", "no validator answers: start the nodes with their usual --genesis and --secrets.");
+}
+
+/** A member that does not answer may still sign. One that was removed, replaced, silenced or convicted never will. */
+function requireNoQuorum({ status }: Validator, answers: readonly Validator[], cluster: Membership): void {
+  const lost = answers.flatMap((each) => [
+    ...each.status.byzantine_nodes,
+    ...(each.status.signs ? [] : [each.status.node_id]),
+  ]);
+  // A replaced node is a learner without an incarnation until it joins again.
+  const hasDirectory = ({ role, replica }: Membership["members"][number]): boolean =>
+    role === "voter" || cluster.incarnations?.[replica] !== undefined;
+  const members = cluster.members.filter(hasDirectory).map((member) => member.node_id);
+  const left = status.validators.filter((name) => members.includes(name) && !lost.includes(name));
+  if (left.length < status.quorum_size) return;
+  const missing = left.filter((name) => !answers.some((each) => each.status.node_id === name));
+  const remedy =
+    missing.length === 0
+      ? '. "mufakat ledger rotate" gives a single validator a new key.'
+      : `: start ${missing.join(", ")} with --genesis and --secrets. If a node is gone for good, run "mufakat cluster remove" or "mufakat cluster replace" first.`;
+  throw new CliError("refused", `the ledger is not closed, and a quorum of its validators may still sign${remedy}`);
+}

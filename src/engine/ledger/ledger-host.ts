@@ -138,7 +138,7 @@ export class LedgerHost implements LoopComponent {
         onExecuted: (execution) => this.archive.executed(execution),
         onMessage: (from, message) => this.verifier.receive(from, message, this.term.claimsOf(message)),
         onTerm: () => this.enterTerm(),
-        send: (node, frame) => this.transmitFrame(node, frame),
+        send: (node, frame) => this.peers.send(node, frame),
       },
       records,
       // A set signs nothing before the last batch of the previous one is stored.
@@ -261,7 +261,8 @@ export class LedgerHost implements LoopComponent {
 
   receive(peer: ReplicaId, bytes: Uint8Array): void {
     const node = this.ports.nodes().get(peer)?.nodeId;
-    if (node !== undefined && this.isAdmitted) this.succession.receive(node, bytes);
+    const frame = this.peers.frameFrom(peer, bytes);
+    if (node !== undefined && frame !== undefined && this.isAdmitted) this.succession.receive(node, frame);
   }
 
   takePart(flush: JoinedFlush, nowMs: number): void {
@@ -409,7 +410,7 @@ export class LedgerHost implements LoopComponent {
       : undefined;
     for (const node of term.set.nodes) {
       if (node === settings.node) continue;
-      if (all !== undefined) this.transmitFrame(node, all);
+      if (all !== undefined) this.peers.send(node, all);
       else this.transmit(node, term.messagesTo(node, messages, adversary));
     }
     if (messages.every(({ to, message }) => to === "all" && message.type !== "status")) return;
@@ -417,12 +418,7 @@ export class LedgerHost implements LoopComponent {
   }
 
   private transmit(node: string, messages: readonly Message[]): void {
-    if (messages.length > 0) this.transmitFrame(node, frameOf(messages, this.term.set.number));
-  }
-
-  private transmitFrame(node: string, payload: Uint8Array): void {
-    const peer = this.peers.connected(node);
-    if (peer !== undefined) this.ports.engine.send(peer, { type: "ledger", payload });
+    if (messages.length > 0) this.peers.send(node, frameOf(messages, this.term.set.number));
   }
 
   private saveState(): void {

@@ -1,9 +1,10 @@
-import { LEDGER_LEVEL, RESTORE_LEVEL } from "../../kernel/feature-level.ts";
+import { LEDGER_LEVEL, MOMENT_LEVEL, RESTORE_LEVEL } from "../../kernel/feature-level.ts";
 import type { Term } from "../../ledger/term.ts";
 import { keepsKey, type Members } from "../../ledger/validator-sets.ts";
 import type { ReplicaId as Validator } from "../../pbft/types.ts";
 import type { NodeFacts, ReplicaId } from "../../raft/types.ts";
 import type { GroupServices } from "../consensus/group-services.ts";
+import { GenesisTag } from "./genesis-tag.ts";
 import type { LedgerSettings } from "./ledger-settings.ts";
 
 /** An announcement can be lost with its connection, so it is repeated. */
@@ -27,11 +28,31 @@ export class ValidatorPeers {
   hasSeenQuorum = false;
   /** The last announcement to each connected peer. */
   private readonly told = new Map<ReplicaId, { readonly signs: boolean; readonly atMs: number }>();
+  private readonly tag: GenesisTag;
 
   constructor(
     private readonly host: { readonly term: Term; readonly settings: Pick<LedgerSettings, "genesis" | "node"> },
     private readonly ports: PeerPorts,
-  ) {}
+  ) {
+    this.tag = new GenesisTag(host.settings.genesis);
+  }
+
+  /** Sends a frame of the ledger's protocol, if the node is connected. */
+  send(node: string, frame: Uint8Array): void {
+    const peer = this.connected(node);
+    if (peer === undefined) return;
+    this.ports.engine.send(peer, { type: "ledger", payload: this.tag.add(frame, this.usesTags(peer)) });
+  }
+
+  /** @returns undefined if the peer runs under another genesis, whose valid signatures would look forged here */
+  frameFrom(peer: ReplicaId, payload: Uint8Array): Uint8Array | undefined {
+    return this.tag.remove(payload, this.usesTags(peer));
+  }
+
+  private usesTags(peer: ReplicaId): boolean {
+    const { features } = this.ports.engine;
+    return features.announced >= MOMENT_LEVEL && features.knows(peer, MOMENT_LEVEL);
+  }
 
   private get others(): Validator[] {
     const { set, self } = this.host.term;

@@ -1,5 +1,5 @@
 import { LedgerHost, type LedgerPorts } from "../../../src/engine/ledger/ledger-host.ts";
-import { ledgerTiming } from "../../../src/engine/ledger/ledger-settings.ts";
+import { type LedgerSettings, ledgerTiming } from "../../../src/engine/ledger/ledger-settings.ts";
 import type { JoinedFlush } from "../../../src/engine/loop-component.ts";
 import type { PeerMessage } from "../../../src/engine/peer-messages.ts";
 import {
@@ -55,8 +55,12 @@ export class LedgerHosts {
   nowMs = 1_000;
   /** What the control group would tell a node without records. */
   maySign = (_place: number): boolean | undefined => true;
+  /** Changes to the genesis with which a node restarts. */
+  genesisChanges = (_place: number): Partial<LedgerSettings["genesis"]> => ({});
   /** The feature level of the cluster. */
   level = FEATURE_LEVEL;
+  /** The feature level that every node hears from its peers. */
+  peerLevel = FEATURE_LEVEL;
   /** What each node has last announced, by replica id. */
   private readonly validators = new Map<number, boolean>();
   /** Keys that every node can sign with, besides its first one. */
@@ -126,7 +130,11 @@ export class LedgerHosts {
     const engine = {
       log,
       disk: { take: () => true, state: "ok" },
-      features: { knows: () => true, announced: FEATURE_LEVEL, policy: { controlLevel: () => this.level } },
+      features: {
+        knows: (_peer: number, level: number) => level <= this.peerLevel,
+        announced: FEATURE_LEVEL,
+        policy: { controlLevel: () => this.level },
+      },
       validators: this.validators,
       isConnected: (peer: number) => this.isConnected(place, peer - 1),
       wakeComponents: () => this.wake(),
@@ -140,7 +148,7 @@ export class LedgerHosts {
     const clock = { monotonicMs: () => this.time, wallMs: () => this.time };
     const { bounds, timing } = this.options;
     const settings = {
-      genesis: this.genesis,
+      genesis: { ...this.genesis, ...this.genesisChanges(place) },
       node: `node${place + 1}`,
       sha256,
       program: appendProgram,

@@ -1,6 +1,7 @@
 import { describe, expect, test } from "bun:test";
 import { LEDGER_GROUP, type LedgerTicket } from "../../../src/engine/ledger/ledger-host.ts";
 import { RecordLog } from "../../../src/engine/ledger/record-log.ts";
+import { MOMENT_LEVEL } from "../../../src/kernel/feature-level.ts";
 import { appendProgram } from "../../../src/ledger/appending.ts";
 import { Ledger } from "../../../src/ledger/ledger.ts";
 import { LogVerifier } from "../../../src/ledger/log-verifier.ts";
@@ -208,3 +209,42 @@ function stateAfter(cluster: LedgerHosts, batches: number): Uint8Array {
   for (let batch = 1; batch <= batches; batch++) ledger.execute(cluster.node(0).host.archive.find(batch)!.body);
   return ledger.save();
 }
+
+describe("validators that switch to a successor genesis one at a time", () => {
+  /** Restarts the node with an empty ledger under the genesis of this name. */
+  function switchTo(cluster: Cluster, place: number, name: string): void {
+    const clusterId = sha256(new TextEncoder().encode(name)).toHex();
+    cluster.genesisChanges = () => ({ clusterId, sequenceBefore: 0 });
+    cluster.restart(place, { isWiped: true });
+  }
+
+  function suspicionsIn({ nodes }: Cluster): string[] {
+    const reasons = nodes.flatMap(({ host }) =>
+      nodes.flatMap((_, peer) => [...host.replica.suspicions.of(peer).keys()]),
+    );
+    return reasons.filter((reason) => reason.startsWith("bad"));
+  }
+
+  test("ignore the messages of the other genesis, and suspect no honest node", () => {
+    const cluster = new Cluster(4, { bounds });
+    for (const name of ["second", "third"]) {
+      cluster.append(0, 3);
+      for (let place = 0; place < 4; place++) {
+        switchTo(cluster, place, name);
+        const untilMs = cluster.nowMs + 2_500;
+        cluster.until("all have sent their status", () => cluster.nowMs >= untilMs);
+        expect(suspicionsIn(cluster)).toEqual([]);
+      }
+    }
+    cluster.append(0);
+    expect(cluster.answers.at(-1)?.end).toMatchObject({ type: "executed", sequence: 1 });
+  });
+
+  test("still work with peers of a release whose frames do not name their genesis", () => {
+    const cluster = new Cluster(4, { bounds });
+    cluster.peerLevel = MOMENT_LEVEL - 1;
+    for (let place = 0; place < 4; place++) switchTo(cluster, place, "second");
+    cluster.append(0);
+    expect(suspicionsIn(cluster)).toEqual([]);
+  });
+});

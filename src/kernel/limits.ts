@@ -122,6 +122,8 @@ export const limits = {
   maxScheduleIntervalMs: 365 * 86_400_000,
   /** How long Redis keeps the counters of an empty, unconfigured queue after its last message. */
   idleQueueKeepMs: 86_400_000,
+  /** How long a Redis that has started without data counts as empty, although other programs write to it. */
+  redisRestartMs: 60_000,
   /** Messages and body bytes that a shard keeps in memory before it pages some out. */
   maxHotMessages: 20_000,
   maxHotBytes: 16 * 1024 * 1024,

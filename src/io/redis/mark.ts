@@ -1,5 +1,6 @@
 /** The key by which nodes recognize their Redis deployment: a hash with a random `id`, and a field for each id that is at home there. */
 import type { Redis } from "ioredis";
+import { limits } from "../../kernel/limits.ts";
 import { factsOfInfo, ifAllowed } from "./server-checks.ts";
 
 /** What a server says about the mark. */
@@ -11,9 +12,6 @@ export interface FoundMark {
   /** It has no mark, and no data from before its start. A deployment that has lost its data looks like this. */
   readonly isBlank: boolean;
 }
-
-/** How long a Redis that has started without data counts as empty, although other programs write to it. */
-const RESTART_MS = 60_000;
 
 const WRITE = `
 if not redis.call('HMGET', KEYS[1], 'id')[1] then redis.call('HSET', KEYS[1], 'id', ARGV[1]) end
@@ -65,5 +63,5 @@ async function hasStartedEmpty(redis: Redis): Promise<boolean> {
   if (keys === 0) return true;
   const facts = factsOfInfo(info);
   const hasLoadedNothing = facts["aof_enabled"] === "0" && (facts["rdb_last_load_keys_loaded"] ?? "0") === "0";
-  return hasLoadedNothing && 1_000 * Number(facts["uptime_in_seconds"]) <= RESTART_MS;
+  return hasLoadedNothing && 1_000 * Number(facts["uptime_in_seconds"]) <= limits.redisRestartMs;
 }

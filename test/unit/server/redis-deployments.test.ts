@@ -1,6 +1,7 @@
 /** A node uses only its own Redis deployment (rule U7). */
 import { describe, expect, test } from "bun:test";
 import { RedisHealth } from "../../../src/io/redis/health.ts";
+import { RedisRouter } from "../../../src/io/redis/router.ts";
 import { RedisCacheStore } from "../../../src/server/cache/redis-store.ts";
 import { probeRedis } from "../../../src/server/queues/redis/probe.ts";
 import { parseRedisUrl } from "../../../src/server/queues/redis/redis-url.ts";
@@ -87,6 +88,22 @@ describe.if(has("redis-server"))("a node with one Redis server", () => {
     await server.kill();
     await server.start();
     for (const node of [one, other]) await publishes(node);
+  }, 60_000);
+
+  test("needs no permission beyond the least that the cache's store needs", async () => {
+    await using server = await RedisServer.start();
+    const commands = ["eval", "evalsha", "time", "hdel", "hmget", "hset", "persist", "pexpire", "pttl"];
+    await server.ask("ACL", "SETUSER", "u", "on", ">p", "~test:cache:*", ...commands.map((name) => `+${name}`));
+    const address = parseRedisUrl(server.url.replace("//", "//u:p@"))!;
+    const log = { debug() {}, info() {}, warn() {}, error() {} };
+    const router = new RedisRouter({ address, name: "n", log, keeps: "cached values", clusterName: "test", ...QUICK });
+    await using _closing = { [Symbol.asyncDispose]: () => router.close() };
+    await router.start();
+    const save = () => new RedisCacheStore(router, "test").save("k", VALUE, "1", undefined);
+    expect(await save()).toBe("saved");
+    expect(await server.ask("HSET", "test:cache:", "id", "another")).toBe(0);
+    await eventually(() => !router.isUsable("k"), { what: "it notices the other mark" });
+    await expect(save()).rejects.toThrow("is not the Redis that this node has used");
   }, 60_000);
 
   test("works if its user may not read the mark, or if Redis is too full to store it", async () => {

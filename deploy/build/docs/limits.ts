@@ -212,6 +212,12 @@ export const documentedLimits: Readonly<Record<string, Rows>> = {
       `${REFUSED}, then close 4429, for the oldest one of the busiest address`,
     ],
     maxPendingRequests: ["requests under way, a tenth of them reserved", REFUSED],
+    maxIntakeWaitMs: ["time that a large HTTP request waits for [memory](../operating/memory.md)", REFUSED],
+    maxPauseMs: [
+      "time that a producer's connection is slowed without a break",
+      `${REFUSED} for requests that store data`,
+    ],
+    slowUploadMs: ["time that a large body takes to arrive, if other requests need its memory", REFUSED],
     maxOutstandingOperations: ["changes that a node has proposed to one group and not yet applied", REFUSED],
     maxOperationWindow: ["changes since the oldest of those", REFUSED],
     maxSettingsFileBytes: ["a settings, genesis or ledger key file", "the file is refused"],
@@ -268,7 +274,7 @@ export function limitsPage(): string {
 ${generatedFrom("src/kernel/limits.ts and deploy/build/docs/limits.ts")}
 
 These numbers are fixed. Only the cache's size and the memory budget are [settings](settings.md). A full cache evicts, and a value that
-is larger than the whole cache gets ${REFUSED}. So do publishes and new locks while a node is
+is larger than the whole cache gets ${REFUSED}. So do publishes, ledger entries and new locks while a node is
 [short of memory](../operating/troubleshoot.md#short-of-memory). Text is measured in bytes of UTF-8.
 
 A refused request has no effect, and a 429 names the limit in \`details.limit\`. The client retries if the cause is temporary. The

@@ -1,10 +1,12 @@
 import { RequestOptions } from "../../src/api/connection.ts";
 import { type ApiError, badField, errorCodes, suggestsRetry } from "../../src/api/errors.ts";
-import { type CancelSignal, Interrupt } from "../../src/kernel/interrupt.ts";
+import { type CancelSignal, Interrupt, type Sender } from "../../src/kernel/interrupt.ts";
+import type { Absences } from "../../src/server/dispatch/absences.ts";
 import type { Requester, Run } from "../../src/server/dispatch/handler.ts";
 import type { Dispatcher } from "../../src/server/dispatch/dispatcher.ts";
 import type { Endpoint, Exchange } from "../../src/server/dispatch/exchange.ts";
 import { isObject, type RawInput, validated } from "../../src/server/dispatch/validate.ts";
+import type { Doubt } from "./doubt.ts";
 import type { RequestFrame } from "./frames.ts";
 
 /** An operation as connections offer it. */
@@ -24,6 +26,7 @@ export interface CallHost {
   readonly token: string | undefined;
   readonly requester: Requester | undefined;
   readonly hasTls: boolean;
+  readonly doubt: Doubt | undefined;
   /** @throws {ApiError} if the connection refuses the call */
   check(call: Call, name: string): void;
   /** Sends the final reply, or the interim one if the call has no status yet. */
@@ -40,6 +43,8 @@ export class Call implements Exchange<Call> {
   status = 0;
   body: unknown;
   isAbandoned = false;
+  readonly isOld: boolean;
+  sender: Sender | undefined;
   /** What a call that stores data counts towards the node's intake. */
   workBytes = 0;
   /** False if the call stores data, and the node has no memory for it. */
@@ -64,6 +69,7 @@ export class Call implements Exchange<Call> {
   ) {
     this.options = frame?.requests[at]?.[3] ?? undefined;
     this.requester = host.requester;
+    this.isOld = host.doubt?.isOld === true;
   }
 
   get label(): string {
@@ -118,6 +124,10 @@ export class Call implements Exchange<Call> {
     return this.frame?.input(this.at, operation.payload, segments, takesKeyAlone) ?? {};
   }
 
+  hold(_: Absences, overwrites: boolean): Promise<void> | undefined {
+    return this.host.doubt?.hold(overwrites);
+  }
+
   execute(input: unknown, run: Run): unknown {
     if (this.options !== undefined) this.applyOptions();
     return run(this.endpoint.operation, input, this);
@@ -135,7 +145,7 @@ export class Call implements Exchange<Call> {
     if (this.workBytes > 0) this.host.ended(this);
   }
 
-  /** Ends a wait. Other operations finish and reply as usual. */
+  /** Ends a wait, and makes a write late once it has waited (rule Q5). Other operations finish and reply as usual. */
   cancel(): void {
     this.isAbandoned = true;
     (this.interrupt ??= new Interrupt()).abort();

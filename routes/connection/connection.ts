@@ -13,6 +13,7 @@ import type { Dispatcher } from "../../src/server/dispatch/dispatcher.ts";
 import type { ClientLimit } from "../../src/server/telemetry/http-statistics.ts";
 import { Call, type CallEndpoint, type CallHost, errorReply } from "./call.ts";
 import { CallTable } from "./call-table.ts";
+import { Doubt } from "./doubt.ts";
 import { ProtocolError, readHello, RequestFrame } from "./frames.ts";
 import { Outbox } from "./outbox.ts";
 import { type FrameTarget, Throttle } from "./throttle.ts";
@@ -53,6 +54,7 @@ export class Connection implements SocketHandler, CallHost, FrameTarget {
   readonly dispatcher: Dispatcher;
   token: string | undefined;
   requester: Requester | undefined;
+  readonly doubt: Doubt | undefined;
   private state: "greeting" | "verifying" | "open" | "stopping" | "closed" = "greeting";
   /** The calls whose final reply has not been written. */
   private readonly calls = new CallTable();
@@ -72,6 +74,7 @@ export class Connection implements SocketHandler, CallHost, FrameTarget {
     readonly hasTls: boolean,
   ) {
     this.dispatcher = host.dispatcher;
+    this.doubt = this.dispatcher.absences && new Doubt(this.dispatcher.absences, socket);
     this.throttle = this.dispatcher.intake && new Throttle(this.dispatcher.intake, socket, this);
     const slowReader = (): void => this.reject(closeCodes.limit, "the client does not read its replies", "maxStallMs");
     this.outbox = new Outbox(
@@ -93,6 +96,16 @@ export class Connection implements SocketHandler, CallHost, FrameTarget {
   }
 
   received(frame: string | Uint8Array): void {
+    if (this.state !== "greeting") this.doubt?.frameReceived();
+    this.take(frame);
+  }
+
+  ponged(payload: string): void {
+    this.doubt?.pong(payload);
+  }
+
+  /** Starts a frame or holds it back. A frame that was held back comes here again. */
+  private take(frame: string | Uint8Array): void {
     if (this.state === "closed") return;
     try {
       if (typeof frame !== "string") throw new ProtocolError(closeCodes.binary, "frames must be text");
@@ -125,7 +138,7 @@ export class Connection implements SocketHandler, CallHost, FrameTarget {
     this.outbox.resume();
     if (this.outbox.isPaused) return;
     if (this.throttle?.isPaused !== true) this.socket.resume?.();
-    for (const frame of this.takeHeldBack()) this.received(frame);
+    for (const frame of this.takeHeldBack()) this.take(frame);
   }
 
   /** Standing receives end at once. After an unclean close, waiters for locks stay until their client can retry. */
@@ -142,6 +155,7 @@ export class Connection implements SocketHandler, CallHost, FrameTarget {
     if (this.share !== undefined) this.share.connections--;
     if (wasOpen) this.dispatcher.statistics.insecureConnections.add(this.token !== undefined, this.hasTls, -1);
     if (this.watch !== undefined) this.dispatcher.access?.watches.delete(this.watch);
+    this.doubt?.close();
     this.outbox.close();
     this.host.leave(this.outbox);
     this.abandon((call) => !mayRetry || call.endpoint.operation.keepsPlace !== true);
@@ -193,7 +207,7 @@ export class Connection implements SocketHandler, CallHost, FrameTarget {
     this.token = token;
     this.dispatcher.statistics.insecureConnections.add(token !== undefined, this.hasTls);
     this.host.join(this.outbox);
-    for (const frame of early) this.received(frame);
+    for (const frame of early) this.take(frame);
   }
 
   /** The gate already refuses new requests and ends waits. Others get their replies, such as the revocation itself. */
@@ -259,6 +273,7 @@ export class Connection implements SocketHandler, CallHost, FrameTarget {
   private startAll(frame: RequestFrame, length: number, hasRoom: boolean): boolean {
     const { calls, host, throttle } = this;
     const workBytes = CALL_BYTES + Math.ceil(length / frame.requests.length);
+    this.doubt?.frameStarted();
     const startMs = performance.now();
     let areFinished = true;
     frame.requests.forEach(([id, name], at) => {

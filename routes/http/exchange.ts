@@ -4,9 +4,11 @@ import { asInFirstRelease, isOfFirstRelease } from "../../src/api/first-release.
 import { printJson } from "../../src/api/json-text.ts";
 import { type Operation, waitMsOf } from "../../src/api/operation.ts";
 import { assert } from "../../src/kernel/assert.ts";
+import type { Sender } from "../../src/kernel/interrupt.ts";
 import { limits } from "../../src/kernel/limits.ts";
 import { memoryLimits } from "../../src/kernel/memory-limits.ts";
 import { utf8Length } from "../../src/kernel/utf8.ts";
+import type { Absences } from "../../src/server/dispatch/absences.ts";
 import type { Requester, Run } from "../../src/server/dispatch/handler.ts";
 import type { Dispatcher } from "../../src/server/dispatch/dispatcher.ts";
 import type { Endpoint, Exchange } from "../../src/server/dispatch/exchange.ts";
@@ -85,6 +87,7 @@ export class HttpExchange implements Exchange<Response> {
   readonly startMs: number = performance.now();
   token: string | undefined;
   requester: Requester | undefined;
+  sender: Sender | undefined;
   /** Only for a wait that must also end with its token. */
   private controller: AbortController | undefined;
   /** Only for a body that may be large. */
@@ -197,6 +200,15 @@ export class HttpExchange implements Exchange<Response> {
     if (isSmall || intake === undefined) return bodyBytes(request, maxBytes);
     this.upload = new Upload(intake, endpoint.operation, isUnverified);
     return this.upload.read(request, maxBytes);
+  }
+
+  hold(absences: Absences, overwrites: boolean): Promise<void> | undefined {
+    if (!overwrites) return undefined;
+    if (absences.settling !== undefined || !absences.doubtsSocketsAt(this.startMs)) return absences.settling;
+    const socket = this.controls?.socketOf?.(this.request);
+    return socket === undefined || absences.isFirstOn(`${socket.address} ${socket.port}`)
+      ? absences.grace()
+      : undefined;
   }
 
   execute(input: unknown, run: Run): unknown {

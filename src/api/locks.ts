@@ -110,6 +110,7 @@ export const releaseLock = operation({
     spared: true,
   },
   retry: "key",
+  overwrites: (input) => input.fencing_token === undefined,
   audit: ["lock_name", "owner", "session", "fencing_token", "status", "released_by"],
   reserved: true,
 });

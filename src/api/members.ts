@@ -63,6 +63,7 @@ export const addNode = operation({
   ],
   access: { role: "admin", scope: "all" },
   retry: "unsafe",
+  overwrites: true,
   audit: ["node_id", "peer_address", "replace", "status"],
   since: MEMBERSHIP_LEVEL,
 });
@@ -103,6 +104,7 @@ export const removeNode = operation({
   ],
   access: { role: "admin", scope: "all" },
   retry: "unsafe",
+  overwrites: true,
   audit: ["node_id", "status"],
   since: MEMBERSHIP_LEVEL,
 });

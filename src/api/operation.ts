@@ -42,6 +42,11 @@ export interface Operation<
   readonly reserved?: true | "renewals";
   /** The operation stores the client's data, so it waits while the node has no memory for further such requests. */
   readonly stores?: true;
+  /**
+   * The request could undo a later one, so it is refused if it is late (rule Q5). Its handler passes the context's
+   * `sender` on to the cache or the ingress, where the change may wait.
+   */
+  readonly overwrites?: true | ((input: Fields) => boolean);
   /** A request that waits keeps its place in the line for a moment after its connection breaks. */
   readonly keepsPlace?: true;
   /** Where the input holds the client's own data, which every transport passes on byte for byte. */

@@ -105,6 +105,7 @@ export const releasePermits = operation({
     spared: true,
   },
   retry: "key",
+  overwrites: (input) => input.fencing_token === undefined,
   audit: ["semaphore", "owner", "session", "fencing_token", "status", "released_by"],
   reserved: true,
 });

@@ -195,6 +195,7 @@ function socketEvents(sockets: Set<SocketHandler>): WebSocketHandler<SocketData>
       sockets.add(socket.data.handler);
     },
     message: ({ data }, frame) => data.handler?.received(frame),
+    pong: ({ data }, payload) => data.handler?.ponged?.(payload.toString()),
     drain(socket) {
       if (socket.getBufferedAmount() === 0) socket.data.handler?.drained();
     },

@@ -20,6 +20,7 @@ export interface ClientSocket {
   /** @returns −1 if the frame was queued behind unread ones, 0 if it was dropped, and otherwise its size */
   send(text: string): number;
   close(code: number, reason: string): void;
+  ping?(payload: string): void;
   /** Stops reading, which slows the client. Frames that have been read are still delivered. */
   pause?(): void;
   resume?(): void;
@@ -27,6 +28,7 @@ export interface ClientSocket {
 
 export interface SocketHandler {
   received(frame: string | Uint8Array): void;
+  ponged?(payload: string): void;
   /** The queued frames have been written. */
   drained(): void;
   /** @param limit the limit that ended the connection, if one did */

@@ -131,7 +131,7 @@ class PlainWrite extends Shortcut {
   override execute(input: unknown, run: Run): unknown {
     const { cache, key, data } = this;
     if (data === undefined) return super.execute(input, run);
-    const written = cache.backend.write(key, keptValue(data, "application/json"));
+    const written = cache.backend.write(key, keptValue(data, "application/json"), { sender: this.sender });
     return written instanceof Promise ? cache.explained(written) : written;
   }
 

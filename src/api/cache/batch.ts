@@ -60,6 +60,7 @@ export const runCacheBatch = operation({
     },
   },
   retry: "unsafe",
+  overwrites: ({ operations }) => operations.some(({ op }) => op !== "get"),
   audit: false,
   stores: true,
   payload: { list: "operations", member: "data" },

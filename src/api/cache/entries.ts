@@ -44,6 +44,7 @@ export const writeEntry = operation({
   errors: changeErrors,
   access: { role: "writer", scope: "cache", names: ({ key }) => [key] },
   retry: "unsafe",
+  overwrites: true,
   audit: false,
   stores: true,
   payload: { member: "data" },
@@ -63,6 +64,7 @@ export const writeContent = operation({
   errors: changeErrors,
   access: { role: "writer", scope: "cache", names: ({ key }) => [key] },
   retry: "unsafe",
+  overwrites: true,
   audit: false,
   stores: true,
   payload: { content: "content" },
@@ -77,6 +79,7 @@ export const deleteEntry = operation({
   errors: changeErrors,
   access: { role: "writer", scope: "cache", names: ({ key }) => [key] },
   retry: "unsafe",
+  overwrites: true,
   audit: false,
 });
 

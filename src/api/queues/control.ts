@@ -26,6 +26,7 @@ export const changeSettings = operation({
   errors: numberedErrors,
   access: { role: "writer", scope: "queues", names: ({ queue }) => [queue] },
   retry: "request_id",
+  overwrites: true,
   audit: false,
 });
 
@@ -41,6 +42,7 @@ export const purgeQueue = operation({
   errors: numberedErrors,
   access: { role: "operator", scope: "queues", names: ({ queue }) => [queue] },
   retry: "request_id",
+  overwrites: true,
   audit: ["queue", "part", "status", "purged"],
 });
 
@@ -54,6 +56,7 @@ export const deleteQueue = operation({
   errors: numberedErrors,
   access: { role: "operator", scope: "queues", names: ({ queue }) => [queue] },
   retry: "request_id",
+  overwrites: true,
   audit: ["queue", "status", "purged"],
   since: SQS_LEVEL,
 });
@@ -68,6 +71,7 @@ export const redriveQueue = operation({
   errors: numberedErrors,
   access: { role: "writer", scope: "queues", names: ({ queue }) => [queue] },
   retry: "request_id",
+  overwrites: true,
   audit: false,
 });
 
@@ -79,6 +83,7 @@ export const pauseQueue = operation({
   errors: numberedErrors,
   access: { role: "writer", scope: "queues", names: ({ queue }) => [queue] },
   retry: "request_id",
+  overwrites: true,
   audit: false,
 });
 
@@ -90,5 +95,6 @@ export const resumeQueue = operation({
   errors: numberedErrors,
   access: { role: "writer", scope: "queues", names: ({ queue }) => [queue] },
   retry: "request_id",
+  overwrites: true,
   audit: false,
 });

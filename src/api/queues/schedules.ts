@@ -49,6 +49,7 @@ export const setSchedule = operation({
   errors: ["limit", ...numberedErrors],
   access: { role: "writer", scope: "queues", names: ({ queue }) => [queue] },
   retry: "request_id",
+  overwrites: true,
   audit: false,
   stores: true,
   payload: { member: "data" },
@@ -62,6 +63,7 @@ export const removeSchedule = operation({
   errors: ["not_found", ...numberedErrors],
   access: { role: "writer", scope: "queues", names: ({ queue }) => [queue] },
   retry: "request_id",
+  overwrites: true,
   audit: false,
 });
 

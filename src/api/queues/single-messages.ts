@@ -38,6 +38,7 @@ export const dropMessage = operation({
   errors: ["not_found", "message_in_flight", ...numberedErrors],
   access: { role: "operator", scope: "queues", names: ({ queue }) => [queue] },
   retry: "request_id",
+  overwrites: true,
   audit: ["queue", "id", "status"],
   since: CORRECTIONS_LEVEL,
 });
@@ -50,6 +51,7 @@ export const redriveMessage = operation({
   errors: ["not_found", "not_dead_letter", ...numberedErrors],
   access: { role: "writer", scope: "queues", names: ({ queue }) => [queue] },
   retry: "request_id",
+  overwrites: true,
   audit: false,
   since: CORRECTIONS_LEVEL,
 });

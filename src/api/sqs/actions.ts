@@ -31,6 +31,9 @@ function queuesOf({ queue, attributes }: Named): string[] {
   return [queue, attributes?.RedrivePolicy?.deadLetterTargetArn].filter((name) => name !== undefined);
 }
 
+/** The actions that could undo a later one (rule Q5). */
+const OVERWRITING = /^(CreateQueue|DeleteQueue|PurgeQueue|SetQueueAttributes|TagQueue|UntagQueue|ChangeMessage.*)$/;
+
 const Reply = z.custom<object>();
 
 /** @param isSettlement it ends or extends a delivery, which neither a rate limit nor a busy node refuses (rule R9) */
@@ -51,6 +54,7 @@ function action<Input extends z.ZodType>(
     audit: role === "operator" && ["queue", "seconds"],
     since: SQS_LEVEL,
     ...(isSettlement && { reserved: true }),
+    ...(OVERWRITING.test(name) && { overwrites: true }),
   };
 }
 

@@ -7,6 +7,7 @@ import type { TokenShare } from "../access/token-share.ts";
 import type { Intake } from "../memory/intake.ts";
 import { HttpStatistics } from "../telemetry/http-statistics.ts";
 import { hasSpans, parseTraceparent, type RequestTrace, type Tracer } from "../telemetry/tracing/trace.ts";
+import { type Absences, lateError } from "./absences.ts";
 import type { Requester, Run } from "./handler.ts";
 import type { Endpoint, Exchange } from "./exchange.ts";
 import { validated } from "./validate.ts";
@@ -19,6 +20,8 @@ export interface DispatcherOptions {
   readonly statistics?: HttpStatistics;
   /** Bounds the bytes of the requests under way. The transports consult it, because they know the sizes. */
   readonly intake?: Intake | undefined;
+  /** Enables the refusal of late writes. */
+  readonly absences?: Absences | undefined;
   /** Enables spans. */
   readonly tracer?: Tracer | undefined;
   /** Receives unexpected errors. The client sees only `internal`. */
@@ -37,16 +40,18 @@ type AnyExchange = Exchange<{ readonly status: number }>;
 /**
  * Takes every request of every transport from its arrival to its reply. A transport only translates: see
  * {@link Exchange}. The first refusal wins, in this order: the token and its role, the token's share of the node, the
- * node's limit on requests, the input, and then the token's grants and rate.
+ * node's limit on requests, the input, a late write, and then the token's grants and rate.
  */
 export class Dispatcher {
   readonly access: AccessGate | undefined;
   readonly statistics: HttpStatistics;
   readonly intake: Intake | undefined;
+  readonly absences: Absences | undefined;
   private readonly run: Run;
 
   constructor(private readonly options: DispatcherOptions) {
     this.access = options.access;
+    this.absences = options.absences;
     this.intake = options.intake;
     this.statistics = options.statistics ?? new HttpStatistics();
     this.run = this.guard(options.run);
@@ -88,7 +93,13 @@ export class Dispatcher {
       const read = exchange.read();
       const fields = read instanceof Promise ? await read : read;
       trace ??= this.startSpan(exchange);
-      const output = this.execute(exchange, exchange.validInput ?? validated(operation.input, fields), trace);
+      const input = exchange.validInput ?? validated(operation.input, fields);
+      const held = this.hold(exchange, input);
+      if (held !== undefined) {
+        await held;
+        if (exchange.sender !== undefined && (exchange.isAbandoned || exchange.sender.isLate)) throw lateError();
+      }
+      const output = this.execute(exchange, input, trace);
       reply = exchange.succeed(output instanceof Promise ? await output : output);
     } catch (thrown) {
       const traceId = trace?.traceId ?? parseTraceparent(exchange.traceparent)?.traceId;
@@ -120,6 +131,20 @@ export class Dispatcher {
     if (traceId !== undefined) this.options.onTracedError?.(thrown.code, request.label, traceId);
     this.statistics.countRefusal(thrown);
     return thrown;
+  }
+
+  /** Gives a write that could undo a later one its `sender` (rule Q5). @throws {ApiError} if it is late already */
+  private hold(exchange: AnyExchange, input: unknown): Promise<void> | undefined {
+    const { absences } = this;
+    if (absences === undefined) return undefined;
+    const { overwrites: declared } = exchange.endpoint.operation;
+    // The cast is safe: the input has passed the operation's schema.
+    const overwrites = declared === true || declared?.(input as never) === true;
+    if (overwrites) {
+      exchange.sender = absences.senderOf(exchange);
+      if (exchange.sender.isLate) throw lateError();
+    }
+    return exchange.hold?.(absences, overwrites);
   }
 
   private guard(run: Run): Run {

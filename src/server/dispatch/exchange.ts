@@ -1,7 +1,9 @@
 import type { ApiError } from "../../api/errors.ts";
 import type { Operation } from "../../api/operation.ts";
+import type { Sender } from "../../kernel/interrupt.ts";
 import type { RouteStatistics } from "../telemetry/http-statistics.ts";
 import type { Attributes } from "../telemetry/tracing/trace.ts";
+import type { Absences } from "./absences.ts";
 import type { Requester, Run, RunContext, TokenProof } from "./handler.ts";
 import type { RawInput } from "./validate.ts";
 
@@ -35,6 +37,10 @@ export interface Exchange<Reply extends { readonly status: number }> extends Run
   requester: Requester | undefined;
   /** Whether the client has stopped waiting for the reply. */
   readonly isAbandoned: boolean;
+  /** The transport knows that the request may have been sent before the node's last absence ended. */
+  readonly isOld?: boolean;
+  /** The dispatcher sets it. */
+  sender?: Sender | undefined;
   /** A fast path serves the request, and it gets no span. `read` may still withdraw this. */
   readonly isShortcut?: boolean;
   /** The input, if the transport has already proven it valid by the end of `read`. */
@@ -48,6 +54,8 @@ export interface Exchange<Reply extends { readonly status: number }> extends Run
   check(): void;
   /** Collects the fields of the input. */
   read(): RawInput | Promise<RawInput>;
+  /** What the request must wait for, so that the node learns whether its client has given up (rule Q5). */
+  hold?(absences: Absences, overwrites: boolean): Promise<void> | undefined;
   /** Passes the valid input to `run`, which authorizes and executes it. @returns the output, or a promise of it */
   execute(input: unknown, run: Run): unknown;
   succeed(output: unknown): Reply;

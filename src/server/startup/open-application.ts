@@ -8,6 +8,7 @@ import { Backups } from "../backup/backups.ts";
 import { openPartSources } from "../backup/part-sources.ts";
 import type { EngineControlGroup } from "../cluster/engine-control-group.ts";
 import type { NodeConfiguration } from "../configuration.ts";
+import { Absences, TICK_MS } from "../dispatch/absences.ts";
 import { createRun } from "../dispatch/run.ts";
 import { openMemory } from "../memory/open.ts";
 import { dashboardPage } from "../pages/dashboard.ts";
@@ -38,6 +39,15 @@ export function openGate(opening: Opening, group: EngineControlGroup, files: Nod
     log: opening.log,
   });
   return new AccessGate(store, step === "require", systemClock);
+}
+
+function watchAbsences({ groups, log }: NodeContext, subsystems: Subsystems, cache: OpenSubsystems["cache"]): Absences {
+  const absences = new Absences(systemClock, (pausedMs) =>
+    log.info({ paused_ms: pausedMs }, "this node did not run for a while, so it refuses the writes that waited"),
+  );
+  subsystems.add({ tick: () => absences.tick(groups.control.raft.leader !== 0), tickMs: TICK_MS });
+  cache.host.onAbsence = (event) => absences.missed(event);
+  return absences;
 }
 
 export function logInternalError(log: Logger): (error: unknown, route?: string, traceId?: string) => void {
@@ -75,6 +85,7 @@ export function applicationOptions(
       subsystems.all.flatMap(({ metrics }) => metrics ?? []),
     ),
     statistics: counters.http,
+    absences: watchAbsences(context, subsystems, cache),
     intake,
     cache: cache.api,
     sqs: sqs.credentials,

@@ -15,6 +15,23 @@ describe("an ingress", () => {
     expect(ticket.ends).toEqual(["done"]);
   });
 
+  // Rule Q5.
+  test("proposes no operation whose sender is late, but still reports the outcome of an earlier attempt", () => {
+    const harness = registeredHarness();
+    const sender = { isLate: false };
+    const [committed, lost] = [harness.submit("committed", { sender }), harness.submit("lost", { sender })];
+    harness.pump();
+    const unsent = harness.submit("unsent", { sender });
+    sender.isLate = true;
+    harness.ingress.repropose();
+    expect(harness.pump()).toEqual([]);
+    harness.apply(committed.sequence, "done");
+    const proposals = harness.proposed.length;
+    harness.pass(LEADER_WAIT_MS + 100);
+    expect([committed.ends, lost.ends, unsent.ends]).toEqual([["done"], ["outcome_unknown"], ["no_leader"]]);
+    expect(harness.proposed.length).toBe(proposals);
+  });
+
   test("retries its registration until it succeeds", () => {
     const harness = new IngressHarness();
     harness.pump();

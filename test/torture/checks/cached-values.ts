@@ -15,7 +15,7 @@ export const checkCachedValues: Check = ({ holds }) => {
   // Clients cannot know which values a crash loses, so allow every miss.
   const judge = new CacheJudge(false);
   const floors = new Map<TortureRequest, CacheFloor>();
-  const found = unwritten(requests);
+  const found = [...unwritten(requests), ...undone(requests)];
   for (const { request, isEnd } of momentsOf(requests)) {
     const floor = floors.get(request);
     if (!isEnd) floors.set(request, judge.floor(String(request.input["key"])));
@@ -71,4 +71,28 @@ function unwritten(requests: readonly TortureRequest[]): Violation[] {
     const what = `${String(read.input["key"])} is ${JSON.stringify(read.output["data"])}`;
     return [violation("a cached value was written", what, ...(write === undefined ? [] : [write]), read)];
   });
+}
+
+/** Once a client has given up a write and has confirmed a later change of the key, no read returns the first value. */
+function undone(requests: readonly TortureRequest[]): Violation[] {
+  return [...Map.groupBy(requests, ({ input }) => input["key"])].flatMap(([key, ofKey]) => {
+    const given = ofKey.filter(({ operation, outcome }) => operation === "cache.write" && outcome === "unknown");
+    return given.flatMap((write) => {
+      const later = ofKey.find((other) => isConfirmedAfter(other, write));
+      if (later === undefined) return [];
+      const { data } = write.input;
+      const read = ofKey.find(({ operation, output, invokedUs }) => {
+        return operation === "cache.read" && output["data"] === data && invokedUs > later.returnedUs;
+      });
+      if (read === undefined) return [];
+      const what = `${String(key)} is ${JSON.stringify(data)}, which its client had given up and replaced`;
+      return [violation("Q5 a late write undoes nothing", what, write, later, read)];
+    });
+  });
+}
+
+function isConfirmedAfter({ operation, outcome, attempts, invokedUs }: TortureRequest, write: TortureRequest): boolean {
+  const isChange = operation === "cache.write" || operation === "cache.delete";
+  const [given] = write.attempts;
+  return isChange && outcome === "ok" && attempts[0]?.client === given?.client && invokedUs >= (given?.to_us ?? 0);
 }

@@ -2,12 +2,22 @@ import type { TargetNode, TortureClient } from "../client.ts";
 import type { WorkloadKind } from "./kind.ts";
 import { cached } from "./names.ts";
 
+/** Shorter than most pauses, and than the time until a node is excluded. */
+const GIVE_UP_MS = 400;
+/** The most attempts at the later change, and the most keys that a client keeps reading. */
+const ATTEMPTS = 8;
+const WATCHED = 12;
+
+/** Each client's keys with a write that it gave up. Nothing writes them again, so a late effect stays visible. */
+const watched = new WeakMap<TortureClient, string[]>();
+
 /** Reads, writes, conditionally replaces, invalidates and deletes one key through random nodes. */
 export const cachedValues: WorkloadKind = {
   name: "cached values",
   weight: 8,
   async round(client) {
     const { prng } = client;
+    if (prng.chance(0.5)) return giveUpAndRecover(client);
     const key = prng.pick(cached);
     for (let steps = 3 + prng.int(8); steps > 0; steps--) {
       const what = prng.next();
@@ -20,6 +30,28 @@ export const cachedValues: WorkloadKind = {
     }
   },
 };
+
+/** Writes impatiently. After an unknown outcome it recovers as the manual says, and watches the key from then on. */
+export async function giveUpAndRecover(client: TortureClient): Promise<void> {
+  const impatient = { abortAfterMs: GIVE_UP_MS };
+  const keys = watched.get(client) ?? [];
+  watched.set(client, keys);
+  const key = `own-${client.name}-${keys.length}`;
+  if ((await client.send("cache.write", { key, data: client.fresh() }, impatient)).outcome === "unknown") {
+    keys.push(key);
+    const deletes = client.prng.chance(0.5);
+    for (let attempt = 1; attempt <= ATTEMPTS && !client.stopping; attempt++) {
+      const patience = { abortAfterMs: attempt * GIVE_UP_MS };
+      const later = deletes
+        ? client.send("cache.delete", { key }, patience)
+        : client.send("cache.write", { key, data: client.fresh() }, patience);
+      if ((await later).outcome === "ok") break;
+      await client.think(50);
+    }
+  }
+  if (keys.length > 0) await client.send("cache.read", { key: client.prng.pick(keys.slice(-WATCHED)) }, impatient);
+  await client.think(10);
+}
 
 /** A compare-and-set that may lose a race. */
 async function replace(client: TortureClient, key: string): Promise<void> {

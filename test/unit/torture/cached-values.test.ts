@@ -46,6 +46,17 @@ describe("the cache check", () => {
     expect(broken(write(0, "a", 1), write(10, "b", 2, late), isRefused, read(30, "a", 1))).toEqual([STALE]);
   });
 
+  // Rule Q5.
+  test("finds a write that takes effect after its client has given up and has confirmed a later change", () => {
+    const given = write(0, "old", 9, { outcome: "unknown", code: "TimeoutError" });
+    const LATE = "Q5 a late write undoes nothing";
+    expect(broken(given, write(10, "new", 2), read(20, "old", 9))).toEqual([LATE]);
+    expect(broken(given, remove(10), read(20, "old", 9))).toEqual([LATE]);
+    expect(broken(given, read(10, "old", 9))).toEqual([]);
+    expect(broken(given, write(10, "new", 2, { client: "another" }), read(20, "old", 9))).toEqual([]);
+    expect(broken(given, write(10, "new", 2), read(11, "old", 9))).toEqual([]);
+  });
+
   test("finds a deleted value that reappears", () => {
     expect(broken(write(0, "a", 1), remove(10), read(20, "a", 1))).toEqual([STALE]);
   });

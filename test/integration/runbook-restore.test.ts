@@ -25,8 +25,8 @@ async function startAsPrinted(deployment: Deployment, first: NodeMachine, output
 
 /** Writes the successor's keys, and restarts each validator with them. The earlier keys stay in `old-keys`. */
 async function continueLedger(deployment: Deployment, check: HealthCheck): Promise<void> {
-  await follow("The ledger after a repair", async (section) => {
-    const { operator, nodes } = deployment;
+  const { operator, nodes } = deployment;
+  await follow("Continue the ledger", async (section) => {
     const { stdout } = await operator.run(`${section.command("ledger continue")} --json`);
     await operator.run("cp -r keys old-keys && cp keys2/* keys");
     for (const node of nodes) {
@@ -37,6 +37,8 @@ async function continueLedger(deployment: Deployment, check: HealthCheck): Promi
     }
     check.expectContinued((JSON.parse(stdout) as { cut: { sequence: number } }).cut.sequence);
     await check.everything();
+  });
+  await follow("What clients see", async (section) => {
     const old = section.command("ledger export", { "keys/genesis.json": "old-keys/genesis.json" });
     await operator.run(`${old} | mufakat ledger verify --genesis old-keys/genesis.json`);
   });

@@ -59,7 +59,7 @@ class Account {
     if (operation === "items.put") this.add(place, namesIn(input), record, returnedUs(record));
     else if (operation === "items.clear") this.clears.set(place, [...(this.clears.get(place) ?? []), record]);
     // A consumer may finish an item before its put returns, so these wait until all puts are known.
-    else this.uses.push(record);
+    else if (operation !== "items.return") this.uses.push(record);
   }
 
   close(census: CensusRecord): Violation[] {

@@ -19,6 +19,7 @@ function item(name: ItemOperationName, atMs: number, input: Fields, output: Fiel
 const named = (names: string) => ({ place: names[0], items: names.split(" ") });
 const put = (atMs: number, names: string, changes?: Changes) => item("items.put", atMs, named(names), {}, changes);
 const ack = (atMs: number, name: string, changes?: Changes) => item("items.remove", atMs, named(name), {}, changes);
+const nack = (atMs: number, name: string) => item("items.return", atMs, named(name));
 const take = (atMs: number, name: string) => item("items.take", atMs, { place: name[0] }, { items: [name] });
 const clear = (atMs: number, purged: number, changes?: Changes) =>
   item("items.clear", atMs, { place: "a" }, { purged }, changes);
@@ -48,6 +49,8 @@ describe("the account at the end", () => {
       [put(0, "a1 a2"), ack(9, "a1", unknown), ack(9, "a2", unknown), census("a1")],
     ],
     ["accepts an SQS deletion without effect", "", [put(0, "a1"), sqsDelete, census("a1")]],
+    ["accepts an item that was nacked", "", [put(0, "a1"), nack(10, "a1"), census("a1")]],
+    ["finds a lost item that was nacked", LOST, [put(0, "a1"), nack(10, "a1"), census("")]],
     ["finds a lost item", LOST, [put(0, "a1"), census("")]],
     ["finds a lost item whose ack was refused", LOST, [put(0, "a1"), ack(10, "a1", refused), census("")]],
     ["finds a lost item that only a consumer has seen", LOST, [put(0, "a1", unknown), take(10, "a1"), census("")]],

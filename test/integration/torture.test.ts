@@ -1,13 +1,18 @@
 import { expect, test } from "bun:test";
-import { defaultProgram } from "../support/cluster/process-cluster.ts";
+import { rmSync } from "node:fs";
+import { join } from "node:path";
+import { defaultProgram, sourceProgram } from "../support/cluster/process-cluster.ts";
+import { checkItems } from "../torture/checks/items.ts";
 import { faultKinds, type FaultKind } from "../torture/faults.ts";
 import { type HistoryRecord, NEAR, type OperationName } from "../torture/history.ts";
+import { evidenceOf } from "../torture/judge.ts";
 import { sweepLeftovers } from "../torture/run-folders.ts";
 import { summaryOf } from "../torture/summary.ts";
 import { torture, type TortureOptions } from "../torture/torture.ts";
 import { has } from "../support/needs.ts";
 
-const LIMIT_MS = 420_000;
+/** Longer than all of a run's own deadlines together, so that a stuck run still shows its verdict. */
+const LIMIT_MS = 1_200_000;
 
 type Chosen = Pick<TortureOptions, "minutes" | "network" | "faults" | "seed">;
 
@@ -77,6 +82,43 @@ test(
     const faults = ["kill", "pause", "partition", "one-way", "clock-step"] as const;
     const wanted = { "cache.read": 50, "cache.write": 20, "near hit": 50 };
     await survive({ minutes: 0.25, network: "proxy", faults, seed: 4, load: ["cache"] }, wanted);
+  },
+  LIMIT_MS,
+);
+
+// Rule M3.
+test(
+  "pipelines under faults lose no item, also when the cluster is destroyed and restored",
+  async () => {
+    const faults = ["restore", "kill", "partition"] as const;
+    const wanted = { "items.put": 300, "items.remove": 300, "items.return": 30, "items.clear": 5 };
+    await survive({ minutes: 0.2, network: "proxy", faults, seed: 6, load: ["pipelines"] }, wanted);
+  },
+  LIMIT_MS,
+);
+
+test(
+  "a backup that takes the groups' snapshots one after another is found",
+  async () => {
+    const report = await torture({
+      minutes: 0.02,
+      isEnough: (records) => checkItems(evidenceOf(records)).length > 0,
+      nodes: 1,
+      clients: 6,
+      seed: 7,
+      load: ["pipelines"],
+      faults: ["restore"],
+      network: "proxy",
+      program: sourceProgram,
+      preloads: [join(import.meta.dir, "../torture/plants/staggered-backup.ts")],
+      keep: undefined,
+      log: () => {},
+    });
+    if (report.keptAt !== undefined) rmSync(report.keptAt, { recursive: true });
+    expect(
+      report.violations.map(({ rule }) => rule),
+      summaryOf(report),
+    ).toContain("a backup is one moment");
   },
   LIMIT_MS,
 );

@@ -13,6 +13,8 @@ import type { Pipelines } from "./workload/pipelines/pipelines.ts";
 
 /** A generous deadline for elections, log replay and reconnection. */
 const DEADLINE_MS = 45_000;
+/** An item passes up to seven places, and may wait for a timeout in each. */
+const PIPELINES_MS = 120_000;
 /** Matches the locks that stay held until the end. */
 const KEPT = /^(sentinel|residue)-/;
 const everySemaphore = [...semaphores, ...circling, residue, sentinel].map(({ semaphore }) => semaphore);
@@ -86,7 +88,7 @@ export class Recovery {
   /** Lets the pipelines finish their work, then records the items that the cluster still has. */
   async pipelinesAreDrained(pipelines: Pipelines): Promise<void> {
     const url = this.cluster.url(this.members.ids[0] ?? "");
-    await this.demand("the pipelines finish their work", () => pipelines.drain(url, DEADLINE_MS));
+    await this.demand("the pipelines finish their work", () => pipelines.drain(url, PIPELINES_MS));
     await pipelines.stop();
     await this.demand("the items can be listed", () => pipelines.takeCensus(url));
   }

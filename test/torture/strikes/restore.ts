@@ -3,13 +3,14 @@ import { join } from "node:path";
 import type { Prng } from "../../../src/kernel/prng.ts";
 import { runCommand } from "../../support/cli/run-command.ts";
 import { eventually } from "../../support/eventually.ts";
-import type { CensusRecord } from "../history.ts";
+import type { CensusRecord, HistoryRecord } from "../history.ts";
 import { demand, withLeaderCrash } from "./membership.ts";
 import type { Strike, Striker } from "./strike.ts";
 
 /** The deadline for one successful backup under concurrent faults. */
 const BACKUP_MS = 180_000;
 const DOWNLOAD_MS = 120_000;
+const MIN_PUTS = 10;
 
 /**
  * Takes a backup under load, destroys every node and restores the cluster as the manual says. The pipelines' census of
@@ -63,6 +64,11 @@ export const restore: Strike = async (striker, fault, prng) => {
 /** Uses HTTP, because the start of a command would blur the time at which the backup began. */
 async function download({ tools }: Striker, prng: Prng, file: string): Promise<CensusRecord["backup"]> {
   const { cluster, members, history } = tools;
+  // After another fault the clients may be stalled, and a backup of an idle cluster would prove little.
+  const recorded = history.records.length;
+  const isPut = (record: HistoryRecord): boolean =>
+    record.type === "operation" && record.operation === "items.put" && record.outcome === "ok";
+  await eventually(() => history.records.slice(recorded).filter(isPut).length >= MIN_PUTS, { what: "load" });
   const node = prng.pick(members.ids);
   const from_us = history.nowUs();
   const signal = AbortSignal.timeout(DOWNLOAD_MS);

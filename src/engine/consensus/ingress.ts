@@ -90,6 +90,8 @@ interface PendingOperation<Result> extends Proposal {
 export const LEADER_WAIT_MS = 5_000;
 /** An operation without an outcome is proposed again, under its id, after this long. */
 const REPROPOSE_MS = 1_000;
+/** It waits that long again for each such part of its size. Copies of large entries would swamp a log that is slow. */
+const REPROPOSE_BYTES = 256 * 1024;
 /** The retry delay after a refusal. It also paces registrations, in case two processes compete for one node id. */
 const REFUSED_RETRY_MS = 100;
 /** The intervals between timeout checks. Queued operations are many and not urgent, so they are checked less often. */
@@ -394,7 +396,7 @@ export class Ingress<Command, Result> {
       return;
     }
     operation.attempt = this.nextAttempt++;
-    operation.retryAtMs = nowMs + REPROPOSE_MS;
+    operation.retryAtMs = nowMs + REPROPOSE_MS * (1 + Math.floor(operation.payload.length / REPROPOSE_BYTES));
     const tried = propose(operation);
     if (tried === "sent") {
       operation.open.push(operation.attempt);

@@ -1,11 +1,11 @@
-import { memoryLimits } from "../../src/kernel/memory-limits.ts";
+import { limits } from "../../src/kernel/limits.ts";
 import type { Intake } from "../../src/server/memory/intake.ts";
 import type { ClientSocket } from "../../src/server/request-controls.ts";
 
 /** A longer frame waits without being parsed first, which would cost the memory that the wait is to save. */
 const MAX_INSPECTED_LENGTH = 256 * 1024;
 /** A connection with less than this at work may send small frames without waiting behind the heavy producers. */
-const LIGHT_BYTES = 4 * memoryLimits.smallRequestBytes;
+const LIGHT_BYTES = 4 * limits.smallRequestBytes;
 /** If no frame has had to wait for this long, the socket has no backlog in which a renewal could be stuck. */
 const CAUGHT_UP_MS = 20;
 /** How long a connection reads without pausing, once its pauses have lasted `maxPauseMs`. */
@@ -83,13 +83,13 @@ export class Throttle {
   }
 
   private mustWait(frame: string): boolean {
-    if (frame.length <= memoryLimits.smallRequestBytes && this.workBytes < LIGHT_BYTES) return false;
+    if (frame.length <= limits.smallRequestBytes && this.workBytes < LIGHT_BYTES) return false;
     return frame.length > MAX_INSPECTED_LENGTH || this.target.stores(frame);
   }
 
   private pause(): void {
     const nowMs = performance.now();
-    if (nowMs - this.resumedAtMs >= CAUGHT_UP_MS) this.pauseEndsAtMs = nowMs + memoryLimits.maxPauseMs;
+    if (nowMs - this.resumedAtMs >= CAUGHT_UP_MS) this.pauseEndsAtMs = nowMs + limits.maxPauseMs;
     this.isPaused = true;
     this.socket.pause?.();
     this.intake.wait(this.turn, Math.max(0, this.pauseEndsAtMs - nowMs));

@@ -6,7 +6,6 @@ import { type Operation, waitMsOf } from "../../src/api/operation.ts";
 import { assert } from "../../src/kernel/assert.ts";
 import type { Sender } from "../../src/kernel/interrupt.ts";
 import { limits } from "../../src/kernel/limits.ts";
-import { memoryLimits } from "../../src/kernel/memory-limits.ts";
 import { utf8Length } from "../../src/kernel/utf8.ts";
 import type { Absences } from "../../src/server/dispatch/absences.ts";
 import type { Requester, Run } from "../../src/server/dispatch/handler.ts";
@@ -196,7 +195,7 @@ export class HttpExchange implements Exchange<Response> {
   protected countedBody(maxBytes: number, isUnverified: boolean): Promise<Uint8Array> {
     const { request, endpoint } = this;
     const { intake } = endpoint.front.dispatcher;
-    const isSmall = Number(request.headers.get("content-length") ?? Infinity) <= memoryLimits.smallRequestBytes;
+    const isSmall = Number(request.headers.get("content-length") ?? Infinity) <= limits.smallRequestBytes;
     if (isSmall || intake === undefined) return bodyBytes(request, maxBytes);
     this.upload = new Upload(intake, endpoint.operation, isUnverified);
     return this.upload.read(request, maxBytes);

@@ -1,6 +1,6 @@
 import { ApiError } from "../../src/api/errors.ts";
 import type { Operation } from "../../src/api/operation.ts";
-import { memoryLimits } from "../../src/kernel/memory-limits.ts";
+import { limits } from "../../src/kernel/limits.ts";
 import type { Intake } from "../../src/server/memory/intake.ts";
 import { bodyBytes } from "./input.ts";
 
@@ -30,7 +30,7 @@ export class Upload {
   async read(request: Request, maxBytes: number): Promise<Uint8Array> {
     try {
       const bytes = await this.arrival(request, maxBytes);
-      if (this.operation.stores !== true || bytes.length <= memoryLimits.smallRequestBytes) return bytes;
+      if (this.operation.stores !== true || bytes.length <= limits.smallRequestBytes) return bytes;
       if (this.intake.hasRoom) this.begin(bytes.length);
       else await this.turn(request, bytes.length);
       return bytes;
@@ -54,7 +54,7 @@ export class Upload {
       reject(intake.refusal());
     };
     const hold = (size: number): void => {
-      if (size <= memoryLimits.smallRequestBytes) return;
+      if (size <= limits.smallRequestBytes) return;
       const moreBytes = size - this.heldBytes;
       if (isAborted || !intake.tryHold(moreBytes, this.share)) throw intake.refusal();
       // Making room may have aborted this very upload. The end of `read` then frees these bytes.
@@ -73,7 +73,7 @@ export class Upload {
         if (!hasRoom) return reject(this.intake.refusal());
         this.begin(bytes);
         resolve();
-      }, memoryLimits.maxIntakeWaitMs);
+      }, limits.maxIntakeWaitMs);
     });
   }
 

@@ -268,6 +268,7 @@ export class Engine implements PeerEvents, GroupServices {
     // Copy the frame: entries keep views into it, and the network reuses its buffer after this call.
     const messages = readPeerMessages(frame.slice());
     if (messages === undefined) return false;
+    this.memory.received(frame.length);
     for (const message of messages) {
       if (message.type === "raft" && message.message.from !== peer) return false;
       this.inbox.push({ peer, message });

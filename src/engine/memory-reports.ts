@@ -10,6 +10,8 @@ export class MemoryReports {
   isShort = false;
   /** Set by the host while it is short: what holds this node's memory, in words. */
   holders = "";
+  /** Set by the host, to learn the size of each frame from a peer. A follower grows with those, and not with requests. */
+  received: (bytes: number) => void = () => {};
   private readonly heardHolders = new Map<ReplicaId, string>();
   private readonly heardAtMs = new Map<ReplicaId, number>();
   private reportAtMs = Number.NEGATIVE_INFINITY;

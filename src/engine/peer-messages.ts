@@ -368,19 +368,23 @@ function readPeerMessage(reader: ByteReader): PeerMessage {
     case MEMORY_HOLDERS:
       return { type: "memoryShort", holders: reader.string() };
     case STATE_HASH:
-      return {
-        type: "stateHash",
-        group: reader.varint(),
-        formula: reader.varint(),
-        index: reader.varint(),
-        hash: reader.varint(),
-      };
+      return readStateHash(reader);
     default: {
       const message = readShardMessage(type, reader);
       if (message === undefined) throw new DecodeError("unknown peer message type");
       return message;
     }
   }
+}
+
+function readStateHash(reader: ByteReader): PeerMessage {
+  return {
+    type: "stateHash",
+    group: reader.varint(),
+    formula: reader.varint(),
+    index: reader.varint(),
+    hash: reader.varint(),
+  };
 }
 
 function readPlaces(reader: ByteReader): ReplicaAddress[] {

@@ -1,4 +1,5 @@
 import { edenGC } from "bun:jsc";
+import { limits } from "../kernel/limits.ts";
 
 const MIB = 2 ** 20;
 /** The growth of the process after which new objects are collected. */
@@ -33,8 +34,9 @@ export class GarbageLimit {
     private readonly collector: Collector,
     budgetBytes: number = Number.POSITIVE_INFINITY,
   ) {
-    this.youngBytes = Math.min(YOUNG_BYTES, YOUNG_BUDGET_SHARE * budgetBytes);
-    this.minOldBytes = Math.min(MIN_OLD_BYTES, OLD_BUDGET_SHARE * budgetBytes);
+    const bytes = Math.max(budgetBytes, limits.minMemoryBytes);
+    this.youngBytes = Math.min(YOUNG_BYTES, YOUNG_BUDGET_SHARE * bytes);
+    this.minOldBytes = Math.min(MIN_OLD_BYTES, OLD_BUDGET_SHARE * bytes);
   }
 
   check(): void {

@@ -58,6 +58,8 @@ export interface ObserveOptions {
  */
 export interface ControlGroup {
   readonly nodeId: string;
+  /** Call before work that needs memory on every member. @throws {ApiError} `limit` while one is short of it */
+  admit?(): void;
   /**
    * Proposes a command through the leader and resolves with the result of the applied entry.
    *

@@ -93,6 +93,11 @@ export class EngineControlGroup implements ControlGroup {
     this.observers.close();
   }
 
+  admit(): void {
+    const refusal = memoryRefusal(this.engine.memory, this);
+    if (refusal !== undefined) throw refusal;
+  }
+
   submit(command: ControlCommand, options: SubmitOptions = {}): Promise<ControlResult> {
     if (!("principal" in command)) return this.client.submit(command, options);
     const refusal = options.isBusy === true ? new GroupError("limit") : memoryRefusal(this.engine.memory, this);

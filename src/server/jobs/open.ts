@@ -1,7 +1,6 @@
 import { ApiError } from "../../api/errors.ts";
 import { GroupError } from "../cluster/control-group.ts";
 import { DEFAULT_METRICS_QUEUES } from "../configuration.ts";
-import { memoryRefusal } from "../memory/refusal.ts";
 import { QueueError } from "../queues/backend.ts";
 import type { QueueSubsystem } from "../queues/open.ts";
 import { queueApiError } from "../queues/operations/store.ts";
@@ -12,7 +11,7 @@ import { jobOperations } from "./operations.ts";
 
 /** BullMQ's job queues, which live in the shards of the queues. */
 export function openJobs(context: NodeContext, hosted: QueueSubsystem["shards"]): Subsystem {
-  const { clock, engine, group, queueStore: redis } = context;
+  const { clock, group, queueStore: redis } = context;
   const jobs = new JobShards(hosted, clock);
   const wallMs = (): number => clock.wallMs();
   const shards = (): JobShards => {
@@ -23,10 +22,7 @@ export function openJobs(context: NodeContext, hosted: QueueSubsystem["shards"])
       details: { feature: "jobs" },
     });
   };
-  const admit = (): void => {
-    const refusal = memoryRefusal(engine.memory, group);
-    if (refusal !== undefined) throw refusal;
-  };
+  const admit = (): void => group.admit();
   return {
     handlers: (register) => jobOperations(register, { shards, admit, wallMs }),
     apiError: (error) => queueApiError(error instanceof GroupError ? new QueueError(error.code) : error),

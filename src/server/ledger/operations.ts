@@ -44,8 +44,6 @@ export interface LedgerParts {
   /** Whether each peer signs, by replica id, if it is a validator. */
   readonly validators?: ReadonlyMap<number, boolean>;
   readonly dial?: DialMember | undefined;
-  /** Throws if the nodes have no memory for further entries. */
-  readonly admit?: () => void;
 }
 
 /** The present ledger, or one that it continues. */
@@ -68,7 +66,7 @@ export function ledgerOperations(register: Register, parts: LedgerParts): void {
   register(submitEntry, (input, { requester }) =>
     submit(input, requester?.token, () => {
       const service = served();
-      parts.admit?.();
+      group.admit?.();
       return append(service, input);
     }),
   );

@@ -6,8 +6,6 @@ const URGENT_SHARE = 0.9;
 /** The cache may grow up to the first share. It shrinks back to that if a collection leaves more than the second. */
 const CACHE_SHARE = 0.65;
 const CACHE_YIELDS_SHARE = RECOVERED_SHARE;
-/** Growth by this share ends the pause after a collection. */
-const GROWTH_SHARE = 1 / 24;
 /** The runtime returns freed memory to the system within this time after a collection in the background. */
 const SETTLE_MS = 500;
 /** A collection takes a core, so it is followed by a pause of this length, or of several times its own duration. */
@@ -31,8 +29,8 @@ export interface SnapshotCopy {
 
 export interface ProcessMemory {
   residentBytes(): number;
-  /** Frees all garbage, or starts to. */
-  collectAll(): void;
+  /** Frees all garbage, or starts to. @param isUrgent the result is worth a short stop of the loop */
+  collectAll(isUrgent: boolean): void;
   /** Whether a collection continues in the background. */
   isCollecting(): boolean;
 }
@@ -68,10 +66,12 @@ export class MemoryBudget {
   /** What the cache evicts stays resident until a later collection, so nothing is judged before that one has ended. */
   private eviction: "none" | "evicting" | "collecting" = "none";
 
+  /** @param growthBytes growth by this much ends the pause after a collection */
   constructor(
     readonly bytes: number,
     private readonly memory: ProcessMemory,
     private readonly cache: YieldingCache,
+    private readonly growthBytes: number,
   ) {}
 
   get isShort(): boolean {
@@ -119,10 +119,10 @@ export class MemoryBudget {
     }
     const residentBytes = memory.residentBytes();
     if (residentBytes < limitBytes || this.settledAtMs !== undefined) return residentBytes;
-    const hasGrown = residentBytes >= this.collectedBytes + GROWTH_SHARE * this.bytes;
+    const hasGrown = residentBytes >= this.collectedBytes + this.growthBytes;
     if (this.eviction === "evicting" && !this.cache.isShrinking) this.eviction = "collecting";
     else if (!hasGrown && nowMs < this.collectAtMs) return residentBytes;
-    memory.collectAll();
+    memory.collectAll(hasGrown || !this.isShort);
     if (memory.isCollecting()) {
       this.startedAtMs = nowMs;
       this.settledAtMs = Number.POSITIVE_INFINITY;

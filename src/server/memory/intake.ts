@@ -1,6 +1,5 @@
 import { ApiError } from "../../api/errors.ts";
 import { limits } from "../../kernel/limits.ts";
-import { memoryLimits } from "../../kernel/memory-limits.ts";
 import type { Pressure } from "./budget.ts";
 
 /** The shares of the budget for the bytes of held requests, of those at work, and of unsent cached values. */
@@ -32,13 +31,12 @@ export class Intake {
   /** The bodies that are arriving, oldest first: how to abort each, and when it began. */
   private readonly uploads = new Map<() => void, number>();
   private isScheduled = false;
-  private unwatchedBytes = 0;
 
-  /** @param watch checks the process's memory. A burst of requests can use up the budget between two timers. */
+  /** @param began learns the size of each request whose work begins */
   constructor(
     private readonly nodeId: string,
     private readonly budgetBytes: number,
-    private readonly watch: () => void,
+    private readonly began: (bytes: number) => void,
   ) {
     this.follow("none");
   }
@@ -89,10 +87,7 @@ export class Intake {
 
   begin(bytes: number): void {
     this.workBytes += bytes;
-    this.unwatchedBytes += bytes;
-    if (this.unwatchedBytes < limits.maxBodyBytes) return;
-    this.unwatchedBytes = 0;
-    this.watch();
+    this.began(bytes);
   }
 
   end(bytes: number): void {
@@ -135,7 +130,7 @@ export class Intake {
   /** Otherwise a few clients that stall in the middle of a body would keep all others out. */
   private abortSlowUpload(): void {
     const [oldest] = this.uploads;
-    if (oldest === undefined || performance.now() - oldest[1] < memoryLimits.slowUploadMs) return;
+    if (oldest === undefined || performance.now() - oldest[1] < limits.slowUploadMs) return;
     this.uploads.delete(oldest[0]);
     oldest[0]();
   }

@@ -1,5 +1,6 @@
 import type { CacheHost } from "../../engine/cache/cache-host.ts";
 import { BackgroundCollector, blockingCollector, GarbageLimit } from "../../io/garbage-limit.ts";
+import { limits } from "../../kernel/limits.ts";
 import { CONTROL_GROUP } from "../cluster/group-kinds.ts";
 import { DEFAULT_CACHE, type NodeConfiguration } from "../configuration.ts";
 import type { NodeContext, Subsystem } from "../subsystem.ts";
@@ -19,6 +20,8 @@ const MAX_BLOCKING_HEAP_BYTES = 48 * MIB;
 /** The next check comes before a process that grows at this rate can reach `NEAR_SHARE` of its budget. */
 const GROWTH_BYTES_PER_MS = MIB;
 const NEAR_SHARE = 0.75;
+/** Near its budget, a process collects whenever it has grown by this share of it. */
+const GROWTH_SHARE = 1 / 24;
 const MIN_INTERVAL_MS = 10;
 const TICK_MS = 250;
 
@@ -89,6 +92,7 @@ class MemoryWatch {
   private readonly garbage: GarbageLimit;
   private readonly cache: CacheShare;
   private checkedBytes = 0;
+  private uncheckedBytes = 0;
   private appliedEntries = 0;
   private timer: ReturnType<typeof setTimeout> | undefined;
   private isClosed = false;
@@ -100,8 +104,11 @@ class MemoryWatch {
   ) {
     this.garbage = new GarbageLimit(this.collector, budgetBytes);
     this.cache = new CacheShare(host, () => context.clock.monotonicMs());
-    this.budget = new MemoryBudget(budgetBytes, promptly(this.collector), this.cache);
-    this.intake = new Intake(context.configuration.nodeId, budgetBytes, () => this.checkIfNear());
+    // A node with too small a budget would otherwise do little but collect.
+    const growthBytes = GROWTH_SHARE * Math.max(budgetBytes, limits.minMemoryBytes);
+    this.budget = new MemoryBudget(budgetBytes, promptly(this.collector), this.cache, growthBytes);
+    this.intake = new Intake(context.configuration.nodeId, budgetBytes, this.received);
+    context.engine.memory.received = this.received;
   }
 
   tick(): void {
@@ -123,9 +130,13 @@ class MemoryWatch {
     return this.intake.bytes + this.host.unsentBytes;
   }
 
-  private checkIfNear(): void {
+  /** A burst can use up the budget between two timers, so each megabyte of requests and peer frames causes a check. */
+  private readonly received = (bytes: number): void => {
+    this.uncheckedBytes += bytes;
+    if (this.uncheckedBytes < MIB) return;
+    this.uncheckedBytes = 0;
     if (this.collector.residentBytes() >= SMALL_SHARE * this.budget.bytes) this.check();
-  }
+  };
 
   private check(): void {
     if (this.isClosed) return;
@@ -194,8 +205,8 @@ function promptly(collector: BackgroundCollector): ProcessMemory {
   return {
     residentBytes: () => collector.residentBytes(),
     isCollecting: () => collector.isCollecting(),
-    collectAll() {
-      if (process.memoryUsage().heapTotal <= MAX_BLOCKING_HEAP_BYTES) blockingCollector.collectAll();
+    collectAll(isUrgent) {
+      if (isUrgent && process.memoryUsage().heapTotal <= MAX_BLOCKING_HEAP_BYTES) blockingCollector.collectAll();
       else collector.collectAll();
     },
   };

@@ -3,7 +3,6 @@ import type { Steps } from "../../kernel/steps.ts";
 import { shardDefinitions } from "../cluster/hosted-groups.ts";
 import { clusterLevel } from "../cluster/level-gate.ts";
 import { DEFAULT_METRICS_QUEUES } from "../configuration.ts";
-import { memoryRefusal } from "../memory/refusal.ts";
 import type { NodeContext, Subsystem } from "../subsystem.ts";
 import { type HostedShard, QueueShards } from "./embedded/shard-machines.ts";
 import { queueMetrics } from "./metrics/queue-metrics.ts";
@@ -28,10 +27,7 @@ export function* openQueues(context: NodeContext): Steps<QueueSubsystem> {
   const { nodeId, metricsQueues = DEFAULT_METRICS_QUEUES } = context.configuration;
   const shards = yield* loadShards(context);
   const wallMs = (): number => context.clock.wallMs();
-  const admit = (): void => {
-    const refusal = memoryRefusal(engine.memory, context.group);
-    if (refusal !== undefined) throw refusal;
-  };
+  const admit = (): void => context.group.admit();
   const queues = redis ?? shards.queues(engine, groups, wallMs, admit);
   const firer = shards.firer(engine, context.log);
   const mover = queues && shards.mover(engine, queues, context.log);

@@ -27,6 +27,7 @@ class Process {
       isCollecting: () => this.collectedAtMs < Number.POSITIVE_INFINITY,
     },
     cacheOf(this),
+    4,
   );
 
   /** @returns whether it was short at each check */

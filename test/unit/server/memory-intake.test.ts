@@ -4,7 +4,7 @@ import { Upload } from "../../../routes/http/upload.ts";
 import { writeEntry } from "../../../src/api/cache/entries.ts";
 import type { Operation } from "../../../src/api/operation.ts";
 import { releaseLock } from "../../../src/api/locks.ts";
-import { memoryLimits } from "../../../src/kernel/memory-limits.ts";
+import { limits } from "../../../src/kernel/limits.ts";
 import { Intake } from "../../../src/server/memory/intake.ts";
 import { eventually } from "../../support/eventually.ts";
 
@@ -57,7 +57,7 @@ describe("large bodies", () => {
   test("that stall give their room to others", async () => {
     const intake = smallIntake();
     const [oldest] = Array.from({ length: 8 }, () => upload(intake, { stalls: true }));
-    passTime(memoryLimits.slowUploadMs + 1);
+    passTime(limits.slowUploadMs + 1);
     expect(await upload(intake).outcome).toBe("read");
     expect(await oldest!.outcome).toMatchObject(REFUSAL);
   });

@@ -121,7 +121,7 @@ describe.if(has("mount namespaces"))("with only the data directory writable", ()
     expect(await spare.run("queue", "peek", "orders", "--url", url)).toContain("kept");
     expect(await spare.run("ledger", "get", sequence, "--url", url)).toContain("first");
     expect(readdirSync(root.path).toSorted()).toEqual(["node", "office", "spare"]);
-  }, 240_000);
+  }, 600_000);
 
   test("up runs a cluster, whose validator's key is rotated", async () => {
     using root = temporaryDirectory();

@@ -1,5 +1,6 @@
 import type { Redis } from "ioredis";
 import { formatHostPort, type HostPort } from "../../kernel/addresses.ts";
+import type { Sender } from "../../kernel/interrupt.ts";
 import { StartError } from "../../kernel/start-error.ts";
 import { ClusterLocator } from "./cluster-locator.ts";
 import { slotOf, SLOTS } from "./cluster-slots.ts";
@@ -27,6 +28,7 @@ interface Evaluating {
 
 /** How often a request tries again while its slot moves or its primary is replaced. */
 const RETRY_MS = 50;
+const LATE = "The change waited too long for Redis, and could have undone a later one. It had no effect.";
 
 /**
  * Sends each command to the primary of its key: the one server, the primary that the sentinels name, or the owner of
@@ -134,9 +136,24 @@ export class RedisRouter {
     return connection?.isUsable === true && (effect !== "kept" || connection.shortage === undefined);
   }
 
-  /** Runs a Lua script by its hash, and sends its text if the server has not cached it. @throws {RedisError} */
-  run(what: LuaFunction, keys: readonly string[], inputs: readonly RedisArgument[], effect: Effect): Promise<unknown> {
-    return this.route(keys[0] ?? "", effect, async (next) => {
+  /**
+   * Runs a Lua script by its hash, and sends its text if the server has not cached it.
+   *
+   * @param sender the script is not sent once it is late, for example after a wait for the connection (rule Q5)
+   * @throws {RedisError}
+   */
+  run(
+    what: LuaFunction,
+    keys: readonly string[],
+    inputs: readonly RedisArgument[],
+    effect: Effect,
+    sender?: Sender,
+  ): Promise<unknown> {
+    return this.route(keys[0] ?? "", effect, async (connected) => {
+      const next = (): Redis => {
+        if (sender?.isLate === true) throw new RedisError("store_unavailable", LATE);
+        return connected();
+      };
       try {
         return await (next() as unknown as Evaluating).evalshaBuffer(what.sha1, keys.length, ...keys, ...inputs);
       } catch (error) {

@@ -399,6 +399,20 @@ describe.if(has("redis-server"))("a dedicated Redis", () => {
     await queues.close();
   });
 
+  // Rule Q5.
+  test("gets no change whose sender has become late while the change waited for the connection", async () => {
+    await using server = await RedisServer.start();
+    await server.kill();
+    const { queues } = await openRedisQueues(server.url, { timings: { startMs: 0, patienceMs: 60_000 } });
+    const sender = { isLate: false };
+    const pausing = queues.pause("a", true, { sender }).catch((error: unknown) => error);
+    sender.isLate = true;
+    await server.start();
+    expect(await pausing).toMatchObject({ code: "store_unavailable" });
+    expect(await queues.statistics("a")).toMatchObject({ paused: false });
+    await queues.close();
+  });
+
   test("that hangs times out requests, and is used again when it recovers", async () => {
     await using server = await RedisServer.start();
     const timings = { beatMs: 20, silenceMs: 200, patienceMs: 100 };

@@ -86,7 +86,8 @@ export class QueueCalls {
     try {
       const all = [this.keys.news, print, ...inputs];
       const effect = isRead ? "read" : KEPT.has(name) ? "kept" : "change";
-      const answer = await asStep("redis", this.router.run(queueFunctions[name], keys, all, effect));
+      const sender = idempotency?.options.sender;
+      const answer = await asStep("redis", this.router.run(queueFunctions[name], keys, all, effect, sender));
       const [isListed, reply, rest] = answer as [number, unknown, number];
       // The operation has succeeded even if indexing fails. The next call retries the indexing.
       if (isListed === 0) await this.index.add(queue).catch(() => {});

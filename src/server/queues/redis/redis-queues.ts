@@ -187,7 +187,10 @@ export class RedisQueues implements QueueBackend {
     } catch (error) {
       if (!(error instanceof Error) || !error.message.startsWith("PAGES")) throw error;
       // The idempotent reply is stored only after the last page, so an earlier retry continues the purge.
-      return Number(await calls.call("purge", queue, [part, await this.purgePages(queue)], call));
+      const purged = await this.purgePages(queue);
+      // The purge has taken effect, so it must not be refused as late.
+      const last = { ...call, idempotency: { options: { ...options, sender: undefined }, command } };
+      return Number(await calls.call("purge", queue, [part, purged], last));
     }
   }
 

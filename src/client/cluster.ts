@@ -84,12 +84,17 @@ export function clusterOver(caller: Caller, nearCache?: NearCacheOptions): Clust
     },
     status: async (options) =>
       caller.call("cluster.status", { consistency: "local" }, readOptions("status", options, requestOptions)),
-    async call(operation, input, given) {
-      const name = readText(operation, "The operation") as typeof operation;
-      const options = readOptions("call", given, callOptions);
-      const onSend = bindContext(options.onSend);
-      const onWaiting = options.onWaiting && detached(options.onWaiting);
-      return caller.callUntilClosing(name, readInput(name, input) as typeof input, { ...options, onSend, onWaiting });
+    call(operation, input, given) {
+      // An async function would do the same with one more promise for each call.
+      try {
+        const name = readText(operation, "The operation") as typeof operation;
+        const options = readOptions("call", given, callOptions);
+        const onSend = bindContext(options.onSend);
+        const onWaiting = options.onWaiting && detached(options.onWaiting);
+        return caller.callUntilClosing(name, readInput(name, input) as typeof input, { ...options, onSend, onWaiting });
+      } catch (error) {
+        return Promise.reject(error);
+      }
     },
     // Without the default, `afterAll(cluster.close)` would wait for a `done` callback.
     async close(given = {}) {

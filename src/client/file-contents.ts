@@ -9,9 +9,9 @@ export type FileContents = string | Uint8Array | ArrayBuffer;
 const PEM_BLOCK = /-----BEGIN ([A-Z0-9 ]+)-----([^-]*)-----END \1-----/g;
 
 export function isFileContents(value: unknown): value is FileContents {
+  if (typeof value !== "object") return typeof value === "string";
   // Under Jest, the buffers of Node's own modules are not instances of this realm's classes.
-  const isBytes = ArrayBuffer.isView(value) || Object.prototype.toString.call(value) === "[object ArrayBuffer]";
-  return isBytes || typeof value === "string";
+  return ArrayBuffer.isView(value) || Object.prototype.toString.call(value) === "[object ArrayBuffer]";
 }
 
 /** @returns the text without a byte order mark @throws {MufakatError} `bad_request`, which names another encoding */

@@ -4,6 +4,8 @@ import { readList, readNumber, readObject, readText, wrongValue } from "./values
 /** The type of a field of an operation's input. A list has the shape of its elements. `json` is the user's own value. */
 export type Shape = "text" | "number" | "switch" | "json" | readonly [Shape] | { readonly [field: string]: Shape };
 
+type Fields<Value> = Readonly<Record<string, Value>>;
+
 /**
  * Reads the input of `cluster.call`. Without this, HTTP would turn each value into a URL's text and the connection into
  * JSON, and the two differ. The node refuses unknown and missing fields, and checks the ranges.
@@ -18,11 +20,18 @@ function read(value: unknown, name: string, shape: Shape | undefined): unknown {
   if (shape === "number") return readNumber(value, name);
   if (shape === "switch") return readSwitch(value, name);
   if (Array.isArray(shape)) return readList(value, name).map((element) => read(element, name, shape[0] as Shape));
-  const fields: Record<string, unknown> = { ...readObject(value, name) };
-  for (const field of Object.keys(fields)) {
-    const own = Object.hasOwn(shape, field) ? (shape as Record<string, Shape>)[field] : undefined;
-    const given = fields[field];
-    if (own !== "json") fields[field] = given === undefined || given === null ? undefined : read(given, field, own);
+  return readFields(readObject(value, name), shape as Fields<Shape>);
+}
+
+/** Fields that need no change, as most do, are not copied. */
+function readFields(given: Fields<unknown>, shapes: Fields<Shape>): Fields<unknown> {
+  let fields = given;
+  for (const field in given) {
+    const value = given[field];
+    const shape = Object.hasOwn(shapes, field) ? shapes[field] : undefined;
+    if (value === undefined || shape === "json") continue;
+    const meant = value === null ? undefined : read(value, field, shape);
+    if (meant !== value) fields = { ...fields, [field]: meant };
   }
   return fields;
 }

@@ -4,6 +4,8 @@ import { messageOf, MufakatError } from "./errors.ts";
 import { type FileContents, isFileContents, readFileText } from "./file-contents.ts";
 import { describeValue, isPromise, wrongValue } from "./values.ts";
 
+const BYTE_ORDER_MARK = 0xfeff;
+
 /**
  * JSON that the client sends and returns exactly as written, so that integers beyond 2⁵³ survive.
  *
@@ -21,7 +23,7 @@ export class RawJson {
 
   /** @param text must be valid JSON; {@link from} checks that */
   constructor(text: string) {
-    this.text = typeof text === "string" && !text.startsWith("\uFEFF") ? text : RawJson.from(text).text;
+    this.text = typeof text === "string" && text.charCodeAt(0) !== BYTE_ORDER_MARK ? text : RawJson.from(text).text;
   }
 
   /**

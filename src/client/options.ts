@@ -8,8 +8,6 @@ export type Known<Options> = Readonly<Record<keyof Options, Reader>>;
 /** The readers of `RequestOptions`. */
 export const requestOptions = { signal: readSignal, timeoutMs: readNumber } as const;
 
-const NO_OPTIONS = Object.freeze({});
-
 /**
  * Returns the options with the types that their interface declares. `null` counts as absent, and an unknown option gets
  * one warning. Only public methods call it, so a method may pass its options on to an inner function that knows fewer.
@@ -21,7 +19,7 @@ export function readOptions<Options extends object>(
   given: Options | undefined,
   known: Known<NoInfer<Options>>,
 ): Options {
-  if (given === undefined || given === null) return NO_OPTIONS as Options;
+  if (given === undefined || given === null) return {} as Options;
   if (isPromise(given)) throw wrongValue(`The options of ${method}`, "an object", given);
   if (typeof given !== "object") {
     warnOnce(`${method} takes its options as an object, not a ${typeof given}.`);

@@ -3,7 +3,12 @@ import { expect, test } from "bun:test";
 import type { JobCommand } from "../../src/jobs/commands.ts";
 import { add, commands, setScheduler } from "../support/jobs/sample-jobs.ts";
 import { success } from "../support/cluster/node-client.ts";
-import { cleanEnvironment, defaultProgram, ProcessCluster } from "../support/cluster/process-cluster.ts";
+import {
+  cleanEnvironment,
+  defaultProgram,
+  ProcessCluster,
+  SLOW_HEARTBEATS,
+} from "../support/cluster/process-cluster.ts";
 import { eventually } from "../support/eventually.ts";
 
 const DEADLINE_MS = 120_000;
@@ -15,7 +20,7 @@ function post(cluster: ProcessCluster, path: string, body: object): Promise<Resp
 test(
   "a node that is short of memory stops new work on the others, but not the work that frees memory",
   async () => {
-    await using cluster = await ProcessCluster.start({ size: 3, ledger: true });
+    await using cluster = await ProcessCluster.start({ size: 3, ledger: true, flags: SLOW_HEARTBEATS });
     await cluster.featureLevelRaised();
     const client = cluster.client("node1");
     success(await client.acquire("held", { owner: "a", ttl: 3_600 }));

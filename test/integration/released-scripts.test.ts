@@ -6,7 +6,14 @@ import { join } from "node:path";
 import type { ApiDocument, tourOf } from "../support/http/api-tour.ts";
 import { brokenFields } from "../support/releases/broken-fields.ts";
 import { defaultProgram, executableProgram, ProcessCluster, type Program } from "../support/cluster/process-cluster.ts";
-import { executableOf, isAfterFirst, type Release, releases, sourceOf } from "../support/releases/releases.ts";
+import {
+  executableOf,
+  importFrom,
+  isAfterFirst,
+  type Release,
+  releases,
+  sourceOf,
+} from "../support/releases/releases.ts";
 import { runCommand } from "../support/cli/run-command.ts";
 import { eventually } from "../support/eventually.ts";
 import { has } from "../support/needs.ts";
@@ -14,7 +21,7 @@ import { has } from "../support/needs.ts";
 /** Runs the release's tour of all operations on a new cluster of `program`. */
 async function tour(release: Release, program: Program, hasTokens: boolean) {
   const source = sourceOf(release);
-  const script = (await import(join(source, "test/support/api-tour.ts"))) as { tourOf: typeof tourOf };
+  const script = await importFrom<{ tourOf: typeof tourOf }>(release, "test/support/http/api-tour.ts");
   const document = JSON.parse(readFileSync(join(source, "docs/openapi.json"), "utf8")) as ApiDocument;
   const access = hasTokens && ({ tokens: "accept" } as const);
   await using cluster = await ProcessCluster.start({ size: 3, program, ledger: true, flags: ["--chaos"], ...access });

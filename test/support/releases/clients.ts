@@ -11,7 +11,7 @@ export type Bullmq = ReturnType<typeof withBackend>;
 export interface Library {
   readonly connect: typeof connect;
   /** BullMQ's classes, which keep their jobs in the cluster. */
-  bullmq(cluster: Cluster): Bullmq;
+  readonly bullmq: (cluster: Cluster) => Bullmq;
 }
 
 export const currentLibrary: Library = { connect, bullmq: (cluster) => withBackend(backend(cluster)) };

@@ -1,12 +1,16 @@
 /** A script of commands with their exit codes. It states what releases do, so add to it but change no line. */
 import { expect } from "bun:test";
-import { writeFileSync } from "node:fs";
+import { readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { cli } from "../cli/cli-context.ts";
 import { eventually } from "../eventually.ts";
 import { freePorts } from "../free-ports.ts";
 import { ProcessCluster, type Program, SLOW_HEARTBEATS } from "../cluster/process-cluster.ts";
-import { executableOf, isAfterFirst, type Release } from "./releases.ts";
+import { currentLibrary, keyPairOf, sqsAt } from "./clients.ts";
+import { adoptKeys } from "./recorded-data.ts";
+import { executableOf, isAfterFirst, isAfterSecond, type Release } from "./releases.ts";
+import { storeJobs } from "./sample-jobs.ts";
+import { storeSqs } from "./sample-sqs.ts";
 import { type CommandRun, runCommand } from "../cli/run-command.ts";
 
 export type Commands = (words: readonly string[], variables: Readonly<Record<string, string>>) => Promise<CommandRun>;
@@ -71,6 +75,12 @@ class Shell {
     return printed;
   }
 
+  /** @returns the standard output of a command that must succeed */
+  async prints(line: string): Promise<string> {
+    await this.exits(0, line);
+    return readFileSync(this.file("output"), "utf8");
+  }
+
   async succeed(...lines: readonly string[]): Promise<void> {
     for (const line of lines) await this.exits(0, line);
   }
@@ -100,15 +110,23 @@ export async function commandTour(release: Release, commands: Commands, nodes: P
   if (isFull) await eventually(isAnchored, { deadlineMs: 60_000, intervalMs: 100, what: "an anchor" });
   await useCacheAndLedger(shell);
   if (isFull) await useTokens(shell);
+  if (isAfterSecond(release)) {
+    await useJobsAndSqs(shell);
+    await useNearCache(shell);
+    await changeValidators(shell);
+  }
   await operate(shell);
+  if (isAfterSecond(release)) await keepBackups(shell);
   const printed = { ...shell.printed };
   await loseNodes(shell);
+  if (isAfterSecond(release)) await continueLedger(shell);
   return printed;
 }
 
 async function useLocks(shell: Shell, isFull: boolean): Promise<void> {
   const node = shell.cluster.client("node1");
-  await node.acquire("held", { owner: "a", ttl: 600 });
+  const isHeld = async () => (await node.acquire("held", { owner: "a", ttl: 600 })).status === 200;
+  await eventually(isHeld, { what: "the lock" });
   const { session } = (await node.openSession(600)).body;
   await shell.succeed("lock ls", "session ls", "lock run free -- true");
   await shell.exits(1, "lock run free -- false");
@@ -157,6 +175,76 @@ async function useTokens(shell: Shell): Promise<void> {
   const data = `--data ${cluster.node("node1").dataDirectory}`;
   await shell.succeed(`audit tail ${data} --lines 1000`, `audit verify ${data} --genesis ${cluster.genesis}`);
   await shell.succeed(`certs show ${cluster.caFile}`, `certs renew node4 --dir ${cluster.keys}`);
+}
+
+async function useJobsAndSqs(shell: Shell): Promise<void> {
+  const { cluster } = shell;
+  await using client = currentLibrary.connect(cluster.url("node1"), cluster.credentials);
+  await storeJobs(currentLibrary.bullmq(client), "mail");
+  expect(await shell.prints("jobs ls")).toContain("mail-parents");
+  expect(await shell.prints("jobs failures bull:mail")).toContain("out of paper");
+  await shell.succeed(`token sqs-key ${cluster.directory}`, "token env --session");
+  await storeSqs(sqsAt(cluster.url("node2"), cluster.ca, keyPairOf(await shell.prints("token env"))), "sqs");
+  expect(await shell.prints("queue peek sqs-dead")).toContain("poison");
+  await shell.succeed(
+    "queue stats sqs.fifo",
+    "queue settings sqs",
+    "queue workers sqs",
+    "queue ls",
+    "queue delete sqs",
+  );
+}
+
+async function useNearCache(shell: Shell): Promise<void> {
+  const { cluster } = shell;
+  const { token } = await shell.exits(0, "token create --role reader --allow cache:near --allow near-cache:*");
+  const options = { ca: cluster.ca, token, nearCache: { maxBytes: 1 << 20 } };
+  await using reader = currentLibrary.connect(cluster.url("node1"), options);
+  await shell.succeed("cache set near 1");
+  const hits = async () => (await reader.cache("near").get()) === 1 && reader.nearCacheStats()!.hits > 0;
+  await eventually(hits, { what: "a hit of the near cache" });
+  await shell.succeed("cache stats", "cache set near 2");
+  expect(await reader.cache("near").get()).toBe(2);
+}
+
+async function changeValidators(shell: Shell): Promise<void> {
+  const { keys, genesis } = shell.cluster;
+  const verify = `ledger verify ${shell.file("output")} --genesis ${genesis}`;
+  await shell.succeed(`ledger rotate node3 --dir ${keys}`, `ledger remove node4 --dir ${keys}`);
+  await shell.succeed(`ledger add node4 --dir ${keys}`, 'ledger submit {"a":2}', verify, "ledger export", verify);
+  await shell.exits(1, `ledger continue ${shell.file("next")} --dir ${keys}`);
+}
+
+async function keepBackups(shell: Shell): Promise<void> {
+  const { token } = await shell.exits(0, "token create --role backup");
+  const nightly = shell.file("nightly");
+  await shell.exits(0, `backup ${nightly} --unconfirmed`, token);
+  await shell.exits(0, `backup ${nightly} --confirm --keep 1`, token);
+}
+
+/** Restores the tour's backup on node1, and makes that node the only validator of a successor. */
+async function continueLedger(shell: Shell): Promise<void> {
+  const { cluster } = shell;
+  await restoreFirstNode(cluster, shell.file("backup"));
+  await shell.exits(69, 'ledger submit {"a":3}');
+  const validators = `node1=127.0.0.1:${cluster.node("node1").peerPort}`;
+  await shell.succeed(`ledger continue ${shell.file("next")} --dir ${cluster.keys} --nodes ${validators}`);
+  await cluster.stop("node1");
+  adoptKeys(shell.file("next"), cluster.keys);
+  cluster.startNode("node1");
+  await cluster.ready("node1");
+  const verify = `ledger verify ${shell.file("output")} --genesis ${cluster.genesis}`;
+  await shell.succeed('ledger submit {"a":3}', verify, "ledger export", verify, "ledger status", "status");
+  expect(await shell.prints("jobs failures bull:mail")).toContain("out of paper");
+}
+
+/** Replaces a stopped cluster by a restored node1. A version restores only for nodes of its own. */
+export async function restoreFirstNode(cluster: ProcessCluster, backup: string): Promise<void> {
+  for (const { dataDirectory } of cluster.nodes) rmSync(dataDirectory, { recursive: true });
+  const flags = ["--data", cluster.node("node1").dataDirectory, "--keep-access-tokens"];
+  expect(await runCommand([...cluster.program, "restore", backup, ...flags])).toMatchObject({ code: 0 });
+  cluster.startNode("node1");
+  await cluster.ready("node1");
 }
 
 async function operate(shell: Shell): Promise<void> {

@@ -4,8 +4,8 @@ import type { Output } from "../../client/operations.ts";
 import type { HostPort } from "../../kernel/addresses.ts";
 import { CONTINUITY_LEVEL } from "../../kernel/feature-level.ts";
 import { limits } from "../../kernel/limits.ts";
-import { Validators } from "../../pbft/validators.ts";
 import { ACCESS_FILE, SQS_KEY_FILE, tlsFileName } from "../../server/configuration.ts";
+import { carryFiles } from "../../server/ledger/carry-files.ts";
 import {
   type Cut,
   GENESIS_FILE,
@@ -29,7 +29,6 @@ import { callCluster, type ClusterStatus, queryStatus } from "../support/cluster
 import { clientCommand } from "../support/definition/client-command.ts";
 import { optionalFlag, textFlag } from "../support/definition/flags.ts";
 import { printable } from "../support/streams/output.ts";
-import { carryFiles } from "./ledger/carry-files.ts";
 import { closedLedger, STATUS_MS, type Validator, validatorsOf } from "./ledger/closed-ledger.ts";
 
 export const continueCommand = clientCommand({
@@ -127,7 +126,7 @@ export function lossWarnings(cut: Cut, absent: readonly string[], answers: reado
 function memberSteps(validators: readonly string[], answers: readonly Validator[], cluster: ClusterStatus): string[] {
   const outside = validators.filter((node) => !cluster.members.some((member) => member.node_id === node));
   const former = answers.map(({ status }) => status.node_id).filter((node) => !validators.includes(node));
-  const needed = `The ledger needs ${new Validators(validators.length).quorum} of its ${validators.length} validators.`;
+  const needed = "The ledger waits for a quorum of its validators.";
   return [
     ...(outside.length === 0 ? [] : [`Start ${outside.join(", ")} with an empty data directory and --join. ${needed}`]),
     ...(former.length === 0

@@ -3,7 +3,7 @@ import { mkdirSync, mkdtempSync, readFileSync, rmSync, statSync, writeFileSync }
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { lossWarnings } from "../../../src/cli/commands/ledger-continue.ts";
-import { carryFiles } from "../../../src/cli/commands/ledger/carry-files.ts";
+import { carryFiles } from "../../../src/server/ledger/carry-files.ts";
 import { closedLedger, type Validator } from "../../../src/cli/commands/ledger/closed-ledger.ts";
 import type { ClusterStatus } from "../../../src/cli/support/cluster/cluster-client.ts";
 import { newEd25519KeyPair } from "../../../src/io/crypto/ed25519.ts";

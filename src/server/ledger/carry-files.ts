@@ -1,9 +1,9 @@
 /** Makes a successor's directory a whole key directory. A node finds its other files beside its secrets file. */
 import { existsSync, readFileSync, statSync } from "node:fs";
 import { join } from "node:path";
-import { errorCode, writeFileDurably } from "../../../io/disk/durable-file.ts";
-import { ACCESS_FILE, SQS_KEY_FILE, tlsFileName } from "../../../server/configuration.ts";
-import { CA_FILE, CA_KEY_FILE, certifiedNodes } from "../../../server/tls/key-directory.ts";
+import { errorCode, writeFileDurably } from "../../io/disk/durable-file.ts";
+import { ACCESS_FILE, SQS_KEY_FILE, tlsFileName } from "../configuration.ts";
+import { CA_FILE, CA_KEY_FILE, certifiedNodes } from "../tls/key-directory.ts";
 
 export interface CarriedFiles {
   readonly copied: readonly string[];

@@ -119,8 +119,10 @@ const entryOn = (cluster: ProcessCluster, id: string, sequence: number) =>
     success(await cluster.client(id).call("GET", `/pbft/log/${sequence}`)),
   );
 
-const append = (cluster: ProcessCluster) =>
-  until(cluster, "an entry", async () => (await submit(cluster, "node2", {}, "?client=c&timestamp=1")).body.sequence);
+const append = (cluster: ProcessCluster, timestamp: number) =>
+  until(cluster, "an entry", async () => {
+    return (await submit(cluster, "node2", {}, `?client=c&timestamp=${timestamp}`)).body.sequence;
+  });
 
 test("after a restore the old keys sign nothing, new keys start a new ledger, and no identifier repeats", async () => {
   await using cluster = await ProcessCluster.start({ size: 4, ledger: true });
@@ -215,7 +217,7 @@ test("a recovery keeps the survivor's entries with their proofs, on every node, 
   );
 
   expect(await continueLedger(cluster, "first")).toMatchObject({ sequence: 19 });
-  expect(await append(cluster)).toBe(20);
+  expect(await append(cluster, 1)).toBe(20);
   const refused = await runCommand([
     ...cluster.program,
     "ledger",
@@ -241,7 +243,7 @@ test("a recovery keeps the survivor's entries with their proofs, on every node, 
   await expectClosed(cluster);
   expect(await continueLedger(cluster, "second")).toMatchObject({ sequence: 20 });
   await joinAll(cluster, cluster.others("node1"));
-  expect([lost.sequence, await append(cluster)]).toEqual([21, 21]);
+  expect([lost.sequence, await append(cluster, 2), await append(cluster, 1)]).toEqual([21, 21, 20]);
   for (const sequence of [1, 19, 20, 21])
     expect(await verify(cluster, await entryOn(cluster, "node4", sequence))).toStartWith("valid");
   expect(await verify(cluster, lost, join(cluster.directory, "second", "genesis.json"))).toStartWith("valid");

@@ -16,8 +16,10 @@ import {
 import { requestBytes } from "../../pbft/statement.ts";
 import type { Client, PbftRequest } from "../../pbft/types.ts";
 import { Validators } from "../../pbft/validators.ts";
+import { earlierEntry } from "./earlier-entry.ts";
 import type { OwnKeyClaim } from "./key-claim.ts";
 import type { OwnKeys } from "./own-keys.ts";
+import type { PastLedgers } from "./past-ledgers.ts";
 import { refusalError } from "./refusals.ts";
 import type { Silence } from "./silence.ts";
 import { LedgerTexts } from "./texts.ts";
@@ -46,6 +48,8 @@ type Answer = Parameters<LedgerTicket>[0];
 
 /** The ledger interface for request handlers. */
 export class LedgerService {
+  /** The ledgers that this one continues, if any. */
+  past: PastLedgers | undefined;
   private pending = 0;
   private waitsUntilMs: number | undefined;
 
@@ -65,7 +69,7 @@ export class LedgerService {
   }
 
   get texts(): LedgerTexts {
-    return new LedgerTexts(this.host.settings.genesis.nodes, this.sets);
+    return new LedgerTexts(this.host.settings.genesis.nodes, this.sets, (sequence) => this.past?.of(sequence)?.texts);
   }
 
   get validators(): Validators {
@@ -112,7 +116,8 @@ export class LedgerService {
   }
 
   /**
-   * Appends an entry, and resolves with its proof once it is certified.
+   * Appends an entry, and resolves with its proof once it is certified. A retry gets the proof of the first entry,
+   * which may be in an earlier ledger.
    *
    * @throws {ApiError}
    */
@@ -122,6 +127,8 @@ export class LedgerService {
     }
     this.pending++;
     try {
+      const earlier = this.past && !this.isLedgersOwn(wanted) && (await earlierEntry(this.past, this, wanted));
+      if (earlier) return earlier;
       await this.checkSignature(wanted);
       this.refuseWithoutRoom();
       this.refuseWithoutQuorum();
@@ -135,6 +142,12 @@ export class LedgerService {
     } finally {
       this.pending--;
     }
+  }
+
+  /** The operator's key and this node's are new in each ledger, so their requests need not wait for an earlier one. */
+  private isLedgersOwn({ client }: WantedEntry): boolean {
+    if (client?.type !== "signed") return false;
+    return [this.operatorKey, this.keys?.publicKey].some((key) => key?.toHex() === client.publicKey.toHex());
   }
 
   /**

@@ -16,6 +16,7 @@ export function openLedger(context: NodeContext): LedgerSubsystem {
   const { engine, group, dial, openValidator } = context;
   const ledger = openValidator?.();
   const past = ledger && openPastLedgers(context, ledger);
+  if (ledger !== undefined) ledger.past = past;
   engine.pastLedgers = past;
   return {
     service: ledger,

@@ -29,13 +29,19 @@ export type NamedSet = Pick<ValidatorSet, "nodes" | "start">;
 
 /** Converts certificates to and from their JSON form, which has node names for replica ids and strings for bytes. */
 export class LedgerTexts {
-  /** @param founders the names in the genesis file */
+  /**
+   * @param founders the names in the genesis file
+   * @param earlier finds the texts of the earlier ledger that has an entry, because its validators may be other nodes
+   */
   constructor(
     private readonly founders: readonly string[],
     private readonly sets: readonly NamedSet[] = [],
+    private readonly earlier?: (sequence: number) => LedgerTexts | undefined,
   ) {}
 
   certificate(proof: EntryProof): z.input<typeof Certificate> {
+    const earlier = this.earlier?.(proof.sequence);
+    if (earlier !== undefined) return earlier.certificate(proof);
     const { changes = [] } = proof;
     if (changes.length === 0) return this.entry(proof);
     const sets = changes.map(setAfter);

@@ -39,7 +39,9 @@ describe.concurrent("the connection", () => {
     const value = (given: unknown = key) => client.call("cache.value", given as never);
     expect(await value()).toEqual([200, {}]);
     for (const [data, ttl] of [[1], [null], ["é".repeat(2_000)], [{ a: 2 }, 60]] as const) {
-      await observer.call("cache.write", { key, data, ttl });
+      // The tests beside this one can stall the node for so long that it refuses a write as late.
+      const write = async () => (await observer.call("cache.write", { key, data, ttl }))[0] === 200;
+      await eventually(write, { what: "the write" });
       // The first read fetches the line, the second prints its reply, and the third repeats that.
       for (let read = 0; read < 3; read++) {
         expect(await value()).toEqual([200, { data }]);
@@ -235,11 +237,15 @@ describe.concurrent("the connection", () => {
 
 test("too many requests under way are refused, but releases are not", async () => {
   using client = await greet();
-  await client.call("locks.acquire", { lock_name: "crowded", owner: "a" });
+  const [, grant] = await client.call("locks.acquire", { lock_name: "crowded", owner: "a" });
+  // Without its token the release would be late if the frame stalls a slow machine.
+  const release = {
+    lock_name: "crowded",
+    owner: "a",
+    fencing_token: (grant as { fencing_token: number }).fencing_token,
+  };
   const checks = Array.from({ length: limits.maxConnectionRequests * 0.9 }, (_, at) => [100 + at, "node.health"]);
-  client.socket.send(
-    JSON.stringify([...checks, [50, "node.health"], [51, "locks.release", { lock_name: "crowded", owner: "a" }]]),
-  );
+  client.socket.send(JSON.stringify([...checks, [50, "node.health"], [51, "locks.release", release]]));
   expect(await client.reply(50)).toMatchObject([429, { retry: true, details: { limit: "maxConnectionRequests" } }]);
   expect(await client.reply(51)).toMatchObject([200, { status: "released" }]);
 });

@@ -10,6 +10,7 @@ import {
   executableOf,
   importFrom,
   isAfterFirst,
+  isAfterSecond,
   type Release,
   releases,
   sourceOf,
@@ -49,6 +50,12 @@ const OWN_TESTS: [what: string, file: string, names: string][] = [
   ["its client with TLS and tokens", "client-tls", "with TLS and tokens required"],
 ];
 
+/** The same for every release after the second. */
+const LATER_TESTS: typeof OWN_TESTS = [
+  ["its backend for BullMQ", "bullmq", "three nodes that require tokens"],
+  ["its near cache", "near-cache", "with TLS and tokens"],
+];
+
 const DATA = process.env["MUFAKAT_TEST_DATA"] ?? tmpdir();
 
 test("the comparison of replies finds missing and changed fields, and allows new ones", () => {
@@ -70,7 +77,7 @@ describe.if(has("history"))("this version", () => {
   });
 
   describe.each(releases.filter(isAfterFirst))("passes the tests of $version", (release) => {
-    test.each(OWN_TESTS)(
+    test.each([...OWN_TESTS, ...(isAfterSecond(release) ? LATER_TESTS : [])])(
       "for %s",
       async (_what, file, names) => {
         const variables = [`MUFAKAT_PROGRAM=${executableProgram[0]}`, `MUFAKAT_TEST_DATA=${DATA}`];

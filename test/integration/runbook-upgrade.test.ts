@@ -45,8 +45,7 @@ test.if(has("history"))(
       await follow("Rolling back", async () => {
         await expectLevel(release.level);
         await restartEach(deployment, former);
-        // In 0.2.0, a node without a replica loses track of a leader that has restarted from a snapshot.
-        await check.everything({ relaysQueues: false });
+        await check.everything();
       });
 
       await restartEach(deployment, current, hold);

@@ -96,8 +96,7 @@ export class HealthCheck {
     for (const given of this.identifiers) if (given.startsWith("ledger entry")) this.identifiers.delete(given);
   }
 
-  /** @param relaysQueues false to use each queue only through the nodes that have a replica of it */
-  async everything({ relaysQueues = true } = {}): Promise<void> {
+  async everything(): Promise<void> {
     const { running } = this.deployment;
     try {
       for (const node of running) await this.deployment.ready(node);
@@ -106,7 +105,7 @@ export class HealthCheck {
         const client = this.deployment.client(node);
         await this.locks(client);
         await this.semaphores(client);
-        await this.queues(client, relaysQueues);
+        await this.queues(client);
         await this.cache(client);
         await this.ledger(node);
         await this.accessTokens(node);
@@ -188,7 +187,7 @@ export class HealthCheck {
   }
 
   /** Adds two messages to a queue of each shard, and acks its oldest. */
-  private async queues(client: NodeClient, relays: boolean): Promise<void> {
+  private async queues(client: NodeClient): Promise<void> {
     const check = async (queue: string): Promise<void> => {
       const kept = this.state.messages[queue]!;
       const { messages } = await served(() => client.call<{ messages: Message[] }>("GET", `/queue/${queue}/browse`));
@@ -213,8 +212,7 @@ export class HealthCheck {
       const headers = { "Idempotency-Key": this.newName("ack") };
       await served(() => client.call("POST", `/queue/ack/${ackToken}`, { headers }));
     };
-    const { groups } = await served(() => client.cluster());
-    await Promise.all(QUEUES.filter((_, i) => relays || groups[i + 1]?.role !== "none").map(check));
+    await Promise.all(QUEUES.map(check));
   }
 
   /** Every node has read the previous value, so each must drop its copy. */

@@ -163,3 +163,34 @@ test("nodes that restart while the only validator is down refuse a backup, and s
   const isNamed = async () => (await backup()).stderr.includes("start that node with its --genesis");
   await eventually(isNamed, { deadlineMs: 30_000, what: "the refusal that names the keys" });
 }, 180_000);
+
+test.each([
+  ["an unused ledger does not keep the others from a backup", 0, "", true],
+  ["the others refuse a backup if it ran without its keys and has entries", 1, "ledger entries that node1 has", false],
+])(
+  "when the restored node is down, %s",
+  async (_, entries, complaint, hasKeys) => {
+    await using old = await ProcessCluster.start({ size: 3, ledger: true });
+    await old.featureLevelRaised();
+    if (entries > 0) await submit(old, "node1");
+    await using cluster = await ProcessCluster.start({ size: 3, founders: 1, startOnly: [] });
+    const file = join(cluster.directory, "backup");
+    expect((await cli(["backup", file, "--url", old.url("node1")])).code).toBe(0);
+    for (const id of old.ids) await old.kill(id);
+    expect((await cli(["restore", file, "--data", cluster.node("node1").dataDirectory])).code).toBe(0);
+    for (const id of cluster.ids) {
+      const keys = { "--genesis": old.genesis, "--secrets": join(old.keys, `${id}.secrets.json`) };
+      cluster.startNode(id, hasKeys ? keys : {});
+      await cluster.ready(id);
+    }
+    const isSpread = async () => {
+      const { groups } = success(await cluster.client("node1").cluster());
+      return groups.every(({ voters }) => voters?.length === 3);
+    };
+    await eventually(isSpread, { deadlineMs: 60_000, what: "three voters in every group" });
+    await cluster.stop("node1");
+    const { code, stderr } = await cli(["backup", file, "--force", "--url", cluster.url("node2")]);
+    expect([code, stderr]).toEqual([hasKeys ? 0 : 69, expect.stringContaining(complaint)]);
+  },
+  180_000,
+);

@@ -7,7 +7,7 @@ import { type BackupHead, PARTIAL } from "../../wal/backup-format.ts";
 export const MOMENT_HEADER = "Mufakat-Backup-One-Moment";
 export const UNAUDITED_HEADER = "Mufakat-Backup-Missing-Audit";
 
-export const NO_MOMENT = `is not one moment of the cluster, which needs feature level ${MOMENT_LEVEL}, so it may lack a message that moved between queues while it was taken`;
+export const NO_MOMENT = `is not one moment of the cluster, which needs feature level ${MOMENT_LEVEL}, so it may lack a message that moved between queues while it was taken, and ledger entries that its node had missed`;
 
 /** @returns undefined for a whole backup */
 export function whyPartial({ version, groups }: BackupHead): string | undefined {

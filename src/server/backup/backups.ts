@@ -6,13 +6,13 @@ import type { GroupId, ReplicaId, Snapshot } from "../../raft/types.ts";
 import { BACKUP_FORMAT, type BackupHead, type BackupPart, BackupWriter, PARTIAL } from "../../wal/backup-format.ts";
 import { apiErrorOf, GroupError } from "../cluster/control-group.ts";
 import { MemberError } from "../cluster/member-requests.ts";
-import { type DialMember, dialPlainly, RefusedDownload } from "../outgoing/http-request.ts";
+import { type DialMember, dialPlainly } from "../outgoing/http-request.ts";
 import type { Logger } from "../running-node.ts";
 import { version } from "../version.ts";
 import { NO_MOMENT } from "./backup-caveats.ts";
 import type { PartSources } from "./part-sources.ts";
 import { type GroupPorts, type HeldGroup, HeldGroups } from "./held-groups.ts";
-import { type HeldPart, type HeldParts, holdParts, type PartName } from "./held-parts.ts";
+import { type HeldParts, holdParts, type PartName } from "./held-parts.ts";
 import { fetchFrom, type Peer, probe, type Reach } from "./peer-downloads.ts";
 
 const PIECE_BYTES = 64 * 1024;
@@ -84,7 +84,7 @@ export class Backups {
       const contents = await this.hold(request, groups, reach);
       lifetime.signal.throwIfAborted();
       const { unaudited = [] } = contents;
-      for (const { why } of unaudited) this.withoutAudit(why);
+      for (const { why } of unaudited) options.log.warn({}, `a backup lacks an audit log: ${why}`);
       const { isOneMoment } = groups;
       if (isWhole && !isOneMoment) options.log.warn({}, `a backup ${NO_MOMENT}`);
       const stream = streamOf(this.pieces(contents, wallMs), request.signal, end);
@@ -128,21 +128,6 @@ export class Backups {
     return Promise.reject(new MemberError({ nodeId, url: "an unknown address" }, "it has not announced its port"));
   }
 
-  private withoutAudit(why: string): void {
-    this.options.log.warn({}, `a backup lacks an audit log: ${why}`);
-  }
-
-  private async *partPieces(held: HeldPart, writer: BackupWriter): AsyncGenerator<Uint8Array, void> {
-    if (!("peer" in held)) return yield* joined(held, writer);
-    try {
-      yield* fetchFrom(held.peer, `part=${held.name}`, writer);
-    } catch (error) {
-      const isRefused = error instanceof MemberError && error.cause instanceof RefusedDownload;
-      if (held.name !== "audit" || !isRefused) throw error;
-      this.withoutAudit(error.message);
-    }
-  }
-
   private async *pieces({ groups, parts, isPartial }: Contents, wallMs: number): AsyncGenerator<Uint8Array, void> {
     const { clusterName, clusterId } = this.options.cluster();
     const writer = new BackupWriter();
@@ -163,7 +148,9 @@ export class Backups {
         yield writer.group(held.group, held.snapshot);
         for (const bytes of this.content(held.group, held.snapshot)) yield writer.content(bytes);
       }
-      for (const held of parts ?? []) yield* this.partPieces(held, writer);
+      for (const held of parts ?? []) {
+        yield* "peer" in held ? fetchFrom(held.peer, `part=${held.name}`, writer) : joined(held, writer);
+      }
     } catch (error) {
       throw this.failed(error);
     }

@@ -82,10 +82,12 @@ async function chooseLedger(
   }
 }
 
-function reportsOf({ ledgerPeers }: PartSources, others: readonly Member[], answers: Answers): LedgerReport[] {
+function reportsOf(sources: PartSources, others: readonly Member[], answers: Answers): LedgerReport[] {
+  // This node may have joined after a validator went down.
+  const known = new Set([sources.own(), ...answers.values()].flatMap(({ ledgerPeers }) => ledgerPeers));
   return others.map(({ nodeId, replica }) => ({
     nodeId,
-    ledger: answers.get(replica)?.ledger ?? (ledgerPeers.has(replica) ? "away" : "none"),
+    ledger: answers.get(replica)?.ledger ?? (known.has(replica) ? "away" : "none"),
   }));
 }
 

@@ -10,6 +10,10 @@ const HeldLedger = z.object({
   chain: z.array(z.string()).min(1),
   /** The ids in `chain` whose entries the node has not received. */
   missing: z.array(z.string()),
+  /** Those of them that no validator has. */
+  lost: z.array(z.string()),
+  /** Whether a restore or recovery has closed the ledger, so that it cannot grow. */
+  isClosed: z.boolean(),
   /** The last batch that the node can prove, and the last one that it has voted to commit. */
   certified: z.int(),
   prepared: z.int(),
@@ -22,6 +26,8 @@ const Holdings = z.object({
   hasAudit: z.boolean(),
   /** `locked`: the data directory has ledger entries, but the node runs without its keys. */
   ledger: z.union([HeldLedger, z.enum(["none", "locked"])]),
+  /** The peers that may have ledger entries which the node lacks. */
+  ledgerPeers: z.array(z.int()),
 });
 /** A message without holdings is a question. */
 const Message = z.object({ id: z.string(), holdings: Holdings.optional() });

@@ -5,7 +5,7 @@ import type { HeldLedger, Holdings } from "./holdings.ts";
 /** What is known of one member. */
 export interface LedgerReport {
   readonly nodeId: string;
-  /** `away`: the node has run a ledger, and does not answer now. */
+  /** `away`: the node may have entries that others lack, and does not answer now. */
   readonly ledger: Holdings["ledger"] | "away";
 }
 
@@ -47,7 +47,9 @@ export function wholeLedger(reports: readonly LedgerReport[]): WholeLedger | und
   // that does not sign may have lost its records.
   const meetsEveryQuorum = ({ validators, quorum }: Holder): boolean =>
     current.filter(({ signs }) => signs).length > validators - quorum;
-  if (!current.every(meetsEveryQuorum) || predecessors.length < newest.chain.length - 1) throw mayHaveMore(absent);
+  const isAccounted = (each: string): boolean =>
+    each === id || predecessors.includes(each) || newest.lost.includes(each);
+  if (!current.every(meetsEveryQuorum) || !newest.chain.every(isAccounted)) throw mayHaveMore(absent);
   return { id, predecessors, batch: Math.max(...current.map(({ prepared }) => prepared)) };
 }
 
@@ -58,6 +60,14 @@ export function follows(ledger: HeldLedger, whole: WholeLedger): boolean {
 
 export function isWhole(ledger: LedgerReport["ledger"], whole: WholeLedger): boolean {
   return typeof ledger !== "string" && follows(ledger, whole) && ledger.certified >= whole.batch;
+}
+
+/** Whether a peer has, or may come to have, entries that this node lacks. */
+export function mayExceed(peer: Holdings["ledger"], own: Holdings["ledger"]): boolean {
+  if (typeof peer === "string") return peer === "locked";
+  if (!peer.isClosed || typeof own === "string") return true;
+  const predecessors = peer.chain.filter((id) => has(peer, id));
+  return !isWhole(own, { id: idOf(peer), predecessors, batch: peer.certified });
 }
 
 /** Explains why no node has the whole ledger. */

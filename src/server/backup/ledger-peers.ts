@@ -5,7 +5,7 @@ import type { ReplicaId } from "../../raft/types.ts";
 const FILE = "ledger-peers";
 
 /**
- * The peers that have run a ledger. A file in the data directory lists their replica ids. Otherwise a node that restarts
+ * The peers that may have ledger entries which this node lacks. A file in the data directory lists their replica ids. Otherwise a node that restarts
  * while all validators are down would take the cluster for one without a ledger, and leave that out of its backups.
  */
 export class LedgerPeers {

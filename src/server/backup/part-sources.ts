@@ -15,7 +15,11 @@ import { sha256 } from "../ledger/sha256.ts";
 import type { NodeContext, Subsystem } from "../subsystem.ts";
 import { auditParts, holdLedger, type LedgerSource } from "./backup-parts.ts";
 import { type HeldLedger, type Holdings, HoldingsExchange } from "./holdings.ts";
+import { mayExceed } from "./ledger-choice.ts";
 import { LedgerPeers } from "./ledger-peers.ts";
+
+/** How often a node renews what it knows of a connected peer's ledger. */
+const SURVEY_EVERY_MS = 10_000;
 
 export interface PartSources {
   /** Whether every node has the feature level to send parts and to restore them. */
@@ -31,8 +35,6 @@ export interface PartSources {
   ask(peers: readonly ReplicaId[]): Promise<ReadonlyMap<ReplicaId, Holdings>>;
   /** Whether each peer signs, if it has announced that it runs a ledger. */
   readonly validators: ReadonlyMap<ReplicaId, boolean>;
-  /** The peers that have run a ledger, connected or not. */
-  readonly ledgerPeers: ReadonlySet<ReplicaId>;
 }
 
 export function openPartSources(context: NodeContext, { service, past }: LedgerSubsystem): PartSources & Subsystem {
@@ -41,9 +43,23 @@ export function openPartSources(context: NodeContext, { service, past }: LedgerS
   const source = service && genesis && { genesis, host: service.host, past };
   const idle = source === undefined && hasStoredEntries(context) ? "locked" : "none";
   const auditFolder = gate && directory && join(directory, AUDIT_FOLDER);
-  const own = (): Holdings => ({ hasAudit: auditFolder !== undefined, ledger: source ? heldLedger(source) : idle });
-  const exchange = new HoldingsExchange(engine, own);
   const peers = new LedgerPeers(directory);
+  const own = (): Holdings => ({
+    hasAudit: auditFolder !== undefined,
+    ledger: source ? heldLedger(source, service.isClosed) : idle,
+    ledgerPeers: [...peers.all],
+  });
+  const exchange = new HoldingsExchange(engine, own);
+  const ask: PartSources["ask"] = async (asked) => {
+    const answers = await exchange.ask(asked);
+    for (const [peer, { ledger }] of answers) {
+      if (mayExceed(ledger, own().ledger)) peers.all.add(peer);
+      else peers.all.delete(peer);
+    }
+    return answers;
+  };
+  /** When each connected peer is asked next. */
+  const surveyAtMs = new Map<ReplicaId, number>();
   engine.holdings = exchange;
   return {
     areKnown: () => group.state.featureLevel >= CONTINUITY_LEVEL,
@@ -55,29 +71,34 @@ export function openPartSources(context: NodeContext, { service, past }: LedgerS
     ledger: source && (() => holdLedger(source, log)),
     audit: auditFolder === undefined ? undefined : () => auditParts(configuration.nodeId, auditFolder),
     own,
-    async ask(asked) {
-      const answers = await exchange.ask(asked);
-      for (const [peer, { ledger }] of answers) {
-        if (ledger === "none") peers.all.delete(peer);
-        else peers.all.add(peer);
-      }
-      return answers;
-    },
+    ask,
     validators: engine.validators,
-    ledgerPeers: peers.all,
     tick() {
-      for (const peer of engine.validators.keys()) peers.all.add(peer);
+      const nowMs = engine.nowMs();
+      for (const peer of engine.peers()) {
+        if (!engine.features.knows(peer, MOMENT_LEVEL)) {
+          surveyAtMs.delete(peer);
+          if (engine.isConnected(peer) && engine.validators.has(peer) && service?.isClosed !== true)
+            peers.all.add(peer);
+        } else if (nowMs >= (surveyAtMs.get(peer) ?? 0)) {
+          surveyAtMs.set(peer, nowMs + SURVEY_EVERY_MS);
+          void ask([peer]);
+        }
+      }
       if (group.state.featureLevel >= MOMENT_LEVEL) peers.save();
     },
     close: () => void (engine.holdings = undefined),
   };
 }
 
-function heldLedger({ genesis, host, past }: LedgerSource): HeldLedger {
+function heldLedger({ genesis, host, past }: LedgerSource, isClosed: boolean): HeldLedger {
   const { count: validators, quorum } = host.term.validators;
+  const missing = past?.all.filter(({ archive }) => archive === undefined) ?? [];
   return {
     chain: [...predecessorsOf(genesis).map((earlier) => earlier.genesis.clusterId), genesis.clusterId],
-    missing: past?.all.filter(({ archive }) => archive === undefined).map((each) => each.genesis.clusterId) ?? [],
+    missing: missing.map((each) => each.genesis.clusterId),
+    lost: missing.filter(({ isLost }) => isLost).map((each) => each.genesis.clusterId),
+    isClosed,
     certified: host.archive.lastCertified,
     prepared: host.replica.progress.prepared,
     validators,

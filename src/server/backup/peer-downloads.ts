@@ -17,14 +17,14 @@ const PROBE_MS = 5_000;
 const SILENCE_MS = 120_000;
 
 /**
- * Checks a node before the reply begins, while an error can still reach the client. The download starts only when its
+ * Checks a node and the token before the reply begins, while an error can still reach the client. The download starts only when its
  * turn comes, because the node would close it if it waited for too long.
  *
  * @throws {MemberError}
  */
 export function probe(dial: DialMember, member: Member, token: string | undefined): Promise<Peer> {
   return askMember(dial, member, async (url, ca) => {
-    const answer = await httpRequest("GET", `${url}/healthz`, { timeoutMs: PROBE_MS, token, ca });
+    const answer = await httpRequest("GET", `${url}/cluster?consistency=local`, { timeoutMs: PROBE_MS, token, ca });
     if (answer.status !== 200) throw new RefusedDownload(answer);
     return { nodeId: member.nodeId, url, token, ca };
   });

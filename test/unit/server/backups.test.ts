@@ -103,6 +103,8 @@ function settled(): Promise<void> {
 const ledger: HeldLedger = {
   chain: ["a"],
   missing: [],
+  lost: [],
+  isClosed: false,
   certified: 5,
   prepared: 5,
   validators: 3,
@@ -112,7 +114,8 @@ const ledger: HeldLedger = {
 
 /** The parts of a node without an audit log. @param peers the answers of the other nodes, by replica */
 function partsOf(own: Holdings["ledger"], peers: Record<number, Holdings["ledger"]> = {}) {
-  const holdings = (held: Holdings["ledger"]): Holdings => ({ hasAudit: false, ledger: held });
+  const ledgerPeers: number[] = [];
+  const holdings = (held: Holdings["ledger"]): Holdings => ({ hasAudit: false, ledger: held, ledgerPeers });
   return {
     areKnown: () => true,
     exist: () => own !== "none",
@@ -121,8 +124,8 @@ function partsOf(own: Holdings["ledger"], peers: Record<number, Holdings["ledger
     own: () => holdings(own),
     ask: async () => new Map(Object.entries(peers).map(([peer, held]) => [Number(peer), holdings(held)])),
     validators: new Map<number, boolean>(),
-    ledgerPeers: new Set<number>(),
-  } satisfies PartSources;
+    ledgerPeers,
+  } satisfies PartSources & Record<string, unknown>;
 }
 
 async function codeOf(work: Promise<unknown>): Promise<string | undefined> {
@@ -168,9 +171,9 @@ describe("a backup of a node", () => {
       const members = status.members.map((member) => ({ ...member, connected: member.replica !== 3 }));
       node.group.status = () => ({ ...status, members });
       // A connected node that no longer runs a ledger has given it up.
-      parts.ledgerPeers.add(2);
+      parts.ledgerPeers.push(2);
       await (await node.open()).cancel();
-      parts.ledgerPeers.add(3);
+      parts.ledgerPeers.push(3);
       expect([await codeOf(node.open()), node.pins]).toEqual(["backup_failed", 0]);
     },
   );
@@ -185,12 +188,12 @@ describe("a backup of a node", () => {
       port: 0,
       fetch: async ({ url }) => {
         asked.push(url.slice(url.lastIndexOf("/")));
-        return new Response(url.endsWith("/healthz") ? "" : (await other.request({ only: "ledger" })).stream);
+        return new Response(url.endsWith("=local") ? "" : (await other.request({ only: "ledger" })).stream);
       },
     });
     node.remoteUrl = `http://127.0.0.1:${server.port}`;
     await verifyStored(await node.open(), () => {});
-    expect(asked).toEqual(["/healthz", "/backup?part=ledger"]);
+    expect(asked).toEqual(["/cluster?consistency=local", "/backup?part=ledger"]);
   });
 
   test.each([
@@ -298,7 +301,7 @@ describe("a backup of a node", () => {
       hostname: "127.0.0.1",
       port: 0,
       fetch: async ({ url }) => {
-        if (url.endsWith("/healthz")) return new Response();
+        if (url.endsWith("=local")) return new Response();
         const query = new URL(url).searchParams;
         expect(Number(query.get("cut"))).toBe(node.cuts.length);
         const { stream } = await other.request({ only: Number(query.get("group")), cut: Number(query.get("cut")) });

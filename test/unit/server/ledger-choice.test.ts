@@ -4,12 +4,24 @@ import type { HeldLedger } from "../../../src/server/backup/holdings.ts";
 import {
   isWhole,
   type LedgerReport,
+  mayExceed,
   wholeLedger,
   withoutWholeLedger,
 } from "../../../src/server/backup/ledger-choice.ts";
 
 const held = (changes: Partial<HeldLedger> = {}): HeldLedger => {
-  return { chain: ["a"], missing: [], certified: 5, prepared: 5, validators: 3, quorum: 2, signs: true, ...changes };
+  return {
+    chain: ["a"],
+    missing: [],
+    lost: [],
+    isClosed: false,
+    certified: 5,
+    prepared: 5,
+    validators: 3,
+    quorum: 2,
+    signs: true,
+    ...changes,
+  };
 };
 const continued = (changes: Partial<HeldLedger> = {}) => held({ chain: ["a", "b"], ...changes });
 
@@ -37,12 +49,17 @@ test.each<[string, LedgerReport["ledger"][], RegExp]>([
   ["two validators of three are away", [held(), "away", "away"], /could lack .* node2 has: start that node/],
   ["the only validator is away", ["none", "away"], /could lack .* node2/],
   [
-    "a node of a closed ledger is away",
+    "a node that is ahead in a closed ledger is away",
     [held({ signs: false }), held({ signs: false }), "away"],
     /could lack .* node3/,
   ],
   ["an absent node may have certified a batch", [held({ prepared: 6 }), held(), "away"], /could lack .* node3/],
   ["an absent node may have the predecessor", [...Array(2).fill(continued({ missing: ["a"] })), "away"], /node3/],
+  [
+    "a node is away, and the predecessor is known to be lost",
+    [...Array(2).fill(continued({ missing: ["a"], lost: ["a"] })), "away"],
+    /^node1,node2$/,
+  ],
   ["the node runs without its keys", ["locked"], /node1 has: start that node with its --genesis/],
   [
     "only a node with the earlier genesis has the predecessor",
@@ -52,4 +69,15 @@ test.each<[string, LedgerReport["ledger"][], RegExp]>([
   ["two nodes run unrelated ledgers", [held(), held({ chain: ["z"] })], /node1 and node2 run different ledgers/],
 ])("a backup's ledger when %s", (_, ledgers, expected) => {
   expect(choice(ledgers)).toMatch(expected);
+});
+
+test("a peer of a closed ledger matters to a backup only while it is ahead", () => {
+  const closed = held({ isClosed: true });
+  const owns = [closed, held({ certified: 4 }), continued(), "none" as const];
+  expect(owns.map((own) => mayExceed(closed, own))).toEqual([false, true, true, true]);
+  expect([held(), "locked" as const, "none" as const].map((peer) => mayExceed(peer, held()))).toEqual([
+    true,
+    true,
+    false,
+  ]);
 });

@@ -2,6 +2,10 @@
 import { expect } from "bun:test";
 import { type NodeClient, success } from "../../cluster/node-client.ts";
 import type { ProcessCluster } from "../../cluster/process-cluster.ts";
+import { type Bullmq, currentLibrary, type Library, type Sqs } from "../clients.ts";
+import { expectJobs, finishJobs, storeJobs } from "../sample-jobs.ts";
+import { drainSqs, expectSqs, storeSqs } from "../sample-sqs.ts";
+import { DEADLINE_MS } from "./load.ts";
 
 export interface Handles {
   /** Presents every handle, and leaves it valid. */
@@ -103,5 +107,30 @@ export async function tokenHandles(cluster: ProcessCluster, name: string): Promi
       await call("DELETE", `/tokens/${kept.id}`);
       expect((await cluster.client("node1", kept.token).inspect(name)).status).toBe(401);
     },
+  };
+}
+
+/** Jobs in every state, which the release's library stores. Both libraries read them, and today's finishes them. */
+export async function jobHandles(cluster: ProcessCluster, released: Library, name: string): Promise<Handles> {
+  const urls = cluster.ids.map((id) => cluster.url(id));
+  const through = async <Result>(library: Library, work: (bullmq: Bullmq) => Promise<Result>): Promise<Result> => {
+    await using client = library.connect(urls, { ...cluster.credentials, timeoutMs: DEADLINE_MS });
+    return await work(library.bullmq(client));
+  };
+  const jobs = await through(released, (bullmq) => storeJobs(bullmq, name));
+  return {
+    async check() {
+      for (const library of [released, currentLibrary]) await through(library, (bullmq) => expectJobs(bullmq, jobs));
+    },
+    spend: () => through(currentLibrary, (bullmq) => finishJobs(bullmq, jobs)),
+  };
+}
+
+/** SQS queues with their attributes, and messages with their ids and receipt handles. */
+export async function sqsHandles(sqs: Sqs, name: string): Promise<Handles> {
+  const sample = await storeSqs(sqs, `sqs-${name}`);
+  return {
+    check: () => expectSqs(sqs, sample),
+    spend: async () => expect(sample.ids).toMatchObject(await drainSqs(sqs, sample)),
   };
 }

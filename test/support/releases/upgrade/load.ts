@@ -1,14 +1,15 @@
 /** The clients that keep working while a cluster changes its version. */
 import { expect } from "bun:test";
-import { join } from "node:path";
-import * as Client from "../../../../src/client/index.ts";
+import type * as Client from "../../../../src/client/index.ts";
 import { eventually } from "../../eventually.ts";
 import { faultsOf } from "../../locks/lock-history.ts";
 import { LockLoad } from "../../locks/lock-load.ts";
 import { success } from "../../cluster/node-client.ts";
 import type { ProcessCluster } from "../../cluster/process-cluster.ts";
 import { QueueLoad } from "../../queues/queue-load.ts";
-import { isAfterFirst, type Release, sourceOf } from "../releases.ts";
+import { currentLibrary, type Library, libraryOf, type Sqs } from "../clients.ts";
+import { importFrom, isAfterFirst, isAfterSecond, type Release } from "../releases.ts";
+import { queueUrl } from "../sample-sqs.ts";
 
 export interface Load {
   readonly name: string;
@@ -26,7 +27,84 @@ export async function startLoads(cluster: ProcessCluster, release: Release): Pro
   const urls = cluster.ids.map((id) => cluster.url(id));
   const loads = [locks(cluster, urls), queues(cluster, urls), ledger(cluster)];
   if (!isAfterFirst(release)) return loads;
-  return [...loads, nearCache(cluster, urls), await releasedClient(cluster, urls, release)];
+  loads.push(nearCache(cluster, urls, currentLibrary), await releasedClient(cluster, urls, release));
+  return isAfterSecond(release) ? [...loads, nearCache(cluster, urls, await libraryOf(release))] : loads;
+}
+
+/** The release's backend for BullMQ adds jobs under ids of their own, and its worker runs them. */
+export function jobLoad(cluster: ProcessCluster, library: Library): Load {
+  const urls = cluster.ids.map((id) => cluster.url(id));
+  const client = library.connect(urls, { ...cluster.credentials, timeoutMs: DEADLINE_MS });
+  const { Queue, Worker } = library.bullmq(client);
+  const queue = new Queue("load", { connection: {} });
+  const [added, ran] = [[] as number[], [] as number[]];
+  const options = { connection: {}, lockDuration: DEADLINE_MS };
+  const worker = new Worker<number>("load", async ({ data }) => void ran.push(data), options);
+  worker.on("error", () => {});
+  const stopping = new AbortController();
+  const running = (async () => {
+    for (let number = 0; !stopping.signal.aborted; number++) {
+      await queue.add("count", number, { jobId: `job-${number}` });
+      added.push(number);
+      await Bun.sleep(PAUSE_MS);
+    }
+  })();
+  return {
+    name: "jobs",
+    done: () => ran.length,
+    async finish() {
+      stopping.abort();
+      await running;
+      const isDrained = async () => (await queue.getCompletedCount()) >= added.length;
+      await eventually(isDrained, { deadlineMs: DEADLINE_MS, what: "the worker has completed every job" });
+      await Promise.all([worker.close(), queue.close()]);
+      await client.close();
+      expect(ran.toSorted((a, b) => a - b)).toEqual(added);
+    },
+  };
+}
+
+/** A deletion can come too late while a node restarts. The message then returns. */
+function unlessExpired(error: Error): Awaited<ReturnType<Sqs>> {
+  if (error.message.includes("ReceiptHandle: has expired")) return {};
+  throw error;
+}
+
+/** Sends numbers to a FIFO queue and receives them, through the nodes in turn. A failed request is repeated. */
+export async function sqsLoad(nodes: readonly Sqs[]): Promise<Load> {
+  const queue = queueUrl("load.fifo");
+  let turn = 0;
+  const call: Sqs = (action, input) => {
+    const attempt = () => nodes[turn++ % nodes.length]!(action, input).catch(unlessExpired);
+    return eventually(attempt, { deadlineMs: DEADLINE_MS, intervalMs: PAUSE_MS, what: action });
+  };
+  await call("CreateQueue", { QueueName: "load.fifo", Attributes: { FifoQueue: "true", VisibilityTimeout: "10" } });
+  const [sent, received] = [[] as string[], [] as string[]];
+  const stopping = new AbortController();
+  const running = (async () => {
+    while (!stopping.signal.aborted || received.at(-1) !== sent.at(-1)) {
+      const body = String(sent.length);
+      if (!stopping.signal.aborted) {
+        await call("SendMessage", { ...queue, MessageBody: body, MessageGroupId: "g", MessageDeduplicationId: body });
+        sent.push(body);
+      }
+      const { Messages = [] } = await call("ReceiveMessage", { ...queue, MaxNumberOfMessages: 10 });
+      for (const { Body, ReceiptHandle } of Messages) {
+        if (!received.includes(Body)) received.push(Body);
+        await call("DeleteMessage", { ...queue, ReceiptHandle });
+      }
+      await Bun.sleep(PAUSE_MS);
+    }
+  })();
+  return {
+    name: "SQS",
+    done: () => received.length,
+    async finish() {
+      stopping.abort();
+      await running;
+      expect(received).toEqual(sent);
+    },
+  };
 }
 
 function locks(cluster: ProcessCluster, urls: readonly string[]): Load {
@@ -118,23 +196,24 @@ async function entriesOf(cluster: ProcessCluster, id: string): Promise<Entry[]> 
 }
 
 /** One client writes a key, and another reads it through a near cache, which begins to hit when the level rises (rule C8). */
-function nearCache({ credentials }: ProcessCluster, urls: readonly string[]): Load {
-  const writer = Client.connect(urls, credentials);
-  const reader = Client.connect(urls, { ...credentials, nearCache: { maxBytes: 1 << 20 } });
+function nearCache({ credentials }: ProcessCluster, urls: readonly string[], { connect }: Library): Load {
+  const writer = connect(urls, credentials);
+  const reader = connect(urls, { ...credentials, nearCache: { maxBytes: 1 << 20 } });
+  const key = crypto.randomUUID();
   const stale: string[] = [];
   let writes = 0;
   const stopping = new AbortController();
   const running = (async () => {
     for (let floor = ""; !stopping.signal.aborted; await Bun.sleep(PAUSE_MS)) {
       const written = await writer
-        .cache("near")
+        .cache(key)
         .set(writes)
         .catch(() => undefined);
       if (written !== undefined) [floor, writes] = [written.version, writes + 1];
       // The first read borrows the value, and the second hits.
       for (let read = 0; read < 2; read++) {
         const entry = await reader
-          .cache("near")
+          .cache(key)
           .read()
           .catch(() => undefined);
         if (entry !== undefined && entry.version < floor) stale.push(`${entry.version} after ${floor}`);
@@ -157,7 +236,7 @@ function nearCache({ credentials }: ProcessCluster, urls: readonly string[]): Lo
 
 /** The release's own client publishes under request ids, and its worker subscribes over the connection. */
 async function releasedClient(cluster: ProcessCluster, urls: readonly string[], release: Release): Promise<Load> {
-  const { connect } = (await import(join(sourceOf(release), "src/client/index.ts"))) as typeof Client;
+  const { connect } = await importFrom<typeof Client>(release, "src/client/index.ts");
   const client = connect(urls, { ...cluster.credentials, transport: "connection", timeoutMs: DEADLINE_MS });
   const queue = client.queue<number>("jobs");
   /** The number in each message, by the message's id. */

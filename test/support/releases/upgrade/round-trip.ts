@@ -3,7 +3,15 @@ import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { FEATURE_LEVEL } from "../../../../src/kernel/feature-level.ts";
 import { bearerHeaders } from "../../../../src/server/access/secret.ts";
-import { commandsOf, type Commands, currentCommands, shardsSettle, variablesOf } from "../command-tour.ts";
+import { keyPairOf, type Library, libraryOf, type Sqs, sqsAt } from "../clients.ts";
+import {
+  commandsOf,
+  type Commands,
+  currentCommands,
+  restoreFirstNode,
+  shardsSettle,
+  variablesOf,
+} from "../command-tour.ts";
 import { eventually } from "../../eventually.ts";
 import {
   type ClusterOptions,
@@ -12,13 +20,15 @@ import {
   type Program,
   SLOW_HEARTBEATS,
 } from "../../cluster/process-cluster.ts";
-import { executableOf, isAfterFirst, type Release } from "../releases.ts";
-import { basicHandles, type Handles, tokenHandles, workerHandles } from "./handles.ts";
-import { DEADLINE_MS, type Load, startLoads } from "./load.ts";
+import { adoptKeys } from "../recorded-data.ts";
+import { executableOf, isAfterFirst, isAfterSecond, type Release } from "../releases.ts";
+import { basicHandles, caller, type Handles, jobHandles, sqsHandles, tokenHandles, workerHandles } from "./handles.ts";
+import { DEADLINE_MS, jobLoad, type Load, sqsLoad, startLoads } from "./load.ts";
 
 /**
  * Upgrades a cluster of `release` under a held level, rolls it back, and upgrades it for good (rule R7). The nodes restart
- * one at a time, under load, with TLS and tokens if the release has them.
+ * one at a time, under load, with TLS and tokens if the release has them. From 0.3.0 on, the validators change
+ * under both versions; with embedded queues, the cluster also has a continued ledger, jobs and SQS queues.
  */
 export async function roundTrip(release: Release, options: Pick<ClusterOptions, "size" | "flags">): Promise<void> {
   const [earlier, current] = [[executableOf(release)], defaultProgram()];
@@ -27,9 +37,14 @@ export async function roundTrip(release: Release, options: Pick<ClusterOptions, 
   await using cluster = await ProcessCluster.start({ ...options, flags, program: earlier, ledger: true, secure });
   for (const id of cluster.ids) await cluster.ready(id);
   await until("the release's level", async () => Bun.deepEquals(await levels(cluster), [release.level]));
+  const isFull = isAfterSecond(release) && !flags.includes("--queue-store");
+  const kept = isFull ? await continueLedger(cluster, commandsOf(release)) : undefined;
   await shardsSettle(cluster);
   const trip = new Trip(cluster, release, await startLoads(cluster, release));
+  if (kept !== undefined) trip.handles.push(kept);
+  if (isFull) await trip.useJobsAndSqs();
   await trip.issueHandles("before");
+  await trip.rotate("node1", commandsOf(release));
 
   // The hold of one node counts for shards that it does not replicate, and while it is down.
   const holder = cluster.ids.at(-1)!;
@@ -37,6 +52,7 @@ export async function roundTrip(release: Release, options: Pick<ClusterOptions, 
   const hold = { "--hold-level": String(release.level), ...(!secure && { "--tokens": "accept" }) };
   for (const id of cluster.ids) await trip.restart(id, current, id === holder ? hold : {});
   await until("the hold is logged", () => cluster.node(holder).output.includes(`is at feature level ${release.level}`));
+  await trip.rotate("node2", currentCommands);
   await trip.check(currentCommands);
   await cluster.stop(holder);
   await trip.issueHandles("in-a-snapshot");
@@ -54,20 +70,84 @@ export async function roundTrip(release: Release, options: Pick<ClusterOptions, 
   for (const { output } of cluster.nodes) expect(output).not.toMatch(/damaged|"level":"error"/);
 }
 
+async function succeed(cluster: ProcessCluster, commands: Commands, ...words: string[]): Promise<string> {
+  // A busy machine can cause an election. The message says whether the command is safe to repeat.
+  const attempt = async () => {
+    const run = await commands(words, variablesOf(cluster));
+    return (run.code === 0 || !/had no effect|Run this command again/.test(run.stderr)) && run;
+  };
+  const { code, stdout, stderr } = await eventually(attempt, {
+    deadlineMs: DEADLINE_MS,
+    intervalMs: 500,
+    what: words.join(" "),
+  });
+  expect(code, `${words.join(" ")}\n${stdout.slice(-2_000)}${stderr}`).toBe(0);
+  return stdout;
+}
+
+/** Restores the cluster from a backup, and continues its ledger with new keys. @returns an entry of the predecessor */
+async function continueLedger(cluster: ProcessCluster, commands: Commands): Promise<Handles> {
+  const backup = join(cluster.directory, "backup");
+  const next = join(cluster.directory, "next");
+  const receipt = await succeed(cluster, commands, "ledger", "submit", "{}", "--json");
+  const { sequence, digest } = JSON.parse(receipt) as { sequence: number; digest: string };
+  await succeed(cluster, commands, "backup", backup);
+  await Promise.all(cluster.ids.map((id) => cluster.kill(id)));
+  await restoreFirstNode(cluster, backup);
+  await succeed(cluster, commands, "ledger", "continue", next, "--dir", cluster.keys);
+  await cluster.stop("node1");
+  // The node has logged the closed ledger as an error.
+  cluster.node("node1").output = "";
+  adoptKeys(next, cluster.keys);
+  for (const id of cluster.ids) {
+    cluster.startNode(id, id === "node1" ? {} : { "--join": cluster.url("node1") });
+    await cluster.ready(id);
+  }
+  const votes = async () =>
+    (await cluster.client("node1").cluster()).body.groups[0]?.voters?.length === cluster.ids.length;
+  await until("every node votes", votes);
+  const check = async () => {
+    for (const id of cluster.runningIds) {
+      expect(await caller(cluster.client(id))("GET", `/pbft/log/${sequence}`)).toMatchObject({ digest });
+    }
+  };
+  return { check, spend: check };
+}
+
 class Trip {
-  private readonly handles: Handles[] = [];
+  readonly handles: Handles[] = [];
+  /** Set if the trip uses jobs and SQS. */
+  private clients: { readonly library: Library; readonly sqs: Sqs } | undefined;
 
   constructor(
     private readonly cluster: ProcessCluster,
     private readonly release: Release,
-    private readonly loads: readonly Load[],
+    private readonly loads: Load[],
   ) {}
+
+  async useJobsAndSqs(): Promise<void> {
+    const { cluster, release } = this;
+    const library = await libraryOf(release);
+    const keyPair = keyPairOf(await succeed(cluster, commandsOf(release), "token", "env", "--json"));
+    const nodes = cluster.ids.map((id) => sqsAt(cluster.url(id), cluster.ca, keyPair));
+    this.clients = { library, sqs: nodes[0]! };
+    this.loads.push(jobLoad(cluster, library), await sqsLoad(nodes));
+  }
+
+  /** Gives a validator a new key, if the release can follow that. */
+  async rotate(id: string, commands: Commands): Promise<void> {
+    if (!isAfterSecond(this.release)) return;
+    await this.progress();
+    await succeed(this.cluster, commands, "ledger", "rotate", id, "--dir", this.cluster.keys);
+  }
 
   async issueHandles(name: string): Promise<void> {
     const { cluster, handles } = this;
     handles.push(await basicHandles(cluster.client("node1"), name));
     if (!isAfterFirst(this.release)) return;
     handles.push(await workerHandles(cluster.client("node1"), name, handles.length), await tokenHandles(cluster, name));
+    if (this.clients === undefined) return;
+    handles.push(await jobHandles(cluster, this.clients.library, name), await sqsHandles(this.clients.sqs, name));
   }
 
   async restart(id: string, program: Program, flags: Readonly<Record<string, string>> = {}): Promise<void> {
@@ -82,28 +162,14 @@ class Trip {
   async check(commands: Commands): Promise<void> {
     const { cluster } = this;
     for (const handles of this.handles) await handles.check();
-    const succeed = async (...words: string[]) => {
-      const { code, stdout, stderr } = await commands(words, variablesOf(cluster));
-      expect(code, `${words.join(" ")}\n${stdout.slice(-2_000)}${stderr}`).toBe(0);
-      return stdout;
-    };
     const ledger = join(cluster.directory, "ledger.jsonl");
-    writeFileSync(ledger, await succeed("ledger", "export"));
-    await succeed("ledger", "verify", ledger, "--genesis", cluster.genesis);
+    const genesis = ["--genesis", cluster.genesis];
+    writeFileSync(ledger, await succeed(cluster, commands, "ledger", "export"));
+    await succeed(cluster, commands, "ledger", "verify", ledger, ...genesis);
     if (!isAfterFirst(this.release)) return;
     for (const { id, dataDirectory } of cluster.nodes) {
-      await succeed(
-        "audit",
-        "verify",
-        "--id",
-        id,
-        "--data",
-        dataDirectory,
-        "--genesis",
-        cluster.genesis,
-        "--ledger",
-        ledger,
-      );
+      const log = ["--id", id, "--data", dataDirectory];
+      await succeed(cluster, commands, "audit", "verify", ...log, ...genesis, "--ledger", ledger);
     }
   }
 

@@ -14,6 +14,7 @@ import type { HostedGroups } from "./cluster/hosted-groups.ts";
 import { nodeStatistics, nodeStatus, type ReportSources } from "./cluster/node-report.ts";
 import type { NodeConfiguration } from "./configuration.ts";
 import { type HttpServer, startHttpServer } from "./http-server.ts";
+import { openPastLedgers } from "./ledger/open-past-ledgers.ts";
 import { openValidator } from "./ledger/open-validator.ts";
 import { succeedLedger } from "./ledger/succession.ts";
 import type { Logger, OnClose, Reloaded, RunningNode } from "./running-node.ts";
@@ -151,6 +152,7 @@ class Node implements RunningNode {
       openValidator:
         keys &&
         (() => openValidator(directory, keys, chaos, { engine, groups, group, control: machine, log, onClose })),
+      openPastLedgers,
       queueConflict: () => peers.stores.conflict(),
       gate: openGate(opening, group, files),
       dial: files.clientPort.dial,

@@ -11,6 +11,7 @@ import type { HostedGroups } from "./cluster/hosted-groups.ts";
 import type { NodeConfiguration } from "./configuration.ts";
 import type { Handlers } from "./dispatch/handler.ts";
 import type { LedgerService } from "./ledger/ledger-service.ts";
+import type { PastLedgers } from "./ledger/past-ledgers.ts";
 import type { DialMember } from "./outgoing/http-request.ts";
 import type { QueueBackend } from "./queues/backend.ts";
 import type { Logger } from "./running-node.ts";
@@ -48,6 +49,8 @@ export interface NodeContext {
   readonly log: Logger;
   /** Attaches this node's validator to the engine. Absent if the node has no ledger keys. */
   readonly openValidator?: (() => LedgerService) | undefined;
+  /** The node passes this in, because the in-memory node's bundle must not import SQLite. */
+  readonly openPastLedgers?: (context: NodeContext, ledger: LedgerService) => PastLedgers | undefined;
   /** The data directory. */
   readonly directory?: string;
   /** Replaces the shards as the store of the queues. */

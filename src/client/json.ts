@@ -73,9 +73,10 @@ export function toRawJson(value: unknown, stringify?: (value: unknown) => string
   if (text === undefined) throw new MufakatError("bad_request", `JSON cannot hold a value of type ${typeof value}.`);
   // Invalid text would corrupt the other requests of its frame.
   if (stringify !== undefined) return RawJson.from(text);
-  // `JSON.stringify` writes these as if they were null or empty.
-  const isLost = text === "null" ? typeof value === "number" : text === "{}" && (value as Set<unknown>).size > 0;
-  if (isLost) throw new MufakatError("bad_request", `JSON cannot hold ${describeValue(value)} as a value.`);
+  // `JSON.stringify` writes a Map or a Set as if it were empty.
+  if (text === "{}" && (value as Set<unknown>).size > 0) {
+    throw new MufakatError("bad_request", `JSON cannot hold ${describeValue(value)} as a value.`);
+  }
   return new RawJson(text);
 }
 

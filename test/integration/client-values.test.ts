@@ -689,7 +689,7 @@ test("a refusal names the argument, the value and the remedy", async () => {
     cluster.lock({ id: 1 } as never),
     cluster.lock("l", { ttlMs: "5s" as never }),
     cluster.status({ signal: new AbortController() as never }),
-    cluster.cache("k").set(NaN),
+    cluster.cache("k").set(new Set([1])),
   ].map((call) => call.catch((error: Error) => error.message));
   expect(await Promise.all(messages)).toEqual([
     "The key must be text, not a promise: await it first.",
@@ -697,8 +697,19 @@ test("a refusal names the argument, the value and the remedy", async () => {
     "The lock's name must be text, not a plain object.",
     'ttlMs must be a finite number, not "5s".',
     "signal must be an AbortSignal, such as controller.signal, not an instance of AbortController.",
-    "JSON cannot hold NaN as a value.",
+    "JSON cannot hold an instance of Set as a value.",
   ]);
+});
+
+test.each([NaN, Infinity, -Infinity])("a value of %p is stored as null, as it is inside an object", async (value) => {
+  await using cluster = memoryCluster();
+  await cluster.cache("set").set(value);
+  await cluster.cache("loaded").getOrLoad(() => value);
+  await cluster.queue("q").publish(value);
+  expect([await cluster.cache("set").get(), await cluster.cache("loaded").get()]).toEqual([null, null]);
+  const delivered = Promise.withResolvers<unknown>();
+  await using _worker = cluster.queue("q").work(delivered.resolve);
+  expect(await delivered.promise).toBeNull();
 });
 
 test("the caller's options stay as they are, and keep their methods", async () => {

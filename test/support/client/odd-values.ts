@@ -90,8 +90,10 @@ export const flag: Place = place(
 /** The user's own value. */
 export const json: Place = place(
   (id) => ({ id }),
-  (value: object) =>
-    refused({ undefined, ...NOT_FINITE, "a promise": Promise.resolve(value), "a bigint": 1n, "a Set": new Set([1]) }),
+  (value: object) => [
+    ...meaning(null, NOT_FINITE),
+    ...refused({ undefined, "a promise": Promise.resolve(value), "a bigint": 1n, "a Set": new Set([1]) }),
+  ],
 );
 
 /** A value that nothing else can stand for, such as a function or a signal. */

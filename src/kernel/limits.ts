@@ -216,6 +216,8 @@ export const limits = {
   backupKeepMs: 10_000,
   /** How long a backup waits for the other nodes to say which ledger they hold, and for its own to catch up, in ms. */
   backupLedgerMs: 2_000,
+  /** How long the fetch of an earlier ledger counts as under way after its last piece, in ms. */
+  pastLedgerSilenceMs: 5_000,
   /** Nodes whose audit logs one backup may hold. */
   maxBackupAuditLogs: 64,
   /** One operation of the ledger, in bytes. */

@@ -68,6 +68,7 @@ export class PastLedgers {
   private readonly lacking = new Map<PastLedger, Set<ReplicaId>>();
   /** Set from the first batch that arrives. */
   private fetch: Fetch | undefined;
+  private lastPieceAtMs = 0;
   private asked = { peer: 0, atMs: Number.NEGATIVE_INFINITY };
   private lastFailure = "";
 
@@ -101,15 +102,15 @@ export class PastLedgers {
     return this.all.find(({ cut }) => sequence <= cut.sequence);
   }
 
-  /** Whether another node is sending a ledger. */
+  /** Whether another node is sending a ledger. A fetch whose sender has fallen silent keeps its batches, but does not count. */
   get isFetching(): boolean {
-    return this.fetch !== undefined;
+    return this.fetch !== undefined && this.ports.monotonicMs() - this.lastPieceAtMs < limits.pastLedgerSilenceMs;
   }
 
   /** A ledger that this node lacks and can still expect. Without it, the node could take a retry for a new request. */
   get awaited(): PastLedger | undefined {
     // Below this level no peer says that it lacks a ledger, so a node would wait indefinitely for one that is lost.
-    if ((this.ports.level?.() ?? 0) < MOMENT_LEVEL) return this.fetch?.past;
+    if ((this.ports.level?.() ?? 0) < MOMENT_LEVEL) return this.isFetching ? this.fetch?.past : undefined;
     return this.all.findLast(({ archive, isLost }) => archive === undefined && !isLost);
   }
 
@@ -199,6 +200,7 @@ export class PastLedgers {
         if (state.isEnded) state.handOver();
         state.execute(batch.body);
       }
+      this.lastPieceAtMs = this.ports.monotonicMs();
       if (copy.end.batch === cut.batch) {
         copy.finish(cut);
         serve(past, this.open(past), state);

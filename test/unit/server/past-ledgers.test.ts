@@ -4,6 +4,7 @@ import { mkdirSync } from "node:fs";
 import { join } from "node:path";
 import type { PeerMessage } from "../../../src/engine/peer-messages.ts";
 import { MOMENT_LEVEL } from "../../../src/kernel/feature-level.ts";
+import { limits } from "../../../src/kernel/limits.ts";
 import { Prng } from "../../../src/kernel/prng.ts";
 import { Clients } from "../../../src/ledger/clients.ts";
 import { PastIdentities } from "../../../src/ledger/past-identities.ts";
@@ -31,6 +32,10 @@ const first = new WrittenLedger(newPath(), 3);
 first.write(invoice(1), bytesOf("0"), first.present);
 const second = new WrittenLedger(newPath(), 3, first.end);
 second.write(invoice(2), bytesOf("0"), second.present);
+// These make the ledger too long for one message.
+for (let timestamp = 1; timestamp <= limits.maxBatchesAhead; timestamp++) {
+  second.write({ ...invoice(timestamp), client: { type: "vouched", name: "shop" } }, bytesOf("0"), second.present);
+}
 const { genesis } = new WrittenLedger(newPath(), 3, second.end);
 
 function directoryWith(...ledgers: WrittenLedger[]): string {
@@ -69,6 +74,19 @@ class Nodes implements Disposable {
       this.nowMs += 1_000;
       this.all[0]!.tick();
       for (const { from, to, payload } of this.inFlight) this.all[to]!.receive(from, payload);
+      this.inFlight.length = 0;
+    }
+  }
+
+  /** Lets node 0 ask until it has the first piece of a ledger, and then stops the sender. */
+  loseSender(): void {
+    while (!this.all[0]!.isFetching) {
+      this.nowMs += 1_000;
+      this.all[0]!.tick();
+      for (const { from, to, payload } of this.inFlight) {
+        if (this.all[0]!.isFetching) this.down.add(to);
+        else this.all[to]!.receive(from, payload);
+      }
       this.inFlight.length = 0;
     }
   }
@@ -123,6 +141,22 @@ test("a node does not wait for a ledger while its peers may be too old to say th
   using nodes = new Nodes([directoryWith(), directoryWith(), directoryWith()]);
   nodes.level = MOMENT_LEVEL - 1;
   expect(await nodes.entryOf(1)).toBeUndefined();
+});
+
+test.each([
+  [MOMENT_LEVEL - 1, false],
+  [MOMENT_LEVEL, true],
+])("at level %d, a fetch whose sender falls silent stops no backup, and goes on later", async (level, isAwaited) => {
+  using nodes = new Nodes([directoryWith(), directoryWith(), directoryWith(first, second)]);
+  const node = nodes.all[0]!;
+  nodes.level = level;
+  nodes.loseSender();
+  expect(node.awaited).toBeDefined();
+  nodes.ask();
+  expect([node.isFetching, node.awaited !== undefined]).toEqual([false, isAwaited]);
+  nodes.down.clear();
+  nodes.ask();
+  expect([await nodes.entryOf(1), await nodes.entryOf(2)]).toEqual([1, 2]);
 });
 
 test("a successor finds what the earlier ledger itself would have found, whichever node gets the request", () => {

@@ -64,6 +64,8 @@ export const clusterStatus = operation({
      * has been wiped. Only with `detail=all`.
      */
     incarnations: z.record(z.string(), z.string()).optional(),
+    /** The members that were added or replaced, and have not connected yet. Only with `detail=all`, and if there are any. */
+    expected_nodes: z.array(z.string()).readonly().optional(),
     version: z.string(),
     /** The replication factor of queues, given enough nodes. Earlier releases omit it. */
     queue_replicas: z.int().optional(),

@@ -287,7 +287,10 @@ test("a replaced validator and a node without keys take submits, and only valida
     return (await runCommand([...cluster.program, ...replace])).code === 0;
   });
   await until(cluster, "node1 knows", async () => (await statusOf(cluster, "node1")).tolerated_silent === 0);
+  const members = async () => success(await cluster.client("node1").call("GET", "/cluster?detail=all"));
+  expect(await members()).toMatchObject({ expected_nodes: ["node3"] });
   await joinAll(cluster, ["node3"]);
+  expect(await members()).not.toHaveProperty("expected_nodes");
   expect(await statusOf(cluster, "node3")).toMatchObject({ signs: false, tolerated_silent: 0 });
 
   const query = `?client=${encodeURIComponent("till 7&+é")}&timestamp=1`;

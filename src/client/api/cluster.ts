@@ -39,6 +39,7 @@ export interface ClusterOperations {
       node_id: string;
       incarnation: string;
       incarnations?: Record<string, string>;
+      expected_nodes?: readonly string[];
       version: string;
       queue_replicas?: number;
       memory_short?: boolean;
@@ -204,6 +205,7 @@ export interface ClusterOperations {
         node_id: string;
         incarnation: string;
         incarnations?: Record<string, string>;
+        expected_nodes?: readonly string[];
         version: string;
         queue_replicas?: number;
         memory_short?: boolean;

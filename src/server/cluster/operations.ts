@@ -151,9 +151,11 @@ function allView(status: NodeStatus, lastBackupAtMs: number) {
   const { clientPort, tls, security, featureLevel, supportedLevel = featureLevel, holdLevel = null } = status;
   const { peerTls, clientTls, tokens } = security ?? NO_SECURITY;
   const outside = clientPort?.outside;
+  const expectedNodes = status.members.filter(({ expected }) => expected).map(({ nodeId }) => nodeId);
   return {
     ...fullView(status),
     incarnations: incarnationsOf(status),
+    ...(expectedNodes.length > 0 && { expected_nodes: expectedNodes }),
     security: { peer_tls: peerTls, client_tls: clientTls, tokens },
     ...(status.isShortOfMemory === true && { memory_short: true }),
     feature_level: { current: featureLevel, supported: supportedLevel, hold: holdLevel },

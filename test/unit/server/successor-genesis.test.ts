@@ -83,11 +83,11 @@ function answer(node: string, changed: Partial<Validator["status"]> = {}, proven
 }
 
 /** @param awaited the members that were replaced and have not joined again */
-function membership(names: readonly string[], awaited: readonly string[] = []): ClusterStatus {
+function membership(names: readonly string[], awaited: readonly string[] = [], learners = awaited): ClusterStatus {
   const members = names.map((node, i) => {
-    return { node_id: node, replica: i + 1, role: awaited.includes(node) ? "learner" : "voter" };
+    return { node_id: node, replica: i + 1, role: learners.includes(node) ? "learner" : "voter" };
   });
-  return { members, incarnations: {} } as unknown as ClusterStatus;
+  return { members, expected_nodes: awaited } as unknown as ClusterStatus;
 }
 
 test("ledger continue does not count on a convicted validator, whatever that one says of itself", () => {
@@ -104,6 +104,18 @@ test("ledger continue waits for validators that are down, but not for removed or
     successors: ["a", "b", "c"],
     absent: ["c", "d"],
   });
+});
+
+test("ledger continue counts on a learner that was not replaced, and on any node that signs", () => {
+  const [two, three] = [
+    ["a", "b"],
+    ["a", "b", "c"],
+  ].map((nodes) => nodes.map((node) => answer(node)));
+  const learners = membership(VALIDATORS, [], ["c", "d"]);
+  expect(() => closedLedger(three!, learners, first)).toThrow("may still sign");
+  expect(() => closedLedger(two!, learners, first)).toThrow("start c, d with");
+  // The node has joined after the members were listed.
+  expect(() => closedLedger(three!, membership(VALIDATORS, ["c", "d"]), first)).toThrow("may still sign");
 });
 
 test("ledger continue keeps the longest proven ledger, and names each node that may have more", () => {

@@ -26,7 +26,7 @@ export interface ClosedLedger {
   readonly absent: readonly string[];
 }
 
-type Membership = Pick<ClusterStatus, "members" | "incarnations">;
+type Membership = Pick<ClusterStatus, "members" | "expected_nodes">;
 
 /** The members that answer as validators. */
 export async function validatorsOf(first: NodeTarget, cluster: ClusterStatus): Promise<Validator[]> {
@@ -88,11 +88,11 @@ function requireNoQuorum({ status }: Validator, answers: readonly Validator[], c
     ...each.status.byzantine_nodes,
     ...(each.status.signs ? [] : [each.status.node_id]),
   ]);
-  // A replaced node is a learner without an incarnation until it joins again.
-  const hasDirectory = ({ role, replica }: Membership["members"][number]): boolean =>
-    role === "voter" || cluster.incarnations?.[replica] !== undefined;
-  const members = cluster.members.filter(hasDirectory).map((member) => member.node_id);
-  const left = status.validators.filter((name) => members.includes(name) && !lost.includes(name));
+  // A replaced node is expected until it joins again. The answers are newer than the list of members.
+  const maySign = (name: string): boolean =>
+    answers.some((each) => each.status.node_id === name && each.status.signs) ||
+    (cluster.members.some((member) => member.node_id === name) && cluster.expected_nodes?.includes(name) !== true);
+  const left = status.validators.filter((name) => maySign(name) && !lost.includes(name));
   if (left.length < status.quorum_size) return;
   const missing = left.filter((name) => !answers.some((each) => each.status.node_id === name));
   const remedy =

@@ -101,7 +101,7 @@ function isSuccessor(
   const leading = seeds.filter((seed) =>
     layouts.some((other) => isSameAddress(other.source, seed) && isRelated(layout, other)),
   );
-  return leading.length > Math.max(1, seeds.length / 2);
+  return leading.length > seeds.length / 2;
 }
 
 /** Whether two layouts are views of one deployment, as before and after a failover. */

@@ -57,11 +57,12 @@ export async function writeMark(redis: Redis, key: string, own: string | undefin
   );
 }
 
-/** A shared server without persistence gets other programs' keys at once, so its age counts instead of its keys. */
+/** A shared server gets other programs' keys at once, so its age counts instead of its keys. */
 async function hasStartedEmpty(redis: Redis): Promise<boolean> {
   const [keys = 0, info = ""] = await Promise.all([ifAllowed(redis.dbsize()), ifAllowed(redis.info())]);
   if (keys === 0) return true;
   const facts = factsOfInfo(info);
-  const hasLoadedNothing = facts["aof_enabled"] === "0" && (facts["rdb_last_load_keys_loaded"] ?? "0") === "0";
+  // The count of keys leaves out those that an append-only file holds as commands. Its base size is 0 after a start without it.
+  const hasLoadedNothing = ["rdb_last_load_keys_loaded", "aof_base_size"].every((name) => (facts[name] ?? "0") === "0");
   return hasLoadedNothing && 1_000 * Number(facts["uptime_in_seconds"]) <= limits.redisRestartMs;
 }

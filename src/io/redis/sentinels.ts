@@ -1,7 +1,7 @@
 import type { Redis } from "ioredis";
 import { formatHostPort, type HostPort } from "../../kernel/addresses.ts";
 import { optionsFor, type RedisAddress, type RedisTopology } from "./address.ts";
-import { type Inspected, isSameAddress } from "./deployment.ts";
+import { type Inspected, isKnownServer, serversOf } from "./deployment.ts";
 import { type Informants, type Locator, messageOf, type RedisShard, type Trouble } from "./informants.ts";
 import type { Recognizer } from "./recognizer.ts";
 import { certificateRefusal, factsOfPairs } from "./server-checks.ts";
@@ -43,7 +43,7 @@ export class Sentinels implements Locator {
       }
     });
     await Promise.all(asked);
-    const accepted = this.recognizer.accepted(answers);
+    const accepted = (await this.isLoneStray(answers)) ? [] : this.recognizer.accepted(answers);
     const [best] = ranked(accepted);
     const isBetter = best !== undefined && (before === undefined || (await this.outranks(best, before, accepted)));
     // Calls overlap, so these answers may be older than a failover that has been followed meanwhile.
@@ -56,22 +56,46 @@ export class Sentinels implements Locator {
     return troubles.toSorted((a, b) => a.text.localeCompare(b.text));
   }
 
-  private isFailover({ epoch, verdict, isReplica, shards }: Answer): boolean {
+  private isFailover(answer: Answer): boolean {
+    const { epoch, verdict, isReplica } = answer;
     if (this.followed === undefined || epoch <= this.followed.epoch || isReplica === true) return false;
-    const isKnown = ({ primary }: RedisShard): boolean =>
-      this.recognizer.knownServers.some((server) => isSameAddress(server, primary));
-    return verdict === "own" || (verdict === "new" && shards.some(isKnown));
+    return verdict === "own" || (verdict === "new" && this.namesKnownServer(answer));
+  }
+
+  private namesKnownServer({ shards }: Answer): boolean {
+    return shards.some(({ primary }) => isKnownServer(this.recognizer.known, primary));
+  }
+
+  /** No other sentinel can contradict the URL's only one. If it names a new, empty primary, the known servers are asked instead. */
+  private async isLoneStray([answer]: readonly Answer[]): Promise<boolean> {
+    const { recognizer } = this;
+    if (this.topology.seeds.length > 1 || answer?.verdict !== "blank" || this.namesKnownServer(answer)) return false;
+    const inspected = await Promise.all(
+      recognizer.knownServers.map((primary) => recognizer.inspect(primary, [{ primary, replicas: [] }])),
+    );
+    return inspected.some(({ verdict }) => verdict === "own");
   }
 
   /**
-   * Without a higher epoch, an answer may come from a sentinel that has missed the last failover. It counts if most
-   * sentinels answer, or if the followed primary has become a replica.
+   * Without a higher epoch, an answer may come from a sentinel that has missed the last failover. Going back to its
+   * primary would lose confirmed writes, so even a majority cannot take the node off a promoted primary that works.
    */
   private async outranks(best: Answer, followed: Answer, accepted: readonly Answer[]): Promise<boolean> {
-    if (best.epoch > followed.epoch || 2 * accepted.length > this.topology.seeds.length) return true;
-    if (best.primary === followed.primary) return false;
+    if (best.epoch > followed.epoch) return true;
+    const isMajority = 2 * accepted.length > this.topology.seeds.length;
+    if (best.primary === followed.primary) return isMajority;
+    if (isMajority && (best.epoch === followed.epoch || this.isForgotten(followed, accepted))) return true;
     const { isReplica, verdict } = await this.recognizer.inspect(followed.source, followed.shards);
-    return isReplica === true || verdict === "foreign";
+    return isReplica === true || verdict === "foreign" || (isMajority && verdict !== "own" && verdict !== "new");
+  }
+
+  /**
+   * Whether all sentinels answer, and none knows the followed primary, which they will therefore never demote. A sentinel
+   * that has only missed the failover lists it as a replica.
+   */
+  private isForgotten(followed: Answer, accepted: readonly Answer[]): boolean {
+    const servers = accepted.flatMap(({ shards }) => shards.flatMap(serversOf)).map(formatHostPort);
+    return accepted.length === this.topology.seeds.length && !servers.includes(followed.primary);
   }
 
   private follow(answer: Answer): void {

@@ -1,11 +1,14 @@
 /** A node uses only its own Redis deployment (rule U7). */
 import { describe, expect, test } from "bun:test";
+import { connect, createServer, type Socket } from "node:net";
+import { pipeline } from "node:stream";
 import { RedisHealth } from "../../../src/io/redis/health.ts";
 import { RedisRouter } from "../../../src/io/redis/router.ts";
 import { RedisCacheStore } from "../../../src/server/cache/redis-store.ts";
 import { probeRedis } from "../../../src/server/queues/redis/probe.ts";
 import { parseRedisUrl } from "../../../src/server/queues/redis/redis-url.ts";
 import { eventually } from "../../support/eventually.ts";
+import { freePorts } from "../../support/free-ports.ts";
 import { has } from "../../support/needs.ts";
 import { openRedisQueues } from "../../support/redis/redis-queues.ts";
 import { RedisServer } from "../../support/redis/redis-server.ts";
@@ -28,16 +31,43 @@ const reports = (node: Node, text: string) =>
 const hostsOf = (...servers: RedisServer[]): string => servers.map(({ port }) => `127.0.0.1:${port}`).join(",");
 const monitoring = ({ port }: RedisServer): string => `sentinel monitor main 127.0.0.1 ${port} 2`;
 
+/** One address that passes connections on to a server, as a Kubernetes service does. */
+class Service implements Disposable {
+  readonly port = freePorts(1)[0]!;
+  private readonly sockets: Socket[] = [];
+  private readonly listener = createServer((client) => {
+    const server = connect(this.target.port, "127.0.0.1");
+    this.sockets.push(client, server);
+    pipeline(client, server, client, () => {});
+  }).listen(this.port, "127.0.0.1");
+
+  constructor(private target: RedisServer) {}
+
+  leadTo(target: RedisServer): void {
+    this.target = target;
+    for (const socket of this.sockets.splice(0)) socket.destroy();
+  }
+
+  [Symbol.dispose](): void {
+    this.listener.close();
+    for (const socket of this.sockets) socket.destroy();
+  }
+}
+
 /** Runs the command that the node's message names. */
 async function acceptAsTold(node: Node, server: RedisServer): Promise<void> {
   await server.ask("HSET", .../HSET (\S+) (\S+) (1)/.exec(problemsOf(node))!.slice(1));
+}
+
+async function askHidden({ port }: RedisServer, commands: string): Promise<void> {
+  await Bun.$`redis-cli -h 127.0.0.1 -p ${port} -a hidden < ${Buffer.from(`${commands}\n`)}`.quiet();
 }
 
 /** Restarts the server with one key of another program on its disk. No client sees it before that. */
 async function reuse(server: RedisServer): Promise<void> {
   await server.kill();
   await server.start("--requirepass", "hidden");
-  await Bun.$`redis-cli -h 127.0.0.1 -p ${server.port} -a hidden < ${Buffer.from("SET other 1\nSAVE\n")}`.quiet();
+  await askHidden(server, "SET other 1\nSAVE");
   await server.kill();
   await server.start();
 }
@@ -88,6 +118,25 @@ describe.if(has("redis-server"))("a node with one Redis server", () => {
     await server.kill();
     await server.start();
     for (const node of [one, other]) await publishes(node);
+  }, 60_000);
+
+  test("tells an append-only file that started empty from one with another program's data", async () => {
+    await using server = await RedisServer.start("--appendonly", "yes", "--appendfsync", "always");
+    await using node = await openRedisQueues(server.url, QUICK);
+    const restartWithOneKey = async (): Promise<void> => {
+      // The password keeps the node out until the other program has written.
+      await server.startFresh("requirepass hidden");
+      await askHidden(server, "SET other 1");
+    };
+    await restartWithOneKey();
+    await askHidden(server, "ACL SETUSER default nopass");
+    await publishes(node);
+
+    await restartWithOneKey();
+    await server.kill();
+    await server.start("--requirepass", "");
+    await reports(node, "is not the Redis that this node has used");
+    expect(await server.ask("KEYS", "*")).toEqual(["other"]);
   }, 60_000);
 
   test("needs no permission beyond the least that the cache's store needs", async () => {
@@ -167,6 +216,21 @@ describe.if(has("redis-server"))("a node with a Redis Cluster", () => {
     expect(await node.queues.statistics("q")).toMatchObject({ ready: 1 });
   }, 60_000);
 
+  test("carries on if the URL's only server leads to a new, empty Cluster, once its own is gone", async () => {
+    await using old = await RedisCluster.start({ ...CALM, primaries: 1 });
+    await using successor = await RedisCluster.start({ ...CALM, primaries: 1 });
+    using service = new Service(old.servers[0]!);
+    await using node = await openRedisQueues(`redis+cluster://127.0.0.1:${service.port}`, QUICK);
+    service.leadTo(successor.servers[0]!);
+    await reports(node, "belongs to another Redis Cluster");
+    await publish(node);
+    expect(await successor.servers[0]!.ask("DBSIZE")).toBe(0);
+
+    await old.servers[0]!.kill();
+    await publishes(node);
+    expect(await node.queues.statistics("q")).toMatchObject({ ready: 1 });
+  }, 60_000);
+
   test.each([
     ["hostname", [expect.stringContaining("cluster-announce-hostname")]],
     ["unknown-endpoint", []],
@@ -241,6 +305,21 @@ describe.if(has("redis-server"))("a node with sentinels", () => {
     expect(await check(set.url)).toMatchObject({ state: "unfit", detail: expect.stringContaining("disagree") });
     for (const node of [early, late]) await publishes(node);
     expect(await early.queues.statistics("q")).toMatchObject({ ready: 2 });
+  }, 60_000);
+
+  test("carries on if the only one names a new, empty primary, once its own servers are gone", async () => {
+    await using old = await RedisServer.start();
+    await using successor = await RedisServer.start();
+    await using sentinel = await RedisServer.startWith({ lines: [monitoring(old)] }, "--sentinel");
+    await using node = await openRedisQueues(`redis+sentinel://${hostsOf(sentinel)}/main`, QUICK);
+    await sentinel.startFresh(monitoring(successor));
+    await reports(node, "is not the Redis that this node has used");
+    await publish(node);
+    expect(await successor.ask("DBSIZE")).toBe(0);
+
+    await old.kill();
+    await publishes(node);
+    expect(await successor.ask("HLEN", "test:{q}:records")).toBe(1);
   }, 60_000);
 
   test("carries on if most of them name a new, empty primary", async () => {

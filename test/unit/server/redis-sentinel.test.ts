@@ -1,5 +1,6 @@
 import { describe, expect, test } from "bun:test";
 import type { RedisAddress } from "../../../src/io/redis/address.ts";
+import { RedisHealth } from "../../../src/io/redis/health.ts";
 import { probeRedis } from "../../../src/server/queues/redis/probe.ts";
 import { parseRedisUrl } from "../../../src/server/queues/redis/redis-url.ts";
 import { eventually } from "../../support/eventually.ts";
@@ -46,7 +47,7 @@ describe.if(has("redis-server"))("Redis under Sentinel", () => {
     expect(one.parts.router.replaced).toBe(1);
   }, 120_000);
 
-  test("follows the highest epoch, and goes back only if most sentinels answer", async () => {
+  test("follows the highest epoch, and goes back once every sentinel has given up that primary", async () => {
     await using stale = await RedisServer.start();
     await using current = await RedisServer.start();
     for (const server of [stale, current]) await server.ask("HSET", "test:cache:", "id", "one deployment");
@@ -63,6 +64,40 @@ describe.if(has("redis-server"))("Redis under Sentinel", () => {
     await ahead.ask("SENTINEL", "MONITOR", "main", "127.0.0.1", stale.port, 1);
     await eventually(async () => (await node.queues.statistics("q")).ready === 0, { what: "it goes back" });
   }, 60_000);
+
+  test.each([
+    ["two of three sentinels have missed the failover", 2],
+    ["the URL's only address now leads to a sentinel that has missed the failover", 0],
+  ])(
+    "stays on a promoted primary as long as it works, if %s",
+    async (_name, others) => {
+      await using old = await RedisServer.start();
+      await using promoted = await RedisServer.start();
+      for (const server of [old, promoted]) await server.ask("HSET", "test:cache:", "id", "one deployment");
+      // Without this command, no sentinel can demote the promoted server before the test is over.
+      await promoted.ask("ACL", "SETUSER", "default", "-slaveof", "-replicaof");
+      await using leader = await sentinelOf(promoted.port, "sentinel config-epoch main 1");
+      await using stack = new AsyncDisposableStack();
+      const behind: RedisServer[] = [];
+      while (behind.length < others) behind.push(stack.use(await sentinelOf(old.port)));
+      await using node = await openRedisQueues(urlOf(leader, ...behind), { timings: { examineMs: 100 } });
+      if (others > 0) await leader.kill();
+      else {
+        const replica = `sentinel known-replica main 127.0.0.1 ${promoted.port}`;
+        await leader.startFresh(`sentinel monitor main 127.0.0.1 ${old.port} 1`, replica);
+      }
+      const { router } = node.parts;
+      const isOn = ({ port }: RedisServer): boolean => router.primaries[0]?.server.port === port;
+      const problems = (): string => new RedisHealth(router).report().problems.join();
+      await eventually(() => isOn(old) || problems().includes("earlier answers"), { what: "it has decided" });
+      await node.queues.publish("q", [message("a")]);
+      expect(await old.ask("KEYS", "*{q}*")).toEqual([]);
+
+      await promoted.kill();
+      await eventually(() => isOn(old), { what: "it goes back" });
+    },
+    60_000,
+  );
 
   // Rules Q2 and U2.
   test("confirms a publish only with its replicas, and without them still delivers and acks", async () => {

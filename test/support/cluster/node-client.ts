@@ -12,6 +12,7 @@ import type { OperationOutput } from "../../../src/api/operation.ts";
 import type { acquirePermits, inspectSemaphore, releasePermits } from "../../../src/api/semaphores.ts";
 import type { closeSession, openSession } from "../../../src/api/sessions.ts";
 import { bearerHeaders } from "../../../src/server/access/secret.ts";
+import { unlessLate } from "../late-refusals.ts";
 
 /** A success or an error reply. Check `status` first. */
 export interface Reply<Body> {
@@ -62,7 +63,14 @@ export interface WantedLock {
 const DEFAULT_TIMEOUT_MS = 30_000;
 
 /** Sends one HTTP request on a new connection, because tests kill nodes and that breaks pooled connections. */
-export async function call<Body = unknown>(
+export function call<Body = unknown>(method: string, url: string, options?: CallOptions): Promise<Reply<Body>> {
+  return unlessLate(
+    () => callOnce<Body>(method, url, options),
+    (reply) => reply.body?.error,
+  );
+}
+
+async function callOnce<Body>(
   method: string,
   url: string,
   { body, ca, headers = {}, signal, timeoutMs = DEFAULT_TIMEOUT_MS }: CallOptions = {},
@@ -81,7 +89,7 @@ export async function call<Body = unknown>(
   return { status: response.status, headers: response.headers, body: parsed as Body & ErrorBody };
 }
 
-/** A test client for one node. It never retries and does not throw on error statuses. */
+/** A test client for one node. It retries only a write that was refused as late, and does not throw on error statuses. */
 export class NodeClient {
   constructor(
     readonly url: string,

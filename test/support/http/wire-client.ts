@@ -2,6 +2,7 @@ import { once } from "node:events";
 import { createConnection, type Socket } from "node:net";
 import type { ClusterView } from "../../../src/client/transport.ts";
 import { eventually } from "../eventually.ts";
+import { unlessLate } from "../late-refusals.ts";
 
 /** A bare client of `GET /connect` that shares no code with src/client. */
 export class WireClient implements Disposable {
@@ -45,7 +46,10 @@ export class WireClient implements Disposable {
   }
 
   call(...request: Parameters<WireClient["send"]>) {
-    return this.reply(this.send(...request));
+    return unlessLate(
+      () => this.reply(this.send(...request)),
+      ([status, body]) => status === 503 && body,
+    );
   }
 
   /** Breaks the connection without a closing handshake. */

@@ -90,7 +90,11 @@ export const continueCommand = clientCommand({
       copied,
     };
     const uncopied = failed.length === 0 ? [] : [`Copy these files from ${dir} to ${directory}: ${failed.join(", ")}.`];
-    const warnings = [...lossWarnings(cut, absent, answers), ...uncopied];
+    // A closed ledger's validators are not members either, but those have lost their data with the old cluster.
+    const removed = absent.filter(
+      (node) => !successors.includes(node) && !cluster.members.some((member) => member.node_id === node),
+    );
+    const warnings = [...lossWarnings(cut, absent, answers, removed), ...uncopied];
     context.process.stderr.write(warnings.map((warning) => `warning: ${printable(warning)}\n`).join(""));
     const lines = [
       `The ledger goes on with entry ${cut.sequence + 1} once its validators restart with their new keys:`,
@@ -100,7 +104,7 @@ export const continueCommand = clientCommand({
       ...memberSteps(successor.nodes, answers, cluster),
       `A node looks for ${tlsFileName("NODE")}, ${ACCESS_FILE} and ${SQS_KEY_FILE} beside its secrets file, so keep them together.`,
       ...(copied.length === 0 ? [] : [`${directory} has copies of ${copied.join(", ")}. Use it in place of ${dir}.`]),
-      `Give the new ${GENESIS_FILE} to everyone who verifies. Earlier receipts verify with the earlier file.`,
+      `Give the new ${GENESIS_FILE} to everyone who verifies. Earlier receipts verify with the earlier file, so keep that.`,
       `Keep the new ${secretsFile("operator")} off the nodes, and take a backup.`,
       "",
     ];
@@ -109,17 +113,24 @@ export const continueCommand = clientCommand({
 });
 
 /** Names every node that may have entries after the cut. */
-export function lossWarnings(cut: Cut, absent: readonly string[], answers: readonly Validator[]): string[] {
+export function lossWarnings(
+  cut: Cut,
+  absent: readonly string[],
+  answers: readonly Validator[],
+  removed: readonly string[] = [],
+): string[] {
   const kept = `The new ledger keeps ${cut.sequence === 0 ? "no entries" : `the entries up to ${cut.sequence}`}.`;
   const unproven = answers
     .filter(({ status }) => status.sequence > cut.sequence)
     .map(({ status }) => `${kept} ${status.node_id} lists entries up to ${status.sequence}, but has not proven them.`);
-  if (absent.length === 0) return unproven;
-  return [
-    `${kept} ${absent.join(", ")} did not answer for the ledger, and may have later entries. If such a node still has its ` +
-      "data, start it with its usual --genesis and --secrets, and run this again before any node gets the new keys.",
-    ...unproven,
-  ];
+  const down = absent.filter((node) => !removed.includes(node));
+  const startable =
+    `${kept} ${down.join(", ")} did not answer for the ledger, and may have later entries. If such a node still has its ` +
+    "data, start it with its usual --genesis and --secrets, and run this again before any node gets the new keys.";
+  const gone =
+    `${kept} ${removed.join(", ")} left the cluster, and may have later entries. A removed node cannot start again. To ` +
+    'read its entries, run "mufakat recover" on a copy of its data directory, and "mufakat ledger export" on the result.';
+  return [...(down.length > 0 ? [startable] : []), ...(removed.length > 0 ? [gone] : []), ...unproven];
 }
 
 /** What to do about nodes that are members but not validators, and the reverse. */

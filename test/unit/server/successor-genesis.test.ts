@@ -127,6 +127,10 @@ test("ledger continue keeps the longest proven ledger, and names each node that 
     expect.stringMatching(/keeps the entries up to 5. restored, c, d did not answer/),
     expect.stringContaining("a lists entries up to 9"),
   ]);
+  expect(lossWarnings({ sequence: 9, batch: 9, chainHash: "" }, ["c", "d"], answers, ["d"])).toEqual([
+    expect.stringMatching(/ c did not answer.* start it/),
+    expect.stringMatching(/ d left the cluster.* cannot start again/),
+  ]);
 });
 
 test("ledger continue copies the files that a node needs with their modes, and reports one that it cannot read", () => {

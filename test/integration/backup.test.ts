@@ -278,3 +278,21 @@ async function grow(cluster: ProcessCluster, megabytes: number): Promise<void> {
     for (const reply of await Promise.all(batch)) success(reply);
   }
 }
+
+test("the command goes on to the next address if a node is busy with another backup", async () => {
+  await using cluster = await ProcessCluster.start({ size: 1 });
+  const refusal = { error: { code: "backup_under_way", message: "busy" } };
+  await using busy = Bun.serve({
+    hostname: "127.0.0.1",
+    port: 0,
+    fetch({ url }) {
+      const { pathname, search } = new URL(url);
+      if (pathname === "/cluster/backup") return Response.json(refusal, { status: 409 });
+      return fetch(cluster.url("node1") + pathname + search);
+    },
+  });
+  const urls = `${busy.url.origin},${cluster.url("node1")}`;
+  const file = join(cluster.directory, "backup");
+  const { code, stderr } = await runCommand([...cluster.program, "backup", file, "--unconfirmed", "--url", urls]);
+  expect(code, stderr).toBe(0);
+}, 120_000);

@@ -1,8 +1,8 @@
-import { closeSync, existsSync, fsyncSync, openSync, renameSync, rmSync, writeFileSync } from "node:fs";
+import { existsSync } from "node:fs";
 import type { IncomingHttpHeaders } from "node:http";
 import { dirname } from "node:path";
 import { messageOf } from "../../client/errors.ts";
-import { errorCode, replaceableFile, syncDirectory, unfinishedFile } from "../../io/disk/durable-file.ts";
+import { errorCode, replaceableFile, syncDirectory } from "../../io/disk/durable-file.ts";
 import { assert } from "../../kernel/assert.ts";
 import { StartError } from "../../kernel/start-error.ts";
 import type { Snapshot } from "../../raft/types.ts";
@@ -14,6 +14,7 @@ import type { NodeTarget } from "../outgoing/node-client.ts";
 import { MOMENT_HEADER, NO_MOMENT, requireWhole, UNAUDITED_HEADER } from "./backup-caveats.ts";
 import { forEachPiece } from "./file-pieces.ts";
 import type { Progress } from "./found-cluster.ts";
+import { PartialFile } from "./partial-file.ts";
 
 export interface BackupNode extends NodeTarget {
   /** The idle timeout. Defaults to five minutes. */
@@ -63,23 +64,19 @@ export async function saveBackup(options: SaveOptions, progress: Progress): Prom
   try {
     const file = replaceableFile(options.file);
     requireNew(options);
-    const partial = unfinishedFile(`${file}.partial`);
-    // A backup contains session ids, which are secrets.
-    const descriptor = openSync(partial, "wx", 0o600);
+    using partial = new PartialFile(file);
+    const saved = await streamBackup(options, (bytes) => partial.write(bytes), progress);
+    partial.sync();
     try {
-      const saved = await streamBackup(options, (bytes) => writeFileSync(descriptor, bytes), progress);
-      fsyncSync(descriptor);
-      check(partial, progress);
-      requireNew(options);
-      renameSync(partial, replaceableFile(file));
-      syncDirectory(dirname(file));
-      return saved;
+      check(partial.path, progress);
     } catch (error) {
-      rmSync(partial, { force: true });
+      partial.requireOwn();
       throw error;
-    } finally {
-      closeSync(descriptor);
     }
+    requireNew(options);
+    partial.finish(replaceableFile(file));
+    syncDirectory(dirname(file));
+    return saved;
   } catch (error) {
     throw refuseFile(options.file, error);
   }

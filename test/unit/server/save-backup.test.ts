@@ -102,3 +102,27 @@ describe("saving a backup", () => {
     expect((await refusal(saveBackup(options, () => {}))).message).toContain("cannot be written (ENOENT)");
   });
 });
+
+describe("two backups to the same file", () => {
+  test("never put the unfinished download of one in place of the file", async () => {
+    writeFileSync(file, "older");
+    let isReplaced = false;
+    const replace = (stage: string, done: number, total: number) => {
+      if (stage !== "checking" || done < total || isReplaced) return;
+      // This is what a second command does when its download begins.
+      isReplaced = true;
+      rmSync(`${file}.partial`);
+      writeFileSync(`${file}.partial`, "other");
+    };
+    const error = await refusal(saveBackup({ url: await node(whole), file, replaces: true }, replace));
+    expect(error.message).toContain("Another backup is writing");
+    expect([file, `${file}.partial`].map((path) => readFileSync(path, "utf8"))).toEqual(["older", "other"]);
+  });
+
+  test("leave the one that the node serves alone", async () => {
+    const [served, busy] = [await node(whole), await node(Buffer.from("{}"), { status: 409 })];
+    const ends = await Promise.allSettled([save(served), save(busy)]);
+    expect(ends.map(({ status }) => status)).toEqual(["fulfilled", "rejected"]);
+    expect([readdirSync(folder), readFileSync(file).equals(whole)]).toEqual([["backup"], true]);
+  });
+});

@@ -18,7 +18,7 @@ import {
   Wait,
 } from "./names.ts";
 import { operation } from "./operation.ts";
-import { forcedRelease } from "./sessions.ts";
+import { forcedRelease, mayFreeLaterHold } from "./sessions.ts";
 
 const Owners = z.array(z.string()).readonly();
 const Waiters = z.array(z.tuple([z.string(), LockType])).readonly();
@@ -110,7 +110,7 @@ export const releaseLock = operation({
     spared: true,
   },
   retry: "key",
-  overwrites: (input) => input.fencing_token === undefined,
+  overwrites: mayFreeLaterHold,
   audit: ["lock_name", "owner", "session", "fencing_token", "status", "released_by"],
   reserved: true,
 });

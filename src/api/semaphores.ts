@@ -13,7 +13,7 @@ import {
   Wait,
 } from "./names.ts";
 import { operation } from "./operation.ts";
-import { forcedRelease } from "./sessions.ts";
+import { forcedRelease, mayFreeLaterHold } from "./sessions.ts";
 
 /** Permit slots, numbered from 0. A slot has one holder at a time, and its fencing tokens increase (rule L2). */
 const Slots = z.array(z.int()).readonly();
@@ -105,7 +105,7 @@ export const releasePermits = operation({
     spared: true,
   },
   retry: "key",
-  overwrites: (input) => input.fencing_token === undefined,
+  overwrites: mayFreeLaterHold,
   audit: ["semaphore", "owner", "session", "fencing_token", "status", "released_by"],
   reserved: true,
 });

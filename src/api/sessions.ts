@@ -28,6 +28,17 @@ export const forcedRelease = {
   when: (input: Holder): boolean => namesSession(input) || (input.owner === undefined && input.session === undefined),
 } as const;
 
+/** The owners that the client generates: `NAME~RANDOM-COUNT`, or `RANDOM-COUNT` in 0.2.0. */
+const GENERATED_OWNER = /(?:~|^(?=[a-z]*\d))[\da-z]{16,22}-\d+$/;
+
+/**
+ * Whether a late release could free a later hold (rule Q5). A token names one grant. So does a generated owner, because
+ * the client does not use it for a name again while a release of that name is unanswered.
+ */
+export function mayFreeLaterHold(input: Holder & { readonly fencing_token?: number | undefined }): boolean {
+  return input.fencing_token === undefined && !GENERATED_OWNER.test(input.owner ?? "");
+}
+
 export const openSession = operation({
   name: "sessions.open",
   summary: "Open a session. Its id is a secret that no other operation reveals.",

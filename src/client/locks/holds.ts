@@ -73,6 +73,7 @@ export class Holds implements LeaseHost {
     if (isLeadership && caller.isClosing) throw closedError();
     const id = (this.prefix ??= `${randomId().toString(36)}${randomId().toString(36)}-`) + ++this.count;
     // The name is for operators, and need not be unique. A slash would look like the end of a token's label.
+    // Nodes know this form, and never drop such an owner's release as late (`mayFreeLaterHold`).
     const owner =
       outer && canShare(outer.principal, claim) ? outer.principal : { id: `${caller.name}~${id}`, names: [] };
     const lenders = outer ? parts.flatMap(({ lender }) => lender?.[0].signal ?? []) : [];

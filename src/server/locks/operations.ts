@@ -51,7 +51,7 @@ function singleLockOperations(register: Register, group: ControlGroup): void {
   });
 
   register(releaseLock, async (input, { idempotencyKey, sender }) => {
-    // No abort signal: a release proceeds even if the client disconnects.
+    // A release outlives its client, unless it could free a later hold. Only then does it have a `sender` (rule Q5).
     const result = await group.submit(
       {
         type: "release",
@@ -88,7 +88,7 @@ function semaphoreOperations(register: Register, group: ControlGroup): void {
   });
 
   register(releasePermits, async (input, { idempotencyKey, sender }) => {
-    // No abort signal: a release proceeds even if the client disconnects.
+    // A release outlives its client, unless it could free a later hold. Only then does it have a `sender` (rule Q5).
     const result = await group.submit(
       {
         type: "releasePermits",

@@ -181,6 +181,28 @@ type Types = ReadonlySet<JobCommand["type"]>;
 /** The commands that an operator gives, and the audit log records. The others are an application's everyday acts. */
 export const OPERATOR_COMMANDS: Types = new Set(["sweep", "obliterate", "pause", "trimEvents"]);
 
+/**
+ * The commands that could undo a later one (rule Q5). A worker's commands are not among them: the token of the job's
+ * lock guards those, and they should take effect even if the worker has left.
+ */
+export const OVERWRITING_COMMANDS: Types = new Set([
+  ...OPERATOR_COMMANDS,
+  "setData",
+  "setProgress",
+  "setDelay",
+  "setPriority",
+  "promote",
+  "retry",
+  "cancel",
+  "remove",
+  "detach",
+  "setMeta",
+  "throttle",
+  "forgetDeduplication",
+  "setScheduler",
+  "removeScheduler",
+]);
+
 /** Whether the command only renews, ends or removes something, and so may use reserved capacity (rule R9). */
 export function usesReserve(command: JobCommand): boolean {
   if (command.type === "finish" || command.type === "postpone") return command.next === undefined;

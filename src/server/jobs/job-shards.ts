@@ -43,8 +43,11 @@ export class JobShards {
   }
 
   /** @returns the encoded results @throws {QueueError} */
-  async execute(batch: Omit<JobBatch, "type">, { idempotencyKey, requestId }: ChangeOptions): Promise<Uint8Array> {
-    return (await submit(this.shard(batch.prefix), runJobs, batch, { idempotencyKey }, requestId)).bytes;
+  async execute(
+    batch: Omit<JobBatch, "type">,
+    { idempotencyKey, requestId, sender }: ChangeOptions,
+  ): Promise<Uint8Array> {
+    return (await submit(this.shard(batch.prefix), runJobs, batch, { idempotencyKey, sender }, requestId)).bytes;
   }
 
   /** @throws {QueueError} */

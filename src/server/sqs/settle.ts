@@ -8,6 +8,7 @@ import { isFifo } from "../../api/sqs/fields.ts";
 import type { Receipt, Settlement, SettlementResult } from "../../queue/types.ts";
 import type { Register } from "../dispatch/handler.ts";
 import { validated } from "../dispatch/validate.ts";
+import type { ChangeOptions } from "../queues/backend.ts";
 import { batch, single } from "./batches.ts";
 import { nativeIdOf } from "./message-ids.ts";
 import type { SqsQueues } from "./records.ts";
@@ -34,17 +35,17 @@ export function settleActions(register: Register, queues: SqsQueues): void {
     );
   });
 
-  register(actions.ChangeMessageVisibility, async (input) => {
+  register(actions.ChangeMessageVisibility, async (input, { sender }) => {
     await queues.recent(input.queue);
-    return single(changeOf(input.queue, input), (changes) => changeAll(queues, changes));
+    return single(changeOf(input.queue, input), (changes) => changeAll(queues, changes, { sender }));
   });
 
-  register(actions.ChangeMessageVisibilityBatch, async ({ queue, entries }) => {
+  register(actions.ChangeMessageVisibilityBatch, async ({ queue, entries }, { sender }) => {
     await queues.recent(queue);
     return batch(
       entries,
       (entry) => changeOf(queue, validated(VisibilityChange, entry)),
-      (changes) => changeAll(queues, changes),
+      (changes) => changeAll(queues, changes, { sender }),
     );
   });
 }
@@ -78,9 +79,9 @@ async function remove(queues: SqsQueues, queue: string, receipts: readonly Recei
   return Promise.all(outcomes);
 }
 
-function changeAll(queues: SqsQueues, changes: readonly Change[]): Promise<object[]> {
+function changeAll(queues: SqsQueues, changes: readonly Change[], options: ChangeOptions): Promise<object[]> {
   const outcomes = changes.map(async ({ receipt, settlement }) => {
-    const [end] = await queues.store.backend.settle(receipt.queue, [receipt], settlement);
+    const [end] = await queues.store.backend.settle(receipt.queue, [receipt], settlement, options);
     return end === "stale_attempt" && !(await isStored(queues, receipt))
       ? invalidValue("ReceiptHandle: its message no longer exists")
       : outcomeOf(end);

@@ -125,7 +125,9 @@ export class Call implements Exchange<Call> {
   }
 
   hold(_: Absences, overwrites: boolean): Promise<void> | undefined {
-    return this.host.doubt?.hold(overwrites);
+    // The dispatcher drops a held write that has been cancelled.
+    if (overwrites && this.isAbandoned) return Promise.resolve();
+    return this.host.doubt?.hold(overwrites, this);
   }
 
   execute(input: unknown, run: Run): unknown {

@@ -65,6 +65,8 @@ export class Connection implements SocketHandler, CallHost, FrameTarget {
   private watch: Watch | undefined;
   private heldBack: string[] = [];
   private heldBackLength = 0;
+  /** The ids that a frame cancels which has arrived, but has not started. */
+  private readonly withdrawn = new Set<number>();
   /** The deadline for the hello, for a stalled reader, or for the waiters of a broken connection. */
   private timer: ReturnType<typeof setTimeout> | undefined;
 
@@ -74,7 +76,8 @@ export class Connection implements SocketHandler, CallHost, FrameTarget {
     readonly hasTls: boolean,
   ) {
     this.dispatcher = host.dispatcher;
-    this.doubt = this.dispatcher.absences && new Doubt(this.dispatcher.absences, socket);
+    const { absences } = this.dispatcher;
+    this.doubt = absences && new Doubt(absences, socket, (isProbing) => this.throttle?.readAhead(isProbing));
     this.throttle = this.dispatcher.intake && new Throttle(this.dispatcher.intake, socket, this);
     const slowReader = (): void => this.reject(closeCodes.limit, "the client does not read its replies", "maxStallMs");
     this.outbox = new Outbox(
@@ -98,6 +101,26 @@ export class Connection implements SocketHandler, CallHost, FrameTarget {
   received(frame: string | Uint8Array): void {
     if (this.state !== "greeting") this.doubt?.frameReceived();
     this.take(frame);
+    if (this.doubt?.hasBacklog === true && typeof frame === "string") this.cancelEarly(frame);
+  }
+
+  /** A cancel does not wait with its frame, because the write that it withdraws could begin meanwhile (rule Q5). */
+  private cancelEarly(frame: string): void {
+    if (this.state === "closed" || !frame.includes('"cancel"')) return;
+    try {
+      for (const [id, name] of new RequestFrame(frame).requests) {
+        if (name !== "cancel") continue;
+        this.calls.get(id)?.cancel();
+        this.withdrawn.add(id);
+      }
+    } catch (error) {
+      this.rejectFor(error);
+    }
+    if (this.withdrawn.size > limits.maxConnectionRequests) this.throttle?.flush();
+  }
+
+  wasUnread(ms: number): void {
+    this.doubt?.wasUnread(ms);
   }
 
   ponged(payload: string): void {
@@ -120,7 +143,7 @@ export class Connection implements SocketHandler, CallHost, FrameTarget {
   }
 
   stores(frame: string): boolean {
-    return new RequestFrame(frame).requests.some(([, name]) => this.host.endpoints.get(name)?.operation.stores);
+    return new RequestFrame(frame).requests.some(([, name, input]) => storesData(this.host.endpoints.get(name), input));
   }
 
   start(frame: string, hasRoom: boolean): void {
@@ -252,7 +275,10 @@ export class Connection implements SocketHandler, CallHost, FrameTarget {
     this.heldBack.push(frame);
     this.heldBackLength += frame.length;
     intake?.hold(frame.length);
-    if (intake?.holdsTooMuch === true) this.socket.pause?.();
+    if (intake?.holdsTooMuch === true) {
+      this.socket.pause?.();
+      this.wasUnread(Number.POSITIVE_INFINITY);
+    }
     if (this.share !== undefined) this.share.heldBackBytes += frame.length;
     if ((this.share?.heldBackBytes ?? 0) > limits.maxTokenHeldBackBytes) {
       throw new ProtocolError(
@@ -271,18 +297,22 @@ export class Connection implements SocketHandler, CallHost, FrameTarget {
 
   /** @returns whether all calls have finished at once */
   private startAll(frame: RequestFrame, length: number, hasRoom: boolean): boolean {
-    const { calls, host, throttle } = this;
+    const { calls, host, throttle, withdrawn } = this;
     const workBytes = CALL_BYTES + Math.ceil(length / frame.requests.length);
     this.doubt?.frameStarted();
     const startMs = performance.now();
     let areFinished = true;
-    frame.requests.forEach(([id, name], at) => {
-      if (name === "cancel") return calls.get(id)?.cancel();
+    frame.requests.forEach(([id, name, input], at) => {
+      if (name === "cancel") {
+        withdrawn.delete(id);
+        return calls.get(id)?.cancel();
+      }
       if (calls.get(id)) throw new ProtocolError(closeCodes.malformed, `request ${id} is already under way`);
       const isCrowded = calls.size >= UNRESERVED_CALLS;
       const call = new Call(this, host.endpoints.get(name) ?? host.unknown, id, frame, at, startMs, isCrowded);
       calls.add(call);
-      if (throttle !== undefined && call.endpoint.operation.stores === true) {
+      if (withdrawn.size > 0 && withdrawn.has(id) && call.endpoint.operation.overwrites !== undefined) call.cancel();
+      if (throttle !== undefined && storesData(call.endpoint, input)) {
         call.hasRoom = hasRoom;
         call.workBytes = workBytes;
         throttle.begin(workBytes);
@@ -347,4 +377,9 @@ export class Connection implements SocketHandler, CallHost, FrameTarget {
     const untilMs = performance.now() + maxMs;
     while (this.calls.size > 0 && performance.now() < untilMs) await new Promise((done) => setTimeout(done, POLL_MS));
   }
+}
+
+function storesData(endpoint: CallEndpoint | undefined, input: unknown): boolean {
+  const stores = endpoint?.operation.stores;
+  return stores === true || stores?.(input) === true;
 }

@@ -1,9 +1,25 @@
-import type { Absences } from "../../src/server/dispatch/absences.ts";
+import { limits } from "../../src/kernel/limits.ts";
+import { type Absences, WAITED_MS } from "../../src/server/dispatch/absences.ts";
 import type { ClientSocket } from "../../src/server/request-controls.ts";
+
+/** A call that waits for a pong. */
+interface Unconfirmed {
+  cancel(): void;
+}
+
+/** A ping after the node has left the socket unread, and the writes that wait for its pong. */
+interface Probe extends PromiseWithResolvers<void> {
+  readonly payload: string;
+  readonly calls: Unconfirmed[];
+  readonly timer: ReturnType<typeof setTimeout>;
+}
 
 /**
  * Tells which frames of a connection are old after an absence of the node (rule Q5). The node sends a ping. The client's
  * pong follows all that it has sent before, so exactly the frames before the pong are old, even behind a proxy.
+ *
+ * If the node itself has left the socket unread, for lack of memory, the withdrawal of a write may lie behind megabytes.
+ * Such a write is not refused, or a slowed producer would never succeed. It waits for a pong instead.
  */
 export class Doubt {
   /** Whether the frame that has started last is old. */
@@ -17,14 +33,27 @@ export class Doubt {
   private held: Promise<void> | undefined;
   /** The last wait that {@link held} includes. */
   private awaited: Promise<void> | undefined;
-  /** The wait for the frames that had queued up in this node. */
-  private backlog: Promise<void> | undefined;
+  /** For how long the socket has been left unread since the last probe. */
+  private unreadMs = 0;
+  private probe: Probe | undefined;
+  private probes = 0;
 
+  /** @param onProbe is told when a probe begins and ends. The socket must be read in between. */
   constructor(
     private readonly absences: Absences,
     private readonly socket: ClientSocket,
+    private readonly onProbe: (isUnderWay: boolean) => void = () => {},
   ) {
     absences.listeners.add(this.ask);
+  }
+
+  /** Whether frames have arrived that have not started. */
+  get hasBacklog(): boolean {
+    return this.started < this.received;
+  }
+
+  wasUnread(ms: number): void {
+    this.unreadMs += ms;
   }
 
   /** Call for each frame of requests when it arrives. */
@@ -35,17 +64,28 @@ export class Doubt {
   /** Call when its requests start, which is later if the frame had to wait. */
   frameStarted(): void {
     this.isOld = ++this.started <= this.oldFrames;
-    // The frames that wait behind this one may withdraw its requests.
-    this.backlog = this.started < this.received ? (this.backlog ?? this.absences.grace()) : undefined;
   }
 
   pong(payload: string): void {
+    if (payload === this.probe?.payload) this.endProbe();
     if (payload === String(this.pings)) this.oldFrames = Math.min(this.oldFrames, this.received);
   }
 
   /** @returns what the next call must wait for */
-  hold(overwrites: boolean): Promise<void> | undefined {
-    const wait = overwrites ? (this.absences.settling ?? this.backlog) : undefined;
+  hold(overwrites: boolean, call?: Unconfirmed): Promise<void> | undefined {
+    if (!overwrites) return this.held;
+    if (this.unreadMs >= WAITED_MS && this.probe === undefined) this.beginProbe();
+    if (call !== undefined) this.probe?.calls.push(call);
+    this.include(this.probe?.promise);
+    return this.include(this.absences.settling);
+  }
+
+  close(): void {
+    this.absences.listeners.delete(this.ask);
+    this.endProbe();
+  }
+
+  private include(wait: Promise<void> | undefined): Promise<void> | undefined {
     if (wait === undefined || wait === this.awaited) return this.held;
     const held: Promise<void> = Promise.all([this.held, wait]).then(() => {
       if (this.held === held) this.held = undefined;
@@ -54,8 +94,26 @@ export class Doubt {
     return (this.held = held);
   }
 
-  close(): void {
-    this.absences.listeners.delete(this.ask);
+  private beginProbe(): void {
+    const giveUp = (): void => {
+      for (const call of this.probe?.calls ?? []) call.cancel();
+      this.endProbe();
+      this.unreadMs = WAITED_MS;
+    };
+    const payload = `probe ${++this.probes}`;
+    this.probe = { ...Promise.withResolvers<void>(), payload, calls: [], timer: setTimeout(giveUp, limits.maxPauseMs) };
+    this.onProbe(true);
+    this.socket.ping?.(payload);
+  }
+
+  private endProbe(): void {
+    const { probe } = this;
+    if (probe === undefined) return;
+    this.probe = undefined;
+    this.unreadMs = 0;
+    clearTimeout(probe.timer);
+    probe.resolve();
+    this.onProbe(false);
   }
 
   private readonly ask = (): void => {

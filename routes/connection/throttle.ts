@@ -1,14 +1,14 @@
 import { limits } from "../../src/kernel/limits.ts";
-import type { Intake } from "../../src/server/memory/intake.ts";
+import { type Intake, MAX_INSPECTED_BYTES } from "../../src/server/memory/intake.ts";
 import type { ClientSocket } from "../../src/server/request-controls.ts";
 
-/** A longer frame waits without being parsed first, which would cost the memory that the wait is to save. */
-const MAX_INSPECTED_LENGTH = 256 * 1024;
+/** The frames that share a turn, which are about one read of the socket. */
+const TURN_LENGTH = 512 * 1024;
 /** A connection with less than this at work may send small frames without waiting behind the heavy producers. */
 const LIGHT_BYTES = 4 * limits.smallRequestBytes;
 /** If no frame has had to wait for this long, the socket has no backlog in which a renewal could be stuck. */
 const CAUGHT_UP_MS = 20;
-/** How long a connection reads without pausing, once its pauses have lasted `maxPauseMs`. */
+/** How long a connection waits only for its turn to be refused, once its pauses have lasted `maxPauseMs`. */
 const CATCH_UP_MS = 500;
 
 export interface FrameTarget {
@@ -16,6 +16,8 @@ export interface FrameTarget {
   stores(frame: string): boolean;
   /** @param hasRoom if false, the requests that store data are refused */
   start(frame: string, hasRoom: boolean): void;
+  /** The socket was not read for this long. */
+  wasUnread(ms: number): void;
 }
 
 /**
@@ -24,7 +26,12 @@ export interface FrameTarget {
  * requests that store data.
  */
 export class Throttle {
-  isPaused = false;
+  private isWaiting = false;
+  /** Whether the present wait began while the connection was catching up. */
+  private isCatchingUp = false;
+  private readsAhead = false;
+  /** Defined while the socket is not read. */
+  private pausedAtMs: number | undefined;
   private frames: string[] = [];
   private workBytes = 0;
   private longestFrame = 0;
@@ -38,21 +45,25 @@ export class Throttle {
     private readonly target: FrameTarget,
   ) {}
 
+  get isPaused(): boolean {
+    return this.pausedAtMs !== undefined;
+  }
+
   offer(frame: string): void {
     const { intake, target } = this;
     if (frame.length > this.longestFrame) {
       intake.bufferBytes += frame.length - this.longestFrame;
       this.longestFrame = frame.length;
     }
-    if (this.isPaused) {
+    if (this.isWaiting) {
       // The runtime still delivers the frames that it had read before the pause.
       intake.hold(frame.length);
       this.frames.push(frame);
+      if (this.readsAhead && intake.holdsTooMuch) this.flush();
     } else if (intake.hasRoom || !this.mustWait(frame)) target.start(frame, true);
-    else if (performance.now() < this.catchesUpUntilMs) target.start(frame, false);
     else {
       // A refused producer is paused too. Otherwise the node would spend its time on parsing what it refuses.
-      this.pause();
+      this.wait();
       if (intake.tryHold(frame.length)) this.frames.push(frame);
       else target.start(frame, false);
     }
@@ -69,9 +80,15 @@ export class Throttle {
     this.intake.end(bytes);
   }
 
-  /** Ends a pause at once. */
+  /** While this is on, frames wait without pausing the socket, so that a pong behind them can arrive. */
+  readAhead(isOn: boolean): void {
+    this.readsAhead = isOn;
+    this.updateSocket();
+  }
+
+  /** Ends a wait at once. */
   flush(): void {
-    if (!this.isPaused) return;
+    if (!this.isWaiting) return;
     this.intake.stopWaiting(this.turn);
     this.turn(false);
   }
@@ -84,26 +101,44 @@ export class Throttle {
 
   private mustWait(frame: string): boolean {
     if (frame.length <= limits.smallRequestBytes && this.workBytes < LIGHT_BYTES) return false;
-    return frame.length > MAX_INSPECTED_LENGTH || this.target.stores(frame);
+    return frame.length > MAX_INSPECTED_BYTES || this.target.stores(frame);
   }
 
-  private pause(): void {
+  private wait(): void {
     const nowMs = performance.now();
     if (nowMs - this.resumedAtMs >= CAUGHT_UP_MS) this.pauseEndsAtMs = nowMs + limits.maxPauseMs;
-    this.isPaused = true;
-    this.socket.pause?.();
-    this.intake.wait(this.turn, Math.max(0, this.pauseEndsAtMs - nowMs));
+    this.isWaiting = true;
+    this.isCatchingUp = nowMs < this.catchesUpUntilMs;
+    this.updateSocket();
+    this.intake.wait(this.turn, this.isCatchingUp ? 0 : Math.max(0, this.pauseEndsAtMs - nowMs));
+  }
+
+  private updateSocket(): void {
+    const { pausedAtMs } = this;
+    const mustPause = this.isWaiting && !this.readsAhead;
+    if (mustPause === this.isPaused) return;
+    this.pausedAtMs = mustPause ? performance.now() : undefined;
+    if (pausedAtMs === undefined) return void this.socket.pause?.();
+    this.socket.resume?.();
+    this.target.wasUnread(performance.now() - pausedAtMs);
   }
 
   private readonly turn = (hasRoom: boolean): void => {
-    const { frames } = this;
-    this.frames = [];
-    this.isPaused = false;
+    let count = 0;
+    for (let length = 0; count < this.frames.length && (!hasRoom || length < TURN_LENGTH); count++) {
+      length += this.frames[count]?.length ?? 0;
+    }
+    const frames = this.frames.splice(0, count);
+    this.isWaiting = false;
     this.resumedAtMs = performance.now();
-    if (!hasRoom) this.catchesUpUntilMs = this.resumedAtMs + CATCH_UP_MS;
+    if (!hasRoom && !this.isCatchingUp) {
+      this.catchesUpUntilMs = this.resumedAtMs + CATCH_UP_MS;
+      this.pauseEndsAtMs = this.catchesUpUntilMs + limits.maxPauseMs;
+    }
     for (const frame of frames) this.intake.free(frame.length);
-    this.socket.resume?.();
-    // They are one read of the socket and the end of one frame, so they can share a turn.
+    this.updateSocket();
+    // Before the frames start, because one of them may close the connection, which must free the others.
+    if (this.frames.length > 0) this.wait();
     for (const frame of frames) this.target.start(frame, hasRoom);
   };
 }

@@ -1,7 +1,7 @@
 import { ApiError } from "../../src/api/errors.ts";
 import type { Operation } from "../../src/api/operation.ts";
 import { limits } from "../../src/kernel/limits.ts";
-import type { Intake } from "../../src/server/memory/intake.ts";
+import { type Intake, MAX_INSPECTED_BYTES } from "../../src/server/memory/intake.ts";
 import { bodyBytes } from "./input.ts";
 
 /** Producers can fill the room for held requests. Acks and other requests that store nothing may take a little more. */
@@ -16,23 +16,24 @@ const UNVERIFIED_SHARE = 0.5;
 export class Upload {
   private heldBytes = 0;
   private workBytes = 0;
-  private readonly share: number;
 
   constructor(
     private readonly intake: Intake,
     private readonly operation: Operation,
-    isUnverified: boolean,
-  ) {
-    this.share = (operation.stores === true ? 1 : RESERVED_SHARE) * (isUnverified ? UNVERIFIED_SHARE : 1);
-  }
+    private readonly isUnverified: boolean,
+  ) {}
 
   /** Resolves when the body has arrived and the node has room to work on it. @throws {ApiError} */
   async read(request: Request, maxBytes: number): Promise<Uint8Array> {
     try {
       const bytes = await this.arrival(request, maxBytes);
-      if (this.operation.stores !== true || bytes.length <= limits.smallRequestBytes) return bytes;
+      if (this.operation.stores === undefined || bytes.length <= limits.smallRequestBytes) return bytes;
       if (this.intake.hasRoom) this.begin(bytes.length);
-      else await this.turn(request, bytes.length);
+      else if (this.stores(bytes)) {
+        // It may have arrived in the reserve, where it must not wait.
+        if (!this.surelyStores(bytes.length) && this.intake.holdsTooMuch) throw this.intake.refusal();
+        await this.turn(request, bytes.length);
+      }
       return bytes;
     } finally {
       this.free();
@@ -42,6 +43,22 @@ export class Upload {
   /** Call when the request has been answered. */
   end(): void {
     this.intake.end(this.workBytes);
+  }
+
+  private surelyStores(size: number): boolean {
+    const { stores } = this.operation;
+    return stores === true || (stores !== undefined && size > MAX_INSPECTED_BYTES);
+  }
+
+  private stores(body: Uint8Array): boolean {
+    const { stores } = this.operation;
+    if (typeof stores !== "function" || this.surelyStores(body.length)) return true;
+    try {
+      return stores(JSON.parse(new TextDecoder().decode(body)));
+    } catch {
+      // The route names the fault of a malformed body.
+      return true;
+    }
   }
 
   private async arrival(request: Request, maxBytes: number): Promise<Uint8Array> {
@@ -55,8 +72,9 @@ export class Upload {
     };
     const hold = (size: number): void => {
       if (size <= limits.smallRequestBytes) return;
+      const share = (this.surelyStores(size) ? 1 : RESERVED_SHARE) * (this.isUnverified ? UNVERIFIED_SHARE : 1);
       const moreBytes = size - this.heldBytes;
-      if (isAborted || !intake.tryHold(moreBytes, this.share)) throw intake.refusal();
+      if (isAborted || !intake.tryHold(moreBytes, share)) throw intake.refusal();
       // Making room may have aborted this very upload. The end of `read` then frees these bytes.
       this.heldBytes += moreBytes;
     };

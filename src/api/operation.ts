@@ -40,8 +40,11 @@ export interface Operation<
    * `renewals` if the handler checks `isBusy` and admits only renewals.
    */
   readonly reserved?: true | "renewals";
-  /** The operation stores the client's data, so it waits while the node has no memory for further such requests. */
-  readonly stores?: true;
+  /**
+   * The request stores the client's data, so it waits while the node has no memory for further such requests. A function
+   * decides by the input, which has not been validated yet.
+   */
+  readonly stores?: true | ((input: unknown) => boolean);
   /**
    * The request could undo a later one, so it is refused if it is late (rule Q5). Its handler passes the context's
    * `sender` on to the cache or the ingress, where the change may wait.

@@ -25,6 +25,11 @@ const failure = z.strictObject({
   details: z.record(z.string(), z.unknown()).optional(),
 });
 
+function hasSet(input: unknown): boolean {
+  const operations = (input as { readonly operations?: unknown } | null | undefined)?.operations;
+  return Array.isArray(operations) && operations.some((each: { readonly op?: unknown } | null) => each?.op === "set");
+}
+
 export const runCacheBatch = operation({
   name: "cache.batch",
   summary:
@@ -62,7 +67,7 @@ export const runCacheBatch = operation({
   retry: "unsafe",
   overwrites: ({ operations }) => operations.some(({ op }) => op !== "get"),
   audit: false,
-  stores: true,
+  stores: hasSet,
   payload: { list: "operations", member: "data" },
   returnsPayload: true,
 });

@@ -14,7 +14,7 @@ const GRACE = { ms: 25, polls: 2 };
 /** By then a node has read what waited in its sockets. One poll accepts the backlog, or reads 1,024 sockets. */
 const CATCH_UP = { ms: 100, polls: 8 };
 /** A younger request runs even if its client has left, because that client may never have meant to wait. */
-const WAITED_MS = 50;
+export const WAITED_MS = 50;
 /** How often a node without a leader doubts its sockets again. It is also the margin for the time before it noticed. */
 const CUT_OFF_MS = 1_000;
 /** Linux's longest timeout before it sends a segment again (`TCP_RTO_MAX`). */

@@ -9,6 +9,9 @@ const UNSENT_SHARE = 1 / 32;
 /** A request at work takes this many times its size: as text, parsed, as a command, in the log and in peer frames. */
 const WORK_FACTOR = 6;
 
+/** A longer request waits without being parsed first, which would cost the memory that the wait is to save. */
+export const MAX_INSPECTED_BYTES: number = 256 * 1024;
+
 /** Called once: with true when there is room, or with false when the wait has run out. */
 export type Turn = (hasRoom: boolean) => void;
 
@@ -28,9 +31,12 @@ export class Intake {
   private maxWorkBytes = 0;
   /** Oldest first. */
   private readonly waiting = new Map<Turn, ReturnType<typeof setTimeout>>();
+  /** Those of {@link waiting} whose time has run out. */
+  private readonly overdue = new Set<Turn>();
   /** The bodies that are arriving, oldest first: how to abort each, and when it began. */
   private readonly uploads = new Map<() => void, number>();
   private isScheduled = false;
+  private isRefusalScheduled = false;
 
   /** @param began learns the size of each request whose work begins */
   constructor(
@@ -99,8 +105,8 @@ export class Intake {
   wait(turn: Turn, maxMs: number): void {
     this.delays++;
     const giveUp = (): void => {
-      this.waiting.delete(turn);
-      turn(false);
+      this.overdue.add(turn);
+      this.scheduleRefusal();
     };
     this.waiting.set(turn, setTimeout(giveUp, maxMs));
     this.schedule();
@@ -109,6 +115,7 @@ export class Intake {
   stopWaiting(turn: Turn): void {
     clearTimeout(this.waiting.get(turn));
     this.waiting.delete(turn);
+    this.overdue.delete(turn);
   }
 
   /** @param abort frees the body's bytes and refuses its request */
@@ -133,6 +140,23 @@ export class Intake {
     if (oldest === undefined || performance.now() - oldest[1] < limits.slowUploadMs) return;
     this.uploads.delete(oldest[0]);
     oldest[0]();
+  }
+
+  /**
+   * A refused connection parses what it has read, and reads on. If all did so in one turn of the event loop, that turn
+   * could last for seconds, in which the node would answer neither renewals nor its peers.
+   */
+  private scheduleRefusal(): void {
+    if (this.overdue.size === 0 || this.isRefusalScheduled) return;
+    this.isRefusalScheduled = true;
+    setImmediate(() => {
+      this.isRefusalScheduled = false;
+      const [turn] = this.overdue;
+      if (turn === undefined) return;
+      this.stopWaiting(turn);
+      turn(false);
+      this.scheduleRefusal();
+    });
   }
 
   private schedule(): void {

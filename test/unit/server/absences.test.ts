@@ -110,13 +110,6 @@ describe("after a long pause", () => {
   });
 });
 
-test("a write is held while frames that could withdraw it wait behind it", () => {
-  const { doubt } = node();
-  for (const _ of [1, 2]) doubt.frameReceived();
-  doubt.frameStarted();
-  expect(doubt.hold(true)).toBeDefined();
-});
-
 test("an election raises no doubt, but a node that was cut off doubts each socket once, for as long again", async () => {
   const { absences, time, run, pings } = node();
   const cutOff = async (ms: number): Promise<void> => {

@@ -1,6 +1,7 @@
 import { afterEach, describe, expect, spyOn, test } from "bun:test";
 import { Throttle } from "../../../routes/connection/throttle.ts";
 import { Upload } from "../../../routes/http/upload.ts";
+import { runCacheBatch } from "../../../src/api/cache/batch.ts";
 import { writeEntry } from "../../../src/api/cache/entries.ts";
 import type { Operation } from "../../../src/api/operation.ts";
 import { releaseLock } from "../../../src/api/locks.ts";
@@ -73,6 +74,19 @@ describe("large bodies", () => {
     expect([await outcome, intake.bytes]).toMatchObject([{ code: "outcome_unknown" }, 0]);
   });
 
+  test("pass without waiting if they are cache batches that store nothing", async () => {
+    const intake = smallIntake();
+    intake.follow("collecting");
+    intake.hold(8 * MIB);
+    const read = (op: string) => {
+      const body = JSON.stringify({ operations: Array.from({ length: 50 }, () => ({ op, key: "k".repeat(200) })) });
+      const request = new Request("http://node/", { method: "POST", body });
+      return new Upload(intake, runCacheBatch, false).read(request, MIB).catch((error: unknown) => error);
+    };
+    expect(await read("get")).toBeInstanceOf(Uint8Array);
+    expect([await read("set"), intake.bytes]).toMatchObject([REFUSAL, 8 * MIB]);
+  });
+
   test("count as they arrive if they declare no length", async () => {
     const intake = smallIntake();
     intake.hold(8 * MIB);
@@ -83,6 +97,17 @@ describe("large bodies", () => {
     expect(await read(100)).toHaveLength(100);
     expect([await read(100_000), intake.bytes]).toMatchObject([REFUSAL, 8 * MIB]);
   });
+});
+
+test("waits that have run out are refused one in each turn of the event loop, which lets other work in", async () => {
+  const intake = smallIntake();
+  intake.follow("collecting");
+  const events: string[] = [];
+  for (const name of ["a", "b", "c"]) {
+    intake.wait(() => (events.push(name), setImmediate(() => events.push("other work"))), 0);
+  }
+  await eventually(() => events.length === 6, { what: "the refusals" });
+  expect(events).toEqual(["a", "other work", "b", "other work", "c", "other work"]);
 });
 
 describe("a connection of a node without room", () => {
@@ -97,8 +122,10 @@ describe("a connection of a node without room", () => {
       resume: () => events.push("resume"),
     };
     const throttle = new Throttle(intake, socket, {
+      wasUnread() {},
       stores: (frame) => frame.startsWith("publish"),
-      start: (frame, hasRoom) => events.push(`${hasRoom ? "" : "refused "}${frame.trim()}`),
+      start: (frame, hasRoom) =>
+        events.push(`${hasRoom || !frame.startsWith("publish") ? "" : "refused "}${frame.trim()}`),
     });
     return { intake, events, offer: (name: string, length = 10_000) => throttle.offer(name.padEnd(length)) };
   }
@@ -116,13 +143,16 @@ describe("a connection of a node without room", () => {
   });
 
   test("reads on after its longest pause, so that the renewals behind the publishes get through", async () => {
-    const { events, offer } = connection();
+    const { intake, events, offer } = connection();
     offer("publish 1");
     await eventually(() => events.length > 1, { what: "the end of the pause" });
     clock = spyOn(performance, "now").mockReturnValue(0);
+    const wait = spyOn(intake, "wait");
     offer("publish 2");
+    expect(wait.mock.lastCall?.[1]).toBe(0);
     offer("renewal");
-    expect(events).toEqual(["pause", "resume", "refused publish 1", "refused publish 2", "renewal"]);
+    await eventually(() => events.length === 7, { what: "the renewal" });
+    expect(events).toEqual(["pause", "resume", "refused publish 1", "pause", "resume", "refused publish 2", "renewal"]);
   });
 
   test("refuses a publish that the node cannot hold, and slows its producer too", () => {

@@ -5,7 +5,7 @@ import type { ProcessCluster } from "../cluster/process-cluster.ts";
 import { add, commands } from "../jobs/sample-jobs.ts";
 
 /** Sends one request or several at once. @returns their statuses, with 0 for a failed connection */
-export type Send = (sequence: number) => Promise<number | number[]>;
+export type Send = (sequence: number) => Promise<number> | Promise<number>[];
 /** Makes one producer. */
 export type Producer = (url: string, producer: number) => Send | Promise<Send>;
 
@@ -44,7 +44,7 @@ function overConnection(operation: string, inputOf: (producer: number) => string
         waiting.set(id, resolve);
         socket.send(`[[${id},"${operation}",${input}]]`);
       });
-    return () => Promise.all(Array.from({ length: depth }, call));
+    return () => Array.from({ length: depth }, call);
   };
 }
 
@@ -74,11 +74,11 @@ export const producers = {
   },
   "ledger entries"(url) {
     const body = `{"note":"${text(60_000)}"}`;
-    return () => Promise.all([1, 2, 3, 4].map(() => post(`${url}/pbft/request`, body)));
+    return () => [1, 2, 3, 4].map(() => post(`${url}/pbft/request`, body));
   },
 } satisfies Record<string, Producer>;
 
-/** @returns how often each status was answered */
+/** Ends without waiting for the requests under way. @returns how often each status was answered */
 export async function flood(
   url: string,
   producer: Producer,
@@ -86,13 +86,18 @@ export async function flood(
   isDone: (statuses: ReadonlyMap<number, number>) => boolean,
 ): Promise<Map<number, number>> {
   const statuses = new Map<number, number>();
+  const done = Promise.withResolvers<void>();
+  const note = (status: number): void => {
+    statuses.set(status, (statuses.get(status) ?? 0) + 1);
+    if (isDone(statuses)) done.resolve();
+  };
   const run = async (_: unknown, number: number): Promise<void> => {
     const send = await producer(url, number);
     for (let sequence = 0; !isDone(statuses); sequence++) {
-      for (const status of [await send(sequence)].flat()) statuses.set(status, (statuses.get(status) ?? 0) + 1);
+      await Promise.all([send(sequence)].flat().map((reply) => reply.then(note)));
     }
   };
-  await Promise.all(Array.from({ length: count }, run));
+  await Promise.race([done.promise, ...Array.from({ length: count }, run)]);
   return statuses;
 }
 

@@ -76,7 +76,7 @@ export class Doubt {
     if (!overwrites) return this.held;
     if (this.unreadMs >= WAITED_MS && this.probe === undefined) this.beginProbe();
     if (call !== undefined) this.probe?.calls.push(call);
-    this.include(this.probe?.promise);
+    void this.include(this.probe?.promise);
     return this.include(this.absences.settling);
   }
 

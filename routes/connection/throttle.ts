@@ -118,7 +118,7 @@ export class Throttle {
     const mustPause = this.isWaiting && !this.readsAhead;
     if (mustPause === this.isPaused) return;
     this.pausedAtMs = mustPause ? performance.now() : undefined;
-    if (pausedAtMs === undefined) return void this.socket.pause?.();
+    if (pausedAtMs === undefined) return this.socket.pause?.();
     this.socket.resume?.();
     this.target.wasUnread(performance.now() - pausedAtMs);
   }

@@ -24,8 +24,9 @@ describe("the cache model checker", () => {
   );
 
   test.each(Object.entries(modelPlants))("detects the planted fault %s", (_, { patches = [], options, promise }) => {
-    const model = modelOf({ nodes: 3, keys: ["a"], isSeenFromOutside: true, ...options });
-    const { violation } = withPatches(patches, () => explore(model, 100_000));
+    // The first state already has loans, so the fault must be in place while it is built.
+    const model = () => modelOf({ nodes: 3, keys: ["a"], isSeenFromOutside: true, ...options });
+    const { violation } = withPatches(patches, () => explore(model(), 100_000));
     expect(violation?.message ?? "nothing was found").toStartWith(promise);
     expect(violation?.trace.length).toBeGreaterThan(0);
   });

@@ -140,7 +140,7 @@ for (const [name, type] of Object.entries(clients[0]).filter(([name]) => /^[A-Z]
 }
 for (const { memoryCluster } of await load("mufakat/testing")) {
   const cluster = memoryCluster();
-  const error = await cluster.call("queues.stats", { queue: 7 }).catch((error) => error);
+  const error = await cluster.call("queues.stats", { queue: "" }).catch((error) => error);
   for (const { MufakatError, RawJson } of clients) {
     await cluster.call("cache.write", { key: "id", data: RawJson.from("12345678901234567890") });
     const { data: value } = await cluster.call("cache.read", { key: "id" });

@@ -113,7 +113,7 @@ describe.if(has("redis-server"))("queues in Redis", () => {
   test("take reports, isolate suspects and dead-letter on request when Redis is full", async () => {
     await using full = await RedisServer.start();
     const { queues } = await openRedisQueues(full.url);
-    await queues.configure("q", { maxDeliveries: 1 });
+    await queues.configure("q", { maxDeliveries: 2 });
     await queues.publish("q", [message("a"), message("b")]);
     await full.ask("CONFIG", "SET", "maxmemory", 1);
     await queues.subscribe("q", { ...REPORTING, visibilityMs: limits.minVisibilityMs });

@@ -47,7 +47,8 @@ const OWN_TESTS: [what: string, file: string, names: string][] = [
   ["exit codes", "exit-codes", "exits"],
   ["its client, over HTTP and the connection", "client-conformance", "."],
   ["its built client, under Node", "client-examples", "docs/examples.*Node"],
-  ["its client with TLS and tokens", "client-tls", "with TLS and tokens required"],
+  // The test of `status` expects the release's own feature level.
+  ["its client with TLS and tokens", "client-tls", "with TLS and tokens required (?!.*the feature level)"],
 ];
 
 /** The same for every release after the second. */

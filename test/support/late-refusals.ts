@@ -1,4 +1,6 @@
-const ATTEMPTS = 5;
+/** A node refuses writes until it has caught up with its sockets, which takes at least 100 ms. */
+const DEADLINE_MS = 5_000;
+const INTERVAL_MS = 50;
 
 /**
  * Sends a write again if the node refuses it as late, as the real client does (rule Q5). Otherwise any test could fail
@@ -8,9 +10,13 @@ export async function unlessLate<Reply>(
   send: () => Promise<Reply>,
   errorOf: (reply: Reply) => unknown,
 ): Promise<Reply> {
-  for (let attempt = 1; ; attempt++) {
+  let untilMs: number | undefined;
+  for (;;) {
     const reply = await send();
     const { message = "" } = (errorOf(reply) || {}) as { message?: string };
-    if (attempt === ATTEMPTS || !/could (undo|have undone) a later one/.test(message)) return reply;
+    if (!/could (undo|have undone) a later one/.test(message)) return reply;
+    untilMs ??= performance.now() + DEADLINE_MS;
+    if (performance.now() >= untilMs) return reply;
+    await Bun.sleep(INTERVAL_MS);
   }
 }

@@ -81,7 +81,7 @@ describe("/openapi.json", () => {
     });
     expect(schemas("/cluster/backup", "get")).toEqual({
       group: { type: "integer", minimum: 0, maximum: 64 },
-      cut: { type: "integer", minimum: 1, maximum: Number.MAX_SAFE_INTEGER },
+      cut: { type: "integer", minimum: 1 },
       part: { type: "string", enum: ["ledger", "audit"] },
     });
     expect(schemas("/cache/{key}", "get")).toMatchObject({ raw: { type: "boolean", default: false } });

@@ -106,7 +106,7 @@ export class Backups {
     }
     const snapshots = await groups.fix();
     if (parts?.areKnown() !== true) return { groups: await snapshots(), isPartial: false };
-    if (request.needsFirstFormat === true) return { groups: await snapshots(), isPartial: parts.exist() };
+    if (request.needsFirstFormat === true) return { groups: await snapshots(), isPartial: await parts.exist() };
     // The ledger's end is fixed soon after the groups' moment, and not only when their snapshots are built.
     const held = await holdParts(parts, group, reach);
     return { groups: await snapshots(), ...held, isPartial: false };

@@ -25,7 +25,7 @@ export interface PartSources {
   /** Whether every node has the feature level to send parts and to restore them. */
   areKnown(): boolean;
   /** Whether a backup without parts may lack something. */
-  exist(): boolean;
+  exist(): Promise<boolean>;
   /** Undefined if this node runs no ledger. @throws {ApiError} */
   readonly ledger: (() => Promise<Iterable<BackupPart>>) | undefined;
   /** Undefined if this node keeps no audit log. */
@@ -63,10 +63,11 @@ export function openPartSources(context: NodeContext, { service, past }: LedgerS
   engine.holdings = exchange;
   return {
     areKnown: () => group.state.featureLevel >= CONTINUITY_LEVEL,
-    exist() {
-      const { hasAudit, ledger } = own();
-      if (hasAudit || ledger === "locked") return true;
-      return ledger === "none" ? peers.all.size > 0 : ledger.prepared > 0 || ledger.chain.length > 1;
+    async exist() {
+      // This node may not have received the ledger's entries yet.
+      const answers = await ask([...engine.peers()]);
+      if ([own(), ...answers.values()].some(hasParts)) return true;
+      return source === undefined && [...peers.all].some((peer) => !answers.has(peer));
     },
     ledger: source && (() => holdLedger(source, log)),
     audit: auditFolder === undefined ? undefined : () => auditParts(configuration.nodeId, auditFolder),
@@ -89,6 +90,11 @@ export function openPartSources(context: NodeContext, { service, past }: LedgerS
     },
     close: () => void (engine.holdings = undefined),
   };
+}
+
+function hasParts({ hasAudit, ledger }: Holdings): boolean {
+  if (hasAudit || typeof ledger === "string") return hasAudit || ledger === "locked";
+  return ledger.prepared > 0 || ledger.chain.length > 1;
 }
 
 function heldLedger({ genesis, host, past }: LedgerSource, isClosed: boolean): HeldLedger {

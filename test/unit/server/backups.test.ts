@@ -118,7 +118,7 @@ function partsOf(own: Holdings["ledger"], peers: Record<number, Holdings["ledger
   const holdings = (held: Holdings["ledger"]): Holdings => ({ hasAudit: false, ledger: held, ledgerPeers });
   return {
     areKnown: () => true,
-    exist: () => own !== "none",
+    exist: async () => own !== "none",
     ledger: typeof own === "string" ? undefined : async () => [{ kind: "genesis" as const, bytes: Buffer.from("own") }],
     audit: undefined,
     own: () => holdings(own),
@@ -318,7 +318,7 @@ describe("a backup of a node", () => {
       expect([groups, node.pins, other.pins]).toEqual([[0, 1], 0, 0]);
       cut = true;
       const stream = await node.open();
-      await expect(new Response(stream).bytes()).rejects.toMatchObject({ code: "backup_failed" });
+      expect(await codeOf(new Response(stream).bytes())).toBe("backup_failed");
       expect([node.pins, node.warnings]).toEqual([0, [expect.stringMatching(/127\.0\.0\.1.*truncated/)]]);
       // A single-group backup is available only for local groups.
       expect(await codeOf(node.request({ only: 1 }))).toBe("backup_failed");

@@ -19,7 +19,8 @@ interface Probe extends PromiseWithResolvers<void> {
  * pong follows all that it has sent before, so exactly the frames before the pong are old, even behind a proxy.
  *
  * If the node itself has left the socket unread, for lack of memory, the withdrawal of a write may lie behind megabytes.
- * Such a write is not refused, or a slowed producer would never succeed. It waits for a pong instead.
+ * Such a write is not refused, or a slowed producer would never succeed. It waits for a pong instead. So does a write on a
+ * node without peers after a pause.
  */
 export class Doubt {
   /** Whether the frame that has started last is old. */
@@ -117,6 +118,7 @@ export class Doubt {
   }
 
   private readonly ask = (): void => {
+    if (this.absences.isAlone) return this.wasUnread(WAITED_MS);
     this.oldFrames = Number.POSITIVE_INFINITY;
     this.socket.ping?.(String(++this.pings));
   };

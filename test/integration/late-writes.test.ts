@@ -6,6 +6,7 @@ import { NamespaceNetwork, namespacesMissing } from "../support/cluster/namespac
 import { call } from "../support/cluster/node-client.ts";
 import { type ClusterOptions, ProcessCluster } from "../support/cluster/process-cluster.ts";
 import { eventually } from "../support/eventually.ts";
+import { WireClient } from "../support/http/wire-client.ts";
 import { has } from "../support/needs.ts";
 import { RedisServer } from "../support/redis/redis-server.ts";
 
@@ -13,6 +14,7 @@ setDefaultTimeout(120_000);
 
 const KEYS = ["a", "b", "c", "d", "e", "f"];
 const GIVE_UP_MS = 150;
+const LONG_PAUSE_MS = 3_000;
 
 type Body = Readonly<Record<string, unknown>>;
 
@@ -164,6 +166,26 @@ test.each(["http", "connection"] as const)(
     expect(await valuesAfterReturn(slowUrl, ["a", "b"])).toEqual([undefined, "waited"]);
   },
 );
+
+test("a single node that pauses for long runs the writes of clients that still wait, and drops the others", async () => {
+  await using started = await start({ size: 1 });
+  const { cluster, slow, slowUrl } = started;
+  await using client = await clientOf(slowUrl, "connection");
+  using bare = await WireClient.greet(slowUrl);
+  using script = await openSocket(slowUrl);
+  cluster.signal(slow, "SIGSTOP");
+  const overHttp = script.send("POST", "/cache/a", { data: "waited" });
+  const overConnection = bare.send("cache.write", { key: "b", data: "waited" });
+  await Promise.allSettled([
+    client.cache("c").set("old", { timeoutMs: LONG_PAUSE_MS }),
+    call("POST", `${slowUrl}/cache/d`, { body: { data: "old" }, timeoutMs: LONG_PAUSE_MS }),
+  ]);
+  // This request leaves after the client has withdrawn its write.
+  await Promise.allSettled([client.cache("c").get({ timeoutMs: 20 })]);
+  cluster.signal(slow, "SIGCONT");
+  expect([await overHttp, (await bare.reply(overConnection))[0]]).toEqual([200, 200]);
+  expect(await valuesAfterReturn(slowUrl, ["a", "b", "c", "d"])).toEqual(["waited", "waited", undefined, undefined]);
+});
 
 test("a node that was cut off from its peers applies nothing that waited in its queues", async () => {
   await using started = await start({ proxied: true });

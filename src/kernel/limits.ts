@@ -218,6 +218,10 @@ export const limits = {
   backupLedgerMs: 2_000,
   /** How long the fetch of an earlier ledger counts as under way after its last piece, in ms. */
   pastLedgerSilenceMs: 5_000,
+  /** How long a submit waits for the node to fetch the earlier ledgers, in ms. */
+  pastLedgerWaitMs: 3_000,
+  /** How long Redis's promoted primary may be unreachable before sentinels that missed its promotion count, in ms. */
+  lostPrimaryMs: 30_000,
   /** Nodes whose audit logs one backup may hold. */
   maxBackupAuditLogs: 64,
   /** One operation of the ledger, in bytes. */

@@ -1,5 +1,6 @@
 import { Redis } from "ioredis";
 import { formatHostPort, type HostPort } from "../../kernel/addresses.ts";
+import { limits } from "../../kernel/limits.ts";
 import type { PeerLogger } from "../peer/options.ts";
 import { optionsFor, type RedisAddress } from "./address.ts";
 import type { DeploymentMemory } from "./deployment.ts";
@@ -44,6 +45,8 @@ export interface RedisTimings {
   readonly waitMs: number;
   /** How long shutdown waits for calls in flight. */
   readonly drainMs: number;
+  /** How long a promoted primary must be unreachable before a node follows sentinels that have missed its promotion. */
+  readonly lostPrimaryMs: number;
 }
 
 export const TIMINGS: RedisTimings = {
@@ -56,6 +59,7 @@ export const TIMINGS: RedisTimings = {
   againMs: 250,
   waitMs: 1_000,
   drainMs: 1_000,
+  lostPrimaryMs: limits.lostPrimaryMs,
 };
 
 export type RedisArgument = string | number | Buffer;

@@ -75,7 +75,7 @@ export class RedisRouter {
     this.owners = Array.from({ length: this.isCluster ? SLOTS : 1 }, () => undefined);
     this.locator =
       topology?.type === "sentinel"
-        ? new Sentinels(address, topology, this.informants, this.recognizer, follow)
+        ? new Sentinels(address, topology, this.informants, this.recognizer, this.timings.lostPrimaryMs, follow)
         : topology && new ClusterLocator(address, topology.seeds, this.informants, this.recognizer, follow);
   }
 

@@ -19,12 +19,15 @@ interface Answer extends Inspected {
  */
 export class Sentinels implements Locator {
   private followed: Answer | undefined;
+  /** Since when most sentinels have named another primary while the followed one has not answered. */
+  private lostSinceMs: number | undefined;
 
   constructor(
     private readonly address: RedisAddress,
     private readonly topology: Extract<RedisTopology, { type: "sentinel" }>,
     private readonly informants: Informants,
     private readonly recognizer: Recognizer,
+    private readonly lostPrimaryMs: number,
     private readonly onLayout: (shards: readonly RedisShard[]) => void,
   ) {}
 
@@ -78,7 +81,8 @@ export class Sentinels implements Locator {
 
   /**
    * Without a higher epoch, an answer may come from a sentinel that has missed the last failover. Going back to its
-   * primary would lose confirmed writes, so even a majority cannot take the node off a promoted primary that works.
+   * primary would lose confirmed writes, so even a majority cannot take the node off a promoted primary that works,
+   * or that may only be stalled or restarting.
    */
   private async outranks(best: Answer, followed: Answer, accepted: readonly Answer[]): Promise<boolean> {
     if (best.epoch > followed.epoch) return true;
@@ -86,7 +90,10 @@ export class Sentinels implements Locator {
     if (best.primary === followed.primary) return isMajority;
     if (isMajority && (best.epoch === followed.epoch || this.isForgotten(followed, accepted))) return true;
     const { isReplica, verdict } = await this.recognizer.inspect(followed.source, followed.shards);
-    return isReplica === true || verdict === "foreign" || (isMajority && verdict !== "own" && verdict !== "new");
+    if (isReplica === true || verdict === "foreign") return true;
+    const isGone = isMajority && verdict !== "own" && verdict !== "new";
+    this.lostSinceMs = isGone ? (this.lostSinceMs ?? performance.now()) : undefined;
+    return this.lostSinceMs !== undefined && performance.now() - this.lostSinceMs >= this.lostPrimaryMs;
   }
 
   /**
@@ -100,6 +107,7 @@ export class Sentinels implements Locator {
 
   private follow(answer: Answer): void {
     this.followed = answer;
+    this.lostSinceMs = undefined;
     this.recognizer.remember(answer);
     this.onLayout(answer.shards);
   }

@@ -5,11 +5,10 @@
 import { ApiError } from "../../api/errors.ts";
 import type { EntryProof } from "../../ledger/proof.ts";
 import type { Client } from "../../pbft/types.ts";
+import { limits } from "../../kernel/limits.ts";
 import type { LedgerService, WantedEntry } from "./ledger-service.ts";
 import type { PastLedgers } from "./past-ledgers.ts";
 
-/** How long a request waits for the node to fetch the earlier ledgers. */
-const FETCH_WAIT_MS = 3_000;
 const POLL_MS = 50;
 
 /**
@@ -45,7 +44,7 @@ export async function earlierEntry(
 }
 
 async function fetched(past: PastLedgers): Promise<void> {
-  const untilMs = performance.now() + FETCH_WAIT_MS;
+  const untilMs = performance.now() + limits.pastLedgerWaitMs;
   for (let awaited = past.awaited; awaited !== undefined; awaited = past.awaited) {
     if (performance.now() >= untilMs) {
       const message =

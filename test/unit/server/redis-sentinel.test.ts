@@ -69,7 +69,7 @@ describe.if(has("redis-server"))("Redis under Sentinel", () => {
     ["two of three sentinels have missed the failover", 2],
     ["the URL's only address now leads to a sentinel that has missed the failover", 0],
   ])(
-    "stays on a promoted primary as long as it works, if %s",
+    "stays on a promoted primary until it is gone for long, if %s",
     async (_name, others) => {
       await using old = await RedisServer.start();
       await using promoted = await RedisServer.start();
@@ -80,7 +80,8 @@ describe.if(has("redis-server"))("Redis under Sentinel", () => {
       await using stack = new AsyncDisposableStack();
       const behind: RedisServer[] = [];
       while (behind.length < others) behind.push(stack.use(await sentinelOf(old.port)));
-      await using node = await openRedisQueues(urlOf(leader, ...behind), { timings: { examineMs: 100 } });
+      const timings = { examineMs: 100, lostPrimaryMs: others > 0 ? 8_000 : 100 };
+      await using node = await openRedisQueues(urlOf(leader, ...behind), { timings });
       if (others > 0) await leader.kill();
       else {
         const replica = `sentinel known-replica main 127.0.0.1 ${promoted.port}`;
@@ -93,8 +94,15 @@ describe.if(has("redis-server"))("Redis under Sentinel", () => {
       await node.queues.publish("q", [message("a")]);
       expect(await old.ask("KEYS", "*{q}*")).toEqual([]);
 
+      if (others > 0) {
+        await promoted.ask("CLIENT", "PAUSE", 3_000, "ALL");
+        // The answer to this comes after the pause.
+        await promoted.ask("PING");
+        expect(isOn(promoted)).toBe(true);
+      }
+
       await promoted.kill();
-      await eventually(() => isOn(old), { what: "it goes back" });
+      await eventually(() => isOn(old), { deadlineMs: 30_000, what: "it goes back" });
     },
     60_000,
   );

@@ -279,7 +279,7 @@ async function grow(cluster: ProcessCluster, megabytes: number): Promise<void> {
   }
 }
 
-test("the command goes on to the next address if a node is busy with another backup", async () => {
+test("the command does not go on to the next address during another backup, whose download it would replace", async () => {
   await using cluster = await ProcessCluster.start({ size: 1 });
   const refusal = { error: { code: "backup_under_way", message: "busy" } };
   await using busy = Bun.serve({
@@ -294,5 +294,5 @@ test("the command goes on to the next address if a node is busy with another bac
   const urls = `${busy.url.origin},${cluster.url("node1")}`;
   const file = join(cluster.directory, "backup");
   const { code, stderr } = await runCommand([...cluster.program, "backup", file, "--unconfirmed", "--url", urls]);
-  expect(code, stderr).toBe(0);
+  expect([code, existsSync(file)], stderr).toEqual([1, false]);
 }, 120_000);

@@ -142,8 +142,8 @@ async function fromAnyNode(
   } catch (error) {
     const urls = target.urls.slice(target.urls.indexOf(node.url) + 1);
     const status = error instanceof NoBackupError ? (error.answer?.status ?? 0) : 0;
-    // With 409 the node is busy with another backup.
-    if ((status < 500 && status !== 409) || urls.length === 0) throw error;
+    // With 409 another backup is under way. It may be to the same file, and this one would replace its download.
+    if (status < 500 || urls.length === 0) throw error;
     return fromAnyNode({ ...target, urls }, save).catch((later: unknown) => {
       // This node's reason says more than that the remaining nodes are down.
       throw later instanceof CliError && later.code === "unreachable" ? error : later;

@@ -46,7 +46,11 @@ export class PartialFile implements Disposable {
     const taken = `${this.path}.${crypto.randomUUID().slice(0, 8)}`;
     renameSync(this.path, taken);
     const isOwn = this.isAt(taken);
-    renameSync(taken, isOwn ? target : this.path);
+    try {
+      renameSync(taken, isOwn ? target : this.path);
+    } finally {
+      rmSync(taken, { force: true });
+    }
     if (!isOwn) throw this.replaced();
   }
 

@@ -1,8 +1,9 @@
 import { afterEach, describe, expect, test } from "bun:test";
-import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
+import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { createServer, type Server } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { PartialFile } from "../../../src/server/backup/partial-file.ts";
 import { saveBackup } from "../../../src/server/backup/save-backup.ts";
 import { backupFile } from "../../support/cluster/backup-file.ts";
 import { freePorts } from "../../support/free-ports.ts";
@@ -95,6 +96,15 @@ describe("saving a backup", () => {
     expect(readFileSync(file, "utf8")).toBe("older");
     await save(await node(whole), true);
     expect(readFileSync(file).length).toBe(whole.length);
+  });
+
+  test("leaves no copy behind if the download cannot get its name", () => {
+    mkdirSync(join(file, "inside"), { recursive: true });
+    expect(() => {
+      using partial = new PartialFile(file);
+      partial.finish(file);
+    }).toThrow();
+    expect(readdirSync(folder)).toEqual(["backup"]);
   });
 
   test("reports an unwritable destination", async () => {

@@ -36,7 +36,7 @@ export async function holdLedger(
   const isBehind = (): boolean => {
     const { executed, checkpoint } = host.replica;
     const unproven = executed - host.archive.lastCertified;
-    return (checkpoint?.batch ?? 0) > executed || unproven > limits.checkpointEvery || past?.isFetching === true;
+    return (checkpoint?.batch ?? 0) > executed || unproven > limits.checkpointEvery || past?.delaysBackups === true;
   };
   const untilMs = performance.now() + limits.backupLedgerMs;
   while ((isBehind() || host.archive.lastCertified < proposed) && performance.now() < untilMs) await Bun.sleep(POLL_MS);

@@ -107,6 +107,11 @@ export class PastLedgers {
     return this.fetch !== undefined && this.ports.monotonicMs() - this.lastPieceAtMs < limits.pastLedgerSilenceMs;
   }
 
+  /** From feature level 14 on, a backup can take the ledger from another node, or learn that it is lost. */
+  get delaysBackups(): boolean {
+    return (this.ports.level?.() ?? 0) < MOMENT_LEVEL ? this.fetch !== undefined : this.isFetching;
+  }
+
   /** A ledger that this node lacks and can still expect. Without it, the node could take a retry for a new request. */
   get awaited(): PastLedger | undefined {
     // Below this level no peer says that it lacks a ledger, so a node would wait indefinitely for one that is lost.

@@ -146,18 +146,21 @@ test("a node does not wait for a ledger while its peers may be too old to say th
 test.each([
   [MOMENT_LEVEL - 1, false],
   [MOMENT_LEVEL, true],
-])("at level %d, a fetch whose sender falls silent stops no backup, and goes on later", async (level, isAwaited) => {
-  using nodes = new Nodes([directoryWith(), directoryWith(), directoryWith(first, second)]);
-  const node = nodes.all[0]!;
-  nodes.level = level;
-  nodes.loseSender();
-  expect(node.awaited).toBeDefined();
-  nodes.ask();
-  expect([node.isFetching, node.awaited !== undefined]).toEqual([false, isAwaited]);
-  nodes.down.clear();
-  nodes.ask();
-  expect([await nodes.entryOf(1), await nodes.entryOf(2)]).toEqual([1, 2]);
-});
+])(
+  "at level %d, a fetch whose sender falls silent stops either requests or backups, and goes on later",
+  async (level, isAwaited) => {
+    using nodes = new Nodes([directoryWith(), directoryWith(), directoryWith(first, second)]);
+    const node = nodes.all[0]!;
+    nodes.level = level;
+    nodes.loseSender();
+    expect(node.awaited).toBeDefined();
+    nodes.ask();
+    expect([node.delaysBackups, node.awaited !== undefined]).toEqual([!isAwaited, isAwaited]);
+    nodes.down.clear();
+    nodes.ask();
+    expect([await nodes.entryOf(1), await nodes.entryOf(2)]).toEqual([1, 2]);
+  },
+);
 
 test("a successor finds what the earlier ledger itself would have found, whichever node gets the request", () => {
   const random = new Prng(41);

@@ -2,6 +2,9 @@ import { limits } from "../../src/kernel/limits.ts";
 import { type Absences, WAITED_MS } from "../../src/server/dispatch/absences.ts";
 import type { ClientSocket } from "../../src/server/request-controls.ts";
 
+/** Over a slow link no pong is prompt, so a probe ends after this many. */
+const MAX_PROBE_PINGS = 3;
+
 /** A call that waits for a pong. */
 interface Unconfirmed {
   cancel(): void;
@@ -9,7 +12,8 @@ interface Unconfirmed {
 
 /** A ping after the node has left the socket unread, and the writes that wait for its pong. */
 interface Probe extends PromiseWithResolvers<void> {
-  readonly payload: string;
+  /** When each of its pings was sent. */
+  readonly pingedAtMs: number[];
   readonly calls: Unconfirmed[];
   readonly timer: ReturnType<typeof setTimeout>;
 }
@@ -68,7 +72,7 @@ export class Doubt {
   }
 
   pong(payload: string): void {
-    if (payload === this.probe?.payload) this.endProbe();
+    if (this.probe !== undefined && payload === `probe ${this.probes}`) this.probed(this.probe);
     if (payload === String(this.pings)) this.oldFrames = Math.min(this.oldFrames, this.received);
   }
 
@@ -101,10 +105,28 @@ export class Doubt {
       this.endProbe();
       this.unreadMs = WAITED_MS;
     };
-    const payload = `probe ${++this.probes}`;
-    this.probe = { ...Promise.withResolvers<void>(), payload, calls: [], timer: setTimeout(giveUp, limits.maxPauseMs) };
+    this.probe = {
+      ...Promise.withResolvers<void>(),
+      pingedAtMs: [],
+      calls: [],
+      timer: setTimeout(giveUp, limits.maxPauseMs),
+    };
     this.onProbe(true);
-    this.socket.ping?.(payload);
+    this.pingFor(this.probe);
+  }
+
+  private pingFor({ pingedAtMs }: Probe): void {
+    pingedAtMs.push(this.absences.look());
+    this.socket.ping?.(`probe ${++this.probes}`);
+  }
+
+  /** A slow pong has waited behind other frames, and the client may have sent a cancel after it meanwhile. */
+  private probed(probe: Probe): void {
+    const nowMs = this.absences.look();
+    const agesMs = probe.pingedAtMs.map((atMs) => nowMs - atMs);
+    const hasTime = agesMs.length < MAX_PROBE_PINGS && Math.max(...agesMs) < limits.maxPauseMs / 2;
+    if (hasTime && Math.min(...agesMs) >= WAITED_MS) this.pingFor(probe);
+    else this.endProbe();
   }
 
   private endProbe(): void {

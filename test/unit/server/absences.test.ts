@@ -110,6 +110,39 @@ describe("after a long pause", () => {
   });
 });
 
+describe("a write that has waited for memory", () => {
+  function probing() {
+    const made = node();
+    const state = { isHeld: true };
+    made.doubt.wasUnread(200);
+    void made.doubt.hold(true)!.then(() => (state.isHeld = false));
+    /** @returns whether the write is still held */
+    const pongAfter = async (ms: number): Promise<boolean> => {
+      await made.run(ms);
+      made.doubt.pong(made.pings.at(-1)!);
+      await made.run(1);
+      return state.isHeld;
+    };
+    return { pongAfter, [Symbol.dispose]: () => made.doubt.close() };
+  }
+
+  test("waits for a prompt pong, because a cancel may have been sent while a slow one was on its way", async () => {
+    using probe = probing();
+    expect([await probe.pongAfter(400), await probe.pongAfter(5)]).toEqual([true, false]);
+  });
+
+  test("runs over a slow link too", async () => {
+    using distant = probing();
+    expect([await distant.pongAfter(80), await distant.pongAfter(80), await distant.pongAfter(80)]).toEqual([
+      true,
+      true,
+      false,
+    ]);
+    using narrow = probing();
+    expect(await narrow.pongAfter(1_200)).toBe(false);
+  });
+});
+
 test("an election raises no doubt, but a node that was cut off doubts each socket once, for as long again", async () => {
   const { absences, time, run, pings } = node();
   const cutOff = async (ms: number): Promise<void> => {

@@ -1,6 +1,6 @@
 import { z } from "zod";
 import { jobCommands } from "../jobs/batch.ts";
-import { OPERATOR_COMMANDS, OVERWRITING_COMMANDS, queuesOf } from "../jobs/commands.ts";
+import { mayOverwrite, OPERATOR_COMMANDS, queuesOf } from "../jobs/commands.ts";
 import { splitQueueKey } from "../jobs/fields.ts";
 import { jobQuestion } from "../jobs/questions.ts";
 import { DecodeError } from "../kernel/bytes.ts";
@@ -64,7 +64,7 @@ export const executeJobs = operation({
     spared: "renewals",
   },
   retry: "request_id",
-  overwrites: ({ commands }) => commands.some(({ type }) => OVERWRITING_COMMANDS.has(type)),
+  overwrites: ({ commands }) => mayOverwrite(commands),
   audit: ["queues", "acts"],
   since: JOBS_LEVEL,
   reserved: "renewals",

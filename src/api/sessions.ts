@@ -28,8 +28,8 @@ export const forcedRelease = {
   when: (input: Holder): boolean => namesSession(input) || (input.owner === undefined && input.session === undefined),
 } as const;
 
-/** The owners that the client generates: `NAME~RANDOM-COUNT`, or `RANDOM-COUNT` in 0.2.0. */
-const GENERATED_OWNER = /(?:~|^(?=[a-z]*\d))[\da-z]{16,22}-\d+$/;
+/** The owners that the client generates: `NAME~RANDOM-COUNT`. Those of 0.2.0 lack the `~`, and look like `HOST-PID`. */
+const GENERATED_OWNER = /~[\da-z]{16,22}-\d+$/;
 
 /**
  * Whether a late release could free a later hold (rule Q5). A token names one grant. So does a generated owner, because

@@ -182,10 +182,24 @@ type Types = ReadonlySet<JobCommand["type"]>;
 export const OPERATOR_COMMANDS: Types = new Set(["sweep", "obliterate", "pause", "trimEvents"]);
 
 /**
- * The commands that could undo a later one (rule Q5). A worker's commands are not among them: the token of the job's
- * lock guards those, and they should take effect even if the worker has left.
+ * Whether a request with these commands could undo a later one (rule Q5). A worker's commands should take effect even
+ * if the worker has left, or its job would run again. So a request that ends or renews a job's lock is never late.
  */
-export const OVERWRITING_COMMANDS: Types = new Set([
+export function mayOverwrite(commands: readonly JobCommand[]): boolean {
+  return commands.some(({ type }) => OVERWRITING.has(type)) && !commands.some(({ type }) => BY_LOCK_HOLDER.has(type));
+}
+
+const BY_LOCK_HOLDER: Types = new Set([
+  "extend",
+  "finish",
+  "postpone",
+  "requeue",
+  "giveBack",
+  "unclaim",
+  "awaitChildren",
+]);
+
+const OVERWRITING: Types = new Set([
   ...OPERATOR_COMMANDS,
   "setData",
   "setProgress",

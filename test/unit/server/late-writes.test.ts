@@ -136,8 +136,15 @@ test("a large batch that only reads does not wait for memory", async () => {
 test.each([releaseLock, releasePermits])(
   "$name is never late for an owner that a client has generated",
   (operation) => {
-    const generated = ["1f0k3j9x2ab9zq81m4c7d0-1", "web-1:4711~1f0k3j9x2ab9zq81m4c7d0-27"];
-    const chosen = [undefined, "a", "worker-1", "web~worker-1", "paymentsreconciliation-1", "3f2b8c1e9d4a4b7c8e6f-1x"];
+    const generated = ["web-1:4711~1f0k3j9x2ab9zq81m4c7d0-27"];
+    const chosen = [
+      undefined,
+      "a",
+      "worker-1",
+      "web~worker-1",
+      "paymentsreconciliation-1",
+      "aksnodepool1vmss000000-812",
+    ];
     expect(generated.filter((owner) => overwrites(operation, { owner }))).toEqual([]);
     expect(chosen.filter((owner) => !overwrites(operation, { owner }))).toEqual([]);
   },
@@ -147,6 +154,7 @@ test("job commands can be late if they could undo a later one, but not a worker'
   const canBeLate = (type: string): boolean => overwrites(executeJobs, { commands: [{ type }] });
   expect(["pause", "sweep", "obliterate", "remove", "setData", "setScheduler"].every(canBeLate)).toBe(true);
   expect(["add", "claim", "extend", "finish", "unclaim", "log"].filter(canBeLate)).toEqual([]);
+  expect(overwrites(executeJobs, { commands: [{ type: "setProgress" }, { type: "finish" }] })).toBe(false);
 });
 
 describe("the sender reaches the place where the change may wait", () => {

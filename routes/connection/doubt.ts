@@ -23,8 +23,7 @@ interface Probe extends PromiseWithResolvers<void> {
  * pong follows all that it has sent before, so exactly the frames before the pong are old, even behind a proxy.
  *
  * If the node itself has left the socket unread, for lack of memory, the withdrawal of a write may lie behind megabytes.
- * Such a write is not refused, or a slowed producer would never succeed. It waits for a pong instead. So does a write on a
- * node without peers after a pause.
+ * Such a write is not refused, or a slowed producer would never succeed. It waits for a pong instead.
  */
 export class Doubt {
   /** Whether the frame that has started last is old. */
@@ -140,7 +139,6 @@ export class Doubt {
   }
 
   private readonly ask = (): void => {
-    if (this.absences.isAlone) return this.wasUnread(WAITED_MS);
     this.oldFrames = Number.POSITIVE_INFINITY;
     this.socket.ping?.(String(++this.pings));
   };

@@ -6,7 +6,6 @@ import { NamespaceNetwork, namespacesMissing } from "../support/cluster/namespac
 import { call } from "../support/cluster/node-client.ts";
 import { type ClusterOptions, ProcessCluster } from "../support/cluster/process-cluster.ts";
 import { eventually } from "../support/eventually.ts";
-import { WireClient } from "../support/http/wire-client.ts";
 import { has } from "../support/needs.ts";
 import { RedisServer } from "../support/redis/redis-server.ts";
 
@@ -14,7 +13,6 @@ setDefaultTimeout(120_000);
 
 const KEYS = ["a", "b", "c", "d", "e", "f"];
 const GIVE_UP_MS = 150;
-const LONG_PAUSE_MS = 3_000;
 
 type Body = Readonly<Record<string, unknown>>;
 
@@ -167,24 +165,16 @@ test.each(["http", "connection"] as const)(
   },
 );
 
-test("a single node that pauses for long runs the writes of clients that still wait, and drops the others", async () => {
+test("a single node refuses a write that waited through a long pause, since a proxy may hide that its client has left", async () => {
   await using started = await start({ size: 1 });
   const { cluster, slow, slowUrl } = started;
-  await using client = await clientOf(slowUrl, "connection");
-  using bare = await WireClient.greet(slowUrl);
-  using script = await openSocket(slowUrl);
+  using proxy = await openSocket(slowUrl);
   cluster.signal(slow, "SIGSTOP");
-  const overHttp = script.send("POST", "/cache/a", { data: "waited" });
-  const overConnection = bare.send("cache.write", { key: "b", data: "waited" });
-  await Promise.allSettled([
-    client.cache("c").set("old", { timeoutMs: LONG_PAUSE_MS }),
-    call("POST", `${slowUrl}/cache/d`, { body: { data: "old" }, timeoutMs: LONG_PAUSE_MS }),
-  ]);
-  // This request leaves after the client has withdrawn its write.
-  await Promise.allSettled([client.cache("c").get({ timeoutMs: 20 })]);
+  const waiting = proxy.send("POST", "/cache/a", { data: "old" });
+  await Promise.allSettled([call("GET", `${slowUrl}/healthz`, { timeoutMs: 1_500 })]);
   cluster.signal(slow, "SIGCONT");
-  expect([await overHttp, (await bare.reply(overConnection))[0]]).toEqual([200, 200]);
-  expect(await valuesAfterReturn(slowUrl, ["a", "b", "c", "d"])).toEqual(["waited", "waited", undefined, undefined]);
+  expect(await waiting).toBe(503);
+  expect(await valuesAfterReturn(slowUrl, ["a"])).toEqual([undefined]);
 });
 
 test("a node that was cut off from its peers applies nothing that waited in its queues", async () => {

@@ -35,8 +35,7 @@ export interface Arrival {
  * does not say when it was sent, so the node judges by its own gaps, and by whether the client still waits.
  *
  * - After a short pause, a write waits a moment, and is dropped if its client turns out to have left.
- * - After a long pause or an exclusion from the cache, every write that waited is refused. A node without peers only
- *   holds them longer, because nothing can have been confirmed while it was paused.
+ * - After a long pause or an exclusion from the cache, every write that waited is refused.
  * - After a long pause or a time without a leader, TCP may still deliver old requests. Each socket is then doubted.
  */
 export class Absences {
@@ -44,8 +43,6 @@ export class Absences {
   readonly listeners = new Set<() => void>();
   /** Defined just after a pause. Resolves when the withdrawals that waited in the sockets have been read. */
   settling: Promise<void> | undefined;
-  /** Whether the node is the only member of its cluster. */
-  isAlone = false;
   private tickedAtMs: number | undefined;
   private tickedAtWallMs = 0;
   /** Requests that began before this time are late. It is infinite while the node catches up. */
@@ -80,7 +77,6 @@ export class Absences {
 
   /** The cluster has gone on without this node. It may take seconds to be readmitted, and writes wait for that. */
   missed(event: "excluded" | "readmitted"): void {
-    if (this.isAlone) return;
     const beforeMs = this.clock.monotonicMs() - (event === "excluded" ? 0 : LONG_PAUSE_MS);
     this.lateBeforeMs = Math.max(this.lateBeforeMs, beforeMs);
   }
@@ -123,29 +119,20 @@ export class Absences {
   private resumed(nowMs: number, gapMs: number): void {
     this.tickedAtMs = nowMs;
     this.tickedAtWallMs = this.clock.wallMs();
-    const isLong = gapMs >= LONG_PAUSE_MS;
-    this.settle(isLong && this.isAlone ? CATCH_UP : GRACE);
-    if (!isLong) return;
-    if (!this.isAlone) this.refuseUntilCaughtUp();
-    this.doubt(nowMs, gapMs);
-    // A pause is no time without a leader, and one doubt is enough for it.
-    if (this.ledAtMs !== undefined) this.ledAtMs = Math.min(nowMs, this.ledAtMs + gapMs);
-    this.onPause(Math.round(gapMs));
-  }
-
-  private settle(wait: typeof GRACE): void {
-    const settling: Promise<void> = Promise.all([this.settling, this.after(wait)]).then(() => {
+    const settling: Promise<void> = this.grace().then(() => {
       if (this.settling === settling) this.settling = undefined;
     });
     this.settling = settling;
-  }
-
-  private refuseUntilCaughtUp(): void {
+    if (gapMs < LONG_PAUSE_MS) return;
     this.lateBeforeMs = Number.POSITIVE_INFINITY;
     const catchingUp: Promise<void> = this.after(CATCH_UP).then(() => {
       if (this.catchingUp === catchingUp) this.lateBeforeMs = this.clock.monotonicMs();
     });
     this.catchingUp = catchingUp;
+    this.doubt(nowMs, gapMs);
+    // A pause is no time without a leader, and one doubt is enough for it.
+    if (this.ledAtMs !== undefined) this.ledAtMs = Math.min(nowMs, this.ledAtMs + gapMs);
+    this.onPause(Math.round(gapMs));
   }
 
   /** TCP doubles its timeout, so it sends a lost request again within about the length of the absence. */

@@ -41,16 +41,11 @@ export function openGate(opening: Opening, group: EngineControlGroup, files: Nod
   return new AccessGate(store, step === "require", systemClock);
 }
 
-function watchAbsences(context: NodeContext, subsystems: Subsystems, cache: OpenSubsystems["cache"]): Absences {
-  const { engine, groups, log } = context;
+function watchAbsences({ groups, log }: NodeContext, subsystems: Subsystems, cache: OpenSubsystems["cache"]): Absences {
   const absences = new Absences(systemClock, (pausedMs) =>
-    log.info({ paused_ms: pausedMs }, "this node did not run for a while, so it checks the writes that waited"),
+    log.info({ paused_ms: pausedMs }, "this node did not run for a while, so it refuses the writes that waited"),
   );
-  const tick = (): void => {
-    absences.tick(groups.control.raft.leader !== 0);
-    absences.isAlone = [...engine.peers()].length === 0;
-  };
-  subsystems.add({ tick, tickMs: TICK_MS });
+  subsystems.add({ tick: () => absences.tick(groups.control.raft.leader !== 0), tickMs: TICK_MS });
   cache.host.onAbsence = (event) => absences.missed(event);
   return absences;
 }

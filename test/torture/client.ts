@@ -1,7 +1,7 @@
 import { errorCodes, type ErrorMeaning } from "../../src/api/errors.ts";
 import { Prng } from "../../src/kernel/prng.ts";
 import type { NodeChoice } from "../support/cluster/node-choice.ts";
-import { call, query, segment } from "../support/cluster/node-client.ts";
+import { callOnce, query, segment } from "../support/cluster/node-client.ts";
 import type { Fields, History, NativeOperationName, OperationName, OperationRecord } from "./history.ts";
 import { isDecided } from "./requests.ts";
 
@@ -116,7 +116,7 @@ export class TortureClient {
     try {
       const [method, path, fields] = address(operation, input);
       const url = `${node.url}${path}`;
-      const { status, body } = await call<Fields>(method, url, { headers, timeoutMs, body: fields });
+      const { status, body } = await callOnce<Fields>(method, url, { headers, timeoutMs, body: fields });
       const to_us = history.nowUs();
       if (status === 200) return history.add<OperationRecord>({ ...known, to_us, outcome: "ok", status, output: body });
       const { code } = body.error;

@@ -62,7 +62,7 @@ export interface WantedLock {
 
 const DEFAULT_TIMEOUT_MS = 30_000;
 
-/** Sends one HTTP request on a new connection, because tests kill nodes and that breaks pooled connections. */
+/** Like {@link callOnce}, but repeats a write that was refused as late. */
 export function call<Body = unknown>(method: string, url: string, options?: CallOptions): Promise<Reply<Body>> {
   return unlessLate(
     () => callOnce<Body>(method, url, options),
@@ -70,7 +70,8 @@ export function call<Body = unknown>(method: string, url: string, options?: Call
   );
 }
 
-async function callOnce<Body>(
+/** Sends one HTTP request on a new connection, because tests kill nodes and that breaks pooled connections. */
+export async function callOnce<Body>(
   method: string,
   url: string,
   { body, ca, headers = {}, signal, timeoutMs = DEFAULT_TIMEOUT_MS }: CallOptions = {},

@@ -11,6 +11,8 @@ interface Item {
   thereByUs: number;
   /** The requests that name the item, and have or may have removed it. */
   readonly removals: OperationRecord[];
+  /** The requests that have received or listed the item. */
+  readonly takes: OperationRecord[];
 }
 
 /** The earliest time that a census can show. Everything that had returned by then must be part of it. */
@@ -23,6 +25,10 @@ interface Moment {
 const LOST = "confirmed items are never lost";
 const REMOVED = "a removed item stays removed";
 const ONE_MOMENT = "a backup is one moment";
+
+/** The requests that hand out a handle, and those that need the handle of the latest delivery (rule U1). */
+const DELIVERIES: ReadonlySet<unknown> = new Set(["receive", "ReceiveMessage"]);
+const BY_HANDLE: ReadonlySet<unknown> = new Set(["ack", "DeleteMessage"]);
 
 /**
  * Accounts for every item of the pipelines at each census: it is still there, or a request has removed it. A restore
@@ -73,11 +79,12 @@ class Account {
       }
     }
     const { moment, missing } = this.explainAbsent(census, present);
-    return [...strangers, ...missing, ...this.checkPresent(census, present, moment), ...this.checkCounts()];
+    const onTheWay = [...this.checkTakes(), ...this.checkListings(), ...this.checkCounts()];
+    return [...strangers, ...missing, ...this.checkPresent(census, present, moment), ...onTheWay];
   }
 
   private add(place: string, names: readonly string[], origin: Item["origin"], thereByUs: number): void {
-    for (const name of names) this.items.set(name, { name, place, origin, thereByUs, removals: [] });
+    for (const name of names) this.items.set(name, { name, place, origin, thereByUs, removals: [], takes: [] });
   }
 
   private find(place: string, name: string): Item | undefined {
@@ -92,7 +99,7 @@ class Account {
       const item = this.find(place, name);
       if (item === undefined) return [stranger(place, name, record)];
       if (isTake) item.thereByUs = Math.min(item.thereByUs, record.to_us);
-      else item.removals.push(record);
+      (isTake ? item.takes : item.removals).push(record);
       return [];
     });
   }
@@ -130,6 +137,30 @@ class Account {
     });
   }
 
+  /** An item that comes back is finished again, so no census would show it. */
+  private checkTakes(): Violation[] {
+    return [...this.items.values()].flatMap((item) => {
+      // A job's take is stamped when its run starts. By then another worker may have claimed and completed it.
+      const last = latest(item.takes.filter(({ input }) => input["by"] !== "worker"));
+      if (last === undefined) return [];
+      const removal = this.removalsOf(item).find((each) => each.to_us < last.from_us && surelyRemoves(each, item));
+      return removal === undefined ? [] : [broken(REMOVED, item, "is back", removal, last)];
+    });
+  }
+
+  /** A listing of a whole queue shows each earlier item, unless one of its removals has begun. */
+  private checkListings(): Violation[] {
+    const all = this.uses.filter(({ input, outcome }) => input["by"] === "browse" && outcome === "ok");
+    const listings = Map.groupBy(all, ({ input }) => input["place"]);
+    return [...this.items.values()].flatMap((item) => {
+      const untilUs = Math.min(...this.removalsOf(item).map(({ from_us }) => from_us));
+      const lacking = listings
+        .get(item.place)
+        ?.find((each) => item.thereByUs < each.from_us && each.to_us < untilUs && !item.takes.includes(each));
+      return lacking === undefined ? [] : [broken(LOST, item, "is missing", lacking)];
+    });
+  }
+
   /** A deletion would hide an earlier loss, so its count must include every item that nothing else can have removed. */
   private checkCounts(): Violation[] {
     const least = new Map<OperationRecord, number>();
@@ -147,10 +178,25 @@ class Account {
   }
 
   /** The requests that have or may have removed the item. */
-  private removalsOf({ place, origin, removals }: Item): OperationRecord[] {
+  private removalsOf(item: Item): OperationRecord[] {
+    const { place, origin, removals } = item;
     const clears = (this.clears.get(place) ?? []).filter((clear) => returnedUs(clear) > origin.from_us);
-    return [...removals, ...clears];
+    return [...removals.filter((each) => surelyRemoves(each, item) || !isOutdated(each, item)), ...clears];
   }
+}
+
+/** Whether a delivery began after the removal's handle was handed out. It found the item, and made that handle void. */
+function isOutdated({ input, from_us }: OperationRecord, { takes }: Item): boolean {
+  if (!BY_HANDLE.has(input["by"])) return false;
+  const deliveries = takes.filter((take) => DELIVERIES.has(take.input["by"]));
+  const own = deliveries.find(({ output }) =>
+    (output?.["handles"] as unknown[] | undefined)?.includes(input["handle"]),
+  );
+  return deliveries.some((other) => other.from_us > (own?.to_us ?? from_us));
+}
+
+function latest(records: readonly OperationRecord[]): OperationRecord | undefined {
+  return records.toSorted((a, b) => a.from_us - b.from_us).at(-1);
 }
 
 function surelyRemoves({ operation, outcome, input, from_us }: OperationRecord, item: Item): boolean {

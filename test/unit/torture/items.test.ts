@@ -18,9 +18,15 @@ function item(name: ItemOperationName, atMs: number, input: Fields, output: Fiel
 
 const named = (names: string) => ({ place: names[0], items: names.split(" ") });
 const put = (atMs: number, names: string, changes?: Changes) => item("items.put", atMs, named(names), {}, changes);
-const ack = (atMs: number, name: string, changes?: Changes) => item("items.remove", atMs, named(name), {}, changes);
+const remove = (by: string, atMs: number, name: string, changes?: Changes, handle?: string) =>
+  item("items.remove", atMs, { ...named(name), by, handle }, {}, changes);
+const ack = (atMs: number, name: string, changes?: Changes) => remove("ack", atMs, name, changes);
 const nack = (atMs: number, name: string) => item("items.return", atMs, named(name));
-const take = (atMs: number, name: string) => item("items.take", atMs, { place: name[0] }, { items: [name] });
+/** The handle is the time. */
+const take = (atMs: number, name: string, by = "receive") =>
+  item("items.take", atMs, { place: name[0], by }, { items: [name], handles: [String(atMs)] });
+const list = (atMs: number, names: string, changes?: Changes) =>
+  item("items.take", atMs, { place: "a", by: "browse" }, { items: names.split(" ").filter(Boolean) }, changes);
 const clear = (atMs: number, purged: number, changes?: Changes) =>
   item("items.clear", atMs, { place: "a" }, { purged }, changes);
 
@@ -38,7 +44,7 @@ type Case = [behaviour: string, rule: string, history: HistoryRecord[]];
 const finds = (_: string, rule: string, history: HistoryRecord[]) => expect(broken(...history).join()).toBe(rule);
 
 describe("the account at the end", () => {
-  const sqsDelete = item("items.remove", 10, { ...named("a1"), by: "DeleteMessage" });
+  const sqsDelete = remove("DeleteMessage", 10, "a1");
   test.each<Case>([
     ["accepts items that are there or acked", "", [put(0, "a1 a2"), ack(10, "a1"), census("a2")]],
     ["accepts an ack that returns before its put", "", [ack(1, "a1"), put(0, "a1"), census("")]],
@@ -58,6 +64,67 @@ describe("the account at the end", () => {
     ["finds an acked item", REMOVED, [put(0, "a1"), ack(10, "a1"), census("a1")]],
     ["finds a refused item", STRANGER, [put(0, "a1", refused), census("a1")]],
     ["finds the delivery of an item that no client put", STRANGER, [take(0, "a1"), census("")]],
+  ])("%s", finds);
+});
+
+describe("the account of an item that is delivered again", () => {
+  const taken = [put(0, "a1"), take(10, "a1")];
+  const sqsTaken = [put(0, "a1"), take(10, "a1", "ReceiveMessage")];
+  const sqsAgain = take(100, "a1", "ReceiveMessage");
+  const sqsDelete = (atMs: number, handle: string) => remove("DeleteMessage", atMs, "a1", {}, handle);
+  const lateRun = take(100, "a1", "worker");
+  const end = census("");
+  test.each<Case>([
+    ["finds a delivery after an ack", REMOVED, [...taken, ack(20, "a1"), take(100, "a1"), ack(110, "a1"), end]],
+    ["finds a dead letter after its drop", REMOVED, [...taken, remove("drop", 20, "a1"), take(99, "a1", "dead"), end]],
+    ["accepts a listing that overlaps the drop", "", [...taken, remove("drop", 20, "a1"), take(24, "a1", "dead"), end]],
+    ["accepts it after an unknown ack", "", [...taken, ack(20, "a1", unknown), take(100, "a1"), ack(110, "a1"), end]],
+    ["accepts it after an SQS deletion", "", [...sqsTaken, sqsDelete(20, "10"), sqsAgain, sqsDelete(110, "100"), end]],
+    ["accepts the late start of a claimed job", "", [put(0, "a1"), remove("complete", 20, "a1"), lateRun, end]],
+    [
+      "accepts it after a restore that discards the ack",
+      "",
+      [...taken, ack(300, "a1"), restored("a1"), take(2_000, "a1"), ack(2_010, "a1"), end],
+    ],
+    ["lets no earlier ack excuse its loss", LOST, [...taken, ack(20, "a1", unknown), take(100, "a1"), end]],
+    ["lets no earlier SQS deletion excuse its loss", LOST, [...sqsTaken, sqsDelete(20, "10"), sqsAgain, end]],
+    ["lets no outdated handle excuse its loss", LOST, [...sqsTaken, sqsAgain, sqsDelete(110, "10"), end]],
+    [
+      "accepts the handle of either of two overlapping deliveries",
+      "",
+      [...sqsTaken, take(12, "a1", "ReceiveMessage"), sqsDelete(20, "10"), end],
+    ],
+    [
+      "accepts a late drop, which needs no handle",
+      "",
+      [...taken, remove("drop", 20, "a1", unknown), take(99, "a1"), end],
+    ],
+    [
+      "accepts an unknown completion before the late start of a job",
+      "",
+      [put(0, "a1"), remove("complete", 20, "a1", unknown), lateRun, end],
+    ],
+  ])("%s", finds);
+});
+
+describe("the account of a queue that is listed, because its deletion counts nothing", () => {
+  const wipe = (atMs: number, changes?: Changes) => item("items.clear", atMs, { place: "a" }, {}, changes);
+  const end = [wipe(100), census("")];
+  test.each<Case>([
+    ["accepts a whole listing", "", [put(0, "a1 a2"), list(50, "a1 a2"), ...end]],
+    ["accepts either result of an overlapping put", "", [put(48, "a1"), put(52, "a2"), list(50, "a2"), ...end]],
+    ["accepts that an unknown put is missing", "", [put(0, "a1", unknown), list(50, ""), ...end]],
+    ["accepts an overlapping deletion", "", [put(0, "a1"), list(50, ""), wipe(54), ...end]],
+    ["accepts a late deletion", "", [wipe(0, unknown), put(10, "a1"), list(50, ""), ...end]],
+    ["accepts a listing that failed", "", [put(0, "a1"), list(50, "", unknown), ...end]],
+    ["finds a lost item", LOST, [put(0, "a1 a2"), list(50, "a2"), ...end]],
+    ["finds a lost item of the new queue", LOST, [wipe(0), put(10, "a1"), list(50, ""), ...end]],
+    [
+      "finds a lost item of a restored queue",
+      LOST,
+      [put(0, "a1"), restored("a1"), list(2e3, ""), wipe(3e3), census("")],
+    ],
+    ["finds an item of the old queue", REMOVED, [put(0, "a1"), wipe(10), list(50, "a1"), ...end]],
   ])("%s", finds);
 });
 

@@ -1,5 +1,5 @@
 /** The pipelines' requests to message queues and to a fence, recorded by what they do to items. */
-import { call, query, success } from "../../../support/cluster/node-client.ts";
+import { callOnce, type CallOptions, query, success } from "../../../support/cluster/node-client.ts";
 import { type OtherReply, outcomeOf, type TortureClient } from "../../client.ts";
 import type { Fields, ItemOperationName, OperationRecord } from "../../history.ts";
 
@@ -49,7 +49,8 @@ export function listDead(client: TortureClient, place: string): Promise<Taken[]>
 }
 
 export async function ack(client: TortureClient, place: string, { item, handle }: Taken): Promise<void> {
-  await send(client, "items.remove", { place, items: [item], by: "ack" }, "POST /queue/ack", { ack_token: handle });
+  const input = { place, items: [item], by: "ack", handle };
+  await send(client, "items.remove", input, "POST /queue/ack", { ack_token: handle });
 }
 
 export async function drop(client: TortureClient, place: string, { item, handle }: Taken): Promise<void> {
@@ -82,18 +83,33 @@ export function tallyItem(token: number): string {
 
 /** A fence reveals its highest token when it rejects token 1. @throws if the node does not answer */
 export async function readTally(url: string): Promise<number> {
-  const reply = await call<{ highest: number }>("POST", `${url}/fence/${TALLY}?token=1`, { timeoutMs: PATIENCE_MS });
+  const reply = await callOnce<{ highest: number }>("POST", `${url}/fence/${TALLY}?token=1`, {
+    timeoutMs: PATIENCE_MS,
+  });
   return reply.status === 409 ? Number(reply.body.error.details?.["highest"]) : success(reply).highest;
 }
 
+/** Records all items of a queue that has no consumer. @returns whether a node has answered */
+export async function listAll(client: TortureClient, place: string): Promise<boolean> {
+  const { outcome } = await client.sendOther("items.take", { place, by: "browse" }, async (url, signal) => ({
+    outcome: "ok",
+    output: { items: await browse(url, place, { signal }) },
+  }));
+  return outcome === "ok";
+}
+
 /** The items of a queue in any state. @throws if the node does not answer */
-export async function browse(url: string, queue: string): Promise<string[]> {
+export async function browse(
+  url: string,
+  queue: string,
+  options: CallOptions = { timeoutMs: PATIENCE_MS },
+): Promise<string[]> {
   const items: string[] = [];
   for (const state of STATES) {
     let after: string | undefined;
     do {
       const address = `${url}/queue/${queue}/browse${query({ state, after, limit: 1_000 })}`;
-      const page = success(await call<Page>("GET", address, { timeoutMs: PATIENCE_MS }));
+      const page = success(await callOnce<Page>("GET", address, options));
       items.push(...page.messages.map(itemOf));
       after = page.next;
     } while (after !== undefined);
@@ -130,7 +146,7 @@ function send<Body>(
 ): Promise<OperationRecord> {
   const [method = "", path = ""] = route.split(" ");
   return client.sendOther(operation, input, async (url, signal): Promise<OtherReply> => {
-    const reply = await call<Body>(method, `${url}${path}`, { body, signal });
+    const reply = await callOnce<Body>(method, `${url}${path}`, { body, signal });
     if (reply.status === 200) return { outcome: "ok", ...(outputOf !== undefined && { output: outputOf(reply.body) }) };
     const { code } = reply.body.error;
     return { outcome: outcomeOf(code), code };

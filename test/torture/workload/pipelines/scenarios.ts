@@ -94,12 +94,14 @@ async function refillNative(client: TortureClient, { scratch }: Shared): Promise
   else await native.publish(client, place, 1 + client.prng.int(3));
 }
 
+/** `DeleteQueue` counts nothing, so only the listing before it can show an earlier loss. */
 async function refillSqs(client: TortureClient, { scratch }: Shared): Promise<void> {
   const slot = client.prng.pick(["drafts", "samples"]);
   const place = scratch.nameOf(slot);
   if (!(await sqs.createQueue(client, place))) return;
   await sqs.send(client, place);
-  if (client.prng.chance(0.2) && (await sqs.deleteQueue(client, place)).outcome === "unknown") scratch.abandon(slot);
+  if (!client.prng.chance(0.2) || !(await native.listAll(client, place))) return;
+  if ((await sqs.deleteQueue(client, place)).outcome === "unknown") scratch.abandon(slot);
 }
 
 function publishTo(place: string): HandOn {

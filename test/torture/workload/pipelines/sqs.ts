@@ -56,7 +56,7 @@ export async function receive(client: TortureClient, at: SqsQueue): Promise<Take
 }
 
 export async function remove(client: TortureClient, at: SqsQueue, { item, handle }: Taken): Promise<void> {
-  const input = { ...at, items: [item], by: "DeleteMessage" };
+  const input = { ...at, items: [item], by: "DeleteMessage", handle };
   await callSqs(client, "items.remove", input, async (sdk, QueueUrl, options) => {
     await sdk.deleteMessage({ QueueUrl, ReceiptHandle: handle }, options);
     return {};

@@ -1,9 +1,15 @@
-/** Floods one node of three, and compares the peak of each process with the least budget that works. */
+/** Floods nodes that have the least budget that works. */
 import { describe, expect, test } from "bun:test";
+import { buildImage } from "../../deploy/build/build-image.ts";
+import { output } from "../../deploy/build/command.ts";
 import { limits } from "../../src/kernel/limits.ts";
-import { type NodeClient, success } from "../support/cluster/node-client.ts";
+import { NodeClient, success } from "../support/cluster/node-client.ts";
 import { ProcessCluster } from "../support/cluster/process-cluster.ts";
+import { baseImage, removeImage } from "../support/containers/docker.ts";
+import { eventually } from "../support/eventually.ts";
+import { freePorts } from "../support/free-ports.ts";
 import { flood, peakMib, producers } from "../support/memory/flood.ts";
+import { has } from "../support/needs.ts";
 
 const DEADLINE_MS = 180_000;
 const BUDGET_MIB = limits.minMemoryBytes / 2 ** 20;
@@ -64,3 +70,40 @@ describe.if(process.platform === "linux")("every node stays within its budget, a
     DEADLINE_MS,
   );
 });
+
+// The kernel also counts what the resident size leaves out, such as socket buffers and the pages of written files.
+test.if(has("linux", "docker"))(
+  "a node takes its budget from its container's hard limit, survives a flood there, and still serves",
+  async () => {
+    using cleanup = new DisposableStack();
+    const image = `mufakat-test/flooded:${process.pid}`;
+    buildImage({ tags: [image], base: baseImage() });
+    cleanup.defer(() => removeImage(image));
+    const [address, peerAddress] = freePorts(2).map((port) => `127.0.0.1:${port}`);
+    const limit = [`--memory=${BUDGET_MIB}m`, `--memory-swap=${BUDGET_MIB}m`];
+    const serve = ["serve", `--listen=${address}`, `--peer-listen=${peerAddress}`];
+    const id = output("docker", "run", "--detach", "--network=host", ...limit, image, ...serve).trim();
+    cleanup.defer(() => void output("docker", "rm", "--force", "--volumes", id));
+    const client = new NodeClient(`http://${address}`);
+    const isReady = async () => (await client.call("GET", "/readyz")).status === 200;
+    await eventually(isReady, { deadlineMs: 60_000, what: "the node is ready" });
+    expect(await client.metrics()).toContain(`\nmufakat_memory_budget_bytes ${limits.minMemoryBytes}\n`);
+    success(await client.call("POST", "/queue/work", { body: { data: "kept" } }));
+
+    // Each request has about 1 MB, so the node accepts more than its limit. If it is killed, every connection fails.
+    for (const [producer, accepted] of [
+      [producers.batches, BUDGET_MIB / 4],
+      [producers["cache writes"], BUDGET_MIB],
+    ] as const) {
+      const isDone = (seen: ReadonlyMap<number, number>): boolean =>
+        (seen.get(200) ?? 0) >= accepted || (seen.get(0) ?? 0) >= accepted;
+      await flood(client.url, producer, PRODUCERS, isDone);
+    }
+
+    const state = JSON.parse(output("docker", "inspect", "--format={{json .State}}", id)) as object;
+    expect(state).toMatchObject({ Running: true, OOMKilled: false });
+    expect(await insist(client, "GET", "/queue/work/stats")).toMatchObject({ ready: 1 });
+    await insist(client, "GET", "/queue/work");
+  },
+  2 * DEADLINE_MS,
+);

@@ -15,6 +15,10 @@ const TOKEN = "holder:1";
 const LOCK_MS = 12 * 3_600_000;
 const FAR_FUTURE_MS = Date.UTC(2200, 0);
 const STATES = ["waiting", "prioritized", "delayed", "active", "completed", "failed", "waiting-children"] as const;
+/** A job stores the stack, and a real one would put the paths of the checkout into the recording. */
+const FAILURE = Object.assign(new Error("out of paper"), {
+  stack: "Error: out of paper\n    at print (printer.js:1:1)",
+});
 
 type Queue = InstanceType<Bullmq["Queue"]>;
 type Worker = InstanceType<Bullmq["Worker"]>;
@@ -51,7 +55,7 @@ export async function storeJobs(bullmq: Bullmq, name: string): Promise<SampleJob
   await completed.updateProgress({ pages: 3 });
   await completed.log("a row");
   await completed.moveToCompleted({ file: "résumé.pdf" }, TOKEN, false);
-  await (await claim(worker)).moveToFailed(new Error("out of paper"), TOKEN, false);
+  await (await claim(worker)).moveToFailed(FAILURE, TOKEN, false);
   await claim(worker);
 
   await main.add("large", "x".repeat(2_000), { attempts: 3, backoff: { type: "exponential", delay: 500 } });

@@ -9,6 +9,8 @@ export interface KnownDeployment {
   readonly markId?: string | undefined;
   /** The servers of each shard, with the primary first. Empty for a single server. */
   readonly shards: readonly (readonly ServerPlace[])[];
+  /** Under Sentinel, the epoch in which that primary was named. */
+  readonly epoch?: number | undefined;
 }
 
 export const NO_DEPLOYMENT: KnownDeployment = { shards: [] };

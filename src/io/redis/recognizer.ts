@@ -69,10 +69,10 @@ export class Recognizer {
   }
 
   /** Records the servers of an accepted layout. */
-  remember({ shards, verdict }: Inspected): void {
+  remember({ shards, verdict }: Inspected, epoch?: number): void {
     // A sentinel's word is not enough: the address would then pass for one of this deployment.
     if (verdict === "unreadable" && this.options.address.topology?.type !== "cluster") return;
-    this.memory.known = { ...this.memory.known, shards: shards.map(serversOf) };
+    this.memory.known = { ...this.memory.known, shards: shards.map(serversOf), epoch };
   }
 
   /** Why this node does not use a layout, if it has accepted none. */

@@ -21,6 +21,8 @@ export class Sentinels implements Locator {
   private followed: Answer | undefined;
   /** Since when most sentinels have named another primary while the followed one has not answered. */
   private lostSinceMs: number | undefined;
+  /** A primary that the node has left without a failover. No sentinel will demote it, or move its data. */
+  private abandoned: Answer | undefined;
 
   constructor(
     private readonly address: RedisAddress,
@@ -32,7 +34,7 @@ export class Sentinels implements Locator {
   ) {}
 
   async locate(): Promise<readonly Trouble[]> {
-    const before = this.followed;
+    const atStart = this.followed;
     const answers: Answer[] = [];
     const troubles: Trouble[] = [];
     const asked = this.topology.seeds.map(async (sentinel) => {
@@ -48,15 +50,50 @@ export class Sentinels implements Locator {
     await Promise.all(asked);
     const accepted = (await this.isLoneStray(answers)) ? [] : this.recognizer.accepted(answers);
     const [best] = ranked(accepted);
+    const before = atStart ?? this.rememberedAfter(best);
     const isBetter = best !== undefined && (before === undefined || (await this.outranks(best, before, accepted)));
     // Calls overlap, so these answers may be older than a failover that has been followed meanwhile.
-    const isCurrent = this.followed?.epoch === before?.epoch && this.followed?.primary === before?.primary;
-    if (isCurrent && isBetter) this.follow(best);
-    else if (isCurrent && before !== undefined && best?.primary === before.primary) {
-      this.follow({ ...best, epoch: before.epoch });
+    const isCurrent = this.followed?.epoch === atStart?.epoch && this.followed?.primary === atStart?.primary;
+    if (isCurrent && isBetter) {
+      if (before !== undefined && best.epoch <= before.epoch && best.primary !== before.primary)
+        this.abandoned = before;
+      this.follow(best);
+    } else if (isCurrent && before !== undefined) {
+      if (best?.primary === before.primary) this.follow({ ...best, epoch: before.epoch });
+      else if (atStart === undefined) this.follow(before);
     }
-    if (isCurrent) troubles.push(...this.conflictsOf(answers, accepted));
+    if (isCurrent) troubles.push(...this.conflictsOf(answers, accepted), ...(await this.secondPrimary()));
     return troubles.toSorted((a, b) => a.text.localeCompare(b.text));
+  }
+
+  /** The primary that this node followed before it restarted, if it was named in a later epoch than that of `best`. */
+  private rememberedAfter(best: Answer | undefined): Answer | undefined {
+    const {
+      epoch,
+      shards: [[primary, ...replicas] = []],
+    } = this.recognizer.known;
+    if (best === undefined || primary === undefined || epoch === undefined || epoch <= best.epoch) return undefined;
+    return {
+      source: primary,
+      shards: [{ primary, replicas }],
+      verdict: "own",
+      primary: formatHostPort(primary),
+      epoch,
+    };
+  }
+
+  private async secondPrimary(): Promise<Trouble[]> {
+    const { abandoned } = this;
+    if (abandoned === undefined) return [];
+    const { verdict, isReplica } = await this.recognizer.inspect(abandoned.source, abandoned.shards);
+    if (verdict !== "own" || isReplica === true || abandoned.primary === this.followed?.primary) {
+      if (this.abandoned === abandoned) this.abandoned = undefined;
+      return [];
+    }
+    const text =
+      `the sentinels have named ${this.followed?.primary} without a failover, but ${abandoned.primary} is still a primary ` +
+      "and may have later messages: lead the sentinels back to it with SENTINEL REMOVE and SENTINEL MONITOR, or stop it";
+    return [{ text, kind: "conflict" }];
   }
 
   private isFailover(answer: Answer): boolean {
@@ -88,7 +125,8 @@ export class Sentinels implements Locator {
     if (best.epoch > followed.epoch) return true;
     const isMajority = 2 * accepted.length > this.topology.seeds.length;
     if (best.primary === followed.primary) return isMajority;
-    if (isMajority && (best.epoch === followed.epoch || this.isForgotten(followed, accepted))) return true;
+    const isReplaced = best.epoch === followed.epoch || this.isForgotten(followed, accepted);
+    if (isMajority && isReplaced && best.isReplica !== true) return true;
     const { isReplica, verdict } = await this.recognizer.inspect(followed.source, followed.shards);
     if (isReplica === true || verdict === "foreign") return true;
     const isGone = isMajority && verdict !== "own" && verdict !== "new";
@@ -108,7 +146,7 @@ export class Sentinels implements Locator {
   private follow(answer: Answer): void {
     this.followed = answer;
     this.lostSinceMs = undefined;
-    this.recognizer.remember(answer);
+    this.recognizer.remember(answer, answer.epoch);
     this.onLayout(answer.shards);
   }
 
@@ -129,9 +167,8 @@ export class Sentinels implements Locator {
     const remedy = "correct the wrong ones with SENTINEL REMOVE and SENTINEL MONITOR";
     if (primaries.size > 1) texts.push(`the sentinels disagree about the primary (${named}), and ${used}: ${remedy}`);
     else if (followed !== undefined && primaries.size === 1 && !primaries.has(followed.primary)) {
-      texts.push(
-        `the sentinels disagree with their earlier answers (${named}), and ${used}: start the other sentinels`,
-      );
+      const step = answers.length < this.topology.seeds.length ? "start the other sentinels" : remedy;
+      texts.push(`the sentinels disagree with their earlier answers (${named}), and ${used}: ${step}`);
     }
     return [...new Set(texts)].map((text) => ({ text, kind: "conflict" }));
   }

@@ -21,7 +21,7 @@ import { FollowedFiles } from "../tls/followed-files.ts";
 import { readOutsideCertificate } from "../tls/outside-certificate.ts";
 
 const FILE = "redis.json";
-const Stored = RedisIdentity.extend({ version: z.literal(1), url: z.string() });
+const Stored = RedisIdentity.extend({ version: z.literal(1), url: z.string(), epoch: z.int().optional() });
 
 export interface RedisAccess {
   readonly address: RedisAddress;
@@ -71,7 +71,7 @@ function readKnown(path: string, address: RedisAddress, log: Logger): KnownDeplo
     if (text === undefined) return undefined;
     const stored = Stored.parse(JSON.parse(text));
     const former = parseRedisUrl(stored.url);
-    if (former !== undefined && isSamePlace(former, address)) return knownOf(stored);
+    if (former !== undefined && isSamePlace(former, address)) return { ...knownOf(stored), epoch: stored.epoch };
     log.info({ former: stored.url, redis: address.shown }, "--redis names other servers now, so this node moves there");
     return NO_DEPLOYMENT;
   } catch {
@@ -124,7 +124,7 @@ class StoredMemory implements DeploymentMemory {
     if (known.markId === undefined && known.shards.length === 0) return;
     // Servers list their replicas in different orders, which is no reason to write.
     const shards = known.shards.map((servers) => [...servers.slice(0, 1), ...servers.slice(1).toSorted(byAddress)]);
-    const text = `${JSON.stringify({ version: 1, url: this.url, ...identityView({ ...known, shards }) })}\n`;
+    const text = `${JSON.stringify({ version: 1, url: this.url, epoch: known.epoch, ...identityView({ ...known, shards }) })}\n`;
     if (text === this.written) return;
     try {
       writeFileDurably(this.path, text);

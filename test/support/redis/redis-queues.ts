@@ -1,5 +1,6 @@
 import type { RedisAddress } from "../../../src/io/redis/address.ts";
 import type { RedisTimings } from "../../../src/io/redis/connection.ts";
+import type { DeploymentMemory } from "../../../src/io/redis/deployment.ts";
 import { randomNonce } from "../../../src/server/random-id.ts";
 import { parseRedisUrl } from "../../../src/server/queues/redis/redis-url.ts";
 import { RedisParts } from "../../../src/server/queues/redis/redis-parts.ts";
@@ -13,6 +14,8 @@ export interface OpenOptions {
   readonly nodeId?: string;
   readonly log?: Logger;
   readonly timings?: Partial<RedisTimings>;
+  /** What the node remembers from before a restart. */
+  readonly memory?: DeploymentMemory;
   /** Replaces parts of the parsed URL, or adds some such as `wait`. */
   readonly address?: Partial<RedisAddress>;
 }

@@ -3,6 +3,7 @@ import type { RedisAddress } from "../../../src/io/redis/address.ts";
 import { RedisHealth } from "../../../src/io/redis/health.ts";
 import { probeRedis } from "../../../src/server/queues/redis/probe.ts";
 import { parseRedisUrl } from "../../../src/server/queues/redis/redis-url.ts";
+import { openRedisAccess } from "../../../src/server/startup/redis-access.ts";
 import { eventually } from "../../support/eventually.ts";
 import { freePorts } from "../../support/free-ports.ts";
 import { has } from "../../support/needs.ts";
@@ -106,6 +107,71 @@ describe.if(has("redis-server"))("Redis under Sentinel", () => {
     },
     60_000,
   );
+
+  describe("after a failover that the sentinels have forgotten", () => {
+    async function failedOver() {
+      const stack = new AsyncDisposableStack();
+      const old = stack.use(await RedisServer.start());
+      const promoted = stack.use(await RedisServer.start());
+      for (const server of [old, promoted]) await server.ask("HSET", "test:cache:", "id", "one deployment");
+      await promoted.ask("ACL", "SETUSER", "default", "-slaveof", "-replicaof");
+      const first = stack.use(await sentinelOf(promoted.port, "sentinel config-epoch main 1"));
+      const second = stack.use(await sentinelOf(promoted.port, "sentinel config-epoch main 1"));
+      const directory = stack.use(temporaryDirectory());
+      const open = async () => {
+        const url = urlOf(first, second);
+        const configuration = { redis: parseRedisUrl(url), dataDirectory: directory.path };
+        const { memory } = (await openRedisAccess(configuration as never, console, false))!;
+        const node = await openRedisQueues(url, { memory, timings: { beatMs: 50, againMs: 50, examineMs: 100 } });
+        const { router } = node.parts;
+        const isOn = ({ port }: RedisServer): boolean => router.primaries[0]?.server.port === port;
+        return { ...node, isOn, problems: (): string => new RedisHealth(router).report().problems.join() };
+      };
+      const forget = (sentinel: RedisServer) => sentinel.startFresh(`sentinel monitor main 127.0.0.1 ${old.port} 1`);
+      return { old, promoted, first, second, open, forget, [Symbol.asyncDispose]: () => stack.disposeAsync() };
+    }
+
+    test("a node that restarts stays on the promoted primary, like those that run", async () => {
+      await using redis = await failedOver();
+      {
+        await using before = await redis.open();
+        await before.queues.publish("q", [message("a")]);
+      }
+      await redis.second.kill();
+      await redis.forget(redis.first);
+      await using node = await redis.open();
+      expect((await node.queues.statistics("q")).ready).toBe(1);
+      expect(node.problems()).toContain("earlier answers");
+    }, 60_000);
+
+    test("a node does not leave its primary for the replica that they name", async () => {
+      await using redis = await failedOver();
+      await using node = await redis.open();
+      await node.queues.publish("q", [message("a")]);
+      await redis.old.ask("REPLICAOF", "127.0.0.1", redis.promoted.port);
+      await eventually(async () => String(await redis.old.ask("KEYS", "*{q}*")) !== "", { what: "the replica's copy" });
+      for (const sentinel of [redis.first, redis.second]) await redis.forget(sentinel);
+      await eventually(
+        () =>
+          node.isOn(redis.old) ||
+          (node.problems().includes("SENTINEL MONITOR") && node.problems().includes("earlier answers")),
+        { what: "it has decided" },
+      );
+      expect(node.isOn(redis.promoted)).toBe(true);
+    }, 60_000);
+
+    test("a node that follows them says that its former primary still is one, until it is not", async () => {
+      await using redis = await failedOver();
+      await using node = await redis.open();
+      await node.queues.publish("q", [message("a")]);
+      for (const sentinel of [redis.first, redis.second]) await redis.forget(sentinel);
+      await eventually(() => node.isOn(redis.old) && node.problems().includes("still a primary"), {
+        what: "the problem",
+      });
+      await redis.promoted.kill();
+      await eventually(() => node.problems() === "", { what: "its end" });
+    }, 60_000);
+  });
 
   // Rules Q2 and U2.
   test("confirms a publish only with its replicas, and without them still delivers and acks", async () => {

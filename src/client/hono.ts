@@ -1,7 +1,6 @@
 // The public interface of `mufakat/hono`. It imports only types from Hono.
 import type { Context, MiddlewareHandler, Next } from "hono";
 import { limits } from "./api/limits.ts";
-import type { CacheKey } from "./cache.ts";
 import { systemClock } from "./clock.ts";
 import type { Cluster } from "./cluster.ts";
 import { inRange, MufakatError } from "./errors.ts";
@@ -48,6 +47,8 @@ export type NameOf = string | ((c: Context) => string | Promise<string>);
 
 /** Stacked middleware nests its locks if they come from the same client. */
 const clients = new WeakMap<Lock, Cluster>();
+/** The key of the latest `cached()` that a request has passed. */
+const servedKeys = new WeakMap<Context, string>();
 
 /**
  * Runs the rest of the route under the lock `c.var.lock`. It answers 423 if the wait times out, and replaces the
@@ -184,16 +185,18 @@ async function serveCached(cluster: Cluster, options: CachedOptions, c: Context,
   const { ttlMs, vary = [], waitMs = DEFAULT_WAIT_MS, failOpen = true, onError = warnIfLasting } = options;
   // The client must give up before the request does. Otherwise it would not learn of the outage.
   const timeoutMs = failOpen ? Math.ceil(waitMs / 2) : waitMs;
-  const custom: unknown = await options.key?.(c);
-  let entry: CacheKey<StoredResponse | null | undefined>;
+  const subject: unknown = options.key ? await options.key(c) : c.req.raw.url;
+  let key: string;
   try {
-    entry = cluster.cache(
-      options.key && vary.length === 0 ? (custom as string) : await hashedKey(c.req.raw, custom, vary),
-    );
+    key = options.key && vary.length === 0 ? readText(subject, "The key") : await hashedKey(subject, headers, vary);
   } catch (error) {
     onError(error, c);
     return next();
   }
+  // An outer `cached()` may be filling the same key for this request, and this one would wait for it.
+  if (servedKeys.get(c) === key) return next();
+  servedKeys.set(c, key);
+  const entry = cluster.cache<StoredResponse | null | undefined>(key);
   const patience = new AbortController();
   const stopTimer = systemClock.after(waitMs, () => patience.abort(new Error(`No response within ${waitMs} ms.`)));
   let outage: MufakatError | undefined;

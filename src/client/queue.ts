@@ -232,6 +232,16 @@ const scheduleOptions: Known<ScheduleOptions<unknown>> = {
 const purgeOptions = { ...requestOptions, part: readText };
 const redriveOptions = { ...requestOptions, max: readLimit };
 
+/** Whether the options of a purge ask for the dead letters in a way that would be ignored, such as `{ parts: "dead" }`. */
+function misspellsDeadPart(given: unknown): boolean {
+  const { part, ...others } = (typeof given === "object" ? { ...given } : { given }) as Record<string, unknown>;
+  const words = Object.entries(others).flatMap(([name, value]) => (value ? [name, value].flat() : []));
+  return (
+    (part ?? undefined) === undefined &&
+    words.some((word) => typeof word === "string" && /dead(?!line)|dlq/i.test(word))
+  );
+}
+
 function queueOf<Data>(caller: Caller, publisher: Publisher, givenName: string): Queue<Data> {
   const queue = readForHandle(readText, givenName, "The queue's name");
   const ask = async <Name extends WholeQueueOperation>(name: Name, method: string, options?: RequestOptions) =>
@@ -258,7 +268,7 @@ function queueOf<Data>(caller: Caller, publisher: Publisher, givenName: string):
     resume: async (options) => void (await ask("queues.resume", "resume", options)),
     async purge(given) {
       // A warning would come too late for the live messages.
-      if ((given as unknown) === "dead") throw wrongValue("The options of queue.purge", '{ part: "dead" }', given);
+      if (misspellsDeadPart(given)) throw wrongValue("The options of queue.purge", '{ part: "dead" }', given);
       const options = readOptions("queue.purge", given, purgeOptions);
       return (await caller.call("queues.purge", { queue: queue(), part: options.part }, options)).purged;
     },

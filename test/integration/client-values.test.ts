@@ -20,6 +20,18 @@ import { optional, type Place, REFUSED, UserId, word } from "../support/client/o
 import { ProcessCluster } from "../support/cluster/process-cluster.ts";
 import { eventually } from "../support/eventually.ts";
 
+/** JSON would show only its role. */
+class Member {
+  readonly role = "member";
+  readonly #id: string;
+  constructor(id: string) {
+    this.#id = id;
+  }
+  get id(): string {
+    return this.#id;
+  }
+}
+
 const transports = ["http", "connection"] as const;
 type TransportName = (typeof transports)[number];
 
@@ -552,6 +564,11 @@ describe.each(transports)("over %s", (transport) => {
     ["a promise in a list", (user: string) => [Promise.resolve(user)], false],
     ["a Map", (user: string) => new Map([[user, 1]]), false],
     ["NaN", (user: string) => Number(`${user}x`), false],
+    ["undefined", () => undefined, false],
+    ["null", () => null, false],
+    ["empty text", () => "", false],
+    ["an invalid Date", (user: string) => [new Date(`never ${user}?`)], false],
+    ["an instance with a private id", (user: string) => new Member(user), false],
   ])("cached with vary keeps users apart if key returns %s", async (_, keyOf, isCached) => {
     await using cluster = open();
     const errors: unknown[] = [];
@@ -568,6 +585,17 @@ describe.each(transports)("over %s", (transport) => {
     for (const user of [...users, ...users])
       expect(await (await app.request("/", { headers: { user } })).text()).toBe(user);
     expect([runs, errors.length]).toEqual(isCached ? [2, 0] : [4, 4]);
+  });
+
+  test("two cached on one route do not wait for each other", async () => {
+    await using cluster = open();
+    const errors: unknown[] = [];
+    const middleware = () => cached(cluster, { ttlMs: 60_000, waitMs: 4_000, onError: (error) => errors.push(error) });
+    let runs = 0;
+    const app = new Hono().use(middleware()).get("/:id", middleware(), (c) => c.text(`run ${++runs}`));
+    const path = `/${Observed.newId()}`;
+    for (const _ of [1, 2]) expect(await (await app.request(path)).text()).toBe("run 1");
+    expect(errors).toEqual([]);
   });
 
   test("call reads nested fields, and leaves the user's JSON alone", async () => {
@@ -606,13 +634,16 @@ describe.each(transports)("over %s", (transport) => {
     ]);
   });
 
-  test('purge("dead") drops no live message', async () => {
-    await using cluster = open();
-    const queue = cluster.queue(`${Observed.newId()}`);
-    await queue.publish(1);
-    expect(await queue.purge("dead" as never).catch(String)).toContain('{ part: "dead" }');
-    expect((await queue.stats()).ready).toBe(1);
-  });
+  test.each([["dead"], [["dead"]], [{ dead: true }], [{ parts: "dead" }], [{ from: "DLQ" }]])(
+    "purge(%j) drops no live message",
+    async (given) => {
+      await using cluster = open();
+      const queue = cluster.queue(`${Observed.newId()}`);
+      await queue.publish(1);
+      expect(await queue.purge(given as never).catch(String)).toContain('{ part: "dead" }');
+      expect((await queue.stats()).ready).toBe(1);
+    },
+  );
 });
 
 // The near cache is off over HTTP.

@@ -14,11 +14,13 @@ interface CachedFrame extends FrameEntries {
   readonly offset: number;
 }
 
+const NO_FRAME: CachedFrame = { group: -1, segment: 0, offset: 0, entries: [], nextOffset: 0 };
+
 /** Reads entries from the segments, given their positions. */
 export class EntrySource {
   private readonly segments = new Map<number, Segment>();
   private readonly frames: FrameReader;
-  private cached: CachedFrame = { group: -1, segment: 0, offset: 0, entries: [], nextOffset: 0 };
+  private cached = NO_FRAME;
 
   constructor(volume: Pick<Volume, "read">, pathOf: (name: string) => string) {
     this.frames = new FrameReader(volume, pathOf);
@@ -53,13 +55,18 @@ export class EntrySource {
       const { entries } = this.frameOf(group, next, position);
       // Entries after the position's last index have since been truncated.
       const end = Math.min(to, position.lastIndex);
+      const taken: Entry[] = [];
+      let isFull = false;
       for (let i = next - (entries[0]?.index ?? 0); i < entries.length && next <= end; i++, next++) {
         const entry = entries[i];
         assert(entry?.index === next, "frame has a gap in its entries");
         bytes += entry.payload.length;
-        if (bytes > maxBytes && found.length > 0) return found;
-        found.push(entry);
+        isFull = bytes > maxBytes && next > from;
+        if (isFull) break;
+        taken.push(entry);
       }
+      appendCopies(found, taken);
+      if (isFull) break;
     }
     return found;
   }
@@ -75,6 +82,7 @@ export class EntrySource {
       if (holds(cached, index)) return cached;
       if ((cached.entries.at(-1)?.index ?? index) < index) offset = cached.nextOffset;
     }
+    this.cached = NO_FRAME;
     for (;;) {
       const frame = this.frames.read(segment, offset, group, index);
       if (holds(frame, index)) {
@@ -83,6 +91,16 @@ export class EntrySource {
       }
       offset = frame.nextOffset;
     }
+  }
+}
+
+/** A state machine may keep a part of a payload, which would otherwise keep the whole frame of all groups alive. */
+function appendCopies(target: Entry[], entries: readonly Entry[]): void {
+  const buffer = new Uint8Array(entries.reduce((sum, { payload }) => sum + payload.length, 0));
+  let at = 0;
+  for (const { index, term, kind, leaseTimeMs, payload } of entries) {
+    buffer.set(payload, at);
+    target.push({ index, term, kind, leaseTimeMs, payload: buffer.subarray(at, (at += payload.length)) });
   }
 }
 

@@ -11,7 +11,7 @@ const NOTHING = new Uint8Array(0);
 
 /** Entries of one group in one frame. */
 export interface FrameEntries {
-  /** In order, without a gap. Those before the wanted index may be missing. */
+  /** In order, without a gap. Those before the wanted index may be missing. The next read may overwrite their payloads. */
   readonly entries: readonly Entry[];
   /** The offset of the next unit. */
   readonly nextOffset: number;
@@ -22,6 +22,8 @@ export class FrameReader {
   private chunk: Uint8Array = NOTHING;
   private chunkSegment = 0;
   private chunkBase = 0;
+  /** A frame can have many megabytes, and groups that replay in turns read it again for each step. */
+  private largeBuffer: WeakRef<Uint8Array> | undefined;
 
   constructor(
     private readonly volume: Pick<Volume, "read">,
@@ -64,9 +66,25 @@ export class FrameReader {
   }
 
   private fetch(segment: Segment, offset: number, bytes: number): void {
-    this.chunk = this.volume.read(segment.name, offset, Math.min(bytes, segment.bytes - offset));
+    const length = Math.min(bytes, segment.bytes - offset);
+    // A read that fails may have overwritten a part of the chunk.
+    this.chunk = NOTHING;
+    this.chunk = this.volume.read(
+      segment.name,
+      offset,
+      length,
+      length > CHUNK_BYTES ? this.roomFor(length) : undefined,
+    );
     this.chunkSegment = segment.number;
     this.chunkBase = offset;
+  }
+
+  private roomFor(length: number): Uint8Array {
+    const last = this.largeBuffer?.deref();
+    if (last !== undefined && last.length >= length) return last;
+    const buffer = new Uint8Array(length);
+    this.largeBuffer = new WeakRef(buffer);
+    return buffer;
   }
 
   private damaged(segment: Segment, unitOffset: number): LogCorruptError {

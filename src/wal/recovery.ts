@@ -116,7 +116,8 @@ export class Recovery implements RecordVisitor {
     if (count === 0 || firstIndex !== state.lastIndex + 1) throw new DecodeError("entries do not continue the log");
     for (const { index, term, kind, payload } of decodeEntries(firstIndex, count, encoded)) {
       if (state.runs.at(-1)?.term !== term) state.runs.push({ firstIndex: index, term });
-      if (kind === "configuration") state.configurations.push({ index, configuration: decodeConfiguration(payload) });
+      if (kind === "configuration")
+        state.configurations.push({ index, configuration: decodeConfiguration(payload.slice()) });
     }
     state.lastIndex = firstIndex + count - 1;
     this.log.absorbEntries(group, firstIndex, count, this.segment, this.unitOffset);

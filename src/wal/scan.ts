@@ -52,7 +52,7 @@ export interface ScanOptions {
   readonly volume: Volume;
   /** Maps a file name to the path shown in messages. */
   readonly pathOf: (name: string) => string;
-  /** Called with every valid frame, in order. */
+  /** Called with every valid frame, in order. The next segment overwrites `bytes`. */
   readonly onFrame: (bytes: Uint8Array, frame: Frame, segment: Segment, unitOffset: number) => void;
 }
 
@@ -82,6 +82,8 @@ class Scanner {
   private first: Scan["first"];
   private last: Scan["last"];
   private end = SEGMENT_HEAD_BYTES;
+  /** Holds one segment after another. Otherwise a start would make as much garbage as the log has bytes. */
+  private buffer = new Uint8Array(0);
 
   constructor(private readonly options: ScanOptions) {}
 
@@ -148,9 +150,11 @@ class Scanner {
 
   /** Replays the segment's valid units. The bytes after the last one are empty, torn, or evidence of corruption. */
   private *walk(segment: Segment): Steps<void> {
-    const bytes = new Uint8Array(segment.bytes);
+    if (this.buffer.length !== segment.bytes) this.buffer = new Uint8Array(segment.bytes);
+    const bytes = this.buffer;
     for (let at = 0; at < bytes.length; at += PIECE_BYTES) {
-      bytes.set(this.options.volume.read(segment.name, at, PIECE_BYTES), at);
+      const piece = this.options.volume.read(segment.name, at, PIECE_BYTES, bytes.subarray(at));
+      if (piece.buffer !== bytes.buffer) bytes.set(piece, at);
       yield;
     }
     let at = SEGMENT_HEAD_BYTES;

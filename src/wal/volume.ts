@@ -7,8 +7,12 @@ export interface Volume {
   list(): string[];
   /** @returns size in bytes */
   size(name: string): number;
-  /** Up to `length` bytes at `offset`; fewer at the end of the file. */
-  read(name: string, offset: number, length: number): Uint8Array;
+  /**
+   * Up to `length` bytes at `offset`; fewer at the end of the file.
+   *
+   * @param into has room for them, and spares an allocation. A volume may ignore it
+   */
+  read(name: string, offset: number, length: number, into?: Uint8Array): Uint8Array;
   /**
    * Writes to the page cache. The range must be within the file.
    *

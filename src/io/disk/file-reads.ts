@@ -12,8 +12,8 @@ export class FileReads {
   constructor(private readonly directory: string) {}
 
   /** Up to `length` bytes at `offset`; fewer at the end of the file. */
-  read(name: string, offset: number, length: number): Uint8Array {
-    const bytes = new Uint8Array(length);
+  read(name: string, offset: number, length: number, into?: Uint8Array): Uint8Array {
+    const bytes = into?.subarray(0, length) ?? new Uint8Array(length);
     const descriptor = this.descriptor(name);
     for (let at = 0; at < length;) {
       const count = readSync(descriptor, bytes, at, length - at, offset + at);

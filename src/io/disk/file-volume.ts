@@ -97,8 +97,9 @@ export class FileVolume implements Volume {
     return fstatSync(this.descriptor(name)).size;
   }
 
-  read(name: string, offset: number, length: number): Uint8Array {
-    const bytes = new Uint8Array(Math.max(0, Math.min(length, this.size(name) - offset)));
+  read(name: string, offset: number, length: number, into?: Uint8Array): Uint8Array {
+    const size = Math.max(0, Math.min(length, this.size(name) - offset));
+    const bytes = into?.subarray(0, size) ?? new Uint8Array(size);
     const descriptor = this.descriptor(name);
     for (let at = 0; at < bytes.length;) {
       const count = readSync(descriptor, bytes, at, bytes.length - at, offset + at);

@@ -127,6 +127,37 @@ describe("the write-ahead log", () => {
     expect(volume.bytesRead).toBeLessThan(log.flushedBytes * 1.5);
   });
 
+  test("replays large frames of several groups without a copy of a frame for each step", () => {
+    class TrackingVolume extends MemoryVolume {
+      readonly largeBuffers = new Set<ArrayBufferLike>();
+      override read(name: string, offset: number, length: number, into?: Uint8Array): Uint8Array {
+        const found = super.read(name, offset, length);
+        const bytes = into?.subarray(0, found.length) ?? found.slice();
+        bytes.set(found);
+        if (bytes.length > 100_000) this.largeBuffers.add(bytes.buffer);
+        return bytes;
+      }
+    }
+    const volume = new TrackingVolume();
+    const written = open(volume, { segmentBytes: 2 ** 18 });
+    const GROUPS = [1, 2, 3];
+    const listOf = (group: number) =>
+      Array.from({ length: 20 }, (_, at) => entry(at + 1, 1, filler(10_000, group + at)));
+    for (const group of GROUPS) flush(written, entries(group, ...listOf(group)));
+
+    const log = open(volume, { segmentBytes: 2 ** 18 });
+    volume.largeBuffers.clear();
+    const kept = GROUPS.map((): Entry[] => []);
+    for (let index = 1; index <= 20; index += 2) {
+      for (const [at, group] of GROUPS.entries()) kept[at]!.push(...log.read(group, index, 20, 20_000));
+    }
+    expect(kept).toEqual(GROUPS.map(listOf));
+    // A state machine keeps the payloads, and with them their buffers.
+    const buffers = new Set(kept.flat().map(({ payload }) => payload.buffer));
+    expect([...buffers].reduce((sum, { byteLength }) => sum + byteLength, 0)).toBe(3 * 20 * 10_000);
+    expect(volume.largeBuffers.size).toBe(1);
+  });
+
   test("reads frames written after its cached chunk was fetched", () => {
     const log = open(new MemoryVolume(), { segmentBytes: 65536 });
     for (let index = 1; index <= 50; index++) {

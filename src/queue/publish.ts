@@ -16,6 +16,10 @@ import type { QueueState } from "./state.ts";
 import { changes } from "./transitions.ts";
 import type { NewMessage } from "./types.ts";
 
+/** A body may keep this multiple of its batch's size alive, beyond a small frame. */
+const MAX_SHARE_FACTOR = 16;
+const MIN_FRAME_BYTES = 4096;
+
 const fields = { queue: name, wallMs: varint, messages: list(newMessage, 1, limits.maxPublishMessages) };
 
 /** Publishes all messages or none. `wallMs` is the ingress's wall time. Message numbers follow it. */
@@ -45,7 +49,7 @@ export const publish = command({
     checkCapacity(state, messages, state.queues.find(key)) ??
     changeQueue(state, key, (queue) => ({
       type: "published",
-      messages: messages.map((message) => publishOne(state, queue, message, wallMs)),
+      messages: messages.map((message) => publishOne(state, queue, detached(message, messages.length), wallMs)),
     })),
 });
 
@@ -71,6 +75,16 @@ export function checkCapacity(
   if (state.bytes + bytes > state.limits.maxQueuedBytes) return limitReached("maxQueuedBytes");
   if (state.dedupeIds + ids > state.limits.maxDedupeIds) return limitReached("maxDedupeIds");
   return undefined;
+}
+
+/**
+ * A body is a view of the frame that brought it. A small one that waits long would keep the large ones beside it in
+ * memory, so it gets a copy. A batch of similar bodies keeps sharing its frame with the log's cache.
+ */
+function detached(message: NewMessage, batchLength: number): NewMessage {
+  const { body } = message;
+  const isMinor = body.buffer.byteLength > MAX_SHARE_FACTOR * batchLength * body.length + MIN_FRAME_BYTES;
+  return isMinor ? { ...message, body: new Uint8Array(body) } : message;
 }
 
 function publishOne(state: QueueState, queue: Queue, message: NewMessage, wallMs: number): PublishedMessage {

@@ -208,3 +208,11 @@ describe("the bodies of waiting messages", () => {
     expect(drain(harness)).toEqual(BODIES);
   });
 });
+
+test("a small message that waits does not keep the large ones of its batch in memory", () => {
+  const shard = new Harness();
+  const large = "x".repeat(100_000);
+  shard.publish("q", large, message("y".repeat(300), { delayMs: 60_000 }), large);
+  const [waiting] = shard.machine.messages("q", "delayed", 0, 1);
+  expect(waiting?.body.buffer.byteLength).toBe(300);
+});

@@ -42,4 +42,6 @@ export type SnapshotMade = (failure: SnapshotFailure | undefined, snapshot: Snap
 export interface SnapshotMaker {
   /** Calls `done` once, asynchronously. */
   make(order: SnapshotOrder, done: SnapshotMade): void;
+  /** Frees the memory that it keeps for the next build, unless one is running. */
+  shrink?(): void;
 }

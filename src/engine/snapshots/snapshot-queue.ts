@@ -16,6 +16,10 @@ export class SnapshotQueue implements SnapshotMaker {
     this.next();
   }
 
+  shrink(): void {
+    this.maker.shrink?.();
+  }
+
   private next(): void {
     if (this.isMaking) return;
     const next = this.waiting.shift();

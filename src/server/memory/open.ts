@@ -148,6 +148,7 @@ class MemoryWatch {
     const { requestBytes } = this;
     budget.check(clock.monotonicMs(), { bytes: copyBytes, isLoaded }, requestBytes);
     intake.follow(budget.pressure, this.host.unsentBytes);
+    if (budget.pressure === "tight" || budget.isShort) engine.snapshots.maker.shrink?.();
     const residentBytes = this.collector.residentBytes();
     if (budget.isShort || engine.memory.isShort) this.report(residentBytes, groups, copyBytes);
     const isChanging = Math.abs(residentBytes - this.checkedBytes) >= MIB;

@@ -76,6 +76,10 @@ export class WorkerSnapshotMaker implements SnapshotMaker {
     maker.worker.postMessage(told);
   }
 
+  shrink(): void {
+    if (this.maker !== undefined && this.maker.end === undefined) this.retire(this.maker);
+  }
+
   private start(): Maker {
     const { promise: gone, resolve } = Promise.withResolvers<void>();
     const worker = new Worker(WORKER);

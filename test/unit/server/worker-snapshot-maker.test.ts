@@ -130,6 +130,20 @@ describe("the snapshot worker", () => {
     await maker.close();
   });
 
+  test("gives up its last lock table when memory is tight, but not a running build", async () => {
+    await using place = new Place();
+    const log = await place.openLog();
+    const maker = place.maker();
+    const building = made(maker, orderFor(log, 100));
+    maker.shrink();
+    const { snapshot: first } = await building;
+    expect(first?.index).toBe(100);
+    for (const name of place.files.list()) rmSync(join(place.snapshotDirectory, name));
+    maker.shrink();
+    expect((await made(maker, orderFor(log, 200, first))).snapshot).toBeUndefined();
+    await maker.close();
+  });
+
   test("stores a shard's snapshot in a database, and starts from the previous one without loading its pages", async () => {
     await using place = new Place();
     const entries = publishes(60);

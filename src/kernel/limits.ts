@@ -222,6 +222,8 @@ export const limits = {
   pastLedgerWaitMs: 3_000,
   /** How long Redis's promoted primary may be unreachable before sentinels that missed its promotion count, in ms. */
   lostPrimaryMs: 30_000,
+  /** How long a node keeps looking for an unreachable primary that it has left without a failover, in ms. */
+  abandonedPrimaryMs: 3_600_000,
   /** Nodes whose audit logs one backup may hold. */
   maxBackupAuditLogs: 64,
   /** One operation of the ledger, in bytes. */

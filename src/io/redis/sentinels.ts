@@ -1,5 +1,6 @@
 import type { Redis } from "ioredis";
 import { formatHostPort, type HostPort } from "../../kernel/addresses.ts";
+import { limits } from "../../kernel/limits.ts";
 import { optionsFor, type RedisAddress, type RedisTopology } from "./address.ts";
 import { type Inspected, isKnownServer, serversOf } from "./deployment.ts";
 import { type Informants, type Locator, messageOf, type RedisShard, type Trouble } from "./informants.ts";
@@ -22,7 +23,7 @@ export class Sentinels implements Locator {
   /** Since when most sentinels have named another primary while the followed one has not answered. */
   private lostSinceMs: number | undefined;
   /** A primary that the node has left without a failover. No sentinel will demote it, or move its data. */
-  private abandoned: Answer | undefined;
+  private abandoned: { readonly answer: Answer; seenAtMs: number } | undefined;
 
   constructor(
     private readonly address: RedisAddress,
@@ -51,12 +52,17 @@ export class Sentinels implements Locator {
     const accepted = (await this.isLoneStray(answers)) ? [] : this.recognizer.accepted(answers);
     const [best] = ranked(accepted);
     const before = atStart ?? this.rememberedAfter(best);
-    const isBetter = best !== undefined && (before === undefined || (await this.outranks(best, before, accepted)));
+    const isBetter =
+      best !== undefined &&
+      (before === undefined ||
+        (atStart === undefined && this.isUnanimous(best, accepted)) ||
+        (await this.outranks(best, before, accepted)));
     // Calls overlap, so these answers may be older than a failover that has been followed meanwhile.
     const isCurrent = this.followed?.epoch === atStart?.epoch && this.followed?.primary === atStart?.primary;
     if (isCurrent && isBetter) {
-      if (before !== undefined && best.epoch <= before.epoch && best.primary !== before.primary)
-        this.abandoned = before;
+      const isFailover = before === undefined || best.epoch > before.epoch;
+      if (!isFailover && best.primary !== before.primary)
+        this.abandoned = { answer: before, seenAtMs: performance.now() };
       this.follow(best);
     } else if (isCurrent && before !== undefined) {
       if (best?.primary === before.primary) this.follow({ ...best, epoch: before.epoch });
@@ -82,16 +88,25 @@ export class Sentinels implements Locator {
     };
   }
 
+  /** While a node was down, its sentinels may have been reset and have made a failover with a lower epoch. */
+  private isUnanimous(best: Answer, accepted: readonly Answer[]): boolean {
+    const votes = accepted.filter(({ primary }) => primary === best.primary).length;
+    return votes > 1 && votes === this.topology.seeds.length && best.isReplica === false;
+  }
+
   private async secondPrimary(): Promise<Trouble[]> {
     const { abandoned } = this;
     if (abandoned === undefined) return [];
-    const { verdict, isReplica } = await this.recognizer.inspect(abandoned.source, abandoned.shards);
-    if (verdict !== "own" || isReplica === true || abandoned.primary === this.followed?.primary) {
+    const { source, shards, primary } = abandoned.answer;
+    const { verdict, isReplica } = await this.recognizer.inspect(source, shards);
+    if (verdict === "unreadable" && performance.now() - abandoned.seenAtMs < limits.abandonedPrimaryMs) return [];
+    if (verdict !== "own" || isReplica === true || primary === this.followed?.primary) {
       if (this.abandoned === abandoned) this.abandoned = undefined;
       return [];
     }
+    abandoned.seenAtMs = performance.now();
     const text =
-      `the sentinels have named ${this.followed?.primary} without a failover, but ${abandoned.primary} is still a primary ` +
+      `the sentinels have named ${this.followed?.primary} without a failover, but ${primary} is still a primary ` +
       "and may have later messages: lead the sentinels back to it with SENTINEL REMOVE and SENTINEL MONITOR, or stop it";
     return [{ text, kind: "conflict" }];
   }
@@ -126,7 +141,8 @@ export class Sentinels implements Locator {
     const isMajority = 2 * accepted.length > this.topology.seeds.length;
     if (best.primary === followed.primary) return isMajority;
     const isReplaced = best.epoch === followed.epoch || this.isForgotten(followed, accepted);
-    if (isMajority && isReplaced && best.isReplica !== true) return true;
+    // Sentinels that restart from their first files may name a server that is a replica by now, or is down.
+    if (isMajority && isReplaced && best.isReplica === false) return true;
     const { isReplica, verdict } = await this.recognizer.inspect(followed.source, followed.shards);
     if (isReplica === true || verdict === "foreign") return true;
     const isGone = isMajority && verdict !== "own" && verdict !== "new";

@@ -109,14 +109,18 @@ describe.if(has("redis-server"))("Redis under Sentinel", () => {
   );
 
   describe("after a failover that the sentinels have forgotten", () => {
-    async function failedOver() {
+    async function failedOver({ listsOld = false } = {}) {
       const stack = new AsyncDisposableStack();
       const old = stack.use(await RedisServer.start());
       const promoted = stack.use(await RedisServer.start());
       for (const server of [old, promoted]) await server.ask("HSET", "test:cache:", "id", "one deployment");
       await promoted.ask("ACL", "SETUSER", "default", "-slaveof", "-replicaof");
-      const first = stack.use(await sentinelOf(promoted.port, "sentinel config-epoch main 1"));
-      const second = stack.use(await sentinelOf(promoted.port, "sentinel config-epoch main 1"));
+      const lines = [
+        "sentinel config-epoch main 1",
+        ...(listsOld ? [`sentinel known-replica main 127.0.0.1 ${old.port}`] : []),
+      ];
+      const first = stack.use(await sentinelOf(promoted.port, ...lines));
+      const second = stack.use(await sentinelOf(promoted.port, ...lines));
       const directory = stack.use(temporaryDirectory());
       const open = async () => {
         const url = urlOf(first, second);
@@ -127,7 +131,8 @@ describe.if(has("redis-server"))("Redis under Sentinel", () => {
         const isOn = ({ port }: RedisServer): boolean => router.primaries[0]?.server.port === port;
         return { ...node, isOn, problems: (): string => new RedisHealth(router).report().problems.join() };
       };
-      const forget = (sentinel: RedisServer) => sentinel.startFresh(`sentinel monitor main 127.0.0.1 ${old.port} 1`);
+      const forget = (sentinel: RedisServer, ...lines: string[]) =>
+        sentinel.startFresh(`sentinel monitor main 127.0.0.1 ${old.port} 1`, ...lines);
       return { old, promoted, first, second, open, forget, [Symbol.asyncDispose]: () => stack.disposeAsync() };
     }
 
@@ -160,6 +165,35 @@ describe.if(has("redis-server"))("Redis under Sentinel", () => {
       expect(node.isOn(redis.promoted)).toBe(true);
     }, 60_000);
 
+    test("a node does not leave its primary for the dead server that they name", async () => {
+      await using redis = await failedOver({ listsOld: true });
+      await using node = await redis.open();
+      await node.queues.publish("q", [message("a")]);
+      await redis.old.kill();
+      // Otherwise the node might decide while only one of them has restarted.
+      await redis.second.kill();
+      for (const sentinel of [redis.first, redis.second]) await redis.forget(sentinel);
+      const hasHeardBoth = () =>
+        [redis.first, redis.second].every(({ port }) => node.problems().includes(`${port} names`));
+      await eventually(() => node.isOn(redis.old) || (hasHeardBoth() && node.problems().includes("earlier answers")), {
+        what: "it has decided",
+      });
+      expect(node.isOn(redis.promoted)).toBe(true);
+    }, 60_000);
+
+    test("a node that restarts follows sentinels that all name one working primary", async () => {
+      await using redis = await failedOver();
+      {
+        await using before = await redis.open();
+        await before.queues.publish("q", [message("a")]);
+      }
+      await redis.promoted.kill();
+      const replica = `sentinel known-replica main 127.0.0.1 ${redis.promoted.port}`;
+      for (const sentinel of [redis.first, redis.second]) await redis.forget(sentinel, replica);
+      await using node = await redis.open();
+      expect(node.isOn(redis.old)).toBe(true);
+    }, 60_000);
+
     test("a node that follows them says that its former primary still is one, until it is not", async () => {
       await using redis = await failedOver();
       await using node = await redis.open();
@@ -168,7 +202,12 @@ describe.if(has("redis-server"))("Redis under Sentinel", () => {
       await eventually(() => node.isOn(redis.old) && node.problems().includes("still a primary"), {
         what: "the problem",
       });
+      await redis.promoted.ask("SAVE");
       await redis.promoted.kill();
+      await eventually(() => node.problems() === "", { what: "its absence" });
+      await redis.promoted.start();
+      await eventually(() => node.problems().includes("still a primary"), { what: "the problem again" });
+      await redis.promoted.ask("REPLICAOF", "127.0.0.1", redis.old.port);
       await eventually(() => node.problems() === "", { what: "its end" });
     }, 60_000);
   });

@@ -182,22 +182,12 @@ type Types = ReadonlySet<JobCommand["type"]>;
 export const OPERATOR_COMMANDS: Types = new Set(["sweep", "obliterate", "pause", "trimEvents"]);
 
 /**
- * Whether a request with these commands could undo a later one (rule Q5). A worker's commands should take effect even
- * if the worker has left, or its job would run again. So a request that ends or renews a job's lock is never late.
+ * Whether a request with these commands could undo a later one (rule Q5). The commands that end or renew a job's lock
+ * cannot, because its token guards them. They are dropped only with a command that can, and whose sender has given up.
  */
 export function mayOverwrite(commands: readonly JobCommand[]): boolean {
-  return commands.some(({ type }) => OVERWRITING.has(type)) && !commands.some(({ type }) => BY_LOCK_HOLDER.has(type));
+  return commands.some(({ type }) => OVERWRITING.has(type));
 }
-
-const BY_LOCK_HOLDER: Types = new Set([
-  "extend",
-  "finish",
-  "postpone",
-  "requeue",
-  "giveBack",
-  "unclaim",
-  "awaitChildren",
-]);
 
 const OVERWRITING: Types = new Set([
   ...OPERATOR_COMMANDS,

@@ -154,7 +154,7 @@ test("job commands can be late if they could undo a later one, but not a worker'
   const canBeLate = (type: string): boolean => overwrites(executeJobs, { commands: [{ type }] });
   expect(["pause", "sweep", "obliterate", "remove", "setData", "setScheduler"].every(canBeLate)).toBe(true);
   expect(["add", "claim", "extend", "finish", "unclaim", "log"].filter(canBeLate)).toEqual([]);
-  expect(overwrites(executeJobs, { commands: [{ type: "setProgress" }, { type: "finish" }] })).toBe(false);
+  expect(overwrites(executeJobs, { commands: [{ type: "setData" }, { type: "extend" }] })).toBe(true);
 });
 
 describe("the sender reaches the place where the change may wait", () => {

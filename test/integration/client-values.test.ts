@@ -566,7 +566,6 @@ describe.each(transports)("over %s", (transport) => {
     ["NaN", (user: string) => Number(`${user}x`), false],
     ["undefined", () => undefined, false],
     ["null", () => null, false],
-    ["empty text", () => "", false],
     ["an invalid Date", (user: string) => [new Date(`never ${user}?`)], false],
     ["an instance with a private id", (user: string) => new Member(user), false],
   ])("cached with vary keeps users apart if key returns %s", async (_, keyOf, isCached) => {

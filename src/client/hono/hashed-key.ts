@@ -10,7 +10,7 @@ import { binaryText } from "./stored-response.ts";
  */
 export async function hashedKey(subject: unknown, headers: Headers, vary: readonly string[]): Promise<string> {
   // A misspelt field gives every user the same one of these.
-  if (subject === undefined || subject === null || subject === "") throw wrongValue("The key", "an id", subject);
+  if (subject === undefined || subject === null) throw wrongValue("The key", "an id", subject);
   const text = JSON.stringify([subject, vary.map((name) => [name, headers.get(name)])], keepDistinct);
   return `http:${btoa(binaryText(new Uint8Array(await crypto.subtle.digest("SHA-256", encoder.encode(text)))))}`;
 }

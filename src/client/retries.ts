@@ -37,7 +37,8 @@ export class Retries {
     this.last = error;
     this.lastDurationMs = durationMs;
     if (error.outcome === "unknown" && this.repetition !== "read") this.unknown = error;
-    if (error.status !== undefined) this.refusal = error;
+    // A node without a ledger says nothing about the request, so a validator's refusal is the one to report.
+    if (error.status !== undefined && !(error.code === "no_ledger" && this.refusal)) this.refusal = error;
   }
 
   /** @returns the pause before the next attempt, or undefined if the call has failed */

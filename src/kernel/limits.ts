@@ -216,9 +216,13 @@ export const limits = {
   backupKeepMs: 10_000,
   /** How long a backup waits for the other nodes to say which ledger they hold, and for its own to catch up, in ms. */
   backupLedgerMs: 2_000,
+  /** How long the removal of a running node waits for another to fetch its ledger entries, in ms. */
+  ledgerHandOverMs: 5_000,
+  /** The room that the dry run of a recovery sets aside for the new log: its first segment and two spare ones. */
+  recoveryLogBytes: 48 * 1024 * 1024,
   /** How long the fetch of an earlier ledger counts as under way after its last piece, in ms. */
   pastLedgerSilenceMs: 5_000,
-  /** How long a submit waits for the node to fetch the earlier ledgers, in ms. */
+  /** How long the first submits wait for the node to fetch the earlier ledgers, in ms. */
   pastLedgerWaitMs: 3_000,
   /** How long Redis's promoted primary may be unreachable before sentinels that missed its promotion count, in ms. */
   lostPrimaryMs: 30_000,

@@ -30,6 +30,8 @@ export interface Subsystem extends Partial<Handlers> {
   refuse?(): void | Promise<void>;
   /** Hands over to the other nodes. The engine still runs, and no request does. A broken node skips this. */
   leave?(): Promise<void>;
+  /** Waits until the cluster can do without a member that is about to be removed. @throws {ApiError} */
+  beforeRemoval?(nodeId: string): Promise<void>;
   close?(): void;
 }
 

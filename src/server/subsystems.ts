@@ -27,7 +27,7 @@ export class Subsystems {
 
   /** Pauses while it loads the queues' shards. */
   *open(context: NodeContext): Steps<OpenSubsystems> {
-    this.add(openCluster(context));
+    this.add(openCluster(context, (nodeId) => this.beforeRemoval(nodeId)));
     this.add(openLocks(context));
     const queues = this.add(yield* openQueues(context));
     this.add(openJobs(context, queues.shards));
@@ -55,6 +55,10 @@ export class Subsystems {
 
   async leave(): Promise<void> {
     for (const subsystem of this.all) await subsystem.leave?.();
+  }
+
+  private async beforeRemoval(nodeId: string): Promise<void> {
+    for (const subsystem of this.all) await subsystem.beforeRemoval?.(nodeId);
   }
 
   close(): void {

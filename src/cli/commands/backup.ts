@@ -72,7 +72,7 @@ export const backupCommand = clientCommand({
       const deleted = keep === undefined ? [] : deleteOlderBackups(named, keep);
       const text = statusText(context, named, deleted, saved, isRecorded);
       context.process[stream?.isStandard === true ? "stderr" : "stdout"].write(text);
-      const warnings = context.json ? [] : (saved.warnings ?? []);
+      const warnings = context.json ? [] : saved.warnings;
       for (const warning of warnings) context.process.stderr.write(plain`mufakat: ${warning}.\n`);
     } catch (error) {
       throw explained(error, file, confirm);
@@ -163,7 +163,7 @@ function statusText(
   context: Context,
   file: string,
   deleted: readonly string[],
-  { head, snapshot, bytes, warnings = [] }: SavedBackup,
+  { head, snapshot, bytes, warnings }: SavedBackup,
   recorded: boolean,
 ): string {
   const { clusterName, clusterId, wallMs, version } = head;

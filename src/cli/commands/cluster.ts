@@ -47,7 +47,8 @@ const clusterRemoveCommand = clientCommand({
   brief: "Remove a node from the cluster",
   details: [
     "A leader transfers leadership first. The removed node exits with 78, and its data directory cannot be " +
-      "reused. The request is refused for the last node, or if too few others are connected.",
+      "reused. The request is refused for the last node, if too few others are connected, or while the node " +
+      "runs and no other has its ledger entries.",
     LEDGER_COST,
   ],
   json: "{status, node_id, replica}",

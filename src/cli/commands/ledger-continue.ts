@@ -6,6 +6,7 @@ import { CONTINUITY_LEVEL } from "../../kernel/feature-level.ts";
 import { limits } from "../../kernel/limits.ts";
 import { ACCESS_FILE, SQS_KEY_FILE, tlsFileName } from "../../server/configuration.ts";
 import { carryFiles } from "../../server/ledger/carry-files.ts";
+import { type EntryRange, rangesText } from "../../server/ledger/entry-range.ts";
 import {
   type Cut,
   GENESIS_FILE,
@@ -30,6 +31,7 @@ import { clientCommand } from "../support/definition/client-command.ts";
 import { optionalFlag, textFlag } from "../support/definition/flags.ts";
 import { printable } from "../support/streams/output.ts";
 import { closedLedger, STATUS_MS, type Validator, validatorsOf } from "./ledger/closed-ledger.ts";
+import { missingEntries, missingWarning } from "./ledger/missing-entries.ts";
 
 export const continueCommand = clientCommand({
   brief: "Continue a closed ledger under a new genesis",
@@ -37,10 +39,10 @@ export const continueCommand = clientCommand({
     "Use it after a restore or recovery, or when too few validators can ever sign again. It verifies the longest " +
       "ledger among the running nodes, and writes new keys and a genesis file that continues it. The cluster " +
       "changes only when you restart each validator with those files.",
-    "It warns of every node that may have later entries. It also copies the certificates, the CA, access.json and " +
+    "It warns of entries that no new validator has, and of every node that may have later ones. It also copies the certificates, the CA, access.json and " +
       "sqs.key from KEYS, because a node looks for its files beside its secrets file.",
   ],
-  json: "{cluster_id, genesis, predecessor, cut: {sequence, batch, chain_hash}, nodes: [{node, secrets}], absent, copied}",
+  json: "{cluster_id, genesis, predecessor, cut: {sequence, batch, chain_hash}, nodes: [{node, secrets}], absent, missing: [{from, to}], copied}",
   exitCodes:
     "0 written, 1 the ledger is not closed, 65 it does not verify, 69 cluster unavailable, 78 wrong keys or DIR has keys",
   args: [{ brief: "Directory for the new keys", placeholder: "DIR" }],
@@ -77,6 +79,7 @@ export const continueCommand = clientCommand({
       throw new CliError("usage", `--nodes must include ${source.status.node_id}, which passes the entries on.`);
     }
     const cut = await verifiedEnd(source, genesis);
+    const missing = await missingEntries(genesis, answers, [...nodes.keys()]);
     const continued = { genesis, cut, runsIn: cluster.cluster_id, operator };
     const successor = writeGenesis(directory, genesis.cluster, nodes, continued);
     const { copied, failed } = carryFiles(dir, directory);
@@ -87,14 +90,20 @@ export const continueCommand = clientCommand({
       cut: { sequence: cut.sequence, batch: cut.batch, chain_hash: cut.chainHash },
       nodes: successor.nodes.map((node) => ({ node, secrets: join(directory, secretsFile(node)) })),
       absent,
+      missing: missing.map(({ from, to }) => ({ from, to })),
       copied,
     };
     const uncopied = failed.length === 0 ? [] : [`Copy these files from ${dir} to ${directory}: ${failed.join(", ")}.`];
     // A closed ledger's validators are not members either, but those have lost their data with the old cluster.
     const removed = absent.filter(
-      (node) => !successors.includes(node) && !cluster.members.some((member) => member.node_id === node),
+      (node) =>
+        !(successors.includes(node) && nodes.has(node)) && !cluster.members.some((member) => member.node_id === node),
     );
-    const warnings = [...lossWarnings(cut, absent, answers, removed), ...uncopied];
+    const warnings = [
+      ...missing.map((each) => missingWarning(each, absent, successor.nodes)),
+      ...lossWarnings(cut, absent, answers, removed, missing),
+      ...uncopied,
+    ];
     context.process.stderr.write(warnings.map((warning) => `warning: ${printable(warning)}\n`).join(""));
     const lines = [
       `The ledger goes on with entry ${cut.sequence + 1} once its validators restart with their new keys:`,
@@ -118,8 +127,12 @@ export function lossWarnings(
   absent: readonly string[],
   answers: readonly Validator[],
   removed: readonly string[] = [],
+  missing: readonly EntryRange[] = [],
 ): string[] {
-  const kept = `The new ledger keeps ${cut.sequence === 0 ? "no entries" : `the entries up to ${cut.sequence}`}.`;
+  const kept =
+    missing.length > 0
+      ? `The new ledger goes on after entry ${cut.sequence}, without ${rangesText(missing)}.`
+      : `The new ledger keeps ${cut.sequence === 0 ? "no entries" : `the entries up to ${cut.sequence}`}.`;
   const unproven = answers
     .filter(({ status }) => status.sequence > cut.sequence)
     .map(({ status }) => `${kept} ${status.node_id} lists entries up to ${status.sequence}, but has not proven them.`);

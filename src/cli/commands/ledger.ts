@@ -101,7 +101,7 @@ const tailCommand = clientCommand({
   async run(context) {
     const { from, follow } = context.flags;
     for (let next = from ?? (await lastTen(context)); ;) {
-      const page = await context.call("ledger.entries", { from: next, limit: PAGE });
+      const page = await pageFrom(context, next);
       printExactly(
         context,
         page.entries.map((entry) => (context.json ? `${exactJson(entry)}\n` : entryLine(entry))).join(""),
@@ -112,6 +112,19 @@ const tailCommand = clientCommand({
     }
   },
 });
+
+/** For entries that are lost, it warns and returns an empty page that leads past them. */
+async function pageFrom(context: ClientContext, from: number): Promise<Omit<Output<"ledger.entries">, "last">> {
+  try {
+    return await context.call("ledger.entries", { from, limit: PAGE });
+  } catch (error) {
+    if (!(error instanceof CliError)) throw error;
+    const lostTo = (error.details as { lost_to?: unknown } | undefined)?.lost_to;
+    if (typeof lostTo !== "number") throw error;
+    context.process.stderr.write(plain`warning: ${error.message}\n`);
+    return { entries: [], next: lostTo + 1 };
+  }
+}
 
 async function lastTen(context: ClientContext): Promise<number> {
   const { sequence } = await context.call("ledger.status", {});

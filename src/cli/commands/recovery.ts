@@ -287,7 +287,7 @@ export const recoverCommand = command({
   ],
   json:
     'like "mufakat restore", with {recovered, old_data} in place of {taken_at, version}; without ' +
-    "--accept-loss, {recovered: false, last_index, last_term, is_damaged, …}",
+    "--accept-loss, {recovered: false, last_index, last_term, is_damaged, warnings, …}",
   exitCodes: "0 recovered, 1 --accept-loss is missing, 78 --data is in use, damaged or missing",
   flags: {
     fromSurvivor: switchFlag("Required: confirms that the majority is permanently lost"),
@@ -307,7 +307,10 @@ export const recoverCommand = command({
       if (!acceptLoss) {
         const survey = surveySurvivor(dataDirectory, bar.update);
         bar.end();
-        context.print({ recovered: false, ...surveyJson(survey) }, surveyText(survey));
+        context.print(
+          { recovered: false, ...surveyJson(survey), warnings: surveyWarnings(survey) },
+          surveyText(survey),
+        );
         context.process.exitCode = exitCode.failure;
         return;
       }
@@ -327,7 +330,16 @@ export const recoverCommand = command({
   },
 });
 
-function surveyText({ path, nodeId, clusterName, last, missing, counts, shards, ledger }: Survey): string {
+function surveyWarnings({ shortage }: Survey): string[] {
+  if (shortage === undefined) return [];
+  const [needed, free] = [Math.ceil(shortage.neededBytes / 2 ** 20), Math.floor(shortage.freeBytes / 2 ** 20)];
+  return [
+    `the recovery needs about ${needed} MiB beside the old files, and the disk has ${free} MiB: free some space first`,
+  ];
+}
+
+function surveyText(survey: Survey): string {
+  const { path, nodeId, clusterName, last, missing, counts, shards, ledger } = survey;
   const lacks =
     missing === undefined
       ? ""
@@ -335,6 +347,7 @@ function surveyText({ path, nodeId, clusterName, last, missing, counts, shards, 
   return (
     plain`survivor  ${nodeId} of cluster ${clusterName}, in ${path}\n` +
     `has       ${countsText(counts)}, as of entry ${last.index} of term ${last.term}\n${lacks}${shards.map(shardText).join("")}` +
+    warningsText(surveyWarnings(survey)) +
     `\nA recovery would leave this:\n${ledgerLines(ledger).join("\n")}\n\n` +
     `${LOSS}\n` +
     "Nothing was changed. With --accept-loss this node becomes a new cluster.\n"

@@ -41,7 +41,10 @@ export async function holdLedger(
   const untilMs = performance.now() + limits.backupLedgerMs;
   while ((isBehind() || host.archive.lastCertified < proposed) && performance.now() < untilMs) await Bun.sleep(POLL_MS);
   if (isBehind()) {
-    const message = "This node is still fetching the ledger from the others: retry later, or use another node.";
+    const message =
+      "This node is still fetching the ledger from the others: retry later, or use another node. If the validators " +
+      'that have its entries are gone for good, remove them from the cluster, run "mufakat ledger continue", and ' +
+      "restart with the new keys first.";
     throw new ApiError("backup_failed", { message, details: { reason: "ledger" } });
   }
   const { archive } = host;

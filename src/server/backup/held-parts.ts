@@ -82,7 +82,7 @@ async function chooseLedger(
   }
 }
 
-function reportsOf(sources: PartSources, others: readonly Member[], answers: Answers): LedgerReport[] {
+export function reportsOf(sources: PartSources, others: readonly Member[], answers: Answers): LedgerReport[] {
   // This node may have joined after a validator went down.
   const known = new Set([sources.own(), ...answers.values()].flatMap(({ ledgerPeers }) => ledgerPeers));
   return others.map(({ nodeId, replica }) => ({

@@ -8,6 +8,8 @@ import type { ReplicaId } from "../../raft/types.ts";
 const HeldLedger = z.object({
   /** The genesis ids of the ledger's predecessors, oldest first, and then its own. */
   chain: z.array(z.string()).min(1),
+  /** The last entry of each ledger in `chain`. */
+  ends: z.array(z.int()),
   /** The ids in `chain` whose entries the node has not received. */
   missing: z.array(z.string()),
   /** Those of them that no validator has. */

@@ -1,5 +1,6 @@
 /** Decides what a backup's ledger must contain to be whole, and which nodes have that (rule M4). */
 import { ApiError } from "../../api/errors.ts";
+import { type EntryRange, hasEntries } from "../ledger/entry-range.ts";
 import type { HeldLedger, Holdings } from "./holdings.ts";
 
 /** What is known of one member. */
@@ -68,6 +69,26 @@ export function mayExceed(peer: Holdings["ledger"], own: Holdings["ledger"]): bo
   if (!peer.isClosed || typeof own === "string") return true;
   const predecessors = peer.chain.filter((id) => has(peer, id));
   return !isWhole(own, { id: idOf(peer), predecessors, batch: peer.certified });
+}
+
+/**
+ * The entries that a node has and the others lack. If none of the others runs the ledger, none can fetch them, and one
+ * that is away or locked is taken to have them.
+ */
+export function entriesOnlyOn(node: HeldLedger, others: readonly LedgerReport["ledger"][]): EntryRange[] {
+  const running = others.filter((other) => typeof other !== "string");
+  if (running.length === 0 && others.some((other) => other !== "none")) return [];
+  return node.chain.flatMap((id, i) => {
+    const all = { from: (node.ends[i - 1] ?? 0) + 1, to: node.ends[i] ?? 0 };
+    if (!has(node, id) || !hasEntries(all)) return [];
+    const holders = running.filter((other) => has(other, id));
+    const hasAll = (other: HeldLedger): boolean =>
+      idOf(other) !== id || (idOf(node) === id ? other.certified >= node.certified : (other.ends[i] ?? 0) >= all.to);
+    if (holders.some(hasAll)) return [];
+    // A node that lists the last entry may still lack its proof.
+    const next = holders.map(({ ends }) => Math.min((ends[i] ?? 0) + 1, all.to));
+    return { from: Math.max(all.from, ...next), to: all.to };
+  });
 }
 
 /** Explains why no node has the whole ledger. */

@@ -14,6 +14,7 @@ import type { LedgerSubsystem } from "../ledger/open.ts";
 import { sha256 } from "../ledger/sha256.ts";
 import type { NodeContext, Subsystem } from "../subsystem.ts";
 import { auditParts, holdLedger, type LedgerSource } from "./backup-parts.ts";
+import { awaitHandOver } from "./hand-over.ts";
 import { type HeldLedger, type Holdings, HoldingsExchange } from "./holdings.ts";
 import { mayExceed } from "./ledger-choice.ts";
 import { LedgerPeers } from "./ledger-peers.ts";
@@ -61,7 +62,7 @@ export function openPartSources(context: NodeContext, { service, past }: LedgerS
   /** When each connected peer is asked next. */
   const surveyAtMs = new Map<ReplicaId, number>();
   engine.holdings = exchange;
-  return {
+  const sources: PartSources & Subsystem = {
     areKnown: () => group.state.featureLevel >= CONTINUITY_LEVEL,
     async exist() {
       // This node may not have received the ledger's entries yet.
@@ -74,6 +75,7 @@ export function openPartSources(context: NodeContext, { service, past }: LedgerS
     own,
     ask,
     validators: engine.validators,
+    beforeRemoval: (nodeId) => awaitHandOver(sources, group, nodeId),
     tick() {
       const nowMs = engine.nowMs();
       for (const peer of engine.peers()) {
@@ -90,6 +92,7 @@ export function openPartSources(context: NodeContext, { service, past }: LedgerS
     },
     close: () => void (engine.holdings = undefined),
   };
+  return sources;
 }
 
 function hasParts({ hasAudit, ledger }: Holdings): boolean {
@@ -102,6 +105,7 @@ function heldLedger({ genesis, host, past }: LedgerSource, isClosed: boolean): H
   const missing = past?.all.filter(({ archive }) => archive === undefined) ?? [];
   return {
     chain: [...predecessorsOf(genesis).map((earlier) => earlier.genesis.clusterId), genesis.clusterId],
+    ends: [...predecessorsOf(genesis).map(({ cut }) => cut.sequence), host.sequence],
     missing: missing.map((each) => each.genesis.clusterId),
     lost: missing.filter(({ isLost }) => isLost).map((each) => each.genesis.clusterId),
     isClosed,

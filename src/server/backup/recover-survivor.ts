@@ -1,4 +1,4 @@
-import { existsSync, readdirSync, renameSync } from "node:fs";
+import { existsSync, readdirSync, renameSync, statfsSync, statSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { systemClock } from "../../io/clocks.ts";
 import { cutShort, RECOVERING, refuseDirectory, UNFINISHED_MARK } from "../../io/disk/data-directory.ts";
@@ -7,12 +7,15 @@ import { lockDirectory } from "../../io/disk/directory-lock.ts";
 import { settleSwap, stagingOf, swapIn } from "../../io/disk/directory-swap.ts";
 import { syncDirectory } from "../../io/disk/durable-file.ts";
 import { finishDirectory, isSealed, NewDataDirectory } from "../../io/disk/new-data-directory.ts";
+import { limits } from "../../kernel/limits.ts";
+import { snapshotBytes } from "../../kernel/snapshot-pages.ts";
 import { StartError } from "../../kernel/start-error.ts";
 import { runAtOnce } from "../../kernel/steps.ts";
 import type { ControlMachine } from "../../control/control-machine.ts";
 import { roleIn } from "../../raft/configuration.ts";
 import type { Floor, GroupId, LogPoint, ReplicaId } from "../../raft/types.ts";
 import { CONTROL_GROUP, type MachineFor } from "../cluster/group-kinds.ts";
+import { databaseFiles } from "../ledger/ledger-files.ts";
 import {
   foundCluster,
   type Founded,
@@ -41,6 +44,8 @@ export interface Survey {
   readonly shards: readonly ShardSurvey[];
   /** Undefined if the node was no validator. */
   readonly ledger: LedgerExtent | undefined;
+  /** Set if the disk has less room than the new files will take. */
+  readonly shortage: { readonly neededBytes: number; readonly freeBytes: number } | undefined;
 }
 
 /** A summary of one shard. The best survivor for the control group need not be the best for a shard. */
@@ -86,8 +91,32 @@ export function surveySurvivor(path: string, progress: Progress, machineFor?: Ma
     const { identity, last, machine, missing, ledger } = survivor;
     const { nodeId, clusterName, clusterId } = identity;
     const shards = shardSurveys(survivor);
-    return { path, nodeId, clusterName, clusterId, last, missing, counts: machine.locks.counts, ledger, shards };
+    return {
+      path,
+      nodeId,
+      clusterName,
+      clusterId,
+      last,
+      missing,
+      counts: machine.locks.counts,
+      ledger,
+      shards,
+      shortage: shortageOf(path, survivor),
+    };
   });
+}
+
+/** The states are measured by serializing them, because the old snapshots say nothing of what the log has added. */
+function shortageOf(path: string, survivor: Survivor): Survey["shortage"] {
+  let neededBytes: number = limits.recoveryLogBytes;
+  for (const name of databaseFiles(path)) neededBytes += statSync(join(path, name)).size;
+  for (const { machine } of [survivor, ...survivor.shards]) {
+    for (const bytes of snapshotBytes(machine.snapshot())) neededBytes += bytes.length;
+  }
+  const { blocks, bavail, bsize } = statfsSync(path);
+  const freeBytes = bavail * bsize;
+  // Some file systems report no size at all.
+  return blocks > 0 && freeBytes < neededBytes ? { neededBytes, freeBytes } : undefined;
 }
 
 /**

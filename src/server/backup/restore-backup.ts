@@ -15,7 +15,7 @@ import type { BackupHead, BackupPart } from "../../wal/backup-format.ts";
 import { BackupReader } from "../../wal/backup-reader.ts";
 import { checkingMachine, CONTROL_GROUP, kindOf, type MachineFor, machineOf } from "../cluster/group-kinds.ts";
 import type { LedgerGenesis } from "../ledger/genesis.ts";
-import { NO_MOMENT, requireWhole, whyPartial } from "./backup-caveats.ts";
+import { NO_MOMENT, requireWhole, whyLedgerHasGaps, whyPartial } from "./backup-caveats.ts";
 import { forEachPiece } from "./file-pieces.ts";
 import {
   foundCluster,
@@ -130,7 +130,7 @@ export async function restoreBackup(options: RestoreOptions, progress: Progress)
       adminToken,
       backup: head,
       audited,
-      warnings,
+      warnings: [...warnings, ...unservedWarnings(ledger, nodeId)],
       auditPath: join(founded.path, RESTORED_AUDIT),
     };
   } finally {
@@ -177,15 +177,30 @@ async function readBackup(source: BackupInput, progress: Progress, directory?: (
         ledger === undefined ? "no ledger" : `the ledger of another genesis (cluster id ${ledger.clusterId})`;
       throw new BackupError("foreign_backup", `holds ${what}`);
     }
-    return { ...groups, ledger, audited: [...parts.audited], warnings: warningsOf(groups) };
+    return { ...groups, ledger, audited: [...parts.audited], warnings: warningsOf(groups, parts.ledgers) };
   } finally {
     parts.close();
   }
 }
 
-function warningsOf({ head, machine }: Pick<ReadBackup, "head" | "machine">): string[] {
-  const caveats = [whyPartial(head), machine.featureLevel < MOMENT_LEVEL ? NO_MOMENT : undefined];
+function warningsOf(
+  { head, machine }: Pick<ReadBackup, "head" | "machine">,
+  ledgers: readonly LedgerGenesis[],
+): string[] {
+  const caveats = [
+    whyPartial(head),
+    whyLedgerHasGaps(ledgers),
+    machine.featureLevel < MOMENT_LEVEL ? NO_MOMENT : undefined,
+  ];
   return caveats.flatMap((caveat) => (caveat === undefined ? [] : `the backup ${caveat}`));
+}
+
+function unservedWarnings(ledger: RestoredLedger | undefined, nodeId: string): string[] {
+  if (ledger === undefined || ledger.sequence === 0 || ledger.validators.includes(nodeId)) return [];
+  return [
+    `${nodeId} is no validator, and only a validator passes the ledger's entries on. To keep them, restore again into ` +
+      `an empty directory, with one of these as --id: ${ledger.validators.join(", ")}`,
+  ];
 }
 
 function inheritedFrom(machine: StateMachine<unknown>, snapshot: Snapshot): InheritedGroup {

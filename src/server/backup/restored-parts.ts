@@ -29,11 +29,15 @@ export interface RestoredLedger extends KeptLedger {
   readonly genesis: LedgerGenesis;
   /** The number of its last entry. */
   readonly sequence: number;
+  /** The nodes of its last set. */
+  readonly validators: readonly string[];
 }
 
 export class RestoredParts {
   /** The nodes whose audit logs have been read. */
   readonly audited = new Set<string>();
+  /** The ledgers that have been read, oldest first. */
+  readonly ledgers: LedgerGenesis[] = [];
   /** Where each earlier ledger ended, by its cluster id. */
   private readonly ends = new Map<string, Cut>();
   private copy: LedgerCopy | undefined;
@@ -93,6 +97,7 @@ export class RestoredParts {
     // The key stays silent even if the log with its `silenced` record is lost (rule P5).
     this.store?.markSigned();
     this.copy = new LedgerCopy(genesis, this.store);
+    this.ledgers.push(genesis);
     this.tail = [];
     return this.copy;
   }
@@ -115,6 +120,7 @@ export class RestoredParts {
     return {
       genesis,
       sequence,
+      validators: copy.sets.at(-1)?.nodes ?? genesis.nodes,
       clusterId: genesis.clusterId,
       batches: batch,
       certified: batch,
@@ -167,7 +173,8 @@ export class RestoredParts {
   }
 }
 
-function readEmbeddedGenesis(bytes: Uint8Array): LedgerGenesis {
+/** @throws {DecodeError} */
+export function readEmbeddedGenesis(bytes: Uint8Array): LedgerGenesis {
   demand(bytes.length <= limits.maxSettingsFileBytes, "its genesis is too large");
   try {
     return genesisOf(JSON.parse(new TextDecoder().decode(bytes)), "in it");

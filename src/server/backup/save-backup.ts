@@ -4,17 +4,20 @@ import { dirname } from "node:path";
 import { messageOf } from "../../client/errors.ts";
 import { errorCode, replaceableFile, syncDirectory } from "../../io/disk/durable-file.ts";
 import { assert } from "../../kernel/assert.ts";
+import { DecodeError } from "../../kernel/bytes.ts";
 import { StartError } from "../../kernel/start-error.ts";
 import type { Snapshot } from "../../raft/types.ts";
 import type { BackupHead } from "../../wal/backup-format.ts";
 import { BackupReader } from "../../wal/backup-reader.ts";
 import { CONTROL_GROUP } from "../cluster/group-kinds.ts";
+import type { LedgerGenesis } from "../ledger/genesis.ts";
 import { type HttpAnswer, httpDownload, RefusedDownload, tlsFault } from "../outgoing/http-request.ts";
 import type { NodeTarget } from "../outgoing/node-client.ts";
-import { MOMENT_HEADER, NO_MOMENT, requireWhole, UNAUDITED_HEADER } from "./backup-caveats.ts";
+import { MOMENT_HEADER, NO_MOMENT, requireWhole, UNAUDITED_HEADER, whyLedgerHasGaps } from "./backup-caveats.ts";
 import { forEachPiece } from "./file-pieces.ts";
 import type { Progress } from "./found-cluster.ts";
 import { PartialFile } from "./partial-file.ts";
+import { readEmbeddedGenesis } from "./restored-parts.ts";
 
 export interface BackupNode extends NodeTarget {
   /** The idle timeout. Defaults to five minutes. */
@@ -33,8 +36,8 @@ export interface SavedBackup {
   readonly snapshot: Snapshot;
   /** The file size. */
   readonly bytes: number;
-  /** What the node has said that the download lacks. */
-  readonly warnings?: readonly string[];
+  /** What the backup lacks. Some of that only the node can say, during a download. */
+  readonly warnings: readonly string[];
 }
 
 /** The node did not deliver a backup. */
@@ -107,7 +110,7 @@ export async function streamBackup(
     await write(chunk);
     progress("saving", bytes, total);
   });
-  return { ...saved, warnings };
+  return { ...saved, warnings: [...warnings, ...saved.warnings] };
 }
 
 /** A node before release 0.4.0 sends neither header. */
@@ -154,12 +157,14 @@ function startReading(): Reading {
   let snapshot: Snapshot | undefined;
   let total = 0;
   let bytes = 0;
+  const ledgers: LedgerGenesis[] = [];
   const reader = new BackupReader({
     head: (found) => void (head = found),
     group(group, found) {
       total += found.totalBytes;
       if (group === CONTROL_GROUP) snapshot = found;
     },
+    part: (part) => void (part.kind === "genesis" && ledgers.push(...readableGenesis(part.bytes))),
   });
   return {
     take(chunk) {
@@ -170,9 +175,20 @@ function startReading(): Reading {
     finish() {
       reader.finish();
       assert(head !== undefined && snapshot !== undefined, "a backup that was read has a head and a group");
-      return { head, snapshot, bytes };
+      const gaps = whyLedgerHasGaps(ledgers);
+      return { head, snapshot, bytes, warnings: gaps === undefined ? [] : [`the backup ${gaps}`] };
     },
   };
+}
+
+/** The genesis of a later release must not keep this command from saving the backup. */
+function readableGenesis(bytes: Uint8Array): LedgerGenesis[] {
+  try {
+    return [readEmbeddedGenesis(bytes)];
+  } catch (error) {
+    if (error instanceof DecodeError) return [];
+    throw error;
+  }
 }
 
 async function* download(

@@ -10,8 +10,16 @@ import type { Register } from "../dispatch/handler.ts";
 
 type NewNode = Omit<OperationInput<typeof addNode>, "replace" | "cluster_id">;
 
+/** Waits until the cluster can do without the node. @throws {ApiError} */
+export type BeforeRemoval = (nodeId: string) => Promise<void>;
+
 /** @param loopbackOnly rejects members on other machines, because this node does not require TLS and tokens */
-export function memberOperations(register: Register, group: ControlGroup, loopbackOnly: boolean): void {
+export function memberOperations(
+  register: Register,
+  group: ControlGroup,
+  loopbackOnly: boolean,
+  beforeRemoval?: BeforeRemoval,
+): void {
   register(addNode, async ({ replace, cluster_id: clusterId, ...node }, { request }) => {
     await group.readBarrier();
     if (node.incarnation !== undefined && group.state.restoredAtMs > 0) refuseEarlierRelease(request);
@@ -24,6 +32,7 @@ export function memberOperations(register: Register, group: ControlGroup, loopba
       throw unknownNode(node.node_id, status.members, "if it was already removed, give its peer address");
     }
     if (replace && before !== undefined && !isPrepared(node, before)) {
+      await beforeRemoval?.(before.nodeId);
       await change(group, { type: "remove", replica: before.replica, isLost: true });
     }
     const wanted = { type: "add", node: nodeFacts(node, replace ? before : undefined) } as const;
@@ -50,6 +59,7 @@ export function memberOperations(register: Register, group: ControlGroup, loopba
     const { members } = group.status();
     const member = members.find((each) => each.nodeId === nodeId);
     if (member === undefined) throw unknownNode(nodeId, members);
+    await beforeRemoval?.(nodeId);
     const { replica } = await change(group, { type: "remove", replica: member.replica });
     return { status: "removed" as const, node_id: nodeId, replica };
   });

@@ -1,16 +1,19 @@
 import { isProtected } from "../configuration.ts";
 import type { NodeContext, Subsystem } from "../subsystem.ts";
 import { apiErrorOf } from "./control-group.ts";
-import { memberOperations } from "./member-operations.ts";
+import { type BeforeRemoval, memberOperations } from "./member-operations.ts";
 import { clusterOperations } from "./operations.ts";
 
 /** Status, leadership and membership. The control group serves them. */
-export function openCluster({ configuration, group, redisHealth }: NodeContext): Subsystem {
+export function openCluster(
+  { configuration, group, redisHealth }: NodeContext,
+  beforeRemoval: BeforeRemoval,
+): Subsystem {
   const loopbackOnly = !configuration.insecure && !isProtected(configuration.security);
   return {
     handlers(register) {
       clusterOperations(register, group, redisHealth);
-      memberOperations(register, group, loopbackOnly);
+      memberOperations(register, group, loopbackOnly, beforeRemoval);
     },
     apiError: (error) => apiErrorOf(error, group),
     refuse: () => group.close(),

@@ -43,13 +43,15 @@ export async function earlierEntry(
   throw refusal;
 }
 
+/** Only the first submits wait. If every retry did, the client's time would run out during one, and hide the cause. */
 async function fetched(past: PastLedgers): Promise<void> {
-  const untilMs = performance.now() + limits.pastLedgerWaitMs;
+  const untilMs = (past.submitsWaitUntilMs ??= performance.now() + limits.pastLedgerWaitMs);
   for (let awaited = past.awaited; awaited !== undefined; awaited = past.awaited) {
     if (performance.now() >= untilMs) {
       const message =
         `This node cannot recognize a retry before it has received the entries up to ${awaited.cut.sequence}: ` +
-        "use another node, or start every validator with the new genesis file. The request had no effect.";
+        "use another node, or start every validator with the new genesis file. If one is gone for good, remove it " +
+        "from the cluster. The request had no effect.";
       throw new ApiError("not_ready", { message });
     }
     await Bun.sleep(POLL_MS);

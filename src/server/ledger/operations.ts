@@ -18,6 +18,7 @@ import type { EntryProof } from "../../ledger/proof.ts";
 import type { Client, ExecutedCertificate } from "../../pbft/types.ts";
 import type { ControlGroup, MemberStatus } from "../cluster/control-group.ts";
 import { type DialMember, dialPlainly, httpRequest } from "../outgoing/http-request.ts";
+import { entriesOf, rangesText } from "./entry-range.ts";
 import { SubmitForwarder } from "./forward-submit.ts";
 import type { LedgerService } from "./ledger-service.ts";
 import type { PastLedger, PastLedgers } from "./past-ledgers.ts";
@@ -214,7 +215,14 @@ function clientOf(
 function readable({ host, texts }: LedgerService, past: PastLedger | undefined): Readable {
   if (past === undefined) return { archive: host.archive, texts };
   if (past.archive !== undefined) return { archive: past.archive, texts: past.texts, cut: past.archive.newest };
-  const message = `This node has not received the entries up to ${past.cut.sequence} from the others yet: use another node.`;
+  const range = entriesOf(past);
+  if (past.isLost) {
+    const message = `The ledger has lost ${rangesText([range])}: no validator has them. An earlier backup or export may.`;
+    throw new ApiError("unknown_entry", { message, details: { last: host.sequence, lost_to: range.to } });
+  }
+  const message =
+    `This node has not received ${rangesText([range])} from the others yet: use another node, or start every ` +
+    "validator with its keys. If one is gone for good, remove it from the cluster.";
   throw new ApiError("not_ready", { message });
 }
 

@@ -63,6 +63,8 @@ interface PastLedgerPorts {
 export class PastLedgers {
   /** Oldest first. */
   readonly all: readonly PastLedger[];
+  /** Set by the first submit that waits for one of them. */
+  submitsWaitUntilMs: number | undefined;
   private readonly stores = new Map<PastLedger, SqliteLedger>();
   /** The peers that have said that they lack a ledger. */
   private readonly lacking = new Map<PastLedger, Set<ReplicaId>>();

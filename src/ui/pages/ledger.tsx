@@ -1,5 +1,7 @@
 import type { VNode } from "preact";
 import type { Caller } from "../../client/caller.ts";
+import type { MufakatError } from "../../client/errors.ts";
+import type { Output } from "../../client/operations.ts";
 import { POLL } from "../data/feed.ts";
 import { useReading, useView } from "../data/hooks.ts";
 import type { Member } from "../data/live.ts";
@@ -117,12 +119,17 @@ function phaseSteps(ledger: Validator["ledger"]): VNode {
   );
 }
 
+/** Passes over the entries of an earlier ledger that is lost. */
+function entriesFrom(caller: Caller, from: number): Promise<Output<"ledger.entries">> {
+  return caller.call("ledger.entries", { from, limit: LATEST }, POLL).catch((error: MufakatError) => {
+    const lostTo = error.details?.["lost_to"];
+    if (typeof lostTo !== "number") throw error;
+    return entriesFrom(caller, lostTo + 1);
+  });
+}
+
 function Entries({ caller, ledger: { sequence: last, node_id: node } }: Validator): VNode {
-  const reading = useReading(
-    () => caller.call("ledger.entries", { from: Math.max(1, last - LATEST + 1), limit: LATEST }, POLL),
-    [],
-    last,
-  );
+  const reading = useReading(() => entriesFrom(caller, Math.max(1, last - LATEST + 1)), [], last);
   return (
     <Card title="Latest entries" note={`As ${node} reports them; not verified`}>
       <Loaded from={reading}>

@@ -102,6 +102,7 @@ function settled(): Promise<void> {
 
 const ledger: HeldLedger = {
   chain: ["a"],
+  ends: [0],
   missing: [],
   lost: [],
   isClosed: false,

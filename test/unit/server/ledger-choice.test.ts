@@ -2,6 +2,7 @@
 import { expect, test } from "bun:test";
 import type { HeldLedger } from "../../../src/server/backup/holdings.ts";
 import {
+  entriesOnlyOn,
   isWhole,
   type LedgerReport,
   mayExceed,
@@ -12,6 +13,7 @@ import {
 const held = (changes: Partial<HeldLedger> = {}): HeldLedger => {
   return {
     chain: ["a"],
+    ends: [5],
     missing: [],
     lost: [],
     isClosed: false,
@@ -23,7 +25,7 @@ const held = (changes: Partial<HeldLedger> = {}): HeldLedger => {
     ...changes,
   };
 };
-const continued = (changes: Partial<HeldLedger> = {}) => held({ chain: ["a", "b"], ...changes });
+const continued = (changes: Partial<HeldLedger> = {}) => held({ chain: ["a", "b"], ends: [5, 9], ...changes });
 
 /** @returns the nodes that have the whole ledger, or the refusal */
 function choice(ledgers: LedgerReport["ledger"][]): string {
@@ -69,6 +71,22 @@ test.each<[string, LedgerReport["ledger"][], RegExp]>([
   ["two nodes run unrelated ledgers", [held(), held({ chain: ["z"] })], /node1 and node2 run different ledgers/],
 ])("a backup's ledger when %s", (_, ledgers, expected) => {
   expect(choice(ledgers)).toMatch(expected);
+});
+
+const lagging = held({ ends: [2], certified: 2 });
+test.each<[string, HeldLedger, LedgerReport["ledger"][], number[][]]>([
+  ["another has them all", held(), [lagging, held()], []],
+  ["the other lags", held(), [lagging, "away"], [[3, 5]]],
+  ["the other lacks the last proof", held(), [held({ certified: 4 })], [[5, 5]]],
+  ["no other runs the ledger", held(), ["none"], [[1, 5]]],
+  ["the ledger is empty", held({ ends: [0], certified: 0 }), ["none"], []],
+  ["the others cannot say what they have", held(), ["away", "locked", "none"], []],
+  ["the other lacks the predecessor", continued(), [continued({ missing: ["a"] })], [[1, 5]]],
+  ["all lack the predecessor", continued({ missing: ["a"] }), [continued({ missing: ["a"] })], []],
+  ["the other has missed the successor", continued(), [held()], [[6, 9]]],
+  ["it has missed the successor", held(), [continued()], []],
+])("the entries that only a leaving node has when %s", (_, node, others, expected) => {
+  expect(entriesOnlyOn(node, others).map(({ from, to }) => [from, to])).toEqual(expected);
 });
 
 test("a peer of a closed ledger matters to a backup only while it is ahead", () => {

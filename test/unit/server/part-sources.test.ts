@@ -7,6 +7,7 @@ const PEER = 2;
 
 const ledgerWith = (prepared: number): HeldLedger => ({
   chain: ["first"],
+  ends: [0],
   missing: [],
   lost: [],
   isClosed: false,

@@ -15,6 +15,9 @@ import { encodeConfiguration } from "../../../src/raft/configuration.ts";
 import type { Entry } from "../../../src/raft/types.ts";
 import { CheckpointWriter } from "../../../src/wal/checkpoint-writer.ts";
 import type { LogRecord } from "../../../src/wal/records.ts";
+import { cli } from "../../support/cli/cli-context.ts";
+import { SmallDisk } from "../../support/cluster/small-disk.ts";
+import { has } from "../../support/needs.ts";
 import { folderDigest } from "../../support/storage/folder-digest.ts";
 import { commandEntries, exclusive, registration, threeNodes, writeNodeData } from "../../support/cluster/node-data.ts";
 import { entries, hardState, logStart } from "../../support/storage/wal.ts";
@@ -90,6 +93,19 @@ describe("recovering from a survivor", () => {
     expect(surveySurvivor(path, silent)).toMatchObject({ last: { index: 3 }, missing: { index: 9, term: 5 } });
     const { generation } = await recoverSurvivor(path, silent, { wallMs: 0 });
     expect([generation, readSurvivor(path, silent).missing]).toEqual([1, undefined]);
+  });
+
+  test.if(has("tmpfs"))("warns in its dry run of a disk that is too small for it", async () => {
+    using disk = new SmallDisk(path, 200);
+    await writeNodeData({ path, records: [hardState(0, 6, 1), entries(0, ...log)] });
+    const recover = (...flags: string[]) => cli(["recover", "--from-survivor", "--data", path, ...flags]);
+    disk.leave(5);
+    const needed = /^warning +the recovery needs about (\d+) MiB .* has 5 MiB/m.exec((await recover()).stdout)?.[1];
+    expect(needed).toBeDefined();
+    expect((await recover("--accept-loss")).code).toBe(78);
+    disk.leave(Number(needed));
+    expect((await recover()).stdout).not.toContain("warning");
+    expect((await recover("--accept-loss")).code).toBe(0);
   });
 
   test("twice creates two successive clusters and keeps all original data", async () => {

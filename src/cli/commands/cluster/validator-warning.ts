@@ -1,5 +1,6 @@
 /** Tells an operator what replacing or removing a node costs the ledger. */
 import type { Output } from "../../../client/operations.ts";
+import { CLOSED } from "../../../server/ledger/silence.ts";
 import type { NodeTarget } from "../../../server/outgoing/node-client.ts";
 import { clusterClient } from "../../support/cluster/cluster-client.ts";
 import { plain } from "../../support/streams/output.ts";
@@ -23,7 +24,10 @@ export async function validatorWarning(
     if (!ledger.validators.includes(node)) return "";
     const { members } = await client.call("cluster.status", { consistency: "local" }, BRIEFLY);
     const isConnected = members.some(({ node_id: id, connected }) => id === node && connected);
-    return plain`warning: ${node} is a validator of the ledger and will never sign again with its key. ${outlook(ledger, node, isConnected, change)}\n`;
+    // The cluster cannot tell what a validator has that is down, or that runs without its keys.
+    const isAlone = ledger.node_id === node && ledger.reachable <= 1 && ledger.sequence > 0;
+    const keep = isAlone ? ` Keep its data directory until another node has shown entry ${ledger.sequence}.` : "";
+    return plain`warning: ${node} is a validator of the ledger and will never sign again with its key. ${outlook(ledger, node, isConnected, change)}${keep}\n`;
   } catch {
     // The change matters more than its warning.
     return "";
@@ -39,6 +43,8 @@ function outlook(
   change: "replace" | "remove",
 ): string {
   const { validators, notices, quorum_size: quorum } = ledger;
+  if (notices.some((notice) => notice.startsWith(CLOSED)))
+    return 'The ledger is closed, and "mufakat ledger continue --nodes" chooses its next validators.';
   const signs = (id: string): boolean =>
     !ledger.byzantine_nodes.includes(id) &&
     (id !== ledger.node_id || ledger.signs) &&

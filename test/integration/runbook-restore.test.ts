@@ -64,7 +64,7 @@ test("an operator restores a backup onto the same machines, and again with a flo
   await follow("Restoring", async (section) => {
     for (const node of nodes) expect(await node.stop()).toBe(0);
     copyFileSync(operator.path("backup"), node1.path("backup"));
-    const restore = section.command("mufakat restore FILE", { FILE: "backup", DIR: node1.data });
+    const restore = section.command("mufakat restore FILE", { FILE: "backup", DIR: node1.data, NAME: node1.id });
     expect((await node1.run(restore, 78)).stderr).toContain("left unchanged");
     for (const node of nodes) renameSync(node.data, node.path("old-data"));
     const { stdout } = await node1.run(restore);
@@ -79,7 +79,9 @@ test("an operator restores a backup onto the same machines, and again with a flo
     // The variant for one machine, which has neither TLS nor tokens.
     const laptop = deployment.addMachine("laptop");
     const [port = 0] = freePorts(3);
-    await laptop.run(section.command("mufakat restore FILE", { FILE: operator.path("backup"), DIR: "data/node1" }));
+    await laptop.run(
+      section.command("mufakat restore FILE", { FILE: operator.path("backup"), DIR: "data/node1", NAME: "node1" }),
+    );
     laptop.start(`${section.command("mufakat up", { DIR: "data" })} --port ${port}`);
     for (const client of [0, 1, 2].map((i) => new NodeClient(`http://127.0.0.1:${port + i}`))) {
       await served(() => client.call("GET", "/readyz"));

@@ -2,8 +2,6 @@
 import { BackupError } from "../../kernel/backup-error.ts";
 import { MOMENT_LEVEL } from "../../kernel/feature-level.ts";
 import { type BackupHead, PARTIAL } from "../../wal/backup-format.ts";
-import { entriesOf, hasEntries, rangesText } from "../ledger/entry-range.ts";
-import { type LedgerGenesis, predecessorsOf } from "../ledger/genesis.ts";
 
 /** The headers of a download. The first is `true` or `false`, and the second lists node ids. */
 export const MOMENT_HEADER = "Mufakat-Backup-One-Moment";
@@ -17,17 +15,6 @@ export function whyPartial({ version, groups }: BackupHead): string | undefined 
   return groups <= 1
     ? "holds only a part of the cluster"
     : "lacks the ledger and the audit logs, because a command before release 0.3.0 took it";
-}
-
-/** @param ledgers those in the backup, oldest first @returns undefined if the last one's predecessors are all there */
-export function whyLedgerHasGaps(ledgers: readonly LedgerGenesis[]): string | undefined {
-  const newest = ledgers.at(-1);
-  const gaps = (newest === undefined ? [] : predecessorsOf(newest))
-    .filter(({ genesis }) => !ledgers.some(({ clusterId }) => clusterId === genesis.clusterId))
-    .map(entriesOf)
-    .filter(hasEntries);
-  if (gaps.length === 0) return undefined;
-  return `lacks the ledger's ${rangesText(gaps)}, so keep any earlier backup or export that has them`;
 }
 
 /** @throws {BackupError} if the backup must not count as a success */

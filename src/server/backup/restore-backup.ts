@@ -15,7 +15,7 @@ import type { BackupHead, BackupPart } from "../../wal/backup-format.ts";
 import { BackupReader } from "../../wal/backup-reader.ts";
 import { checkingMachine, CONTROL_GROUP, kindOf, type MachineFor, machineOf } from "../cluster/group-kinds.ts";
 import type { LedgerGenesis } from "../ledger/genesis.ts";
-import { NO_MOMENT, requireWhole, whyLedgerHasGaps, whyPartial } from "./backup-caveats.ts";
+import { NO_MOMENT, requireWhole, whyPartial } from "./backup-caveats.ts";
 import { forEachPiece } from "./file-pieces.ts";
 import {
   foundCluster,
@@ -29,6 +29,7 @@ import {
   requireKnownLevels,
   voidAccessTokens,
 } from "./found-cluster.ts";
+import { whyLedgerHasGaps } from "./ledger-gaps.ts";
 import { type RestoredLedger, RestoredParts } from "./restored-parts.ts";
 
 export interface BackupInput {

@@ -13,9 +13,10 @@ import { CONTROL_GROUP } from "../cluster/group-kinds.ts";
 import type { LedgerGenesis } from "../ledger/genesis.ts";
 import { type HttpAnswer, httpDownload, RefusedDownload, tlsFault } from "../outgoing/http-request.ts";
 import type { NodeTarget } from "../outgoing/node-client.ts";
-import { MOMENT_HEADER, NO_MOMENT, requireWhole, UNAUDITED_HEADER, whyLedgerHasGaps } from "./backup-caveats.ts";
+import { MOMENT_HEADER, NO_MOMENT, requireWhole, UNAUDITED_HEADER } from "./backup-caveats.ts";
 import { forEachPiece } from "./file-pieces.ts";
 import type { Progress } from "./found-cluster.ts";
+import { whyLedgerHasGaps } from "./ledger-gaps.ts";
 import { PartialFile } from "./partial-file.ts";
 import { readEmbeddedGenesis } from "./restored-parts.ts";
 

@@ -1,0 +1,14 @@
+// Apart from the other caveats, which the in-memory cluster imports. Its bundle must not reach the disk through `genesis.ts`.
+import { entriesOf, hasEntries, rangesText } from "../ledger/entry-range.ts";
+import { type LedgerGenesis, predecessorsOf } from "../ledger/genesis.ts";
+
+/** @param ledgers those in the backup, oldest first @returns undefined if the last one's predecessors are all there */
+export function whyLedgerHasGaps(ledgers: readonly LedgerGenesis[]): string | undefined {
+  const newest = ledgers.at(-1);
+  const gaps = (newest === undefined ? [] : predecessorsOf(newest))
+    .filter(({ genesis }) => !ledgers.some(({ clusterId }) => clusterId === genesis.clusterId))
+    .map(entriesOf)
+    .filter(hasEntries);
+  if (gaps.length === 0) return undefined;
+  return `lacks the ledger's ${rangesText(gaps)}, so keep any earlier backup or export that has them`;
+}

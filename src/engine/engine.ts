@@ -155,6 +155,7 @@ export class Engine implements PeerEvents, GroupServices {
   private readonly greetings = new Set<ReplicaId>();
   /** The facts that each connected peer has announced. */
   private readonly announcements = new Map<ReplicaId, NodeFacts>();
+  private readonly lastHeardAtMs = new Map<ReplicaId, number>();
   private members: Members | undefined;
   /** {@link Members.onlyVoter}, combined over all groups. */
   private onlyVoter: ReplicaId | undefined;
@@ -230,6 +231,14 @@ export class Engine implements PeerEvents, GroupServices {
 
   isConnected(peer: ReplicaId): boolean {
     return this.ports.network.isConnected(peer);
+  }
+
+  heardAtMs(peer: ReplicaId): number {
+    return this.lastHeardAtMs.get(peer) ?? 0;
+  }
+
+  resetConnection(peer: ReplicaId): void {
+    this.ports.network.reset?.(peer);
   }
 
   leaderChanged(group: GroupId, term: number, leader: ReplicaId, wasHandedOver: boolean): void {
@@ -464,6 +473,7 @@ export class Engine implements PeerEvents, GroupServices {
     const inbox = this.inbox;
     this.inbox = [];
     for (const { peer, message } of inbox) {
+      this.lastHeardAtMs.set(peer, nowMs);
       if (message.type === "disk") {
         const hadRoom = this.disk.allHaveRoom;
         this.disk.heard(peer, message, nowMs);

@@ -24,6 +24,8 @@ export interface PeerNetwork {
   /** Sets the peers. Closes connections to former members, and notifies those whose removal has committed. */
   follow(members: Members): void;
   isConnected(peer: ReplicaId): boolean;
+  /** Breaks the connection, so that the frames which the peer has not received are lost, and dials again. */
+  reset?(peer: ReplicaId): void;
   /** Offers an address learned from another node, to try if the peer is unreachable. */
   told?(peer: ReplicaId, address: NodeAddress): void;
   /**

@@ -343,6 +343,9 @@ export const limits = {
   maxProposalBytes: 2 * 1024 * 1024,
   /** Entries of one append message, in bytes. */
   maxAppendBytes: 512 * 1024,
+  /** How long a leader may be silent before a node takes back a forwarded write that is late, or could become so, in ms. */
+  recallSilenceMs: 250,
+  maxRecallSilenceMs: 750,
   /** Append messages sent to one follower and not yet answered. */
   maxInflightAppends: 256,
   /** Log entries that a group keeps in memory, in bytes; older ones are read back from the log. */

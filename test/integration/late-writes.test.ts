@@ -238,3 +238,25 @@ test.if(namespacesMissing() === undefined)(
     expect(await valuesAfterReturn(slowUrl, ["a", "b"])).toEqual(["new", "new"]);
   },
 );
+
+test.if(namespacesMissing() === undefined)(
+  "a node that was cut off briefly takes back the purges that it had sent to the leaders",
+  async () => {
+    await using started = await start({ network: (nodes) => new NamespaceNetwork(nodes) });
+    const { cluster, slow, slowUrl, otherUrl } = started;
+    await using client = await clientOf(slowUrl, "connection");
+    // These lie on several shards, of which the other nodes lead some.
+    const queues = Array.from({ length: 12 }, (_, at) => `mails-${at}`);
+    await Promise.all(queues.map((queue) => client.queue(queue).publish("first")));
+
+    cluster.partition([slow], cluster.others(slow));
+    await Promise.allSettled(queues.map((queue) => client.queue(queue).purge({ timeoutMs: 1_000 })));
+    await Promise.all(queues.map((queue) => insist("POST", `${otherUrl}/queue/${queue}`, "second")));
+    cluster.heal();
+
+    // Each of these follows the purge on the way to its leader.
+    await Promise.all(queues.map((queue) => client.queue(queue).publish("third")));
+    const counts = await Promise.all(queues.map(async (queue) => (await client.queue(queue).stats()).ready));
+    expect(counts.filter((count) => count < 3)).toEqual([]);
+  },
+);

@@ -35,6 +35,10 @@ export interface GroupServices {
   /** Adds the message to this turn's frame for the peer. */
   send(peer: ReplicaId, message: PeerMessage): void;
   isConnected(peer: ReplicaId): boolean;
+  /** When the peer's last message was read, or 0. */
+  heardAtMs(peer: ReplicaId): number;
+  /** Discards the messages that the peer has not received yet, and connects again. */
+  resetConnection(peer: ReplicaId): void;
   readonly shards: ShardPolicy;
   /** The facts announced by this node or by a connected peer. */
   announced(replica: ReplicaId): NodeFacts | undefined;

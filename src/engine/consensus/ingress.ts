@@ -10,6 +10,8 @@ export interface Proposal {
   readonly attempt: number;
   readonly reserved: boolean;
   readonly payload: Uint8Array;
+  /** Set on its own node if the operation could undo a later one. */
+  readonly sender?: Sender | undefined;
 }
 
 export interface RefusedAttempt {
@@ -148,6 +150,10 @@ export class Ingress<Command, Result> {
   /** Operations whose entries this node has not seen applied, cancels that wait for room included. */
   get outstandingCount(): number {
     return this.outstanding.size + this.cancels.size;
+  }
+
+  isOutstanding(sequence: number): boolean {
+    return this.outstanding.has(sequence);
   }
 
   get queuedCount(): number {

@@ -9,6 +9,7 @@ import type { AttemptResult, Ingress, Proposal, ProposalRefusal, RefusedAttempt 
 import { OutcomeRelay } from "./outcome-relay.ts";
 import { type Answered, Questions } from "./questions.ts";
 import type { BarrierDone, ReadBarriers } from "./read-barriers.ts";
+import { Recalls } from "./recalls.ts";
 import type { GroupReplica } from "./replica.ts";
 import type { Outcome } from "./state-machine.ts";
 
@@ -34,6 +35,7 @@ const FORWARD_BYTES = 256 * 1024;
  */
 export class Router<Command, Result> {
   private readonly questions: Questions;
+  private readonly recalls: Recalls;
   private readonly relay: OutcomeRelay<Result>;
   /** Each peer's ingress and its latest attempt, so that an attempt is proposed or refused only once. */
   private readonly attempts = new Map<ReplicaId, { readonly ingress: number; last: number }>();
@@ -49,6 +51,7 @@ export class Router<Command, Result> {
     private readonly services: GroupServices,
   ) {
     this.questions = new Questions(ingress.identity);
+    this.recalls = new Recalls(services, (sequence) => ingress.isOutstanding(sequence));
     this.relay = new OutcomeRelay(replica.group, ingress.protocol.encodeResult, (peer, message) => {
       services.send(peer, message);
     });
@@ -123,6 +126,8 @@ export class Router<Command, Result> {
     };
     this.ingress.pump(nowMs, (proposal) => {
       services.statistics.forwarded++;
+      const { sequence, sender } = proposal;
+      if (sender !== undefined) this.recalls.note({ peer: leader, sequence, sender, atMs: nowMs });
       proposals.push(proposal);
       bytes += proposal.payload.length;
       if (bytes >= FORWARD_BYTES) flush();
@@ -261,6 +266,7 @@ export class Router<Command, Result> {
 
   sweep(nowMs: number): void {
     if (this.isOutside) this.ingress.askOverdue(nowMs);
+    this.recalls.sweep(nowMs);
     this.ingress.sweep(nowMs);
     this.barriers.sweep(nowMs);
     this.questions.sweep(nowMs);
@@ -274,6 +280,7 @@ export class Router<Command, Result> {
 
   disconnected(peer: ReplicaId): void {
     this.relay.forget(peer);
+    this.recalls.disconnected(peer);
   }
 
   /** Sends everything in flight again, because the leader, its term or the connection to it changed. */

@@ -93,6 +93,10 @@ export class PeerConnection {
     return sent;
   }
 
+  reset(): void {
+    if (this.connected) this.link?.end("it is silent, and must not get an old write later");
+  }
+
   /** Skips the backoff. Called when the peer has dialed this node and is therefore up. */
   nudge(): void {
     if (this.stopped) return;

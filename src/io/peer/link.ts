@@ -216,7 +216,8 @@ export class OutgoingLink {
     this.timer = setTimeout(() => this.end(reason), ms);
   }
 
-  private end(reason: string, flush = false): void {
+  /** Without `flush`, the bytes in the kernel are discarded. */
+  end(reason: string, flush = false): void {
     if (this.ended) return;
     this.ended = true;
     clearTimeout(this.timer);

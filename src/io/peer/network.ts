@@ -168,6 +168,10 @@ export class TcpPeerNetwork implements PeerNetwork {
     return this.connections.get(peer)?.send(frame) ?? false;
   }
 
+  reset(peer: ReplicaId): void {
+    this.connections.get(peer)?.reset();
+  }
+
   bufferedBytes(peer: ReplicaId): number {
     return this.connections.get(peer)?.bufferedBytes ?? 0;
   }

@@ -16,8 +16,8 @@ import type { QueueState } from "./state.ts";
 import { changes } from "./transitions.ts";
 import type { NewMessage } from "./types.ts";
 
-/** A body may keep this multiple of its batch's size alive, beyond a small frame. */
-const MAX_SHARE_FACTOR = 16;
+/** A body may keep this multiple of its size alive, beyond a small frame. */
+const MAX_SHARE_FACTOR = 2;
 const MIN_FRAME_BYTES = 4096;
 
 const fields = { queue: name, wallMs: varint, messages: list(newMessage, 1, limits.maxPublishMessages) };
@@ -79,11 +79,12 @@ export function checkCapacity(
 
 /**
  * A body is a view of the frame that brought it. A small one that waits long would keep the large ones beside it in
- * memory, so it gets a copy. A batch of similar bodies keeps sharing its frame with the log's cache.
+ * memory, so it gets a copy. A batch of similar bodies that are ready shares its frame, because they leave together.
  */
 function detached(message: NewMessage, batchLength: number): NewMessage {
-  const { body } = message;
-  const isMinor = body.buffer.byteLength > MAX_SHARE_FACTOR * batchLength * body.length + MIN_FRAME_BYTES;
+  const { body, delayMs } = message;
+  const sharedBytes = (delayMs > 0 ? 1 : batchLength) * body.length;
+  const isMinor = body.buffer.byteLength > MAX_SHARE_FACTOR * sharedBytes + MIN_FRAME_BYTES;
   return isMinor ? { ...message, body: new Uint8Array(body) } : message;
 }
 

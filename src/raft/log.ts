@@ -10,6 +10,8 @@ const MAX_CACHE_ENTRIES = 65_536;
 const KEPT_CACHE_ENTRIES = 32_768;
 /** The spent entries that stay cached, for a new leader whose followers lag slightly. */
 const KEPT_SPENT_ENTRIES = 256;
+/** A larger cache keeps none of them. Otherwise every group that has had large entries would hold megabytes at rest. */
+const MAX_SPENT_BYTES = 1024 * 1024;
 const BEGINNING: LogPoint = { index: 0, term: 0, leaseTimeMs: 0 };
 
 /**
@@ -253,7 +255,8 @@ export class RaftLog {
    * @param replicatedIndex the highest index that no follower needs from this log
    */
   evictSpent(replicatedIndex: number): void {
-    const index = Math.min(this.appliedIndex, this.durableIndex, replicatedIndex) - KEPT_SPENT_ENTRIES;
+    const kept = this.cacheBytes > MAX_SPENT_BYTES ? 0 : KEPT_SPENT_ENTRIES;
+    const index = Math.min(this.appliedIndex, this.durableIndex, replicatedIndex) - kept;
     const count = index - this.cacheFirst + 1;
     // Evicting copies the remaining entries.
     if (count * 2 >= this.cache.length) this.evictTo(index);

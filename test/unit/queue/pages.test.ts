@@ -209,10 +209,13 @@ describe("the bodies of waiting messages", () => {
   });
 });
 
-test("a small message that waits does not keep the large ones of its batch in memory", () => {
-  const shard = new Harness();
-  const large = "x".repeat(100_000);
-  shard.publish("q", large, message("y".repeat(300), { delayMs: 60_000 }), large);
-  const [waiting] = shard.machine.messages("q", "delayed", 0, 1);
-  expect(waiting?.body.buffer.byteLength).toBe(300);
-});
+test.each([300, 20_000])(
+  "a message of %d bytes that waits does not keep the large ones of its batch in memory",
+  (size) => {
+    const shard = new Harness();
+    const large = "x".repeat(100_000);
+    shard.publish("q", large, message("y".repeat(size), { delayMs: 60_000 }), large);
+    const [waiting] = shard.machine.messages("q", "delayed", 0, 1);
+    expect(waiting?.body.buffer.byteLength).toBe(size);
+  },
+);

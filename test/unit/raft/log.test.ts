@@ -190,6 +190,14 @@ describe("cached entries", () => {
     expect(reads).toEqual([[1_000, 1_001]]);
   });
 
+  test("are all evicted once they are spent, if they are large", () => {
+    const { log, reads } = durableLog(20, 100_000);
+    log.appliedIndex = 20;
+    log.evictSpent(20);
+    log.slice(20, 20, 0);
+    expect(reads).toEqual([[20, 20]]);
+  });
+
   test("are dropped when the log is truncated before them", () => {
     const termRuns: TermRun[] = [{ firstIndex: 1, term: 1 }];
     const recovered = { group: 0, hardState: { term: 1, vote: 0 }, lastIndex: 100, termRuns, leaseTimeMs: 80 };

@@ -190,6 +190,7 @@ async function serveCached(cluster: Cluster, options: CachedOptions, c: Context,
   try {
     key = options.key && vary.length === 0 ? readText(subject, "The key") : await hashedKey(subject, headers, vary);
   } catch (error) {
+    servedKeys.delete(c);
     onError(error, c);
     return next();
   }
@@ -206,7 +207,7 @@ async function serveCached(cluster: Cluster, options: CachedOptions, c: Context,
     patience.signal.throwIfAborted();
     stopTimer();
     if (outage !== undefined) throw outage;
-    const stored = await (running ??= runRoute(c, next, vary));
+    const stored = await (running ??= runRoute(c, next, vary, key));
     if (stored === undefined) await entry.set(null, { ttlMs: Math.min(ttlMs, PASS_MS), timeoutMs });
     return stored;
   };
@@ -229,10 +230,17 @@ function warnIfLasting(error: unknown): void {
   }
 }
 
-async function runRoute(c: Context, next: Next, vary: readonly string[]): Promise<StoredResponse | undefined> {
+async function runRoute(
+  c: Context,
+  next: Next,
+  vary: readonly string[],
+  key: string,
+): Promise<StoredResponse | undefined> {
   // Headers from earlier middleware, such as a request id, belong to this request alone.
   const before = c.newResponse(null).headers;
   await next();
+  // An inner `cached()` with another key may give each user a different page, which this key would share.
+  if (servedKeys.get(c) !== key) return undefined;
   return c.finalized && c.error === undefined ? toStored(c.res, before, vary) : undefined;
 }
 

@@ -234,12 +234,15 @@ const redriveOptions = { ...requestOptions, max: readLimit };
 
 /** Whether the options of a purge ask for the dead letters in a way that would be ignored, such as `{ parts: "dead" }`. */
 function misspellsDeadPart(given: unknown): boolean {
-  const { part, ...others } = (typeof given === "object" ? { ...given } : { given }) as Record<string, unknown>;
+  const namesDead = (word: unknown): boolean => typeof word === "string" && /dead(?!line)|dlq/i.test(word);
+  if (typeof given !== "object" || given === null) return namesDead(given);
+  if (Symbol.iterator in given)
+    return Array.from(given as Iterable<unknown>)
+      .flat()
+      .some(namesDead);
+  const { part, ...others } = given as Record<string, unknown>;
   const words = Object.entries(others).flatMap(([name, value]) => (value ? [name, value].flat() : []));
-  return (
-    (part ?? undefined) === undefined &&
-    words.some((word) => typeof word === "string" && /dead(?!line)|dlq/i.test(word))
-  );
+  return (part ?? undefined) === undefined && words.some(namesDead);
 }
 
 function queueOf<Data>(caller: Caller, publisher: Publisher, givenName: string): Queue<Data> {

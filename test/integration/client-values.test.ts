@@ -5,7 +5,7 @@
  */
 import { afterAll, beforeAll, describe, expect, spyOn, test } from "bun:test";
 import { readFileSync } from "node:fs";
-import { Hono, type MiddlewareHandler } from "hono";
+import { type Context, Hono, type MiddlewareHandler } from "hono";
 import { schemaOf } from "../../routes/http/openapi.ts";
 import { registry } from "../../routes/registry.ts";
 import { systemClock } from "../../src/client/clock.ts";
@@ -597,6 +597,19 @@ describe.each(transports)("over %s", (transport) => {
     expect(errors).toEqual([]);
   });
 
+  test.each([{ vary: ["user"] }, { key: (c: Context) => c.req.header("user")! }])(
+    "an outer cached does not share a page that an inner one keeps apart by %p",
+    async (apart) => {
+      await using cluster = open();
+      const options = { ttlMs: 60_000, waitMs: 20_000 };
+      const app = new Hono()
+        .use(cached(cluster, options))
+        .get("/:id", cached(cluster, { ...options, ...apart }), (c) => c.text(c.req.header("user")!));
+      const [path, ...users] = [`/${Observed.newId()}`, `${Observed.newId()}`, `${Observed.newId()}`];
+      for (const user of users) expect(await (await app.request(path, { headers: { user } })).text()).toBe(user);
+    },
+  );
+
   test("call reads nested fields, and leaves the user's JSON alone", async () => {
     await using cluster = open();
     const id = Observed.newId();
@@ -633,16 +646,20 @@ describe.each(transports)("over %s", (transport) => {
     ]);
   });
 
-  test.each([["dead"], [["dead"]], [{ dead: true }], [{ parts: "dead" }], [{ from: "DLQ" }]])(
-    "purge(%j) drops no live message",
-    async (given) => {
-      await using cluster = open();
-      const queue = cluster.queue(`${Observed.newId()}`);
-      await queue.publish(1);
-      expect(await queue.purge(given as never).catch(String)).toContain('{ part: "dead" }');
-      expect((await queue.stats()).ready).toBe(1);
-    },
-  );
+  test.each([
+    ["dead"],
+    [["dead"]],
+    [{ dead: true }],
+    [{ parts: "dead" }],
+    [{ from: "DLQ" }],
+    [new URLSearchParams("part=dead")],
+  ])("purge(%j) drops no live message", async (given) => {
+    await using cluster = open();
+    const queue = cluster.queue(`${Observed.newId()}`);
+    await queue.publish(1);
+    expect(await queue.purge(given as never).catch(String)).toContain('{ part: "dead" }');
+    expect((await queue.stats()).ready).toBe(1);
+  });
 });
 
 // The near cache is off over HTTP.

@@ -71,13 +71,9 @@ export function mayExceed(peer: Holdings["ledger"], own: Holdings["ledger"]): bo
   return !isWhole(own, { id: idOf(peer), predecessors, batch: peer.certified });
 }
 
-/**
- * The entries that a node has and the others lack. If none of the others runs the ledger, none can fetch them, and one
- * that is away or locked is taken to have them.
- */
+/** The entries that a node has and the others lack. One that is away or locked may have left the validators long ago. */
 export function entriesOnlyOn(node: HeldLedger, others: readonly LedgerReport["ledger"][]): EntryRange[] {
   const running = others.filter((other) => typeof other !== "string");
-  if (running.length === 0 && others.some((other) => other !== "none")) return [];
   return node.chain.flatMap((id, i) => {
     const all = { from: (node.ends[i - 1] ?? 0) + 1, to: node.ends[i] ?? 0 };
     if (!has(node, id) || !hasEntries(all)) return [];

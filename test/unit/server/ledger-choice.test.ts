@@ -80,7 +80,7 @@ test.each<[string, HeldLedger, LedgerReport["ledger"][], number[][]]>([
   ["the other lacks the last proof", held(), [held({ certified: 4 })], [[5, 5]]],
   ["no other runs the ledger", held(), ["none"], [[1, 5]]],
   ["the ledger is empty", held({ ends: [0], certified: 0 }), ["none"], []],
-  ["the others cannot say what they have", held(), ["away", "locked", "none"], []],
+  ["the others cannot say what they have", held(), ["away", "locked", "none"], [[1, 5]]],
   ["the other lacks the predecessor", continued(), [continued({ missing: ["a"] })], [[1, 5]]],
   ["all lack the predecessor", continued({ missing: ["a"] }), [continued({ missing: ["a"] })], []],
   ["the other has missed the successor", continued(), [held()], [[6, 9]]],

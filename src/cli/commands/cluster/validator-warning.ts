@@ -26,7 +26,7 @@ export async function validatorWarning(
     const isConnected = members.some(({ node_id: id, connected }) => id === node && connected);
     // The cluster cannot tell what a validator has that is down, or that runs without its keys.
     const isAlone = ledger.node_id === node && ledger.reachable <= 1 && ledger.sequence > 0;
-    const keep = isAlone ? ` Keep its data directory until another node has shown entry ${ledger.sequence}.` : "";
+    const keep = isAlone ? " Keep its data directory, which may have the only copy of some entries." : "";
     return plain`warning: ${node} is a validator of the ledger and will never sign again with its key. ${outlook(ledger, node, isConnected, change)}${keep}\n`;
   } catch {
     // The change matters more than its warning.

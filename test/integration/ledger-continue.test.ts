@@ -198,6 +198,7 @@ test(
     const { flags, stderr } = await continueLedger(site, "keys", "keys2");
     expect([...flags.keys()]).toEqual(["node1"]);
     expect(stderr).toMatch(/node2, node3.* may have later entries/);
+    expect(stderr).toContain("Never start");
     await restartWith(site, flags);
     const retried = success(await submit(site, "node1", 1));
     expect(retried).toMatchObject({ sequence: first, certificate: { node: "node3" } });

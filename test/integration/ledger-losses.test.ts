@@ -72,7 +72,7 @@ test(
     });
     const nodes = ["node2", "node3"].map((id) => `${id}=127.0.0.1:${Number(new URL(site.url(id)).port) + 1_000}`);
     const { stdout, stderr } = await continueLedger(site, "keys2", "keys3", "node2", "--nodes", nodes.join(), "--json");
-    expect(stderr).toContain("node1 left the cluster");
+    expect(stderr).toContain("The cluster does not have node1");
     expect(JSON.parse(stdout)).toMatchObject({ missing: [{ from: 1, to: last }] });
     for (const id of ["node2", "node3"]) await site.start(id, ...site.keyFlags(id, "keys3"));
     const next = await append(site, "node2", 3);

@@ -94,14 +94,10 @@ export const continueCommand = clientCommand({
       copied,
     };
     const uncopied = failed.length === 0 ? [] : [`Copy these files from ${dir} to ${directory}: ${failed.join(", ")}.`];
-    // A closed ledger's validators are not members either, but those have lost their data with the old cluster.
-    const removed = absent.filter(
-      (node) =>
-        !(successors.includes(node) && nodes.has(node)) && !cluster.members.some((member) => member.node_id === node),
-    );
+    const outside = absent.filter((node) => !cluster.members.some((member) => member.node_id === node));
     const warnings = [
       ...missing.map((each) => missingWarning(each, absent, successor.nodes)),
-      ...lossWarnings(cut, absent, answers, removed, missing),
+      ...lossWarnings(cut, absent, answers, outside, missing),
       ...uncopied,
     ];
     context.process.stderr.write(warnings.map((warning) => `warning: ${printable(warning)}\n`).join(""));
@@ -121,12 +117,16 @@ export const continueCommand = clientCommand({
   },
 });
 
-/** Names every node that may have entries after the cut. */
+/**
+ * Names every node that may have entries after the cut.
+ *
+ * @param outside the absent nodes that were removed, or have not joined since a restore or recovery
+ */
 export function lossWarnings(
   cut: Cut,
   absent: readonly string[],
   answers: readonly Validator[],
-  removed: readonly string[] = [],
+  outside: readonly string[] = [],
   missing: readonly EntryRange[] = [],
 ): string[] {
   const kept =
@@ -136,14 +136,15 @@ export function lossWarnings(
   const unproven = answers
     .filter(({ status }) => status.sequence > cut.sequence)
     .map(({ status }) => `${kept} ${status.node_id} lists entries up to ${status.sequence}, but has not proven them.`);
-  const down = absent.filter((node) => !removed.includes(node));
+  const down = absent.filter((node) => !outside.includes(node));
   const startable =
     `${kept} ${down.join(", ")} did not answer for the ledger, and may have later entries. If such a node still has its ` +
     "data, start it with its usual --genesis and --secrets, and run this again before any node gets the new keys.";
   const gone =
-    `${kept} ${removed.join(", ")} left the cluster, and may have later entries. A removed node cannot start again. To ` +
-    'read its entries, run "mufakat recover" on a copy of its data directory, and "mufakat ledger export" on the result.';
-  return [...(down.length > 0 ? [startable] : []), ...(removed.length > 0 ? [gone] : []), ...unproven];
+    `${kept} The cluster does not have ${outside.join(", ")}, whose old data may have later entries. Never start a node ` +
+    'from that data, which could revive a former cluster. To read its entries, run "mufakat recover" on a copy of the ' +
+    'data directory, and "mufakat ledger export" on the result.';
+  return [...(down.length > 0 ? [startable] : []), ...(outside.length > 0 ? [gone] : []), ...unproven];
 }
 
 /** What to do about nodes that are members but not validators, and the reverse. */

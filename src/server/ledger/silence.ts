@@ -64,7 +64,8 @@ export class Silence {
     const mark = this.wasUsed ? ` (${this.identity.secretsPath}${USED} records its use)` : "";
     return (
       `This node signs nothing, because its key may have signed votes that its data directory lacks${mark}. ` +
-      'Give it a new key with "mufakat ledger rotate" while it runs.'
+      'Give it a new key with "mufakat ledger rotate" while it runs. That needs a quorum of the others. If too few of ' +
+      'them can ever sign again, run "mufakat ledger continue".'
     );
   }
 }

@@ -129,7 +129,7 @@ test("ledger continue keeps the longest proven ledger, and names each node that 
   ]);
   expect(lossWarnings({ sequence: 9, batch: 9, chainHash: "" }, ["c", "d"], answers, ["d"])).toEqual([
     expect.stringMatching(/ c did not answer.* start it/),
-    expect.stringMatching(/ d left the cluster.* cannot start again/),
+    expect.stringMatching(/does not have d,.* Never start/),
   ]);
 });
 

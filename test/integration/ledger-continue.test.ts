@@ -111,7 +111,8 @@ test(
     const signed = await entryOf(site, "node1", 9, signedFor(site, "keys"));
 
     await backUpAndRestore(site, "keys");
-    await continueLedger(site, "keys", "keys2");
+    // Started from their old data, these two would revive the former cluster.
+    expect((await continueLedger(site, "keys", "keys2")).stderr).toMatch(/does not have node2, node3.* Never start/);
     await site.start("node1", ...site.keyFlags("node1", "keys2"), ...ownFiles("node1"));
     for (const id of ["node2", "node3"]) await site.join(id, ...site.keyFlags(id, "keys2"), ...ownFiles(id));
     expect(await entryOf(site, "node1", 1)).toBe(first);
@@ -198,7 +199,6 @@ test(
     const { flags, stderr } = await continueLedger(site, "keys", "keys2");
     expect([...flags.keys()]).toEqual(["node1"]);
     expect(stderr).toMatch(/node2, node3.* may have later entries/);
-    expect(stderr).toContain("Never start");
     await restartWith(site, flags);
     const retried = success(await submit(site, "node1", 1));
     expect(retried).toMatchObject({ sequence: first, certificate: { node: "node3" } });

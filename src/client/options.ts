@@ -25,6 +25,7 @@ export function readOptions<Options extends object>(
     warnOnce(`${method} takes its options as an object, not a ${typeof given}.`);
     return given;
   }
+  given = withInherited(given, (name) => Object.hasOwn(known, name));
   let options = given;
   for (const name in given) {
     if (!Object.hasOwn(known, name)) {
@@ -42,6 +43,23 @@ export function readOptions<Options extends object>(
     options[name] = meant as typeof value;
   }
   return options;
+}
+
+/** Turns the wanted getters and inherited members into own ones, which a copy with `...` would otherwise lose. */
+export function withInherited<Given extends object>(given: Given, isWanted: (name: string) => boolean): Given {
+  const prototype = Object.getPrototypeOf(given) as object | null;
+  if (prototype === Object.prototype || prototype === null) return given;
+  const names = new Set<string>();
+  for (let from: object | null = prototype; from !== null; from = Object.getPrototypeOf(from) as object | null) {
+    for (const name of Object.getOwnPropertyNames(from))
+      if (isWanted(name) && !Object.hasOwn(given, name)) names.add(name);
+  }
+  if (names.size === 0) return given;
+  const inherited = Array.from(names, (name) => {
+    const value: unknown = Reflect.get(given, name);
+    return [name, typeof value === "function" ? value.bind(given) : value];
+  });
+  return { ...given, ...Object.fromEntries(inherited) } as Given;
 }
 
 function warnOfUnknown(method: string, name: string, known: readonly string[]): void {

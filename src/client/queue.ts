@@ -2,7 +2,7 @@ import { countSettings, limits } from "./api/limits.ts";
 import type { Caller, RequestOptions } from "./caller.ts";
 import { MufakatError } from "./errors.ts";
 import type { Input, Output } from "./operations.ts";
-import { type Known, readOptions, requestOptions } from "./options.ts";
+import { type Known, readOptions, requestOptions, withInherited } from "./options.ts";
 import type { Job } from "./queue/delivery.ts";
 import {
   type BatchMessage,
@@ -232,10 +232,10 @@ const scheduleOptions: Known<ScheduleOptions<unknown>> = {
 const purgeOptions = { ...requestOptions, part: readText };
 const redriveOptions = { ...requestOptions, max: readLimit };
 
-/** Whether the options of a purge ask for the dead letters in a way that would be ignored, such as `{ parts: "dead" }`. */
+/** Whether the options of a purge may ask for the dead letters in a way that would be ignored, such as `{ parts: "dead" }`. */
 function misspellsDeadPart(given: unknown): boolean {
   const namesDead = (word: unknown): boolean => typeof word === "string" && /dead(?!line)|dlq/i.test(word);
-  if (typeof given !== "object" || given === null) return namesDead(given);
+  if (typeof given !== "object" || given === null) return Boolean(given) && given !== "live";
   if (Symbol.iterator in given)
     return Array.from(given as Iterable<unknown>)
       .flat()
@@ -276,6 +276,8 @@ function queueOf<Data>(caller: Caller, publisher: Publisher, givenName: string):
       return (await caller.call("queues.purge", { queue: queue(), part: options.part }, options)).purged;
     },
     async redrive(given) {
+      if (typeof given === "number")
+        throw wrongValue("The options of queue.redrive", "an object such as { max: 10 }", given);
       const options = readOptions("queue.redrive", given, redriveOptions);
       const max = options.max === Infinity ? undefined : options.max;
       return (await caller.call("queues.redrive", { queue: queue(), max }, options)).redriven;
@@ -374,10 +376,11 @@ function fieldsOf<Reply extends object>(reply: Reply): Fields<Reply> {
 
 /** The node checks each setting's own range, and refuses unknown names. */
 function settingsInput(settings: Partial<QueueSettings>): Record<string, number | undefined> {
+  const isSetting = (name: string): boolean => name.endsWith("Ms") || countSettings.includes(name);
   return Object.fromEntries(
-    Object.entries(readObject(settings, "The settings")).map(([name, value]) => {
+    Object.entries(withInherited(readObject(settings, "The settings"), isSetting)).map(([name, value]) => {
       // The node would read BullMQ's `backoff: 1000` as seconds.
-      if (!name.endsWith("Ms") && !countSettings.includes(name)) {
+      if (!isSetting(name)) {
         throw new MufakatError("bad_request", `There is no setting ${name}. Durations end in Ms.`);
       }
       const field = name.replace(/Ms$/, "").replace(/[A-Z]/g, "_$&").toLowerCase();

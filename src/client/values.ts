@@ -40,8 +40,15 @@ export function readFlag(value: unknown, name: string): boolean | undefined {
 }
 
 export function readFunction(value: unknown, name: string): unknown {
-  if (typeof value === "function") return value;
-  throw wrongValue(name, "a function", value);
+  if (typeof value !== "function") throw wrongValue(name, "a function", value);
+  refuseGenerator(value, name);
+  return value;
+}
+
+/** A call of a generator runs none of its body, and would count as a success. */
+export function refuseGenerator(handler: unknown, name: string): void {
+  if (!Object.prototype.toString.call(handler).endsWith("GeneratorFunction]")) return;
+  throw new MufakatError("bad_request", `${name} must be an ordinary or async function, not a generator.`);
 }
 
 /** Reads an optional function, which `isEnabled && hook` leaves out. */
@@ -65,7 +72,8 @@ export function readObject(value: unknown, name: string): Readonly<Record<string
 }
 
 export function readList(value: unknown, name: string): readonly unknown[] {
-  if (Array.isArray(value)) return value;
+  // `map` would skip a hole, so that no reader refuses it.
+  if (Array.isArray(value)) return value.includes(undefined) ? Array.from(value) : value;
   throw wrongValue(name, "a list", value);
 }
 

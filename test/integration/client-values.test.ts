@@ -566,6 +566,7 @@ describe.each(transports)("over %s", (transport) => {
     ["NaN", (user: string) => Number(`${user}x`), false],
     ["undefined", () => undefined, false],
     ["null", () => null, false],
+    ["an object with a symbol", (user: string) => ({ [Symbol("user")]: user }), false],
     ["an invalid Date", (user: string) => [new Date(`never ${user}?`)], false],
     ["an instance with a private id", (user: string) => new Member(user), false],
   ])("cached with vary keeps users apart if key returns %s", async (_, keyOf, isCached) => {
@@ -610,6 +611,35 @@ describe.each(transports)("over %s", (transport) => {
     },
   );
 
+  test("inherited options and settings count like own ones", async () => {
+    await using cluster = open();
+    const queue = cluster.queue(`${Observed.newId()}`);
+    class Once {
+      readonly #id = "a";
+      get dedupeId(): string {
+        return this.#id;
+      }
+    }
+    await queue.publish(1, new Once());
+    expect((await queue.publish(1, new Once())).duplicate).toBe(true);
+    expect((await queue.configure(Object.create({ maxDeliveries: 9 }))).maxDeliveries).toBe(9);
+  });
+
+  test("a generator as a handler, a hole in a batch and a number as the options of redrive are refused", async () => {
+    await using cluster = open();
+    const queue = cluster.queue(`${Observed.newId()}`);
+    const holed = [{ data: 1 }];
+    holed[2] = { data: 2 };
+    const calls = [
+      () => queue.work(async function* () {} as never).stop(),
+      () => cluster.withLock(`${Observed.newId()}`, function* () {}),
+      () => queue.publishBatch(holed),
+      () => queue.redrive(1 as never),
+    ];
+    const ends = await Promise.all(calls.map((call) => Promise.try<unknown, []>(call).catch((error) => error.code)));
+    expect(ends).toEqual(calls.map(() => "bad_request"));
+  });
+
   test("call reads nested fields, and leaves the user's JSON alone", async () => {
     await using cluster = open();
     const id = Observed.newId();
@@ -652,6 +682,7 @@ describe.each(transports)("over %s", (transport) => {
     [{ dead: true }],
     [{ parts: "dead" }],
     [{ from: "DLQ" }],
+    [true],
     [new URLSearchParams("part=dead")],
   ])("purge(%j) drops no live message", async (given) => {
     await using cluster = open();

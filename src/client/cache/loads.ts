@@ -5,6 +5,7 @@ import { settles } from "../clock.ts";
 import { bindContext } from "../context.ts";
 import { abortError, closedError, inRange, MufakatError } from "../errors.ts";
 import type { Output } from "../operations.ts";
+import { refuseGenerator } from "../values.ts";
 import { fill, type Load, type Loaded, type Loader, runLoader } from "./fill.ts";
 import { FAIL_OPEN_MS, Outages } from "./outages.ts";
 
@@ -72,6 +73,7 @@ export class Loads {
     const { caller } = this;
     const { signal, failOpen, timeoutMs = Math.min(caller.timeoutMs, failOpen ? FAIL_OPEN_MS : Infinity) } = options;
     if (typeof loader !== "function") throw new MufakatError("bad_request", "The loader must be a function.");
+    refuseGenerator(loader, "The loader");
     // No node checks the key during an outage.
     if (failOpen) inRange("The key's length", typeof key === "string" ? utf8Length(key) : 0, 1, limits.maxNameBytes);
     inRange("timeoutMs", timeoutMs, 1, limits.maxRetryMs);

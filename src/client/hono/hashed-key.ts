@@ -22,5 +22,5 @@ function keepDistinct(this: Readonly<Record<string, unknown>>, field: string, va
   if (typeof value !== "object") return readText(value, "The key");
   const prototype: unknown = Object.getPrototypeOf(value);
   const isPlain = Array.isArray(value) || prototype === null || Object.getPrototypeOf(prototype) === null;
-  return isPlain ? value : readText(value, "The key");
+  return isPlain && Object.getOwnPropertySymbols(value).length === 0 ? value : readText(value, "The key");
 }

@@ -6,6 +6,7 @@ import { bindContext } from "../context.ts";
 import { abortError, closedError, inRange, MufakatError } from "../errors.ts";
 import { type Known, readOptions } from "../options.ts";
 import { warn } from "../warnings.ts";
+import { refuseGenerator } from "../values.ts";
 import { type Claim, lockClaim, type LockRequest } from "./claims.ts";
 import { Hold, type Owner, type Part } from "./hold.ts";
 import { Lease, type LeaseHost } from "./lease.ts";
@@ -115,6 +116,7 @@ export class Holds implements LeaseHost {
     given: Options | undefined,
     known: Known<Options>,
   ): Promise<Awaited<Result>> {
+    refuseGenerator(handler, "The handler");
     if (typeof handler !== "function") {
       throw new MufakatError("bad_request", "The handler must be a function, and the options come after it.");
     }

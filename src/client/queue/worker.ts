@@ -7,7 +7,7 @@ import { asyncDispose } from "../dispose.ts";
 import { closedError, inRange, MufakatError } from "../errors.ts";
 import type { Input } from "../operations.ts";
 import { type Known, readOptions } from "../options.ts";
-import { readListener, readNumber, readSignal } from "../values.ts";
+import { readListener, readNumber, readSignal, refuseGenerator } from "../values.ts";
 import { warnOnce } from "../warnings.ts";
 import { type Delivery, instant, type Job, tokensOf } from "./delivery.ts";
 import { failureOf } from "./failures.ts";
@@ -65,6 +65,7 @@ export class QueueWorker<Data> implements Worker {
     const { concurrency = 1, prefetch = 0, handlerTimeoutMs, signal } = options;
     if (caller.isClosing) throw closedError();
     if (typeof handler !== "function") throw new MufakatError("bad_request", "The handler must be a function.");
+    refuseGenerator(handler, "The handler");
     seconds("handlerTimeoutMs", handlerTimeoutMs, 1, limits.maxVisibilityMs);
     this.handler = bindContext(handler);
     this.options = {

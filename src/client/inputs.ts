@@ -1,4 +1,5 @@
 import { inputShapes } from "./api/input-shapes.ts";
+import { withOwnMembers } from "./options.ts";
 import { readList, readNumber, readObject, readText, wrongValue } from "./values.ts";
 
 /** The type of a field of an operation's input. A list has the shape of its elements. `json` is the user's own value. */
@@ -20,7 +21,7 @@ function read(value: unknown, name: string, shape: Shape | undefined): unknown {
   if (shape === "number") return readNumber(value, name);
   if (shape === "switch") return readSwitch(value, name);
   if (Array.isArray(shape)) return readList(value, name).map((element) => read(element, name, shape[0] as Shape));
-  return readFields(readObject(value, name), shape as Fields<Shape>);
+  return readFields(withOwnMembers(readObject(value, name), shape), shape as Fields<Shape>);
 }
 
 /** Fields that need no change, as most do, are not copied. */

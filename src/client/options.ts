@@ -25,7 +25,7 @@ export function readOptions<Options extends object>(
     warnOnce(`${method} takes its options as an object, not a ${typeof given}.`);
     return given;
   }
-  given = withInherited(given, (name) => Object.hasOwn(known, name));
+  given = withOwnMembers(given, known);
   let options = given;
   for (const name in given) {
     if (!Object.hasOwn(known, name)) {
@@ -45,21 +45,26 @@ export function readOptions<Options extends object>(
   return options;
 }
 
-/** Turns the wanted getters and inherited members into own ones, which a copy with `...` would otherwise lose. */
-export function withInherited<Given extends object>(given: Given, isWanted: (name: string) => boolean): Given {
-  const prototype = Object.getPrototypeOf(given) as object | null;
-  if (prototype === Object.prototype || prototype === null) return given;
-  const names = new Set<string>();
-  for (let from: object | null = prototype; from !== null; from = Object.getPrototypeOf(from) as object | null) {
-    for (const name of Object.getOwnPropertyNames(from))
-      if (isWanted(name) && !Object.hasOwn(given, name)) names.add(name);
+/**
+ * Returns an object in which each known member that `given` has is an ordinary one. A getter of a class, an inherited
+ * member or that of a proxy would otherwise be lost in the next copy. Most objects need no change, and are not copied.
+ */
+export function withOwnMembers<Given extends object>(given: Given, known: object): Given {
+  let copy: Record<string, unknown> | undefined;
+  for (const name in known) {
+    let value: unknown;
+    try {
+      value = given[name as keyof Given];
+    } catch (error) {
+      if (name in given) throw error;
+      // The proxies of some configuration libraries throw for a name that they lack.
+      copy ??= { ...(given as object) };
+    }
+    if (value === undefined || Object.prototype.propertyIsEnumerable.call(given, name)) continue;
+    copy ??= { ...(given as object) };
+    copy[name] = typeof value === "function" ? value.bind(given) : value;
   }
-  if (names.size === 0) return given;
-  const inherited = Array.from(names, (name) => {
-    const value: unknown = Reflect.get(given, name);
-    return [name, typeof value === "function" ? value.bind(given) : value];
-  });
-  return { ...given, ...Object.fromEntries(inherited) } as Given;
+  return (copy ?? given) as Given;
 }
 
 function warnOfUnknown(method: string, name: string, known: readonly string[]): void {

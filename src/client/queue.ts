@@ -2,7 +2,7 @@ import { countSettings, limits } from "./api/limits.ts";
 import type { Caller, RequestOptions } from "./caller.ts";
 import { MufakatError } from "./errors.ts";
 import type { Input, Output } from "./operations.ts";
-import { type Known, readOptions, requestOptions, withInherited } from "./options.ts";
+import { type Known, readOptions, requestOptions, withOwnMembers } from "./options.ts";
 import type { Job } from "./queue/delivery.ts";
 import {
   type BatchMessage,
@@ -240,9 +240,17 @@ function misspellsDeadPart(given: unknown): boolean {
     return Array.from(given as Iterable<unknown>)
       .flat()
       .some(namesDead);
-  const { part, ...others } = given as Record<string, unknown>;
-  const words = Object.entries(others).flatMap(([name, value]) => (value ? [name, value].flat() : []));
-  return (part ?? undefined) === undefined && words.some(namesDead);
+  const members = given as Readonly<Record<string, unknown>>;
+  const words = memberNames(given)
+    .filter((name) => name !== "part" && members[name] && typeof members[name] !== "function")
+    .flatMap((name) => [name, members[name]]);
+  return words.flat().some(namesDead) && (members["part"] ?? undefined) === undefined;
+}
+
+/** Includes the inherited ones, such as the getters of a class. */
+function memberNames(object: object | null): string[] {
+  if (object === null || object === Object.prototype) return [];
+  return [...Object.getOwnPropertyNames(object), ...memberNames(Object.getPrototypeOf(object) as object | null)];
 }
 
 function queueOf<Data>(caller: Caller, publisher: Publisher, givenName: string): Queue<Data> {
@@ -276,7 +284,7 @@ function queueOf<Data>(caller: Caller, publisher: Publisher, givenName: string):
       return (await caller.call("queues.purge", { queue: queue(), part: options.part }, options)).purged;
     },
     async redrive(given) {
-      if (typeof given === "number")
+      if (typeof given === "number" || (typeof given === "string" && given !== ""))
         throw wrongValue("The options of queue.redrive", "an object such as { max: 10 }", given);
       const options = readOptions("queue.redrive", given, redriveOptions);
       const max = options.max === Infinity ? undefined : options.max;
@@ -374,13 +382,24 @@ function fieldsOf<Reply extends object>(reply: Reply): Fields<Reply> {
   return Object.fromEntries(fields) as Fields<Reply>;
 }
 
+const knownSettings: Readonly<Record<keyof QueueSettings, true>> = {
+  visibilityMs: true,
+  maxDeliveries: true,
+  backoffMs: true,
+  maxBackoffMs: true,
+  dedupeWindowMs: true,
+  maxInFlight: true,
+  rateLimit: true,
+  rateIntervalMs: true,
+  expiresMs: true,
+};
+
 /** The node checks each setting's own range, and refuses unknown names. */
 function settingsInput(settings: Partial<QueueSettings>): Record<string, number | undefined> {
-  const isSetting = (name: string): boolean => name.endsWith("Ms") || countSettings.includes(name);
   return Object.fromEntries(
-    Object.entries(withInherited(readObject(settings, "The settings"), isSetting)).map(([name, value]) => {
+    Object.entries(withOwnMembers(readObject(settings, "The settings"), knownSettings)).map(([name, value]) => {
       // The node would read BullMQ's `backoff: 1000` as seconds.
-      if (!isSetting(name)) {
+      if (!name.endsWith("Ms") && !countSettings.includes(name)) {
         throw new MufakatError("bad_request", `There is no setting ${name}. Durations end in Ms.`);
       }
       const field = name.replace(/Ms$/, "").replace(/[A-Z]/g, "_$&").toLowerCase();

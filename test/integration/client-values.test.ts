@@ -20,6 +20,12 @@ import { optional, type Place, REFUSED, UserId, word } from "../support/client/o
 import { ProcessCluster } from "../support/cluster/process-cluster.ts";
 import { eventually } from "../support/eventually.ts";
 
+/** An object with a getter for each field. As in a class, none is enumerable. */
+function withGetters(fields: Record<string, unknown>): object {
+  const getters = Object.entries(fields).map(([name, value]) => [name, { get: () => value }]);
+  return Object.defineProperties({}, Object.fromEntries(getters));
+}
+
 /** JSON would show only its role. */
 class Member {
   readonly role = "member";
@@ -611,18 +617,39 @@ describe.each(transports)("over %s", (transport) => {
     },
   );
 
-  test("inherited options and settings count like own ones", async () => {
+  const disguises: [string, (fields: Record<string, unknown>) => never][] = [
+    ["inherited", (fields) => Object.create(fields) as never],
+    ["getters of a class", (fields) => Object.create(withGetters(fields)) as never],
+    ["hidden getters", (fields) => withGetters(fields) as never],
+    ["behind a proxy", (fields) => new Proxy({}, { get: (_, name) => fields[name as string] }) as never],
+    [
+      "behind a proxy that throws for other names",
+      (fields) =>
+        new Proxy(fields, {
+          get(_, name: string) {
+            if (name in fields || name === "then" || typeof name === "symbol") return fields[name];
+            throw new ReferenceError(name);
+          },
+        }) as never,
+    ],
+  ];
+
+  test.each(disguises)("options, settings and fields count if they are %s", async (_, disguised) => {
     await using cluster = open();
     const queue = cluster.queue(`${Observed.newId()}`);
-    class Once {
-      readonly #id = "a";
-      get dedupeId(): string {
-        return this.#id;
-      }
-    }
-    await queue.publish(1, new Once());
-    expect((await queue.publish(1, new Once())).duplicate).toBe(true);
-    expect((await queue.configure(Object.create({ maxDeliveries: 9 }))).maxDeliveries).toBe(9);
+    await queue.publish(1, disguised({ dedupeId: "a" }));
+    expect((await queue.publish(1, disguised({ dedupeId: "a" }))).duplicate).toBe(true);
+    const settings = { maxDeliveries: 9, visibilityMs: 7_000 };
+    expect(await queue.configure(disguised(settings))).toMatchObject(settings);
+    await queue.purge(disguised({ part: "dead" }));
+    await cluster.call("queues.purge", disguised({ queue: queue.name, part: "dead" }));
+    expect((await queue.stats()).ready).toBe(1);
+  });
+
+  test.each(disguises.slice(0, 3))("a misspelt purge is refused if its options are %s", async (_, disguised) => {
+    await using cluster = open();
+    const purged = cluster.queue(`${Observed.newId()}`).purge(disguised({ parts: "dead" }));
+    expect(await purged.catch(String)).toContain('{ part: "dead" }');
   });
 
   test("a generator as a handler, a hole in a batch and a number as the options of redrive are refused", async () => {
@@ -635,6 +662,7 @@ describe.each(transports)("over %s", (transport) => {
       () => cluster.withLock(`${Observed.newId()}`, function* () {}),
       () => queue.publishBatch(holed),
       () => queue.redrive(1 as never),
+      () => queue.redrive("1" as never),
     ];
     const ends = await Promise.all(calls.map((call) => Promise.try<unknown, []>(call).catch((error) => error.code)));
     expect(ends).toEqual(calls.map(() => "bad_request"));

@@ -38,8 +38,7 @@ export function readOptions<Options extends object>(
     const meant = value === null ? undefined : read(value, name);
     if (meant === value) continue;
     // The caller's object stays as it is. Options that need no change, as most do, are not copied.
-    if (options === given)
-      options = Object.assign(Object.create(Object.getPrototypeOf(given) as object), given) as Options;
+    if (options === given) options = { ...given };
     options[name] = meant as typeof value;
   }
   return options;
@@ -50,6 +49,9 @@ export function readOptions<Options extends object>(
  * member or that of a proxy would otherwise be lost in the next copy. Most objects need no change, and are not copied.
  */
 export function withOwnMembers<Given extends object>(given: Given, known: object): Given {
+  // A Map or URLSearchParams has entries in place of members.
+  if (Symbol.iterator in given && "get" in given)
+    return Object.fromEntries(given as Iterable<[string, unknown]>) as Given;
   let copy: Record<string, unknown> | undefined;
   for (const name in known) {
     let value: unknown;

@@ -110,7 +110,8 @@ export function readForHandle<Value>(read: Reader<Value>, value: unknown, name: 
 }
 
 export function isPromise(value: unknown): boolean {
-  return typeof value === "object" && typeof (value as PromiseLike<unknown> | null)?.then === "function";
+  // A strict proxy throws when a member that it lacks is read.
+  return typeof value === "object" && value !== null && "then" in value && typeof value.then === "function";
 }
 
 export function wrongValue(name: string, wanted: string, value: unknown): MufakatError {

@@ -573,6 +573,7 @@ describe.each(transports)("over %s", (transport) => {
     ["undefined", () => undefined, false],
     ["null", () => null, false],
     ["an object with a symbol", (user: string) => ({ [Symbol("user")]: user }), false],
+    ["an object with a hidden member", (user: string) => withGetters({ user }), false],
     ["an invalid Date", (user: string) => [new Date(`never ${user}?`)], false],
     ["an instance with a private id", (user: string) => new Member(user), false],
   ])("cached with vary keeps users apart if key returns %s", async (_, keyOf, isCached) => {
@@ -627,7 +628,7 @@ describe.each(transports)("over %s", (transport) => {
       (fields) =>
         new Proxy(fields, {
           get(_, name: string) {
-            if (name in fields || name === "then" || typeof name === "symbol") return fields[name];
+            if (name in fields || typeof name === "symbol") return fields[name];
             throw new ReferenceError(name);
           },
         }) as never,
@@ -644,6 +645,27 @@ describe.each(transports)("over %s", (transport) => {
     await queue.purge(disguised({ part: "dead" }));
     await cluster.call("queues.purge", disguised({ queue: queue.name, part: "dead" }));
     expect((await queue.stats()).ready).toBe(1);
+  });
+
+  test("a Map works as options and as settings", async () => {
+    await using cluster = open();
+    const queue = cluster.queue(`${Observed.newId()}`);
+    const once = new Map([["dedupeId", "a"]]) as never;
+    await queue.publish(1, once);
+    expect((await queue.publish(1, once)).duplicate).toBe(true);
+    expect((await queue.configure(new Map([["maxDeliveries", 9]]) as never)).maxDeliveries).toBe(9);
+  });
+
+  test("options with a private getter work beside one that needs converting", async () => {
+    await using cluster = open();
+    class Options {
+      readonly ttlMs = "5000";
+      readonly #signal = undefined;
+      get signal(): undefined {
+        return this.#signal;
+      }
+    }
+    expect(await cluster.withLock(`${Observed.newId()}`, () => 7, new Options() as never)).toBe(7);
   });
 
   test.each(disguises.slice(0, 3))("a misspelt purge is refused if its options are %s", async (_, disguised) => {

@@ -22,5 +22,6 @@ function keepDistinct(this: Readonly<Record<string, unknown>>, field: string, va
   if (typeof value !== "object") return readText(value, "The key");
   const prototype: unknown = Object.getPrototypeOf(value);
   const isPlain = Array.isArray(value) || prototype === null || Object.getPrototypeOf(prototype) === null;
-  return isPlain && Object.getOwnPropertySymbols(value).length === 0 ? value : readText(value, "The key");
+  const hidesNothing = Array.isArray(value) || Reflect.ownKeys(value).length === Object.keys(value).length;
+  return isPlain && hidesNothing ? value : readText(value, "The key");
 }

@@ -63,7 +63,10 @@ describe.skipIf(!available)("Compose brings up", () => {
       await project.run("up", "--detach");
       await project.healthy(services);
       await firstLock(project.client(nodes));
-      expect(success(await project.client(1).cluster()).members).toHaveLength(nodes);
+      // A majority grants the lock, and the first node may not have found the leader yet.
+      const status = async () => success(await project.client(1).cluster());
+      const { members } = await eventually(status, { deadlineMs: 60_000, what: "the first node's status" });
+      expect(members).toHaveLength(nodes);
 
       const body = { order_id: 123 };
       // The queue's shard may still be electing its leader, or Redis's replicas syncing, which refuses the message.

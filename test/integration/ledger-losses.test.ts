@@ -122,6 +122,20 @@ test(
 );
 
 test(
+  "a validator can remove itself while the level is too low to ask what the others have",
+  async () => {
+    await using site = await LedgerSite.create();
+    for (const id of site.ids) await site.start(id, ...site.keyFlags(id), "--hold-level", String(MOMENT_LEVEL - 1));
+    await site.ready(...site.ids);
+    await append(site, "node1", 1);
+    await site.until("node1 is removed", async () => {
+      return (await site.attempt("cluster", "remove", "node1", ...site.at("node1"))).code === 0;
+    });
+  },
+  TEST_MS,
+);
+
+test(
   "a running node leaves only once another has its ledger entries",
   async () => {
     await using site = await LedgerSite.create();

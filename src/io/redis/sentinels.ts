@@ -55,7 +55,7 @@ export class Sentinels implements Locator {
     const isBetter =
       best !== undefined &&
       (before === undefined ||
-        (atStart === undefined && this.isUnanimous(best, accepted)) ||
+        (atStart === undefined && this.isUnanimous(best, accepted) && !(await this.isWorkingPrimary(before))) ||
         (await this.outranks(best, before, accepted)));
     // Calls overlap, so these answers may be older than a failover that has been followed meanwhile.
     const isCurrent = this.followed?.epoch === atStart?.epoch && this.followed?.primary === atStart?.primary;
@@ -92,6 +92,11 @@ export class Sentinels implements Locator {
   private isUnanimous(best: Answer, accepted: readonly Answer[]): boolean {
     const votes = accepted.filter(({ primary }) => primary === best.primary).length;
     return votes > 1 && votes === this.topology.seeds.length && best.isReplica === false;
+  }
+
+  private async isWorkingPrimary({ source, shards }: Answer): Promise<boolean> {
+    const { verdict, isReplica } = await this.recognizer.inspect(source, shards);
+    return (verdict === "own" || verdict === "new") && isReplica !== true;
   }
 
   private async secondPrimary(): Promise<Trouble[]> {

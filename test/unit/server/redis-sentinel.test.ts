@@ -194,6 +194,18 @@ describe.if(has("redis-server"))("Redis under Sentinel", () => {
       expect(node.isOn(redis.old)).toBe(true);
     }, 60_000);
 
+    test("a node that restarts stays on a working primary that they all list as a replica", async () => {
+      await using redis = await failedOver({ listsOld: true });
+      {
+        await using before = await redis.open();
+        await before.queues.publish("q", [message("a")]);
+      }
+      const replica = `sentinel known-replica main 127.0.0.1 ${redis.promoted.port}`;
+      for (const sentinel of [redis.first, redis.second]) await redis.forget(sentinel, replica);
+      await using node = await redis.open();
+      expect((await node.queues.statistics("q")).ready).toBe(1);
+    }, 60_000);
+
     test("a node that follows them says that its former primary still is one, until it is not", async () => {
       await using redis = await failedOver();
       await using node = await redis.open();

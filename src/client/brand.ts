@@ -6,8 +6,10 @@ export function brand(type: { readonly prototype: object }, name: string): void 
   const mark = Symbol.for(`mufakat.${name}`);
   Object.defineProperty(type.prototype, mark, { value: true });
   Object.defineProperty(type, Symbol.hasInstance, {
-    value(this: typeof type, value: Record<symbol, unknown> | undefined): boolean {
-      return this === type ? value?.[mark] === true : Function.prototype[Symbol.hasInstance].call(this, value);
+    value(this: typeof type, value: unknown): boolean {
+      if (this !== type) return Function.prototype[Symbol.hasInstance].call(this, value);
+      // A strict proxy throws when a member that it lacks is read.
+      return typeof value === "object" && value !== null && mark in value;
     },
   });
 }

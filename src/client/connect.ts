@@ -63,7 +63,7 @@ const FIRST_SOCKET_TRIES = 2;
  */
 const KNOWN_SOCKET_TRIES = 8;
 const DEFAULT_URL = "http://127.0.0.1:8001";
-const connectOptions: Known<ConnectOptions> = {
+export const connectOptions: Known<ConnectOptions> = {
   name: readText,
   token: readFileText,
   ca: readPem,

@@ -159,9 +159,9 @@ function readNameOf(given: NameOf, name: string): Exclude<NameOf, string> {
   return () => text;
 }
 
-/** Text lists the names as a `Vary` header does. */
+/** Text lists the names as a `Vary` header does. A list may have gaps, as from `"".split(",")`. */
 function readHeaderNames(value: unknown, name: string): string[] {
-  if (Array.isArray(value)) return value.map((each) => readText(each, name));
+  if (Array.isArray(value)) return value.filter(Boolean).flatMap((each) => readHeaderNames(readText(each, name), name));
   return readText(value, name).match(/[^\s,]+/g) ?? [];
 }
 

@@ -1,4 +1,5 @@
 import { inputShapes } from "./api/input-shapes.ts";
+import { toRawJson } from "./json.ts";
 import { withOwnMembers } from "./options.ts";
 import { readList, readNumber, readObject, readText, wrongValue } from "./values.ts";
 
@@ -10,13 +11,16 @@ type Fields<Value> = Readonly<Record<string, Value>>;
 /**
  * Reads the input of `cluster.call`. Without this, HTTP would turn each value into a URL's text and the connection into
  * JSON, and the two differ. The node refuses unknown and missing fields, and checks the ranges.
+ *
+ * @returns a copy, because the caller may change its objects before the request is sent or repeated
  */
 export function readInput(operation: string, input: unknown): unknown {
   return read(input ?? {}, "The input", inputShapes[operation]);
 }
 
 function read(value: unknown, name: string, shape: Shape | undefined): unknown {
-  if (shape === undefined || shape === "json") return value;
+  if (shape === undefined) return value;
+  if (shape === "json") return toRawJson(value);
   if (shape === "text") return readText(value, name);
   if (shape === "number") return readNumber(value, name);
   if (shape === "switch") return readSwitch(value, name);
@@ -24,15 +28,13 @@ function read(value: unknown, name: string, shape: Shape | undefined): unknown {
   return readFields(withOwnMembers(readObject(value, name), shape), shape as Fields<Shape>);
 }
 
-/** Fields that need no change, as most do, are not copied. */
 function readFields(given: Fields<unknown>, shapes: Fields<Shape>): Fields<unknown> {
-  let fields = given;
+  const fields = { ...given };
   for (const field in given) {
     const value = given[field];
     const shape = Object.hasOwn(shapes, field) ? shapes[field] : undefined;
-    if (value === undefined || shape === "json") continue;
-    const meant = value === null ? undefined : read(value, field, shape);
-    if (meant !== value) fields = { ...fields, [field]: meant };
+    const isAbsent = value === undefined || (value === null && shape !== "json");
+    fields[field] = isAbsent ? undefined : read(value, field, shape);
   }
   return fields;
 }

@@ -236,6 +236,7 @@ const redriveOptions = { ...requestOptions, max: readLimit };
 function misspellsDeadPart(given: unknown): boolean {
   const namesDead = (word: unknown): boolean => typeof word === "string" && /dead(?!line)|dlq/i.test(word);
   if (typeof given !== "object" || given === null) return Boolean(given) && given !== "live";
+  if (Symbol.iterator in given && "get" in given) return misspellsDeadPart(withOwnMembers(given, purgeOptions));
   if (Symbol.iterator in given)
     return Array.from(given as Iterable<unknown>)
       .flat()

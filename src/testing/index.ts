@@ -1,10 +1,10 @@
 // The public interface of `mufakat/testing`.
 import "../client/node.ts";
 import type { Cluster } from "../client/cluster.ts";
-import { connect, type ConnectOptions } from "../client/connect.ts";
+import { connect, type ConnectOptions, connectOptions } from "../client/connect.ts";
 import { asyncDispose } from "../client/dispose.ts";
 import { inRange, MufakatError } from "../client/errors.ts";
-import { readOptions } from "../client/options.ts";
+import { readOptions, withOwnMembers } from "../client/options.ts";
 import { isPromise, readNumber, wrongValue } from "../client/values.ts";
 import { formatHostPort } from "../kernel/addresses.ts";
 import { limits } from "../kernel/limits.ts";
@@ -107,9 +107,10 @@ export function memoryCluster(options?: MemoryOptions): MemoryCluster {
   const checkOpen = (): void => {
     if (closing !== undefined) throw new MufakatError("closed", "The in-memory cluster is closed.");
   };
-  const addClient = (own?: MemoryOptions): Cluster => {
+  const addClient = (given?: MemoryOptions): Cluster => {
     checkOpen();
-    if (isPromise(own)) throw wrongValue("The options", "an object", own);
+    if (isPromise(given)) throw wrongValue("The options", "an object", given);
+    const own = typeof given === "object" && given !== null ? withOwnMembers(given, connectOptions) : given;
     const client = connect(formatHostPort(ADDRESS), {
       ...own,
       ...network,

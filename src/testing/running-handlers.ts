@@ -1,6 +1,7 @@
 import type { Cluster } from "../client/cluster.ts";
 import type { Queue } from "../client/queue.ts";
 import type { Job } from "../client/queue/delivery.ts";
+import { refuseGenerator } from "../client/values.ts";
 
 interface Running {
   readonly queue: string;
@@ -34,6 +35,7 @@ export class RunningHandlers {
   private track<Data>(queue: string, handler: (data: Data, job: Job) => unknown): (data: Data, job: Job) => unknown {
     // The worker refuses it.
     if (typeof handler !== "function") return handler;
+    refuseGenerator(handler, "The handler");
     return async (data, job) => {
       const { promise: ended, resolve } = Promise.withResolvers<void>();
       const running = { queue, ended, isSlow: false };

@@ -618,6 +618,49 @@ describe.each(transports)("over %s", (transport) => {
     },
   );
 
+  test.each([[[""]], [["user", ""]], [["user", undefined]], [["user", false]]])(
+    "cached leaves out the empty names of vary: %p",
+    async (vary) => {
+      await using cluster = open();
+      let runs = 0;
+      const middleware = cached(cluster, { ttlMs: 60_000, waitMs: 20_000, vary: vary as never });
+      const app = new Hono().get("/:id", middleware, (c) => c.text(`run ${++runs}`));
+      const path = `/${Observed.newId()}`;
+      for (const _ of [1, 2]) expect(await (await app.request(path)).text()).toBe("run 1");
+    },
+  );
+
+  test("call sends its input as it was, also if it has to connect first", async () => {
+    await using cluster = open();
+    const input = { key: "", data: { n: 0 } };
+    const keys = [0, 1, 2].map(() => `${Observed.newId()}`);
+    const writes = keys.map((key, n) => {
+      input.key = key;
+      input.data.n = n;
+      return cluster.call("cache.write", input);
+    });
+    await Promise.all(writes);
+    expect(await Promise.all(keys.map((key) => cluster.cache(key).get()))).toEqual([{ n: 0 }, { n: 1 }, { n: 2 }]);
+  });
+
+  test("a value may be a proxy that throws for symbols", async () => {
+    await using cluster = open();
+    const entry = cluster.cache(`${Observed.newId()}`);
+    const get = (fields: Record<string, number>, name: string | symbol) => {
+      if (typeof name === "symbol") throw new ReferenceError("not a variable");
+      return fields[name];
+    };
+    await entry.set(new Proxy({ port: 80 }, { get }));
+    expect(await entry.get()).toEqual({ port: 80 });
+  });
+
+  test("the in-memory cluster refuses a generator, and takes inherited options", async () => {
+    await using cluster = memoryCluster(Object.create({ stringify: () => '"mine"' }) as never);
+    expect(() => cluster.queue("q").work(async function* () {} as never)).toThrow("not a generator");
+    await cluster.cache("key").set(1);
+    expect(await cluster.cache("key").get()).toBe("mine");
+  });
+
   const disguises: [string, (fields: Record<string, unknown>) => never][] = [
     ["inherited", (fields) => Object.create(fields) as never],
     ["getters of a class", (fields) => Object.create(withGetters(fields)) as never],
@@ -654,6 +697,8 @@ describe.each(transports)("over %s", (transport) => {
     await queue.publish(1, once);
     expect((await queue.publish(1, once)).duplicate).toBe(true);
     expect((await queue.configure(new Map([["maxDeliveries", 9]]) as never)).maxDeliveries).toBe(9);
+    expect(await queue.purge(new Map([["part", "dead"]]) as never)).toBe(0);
+    await expect(queue.purge(new Map([["parts", "dead"]]) as never)).rejects.toThrow('{ part: "dead" }');
   });
 
   test("options with a private getter work beside one that needs converting", async () => {
@@ -733,7 +778,7 @@ describe.each(transports)("over %s", (transport) => {
     [{ parts: "dead" }],
     [{ from: "DLQ" }],
     [true],
-    [new URLSearchParams("part=dead")],
+    [new URLSearchParams("parts=dead")],
   ])("purge(%j) drops no live message", async (given) => {
     await using cluster = open();
     const queue = cluster.queue(`${Observed.newId()}`);

@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import { readdirSync, rmSync } from "node:fs";
 import { join } from "node:path";
-import { HttpConnection } from "../../bench/load/clients/http-connection.ts";
+import { HttpConnection, type HttpReply } from "../../bench/load/clients/http-connection.ts";
 import { eventually } from "../support/eventually.ts";
 import { ProcessCluster, sourceProgram } from "../support/cluster/process-cluster.ts";
 
@@ -49,6 +49,28 @@ async function inParallel(
   );
 }
 
+/** An election, or a node that is still fetching its state, can refuse a request or leave its outcome open. */
+const isPassing = ({ status }: HttpReply): boolean => status === 503 || status === 504;
+let lastClient = 0;
+
+/** Repeats a change until it has a final answer. The request id makes it take effect once. @returns the reply's body */
+async function change(connection: HttpConnection, path: string, body: unknown): Promise<string> {
+  const target = `${path}?request_id=${++lastClient}:1:1`;
+  let last = "";
+  const send = async () => {
+    const reply = await connection.request("POST", target, JSON.stringify(body));
+    last = reply.body;
+    return !isPassing(reply) && reply;
+  };
+  const reply = await eventually(send, {
+    deadlineMs: 60_000,
+    intervalMs: 100,
+    what: () => `an answer to ${path}: ${last}`,
+  });
+  expect([reply.status, reply.body.slice(0, 300)]).toMatchObject([200, expect.any(String)]);
+  return reply.body;
+}
+
 function databasesOf(cluster: ProcessCluster, id: string): string[] {
   const folder = join(cluster.node(id).dataDirectory, "snapshots");
   return readdirSync(folder).flatMap((name) => (name.includes(".checkpoints") ? [join(folder, name)] : []));
@@ -56,6 +78,7 @@ function databasesOf(cluster: ProcessCluster, id: string): string[] {
 
 test("a long backlog survives kill -9 of all nodes, a lost database and a node that lags behind the compacted log", async () => {
   await using cluster = await ProcessCluster.start({ size: 3, program: [...program, ...sourceProgram.slice(1)] });
+  await cluster.featureLevelRaised();
   const leader = await cluster.leader();
   const [late = "", other = ""] = cluster.others(leader);
   await cluster.kill(late);
@@ -63,9 +86,7 @@ test("a long backlog survives kill -9 of all nodes, a lost database and a node t
   let shard = "";
   const publish = async (connection: HttpConnection): Promise<void> => {
     const messages = Array.from({ length: BATCH_SIZE }, () => messageOf(published++));
-    const reply = await connection.request("POST", "/queue/long/batch", JSON.stringify({ messages }));
-    expect([reply.status, reply.body.slice(0, 200)]).toMatchObject([200, expect.any(String)]);
-    shard = /"ids":\["(\d+)-/.exec(reply.body)?.[1] ?? "";
+    shard = /"ids":\["(\d+)-/.exec(await change(connection, "/queue/long/batch", { messages }))?.[1] ?? "";
   };
   const isCompacted = async (id: string): Promise<boolean> =>
     (await metric(cluster, id, "mufakat_raft_compacted_index", shard)) > 0;
@@ -98,24 +119,27 @@ test("a long backlog survives kill -9 of all nodes, a lost database and a node t
   expect(await metric(cluster, other, "mufakat_repairs_total")).toBe(1);
 
   const seen = new Set<number>();
+  const untilMs = performance.now() + 120_000;
   await inParallel(cluster, cluster.ids, async (connection) => {
-    for (;;) {
-      const order = JSON.stringify({ max: BATCH_SIZE, visibility: 600 });
-      const { status, body } = await connection.request("POST", "/queue/long/receive", order);
-      // The node that lost its database may still be fetching the state.
-      if (status === 503) {
+    // An empty reply is not the end: a receive whose outcome stayed open hides its messages until their visibility ends.
+    while (seen.size < published && performance.now() < untilMs) {
+      const order = JSON.stringify({ max: BATCH_SIZE, visibility: 60, wait: 1 });
+      const reply = await connection.request("POST", "/queue/long/receive", order);
+      if (isPassing(reply)) {
         await Bun.sleep(100);
         continue;
       }
-      const { messages } = JSON.parse(body) as Received;
-      if (messages.length === 0) return;
+      expect([reply.status, reply.body.slice(0, 300)]).toMatchObject([200, expect.any(String)]);
+      const { messages } = JSON.parse(reply.body) as Received;
       for (const { data } of messages) {
         expect(data.text === messageOf(data.n).data.text && !seen.has(data.n)).toBe(true);
         seen.add(data.n);
       }
-      const tokens = JSON.stringify({ ack_tokens: messages.map(({ ack_token }) => ack_token) });
-      expect((await connection.request("POST", "/queue/ack", tokens)).status).toBe(200);
+      const tokens = messages.map(({ ack_token }) => ack_token);
+      if (tokens.length > 0) await change(connection, "/queue/ack", { ack_tokens: tokens });
     }
   });
   expect(seen.size).toBe(published);
-}, 240_000);
+  const { body } = await cluster.client(other).call("GET", "/queue/long/stats");
+  expect(body).toMatchObject({ ready: 0, delayed: 0, in_flight: 0 });
+}, 360_000);

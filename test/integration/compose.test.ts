@@ -69,23 +69,19 @@ describe.skipIf(!available)("Compose brings up", () => {
       expect(members).toHaveLength(nodes);
 
       const body = { order_id: 123 };
-      // The queue's shard may still be electing its leader, or Redis's replicas syncing, which refuses the message.
-      const publish = async () => {
-        const reply = await project.client(1).call<{ durability: string }>("POST", "/queue/orders", { body });
-        return reply.status === 503 && /^(no_leader|store_unavailable)$/.test(reply.body.error.code)
-          ? undefined
-          : reply;
+      const [first, second, last] = [project.client(1), project.client(2), project.client(nodes)];
+      const published = await answered<{ durability: string }>(first, "POST", "/queue/orders", body);
+      expect(published.durability).toBe(durability);
+      const receive = async () => {
+        const reply = await last.call<{ ack_token?: string }>("GET", "/queue/orders?wait=10");
+        return success(reply).ack_token !== undefined && reply.body;
       };
-      const published = await eventually(publish, { deadlineMs: 60_000, what: "a leader of the queue's shard" });
-      expect(success(published).durability).toBe(durability);
-      const received = await project.client(nodes).call<{ ack_token: string }>("GET", "/queue/orders?wait=10");
-      expect(success(received)).toMatchObject({ message: body });
+      const received = await eventually(receive, { deadlineMs: 60_000, what: "the message" });
+      expect(received).toMatchObject({ message: body });
+      await answered(second, "POST", `/queue/ack/${received.ack_token}`);
 
-      const write = async () => success(await project.client(1).call("POST", "/cache/item", { body: { data: body } }));
-      await eventually(write, { what: "the cache's store takes a write" });
-      expect(success(await project.client(nodes).call("GET", "/cache/item"))).toMatchObject({ data: body });
-      const acked = await project.client(2).call("POST", `/queue/ack/${success(received).ack_token}`);
-      expect(acked.status).toBe(200);
+      await answered(first, "POST", "/cache/item", { data: body });
+      expect(await answered(last, "GET", "/cache/item")).toMatchObject({ data: body });
 
       const entry = await project.client(2).call("POST", "/pbft/request", { body: { operation: "transfer" } });
       if (durability !== "majority_disk") expect(entry.status).toBe(503);
@@ -94,6 +90,21 @@ describe.skipIf(!available)("Compose brings up", () => {
     180_000,
   );
 });
+
+/**
+ * Repeats a request as the manual says. A shard may still be electing its leader, and Redis's replicas may still be
+ * syncing. Either refuses the request, or leaves its outcome open.
+ */
+async function answered<Body>(client: NodeClient, method: string, path: string, body?: unknown): Promise<Body> {
+  const headers = method === "GET" ? {} : { "idempotency-key": crypto.randomUUID() };
+  let last = "";
+  const send = async () => {
+    const reply = await client.call<Body>(method, path, { body, headers });
+    last = JSON.stringify(reply.body);
+    return reply.status !== 503 && reply.status !== 504 && reply;
+  };
+  return success(await eventually(send, { deadlineMs: 60_000, what: () => `an answer to ${path}: ${last}` }));
+}
 
 /** Retries, because a container's port accepts connections before its node is ready. */
 async function firstLock(client: NodeClient): Promise<void> {

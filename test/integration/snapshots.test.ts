@@ -4,6 +4,7 @@ import { getPriority } from "node:os";
 import { join } from "node:path";
 import { HttpConnection } from "../../bench/load/clients/http-connection.ts";
 import { limits } from "../../src/kernel/limits.ts";
+import { unlessLate } from "../support/late-refusals.ts";
 import { eventually } from "../support/eventually.ts";
 import { has } from "../support/needs.ts";
 import { success } from "../support/cluster/node-client.ts";
@@ -21,10 +22,15 @@ async function load(cluster: ProcessCluster, ids: readonly string[], done: () =>
       const { clientPort } = cluster.node(ids[i % ids.length] ?? "");
       const connection = await HttpConnection.open("127.0.0.1", clientPort);
       const path = `/lock/load-${i}?owner=client-${i}`;
+      const send = (method: string, target: string) =>
+        unlessLate(
+          () => connection.request(method, target),
+          ({ status, body }) => status === 503 && { message: body },
+        );
       while (!done()) {
-        const lock = await connection.request("POST", `${path}&ttl=60&timeout=0&value=${VALUE}`);
+        const lock = await send("POST", `${path}&ttl=60&timeout=0&value=${VALUE}`);
         expect(lock.status).toBe(200);
-        expect((await connection.request("DELETE", path)).status).toBe(200);
+        expect((await send("DELETE", path)).status).toBe(200);
         pairs++;
       }
       connection.close();

@@ -7,7 +7,7 @@ import { demand } from "./ledger/encoding.ts";
 import { Identities, type Identity } from "./ledger/identities.ts";
 import { badProof, entryOf, jsonOf, type LedgerEntry, type Parse, type Receipt, receiptOf } from "./ledger/receipt.ts";
 import type { Output } from "./operations.ts";
-import { type Known, readOptions, requestOptions } from "./options.ts";
+import { type Known, readIteratorOptions, readOptions, requestOptions } from "./options.ts";
 import { keepAsGiven, readNumber, readObject, readText } from "./values.ts";
 
 export interface ReceiptOptions extends RequestOptions {
@@ -103,6 +103,20 @@ export function ledgerMethods(caller: Caller): LedgerMethods {
       await verify(certificate, genesis, "definite", () => certificate.sequence === sequence);
       return receiptOf(certificate, parse);
     };
+  async function* entries<T>(read: () => NonNullable<Parameters<Ledger["entries"]>[0]>) {
+    const options = read();
+    let { from } = options;
+    let firstCluster: number | undefined;
+    do {
+      const page = await caller.call("ledger.entries", { from }, options);
+      // Otherwise the list would go on with the entries of another ledger.
+      if (clusters !== (firstCluster ??= clusters)) {
+        throw new MufakatError("wrong_cluster", "The cluster was replaced during ledger.entries.");
+      }
+      for (const listed of page.entries) yield entryOf<T>(listed, parse);
+      from = page.entries.length === 0 ? undefined : page.next;
+    } while (from !== undefined);
+  }
   const ledger: Ledger = {
     async submit(operation, given) {
       const options = readOptions("ledger.submit", given, submitOptions);
@@ -110,20 +124,7 @@ export function ledgerMethods(caller: Caller): LedgerMethods {
     },
     entry: reader("ledger.entry"),
     proof: reader("ledger.proof"),
-    async *entries<T>(given: Parameters<Ledger["entries"]>[0]) {
-      const options = readOptions("ledger.entries", given, { ...requestOptions, from: readNumber });
-      let { from } = options;
-      let firstCluster: number | undefined;
-      do {
-        const page = await caller.call("ledger.entries", { from }, options);
-        // Otherwise the list would go on with the entries of another ledger.
-        if (clusters !== (firstCluster ??= clusters)) {
-          throw new MufakatError("wrong_cluster", "The cluster was replaced during ledger.entries.");
-        }
-        for (const listed of page.entries) yield entryOf<T>(listed, parse);
-        from = page.entries.length === 0 ? undefined : page.next;
-      } while (from !== undefined);
-    },
+    entries: (given) => entries(readIteratorOptions("ledger.entries", given, { ...requestOptions, from: readNumber })),
     status: async (options) => caller.call("ledger.status", {}, readOptions("ledger.status", options, requestOptions)),
   };
   return { ledger };

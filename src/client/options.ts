@@ -1,5 +1,5 @@
 import { limits } from "./api/limits.ts";
-import { isPromise, keepAsGiven, type Reader, readNumber, readSignal, wrongValue } from "./values.ts";
+import { isPromise, keepAsGiven, type Reader, readForHandle, readNumber, readSignal, wrongValue } from "./values.ts";
 import { warnOnce } from "./warnings.ts";
 
 /** Has a reader for every member of an interface of options. A table that lacks one does not compile. */
@@ -9,8 +9,9 @@ export type Known<Options> = Readonly<Record<keyof Options, Reader>>;
 export const requestOptions = { signal: readSignal, timeoutMs: readNumber } as const;
 
 /**
- * Returns the options with the types that their interface declares. `null` counts as absent, and an unknown option gets
- * one warning. Only public methods call it, so a method may pass its options on to an inner function that knows fewer.
+ * Returns a copy of the options, with the types that their interface declares. The caller may reuse its object at once.
+ * `null` counts as absent, and an unknown option gets one warning.
+ * Only public methods call it, so a method may pass its options on to an inner function that knows fewer.
  *
  * @throws {MufakatError} `bad_request`
  */
@@ -26,7 +27,7 @@ export function readOptions<Options extends object>(
     return given;
   }
   given = withOwnMembers(given, known);
-  let options = given;
+  const options = { ...given };
   for (const name in given) {
     if (!Object.hasOwn(known, name)) {
       if (Object.hasOwn(given, name)) warnOfUnknown(method, name, Object.keys(known));
@@ -35,13 +36,18 @@ export function readOptions<Options extends object>(
     const value = given[name];
     const read = known[name];
     if (value === undefined || read === keepAsGiven) continue;
-    const meant = value === null ? undefined : read(value, name);
-    if (meant === value) continue;
-    // The caller's object stays as it is. Options that need no change, as most do, are not copied.
-    if (options === given) options = { ...given };
-    options[name] = meant as typeof value;
+    options[name] = (value === null ? undefined : read(value, name)) as typeof value;
   }
   return options;
+}
+
+/** Reads the options of an iterator when it is created. A wrong one fails its first step, like every other error. */
+export function readIteratorOptions<Options extends object>(
+  method: string,
+  given: Options | undefined,
+  known: Known<NoInfer<Options>>,
+): () => Options {
+  return readForHandle(() => readOptions(method, given, known), given, method);
 }
 
 /**

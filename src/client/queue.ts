@@ -2,7 +2,7 @@ import { countSettings, limits } from "./api/limits.ts";
 import type { Caller, RequestOptions } from "./caller.ts";
 import { MufakatError } from "./errors.ts";
 import type { Input, Output } from "./operations.ts";
-import { type Known, readOptions, requestOptions, withOwnMembers } from "./options.ts";
+import { type Known, readIteratorOptions, readOptions, requestOptions, withOwnMembers } from "./options.ts";
 import type { Job } from "./queue/delivery.ts";
 import {
   type BatchMessage,
@@ -291,8 +291,11 @@ function queueOf<Data>(caller: Caller, publisher: Publisher, givenName: string):
       const max = options.max === Infinity ? undefined : options.max;
       return (await caller.call("queues.redrive", { queue: queue(), max }, options)).redriven;
     },
-    async *deadLetters(options) {
-      yield* deadLetters<Data>(caller, queue(), checked("deadLetters", options));
+    deadLetters(given) {
+      const options = readIteratorOptions("queue.deadLetters", given, requestOptions);
+      return (async function* () {
+        yield* deadLetters<Data>(caller, queue(), options());
+      })();
     },
     schedule: async (name, options) =>
       setSchedule(caller, queue(), readScheduleName(name), readOptions("queue.schedule", options, scheduleOptions)),

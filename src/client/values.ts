@@ -74,6 +74,9 @@ export function readObject(value: unknown, name: string): Readonly<Record<string
 export function readList(value: unknown, name: string): readonly unknown[] {
   // `map` would skip a hole, so that no reader refuses it.
   if (Array.isArray(value)) return value.includes(undefined) ? Array.from(value) : value;
+  // The lists of some libraries, such as Immutable.js, are no arrays.
+  const plain = primitiveOf(value);
+  if (Array.isArray(plain)) return readList(plain, name);
   throw wrongValue(name, "a list", value);
 }
 

@@ -643,6 +643,38 @@ describe.each(transports)("over %s", (transport) => {
     expect(await Promise.all(keys.map((key) => cluster.cache(key).get()))).toEqual([{ n: 0 }, { n: 1 }, { n: 2 }]);
   });
 
+  test("middleware keeps the options that it was given, if their object is reused", async () => {
+    await using cluster = open();
+    const id = `${Observed.newId()}`;
+    const caching = { ttlMs: 60_000, waitMs: 20_000, key: (c: Context) => `${id}:${c.req.header("user")}` };
+    const locking = { shared: false };
+    const app = new Hono()
+      .get("/me", cached(cluster, caching), (c) => c.text(c.req.header("user")!))
+      .get("/write", withLock(cluster, id, locking), async (c) => {
+        return c.json((await cluster.call("locks.inspect", { lock_name: id })).type);
+      });
+    caching.key = () => id;
+    locking.shared = true;
+    for (const user of ["ani", "budi"])
+      expect(await (await app.request("/me", { headers: { user } })).text()).toBe(user);
+    expect(await (await app.request("/write")).json()).toBe("exclusive");
+  });
+
+  test("an iterator reads its options when it is created", async () => {
+    await using cluster = open();
+    const options: { signal?: AbortSignal } = {};
+    const letters = cluster.queue(`${Observed.newId()}`).deadLetters(options);
+    options.signal = AbortSignal.abort();
+    expect(await Array.fromAsync(letters)).toEqual([]);
+  });
+
+  test("an object whose JSON is a list counts as that list", async () => {
+    await using cluster = open();
+    const messages = { toJSON: () => [{ data: 1 }, { data: 2 }] } as never;
+    const { ids } = await cluster.call("queues.publishBatch", { queue: `${Observed.newId()}`, messages });
+    expect(ids).toHaveLength(2);
+  });
+
   test("a value may be a proxy that throws for symbols", async () => {
     await using cluster = open();
     const entry = cluster.cache(`${Observed.newId()}`);

@@ -3,7 +3,7 @@ import type { Caller } from "../caller.ts";
 import { sleep } from "../clock.ts";
 import type { MufakatError } from "../errors.ts";
 import type { Output } from "../operations.ts";
-import { readOptions, requestOptions } from "../options.ts";
+import { readIteratorOptions, readOptions, requestOptions } from "../options.ts";
 import { readSignal, readText } from "../values.ts";
 import type { Holds } from "./holds.ts";
 import { holdOptions } from "./options.ts";
@@ -48,8 +48,11 @@ export function election(caller: Caller, holds: Holds, name: () => string): Elec
       const options = readOptions("election.leader", given, requestOptions);
       return leaderOf(await caller.call("locks.inspect", { lock_name: name() }, options));
     },
-    async *leaders(options) {
-      yield* leaders(caller, name(), readOptions("election.leaders", options, { signal: readSignal }).signal);
+    leaders(given) {
+      const options = readIteratorOptions("election.leaders", given, { signal: readSignal });
+      return (async function* () {
+        yield* leaders(caller, name(), options().signal);
+      })();
     },
   };
 }

@@ -78,6 +78,8 @@ export class LeaderEntries {
     const ceiling = features.ceiling(group);
     if (machine.featureLevel >= ceiling || !raft.established) return;
     if (raft.log.appliedIndex < this.levelIndex) return;
+    // A machine that still replays its log has the first level too, and a second time entry would move its numbers.
+    if (machine.featureLevel === FIRST_FEATURE_LEVEL && raft.log.term(raft.log.appliedIndex) !== raft.term) return;
     const level = Math.min(ceiling, features.common(raft.configuration, self) ?? 0);
     if (level <= machine.featureLevel) return;
     if (raft.propose("feature", encodeFeatureLevel(level), true) !== "accepted") return;

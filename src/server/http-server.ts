@@ -69,7 +69,7 @@ const DRAIN_POLL_MS = 5;
  * A stopping node closes its port after this long without a request, by when rejected clients have moved to another
  * node. Closing sooner could drop a request in transit, and its client would not know that it had no effect.
  */
-const QUIET_MS = 50;
+export const QUIET_MS = 50;
 /** Bounds that wait, so that persistent clients cannot block a shutdown. */
 const LINGER_MS = 500;
 /** Bun enforces two limits of a WebSocket itself, and reports them with this code and these reasons. */

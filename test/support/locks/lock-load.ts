@@ -33,6 +33,8 @@ export class LockLoad {
   readonly surprises: string[] = [];
   /** Requests that were retried because their outcome was unknown, each with the cause. */
   readonly unknown: string[] = [];
+  /** For each of those whose connection was reset, how long it had been under way. */
+  readonly resetsAfterMs: number[] = [];
   /** Requests that found no leader. */
   refusals = 0;
   /** Requests that were retried elsewhere because the node was stopping, not ready or down. */
@@ -112,6 +114,7 @@ export class LockLoad {
       let reply: Reply<Body> | undefined;
       let why = "504";
       const node = this.nodes.pick(prng);
+      const askedAtMs = performance.now();
       try {
         reply = await ask(node, { headers, timeoutMs: this.options.patienceMs ?? CALL_TIMEOUT_MS }, key);
       } catch (error) {
@@ -121,6 +124,7 @@ export class LockLoad {
       if (reply === undefined || reply.status === 504) {
         if (why === "ECONNREFUSED") this.turnAway(node);
         else this.unknown.push(`${what}: ${why}`);
+        if (why === "ECONNRESET") this.resetsAfterMs.push(performance.now() - askedAtMs);
         // A dead node's port refuses at once, so sleep to avoid spinning.
         await Bun.sleep(5);
       } else if (reply.status === 503) {

@@ -58,6 +58,7 @@ import type {
 } from "../../../src/queue/types.ts";
 import { intervalMsOf } from "../../../src/queue/intervals.ts";
 import { query, segment } from "../cluster/node-client.ts";
+import { unlessLate } from "../late-refusals.ts";
 
 interface HttpCall extends ChangeOptions {
   readonly fields?: object;
@@ -311,17 +312,20 @@ export class HttpQueues implements QueueBackend {
   ): Promise<Answer<O>> {
     const url = this.urls[(this.requests += 1) % this.urls.length];
     const numbered = { ...fields, request_id: id && `${id.client}:${id.sequence}:${id.floor}` };
-    const response = await fetch(`${url}${target}${query(numbered)}`, {
-      method,
-      ...(signal === undefined ? {} : { signal: signal as AbortSignal }),
-      ...(body === undefined ? {} : { body: Buffer.from(printJson(body)) }),
-      ...(idempotencyKey === undefined ? {} : { headers: { "idempotency-key": idempotencyKey } }),
-    }).catch((error: unknown) => {
-      throw signal?.aborted === true ? new QueueError("aborted") : error;
-    });
-    const bytes = await response.bytes();
-    const reply: unknown = JSON.parse(new TextDecoder().decode(bytes));
-    if (response.status !== 200) throw refusal(reply as ErrorBody);
+    const send = async () => {
+      const response = await fetch(`${url}${target}${query(numbered)}`, {
+        method,
+        ...(signal === undefined ? {} : { signal: signal as AbortSignal }),
+        ...(body === undefined ? {} : { body: Buffer.from(printJson(body)) }),
+        ...(idempotencyKey === undefined ? {} : { headers: { "idempotency-key": idempotencyKey } }),
+      }).catch((error: unknown) => {
+        throw signal?.aborted === true ? new QueueError("aborted") : error;
+      });
+      const bytes = await response.bytes();
+      return { status: response.status, bytes, reply: JSON.parse(new TextDecoder().decode(bytes)) as unknown };
+    };
+    const { status, bytes, reply } = await unlessLate(send, (answer) => (answer.reply as Partial<ErrorBody>).error);
+    if (status !== 200) throw refusal(reply as ErrorBody);
     const { durability } = reply as { durability: Durability };
     if (durability !== this.durability) throw new Error(`${operation.name} reported durability ${durability}`);
     return { output: operation.output.parse(reply) as OperationOutput<O>, bytes };

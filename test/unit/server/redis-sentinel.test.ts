@@ -133,7 +133,21 @@ describe.if(has("redis-server"))("Redis under Sentinel", () => {
       };
       const forget = (sentinel: RedisServer, ...lines: string[]) =>
         sentinel.startFresh(`sentinel monitor main 127.0.0.1 ${old.port} 1`, ...lines);
-      return { old, promoted, first, second, open, forget, [Symbol.asyncDispose]: () => stack.disposeAsync() };
+      const forgetBoth = async (...lines: string[]) => {
+        // Otherwise the second could remind the first of the failover, or the node could decide in between.
+        await second.kill();
+        for (const sentinel of [first, second]) await forget(sentinel, ...lines);
+      };
+      return {
+        old,
+        promoted,
+        first,
+        second,
+        open,
+        forget,
+        forgetBoth,
+        [Symbol.asyncDispose]: () => stack.disposeAsync(),
+      };
     }
 
     test("a node that restarts stays on the promoted primary, like those that run", async () => {
@@ -155,7 +169,7 @@ describe.if(has("redis-server"))("Redis under Sentinel", () => {
       await node.queues.publish("q", [message("a")]);
       await redis.old.ask("REPLICAOF", "127.0.0.1", redis.promoted.port);
       await eventually(async () => String(await redis.old.ask("KEYS", "*{q}*")) !== "", { what: "the replica's copy" });
-      for (const sentinel of [redis.first, redis.second]) await redis.forget(sentinel);
+      await redis.forgetBoth();
       await eventually(
         () =>
           node.isOn(redis.old) ||
@@ -170,9 +184,7 @@ describe.if(has("redis-server"))("Redis under Sentinel", () => {
       await using node = await redis.open();
       await node.queues.publish("q", [message("a")]);
       await redis.old.kill();
-      // Otherwise the node might decide while only one of them has restarted.
-      await redis.second.kill();
-      for (const sentinel of [redis.first, redis.second]) await redis.forget(sentinel);
+      await redis.forgetBoth();
       const hasHeardBoth = () =>
         [redis.first, redis.second].every(({ port }) => node.problems().includes(`${port} names`));
       await eventually(() => node.isOn(redis.old) || (hasHeardBoth() && node.problems().includes("earlier answers")), {
@@ -189,7 +201,7 @@ describe.if(has("redis-server"))("Redis under Sentinel", () => {
       }
       await redis.promoted.kill();
       const replica = `sentinel known-replica main 127.0.0.1 ${redis.promoted.port}`;
-      for (const sentinel of [redis.first, redis.second]) await redis.forget(sentinel, replica);
+      await redis.forgetBoth(replica);
       await using node = await redis.open();
       expect(node.isOn(redis.old)).toBe(true);
     }, 60_000);
@@ -201,7 +213,7 @@ describe.if(has("redis-server"))("Redis under Sentinel", () => {
         await before.queues.publish("q", [message("a")]);
       }
       const replica = `sentinel known-replica main 127.0.0.1 ${redis.promoted.port}`;
-      for (const sentinel of [redis.first, redis.second]) await redis.forget(sentinel, replica);
+      await redis.forgetBoth(replica);
       await using node = await redis.open();
       expect((await node.queues.statistics("q")).ready).toBe(1);
     }, 60_000);
@@ -210,7 +222,7 @@ describe.if(has("redis-server"))("Redis under Sentinel", () => {
       await using redis = await failedOver();
       await using node = await redis.open();
       await node.queues.publish("q", [message("a")]);
-      for (const sentinel of [redis.first, redis.second]) await redis.forget(sentinel);
+      await redis.forgetBoth();
       await eventually(() => node.isOn(redis.old) && node.problems().includes("still a primary"), {
         what: "the problem",
       });

@@ -35,7 +35,7 @@ async function consume(client: NodeClient, session: string, tokens: readonly num
     await insist(client, "PUT", `/session/${session}`);
     // Without the token, a node that a busy machine keeps stopping would refuse the release as late (rule Q5).
     await insist(client, "DELETE", `/lock/held${round}?owner=a&fencing_token=${token}`);
-    const { ack_token } = await insist<{ ack_token?: string }>(client, "GET", "/queue/work");
+    const { ack_token } = await insist<{ ack_token?: string }>(client, "GET", "/queue/tasks");
     if (ack_token !== undefined) await insist(client, "POST", "/queue/ack", { ack_token });
   }
 }
@@ -52,7 +52,7 @@ describe.if(process.platform === "linux")("every node stays within its budget, a
       const tokens: number[] = [];
       for (let round = 0; round < ROUNDS; round++) {
         tokens.push(success(await client.acquire(`held${round}`, { owner: "a", ttl: 600 })).fencing_token);
-        success(await client.call("POST", "/queue/work", { body: round }));
+        success(await client.call("POST", "/queue/tasks", { body: round }));
       }
       const underWay = Promise.withResolvers<void>();
       let hasConsumed = false;
@@ -88,7 +88,7 @@ test.if(has("linux", "docker"))(
     const isReady = async () => (await client.call("GET", "/readyz")).status === 200;
     await eventually(isReady, { deadlineMs: 60_000, what: "the node is ready" });
     expect(await client.metrics()).toContain(`\nmufakat_memory_budget_bytes ${limits.minMemoryBytes}\n`);
-    success(await client.call("POST", "/queue/work", { body: { data: "kept" } }));
+    success(await client.call("POST", "/queue/tasks", { body: { data: "kept" } }));
 
     // Each request has about 1 MB, so the node accepts more than its limit. If it is killed, every connection fails.
     for (const [producer, accepted] of [
@@ -102,8 +102,8 @@ test.if(has("linux", "docker"))(
 
     const state = JSON.parse(output("docker", "inspect", "--format={{json .State}}", id)) as object;
     expect(state).toMatchObject({ Running: true, OOMKilled: false });
-    expect(await insist(client, "GET", "/queue/work/stats")).toMatchObject({ ready: 1 });
-    await insist(client, "GET", "/queue/work");
+    expect(await insist(client, "GET", "/queue/tasks/stats")).toMatchObject({ ready: 1 });
+    await insist(client, "GET", "/queue/tasks");
   },
   2 * DEADLINE_MS,
 );

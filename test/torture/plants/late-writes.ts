@@ -1,6 +1,6 @@
 /** Planted: a node applies a write however long it has waited (rule Q5). */
-import { Absences } from "../../../src/server/dispatch/absences.ts";
+import { Dispatcher } from "../../../src/server/dispatch/dispatcher.ts";
 import { patch } from "../../planted/patch.ts";
 
-patch(Absences.prototype, Absences.prototype.isLate, () => () => false).apply();
-patch(Absences.prototype, Absences.prototype["resumed"], () => () => {}).apply();
+// Every guard against late writes asks the `sender` that this method gives a request, so this disables all of them.
+patch(Dispatcher.prototype, Dispatcher.prototype["hold"], () => () => undefined).apply();

@@ -162,7 +162,6 @@ function openListener(
     return isDismissing ? lastOfConnection(response) : response;
   };
   const server = serve(listen, answer, socketEvents(sockets), onInternalError, idleSeconds);
-  const isQuiet = (): boolean => performance.now() - lastRequestMs >= QUIET_MS;
   const address = { host: listen.host, port: server.port ?? listen.port };
   return {
     address,
@@ -172,7 +171,7 @@ function openListener(
     dismissClients: () => void (isDismissing = true),
     isIdleFor: (ms) => server.pendingRequests === 0 && performance.now() - lastRequestMs >= ms,
     close: () => server.stop(false),
-    stop: (graceMs) => (stopped ??= drain(server, sockets, graceMs, isQuiet)),
+    stop: (graceMs) => (stopped ??= drain(server, sockets, graceMs, () => lastRequestMs)),
   };
 }
 
@@ -259,17 +258,27 @@ async function drain(
   server: Server<SocketData>,
   sockets: ReadonlySet<SocketHandler>,
   graceMs: number,
-  isQuiet: () => boolean,
+  lastRequestMs: () => number,
 ): Promise<void> {
-  const startMs = performance.now();
-  const deadlineMs = startMs + graceMs;
-  const lingerMs = startMs + Math.min(LINGER_MS, graceMs);
+  const deadlineMs = performance.now() + graceMs;
   await Promise.all([...sockets].map((socket) => socket.stop(graceMs)));
   // Keep the port open and reject new requests with a reply. `stop(false)` would drop connections, and those clients
   // would not know that their requests had no effect.
   while (server.pendingRequests > 0 && performance.now() < deadlineMs) await Bun.sleep(DRAIN_POLL_MS);
-  while (!isQuiet() && performance.now() < lingerMs) await Bun.sleep(DRAIN_POLL_MS);
+  await untilQuiet(lastRequestMs, deadlineMs);
   await server.stop(true);
+}
+
+/** Counts polls instead of the time that has passed, because a stalled node has not read its sockets meanwhile. */
+async function untilQuiet(lastRequestMs: () => number, deadlineMs: number): Promise<void> {
+  let quietMs = 0;
+  for (let waitedMs = 0; quietMs < QUIET_MS && waitedMs < LINGER_MS; waitedMs += DRAIN_POLL_MS) {
+    const startMs = performance.now();
+    if (startMs >= deadlineMs) return;
+    await Bun.sleep(DRAIN_POLL_MS);
+    const hasStalled = performance.now() - startMs >= QUIET_MS;
+    quietMs = hasStalled || lastRequestMs() >= startMs ? 0 : quietMs + DRAIN_POLL_MS;
+  }
 }
 
 function stopping(): Response {

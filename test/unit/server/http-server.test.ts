@@ -1,7 +1,7 @@
 import { afterEach, describe, expect, spyOn, test } from "bun:test";
 import { limits } from "../../../src/kernel/limits.ts";
 import { PassingStartError } from "../../../src/kernel/start-error.ts";
-import { type Fetch, type HttpServer, startHttpServer } from "../../../src/server/http-server.ts";
+import { type Fetch, type HttpServer, QUIET_MS, startHttpServer } from "../../../src/server/http-server.ts";
 import { appOver } from "../../support/http/app.ts";
 import { LocalControlGroup } from "../../support/engine/local-control-group.ts";
 
@@ -88,6 +88,23 @@ describe("stopping the server", () => {
     await stopped;
     await expect(fetch(url)).rejects.toThrow();
     expect(arrived).toBe(1);
+  });
+
+  test.each(["before", "after"])("answers a request that waited through a stall %s the stop began", async (when) => {
+    const { server, url } = start(() => new Response());
+    await fetch(url);
+    const reply = Promise.withResolvers<string>();
+    const socket = await Bun.connect({
+      hostname: "127.0.0.1",
+      port: server.address.port,
+      socket: { data: (_socket, data) => reply.resolve(data.toString()), close: () => reply.resolve("no reply") },
+    });
+    if (when === "after") void server.stop(60_000);
+    socket.write("GET / HTTP/1.1\r\nHost: localhost\r\n\r\n");
+    // This blocks the event loop, as a busy machine or a long garbage collection does.
+    Bun.sleepSync(2 * QUIET_MS);
+    await server.stop(60_000);
+    expect(await reply.promise).toStartWith("HTTP/1.1 503");
   });
 
   test("closes connections that outlast the grace period", async () => {

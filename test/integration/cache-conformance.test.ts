@@ -5,6 +5,7 @@ import { type ClusterOptions, ProcessCluster } from "../support/cluster/process-
 import { RedisServer } from "../support/redis/redis-server.ts";
 import { RedisCluster, SentinelSet } from "../support/redis/redis-topologies.ts";
 import { has } from "../support/needs.ts";
+import { fetchUnlessLate } from "../support/late-refusals.ts";
 
 /** Runs the cache conformance suite against three real nodes over HTTP. */
 function threeNodes(
@@ -16,7 +17,9 @@ function threeNodes(
     open: async () => {
       const backing = await options();
       const cluster = await ProcessCluster.start({ size: 3, ...backing });
-      const nodes = cluster.ids.map((id) => new HttpCache((path, init) => fetch(cluster.url(id) + path, init)));
+      const nodes = cluster.ids.map(
+        (id) => new HttpCache((path, init) => fetchUnlessLate(cluster.url(id) + path, init)),
+      );
       return {
         nodes,
         async [Symbol.asyncDispose]() {

@@ -5,11 +5,12 @@ import { HttpCache } from "../support/cache/http-cache.ts";
 import { eventually } from "../support/eventually.ts";
 import { type ClusterOptions, ProcessCluster } from "../support/cluster/process-cluster.ts";
 import { startFaultyRedis } from "../support/redis/redis-container.ts";
+import { fetchUnlessLate } from "../support/late-refusals.ts";
 import { TestKey } from "../conformance/cache-backend/test-key.ts";
 
 async function startCluster(options: Partial<ClusterOptions> = {}) {
   const cluster = await ProcessCluster.start({ size: 3, ...options });
-  const cacheOf = (id: string) => new HttpCache((path, init) => fetch(cluster.url(id) + path, init));
+  const cacheOf = (id: string) => new HttpCache((path, init) => fetchUnlessLate(cluster.url(id) + path, init));
   const keyOn = (name: string, ids: readonly string[]) => new TestKey(ids.map(cacheOf), name);
   const statistics = async (id: string) =>
     cacheStatistics.output.parse(await (await fetch(`${cluster.url(id)}/cache`)).json());
@@ -27,7 +28,7 @@ test("nodes read each other's writes, report their cache state and update the me
   const { cluster } = started;
   const ask = async (id: string, data?: string) => {
     const init = data === undefined ? {} : { method: "POST", body: JSON.stringify({ data }) };
-    return (await fetch(`${cluster.url(id)}/cache/item:123`, init)).json();
+    return (await fetchUnlessLate(`${cluster.url(id)}/cache/item:123`, init)).json();
   };
   expect(await ask("node1", "a")).toMatchObject({ status: "data updated", cache_state: "M" });
   expect(await ask("node2")).toMatchObject({ data: "a", cache_state: "S" });
@@ -97,7 +98,7 @@ test("surviving nodes keep a large cache when another node dies", async () => {
   );
   for (const [i, operations] of batches.entries()) {
     const body = JSON.stringify({ operations });
-    const reply = await fetch(`${cluster.url(i % 2 === 0 ? one : two)}/cache`, { method: "POST", body });
+    const reply = await fetchUnlessLate(`${cluster.url(i % 2 === 0 ? one : two)}/cache`, { method: "POST", body });
     expect(reply.status).toBe(200);
   }
   const before = await statistics(one);
@@ -154,7 +155,7 @@ test("a cache backed by Redis keeps confirmed writes when a node dies, and serve
   await using started = await startCluster({ environment });
   const { cluster, keyOn } = started;
   const [one = "", two = "", three = ""] = cluster.ids;
-  const written = await fetch(`${cluster.url(one)}/cache/x`, { method: "POST", body: '{"data": 1}' });
+  const written = await fetchUnlessLate(`${cluster.url(one)}/cache/x`, { method: "POST", body: '{"data": 1}' });
   expect(await written.json()).toMatchObject({ status: "data updated", durability: "redis_always" });
   await keyOn("y", [one]).write(0, "y");
   cluster.signal(one, "SIGKILL");
@@ -163,7 +164,7 @@ test("a cache backed by Redis keeps confirmed writes when a node dies, and serve
 
   await redis.kill();
   expect(await keyOn("x", [two]).text(0)).toBe("1");
-  const refused = await fetch(`${cluster.url(two)}/cache/x`, { method: "POST", body: '{"data": 2}' });
+  const refused = await fetchUnlessLate(`${cluster.url(two)}/cache/x`, { method: "POST", body: '{"data": 2}' });
   expect([503, 504]).toContain(refused.status);
   await redis.start();
   await eventually(
@@ -197,7 +198,7 @@ test("a cache with a read-only origin fetches on a miss, refuses writes and refe
   expect(asked).toEqual(["/items/a"]);
   const first = await (await fetch(`${cluster.url(cluster.ids[0] ?? "")}/cache/b`)).json();
   expect(first).toMatchObject({ error: { code: "absent" } });
-  const refused = await fetch(`${cluster.url("node1")}/cache/a`, { method: "POST", body: '{"data": 1}' });
+  const refused = await fetchUnlessLate(`${cluster.url("node1")}/cache/a`, { method: "POST", body: '{"data": 1}' });
   expect([refused.status, await refused.json()]).toMatchObject([403, { error: { code: "read_only_origin" } }]);
   price = 8;
   await key.remove(1);

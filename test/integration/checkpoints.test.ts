@@ -1,7 +1,8 @@
 import { expect, test } from "bun:test";
 import { readdirSync, rmSync } from "node:fs";
 import { join } from "node:path";
-import { HttpConnection, type HttpReply } from "../../bench/load/clients/http-connection.ts";
+import { HttpConnection } from "../../bench/load/clients/http-connection.ts";
+import { answered } from "../support/answered.ts";
 import { eventually } from "../support/eventually.ts";
 import { ProcessCluster, sourceProgram } from "../support/cluster/process-cluster.ts";
 
@@ -49,24 +50,12 @@ async function inParallel(
   );
 }
 
-/** An election, or a node that is still fetching its state, can refuse a request or leave its outcome open. */
-const isPassing = ({ status }: HttpReply): boolean => status === 503 || status === 504;
 let lastClient = 0;
 
 /** Repeats a change until it has a final answer. The request id makes it take effect once. @returns the reply's body */
 async function change(connection: HttpConnection, path: string, body: unknown): Promise<string> {
   const target = `${path}?request_id=${++lastClient}:1:1`;
-  let last = "";
-  const send = async () => {
-    const reply = await connection.request("POST", target, JSON.stringify(body));
-    last = reply.body;
-    return !isPassing(reply) && reply;
-  };
-  const reply = await eventually(send, {
-    deadlineMs: 60_000,
-    intervalMs: 100,
-    what: () => `an answer to ${path}: ${last}`,
-  });
+  const reply = await answered(() => connection.request("POST", target, JSON.stringify(body)));
   expect([reply.status, reply.body.slice(0, 300)]).toMatchObject([200, expect.any(String)]);
   return reply.body;
 }
@@ -124,11 +113,7 @@ test("a long backlog survives kill -9 of all nodes, a lost database and a node t
     // An empty reply is not the end: a receive whose outcome stayed open hides its messages until their visibility ends.
     while (seen.size < published && performance.now() < untilMs) {
       const order = JSON.stringify({ max: BATCH_SIZE, visibility: 60, wait: 1 });
-      const reply = await connection.request("POST", "/queue/long/receive", order);
-      if (isPassing(reply)) {
-        await Bun.sleep(100);
-        continue;
-      }
+      const reply = await answered(() => connection.request("POST", "/queue/long/receive", order));
       expect([reply.status, reply.body.slice(0, 300)]).toMatchObject([200, expect.any(String)]);
       const { messages } = JSON.parse(reply.body) as Received;
       for (const { data } of messages) {

@@ -3,6 +3,7 @@ import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import { buildImage } from "../../deploy/build/build-image.ts";
 import { ComposeProject } from "../support/containers/compose.ts";
 import { baseImage, removeImage } from "../support/containers/docker.ts";
+import { answered } from "../support/answered.ts";
 import { eventually } from "../support/eventually.ts";
 import { type NodeClient, success } from "../support/cluster/node-client.ts";
 import { has } from "../support/needs.ts";
@@ -70,7 +71,7 @@ describe.skipIf(!available)("Compose brings up", () => {
 
       const body = { order_id: 123 };
       const [first, second, last] = [project.client(1), project.client(2), project.client(nodes)];
-      const published = await answered<{ durability: string }>(first, "POST", "/queue/orders", body);
+      const published = await served<{ durability: string }>(first, "POST", "/queue/orders", body);
       expect(published.durability).toBe(durability);
       const receive = async () => {
         const reply = await last.call<{ ack_token?: string }>("GET", "/queue/orders?wait=10");
@@ -78,10 +79,10 @@ describe.skipIf(!available)("Compose brings up", () => {
       };
       const received = await eventually(receive, { deadlineMs: 60_000, what: "the message" });
       expect(received).toMatchObject({ message: body });
-      await answered(second, "POST", `/queue/ack/${received.ack_token}`);
+      await served(second, "POST", `/queue/ack/${received.ack_token}`);
 
-      await answered(first, "POST", "/cache/item", { data: body });
-      expect(await answered(last, "GET", "/cache/item")).toMatchObject({ data: body });
+      await served(first, "POST", "/cache/item", { data: body });
+      expect(await served(last, "GET", "/cache/item")).toMatchObject({ data: body });
 
       const entry = await project.client(2).call("POST", "/pbft/request", { body: { operation: "transfer" } });
       if (durability !== "majority_disk") expect(entry.status).toBe(503);
@@ -91,19 +92,10 @@ describe.skipIf(!available)("Compose brings up", () => {
   );
 });
 
-/**
- * Repeats a request as the manual says. A shard may still be electing its leader, and Redis's replicas may still be
- * syncing. Either refuses the request, or leaves its outcome open.
- */
-async function answered<Body>(client: NodeClient, method: string, path: string, body?: unknown): Promise<Body> {
+/** A shard may still be electing its leader, and Redis's replicas may still be syncing. */
+async function served<Body>(client: NodeClient, method: string, path: string, body?: unknown): Promise<Body> {
   const headers = method === "GET" ? {} : { "idempotency-key": crypto.randomUUID() };
-  let last = "";
-  const send = async () => {
-    const reply = await client.call<Body>(method, path, { body, headers });
-    last = JSON.stringify(reply.body);
-    return reply.status !== 503 && reply.status !== 504 && reply;
-  };
-  return success(await eventually(send, { deadlineMs: 60_000, what: () => `an answer to ${path}: ${last}` }));
+  return success(await answered(() => client.call<Body>(method, path, { body, headers })));
 }
 
 /** Retries, because a container's port accepts connections before its node is ready. */

@@ -5,6 +5,7 @@ import { SEGMENT_HEAD_BYTES } from "../../src/wal/segment.ts";
 import { startThatEnds } from "../support/cluster/failed-start.ts";
 import { success } from "../support/cluster/node-client.ts";
 import { ProcessCluster } from "../support/cluster/process-cluster.ts";
+import { fetchUnlessLate } from "../support/late-refusals.ts";
 
 /** Returns the node's active segment and the offset at which its last flush ends, ignoring padding. */
 function lastSegment(cluster: ProcessCluster, id: string): { readonly path: string; readonly end: number } {
@@ -186,7 +187,7 @@ describe("a node whose log is damaged after kill -9", () => {
     await using cluster = await ProcessCluster.start({ size: 3 });
     await fill(cluster, "a");
     for (const id of ["node2", "node3"]) {
-      const left = await fetch(`${cluster.url("node1")}/cluster/nodes/${id}`, { method: "DELETE" });
+      const left = await fetchUnlessLate(`${cluster.url("node1")}/cluster/nodes/${id}`, { method: "DELETE" });
       expect([left.status, await left.json()]).toEqual([200, expect.objectContaining({ status: "removed" })]);
     }
     success(await cluster.client("node1").acquire("alone", { owner: "a", ttl: 3_600 }));

@@ -10,11 +10,12 @@ import {
   SLOW_HEARTBEATS,
 } from "../support/cluster/process-cluster.ts";
 import { eventually } from "../support/eventually.ts";
+import { fetchUnlessLate } from "../support/late-refusals.ts";
 
 const DEADLINE_MS = 120_000;
 
 function post(cluster: ProcessCluster, path: string, body: object): Promise<Response> {
-  return fetch(cluster.url("node1") + path, { method: "POST", body: JSON.stringify(body) });
+  return fetchUnlessLate(cluster.url("node1") + path, { method: "POST", body: JSON.stringify(body) });
 }
 
 test(

@@ -7,6 +7,7 @@ import { type NodeClient, success } from "../support/cluster/node-client.ts";
 import { ProcessCluster } from "../support/cluster/process-cluster.ts";
 import { readExchanges, replay } from "../support/releases/replay-compatibility.ts";
 import { projectRoot } from "../support/source-files.ts";
+import { fetchUnlessLate } from "../support/late-refusals.ts";
 
 interface LockHolder {
   readonly expires_in_ms: number;
@@ -103,7 +104,8 @@ describe("any node", () => {
       readFileSync(join(projectRoot, "test/conformance/compatibility-exchanges.md"), "utf8"),
     );
     expect(exchanges.length).toBeGreaterThan(20);
-    for (const node of [one, two, three]) await replay(exchanges, (path, init) => fetch(node.url + path, init));
+    for (const node of [one, two, three])
+      await replay(exchanges, (path, init) => fetchUnlessLate(node.url + path, init));
   }, 120_000);
 });
 

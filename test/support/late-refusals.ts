@@ -20,3 +20,12 @@ export async function unlessLate<Reply>(
     await Bun.sleep(INTERVAL_MS);
   }
 }
+
+/** Like `fetch`, but repeats a write that was refused as late. */
+export async function fetchUnlessLate(url: string, init?: RequestInit): Promise<Response> {
+  const send = async () => {
+    const response = await fetch(url, init);
+    return { response, message: response.status === 503 ? await response.clone().text() : "" };
+  };
+  return (await unlessLate(send, (reply) => reply)).response;
+}

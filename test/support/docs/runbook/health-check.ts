@@ -3,6 +3,7 @@ import { expect } from "bun:test";
 import type { ledgerStatus, readEntry, submitEntry } from "../../../../src/api/ledger/operations.ts";
 import type { OperationOutput } from "../../../../src/api/operation.ts";
 import { shardOf } from "../../../../src/ring/shard-of.ts";
+import { answered } from "../../answered.ts";
 import { eventually } from "../../eventually.ts";
 import { samplesOf, valuesOf } from "../../telemetry/metrics-text.ts";
 import { type NodeClient, type Reply, success } from "../../cluster/node-client.ts";
@@ -38,15 +39,6 @@ export function queueOn(shard: number): string {
 }
 
 const QUEUES = Array.from({ length: SHARDS }, (_, i) => queueOn(i + 1));
-
-/** Repeats a request that is safe to repeat while a group elects a leader or a node catches up. */
-async function answered<Body>(request: () => Promise<Reply<Body>>, passing = [503, 504]): Promise<Reply<Body>> {
-  let last: Reply<Body> | undefined;
-  const isFinal = async (): Promise<boolean> => !passing.includes((last = await request()).status);
-  const what = (): string => `${request.toString()} is served: ${JSON.stringify(last?.body)}`;
-  await eventually(isFinal, { deadlineMs: DEADLINE_MS, intervalMs: 100, what });
-  return last!;
-}
 
 /** Like {@link answered}, but requires success. */
 export async function served<Body>(request: () => Promise<Reply<Body>>, passing?: number[]): Promise<Body> {

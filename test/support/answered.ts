@@ -1,0 +1,15 @@
+import { eventually } from "./eventually.ts";
+
+/** An election, or a node or store that is still catching up, refuses a request or leaves its outcome open. */
+const PASSING_STATUSES: readonly number[] = [503, 504];
+
+/** Repeats a request until it has a final answer, as the manual tells callers to. It must be safe to repeat. */
+export function answered<Reply extends { readonly status: number; readonly body: unknown }>(
+  request: () => Promise<Reply>,
+  passing = PASSING_STATUSES,
+): Promise<Reply> {
+  let last: Reply | undefined;
+  const finalReply = async () => !passing.includes((last = await request()).status) && last;
+  const what = (): string => `an answer to ${request.toString()}: ${JSON.stringify(last?.body)}`;
+  return eventually(finalReply, { deadlineMs: 60_000, intervalMs: 100, what });
+}

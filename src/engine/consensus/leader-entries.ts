@@ -26,6 +26,8 @@ export class LeaderEntries {
   private levelIndex = 0;
   /** When this replica first knew a leader. */
   private ledSinceMs = Number.POSITIVE_INFINITY;
+  /** This leader has put off the first feature entry until it has applied its log. */
+  private isLevelPostponed = false;
 
   constructor(
     private readonly raft: Raft,
@@ -37,6 +39,7 @@ export class LeaderEntries {
   leaderChanged(nowMs: number): void {
     this.timeIndex = 0;
     this.levelIndex = 0;
+    this.isLevelPostponed = false;
     if (this.raft.leader !== 0) this.ledSinceMs = Math.min(this.ledSinceMs, nowMs);
   }
 
@@ -48,7 +51,7 @@ export class LeaderEntries {
     const { machine, node } = this;
     if (machine.featureLevel >= LEDGER_LEVEL || this.levelIndex !== 0 || node.features.policy === undefined)
       return false;
-    return node.nowMs() < this.ledSinceMs + FIRST_LEVEL_MS;
+    return this.isLevelPostponed || node.nowMs() < this.ledSinceMs + FIRST_LEVEL_MS;
   }
 
   /** Only one time entry is in flight at a time, because the next deadline is known only after it is applied. */
@@ -76,10 +79,14 @@ export class LeaderEntries {
     const { raft, machine } = this;
     const { features, self } = this.node;
     const ceiling = features.ceiling(group);
+    this.isLevelPostponed = false;
     if (machine.featureLevel >= ceiling || !raft.established) return;
     if (raft.log.appliedIndex < this.levelIndex) return;
     // A machine that still replays its log has the first level too, and a second time entry would move its numbers.
-    if (machine.featureLevel === FIRST_FEATURE_LEVEL && raft.log.term(raft.log.appliedIndex) !== raft.term) return;
+    if (machine.featureLevel === FIRST_FEATURE_LEVEL && raft.log.term(raft.log.appliedIndex) !== raft.term) {
+      this.isLevelPostponed = true;
+      return;
+    }
     const level = Math.min(ceiling, features.common(raft.configuration, self) ?? 0);
     if (level <= machine.featureLevel) return;
     if (raft.propose("feature", encodeFeatureLevel(level), true) !== "accepted") return;

@@ -98,6 +98,10 @@ export class Connection implements SocketHandler, CallHost, FrameTarget {
     );
   }
 
+  get hasCalls(): boolean {
+    return this.calls.size > 0;
+  }
+
   received(frame: string | Uint8Array): void {
     if (this.state !== "greeting") this.doubt?.frameReceived();
     this.take(frame);

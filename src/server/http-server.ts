@@ -181,7 +181,7 @@ async function lastOfConnection(reply: Response | Promise<Response>): Promise<Re
   return response;
 }
 
-/** @param sockets is kept equal to the open sockets' handlers */
+/** @param sockets is kept equal to the handlers that a stopping node must stop */
 function socketEvents(sockets: Set<SocketHandler>): WebSocketHandler<SocketData> {
   return {
     maxPayloadLength: limits.maxRequestFrameBytes,
@@ -200,8 +200,10 @@ function socketEvents(sockets: Set<SocketHandler>): WebSocketHandler<SocketData>
     },
     close({ data: { handler } }, code, reason) {
       if (handler === undefined) return;
-      sockets.delete(handler);
       handler.closed(code, code === NO_CLOSE_FRAME ? LIMIT_BY_REASON.get(reason) : undefined);
+      // If the node exited without cancelling these waiters, they would hold their locks for a whole TTL (rule L7).
+      if (handler.hasCalls) setTimeout(() => sockets.delete(handler), limits.waiterGraceMs).unref();
+      else sockets.delete(handler);
     },
   };
 }
@@ -265,16 +267,15 @@ async function drain(
   // Keep the port open and reject new requests with a reply. `stop(false)` would drop connections, and those clients
   // would not know that their requests had no effect.
   while (server.pendingRequests > 0 && performance.now() < deadlineMs) await Bun.sleep(DRAIN_POLL_MS);
-  await untilQuiet(lastRequestMs, deadlineMs);
+  await untilQuiet(lastRequestMs, Math.min(LINGER_MS, graceMs));
   await server.stop(true);
 }
 
 /** Counts polls instead of the time that has passed, because a stalled node has not read its sockets meanwhile. */
-async function untilQuiet(lastRequestMs: () => number, deadlineMs: number): Promise<void> {
+async function untilQuiet(lastRequestMs: () => number, maxMs: number): Promise<void> {
   let quietMs = 0;
-  for (let waitedMs = 0; quietMs < QUIET_MS && waitedMs < LINGER_MS; waitedMs += DRAIN_POLL_MS) {
+  for (let waitedMs = 0; quietMs < QUIET_MS && waitedMs < maxMs; waitedMs += DRAIN_POLL_MS) {
     const startMs = performance.now();
-    if (startMs >= deadlineMs) return;
     await Bun.sleep(DRAIN_POLL_MS);
     const hasStalled = performance.now() - startMs >= QUIET_MS;
     quietMs = hasStalled || lastRequestMs() >= startMs ? 0 : quietMs + DRAIN_POLL_MS;

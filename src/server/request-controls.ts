@@ -27,6 +27,8 @@ export interface ClientSocket {
 }
 
 export interface SocketHandler {
+  /** Whether requests are under way. Waiters for locks outlive a broken socket by `waiterGraceMs`. */
+  readonly hasCalls: boolean;
   received(frame: string | Uint8Array): void;
   ponged?(payload: string): void;
   /** The queued frames have been written. */

@@ -2,6 +2,8 @@
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import { connect } from "../../src/client/index.ts";
 import { limits } from "../../src/kernel/limits.ts";
+import { answered } from "../support/answered.ts";
+import { success } from "../support/cluster/node-client.ts";
 import { readPage } from "../support/docs/manual.ts";
 import { eventually } from "../support/eventually.ts";
 import { ProcessCluster } from "../support/cluster/process-cluster.ts";
@@ -274,4 +276,26 @@ test("a stopping node closes with 1001, and the client's waiter continues elsewh
   expect(await idle.closed).toBe(1001);
   await observer.call("locks.release", { lock_name: "stopping", owner: "a" });
   expect(await waiting).toMatchObject({ owner: "b" });
+});
+
+// Rule L7. The node exits before the time is over for which such a waiter keeps its place.
+test("a stopping node cancels the waiter and returns the grant of a connection that has just broken", async () => {
+  // A stopping node does not wait for an election, which a stall of a busy machine could cause.
+  await using cluster = await ProcessCluster.start({ size: 3, flags: ["--election-timeout-ms", "3000"] });
+  const other = cluster.client("node2");
+  {
+    using broken = await WireClient.greet(cluster.url("node1"));
+    for (const lock_name of ["awaited", "granted"]) {
+      success(await answered(() => other.acquire(lock_name, { owner: "a", ttl: 600 })));
+      broken.send("locks.acquire", { lock_name, owner: "gone", ttl: 600, timeout: 50 });
+      await eventually(async () => (await other.inspect(lock_name)).body.waiters.length === 1, { what: "the waiter" });
+    }
+  }
+  const hasNoticed = async () => (await cluster.client("node1").metrics()).includes("\nmufakat_connections 0\n");
+  await eventually(hasNoticed, { what: "the node to notice the broken connection" });
+  await answered(() => other.release("granted", { owner: "a" }));
+  expect(await cluster.stop("node1")).toBe(0);
+
+  await answered(() => other.release("awaited", { owner: "a" }));
+  expect(success(await answered(() => other.locks())).locks).toEqual({});
 });

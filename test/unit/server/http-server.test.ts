@@ -99,11 +99,12 @@ describe("stopping the server", () => {
       port: server.address.port,
       socket: { data: (_socket, data) => reply.resolve(data.toString()), close: () => reply.resolve("no reply") },
     });
-    if (when === "after") void server.stop(60_000);
+    const graceMs = 2 * QUIET_MS;
+    if (when === "after") void server.stop(graceMs);
     socket.write("GET / HTTP/1.1\r\nHost: localhost\r\n\r\n");
     // This blocks the event loop, as a busy machine or a long garbage collection does.
-    Bun.sleepSync(2 * QUIET_MS);
-    await server.stop(60_000);
+    Bun.sleepSync(2 * graceMs);
+    await server.stop(graceMs);
     expect(await reply.promise).toStartWith("HTTP/1.1 503");
   });
 

@@ -102,7 +102,7 @@ test(
   async () => {
     const report = await torture({
       minutes: 0.02,
-      isEnough: (records) => checkItems(evidenceOf(records)).length > 0,
+      isEnough: (records) => checkItems(evidenceOf(records)).some(({ rule }) => rule === "a backup is one moment"),
       nodes: 1,
       clients: 6,
       seed: 7,

@@ -3,7 +3,10 @@ import { eventually } from "./eventually.ts";
 /** An election, or a node or store that is still catching up, refuses a request or leaves its outcome open. */
 const PASSING_STATUSES: readonly number[] = [503, 504];
 
-/** Repeats a request until it has a final answer, as the manual tells callers to. It must be safe to repeat. */
+/**
+ * Repeats a request until it has a final answer, as the manual tells callers to. A lost connection is no answer either.
+ * The request must be safe to repeat.
+ */
 export function answered<Reply extends { readonly status: number; readonly body: unknown }>(
   request: () => Promise<Reply>,
   passing = PASSING_STATUSES,

@@ -48,7 +48,7 @@ const clusterRemoveCommand = clientCommand({
   details: [
     "A leader transfers leadership first. The removed node exits with 78, and its data directory cannot be " +
       "reused. The request is refused for the last node, if too few others are connected, or while the node " +
-      "runs and no other has its ledger entries.",
+      "runs and no other has its ledger entries. That last check needs feature level 14.",
     LEDGER_COST,
   ],
   json: "{status, node_id, replica}",

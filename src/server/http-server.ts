@@ -274,10 +274,14 @@ async function drain(
 /** Counts polls instead of the time that has passed, because a stalled node has not read its sockets meanwhile. */
 async function untilQuiet(lastRequestMs: () => number, maxMs: number): Promise<void> {
   let quietMs = 0;
-  for (let waitedMs = 0; quietMs < QUIET_MS && waitedMs < maxMs; waitedMs += DRAIN_POLL_MS) {
+  let waitedMs = 0;
+  while (quietMs < QUIET_MS && waitedMs < maxMs) {
     const startMs = performance.now();
     await Bun.sleep(DRAIN_POLL_MS);
-    const hasStalled = performance.now() - startMs >= QUIET_MS;
+    const elapsedMs = performance.now() - startMs;
+    const hasStalled = elapsedMs >= QUIET_MS;
+    // One long stall must not use up the wait, and a node that is slow in every turn must still stop.
+    waitedMs += Math.min(elapsedMs, QUIET_MS);
     quietMs = hasStalled || lastRequestMs() >= startMs ? 0 : quietMs + DRAIN_POLL_MS;
   }
 }

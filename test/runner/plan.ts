@@ -36,8 +36,8 @@ export function jobsOf(files: readonly string[], isLong: boolean): Job[] {
     const isBackground = isLong && name === "simulation";
     return {
       name,
-      inputs: [...own.map((file) => `./${file}`), `--timeout=${2 * MINUTE_MS}`],
-      deadlineMs: (isBackground ? 60 : 20) * MINUTE_MS,
+      inputs: [...own.map((file) => `./${file}`), `--timeout=${(isBackground ? 20 : 2) * MINUTE_MS}`],
+      deadlineMs: (isBackground ? 80 : 20) * MINUTE_MS,
       isBackground,
       // The long simulation computes for minutes, which repays every optimization.
       environment: isBackground ? {} : environmentOf(name),

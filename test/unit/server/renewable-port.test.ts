@@ -25,6 +25,7 @@ function start() {
   const answer: Fetch = (request, controls) => {
     controls.upgrade(request, "test", (socket) => ({
       received: (frame) => void socket.send(String(frame)),
+      hasCalls: false,
       drained() {},
       closed() {},
       stop: async () => socket.close(1001, "stopping"),

@@ -26,7 +26,7 @@ export class LeaderEntries {
   private levelIndex = 0;
   /** When this replica first knew a leader. */
   private ledSinceMs = Number.POSITIVE_INFINITY;
-  /** This leader has put off the first feature entry until it has applied its log. */
+  /** This leader cannot decide on the first feature entry yet, because it has not committed and applied its log. */
   private isLevelPostponed = false;
 
   constructor(
@@ -39,7 +39,7 @@ export class LeaderEntries {
   leaderChanged(nowMs: number): void {
     this.timeIndex = 0;
     this.levelIndex = 0;
-    this.isLevelPostponed = false;
+    this.isLevelPostponed = this.raft.role === "leader";
     if (this.raft.leader !== 0) this.ledSinceMs = Math.min(this.ledSinceMs, nowMs);
   }
 
@@ -77,10 +77,11 @@ export class LeaderEntries {
    */
   raiseFeatureLevel(group: GroupId): void {
     const { raft, machine } = this;
+    if (!raft.established) return;
     const { features, self } = this.node;
     const ceiling = features.ceiling(group);
     this.isLevelPostponed = false;
-    if (machine.featureLevel >= ceiling || !raft.established) return;
+    if (machine.featureLevel >= ceiling) return;
     if (raft.log.appliedIndex < this.levelIndex) return;
     // A machine that still replays its log has the first level too, and a second time entry would move its numbers.
     if (machine.featureLevel === FIRST_FEATURE_LEVEL && raft.log.term(raft.log.appliedIndex) !== raft.term) {

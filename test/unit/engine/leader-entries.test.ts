@@ -2,17 +2,17 @@ import { expect, test } from "bun:test";
 import { LeaderEntries } from "../../../src/engine/consensus/leader-entries.ts";
 import { FIRST_FEATURE_LEVEL, MOMENT_LEVEL } from "../../../src/kernel/feature-level.ts";
 
-/** An established leader, and the kinds of the entries that it proposes. Its no-op is entry 9, the first of term 2. */
-function leaderAt(appliedIndex: number, nowMs = () => 0) {
+/** A leader, and the kinds of the entries that it proposes. Its no-op is entry 9, the first of term 2. */
+function leaderAt(appliedIndex: number, nowMs = () => 0, established = true) {
   const kinds: string[] = [];
   const log = { appliedIndex, lastIndex: 9, term: (index: number) => (index < 9 ? 1 : 2) };
-  const raft = { established: true, term: 2, log, propose: (kind: string) => (kinds.push(kind), "accepted") };
+  const raft = { role: "leader", established, term: 2, log, propose: (kind: string) => (kinds.push(kind), "accepted") };
   const features = { ceiling: () => MOMENT_LEVEL, common: () => MOMENT_LEVEL, policy: { wallMs: () => 1 } };
   const machine = { featureLevel: FIRST_FEATURE_LEVEL };
   const entries = new LeaderEntries(raft as never, machine as never, { takesTime: true }, { features, nowMs } as never);
   entries.leaderChanged(nowMs());
   entries.raiseFeatureLevel(0);
-  return { entries, log, kinds };
+  return { entries, raft, log, kinds };
 }
 
 test("the leader of a new group raises the level and logs the time", () => {
@@ -30,6 +30,18 @@ test("a new group holds its commands while its leader's slow disk delays the fir
   const { entries, log, kinds } = leaderAt(8, () => nowMs);
   nowMs = 10_000;
   expect(entries.awaitsFirstLevel()).toBe(true);
+  log.appliedIndex = 9;
+  expect(entries.awaitsFirstLevel()).toBe(true);
+  entries.raiseFeatureLevel(0);
+  expect([kinds, entries.awaitsFirstLevel()]).toEqual([["feature", "time"], false]);
+});
+
+test("a new group holds its commands while slow disks delay the commit of its leader's first entry", () => {
+  let nowMs = 0;
+  const { entries, raft, log, kinds } = leaderAt(8, () => nowMs, false);
+  nowMs = 10_000;
+  expect(entries.awaitsFirstLevel()).toBe(true);
+  raft.established = true;
   log.appliedIndex = 9;
   expect(entries.awaitsFirstLevel()).toBe(true);
   entries.raiseFeatureLevel(0);

@@ -34,7 +34,7 @@ export interface Listener extends Omit<HttpServer, "present"> {
   dismissClients(): void;
   /** Whether no HTTP request is under way, and none has begun for so long. */
   isIdleFor(ms: number): boolean;
-  /** Closes the socket and the idle connections. Resolves when the others have ended. */
+  /** Closes the socket and the idle connections. Resolves when the others have ended, and their waiters too. */
   close(): Promise<void>;
 }
 
@@ -170,9 +170,13 @@ function openListener(
       openListener({ ...listen, ...address, pem, isShared: true }, current, onInternalError, idleSeconds),
     dismissClients: () => void (isDismissing = true),
     isIdleFor: (ms) => server.pendingRequests === 0 && performance.now() - lastRequestMs >= ms,
-    close: () => server.stop(false),
+    close: () => server.stop(false).then(() => untilEmpty(sockets)),
     stop: (graceMs) => (stopped ??= drain(server, sockets, graceMs, () => lastRequestMs)),
   };
+}
+
+async function untilEmpty(sockets: ReadonlySet<SocketHandler>): Promise<void> {
+  while (sockets.size > 0) await new Promise((done) => setTimeout(done, limits.waiterGraceMs).unref());
 }
 
 async function lastOfConnection(reply: Response | Promise<Response>): Promise<Response> {
@@ -271,7 +275,7 @@ async function drain(
   await server.stop(true);
 }
 
-/** Counts polls instead of the time that has passed, because a stalled node has not read its sockets meanwhile. */
+/** Waits until no request has arrived for {@link QUIET_MS}. A stall is no quiet, because the node has not read its sockets. */
 async function untilQuiet(lastRequestMs: () => number, maxMs: number): Promise<void> {
   let quietMs = 0;
   let waitedMs = 0;

@@ -108,6 +108,15 @@ describe("stopping the server", () => {
     expect(await reply.promise).toStartWith("HTTP/1.1 503");
   });
 
+  test("does not wait for quiet much longer on a node that stalls in every turn", async () => {
+    const { server } = start(() => new Response());
+    let nowMs = 0;
+    using _clock = spyOn(performance, "now").mockImplementation(() => nowMs);
+    using _sleep = spyOn(Bun, "sleep").mockImplementation(async () => void (nowMs += 2 * QUIET_MS));
+    await server.stop(500);
+    expect(nowMs).toBeWithin(500, 1_001);
+  });
+
   test("closes connections that outlast the grace period", async () => {
     let arrived = false;
     const { server, url } = start(() => {

@@ -1,7 +1,8 @@
-import { afterAll, beforeAll, describe, expect, spyOn, test } from "bun:test";
+import { afterAll, beforeAll, describe, expect, mock, spyOn, test } from "bun:test";
 import { join } from "node:path";
 import { limits } from "../../../src/kernel/limits.ts";
 import { type Fetch, startHttpServer } from "../../../src/server/http-server.ts";
+import type { SocketHandler } from "../../../src/server/request-controls.ts";
 import { writeCertificates } from "../../../src/server/tls/key-directory.ts";
 import { readOutsideCertificate } from "../../../src/server/tls/outside-certificate.ts";
 import { fingerprintOf, presentedAt } from "../../support/cluster/presented-certificate.ts";
@@ -21,7 +22,7 @@ beforeAll(() => writeCertificates(keys.path, "test", new Map(["a", "b"].map((id)
 afterAll(() => keys[Symbol.dispose]());
 
 /** A server with WebSockets that stay open, and a clock that the test advances. */
-function start() {
+function start(handler: Partial<SocketHandler> = {}) {
   const answer: Fetch = (request, controls) => {
     controls.upgrade(request, "test", (socket) => ({
       received: (frame) => void socket.send(String(frame)),
@@ -29,6 +30,7 @@ function start() {
       drained() {},
       closed() {},
       stop: async () => socket.close(1001, "stopping"),
+      ...handler,
     }));
     return new Response();
   };
@@ -78,6 +80,22 @@ describe.if(process.platform === "linux")("a renewed certificate", () => {
     expect(await echo).toBe("still here");
     await node.server.stop(100);
     await eventually(() => closed().length === sockets.length, { what: "the end of all" });
+  });
+
+  // Rule L7. Only the handler's `stop` cancels these waiters before the node exits.
+  test("does not hide the waiters of a broken connection from a stop", async () => {
+    const stop = mock(async () => {});
+    await using node = start({ hasCalls: true, stop });
+    using close = spyOn(node.first, "stop");
+    const socket = await node.open();
+    node.server.present(pemOf(1));
+    node.skip(5_000);
+    node.server.present(pemOf(2));
+    socket.terminate();
+    await close.mock.results[0]!.value;
+    await new Promise(setImmediate);
+    await node.server.stop(0);
+    expect(stop).toHaveBeenCalledTimes(1);
   });
 
   test("moves HTTP clients to new connections, and closes the former listener once it is idle", async () => {

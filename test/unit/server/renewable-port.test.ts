@@ -91,7 +91,7 @@ describe.if(process.platform === "linux")("a renewed certificate", () => {
     node.server.present(pemOf(1));
     node.skip(5_000);
     node.server.present(pemOf(2));
-    socket.terminate();
+    socket.close();
     await close.mock.results[0]!.value;
     await new Promise(setImmediate);
     await node.server.stop(0);

@@ -245,6 +245,11 @@ export class QueueMachine extends ReplicatedMachine<QueueTypes, QueueState> {
     return { queues: queues.size, messages, bytes, inFlight: inFlight.size, receivers };
   }
 
+  /** Includes the finished jobs that are kept. */
+  get jobCount(): number {
+    return this.state.jobs.tables.jobs.size;
+  }
+
   /** Returns to the initial, empty state. */
   reset(): void {
     this.close();

@@ -75,6 +75,8 @@ test("jobs reach a lagging replica in a snapshot, and survive its kill -9, its b
   rmSync(dataDirectory, { recursive: true });
   const restore = await runCommand([...defaultProgram(), "restore", file, "--data", dataDirectory, "--id", "node1"]);
   expect(restore.code, restore.stderr).toBe(0);
+  // The flow has two jobs.
+  expect(restore.stdout).toContain(`0 messages, ${count + 2} jobs`);
   cluster.startNode("node1", { "--peers": `node1=127.0.0.1:${peerPort}` });
   await cluster.ready("node1");
 

@@ -45,7 +45,9 @@ test("a queue from a held level is adopted, and its record, run and dead letters
   expect(await run("backup", file, "--url", endpoint)).toMatchObject({ code: 0 });
   await cluster.kill("node1");
   rmSync(dataDirectory, { recursive: true });
-  expect(await run("restore", file, "--data", dataDirectory, "--id", "node1")).toMatchObject({ code: 0 });
+  const counted = { code: 0, stdout: expect.stringContaining("\nqueues    3 messages, 0 jobs\n") };
+  expect(await run("restore", file, "--check")).toMatchObject(counted);
+  expect(await run("restore", file, "--data", dataDirectory, "--id", "node1")).toMatchObject(counted);
   cluster.startNode("node1");
   await cluster.ready("node1");
 

@@ -81,15 +81,12 @@ function foundedText(
     ...ledgerLines(ledger),
     `data      ${path}`,
     "",
+    "If the nodes had settings for TLS, tokens or the ledger, add them to the commands below.",
+    `--join then needs ${adminToken === undefined ? "an admin" : "the new"} token in MUFAKAT_TOKEN, and https:// under TLS.`,
     "The cluster has one node. Start it:",
     command(nodeId, path, formatHostPort(listen)),
     "Then start the others, each with its own empty --data:",
     command(nodeId === "node2" ? "node1" : "node2", "DIR", "HOST:PORT", "--join", `http://${first}`),
-    ...(adminToken === undefined
-      ? []
-      : [
-          "Add each node's settings for TLS, tokens and the ledger. --join needs the new token in MUFAKAT_TOKEN, and https:// under TLS.",
-        ]),
     "",
   ]
     .map(printable)
@@ -122,7 +119,14 @@ function unnotedText(code: string): string {
 }
 
 function countsText({ locks, semaphores, sessions, fences, holds }: Founded["counts"]): string {
-  const counts = { lock: locks, semaphore: semaphores, hold: holds, session: sessions, fence: fences };
+  return listCounts({ lock: locks, semaphore: semaphores, hold: holds, session: sessions, fence: fences });
+}
+
+function backlogLine({ messages, jobs }: ReadBackup["backlog"]): string {
+  return `queues    ${listCounts({ message: messages, job: jobs })}`;
+}
+
+function listCounts(counts: Readonly<Record<string, number>>): string {
   return Object.entries(counts)
     .map(([name, count]) => `${count} ${name}${count === 1 ? "" : "s"}`)
     .join(", ");
@@ -213,6 +217,7 @@ export const restoreCommand = command({
           warnings: restored.warnings,
         },
         text +
+          `${backlogLine(restored.backlog)}\n` +
           audit +
           warningsText(restored.warnings) +
           foundedText(restored, listen, programName(context.selfCommand)),
@@ -255,10 +260,11 @@ function checkedJson({ head, snapshot, machine, ledger, audited, warnings }: Rea
   };
 }
 
-function checkedText({ head, machine, shards, ledger, audited, warnings }: ReadBackup): string {
+function checkedText({ head, machine, shards, backlog, ledger, audited, warnings }: ReadBackup): string {
   const lines = [
     `valid     backup of cluster ${head.clusterName}, as of ${new Date(head.wallMs).toISOString()}, by release ${head.version}`,
     `has       ${countsText(machine.locks.counts)}, ${shards.length} queue shards`,
+    backlogLine(backlog),
     `ledger    ${ledger === undefined ? "none" : `up to entry ${ledger.sequence}, under the genesis ${ledger.clusterId}`}`,
     `audit     ${audited.length === 0 ? "none" : `the logs of ${audited.join(", ")}`}`,
     "",

@@ -8,6 +8,7 @@ import { assert } from "../../kernel/assert.ts";
 import { BackupError } from "../../kernel/backup-error.ts";
 import { DecodeError } from "../../kernel/bytes.ts";
 import { MOMENT_LEVEL } from "../../kernel/feature-level.ts";
+import { QueueMachine } from "../../queue/queue-machine.ts";
 import { ControlMachine } from "../../control/control-machine.ts";
 import type { GroupId, Snapshot } from "../../raft/types.ts";
 import { isStoredFile } from "../../text/read-file.ts";
@@ -58,7 +59,7 @@ export interface RestoreOptions extends BackupInput {
   readonly wallMs?: number;
 }
 
-export interface Restored extends Founded, Pick<ReadBackup, "audited" | "warnings"> {
+export interface Restored extends Founded, Pick<ReadBackup, "backlog" | "audited" | "warnings"> {
   readonly backup: BackupHead;
   /** The folder with the audit logs. */
   readonly auditPath: string;
@@ -75,6 +76,8 @@ export interface ReadBackup {
   readonly machine: ControlMachine;
   /** Groups 1, 2, … */
   readonly shards: readonly InheritedGroup[];
+  /** What the shards hold, including dead letters and finished jobs. */
+  readonly backlog: { readonly messages: number; readonly jobs: number };
   readonly ledger: RestoredLedger | undefined;
   /** The nodes whose audit logs it holds. */
   readonly audited: readonly string[];
@@ -111,7 +114,7 @@ export async function restoreBackup(options: RestoreOptions, progress: Progress)
   }
   const adminToken = options.keepAccessTokens === true ? undefined : voidAccessTokens(backup.machine, wallMs);
   try {
-    const { head, snapshot, machine, shards, ledger, audited, warnings } = backup;
+    const { head, snapshot, machine, shards, backlog, ledger, audited, warnings } = backup;
     const inherited: InheritedState = {
       ...inheritedFrom(machine, snapshot),
       machine,
@@ -130,6 +133,7 @@ export async function restoreBackup(options: RestoreOptions, progress: Progress)
       unnoted,
       adminToken,
       backup: head,
+      backlog,
       audited,
       warnings: [...warnings, ...unservedWarnings(ledger, nodeId)],
       auditPath: join(founded.path, RESTORED_AUDIT),
@@ -178,10 +182,21 @@ async function readBackup(source: BackupInput, progress: Progress, directory?: (
         ledger === undefined ? "no ledger" : `the ledger of another genesis (cluster id ${ledger.clusterId})`;
       throw new BackupError("foreign_backup", `holds ${what}`);
     }
-    return { ...groups, ledger, audited: [...parts.audited], warnings: warningsOf(groups, parts.ledgers) };
+    const backlog = backlogOf(groups.shards);
+    return { ...groups, backlog, ledger, audited: [...parts.audited], warnings: warningsOf(groups, parts.ledgers) };
   } finally {
     parts.close();
   }
+}
+
+function backlogOf(shards: readonly InheritedGroup[]): ReadBackup["backlog"] {
+  const backlog = { messages: 0, jobs: 0 };
+  for (const { machine } of shards) {
+    if (!(machine instanceof QueueMachine)) continue;
+    backlog.messages += machine.counts.messages;
+    backlog.jobs += machine.jobCount;
+  }
+  return backlog;
 }
 
 function warningsOf(
@@ -254,7 +269,7 @@ class BackupContents {
   }
 
   /** @throws {BackupError} if the backup is intact but this release cannot decode it */
-  read(): Omit<ReadBackup, "ledger" | "audited" | "warnings"> {
+  read(): Omit<ReadBackup, "ledger" | "backlog" | "audited" | "warnings"> {
     const { machine, shards } = this;
     const { head, snapshot } = this.known;
     assert(head !== undefined, "a backup that was read has a head");

@@ -8,6 +8,8 @@ export interface LevelPolicy {
   readonly hold: number | undefined;
   /** The level that this node's replica of the control group has applied. */
   controlLevel(): number;
+  /** Whether the control group is new and about to rise, because all its replicas have announced a higher level. */
+  isFirstLevelDue(): boolean;
   /** The clock from which a new cluster's numbers start. If it returns 0, they start at 1. */
   wallMs(): number;
 }

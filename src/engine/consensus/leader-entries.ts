@@ -26,7 +26,7 @@ export class LeaderEntries {
   private levelIndex = 0;
   /** When this replica first knew a leader. */
   private ledSinceMs = Number.POSITIVE_INFINITY;
-  /** This leader cannot decide on the first feature entry yet, because it has not committed and applied its log. */
+  /** This leader cannot decide on the first feature entry yet, because it waits for its log or the control group. */
   private isLevelPostponed = false;
 
   constructor(
@@ -80,7 +80,8 @@ export class LeaderEntries {
     if (!raft.established) return;
     const { features, self } = this.node;
     const ceiling = features.ceiling(group);
-    this.isLevelPostponed = false;
+    // A shard cannot rise before the control group has.
+    this.isLevelPostponed = ceiling === FIRST_FEATURE_LEVEL && features.policy?.isFirstLevelDue() === true;
     if (machine.featureLevel >= ceiling) return;
     if (raft.log.appliedIndex < this.levelIndex) return;
     // A machine that still replays its log has the first level too, and a second time entry would move its numbers.

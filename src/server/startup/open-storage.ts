@@ -5,6 +5,7 @@ import type { Engine } from "../../engine/engine.ts";
 import type { SnapshotPorts } from "../../engine/snapshots/group-snapshots.ts";
 import { SyncTimes } from "../../engine/sync-times.ts";
 import { systemClock } from "../../io/clocks.ts";
+import { FIRST_FEATURE_LEVEL } from "../../kernel/feature-level.ts";
 import { systemRandom } from "../../io/crypto/random.ts";
 import { ApplyJournalFile, SUSPECTS_FILE } from "../../io/disk/apply-journal-file.ts";
 import { type DataDirectory, refuseDirectory } from "../../io/disk/data-directory.ts";
@@ -80,6 +81,10 @@ export function hostControlGroup(opening: Opening, engine: Engine): { groups: Ho
   engine.features.policy = {
     hold: holdLevel,
     controlLevel: () => machine.featureLevel,
+    isFirstLevelDue: (): boolean =>
+      machine.featureLevel === FIRST_FEATURE_LEVEL &&
+      groups.stopOf(control.group) === undefined &&
+      engine.features.lagging(groups.control.raft.configuration, engine.self, FIRST_FEATURE_LEVEL + 1) === 0,
     wallMs: () => (numbersFrom === "1" ? 0 : systemClock.wallMs()),
   };
   opening.onClose(logLevelHold(engine.features, opening.log));

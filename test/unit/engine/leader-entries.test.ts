@@ -7,12 +7,16 @@ function leaderAt(appliedIndex: number, nowMs = () => 0, established = true) {
   const kinds: string[] = [];
   const log = { appliedIndex, lastIndex: 9, term: (index: number) => (index < 9 ? 1 : 2) };
   const raft = { role: "leader", established, term: 2, log, propose: (kind: string) => (kinds.push(kind), "accepted") };
-  const features = { ceiling: () => MOMENT_LEVEL, common: () => MOMENT_LEVEL, policy: { wallMs: () => 1 } };
+  const features = {
+    ceiling: () => MOMENT_LEVEL,
+    common: () => MOMENT_LEVEL,
+    policy: { wallMs: () => 1, isFirstLevelDue: () => false },
+  };
   const machine = { featureLevel: FIRST_FEATURE_LEVEL };
   const entries = new LeaderEntries(raft as never, machine as never, { takesTime: true }, { features, nowMs } as never);
   entries.leaderChanged(nowMs());
   entries.raiseFeatureLevel(0);
-  return { entries, raft, log, kinds };
+  return { entries, raft, features, log, kinds };
 }
 
 test("the leader of a new group raises the level and logs the time", () => {
@@ -46,4 +50,17 @@ test("a new group holds its commands while slow disks delay the commit of its le
   expect(entries.awaitsFirstLevel()).toBe(true);
   entries.raiseFeatureLevel(0);
   expect([kinds, entries.awaitsFirstLevel()]).toEqual([["feature", "time"], false]);
+});
+
+test("a new shard holds its commands for the control group's first level, but not for a founder that is down", () => {
+  let nowMs = 0;
+  const { entries, raft, features, kinds } = leaderAt(9, () => nowMs, false);
+  nowMs = 10_000;
+  raft.established = true;
+  features.ceiling = () => FIRST_FEATURE_LEVEL;
+  for (const areAllUp of [true, false]) {
+    features.policy.isFirstLevelDue = () => areAllUp;
+    entries.raiseFeatureLevel(1);
+    expect([kinds, entries.awaitsFirstLevel()]).toEqual([[], areAllUp]);
+  }
 });

@@ -45,6 +45,7 @@ test("a queue from a held level is adopted, and its record, run and dead letters
   expect(await run("backup", file, "--url", endpoint)).toMatchObject({ code: 0 });
   await cluster.kill("node1");
   rmSync(dataDirectory, { recursive: true });
+  expect(JSON.parse((await run("restore", file, "--check", "--json")).stdout)).toMatchObject({ messages: 3, jobs: 0 });
   const counted = { code: 0, stdout: expect.stringContaining("\nqueues    3 messages, 0 jobs\n") };
   expect(await run("restore", file, "--check")).toMatchObject(counted);
   expect(await run("restore", file, "--data", dataDirectory, "--id", "node1")).toMatchObject(counted);

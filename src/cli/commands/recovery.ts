@@ -82,7 +82,7 @@ function foundedText(
     `data      ${path}`,
     "",
     "If the nodes had settings for TLS, tokens or the ledger, add them to the commands below.",
-    `--join then needs ${adminToken === undefined ? "an admin" : "the new"} token in MUFAKAT_TOKEN, and https:// under TLS.`,
+    `With tokens, --join needs ${adminToken === undefined ? "an admin" : "the new"} token in MUFAKAT_TOKEN. Under TLS, it needs https://.`,
     "The cluster has one node. Start it:",
     command(nodeId, path, formatHostPort(listen)),
     "Then start the others, each with its own empty --data:",
@@ -167,7 +167,7 @@ export const restoreCommand = command({
   ],
   json:
     "{cluster, cluster_id, node_id, data, generation, token_floor, last_index, last_term, locks, semaphores, " +
-    "holds, waiters, sessions, fences, ledger: {closed, batches, proven_batches}, taken_at, version, audit_logs, warnings}, and " +
+    "holds, waiters, sessions, fences, ledger: {closed, batches, proven_batches}, messages, jobs, taken_at, version, audit_logs, warnings}, and " +
     "admin_token if client tokens were voided; with --check, {valid, ledger: {cluster_id, sequence, batches} or null, …}",
   exitCodes:
     "0 restored or valid, 65 not a valid backup for this version, or with --check only a part of one, 78 --data is not empty, in use or on a full disk",
@@ -211,6 +211,7 @@ export const restoreCommand = command({
       context.print(
         {
           ...foundedJson(restored),
+          ...restored.backlog,
           taken_at: takenAt,
           version: backup.version,
           audit_logs: audited,
@@ -241,7 +242,7 @@ async function* readExport(context: CliContext, file: string): AsyncGenerator<Ui
   }
 }
 
-function checkedJson({ head, snapshot, machine, ledger, audited, warnings }: ReadBackup): object {
+function checkedJson({ head, snapshot, machine, backlog, ledger, audited, warnings }: ReadBackup): object {
   return {
     valid: true,
     cluster: head.clusterName,
@@ -249,6 +250,7 @@ function checkedJson({ head, snapshot, machine, ledger, audited, warnings }: Rea
     last_index: snapshot.index,
     last_term: snapshot.term,
     ...machine.locks.counts,
+    ...backlog,
     ledger:
       ledger === undefined
         ? null
@@ -292,7 +294,7 @@ export const recoverCommand = command({
     LOSS,
   ],
   json:
-    'like "mufakat restore", with {recovered, old_data} in place of {taken_at, version}; without ' +
+    'like "mufakat restore", with {recovered, old_data} in place of {messages, jobs, taken_at, version}; without ' +
     "--accept-loss, {recovered: false, last_index, last_term, is_damaged, warnings, …}",
   exitCodes: "0 recovered, 1 --accept-loss is missing, 78 --data is in use, damaged or missing",
   flags: {

@@ -33,7 +33,7 @@ describe("mufakat restore", () => {
     const { code, stdout, stderr } = await cli(["restore", writeBackup(), "--data", data, "--id", "n1"]);
     expect([code, stderr]).toEqual([0, ""]);
     expect(stdout).toMatch(/^restored {2}1 lock, .* as of 2025-10-09T.*, entry 2 of term 4\n/);
-    expect(stdout).toContain("--join then needs an admin token in MUFAKAT_TOKEN, and https:// under TLS.");
+    expect(stdout).toContain("--join needs an admin token in MUFAKAT_TOKEN. Under TLS, it needs https://.");
     expect(stdout).toMatch(
       /\ntokens {4}generation \d+: new tokens start above \d{13,16}, which no old token exceeds\n/,
     );

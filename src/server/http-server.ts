@@ -34,7 +34,7 @@ export interface Listener extends Omit<HttpServer, "present"> {
   dismissClients(): void;
   /** Whether no HTTP request is under way, and none has begun for so long. */
   isIdleFor(ms: number): boolean;
-  /** Closes the socket and the idle connections. Resolves when the others have ended, and their waiters too. */
+  /** Closes the socket and the idle connections. Resolves when the others have ended, and their waiters are cancelled. */
   close(): Promise<void>;
 }
 
@@ -175,6 +175,7 @@ function openListener(
   };
 }
 
+/** The handler of a broken connection stays for `waiterGraceMs`, so looking more often would gain little. */
 async function untilEmpty(sockets: ReadonlySet<SocketHandler>): Promise<void> {
   while (sockets.size > 0) await new Promise((done) => setTimeout(done, limits.waiterGraceMs).unref());
 }
@@ -275,7 +276,7 @@ async function drain(
   await server.stop(true);
 }
 
-/** Waits until no request has arrived for {@link QUIET_MS}. A stall is no quiet, because the node has not read its sockets. */
+/** Waits until no request has arrived for {@link QUIET_MS}. A stall does not count, because the node has not read its sockets. */
 async function untilQuiet(lastRequestMs: () => number, maxMs: number): Promise<void> {
   let quietMs = 0;
   let waitedMs = 0;

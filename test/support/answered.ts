@@ -1,7 +1,7 @@
 import { eventually } from "./eventually.ts";
 
 /** An election, or a node or store that is still catching up, refuses a request or leaves its outcome open. */
-const PASSING_STATUSES: readonly number[] = [503, 504];
+const TEMPORARY_STATUSES: readonly number[] = [503, 504];
 
 /**
  * Repeats a request until it has a final answer, as the manual tells callers to. A lost connection is no answer either.
@@ -9,7 +9,7 @@ const PASSING_STATUSES: readonly number[] = [503, 504];
  */
 export function answered<Reply extends { readonly status: number; readonly body: unknown }>(
   request: () => Promise<Reply>,
-  passing = PASSING_STATUSES,
+  passing = TEMPORARY_STATUSES,
 ): Promise<Reply> {
   let last: Reply | undefined;
   const finalReply = async () => !passing.includes((last = await request()).status) && last;

@@ -1,85 +1,71 @@
+import { Buffer } from "node:buffer";
 import type { JobJson, KeepJobs, MinimalJob, MoveToDelayedOpts, MoveToWaitingChildrenOpts, RetryJobOpts } from "bullmq";
 import { onAbort } from "../client/abort.ts";
+import { MufakatError } from "../client/errors.ts";
 import type { CommandOf, JobCommand } from "../jobs/commands.ts";
-import type { Claim, FinishedState, JobView } from "../jobs/fields.ts";
+import type { Claim, FinishedState } from "../jobs/fields.ts";
 import type { ResultOf } from "../jobs/results.ts";
 import { limits } from "../kernel/limits.ts";
 import { failureOf, groupLimitsOf, jobJsonOf, jsonOf, rateOf, relativeOf, whole, wholeIfSet } from "./convert.ts";
 import { closed } from "./errors.ts";
 import { BackendSchedulers } from "./schedulers.ts";
 import { after, pause, RETRY_MS } from "./session.ts";
-import { Slots } from "./slots.ts";
 
 /** The job and its id, or else how long the rate limit lasts and when the next job is due. */
 type NextJob = [job: JobJson | null, id: string | null, limitedMs: number, dueMs: number];
 type Retention = boolean | number | KeepJobs | undefined;
 type Finished = Promise<{ result: NextJob | undefined; finishedOn: number }>;
 
-/** How long a job that was claimed ahead waits for its slot, before other workers may have it. */
-const HOLD_MS = 250;
+/** How long a Worker that pauses or closes waits for a claim that is under way. */
+const LAST_CLAIM_MS = 250;
 const DEFAULT_LOCK_MS = 30_000;
 const NO_JOB: NextJob = [null, null, 0, 0];
 
-/** The methods of a worker: fetching jobs, holding their locks and ending them. */
+/**
+ * The methods of a worker: fetching jobs, holding their locks and ending them. Each fetch claims one job, so workers
+ * share a burst and start jobs in the queue's order (rule J7).
+ */
 export abstract class BackendWork extends BackendSchedulers {
   readonly minimumBlockTimeout = 0.001;
-  /** In seconds. A wait costs no commit, and a short one notices a jump of the clock, such as a test's, sooner. */
-  readonly maximumBlockTimeout = 2;
-  private readonly slots = new Slots(this.options.concurrency ?? 1);
-  /** The jobs that were claimed ahead, by token. */
-  private readonly held = new Map<string, JobView>();
-  /** The token of the first slot that the last claim had no job for, and the reply for it. */
-  private unfilled: { readonly token: string; readonly reply: NextJob } | undefined;
-  private stopHolding: (() => void) | undefined;
   /** The last wait has just ended without work, so the claim that follows can be spared. */
   private isIdle = false;
+  /** When the next delayed job is due, or 0. Only a node of 0.3.0 says so; later ones wake one worker at that time. */
   private dueMs = 0;
   /** Aborts when the Worker pauses or closes. */
   private fetching = new AbortController();
 
   async moveToActive(token: string): Promise<NextJob> {
-    const { held, unfilled, isIdle } = this;
-    this.isIdle = false;
-    const job = held.get(token);
-    if (job !== undefined) {
-      held.delete(token);
-      this.slots.reach(token);
-      return this.start(token, job);
+    if (this.isIdle) {
+      this.isIdle = false;
+      return NO_JOB;
     }
-    if (unfilled?.token === token) {
-      this.unfilled = undefined;
-      this.slots.reach(token);
-      return unfilled.reply;
-    }
-    const tokens = this.slots.tokensFrom(token);
-    if (isIdle) return [null, null, 0, this.dueMs];
-    if (tokens.length > 1) this.returnHeld();
     const { signal } = this.fetching;
     try {
-      return await this.claim(tokens, signal);
+      const [job, id, limitedMs] = await this.claim(token, signal);
+      // A Worker fills all its slots before it starts any job, unless a further job is due. With many slots and a slow
+      // disk, the first job's lock could end meanwhile.
+      return [job, id, limitedMs, job === null ? 0 : Date.now()];
     } catch (error) {
       await pause(RETRY_MS, signal);
       throw error;
     }
   }
 
-  /** @returns a `score` of 0 if there is work, or else the time at which a job is due sooner than the Worker knows */
+  /** The Worker never learns of a later due time, because every idle Worker would then claim at that time. */
   async waitForJob(blockTimeout: number): Promise<{ member: string; score: number } | null> {
     // With an aborted signal, the Worker would loop without ever giving the event loop a turn.
     if (this.closing !== undefined) throw closed();
     void this.reconnectBlocking();
-    if (this.held.size > 0) return { member: "0", score: 0 };
-    this.unfilled = undefined;
     const { signal } = this.fetching;
-    const [wallMs, knownDueMs] = [Date.now(), this.dueMs];
+    const wallMs = Date.now();
+    const knownDueMs = this.dueMs;
     const timeoutMs = Math.min(Math.ceil(1000 * blockTimeout), limits.maxWaitMs, (knownDueMs || Infinity) - wallMs);
-    if (timeoutMs <= 0) return null;
     try {
       const question = { type: "work", queue: this.queue, wallMs, knownDueMs } as const;
-      const { isReady, isSooner, nextDueMs } = await this.session.wait(this.prefix, question, timeoutMs, signal);
-      this.dueMs = nextDueMs;
-      if (isReady || isSooner) return { member: "0", score: isReady ? 0 : nextDueMs };
-      this.isIdle = nextDueMs === 0 || nextDueMs > Date.now();
+      const { isReady, nextDueMs } = await this.session.wait(this.prefix, question, timeoutMs, signal);
+      this.isIdle = !isReady && (nextDueMs === 0 || nextDueMs > Date.now());
+      this.dueMs = this.isIdle ? nextDueMs : 0;
+      if (isReady) return { member: "0", score: 0 };
     } catch (error) {
       await pause(RETRY_MS, signal);
       if (!signal.aborted) throw error;
@@ -97,7 +83,7 @@ export abstract class BackendWork extends BackendSchedulers {
 
   async moveToCompleted(job: MinimalJob, value: unknown, keep: Retention, token: string, fetchNext: boolean): Finished {
     const retention = keep ?? this.options.removeOnComplete;
-    return this.finish(job, token, "completed", jsonOf(value), undefined, retention, fetchNext);
+    return this.finish(job, token, "completed", encodeResult(value), undefined, retention, fetchNext);
   }
 
   async moveToFailed(
@@ -119,7 +105,7 @@ export abstract class BackendWork extends BackendSchedulers {
     token = "0",
     opts: MoveToDelayedOpts = {},
   ): Promise<NextJob | []> {
-    const next = opts.fetchNext ? this.claimOf([token]) : undefined;
+    const next = opts.fetchNext ? this.claimOf(token) : undefined;
     const claimed = await this.leave("claimed", "moveToDelayed", {
       type: "postpone",
       queue: this.queue,
@@ -131,7 +117,7 @@ export abstract class BackendWork extends BackendSchedulers {
       countsAttempt: !opts.skipAttempt,
       next,
     });
-    const result = next && this.nextOf(token, claimed);
+    const result = next && this.nextOf(claimed);
     return result?.[0] ? result : [];
   }
 
@@ -158,7 +144,6 @@ export abstract class BackendWork extends BackendSchedulers {
       { type: "awaitChildren", queue: this.queue, id, token, wallMs: Date.now(), child },
       { command: "moveToWaitingChildren", jobId: id },
     );
-    if (waits === 1) this.slots.free(token, true);
     return waits === 1;
   }
 
@@ -190,27 +175,33 @@ export abstract class BackendWork extends BackendSchedulers {
 
   protected release(): void {
     this.fetching.abort();
-    this.returnHeld();
   }
 
   /**
-   * If the Worker pauses or closes meanwhile, it still gets the first job, as from Redis. It waits only briefly for
-   * that, so that it can close while the cluster is unreachable.
+   * If the Worker pauses or closes meanwhile, it still gets the job, as from Redis. It waits only briefly for that, so
+   * that it can close while the cluster is unreachable.
    */
-  private claim(tokens: readonly string[], signal: AbortSignal): Promise<NextJob> {
+  private claim(token: string, signal: AbortSignal): Promise<NextJob> {
     let isAbandoned = false;
     const take = async (): Promise<NextJob> => {
       await this.waitUntilReady();
       if (signal.aborted) return NO_JOB;
-      const [wallMs, claim] = [Date.now(), this.claimOf(tokens)];
-      const claimed = await this.run("claimed", { type: "claim", queue: this.queue, wallMs, claim });
-      this.hold(tokens, claimed, isAbandoned ? 0 : 1);
-      if (signal.aborted) this.returnHeld();
-      return isAbandoned ? NO_JOB : this.nextOf(tokens[0] ?? "", claimed);
+      const { queue } = this;
+      const claimed = await this.run("claimed", {
+        type: "claim",
+        queue,
+        wallMs: Date.now(),
+        claim: this.claimOf(token),
+      });
+      const [job] = claimed.jobs;
+      if (!isAbandoned || job === undefined) return this.nextOf(claimed);
+      // If this fails, the lock expires and the job counts as stalled.
+      await this.run("ids", { type: "unclaim", queue, locks: [{ id: job.id, token }] });
+      return NO_JOB;
     };
     return new Promise((resolve, reject) => {
       let stopWaiting = onAbort(signal, () => {
-        stopWaiting = after(HOLD_MS, () => {
+        stopWaiting = after(LAST_CLAIM_MS, () => {
           isAbandoned = true;
           resolve(NO_JOB);
         });
@@ -222,47 +213,20 @@ export abstract class BackendWork extends BackendSchedulers {
     });
   }
 
-  /** Keeps the replies for the tokens from index `from` on. */
-  private hold(tokens: readonly string[], { jobs, limitedMs, nextDueMs }: ResultOf<"claimed">, from: number): void {
-    for (const [at, job] of jobs.entries()) if (at >= from) this.held.set(tokens[at] ?? "", job);
-    const token = tokens[jobs.length];
-    // A claim of large jobs ends early although more are waiting.
-    const bytes = jobs.reduce((sum, job) => sum + job.data.length, 0);
-    if (token !== undefined && jobs.length > 0 && bytes < limits.maxAnswerBytes / 2) {
-      this.unfilled = { token, reply: [null, null, limitedMs, nextDueMs] };
-    }
-    if (tokens.length === 1 || jobs.length === 0) return;
-    this.stopHolding?.();
-    this.stopHolding = after(HOLD_MS, () => {
-      if (this.held.size > 0) this.slots.shrink();
-      this.returnHeld();
-    });
-  }
-
-  private returnHeld(): void {
-    this.stopHolding?.();
-    this.stopHolding = this.unfilled = undefined;
-    if (this.held.size === 0) return;
-    const locks = [...this.held].map(([token, { id }]) => ({ id, token }));
-    this.held.clear();
-    // If this fails, the locks expire and the jobs count as stalled.
-    this.run("ids", { type: "unclaim", queue: this.queue, locks }).catch(() => {});
-  }
-
-  private claimOf(tokens: readonly string[]): Claim {
+  private claimOf(token: string): Claim {
     const { lockDuration = DEFAULT_LOCK_MS, name, limiter, group } = this.options;
     const lockMs = whole(lockDuration);
-    return { tokens, lockMs, worker: name || undefined, limiter: rateOf(limiter), groups: groupLimitsOf(group) };
+    return {
+      tokens: [token],
+      lockMs,
+      worker: name || undefined,
+      limiter: rateOf(limiter),
+      groups: groupLimitsOf(group),
+    };
   }
 
-  private nextOf(token: string, { jobs: [job], limitedMs, nextDueMs }: ResultOf<"claimed">): NextJob {
-    this.dueMs = nextDueMs;
-    return job === undefined ? [null, null, limitedMs, nextDueMs] : this.start(token, job);
-  }
-
-  private start(token: string, job: JobView): NextJob {
-    this.slots.fill(token);
-    return [jobJsonOf(this.prefix, job), job.id, 0, 0];
+  private nextOf({ jobs: [job], limitedMs }: ResultOf<"claimed">): NextJob {
+    return job === undefined ? [null, null, limitedMs, 0] : [jobJsonOf(this.prefix, job), job.id, 0, 0];
   }
 
   private async finish(
@@ -275,7 +239,7 @@ export abstract class BackendWork extends BackendSchedulers {
     fetchNext: boolean,
   ): Finished {
     const finishedOn = Date.now();
-    const next = fetchNext ? this.claimOf([token]) : undefined;
+    const next = fetchNext ? this.claimOf(token) : undefined;
     const { keepCount, keepMs, keepLimit } = keepOf(retention);
     const claimed = await this.leave("claimed", "moveToFinished", {
       type: "finish",
@@ -293,25 +257,26 @@ export abstract class BackendWork extends BackendSchedulers {
       metricsPoints: whole(this.options.metrics?.maxDataPoints),
       next,
     });
-    return { result: next && this.nextOf(token, claimed), finishedOn };
+    return { result: next && this.nextOf(claimed), finishedOn };
   }
 
-  /** Runs a command that ends an attempt. The slot stays busy until the result is there. */
-  private async leave<Type extends "claimed" | "count">(
+  /** Runs a command that ends an attempt. */
+  private leave<Type extends "claimed" | "count">(
     type: Type,
     script: string,
     command: Extract<JobCommand, { token: string }>,
   ): Promise<ResultOf<Type>> {
-    let hasNext = false;
-    try {
-      const result = await this.run(type, command, { command: script, jobId: command.id });
-      hasNext = "jobs" in result && result.jobs.length > 0;
-      return result;
-    } finally {
-      const isByProcessor = command.type === "giveBack" || (command.type === "postpone" && !command.countsAttempt);
-      if (!hasNext) this.slots.free(command.token, isByProcessor);
-    }
+    return this.run(type, command, { command: script, jobId: command.id });
   }
+}
+
+/** @throws {MufakatError} with the name by which BullMQ spares a job's further attempts, which would repeat its work */
+function encodeResult(value: unknown): Uint8Array {
+  const bytes = Buffer.from(JSON.stringify(value) ?? "null");
+  if (bytes.length <= limits.maxJobBytes) return bytes;
+  const message = `The job has run, but its result is too large to keep: it has ${bytes.length} bytes as JSON, and the limit is ${limits.maxJobBytes}. Store it elsewhere, and return a reference.`;
+  const error = new MufakatError("too_large", message, { details: { limit: "maxJobBytes" } });
+  throw Object.assign(error, { name: "UnrecoverableError" });
 }
 
 function keepOf(retention: Retention): Pick<CommandOf<"finish">, "keepCount" | "keepMs" | "keepLimit"> {

@@ -61,7 +61,7 @@ export class Observers {
     if (signal?.aborted === true) reject(new GroupError("aborted"));
     else if (this.broken) reject(new GroupError("no_leader"));
     else if (this.closed || waitMs <= 0 || this.observed.revision(name) !== after) resolve();
-    else if (this.observerCount >= limits.maxObservers) reject(tooMany());
+    else if (this.observerCount >= limits.maxObservers) reject(tooManyObservers());
     else {
       const aborted = (): void => {
         leave();
@@ -151,7 +151,7 @@ export class Observers {
   }
 }
 
-function tooMany(): ApiError {
+export function tooManyObservers(): ApiError {
   return new ApiError("limit", {
     message: "Too many requests on this node are waiting for a change: retry later, or try another node.",
     details: { limit: "maxObservers" },

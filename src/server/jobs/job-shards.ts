@@ -9,6 +9,7 @@ import { Observers } from "../cluster/observers.ts";
 import type { ChangeOptions } from "../queues/backend.ts";
 import { query, reachLevel, submit } from "../queues/embedded/shard-client.ts";
 import type { HostedShard } from "../queues/embedded/shard-machines.ts";
+import { IdleWorkers, type WorkSource } from "./idle-workers.ts";
 
 /** A node without a replica applies no entry that could wake a wait, so it asks the leader this often. */
 const POLL_MS = 100;
@@ -20,6 +21,7 @@ export class JobShards {
   /** The queues that requests wait for, by `PREFIX:QUEUE`. */
   private readonly watched = new Map<string, { revision: number; readonly listener: () => void }>();
   private readonly observers: Observers;
+  private readonly idle: IdleWorkers;
   private isClosed = false;
 
   constructor(
@@ -32,6 +34,7 @@ export class JobShards {
       return () => void watched.delete(queue);
     };
     this.observers = new Observers({ revision: (queue) => this.revisionOf(queue), observe }, clock);
+    this.idle = new IdleWorkers(clock);
     for (const { machine } of shards) {
       machine.onJobQueueChanged = (queue) => {
         const watch = watched.get(queue);
@@ -77,6 +80,12 @@ export class JobShards {
     const queue = `${prefix}:${question.queue}`;
     const untilMs = clock.monotonicMs() + waitMs;
     let answer = await this.ask(prefix, question);
+    if (question.type === "work" && answer.type === "work" && !this.isClosed) {
+      const watched = this.workOf(prefix, question.queue);
+      const worker = { wallMs: question.wallMs, sinceMs: untilMs - waitMs, untilMs, signal };
+      const isReady = await this.idle.wait(queue, watched, worker, answer);
+      return { type: "work", isReady, nextDueMs: 0, isSooner: false };
+    }
     while (isEmpty(answer) && !this.isClosed && clock.monotonicMs() < untilMs) {
       const restMs = Math.min(untilMs - clock.monotonicMs(), shard.isElsewhere() ? POLL_MS : RECHECK_MS);
       await this.observers.wait(queue, { after: this.revisionOf(queue), waitMs: Math.ceil(restMs), signal });
@@ -90,6 +99,30 @@ export class JobShards {
   close(): void {
     this.isClosed = true;
     this.observers.close();
+    this.idle.close();
+  }
+
+  private workOf(prefix: string, queue: string): WorkSource {
+    const shard = this.shard(prefix);
+    const key = `${prefix}:${queue}`;
+    const read = async <Asked extends JobQuestion>(question: Asked): Promise<AnswerOf<Asked["type"]>> =>
+      shard.isElsewhere() ? await this.ask(prefix, question) : shard.machine.askJobs(prefix, question);
+    return {
+      look: async (wallMs) => {
+        const question = { type: "work", queue, wallMs, knownDueMs: 0 } as const;
+        const seen = await read(question);
+        // The local state has the time of its last entry, and a group's window may have ended since.
+        return seen.isReady || seen.nextDueMs === 0 || shard.isElsewhere() ? seen : await this.ask(prefix, question);
+      },
+      async count(wallMs) {
+        const { counts } = await read({ type: "counts", queue, dueBeforeMs: wallMs + 1, priorities: [] });
+        return counts.waiting + counts.prioritized + counts.delayed;
+      },
+      changed: (withinMs, signal) => {
+        const waitMs = Math.ceil(Math.min(withinMs, shard.isElsewhere() ? POLL_MS : RECHECK_MS));
+        return this.observers.wait(key, { after: this.revisionOf(key), waitMs, signal });
+      },
+    };
   }
 
   private revisionOf(queue: string): number {

@@ -1,74 +1,124 @@
-import { describe, expect, test } from "bun:test";
-import { DelayedError, type Job, UnrecoverableError } from "bullmq";
+// Rule J7, and the rest of what a Worker needs of its backend.
+import { describe, expect, setSystemTime, test } from "bun:test";
+import { once } from "node:events";
+import { DelayedError, type Job, type Processor, UnrecoverableError, type Worker } from "bullmq";
 import { acceptCancellations, cancelJob } from "../../../src/bullmq/index.ts";
 import { memoryCluster } from "../../../src/testing/index.ts";
 import { eventually } from "../../support/eventually.ts";
 import { BullmqApp, failure, HeldJobs, jobs } from "../../support/jobs/bullmq-app.ts";
 
 const until = (what: string, probe: () => boolean | Promise<boolean>) => eventually(probe, { what, intervalMs: 5 });
-const claimSizes = (app: BullmqApp): number[] => app.sent("claim").map(({ claim }) => claim.tokens.length);
 
-describe("a worker", () => {
-  test("claims for all its slots at once, with the tokens that their jobs then have", async () => {
+/** Starts workers, and returns once each has found the queue empty and waits at the node. */
+async function idleWorkers(app: BullmqApp, processors: Processor[], concurrency = 1): Promise<Worker[]> {
+  const workers = processors.map((processor) => app.worker(processor, { concurrency, drainDelay: 3_600 }));
+  await Promise.all(workers.map((worker) => once(worker, "drained")));
+  await app.queue().count();
+  return workers;
+}
+
+describe("idle workers", () => {
+  test.each([{}, { priority: 3 }, { delay: 20 }, { group: { id: "a" } }])("share a burst with %j", async (opts) => {
     await using app = new BullmqApp(memoryCluster());
-    const [queue, held] = [app.queue(), new HeldJobs()];
-    await queue.addBulk(jobs(20));
-    const active: Job[] = [];
-    app.worker(held.processor, { concurrency: 16 }).on("active", (job) => active.push(job));
-    await until("16 jobs", () => held.started.length === 16);
-    expect(claimSizes(app)).toEqual([16]);
-    expect(held.started).toEqual(Array.from({ length: 16 }, (_, at) => `${at + 1}`));
-    const elsewhere = await queue.getJob("9");
-    expect([
-      await elsewhere!.extendLock(active[8]!.token!, 9_000),
-      await elsewhere!.extendLock(active[7]!.token!, 9_000),
-    ]).toEqual([1, 0]);
-
-    held.end("1", "2", "3", "4");
-    await until("the other jobs", () => held.started.length === 20);
-    expect([claimSizes(app), app.sent("unclaim"), app.errors]).toEqual([[16], [], []]);
+    const all = Array.from({ length: 4 }, () => new HeldJobs());
+    await idleWorkers(
+      app,
+      all.map((held) => held.processor),
+      16,
+    );
+    await app.queue().addBulk(jobs(12, { ...opts, timestamp: Date.now() }));
+    await until("12 jobs", () => all.flatMap((held) => held.started).length === 12);
+    expect(Math.min(...all.map((held) => held.started.length))).toBeGreaterThanOrEqual(2);
   });
 
-  test("makes no second claim to learn that the queue is empty, and none while it is idle", async () => {
+  test.each([{}, { delay: 10 }])("take turns, and few of them claim a job with %j", async (opts) => {
     await using app = new BullmqApp(memoryCluster());
-    await app.queue().addBulk(jobs(3));
+    const ran: number[] = [];
+    await idleWorkers(
+      app,
+      Array.from({ length: 50 }, (_, at) => async () => void ran.push(at)),
+    );
+    const queue = app.queue();
+    const before = app.sent("claim").length;
+    for (let count = 1; count <= 10; count++) {
+      await queue.add("", {}, opts);
+      await until("the job", async () => (await queue.getCompletedCount()) === count);
+    }
+    expect(app.sent("claim").length - before).toBeLessThanOrEqual(30);
+    expect(new Set(ran).size).toBe(10);
+  });
+
+  test("run a delayed job after their clock has jumped", async () => {
+    await using app = new BullmqApp(memoryCluster());
+    const [worker] = await idleWorkers(app, [async () => "woke"]);
+    await app.queue().add("", {}, { delay: 3_600_000 });
+    setSystemTime(Date.now() + 3_600_001);
+    try {
+      expect((await once(worker!, "completed"))[1]).toBe("woke");
+    } finally {
+      setSystemTime();
+    }
+  });
+
+  test("do not wait for one that was woken and claims nothing", async () => {
+    await using app = new BullmqApp(memoryCluster());
+    await using frozen = new BullmqApp((app.cluster as ReturnType<typeof memoryCluster>).connect());
+    const held = new HeldJobs();
+    await idleWorkers(frozen, [async () => {}]);
+    await idleWorkers(app, [held.processor]);
+    const thaw = Promise.withResolvers<void>();
+    frozen.beforeSending = () => thaw.promise;
+    await app.queue().add("", {});
+    await until("the job", () => held.started.length === 1);
+    thaw.resolve();
+  });
+});
+
+describe("a worker", () => {
+  test("starts each job before its other slots are filled", async () => {
+    await using app = new BullmqApp(memoryCluster());
+    const held = new HeldJobs();
+    await app.queue().addBulk(jobs(6));
+    const startedAtClaims: number[] = [];
+    app.beforeSending = (all) => all.some(({ type }) => type === "claim") && startedAtClaims.push(held.started.length);
+    app.worker(held.processor, { concurrency: 4 });
+    await until("four jobs", () => held.started.length === 4);
+    expect(startedAtClaims).toEqual([0, 1, 2, 3]);
+  });
+
+  test("makes no claim while it is idle", async () => {
+    await using app = new BullmqApp(memoryCluster());
     const worker = app.worker(new HeldJobs().processor, { concurrency: 8, drainDelay: 0.005 });
     let waits = 0;
     const own = worker.getBackend();
     const waitForJob = own.waitForJob.bind(own);
     own.waitForJob = (timeout) => (waits++, waitForJob(timeout));
     await until("three waits", () => waits >= 3);
-    expect(claimSizes(app)).toEqual([8]);
+    expect(app.sent("claim")).toHaveLength(1);
   });
 
-  test("returns the jobs that it does not take, uncounted and in order, and then claims fewer", async () => {
+  test("runs jobs in order after its concurrency is lowered", async () => {
     await using app = new BullmqApp(memoryCluster());
-    const [queue, held] = [app.queue(), new HeldJobs()];
-    await queue.addBulk(jobs(6));
-    const worker = app.worker(held.processor, { concurrency: 5 });
-    worker.concurrency = 2;
-    await until("the return", async () => held.started.length === 2 && (await queue.getActiveCount()) === 2);
-    const waiting = await queue.getWaiting();
-    expect(waiting.map((job) => [job.id, job.attemptsStarted])).toEqual(["3", "4", "5", "6"].map((id) => [id, 0]));
-    await queue.drain();
-    held.end("1", "2");
-    await until("the end", async () => (await queue.getCompletedCount()) === 2);
-    await queue.addBulk(jobs(6));
-    await until("two more", () => held.started.length === 4);
-    expect(claimSizes(app)).toEqual([5, 2]);
+    const ran: string[] = [];
+    await app.queue().addBulk(jobs(8));
+    app.worker(async (job) => void ran.push(job.id!), { concurrency: 5 }).concurrency = 1;
+    await until("eight jobs", () => ran.length === 8);
+    expect(ran.join(" ")).toBe("1 2 3 4 5 6 7 8");
   });
 
-  test("follows a raised concurrency with few claims", async () => {
+  test("runs a job once if its result is too large to keep, and says why it failed", async () => {
     await using app = new BullmqApp(memoryCluster());
-    const held = new HeldJobs();
-    await app.queue().addBulk(jobs(40));
-    app.worker(held.processor).concurrency = 32;
-    await until("32 jobs", () => held.started.length === 32);
-    expect(claimSizes(app)).toEqual([1, 1, 2, 4, 8, 16]);
+    const queue = app.queue();
+    await queue.add("", {}, { attempts: 5 });
+    let runs = 0;
+    app.worker(async () => (runs++, Buffer.alloc(200_000, 200)));
+    await until("the failure", async () => (await queue.getFailedCount()) === 1);
+    expect(runs).toBe(1);
+    expect((await queue.getJob("1"))!.failedReason).toMatch(/has run.*800026 bytes.*750000/);
   });
 
   test.each(["pause", "close"] as const)(
-    "does not let a slow claim hold up `%s`, and returns its jobs",
+    "does not let a slow claim hold up `%s`, and returns its job",
     async (stop) => {
       await using app = new BullmqApp(memoryCluster());
       const [queue, held, gate] = [app.queue(), new HeldJobs(), Promise.withResolvers<void>()];
@@ -97,7 +147,7 @@ describe("a worker", () => {
     await until("the second job", () => held.started.length === 2);
   });
 
-  test("claims singly for `getNextJob`, and for a slot whose job has delayed itself", async () => {
+  test("fetches for `getNextJob`, and for a slot whose job has delayed itself", async () => {
     await using app = new BullmqApp(memoryCluster());
     const queue = app.queue();
     await queue.addBulk(jobs(4));
@@ -109,7 +159,6 @@ describe("a worker", () => {
     };
     app.worker(postpone, { concurrency: 2 });
     await until("three delayed jobs", async () => (await queue.getDelayedCount()) === 3);
-    expect(claimSizes(app).slice(0, 4)).toEqual([1, 2, 1, 1]);
     expect([app.sent("unclaim"), app.errors]).toEqual([[], []]);
   });
 

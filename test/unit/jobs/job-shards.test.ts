@@ -6,7 +6,7 @@ import type { HostedShard } from "../../../src/server/queues/embedded/shard-mach
 test("a wait notices work that came without an entry, in a snapshot or after the replica has left", async () => {
   let nowMs = 0;
   const after = (delayMs: number, run: () => void) => {
-    const timer = setTimeout(() => ((nowMs += delayMs), run()), 0);
+    const timer = setTimeout(() => ((nowMs += delayMs), run()), delayMs > 1_000 ? delayMs : 0);
     return () => clearTimeout(timer);
   };
   const work = () => ({ type: "work", isReady: nowMs > 0, nextDueMs: 0, isSooner: false });

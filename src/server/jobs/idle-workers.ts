@@ -1,0 +1,124 @@
+import type { NodeClock } from "../../io/clocks.ts";
+import { MAX_MS } from "../../jobs/fields.ts";
+import type { AnswerOf } from "../../jobs/questions.ts";
+import { type CancelSignal, Interrupt } from "../../kernel/interrupt.ts";
+import { limits } from "../../kernel/limits.ts";
+import { GroupError } from "../cluster/control-group.ts";
+import { tooManyObservers } from "../cluster/observers.ts";
+
+/** If a woken worker has not claimed its job after this time, the next worker is woken. */
+const HANDOVER_MS = 100;
+/** While a job is delayed, workers report their time this often, because a clock can jump, as a test's does. */
+const CLOCK_REPORT_MS = 2_000;
+
+/** A job queue, as this node sees it. */
+export interface WorkSource {
+  look(wallMs: number): Promise<AnswerOf<"work">>;
+  /** The jobs that wait or are due. */
+  count(wallMs: number): Promise<number>;
+  /** Resolves when the queue may have changed, and at the latest after `withinMs`. */
+  changed(withinMs: number, signal: CancelSignal): Promise<void>;
+}
+
+interface IdleWorker {
+  /** The worker's time of day at `sinceMs`. Its own clock decides which jobs are due (rule T3). */
+  readonly wallMs: number;
+  /** When the wait began and when it ends, on this node's monotonic clock. */
+  readonly sinceMs: number;
+  readonly untilMs: number;
+  readonly signal: CancelSignal | undefined;
+}
+
+interface Line {
+  /** In the order of arrival, each with the function that ends its wait. */
+  readonly workers: Map<IdleWorker, (outcome: boolean | Error) => void>;
+  /** Aborts when the last worker has left. */
+  readonly emptied: Interrupt;
+}
+
+/** The workers that wait for jobs at this node. It wakes one for each job, the longest waiting first (rule J7). */
+export class IdleWorkers {
+  /** By `PREFIX:QUEUE`. Invariant: each line has a worker. */
+  private readonly lines = new Map<string, Line>();
+  private count = 0;
+
+  constructor(private readonly clock: NodeClock) {}
+
+  /**
+   * @param seen what the queue has just answered for this worker
+   * @returns whether the worker should claim
+   * @throws {ApiError} `limit` @throws {GroupError} `aborted` @throws {QueueError}
+   */
+  async wait(queue: string, source: WorkSource, worker: IdleWorker, seen: AnswerOf<"work">): Promise<boolean> {
+    if (seen.isReady) return true;
+    if (worker.signal?.aborted === true) throw new GroupError("aborted");
+    if (this.count >= limits.maxObservers) throw tooManyObservers();
+    const line = this.lines.get(queue) ?? { workers: new Map(), emptied: new Interrupt() };
+    const called = this.join(queue, line, worker);
+    if (line.workers.size === 1) {
+      this.serve(line, source, seen).catch((error: Error) => line.workers.forEach((leave) => leave(error)));
+    }
+    return await called;
+  }
+
+  /** Ends all waits. */
+  close(): void {
+    for (const { workers } of this.lines.values()) workers.forEach((leave) => leave(false));
+  }
+
+  private join(queue: string, line: Line, worker: IdleWorker): Promise<boolean> {
+    return new Promise((resolve, reject) => {
+      const leave = (outcome: boolean | Error): void => {
+        stopTimer();
+        worker.signal?.removeEventListener("abort", aborted);
+        line.workers.delete(worker);
+        this.count--;
+        if (line.workers.size === 0) {
+          this.lines.delete(queue);
+          line.emptied.abort();
+        }
+        if (typeof outcome === "boolean") resolve(outcome);
+        else reject(outcome);
+      };
+      const aborted = (): void => leave(new GroupError("aborted"));
+      const restMs = Math.max(0, Math.ceil(worker.untilMs - this.clock.monotonicMs()));
+      const stopTimer = this.clock.after(restMs, () => leave(false));
+      worker.signal?.addEventListener("abort", aborted, { once: true });
+      line.workers.set(worker, leave);
+      this.lines.set(queue, line);
+      this.count++;
+    });
+  }
+
+  /** Watches the queue for the whole line, so a change costs one look however many workers wait. */
+  private async serve(line: Line, source: WorkSource, seen: AnswerOf<"work">): Promise<void> {
+    const { workers, emptied } = line;
+    for (let { isReady, nextDueMs } = seen; !emptied.aborted;) {
+      const dueInMs = nextDueMs === 0 ? Infinity : Math.max(1, nextDueMs - this.wallMsOf(line));
+      await source.changed(Math.min(dueInMs, isReady ? HANDOVER_MS : Infinity), emptied);
+      const wallMs = this.wallMsOf(line);
+      ({ isReady, nextDueMs } = await source.look(wallMs));
+      if (!isReady && nextDueMs > 0) this.endOldWaits(line);
+      if (!isReady) continue;
+      const jobs = workers.size > 1 ? await source.count(wallMs) : 1;
+      for (const leave of workers.values().take(Math.max(1, jobs))) leave(true);
+      nextDueMs = 0;
+    }
+  }
+
+  private endOldWaits({ workers }: Line): void {
+    const oldestMs = this.clock.monotonicMs() - CLOCK_REPORT_MS;
+    for (const [{ sinceMs }, leave] of workers) {
+      if (sinceMs > oldestMs) return;
+      leave(false);
+    }
+  }
+
+  /** The time of day of the first worker. */
+  private wallMsOf({ workers }: Line): number {
+    const [first] = workers.keys();
+    return first === undefined
+      ? 0
+      : Math.min(Math.floor(first.wallMs + this.clock.monotonicMs() - first.sinceMs), MAX_MS - 1);
+  }
+}

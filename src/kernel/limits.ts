@@ -166,6 +166,11 @@ export const limits = {
   maxJobClients: 1_000,
   /** Minutes of metrics that a job queue keeps: 31 days. */
   maxJobMetricsPoints: 44_640,
+  /** The jobs that `moveJobs` holds in memory at once, and about how many bytes of their data. */
+  maxMovedJobs: 250,
+  maxMovedBytes: 8 * 1024 * 1024,
+  /** The entries in the list of what `moveJobs` has left in a queue. */
+  maxListedLeftJobs: 1_000,
 
   /** The TTL of a cached value, in ms. `maxBodyBytes` limits its size. */
   minCacheTtlMs: 1,
@@ -333,7 +338,7 @@ export const limits = {
 
   /** Operations that one node has proposed and not yet seen applied. */
   maxOutstandingOperations: 16_384,
-  /** Requests of one node that wait for a lock to change. */
+  /** Requests of one node that wait for a lock to change. Its idle workers and its listeners of jobs each have as many. */
   maxObservers: 10_000,
   /** Concurrent requests per node, including waiting ones. */
   maxPendingRequests: 150_000,

@@ -1,14 +1,14 @@
 /**
  * Puts each test file into one tier: `npm test` runs the quick one, and `npm run test:long` the other.
  *
- * Files in test/integration and test/simulation are long, and all others are quick. The two lists name the exceptions.
+ * Files in `LONG_FOLDERS` are long, and all others are quick. The two lists name the exceptions.
  */
 import { projectRoot } from "../support/source-files.ts";
 
 export const tiers = ["quick", "long"] as const;
 export type Tier = (typeof tiers)[number];
 
-const LONG_FOLDERS = ["test/integration/", "test/simulation/"];
+const LONG_FOLDERS = ["test/integration/", "test/simulation/", "test/conformance/bullmq/"];
 
 /** Together these reach every subsystem. They must pass on a busy machine. */
 const QUICK_FILES = [
@@ -26,8 +26,6 @@ const QUICK_FILES = [
 
 /** Each of these takes more than about two seconds of processor time, or needs the releases or a responsive machine. */
 const LONG_FILES = [
-  "test/conformance/bullmq/comparison.test.ts",
-  "test/conformance/bullmq/moving.test.ts",
   "test/conformance/queue-backend/broken.test.ts",
   "test/unit/bullmq/queue.test.ts",
   "test/unit/bullmq/worker.test.ts",

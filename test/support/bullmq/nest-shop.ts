@@ -19,7 +19,7 @@ const PACKAGES = [
   "@nestjs/core@12.6.3",
   "@nestjs/platform-express@12.6.3",
   "@types/node@20.19.43",
-  "bullmq@6.7.0",
+  "bullmq@6.9.0",
   "ioredis@6.0.0",
   "reflect-metadata@0.2.2",
   "rxjs@7.8.2",

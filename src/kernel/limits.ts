@@ -14,6 +14,10 @@ export const limits = {
   /** The body of an SQS request, in bytes. JSON escapes can triple the size of a message. */
   maxSqsRequestBytes: 4 * 1024 * 1024,
   maxSqsBatchEntries: 10,
+  /** A stored message from feature level 14 on, in bytes. The escapes of an SQS envelope can double a body. */
+  maxStoredBodyBytes: 2112 * 1024,
+  /** The `AWSTraceHeader` that a message takes from a request header, in bytes. */
+  maxTraceHeaderBytes: 1024,
   /** Nesting depth of incoming JSON. Parsers in other languages stop between 100 and 10,000. */
   maxJsonDepth: 1_000,
   /** Fields per object in incoming JSON. */
@@ -345,7 +349,7 @@ export const limits = {
   /** Uncommitted bytes per group. A tenth is reserved for keepalive, release, cancel and time entries (rule R9). */
   maxUncommittedBytes: 64 * 1024 * 1024,
   /** One proposal, in bytes. */
-  maxProposalBytes: 2 * 1024 * 1024,
+  maxProposalBytes: 2304 * 1024,
   /** Entries of one append message, in bytes. */
   maxAppendBytes: 512 * 1024,
   /** How long a leader may be silent before a node takes back a forwarded write that is late, or could become so, in ms. */

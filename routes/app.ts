@@ -1,5 +1,7 @@
 import { Hono } from "hono";
 import { ApiError } from "../src/api/errors.ts";
+import { sqsError } from "../src/api/sqs/errors.ts";
+import { isSqsRequest, sqsErrorResponse } from "../src/api/sqs/replies.ts";
 import type { ApplicationOptions } from "../src/server/application.ts";
 import { Dispatcher } from "../src/server/dispatch/dispatcher.ts";
 import { parseTraceparent } from "../src/server/telemetry/tracing/trace.ts";
@@ -33,7 +35,7 @@ export function createApp(options: ApplicationOptions): Router {
   const dispatcher = new Dispatcher(options);
   const front: Front = { dispatcher, guard: createGuard(options.allowedHosts), withoutHead: new Set() };
   const { sqs } = options;
-  const app = new Hono<HttpEnv>({ getPath: sqs === undefined ? versionedPath : pathWithSqs });
+  const app = new Hono<HttpEnv>({ getPath });
   const routers = routersOf(front, options);
   for (const base of ["/", "/v1"]) for (const router of routers) app.route(base, router);
   if (sqs !== undefined) app.route("/", sqsRouter(front, sqs));
@@ -43,6 +45,9 @@ export function createApp(options: ApplicationOptions): Router {
     const refused = otherMethods(app, front, c.req.path);
     (refused?.route ?? unmatched).observe(refused === undefined ? 404 : 405, 0);
     front.guard(c.req.raw);
+    if (isSqsRequest(c.req.raw)) {
+      throw sqsError("UnsupportedOperation", "Send SQS requests with POST, to a node and not to an edge gateway.");
+    }
     if (refused !== undefined) throw new ApiError("method_not_allowed", { details: { allow: refused.allow } });
     throw new ApiError("not_found", {
       message: "Unknown path. A name must be a single path segment, with / written as %2F.",
@@ -52,7 +57,8 @@ export function createApp(options: ApplicationOptions): Router {
   app.onError((thrown, c) => {
     const traceId = parseTraceparent(c.req.header("traceparent"))?.traceId;
     const error = dispatcher.report(thrown, { label: `${c.req.method} (none)` }, traceId);
-    const response = closeIfSurplus(dispatcher, c.req.raw, c.env, errorResponse(error, traceId));
+    const refusal = isSqsRequest(c.req.raw) ? sqsErrorResponse(error) : errorResponse(error, traceId);
+    const response = closeIfSurplus(dispatcher, c.req.raw, c.env, refusal);
     return c.req.method === "HEAD" ? withContentLength(response) : response;
   });
 
@@ -88,15 +94,10 @@ function routersOf(front: Front, options: ApplicationOptions): Router[] {
   ].filter((router) => router !== undefined);
 }
 
-/** Treats `/v1/` as `/v1`, where Hono mounts the root route. */
-function versionedPath(request: Request): string {
+/** Treats `/v1/` as `/v1`, where Hono mounts the root route. A request of SQS never reaches a native route. */
+function getPath(request: Request): string {
   const path = routedPath(request);
-  return path === "/v1/" ? "/v1" : path;
-}
-
-function pathWithSqs(request: Request): string {
-  const path = versionedPath(request);
-  return sqsPath(request, path) ?? path;
+  return sqsPath(request, path) ?? (path === "/v1/" ? "/v1" : path);
 }
 
 const METHODS = ["DELETE", "GET", "POST", "PUT"];

@@ -1,4 +1,4 @@
-/** The JSON protocol of Amazon SQS. All its requests are a POST to one path, and a header names the action. */
+/** The JSON protocol of Amazon SQS. Its requests are a POST to any path, and a header names the action. */
 import { actions, otherAction, readCredentials } from "../src/api/sqs/actions.ts";
 import type { SqsCredentials } from "../src/server/sqs/credentials.ts";
 import { type Front, HttpEndpoint } from "./http/exchange.ts";
@@ -8,7 +8,7 @@ import { route } from "./http/route.ts";
 import { type Router, routerOf } from "./http/router.ts";
 import { SqsExchange } from "./sqs/exchange.ts";
 
-/** Some SDKs post to the queue's URL. */
+/** SDKs of the XML protocol send no such header. They post a form to the root or to the queue's URL. */
 const QUEUE_PATH = /^\/\d{12}\/[\w.-]+$/;
 const PATHS: ReadonlyMap<string, string> = new Map(
   Object.keys(actions).map((name) => [`AmazonSQS.${name}`, `/sqs ${name}`]),
@@ -27,9 +27,9 @@ const USE_JSON = `<?xml version="1.0"?>
  * `routedPath`.
  */
 export function sqsPath(request: Request, path: string): string | undefined {
-  if ((path !== "/" && !QUEUE_PATH.test(path)) || request.method !== "POST") return undefined;
   const target = request.headers.get("x-amz-target");
   if (target !== null) return PATHS.get(target) ?? OTHER;
+  if ((path !== "/" && !QUEUE_PATH.test(path)) || request.method !== "POST") return undefined;
   return request.headers.get("content-type")?.startsWith("application/x-www-form-urlencoded") ? QUERY : undefined;
 }
 

@@ -1,5 +1,5 @@
 import { ApiError } from "../../src/api/errors.ts";
-import { inSqsTerms } from "../../src/api/sqs/errors.ts";
+import { sqsErrorResponse, sqsResponse } from "../../src/api/sqs/replies.ts";
 import { limits } from "../../src/kernel/limits.ts";
 import type { TokenProof } from "../../src/server/dispatch/handler.ts";
 import type { RawInput } from "../../src/server/dispatch/validate.ts";
@@ -7,8 +7,6 @@ import type { SqsCredentials } from "../../src/server/sqs/credentials.ts";
 import { type HttpEndpoint, HttpExchange } from "../http/exchange.ts";
 import { bodyFields } from "../http/input.ts";
 import type { Controls } from "../http/route.ts";
-
-const NO_CREDENTIALS = "This request needs the credentials of a token: `mufakat token env` prints them.";
 
 /** Translates one SQS request. Its `path` is the one that the client has signed. */
 export class SqsExchange extends HttpExchange {
@@ -31,22 +29,13 @@ export class SqsExchange extends HttpExchange {
   }
 
   override succeed(output: unknown): Response {
-    return new Response(JSON.stringify(output), { headers: commonHeaders() });
+    return sqsResponse(output);
   }
 
   override fail(error: ApiError): Response {
     // The dispatcher counts this status as a client that has left, and not as a failure of the node.
     if (error.status === 504 && this.isAbandoned) return new Response(null, { status: 504 });
-    const { type, status, code } = inSqsTerms(error);
-    const message = error.details?.["reason"] === "missing" ? NO_CREDENTIALS : error.message;
-    const headers = {
-      ...commonHeaders(),
-      "x-amzn-query-error": `${code};${status < 500 ? "Sender" : "Receiver"}`,
-      // The rest of the body is unread, so the connection cannot be reused.
-      ...(error.code === "too_large" && { Connection: "close" }),
-    };
-    const body = JSON.stringify({ __type: `com.amazonaws.sqs#${type}`, message });
-    return this.limitSockets(new Response(body, { status, headers }));
+    return this.limitSockets(sqsErrorResponse(error));
   }
 
   override body(): Promise<Uint8Array> {
@@ -56,8 +45,4 @@ export class SqsExchange extends HttpExchange {
       throw this.isAbandoned ? new ApiError("outcome_unknown") : error;
     }));
   }
-}
-
-function commonHeaders(): Record<string, string> {
-  return { "Content-Type": "application/x-amz-json-1.0", "x-amzn-RequestId": crypto.randomUUID() };
 }

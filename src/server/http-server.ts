@@ -1,6 +1,7 @@
 import type { Server, WebSocketHandler } from "bun";
 import { stoppingError } from "../api/connection.ts";
 import { ApiError } from "../api/errors.ts";
+import { isSqsRequest, sqsErrorResponse } from "../api/sqs/replies.ts";
 import { listenOnAnyFamily } from "../io/any-family.ts";
 import type { HostPort } from "../kernel/addresses.ts";
 import { limits } from "../kernel/limits.ts";
@@ -157,7 +158,7 @@ function openListener(
   const isSoonIdle = idleSeconds > 0 && idleSeconds < REQUEST_SECONDS;
   const answer = (request: Request): Response | Promise<Response> => {
     lastRequestMs = performance.now();
-    if (stopped !== undefined) return stopping();
+    if (stopped !== undefined) return stopping(request);
     const response = isSoonIdle ? answerInTime(request) : current(request, controls);
     return isDismissing ? lastOfConnection(response) : response;
   };
@@ -291,8 +292,8 @@ async function untilQuiet(lastRequestMs: () => number, maxMs: number): Promise<v
   }
 }
 
-function stopping(): Response {
-  const response = errorResponse(stoppingError());
+function stopping(request: Request): Response {
+  const response = isSqsRequest(request) ? sqsErrorResponse(stoppingError()) : errorResponse(stoppingError());
   response.headers.set("Connection", "close");
   response.headers.set("Retry-After", "1");
   return response;

@@ -1,4 +1,5 @@
 import { JsonText } from "../../../src/api/json-text.ts";
+import { isSqsRequest } from "../../../src/api/sqs/replies.ts";
 import { limits } from "../../../src/kernel/limits.ts";
 import type { CacheApi } from "../../../src/server/cache/cache-api.ts";
 import { keptValue } from "../../../src/server/cache/operations.ts";
@@ -39,7 +40,7 @@ export class CacheFastPath {
     const { method } = request;
     if (method !== "GET" && method !== "POST") return undefined;
     const key = plainKey(request.url);
-    if (key === undefined) return undefined;
+    if (key === undefined || isSqsRequest(request)) return undefined;
     if (this.dispatcher.isTracing && request.headers.has("traceparent")) return undefined;
     return method === "GET" ? this.read(request, controls, key) : this.write(request, controls, key);
   }

@@ -51,7 +51,8 @@ export function noSuchQueue(queue: string): Error {
 
 /** The queue that a URL or a bare name stands for. @throws {ApiError} */
 export function queueAt(url: string): string {
-  const queue = url.slice(url.lastIndexOf("/") + 1);
+  const path = url.endsWith("/") ? url.slice(0, -1) : url;
+  const queue = path.slice(path.lastIndexOf("/") + 1);
   if (isQueueName(queue)) return queue;
   throw noSuchQueue(queue);
 }

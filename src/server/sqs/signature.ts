@@ -13,7 +13,7 @@ export interface Signature {
 }
 
 export interface SignedRequest {
-  /** It has only characters that a signer does not escape. */
+  /** A path with characters that a signer escapes does not match. No queue's URL has any. */
   readonly path: string;
   readonly headers: Pick<Headers, "get">;
   readonly body: Uint8Array;

@@ -1,4 +1,5 @@
 import { ApiError } from "../../api/errors.ts";
+import { isSqsRequest, sqsErrorResponse } from "../../api/sqs/replies.ts";
 import type { Steps } from "../../kernel/steps.ts";
 
 /** The longest that loading blocks the event loop, unless a single step takes longer. */
@@ -24,7 +25,8 @@ export async function runWithPauses<Result>(steps: Steps<Result>, signal: AbortS
 }
 
 /** The request handler during startup. Health checks succeed; other requests get the definite error `not_ready`. */
-export function answerStarting({ url, method }: Request): Response {
+export function answerStarting(request: Request): Response {
+  const { url, method } = request;
   // HTTP/1.0 health checks omit `Host`, and the URL is then only a path.
   const path = new URL(url, "http://localhost").pathname.replace(/^\/v1(?=\/)/, "");
   const isCheck = path === "/healthz" || path === "/health" || (path === "/" && method === "OPTIONS");
@@ -34,6 +36,7 @@ export function answerStarting({ url, method }: Request): Response {
   const error = new ApiError("not_ready", {
     details: { reasons: ["the node is loading its data or waiting to join its cluster"] },
   });
+  if (isSqsRequest(request)) return sqsErrorResponse(error);
   return Response.json(error.body(), { status: error.status, headers: { ...NO_STORE, "Retry-After": "1" } });
 }
 

@@ -342,7 +342,7 @@ describe("bad input and faults", () => {
     expect((await post("/000000000000/q", target)).status).toBe(200);
     expect((await post("/", { ...target, host: "evil.example" })).status).toBe(403);
     expect((await post("/", {})).status).toBe(405);
-    expect((await post("/sqs/ListQueues", target)).status).toBe(404);
+    expect((await post("/sqs/ListQueues", {})).status).toBe(404);
   });
 
   function appOn(queues: QueueBackend, publicUrl?: string) {

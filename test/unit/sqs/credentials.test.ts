@@ -146,7 +146,9 @@ test("a signature binds the secret, the body, the action, the host, the service 
 
 test("a key pair works for nothing but SQS, and ends with its token", async () => {
   const headers = signed(headersOf("ListQueues"), "", admin);
-  expect((await node.app.request("/sqs/credentials", { headers })).status).toBe(401);
+  const { "x-amz-target": _, ...native } = headers;
+  expect((await node.app.request("/sqs/credentials", { headers })).status).toBe(400);
+  expect((await node.app.request("/sqs/credentials", { headers: native })).status).toBe(401);
   const pair = await pairOf(await node.token("reader", { lifeMs: 1_000 }));
   node.nowMs = 1_000;
   expect(await sqs(pair, "ListQueues")).toMatchObject({

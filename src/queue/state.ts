@@ -173,6 +173,11 @@ export class QueueState extends MachineState<QueueTypes> implements PageHost, Jo
     return this.featureLevel >= MOMENT_LEVEL;
   }
 
+  /** Whether the shard has reached {@link MOMENT_LEVEL}, from which it keeps track of moves between queues. */
+  get keepsMoves(): boolean {
+    return this.featureLevel >= MOMENT_LEVEL;
+  }
+
   get minPagedBodyBytes(): number {
     return this.limits.minPagedBodyBytes;
   }

@@ -12,7 +12,8 @@ import type { QueueState, QueueTypes } from "../state.ts";
 import { readClients, writeClients } from "./clients.ts";
 import { readQueues, writeQueues } from "./queues.ts";
 
-const FORMAT = 8;
+const FORMAT = 9;
+const SQS_FORMAT = 8;
 const JOBS_FORMAT = 7;
 const CONTINUITY_FORMAT = 6;
 const WORKER_FORMAT = 5;
@@ -34,7 +35,8 @@ export const queueSnapshot: SnapshotCodec<QueueTypes, QueueState> = {
 
 /** A shard writes the format of its feature level, so that every replica's release can read it. */
 function formatOf(state: QueueState): number {
-  if (state.keepsRecords) return FORMAT;
+  if (state.keepsMoves) return FORMAT;
+  if (state.keepsRecords) return SQS_FORMAT;
   if (state.keepsJobs) return JOBS_FORMAT;
   if (state.pagesBodies) return CONTINUITY_FORMAT;
   if (state.knowsWorkers) return WORKER_FORMAT;

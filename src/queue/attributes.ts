@@ -1,7 +1,8 @@
 import { assert } from "../kernel/assert.ts";
 import { type ByteReader, type ByteWriter, demand } from "../kernel/bytes.ts";
-import { FIRST_FEATURE_LEVEL } from "../kernel/feature-level.ts";
+import { FIRST_FEATURE_LEVEL, MOMENT_LEVEL } from "../kernel/feature-level.ts";
 import type { Hash } from "../kernel/hash.ts";
+import { limits } from "../kernel/limits.ts";
 import { MESSAGE_ATTRIBUTES, type MessageAttributes, withAttributes } from "../kernel/message-attributes.ts";
 import { type Field, storedAs, string, text } from "../machine/fields.ts";
 
@@ -83,8 +84,8 @@ export function attributesOf(message: MessageAttributes): MessageAttributes {
 }
 
 /** The feature level that a shard needs to store these messages. */
-export function levelOfMessages(messages: readonly MessageAttributes[]): number {
-  let level = FIRST_FEATURE_LEVEL;
+export function levelOfMessages(messages: readonly (MessageAttributes & { readonly body: Uint8Array })[]): number {
+  let level = messages.some(({ body }) => body.length > limits.maxBodyBytes) ? MOMENT_LEVEL : FIRST_FEATURE_LEVEL;
   for (const { name, since } of LATER) {
     if (messages.some((message) => message[name] !== undefined)) level = Math.max(level, since);
   }

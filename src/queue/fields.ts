@@ -1,7 +1,7 @@
 import { assert } from "../kernel/assert.ts";
 import { demand } from "../kernel/bytes.ts";
 import { crc32c } from "../kernel/crc32c.ts";
-import { WORKER_LEVEL } from "../kernel/feature-level.ts";
+import { MOMENT_LEVEL, WORKER_LEVEL } from "../kernel/feature-level.ts";
 import type { Hash } from "../kernel/hash.ts";
 import { limits } from "../kernel/limits.ts";
 import { withAttributes } from "../kernel/message-attributes.ts";
@@ -57,7 +57,7 @@ export const deliveryId: Field<DeliveryId> = {
 /** A decoded body is a view into the payload, and is never inspected. */
 export const newMessage: Field<NewMessage> = {
   write(writer, message) {
-    assert(message.body.length <= limits.maxBodyBytes, "message body is too large");
+    assert(message.body.length <= limits.maxStoredBodyBytes, "message body is too large");
     writer.blob(message.body);
     writeUpTo(writer, message.delayMs, limits.maxDelayMs);
     writeUpTo(writer, message.priority, limits.maxPriority);
@@ -67,7 +67,8 @@ export const newMessage: Field<NewMessage> = {
   },
   read(reader, level) {
     const body = reader.blob();
-    demand(body.length <= limits.maxBodyBytes, "message body is too large");
+    const maxBytes = (level ?? MOMENT_LEVEL) >= MOMENT_LEVEL ? limits.maxStoredBodyBytes : limits.maxBodyBytes;
+    demand(body.length <= maxBytes, "message body is too large");
     const delayMs = readUpTo(reader, limits.maxDelayMs);
     const priority = readUpTo(reader, limits.maxPriority);
     const id = dedupeId.read(reader);
@@ -90,6 +91,7 @@ const scheduledMessage: Field<Schedule["message"]> = {
   read(reader, level) {
     const { dedupeId: id, ...message } = newMessage.read(reader, level);
     demand(id === undefined, "a scheduled message must not have a dedupe id");
+    demand(message.body.length <= limits.maxBodyBytes, "message body is too large");
     return message;
   },
 };

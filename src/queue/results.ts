@@ -66,7 +66,7 @@ function bytesUpTo(maxBytes: number): Field<Uint8Array> {
   return { ...blob, stored: { write: writeBytes, read: (input) => readBytes(input, maxBytes) } };
 }
 
-const body = bytesUpTo(limits.maxBodyBytes);
+const body = bytesUpTo(limits.maxStoredBodyBytes);
 
 const takenHead = {
   message: varint,

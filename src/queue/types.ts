@@ -4,7 +4,7 @@ import type { MessageAttributes } from "../kernel/message-attributes.ts";
 
 /** A message to publish. A store returns the body that it was given, so it keeps the type `Body`. */
 export interface NewMessage<Body extends Uint8Array = Uint8Array> extends MessageAttributes {
-  /** Opaque to the queue. 0…`maxBodyBytes` bytes. */
+  /** Opaque to the queue. 0…`maxStoredBodyBytes` bytes. */
   readonly body: Body;
   /** The time from publishing until it is ready. 0…`maxDelayMs`. */
   readonly delayMs: number;

@@ -80,6 +80,8 @@ export interface NodeConfiguration {
   readonly published?: ReadonlyMap<string, HostPort> | undefined;
   /** The scheme and host in the URLs of SQS queues. By default they are those of the request. */
   readonly sqsUrl?: string | undefined;
+  /** The operator declares that the data directory is on an encrypted disk. The node cannot check that. */
+  readonly hasEncryptedDisks?: boolean;
   /** The idle timeout of client connections, or 0 for none. Defaults to {@link DEFAULT_IDLE_SECONDS}. */
   readonly idleSeconds?: number;
   /** The peer address announced to other nodes. */

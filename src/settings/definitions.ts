@@ -54,6 +54,13 @@ export const nodeSettings = {
     unset: "that of the request",
     brief: "Scheme and host in the URLs of SQS queues, behind a proxy that ends TLS",
   },
+  encryptedDisks: {
+    type: "switch",
+    field: "hasEncryptedDisks",
+    up: "flag",
+    brief: "Declare that the disks are encrypted, so that SQS queues accept SqsManagedSseEnabled",
+    note: "mufakat itself encrypts neither its data nor its backups. Give it to all nodes.",
+  },
   idleTimeout: {
     type: "integer",
     placeholder: "SECONDS",

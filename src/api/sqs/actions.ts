@@ -19,7 +19,7 @@ import {
   TextMap,
   Texts,
 } from "./fields.ts";
-import { parseAttributes, type QueueAttributes } from "./queue-attributes.ts";
+import { givenPolicies, parseAttributes, type QueueAttributes } from "./queue-attributes.ts";
 
 interface Named {
   readonly queue?: string;
@@ -85,11 +85,13 @@ const Creation = z
   .transform(({ QueueName: queue, Attributes, tags }) => ({
     queue,
     attributes: parseAttributes(queue, Attributes),
+    policies: givenPolicies(Attributes),
     tags,
   }));
 const AttributeChange = onQueue({ Attributes: TextMap }).transform(({ queue, Attributes }) => ({
   queue,
   attributes: parseAttributes(queue, Attributes),
+  policies: givenPolicies(Attributes),
 }));
 const Lookup = z.object({ QueueName: Text }).transform(({ QueueName }) => ({ queue: QueueName }));
 const Receiving = onQueue({

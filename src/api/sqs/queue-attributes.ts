@@ -2,7 +2,14 @@ import { z } from "zod";
 import { limits } from "../../kernel/limits.ts";
 import { shownName } from "../names.ts";
 import { sqsError } from "./errors.ts";
-import { isFifo, isQueueName, MAX_DELAY_SECONDS, MAX_VISIBILITY_SECONDS, MAX_WAIT_SECONDS } from "./fields.ts";
+import {
+  isFifo,
+  isObject,
+  isQueueName,
+  MAX_DELAY_SECONDS,
+  MAX_VISIBILITY_SECONDS,
+  MAX_WAIT_SECONDS,
+} from "./fields.ts";
 
 function whole(min: number, max: number) {
   const error = `must be an integer from ${min} to ${max}`;
@@ -25,11 +32,12 @@ const Arn = z
   .transform((arn) => /^arn:[^:]+:sqs:[^:]*:[^:]*:(.+)$/.exec(arn)?.[1] ?? "")
   .refine(isQueueName, { error: "must be the ARN of a queue" });
 
-/** JSON within a string. The empty string removes the policy, and gives null. */
+/** JSON within a string. An empty string or object removes the policy, and gives null. */
 function policy<Schema extends z.ZodType>(schema: Schema) {
   const parsed = z.string().transform((text, context): unknown => {
     try {
-      return text === "" ? null : JSON.parse(text);
+      const value: unknown = text === "" ? null : JSON.parse(text);
+      return isObject(value) && Object.keys(value).length === 0 ? null : value;
     } catch {
       context.issues.push({ code: "custom", message: "must be a JSON object", input: text });
       return z.NEVER;
@@ -38,6 +46,7 @@ function policy<Schema extends z.ZodType>(schema: Schema) {
   return parsed.pipe(schema.nullable());
 }
 
+export const DEFAULT_RECEIVE_COUNT = 10;
 const UNENFORCED = "is not supported: mufakat has no IAM or KMS, and does not encrypt stored messages";
 
 const Settable = z
@@ -48,14 +57,21 @@ const Settable = z
     ReceiveMessageWaitTimeSeconds: whole(0, MAX_WAIT_SECONDS),
     VisibilityTimeout: whole(0, MAX_VISIBILITY_SECONDS),
     RedrivePolicy: policy(
-      z.strictObject({ deadLetterTargetArn: Arn, maxReceiveCount: whole(1, limits.maxDeliveries).default(10) }),
+      z.strictObject({
+        deadLetterTargetArn: Arn,
+        maxReceiveCount: whole(1, limits.maxDeliveries).default(DEFAULT_RECEIVE_COUNT),
+      }),
     ),
     RedriveAllowPolicy: policy(
       z
         .strictObject({
           redrivePermission: oneOf("allowAll", "denyAll", "byQueue"),
-          sourceQueueArns: z.array(Arn).min(1).max(10).optional(),
+          sourceQueueArns: z.array(Arn).max(10).nullish(),
         })
+        .transform(({ sourceQueueArns: arns, ...rest }) => ({
+          ...rest,
+          ...(arns?.length ? { sourceQueueArns: arns } : {}),
+        }))
         .refine((given) => (given.redrivePermission === "byQueue") === (given.sourceQueueArns !== undefined), {
           error: "must have sourceQueueArns with byQueue, and only then",
         }),
@@ -67,7 +83,7 @@ const Settable = z
     Policy: z.literal("", { error: UNENFORCED }),
     KmsMasterKeyId: z.literal("", { error: UNENFORCED }),
     KmsDataKeyReusePeriodSeconds: whole(60, 86_400),
-    SqsManagedSseEnabled: Truth.refine((isOn) => !isOn, { error: UNENFORCED }),
+    SqsManagedSseEnabled: Truth,
   })
   .partial();
 
@@ -92,4 +108,15 @@ export function parseAttributes(queue: string, given: Readonly<Record<string, st
   if (data !== undefined) return data;
   const faults = error.issues.map(({ path, message }) => `${path.join(".")}: ${message.slice(0, 200)}`);
   throw sqsError("InvalidAttributeValue", faults.slice(0, 10).join("; "));
+}
+
+const POLICIES = ["RedrivePolicy", "RedriveAllowPolicy"] as const;
+
+/** The policies with their whole ARNs and empty fields. Terraform waits until it reads back what it has set. */
+export type GivenPolicies = { readonly [Name in (typeof POLICIES)[number]]?: object | null };
+
+/** @param given has passed {@link parseAttributes} */
+export function givenPolicies(given: Readonly<Record<string, string>>): GivenPolicies {
+  const names = POLICIES.filter((name) => given[name] !== undefined);
+  return Object.fromEntries(names.map((name) => [name, JSON.parse(given[name] || "null") as object | null]));
 }

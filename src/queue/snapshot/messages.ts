@@ -59,7 +59,7 @@ function readPagedBody(bytes: ByteReader, queue: Queue): PagedBody {
   const offset = bytes.varint();
   const length = readPositive(bytes);
   demand(page !== undefined && offset + length <= page.size, "a body is outside its queue's pages");
-  demand(length <= limits.maxBodyBytes, "a paged body is too large");
+  demand(length <= limits.maxStoredBodyBytes, "a paged body is too large");
   return new PagedBody(page, offset, length);
 }
 
@@ -88,7 +88,7 @@ export function* readStoredMessage(
     GROUPED | WITH_REASON | (state.knowsWorkers ? SUSPECT : 0) | (state.pagesBodies ? PAGED : 0),
   );
   const reason = (flags & WITH_REASON) === 0 ? undefined : readText(bytes, 0, limits.maxReasonBytes);
-  const body = (flags & PAGED) === 0 ? yield* readBytes(input, limits.maxBodyBytes) : readPagedBody(bytes, queue);
+  const body = (flags & PAGED) === 0 ? yield* readBytes(input, limits.maxStoredBodyBytes) : readPagedBody(bytes, queue);
   const message = new Message(number, queue, body, priority, found, publishedAtMs, expiresAtMs);
   message.state = where;
   message.attempt = attempt;

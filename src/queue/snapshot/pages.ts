@@ -16,7 +16,7 @@ import type { Queue } from "../queue.ts";
 import type { QueueState } from "../state.ts";
 
 /** A page includes the message that fills it, and each message has some overhead besides its body. */
-const MAX_PAGE_BYTES = limits.pageBytes + limits.maxBodyBytes + limits.pageMessages * 2048;
+const MAX_PAGE_BYTES = limits.pageBytes + limits.maxStoredBodyBytes + limits.pageMessages * 2048;
 
 /** Writes the metadata of all pages, then their contents. */
 export function* writePages(out: BlockWriter, state: QueueState, list: PagedList): Pieces<SnapshotPiece> {

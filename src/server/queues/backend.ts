@@ -129,6 +129,8 @@ export interface QueueDescription {
 /** What the SQS protocol needs of a store. The methods throw {@link QueueError}, and need `SQS_LEVEL`. */
 export interface QueueRecords {
   describe(queue: string): Promise<QueueDescription>;
+  /** Whether the queue's shard has reached a feature level. */
+  hasLevel(queue: string, level: number): Promise<boolean>;
   /** Sets the record and the settings in one step. @returns false unless the record had `version`, or 0 for none */
   setRecord(
     queue: string,

@@ -9,7 +9,8 @@ type Value = NonNullable<Envelope["attributes"]>[string];
 export type Attribute = readonly [name: string, value: Value];
 
 const MAX_ATTRIBUTES = 10;
-const NAME = /^(?!aws\.|amazon\.|\.|.*\.\.|.*\.$)[\w.-]+$/i;
+/** SQS also takes letters beyond ASCII, although its manual does not say so. */
+const NAME = /^(?!aws\.|amazon\.|\.|.*\.\.|.*\.$)[\p{L}\p{Nd}_.-]+$/iu;
 const DATA_TYPE = /^(String|Number|Binary)(?:\..+)?$/;
 const MAX_NAME_CHARACTERS = 256;
 const NUMBER = /^[+-]?(?:\d{1,200}(?:\.\d{0,200})?|\.\d{1,200})(?:e[+-]?\d{1,3})?$/i;

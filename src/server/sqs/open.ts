@@ -21,6 +21,7 @@ export interface SqsParts {
   readonly keyConflict?: () => string | undefined;
   /** The start of every queue's URL. By default it is that of the request. */
   readonly publicUrl?: string | undefined;
+  readonly hasEncryptedDisks?: boolean | undefined;
 }
 
 const UNSUPPORTED = /^AmazonSQS\.(?:(?:Add|Remove)Permission|(?:Start|Cancel)MessageMoveTask|ListMessageMoveTasks)$/;

@@ -15,14 +15,27 @@ const MAX_TAG_KEY = 128;
 const MAX_TAG_VALUE = 256;
 /** Each failed attempt means that another change of the same queue has succeeded. */
 const MAX_ATTEMPTS = 20;
+const NOT_ENCRYPTED =
+  "SqsManagedSseEnabled: mufakat does not encrypt stored messages. Set it to false, or start the nodes with --encrypted-disks if their disks are encrypted.";
 
 export function queueChangeActions(
   register: Register,
   queues: SqsQueues,
-  { gate, publicUrl }: { readonly gate?: AccessGate | undefined; readonly publicUrl?: string | undefined },
+  {
+    gate,
+    publicUrl,
+    hasEncryptedDisks,
+  }: {
+    readonly hasEncryptedDisks?: boolean | undefined;
+    readonly gate?: AccessGate | undefined;
+    readonly publicUrl?: string | undefined;
+  },
 ): void {
   const write = async (queue: SqsQueue, change: QueueChange, context: RunContext): Promise<boolean> => {
     if (change.tags !== undefined) checkTags(change.tags);
+    if (change.attributes?.SqsManagedSseEnabled === true && hasEncryptedDisks !== true) {
+      throw sqsError("InvalidAttributeValue", NOT_ENCRYPTED);
+    }
     if (change.attributes !== undefined) await checkAttributes(queues, queue.name, change.attributes);
     const seconds = change.attributes?.MessageRetentionPeriod ?? Infinity;
     const isShortened =
@@ -40,11 +53,11 @@ export function queueChangeActions(
       return write(queue, changeOf(queue), context);
     });
 
-  register(actions.CreateQueue, async ({ queue: name, attributes, tags }, context) => {
+  register(actions.CreateQueue, async ({ queue: name, attributes, policies, tags }, context) => {
     checkName(name, attributes.FifoQueue === true);
     await untilWritten(async () => {
       const queue = await queues.read(name);
-      if (queue.version === 0) return write(queue, { attributes, tags }, context);
+      if (queue.version === 0) return write(queue, { attributes, policies, tags }, context);
       const differing = differingAttribute(queue, attributes);
       if (differing === undefined) return true;
       throw sqsError("QueueNameExists", `The queue exists with another ${differing}: use SetQueueAttributes.`);
@@ -52,8 +65,8 @@ export function queueChangeActions(
     return { QueueUrl: urlOf(name, context, publicUrl) };
   });
 
-  register(actions.SetQueueAttributes, ({ queue, attributes }, context) =>
-    update(queue, context, () => ({ attributes })),
+  register(actions.SetQueueAttributes, ({ queue, attributes, policies }, context) =>
+    update(queue, context, () => ({ attributes, policies })),
   );
   register(actions.TagQueue, ({ queue, Tags }, context) =>
     update(queue, context, ({ tags }) => ({ tags: { ...tags, ...Tags } })),
@@ -94,9 +107,14 @@ function checkName(name: string, asksForFifo: boolean): void {
 function checkTags(tags: Readonly<Record<string, string>>): void {
   const all = Object.entries(tags);
   if (all.length > MAX_TAGS) throw invalidValue(`Tags: a queue may have at most ${MAX_TAGS}`);
-  if (all.some(([key, value]) => key === "" || key.length > MAX_TAG_KEY || value.length > MAX_TAG_VALUE)) {
+  if (all.some(([key, value]) => key === "" || isLonger(key, MAX_TAG_KEY) || isLonger(value, MAX_TAG_VALUE))) {
     throw invalidValue(`Tags: a key has 1 to ${MAX_TAG_KEY} characters, and a value at most ${MAX_TAG_VALUE}`);
   }
+}
+
+/** A character takes one or two code units. */
+function isLonger(text: string, characters: number): boolean {
+  return text.length > 2 * characters || Array.from(text).length > characters;
 }
 
 async function checkAttributes(queues: SqsQueues, name: string, attributes: QueueAttributes): Promise<void> {

@@ -1,7 +1,7 @@
 /** The actions that read queues. */
 import { actions } from "../../api/sqs/actions.ts";
 import { isQueueName, noSuchQueue } from "../../api/sqs/fields.ts";
-import { isSettable, unknownAttribute } from "../../api/sqs/queue-attributes.ts";
+import { DEFAULT_RECEIVE_COUNT, isSettable, unknownAttribute } from "../../api/sqs/queue-attributes.ts";
 import { readRanges } from "../access/listings.ts";
 import type { Register, RunContext } from "../dispatch/handler.ts";
 import { arnOf, urlOf } from "./addresses.ts";
@@ -75,19 +75,36 @@ async function grantedNames(queues: SqsQueues, listing: Listing, { requester }: 
 
 function shownAttributes(queue: SqsQueue, context: RunContext): Map<string, string> {
   const { name, statistics, attributes } = queue;
-  const { RedrivePolicy: redrive, RedriveAllowPolicy: allow, ...plain } = attributes;
-  const arn = (other: string): string => arnOf(other, context);
   const all = {
-    QueueArn: arn(name),
+    QueueArn: arnOf(name, context),
     ApproximateNumberOfMessages: statistics.ready,
     ApproximateNumberOfMessagesNotVisible: statistics.inFlight,
     ApproximateNumberOfMessagesDelayed: statistics.delayed,
     CreatedTimestamp: Math.floor(queue.createdAtMs / 1000),
     LastModifiedTimestamp: Math.floor(queue.modifiedAtMs / 1000),
-    ...plain,
-    RedrivePolicy: redrive && JSON.stringify({ ...redrive, deadLetterTargetArn: arn(redrive.deadLetterTargetArn) }),
-    RedriveAllowPolicy: allow && JSON.stringify({ ...allow, sourceQueueArns: allow.sourceQueueArns?.map(arn) }),
+    ...attributes,
+    ...shownPolicies(queue, context),
   };
   const texts = Object.entries(all).map(([key, value]) => [key, String(value ?? "")] as const);
   return new Map(texts.filter(([, text]) => text !== ""));
+}
+
+/** A policy that was set below `MOMENT_LEVEL` has kept only the names of its queues. */
+function shownPolicies({ attributes, policies = {} }: SqsQueue, context: RunContext) {
+  const { RedrivePolicy: redrive, RedriveAllowPolicy: allow } = attributes;
+  const arn = (queue: string): string => arnOf(queue, context);
+  const allowing =
+    policies.RedriveAllowPolicy ?? (allow && { ...allow, sourceQueueArns: allow.sourceQueueArns?.map(arn) });
+  let redriving = policies.RedrivePolicy;
+  if (redrive) {
+    redriving ??= { ...redrive, deadLetterTargetArn: arn(redrive.deadLetterTargetArn) };
+    // The native API may have changed the count. SQS shows it as a number, even if it was given as text.
+    const { maxReceiveCount } = redrive;
+    if ("maxReceiveCount" in redriving || maxReceiveCount !== DEFAULT_RECEIVE_COUNT)
+      redriving = { ...redriving, maxReceiveCount };
+  }
+  return {
+    RedrivePolicy: redriving && JSON.stringify(redriving),
+    RedriveAllowPolicy: allowing && JSON.stringify(allowing),
+  };
 }

@@ -2,7 +2,8 @@
 import { isDeepStrictEqual } from "node:util";
 import { invalidValue } from "../../api/sqs/errors.ts";
 import { isFifo, noSuchQueue } from "../../api/sqs/fields.ts";
-import type { QueueAttributes } from "../../api/sqs/queue-attributes.ts";
+import type { GivenPolicies, QueueAttributes } from "../../api/sqs/queue-attributes.ts";
+import { MOMENT_LEVEL } from "../../kernel/feature-level.ts";
 import { limits } from "../../kernel/limits.ts";
 import type { QueueSettings } from "../../kernel/queue-settings.ts";
 import { utf8Length } from "../../kernel/utf8.ts";
@@ -14,6 +15,7 @@ import type { QueueStore } from "../queues/operations/store.ts";
 /** The content of a record, which is stored as JSON. It omits the attributes that the store keeps itself. */
 interface Content {
   readonly attributes: QueueAttributes;
+  readonly policies?: GivenPolicies;
   readonly tags: Readonly<Record<string, string>>;
   readonly createdAtMs: number;
   readonly modifiedAtMs: number;
@@ -26,12 +28,15 @@ export interface SqsQueue extends Content {
   readonly version: number;
   /** Whether it has been used, through either protocol. */
   readonly isUsed: boolean;
+  /** Whether its shard has `MOMENT_LEVEL`. */
+  readonly isUpgraded: boolean;
   readonly statistics: QueueStatistics;
 }
 
 /** Tags replace the former ones, and attributes are merged with them. */
 export interface QueueChange {
   readonly attributes?: QueueAttributes;
+  readonly policies?: GivenPolicies;
   readonly tags?: Content["tags"];
 }
 
@@ -68,6 +73,7 @@ export class SqsQueues {
   /** The queue as it is now, also if it has no record. */
   async read(name: string): Promise<SqsQueue> {
     const { record, isUsed, settings, statistics } = await this.records.describe(name);
+    const isUpgraded = await this.records.hasLevel(name, MOMENT_LEVEL);
     const nowMs = this.store.wallMs();
     const content: Content =
       record === undefined
@@ -75,7 +81,7 @@ export class SqsQueues {
         : (JSON.parse(record.content) as Content);
     const defaults = isFifo(name) ? FIFO_DEFAULTS : DEFAULTS;
     const attributes = { ...defaults, ...content.attributes, ...storeAttributes(settings, record) };
-    return { ...content, attributes, name, version: record?.version ?? 0, isUsed, statistics };
+    return { ...content, attributes, name, version: record?.version ?? 0, isUsed, isUpgraded, statistics };
   }
 
   /** @throws {ApiError} if the queue has no record */
@@ -100,7 +106,7 @@ export class SqsQueues {
   /** Creates or changes the record. @returns false if it has changed since `queue` was read */
   async write(
     queue: SqsQueue,
-    { attributes: given, tags = queue.tags }: QueueChange,
+    { attributes: given, policies, tags = queue.tags }: QueueChange,
     options: ChangeOptions,
   ): Promise<boolean> {
     const isNew = queue.version === 0 && !queue.isUsed;
@@ -113,6 +119,7 @@ export class SqsQueues {
     const modifiedAtMs = given === undefined ? queue.modifiedAtMs : this.store.wallMs();
     const content = JSON.stringify({
       attributes,
+      ...(queue.isUpgraded && { policies: { ...queue.policies, ...policies } }),
       tags,
       createdAtMs: queue.createdAtMs,
       modifiedAtMs,

@@ -6,9 +6,10 @@ import { invalidValue, sqsError } from "../../api/sqs/errors.ts";
 import { isFifo } from "../../api/sqs/fields.ts";
 import { limits } from "../../kernel/limits.ts";
 import type { NewMessage } from "../../queue/types.ts";
-import type { Register } from "../dispatch/handler.ts";
+import type { Register, RunContext } from "../dispatch/handler.ts";
 import { validated } from "../dispatch/validate.ts";
 import { encodeEnvelope } from "../queues/envelope.ts";
+import { encodeTraced } from "../queues/traced-message.ts";
 import { batch, single } from "./batches.ts";
 import { checkCharacters, digestOf, parseAttributes, sizeOf } from "./message-attributes.ts";
 import { messageIdOf, sequenceNumberOf } from "./message-ids.ts";
@@ -21,6 +22,8 @@ interface Prepared {
   readonly input: Input;
   /** The stored form. */
   readonly body: JsonBytes;
+  /** The bytes of the body and the attributes, as SQS counts them. */
+  readonly size: number;
   readonly attributesDigest: string | undefined;
   readonly systemDigest: string | undefined;
 }
@@ -28,7 +31,11 @@ interface Prepared {
 export function sendActions(register: Register, queues: SqsQueues, clusterId: string): void {
   const publish = async (queue: SqsQueue, all: readonly Prepared[]): Promise<object[]> => {
     const messages = all.map((each) => messageOf(queue, each));
-    checkTotal(messages.map(({ body }) => body));
+    checkTotal(all.map(({ size }) => size));
+    checkTotal(
+      messages.map(({ body }) => body.length),
+      maxStoredBytes(queue),
+    );
     const published = await queues.store.backend.publish(queue.name, messages);
     return published.map(({ id }, place) => ({
       MessageId: messageIdOf(clusterId, id),
@@ -39,30 +46,42 @@ export function sendActions(register: Register, queues: SqsQueues, clusterId: st
     }));
   };
 
-  register(actions.SendMessage, async (input) => {
+  register(actions.SendMessage, async (input, context) => {
     const queue = await queues.recent(input.queue);
-    return single(prepare(queue, input), (all) => publish(queue, all));
+    return single(prepare(queue, input, traceHeaderOf(queue, context)), (all) => publish(queue, all));
   });
 
-  register(actions.SendMessageBatch, async ({ queue: name, entries }) => {
+  register(actions.SendMessageBatch, async ({ queue: name, entries }, context) => {
     const queue = await queues.recent(name);
     // One oversized body fails the whole batch too, and not only its entry.
-    checkTotal(entries.map(({ MessageBody }) => (typeof MessageBody === "string" ? MessageBody : "")));
+    checkTotal(
+      entries.map(({ MessageBody }) => (typeof MessageBody === "string" ? Buffer.byteLength(MessageBody) : 0)),
+    );
     return batch(
       entries,
-      (entry) => prepare(queue, validated(Sending, entry)),
+      (entry) => prepare(queue, validated(Sending, entry), traceHeaderOf(queue, context)),
       (all) => publish(queue, all),
     );
   });
 }
 
-function checkTotal(bodies: readonly (string | Uint8Array)[]): void {
-  if (bodies.reduce((sum, body) => sum + Buffer.byteLength(body), 0) <= limits.maxBodyBytes) return;
-  throw sqsError("BatchRequestTooLong", `The messages exceed ${limits.maxBodyBytes} bytes together: send fewer.`);
+function checkTotal(sizes: readonly number[], maxBytes: number = limits.maxBodyBytes): void {
+  if (sizes.reduce((sum, size) => sum + size, 0) <= maxBytes) return;
+  throw sqsError("BatchRequestTooLong", `The messages exceed ${maxBytes} bytes together: send fewer.`);
+}
+
+function maxStoredBytes({ isUpgraded }: SqsQueue): number {
+  return isUpgraded ? limits.maxStoredBodyBytes : limits.maxBodyBytes;
+}
+
+/** An overlong header is ignored, because a send must not fail for what a proxy has added. */
+function traceHeaderOf({ isUpgraded }: SqsQueue, { request }: RunContext): string | undefined {
+  const header = request?.headers.get("x-amzn-trace-id");
+  return isUpgraded && header && header.length <= limits.maxTraceHeaderBytes ? header : undefined;
 }
 
 /** @throws {ApiError} */
-function prepare(queue: SqsQueue, input: Input): Prepared {
+function prepare(queue: SqsQueue, input: Input, traceHeader: string | undefined): Prepared {
   const { MessageBody: text, MessageGroupId: group } = input;
   const { MaximumMessageSize: maxBytes = limits.maxBodyBytes } = queue.attributes;
   if (text === "") throw sqsError("MissingRequiredParameterException", "MessageBody: must not be empty");
@@ -72,21 +91,23 @@ function prepare(queue: SqsQueue, input: Input): Prepared {
   if (system.some(([name, { DataType }]) => name !== "AWSTraceHeader" || DataType !== "String")) {
     throw invalidValue("MessageSystemAttributes: may hold only the String AWSTraceHeader");
   }
-  if (Buffer.byteLength(text) + sizeOf(attributes) > maxBytes) {
+  const size = Buffer.byteLength(text) + sizeOf(attributes);
+  if (size > maxBytes) {
     throw invalidValue(`The message with its attributes must be at most ${maxBytes} bytes.`);
   }
-  const body = encodeEnvelope({
+  const envelope = {
     body: text,
     attributes: mapOf(attributes),
     trace_header: system[0]?.[1].StringValue,
     dedupe_id: input.MessageDeduplicationId,
     // On a standard queue the group names a tenant, and must not make its messages wait for each other.
     group: isFifo(queue.name) ? undefined : group,
-  });
-  if (body.length > limits.maxBodyBytes) {
-    throw invalidValue(`The message must be at most ${limits.maxBodyBytes} bytes, also as a string in its envelope.`);
+  };
+  const body = traceHeader === undefined ? encodeEnvelope(envelope) : encodeTraced(envelope, traceHeader);
+  if (body.length > maxStoredBytes(queue)) {
+    throw invalidValue(`The message must be at most ${maxStoredBytes(queue)} bytes, also as a string in its envelope.`);
   }
-  return { input, body, attributesDigest: digestOf(attributes), systemDigest: digestOf(system) };
+  return { input, body, size, attributesDigest: digestOf(attributes), systemDigest: digestOf(system) };
 }
 
 /** @throws {ApiError} if the fields do not suit a FIFO queue. As in SQS, that fails a whole batch. */

@@ -76,6 +76,7 @@ export function applicationOptions(
     key: files.sqsKey,
     keyConflict: () => peers.sqsKeys.conflict(),
     publicUrl: configuration.sqsUrl,
+    hasEncryptedDisks: configuration.hasEncryptedDisks,
   });
   const unlabelledRequests = (): number => gate?.unlabelledRequests ?? 0;
   return {

@@ -74,6 +74,7 @@ describe("a configuration file", () => {
       metricsQueues: 100,
       numbersFrom: "clock",
       insecure: true,
+      hasEncryptedDisks: false,
       heartbeatIntervalMs: 20,
       electionTimeoutMs: 100,
     });

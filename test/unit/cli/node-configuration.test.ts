@@ -37,6 +37,7 @@ describe("a node's configuration", () => {
       metricsQueues: 100,
       numbersFrom: "clock",
       insecure: false,
+      hasEncryptedDisks: false,
       heartbeatIntervalMs: 50,
       electionTimeoutMs: 300,
     });

@@ -8,7 +8,7 @@ import { DeadLetterMover } from "../../../src/server/queues/embedded/dead-letter
 import { EmbeddedQueues } from "../../../src/server/queues/embedded/embedded-queues.ts";
 import { decodeEnvelope } from "../../../src/server/queues/envelope.ts";
 import { LocalShard } from "../../support/queues/local-shard.ts";
-import { bodyOf, message } from "../queue/harness.ts";
+import { message } from "../queue/harness.ts";
 
 type Submit = LocalShard["client"]["submit"];
 
@@ -140,11 +140,11 @@ describe("the mover of dead letters", () => {
     const bodies = [500_000, 500_000, limits.maxBodyBytes].map(quoted);
     await using world = await withDeadLetters(bodies);
     world.intercept("dropMoved", async (submit) => {
-      expect((await world.queues.statistics("failed")).bytes).toBeLessThanOrEqual(limits.maxBodyBytes);
+      expect((await world.queues.statistics("failed")).bytes).toBeLessThanOrEqual(limits.maxStoredBodyBytes);
       return submit();
     });
     await world.move();
     const moved = await world.queues.browse("failed", { state: "ready", after: undefined, limit: 9 });
-    expect([world.warnings, moved.length, bodyOf(moved[2]!) === bodies[2]]).toEqual([[], 3, true]);
+    expect([world.warnings, moved.length, decodeEnvelope(moved[2]!.body).body === bodies[2]]).toEqual([[], 3, true]);
   });
 });

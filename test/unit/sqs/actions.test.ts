@@ -305,7 +305,6 @@ const REFUSALS: [action: string, input: object, error: string][] = [
   ["SendMessage", { MessageBody: "\ud800" }, "InvalidMessageContents"],
   ["SendMessage", { MessageBody: "m", MessageGroupId: "a b" }, INVALID],
   ["SendMessage", { MessageBody: "1".repeat(limits.maxBodyBytes + 1) }, INVALID],
-  ["SendMessage", { MessageBody: "m".repeat(limits.maxBodyBytes) }, INVALID],
   ["SendMessage", { Padding: "m".repeat(limits.maxSqsRequestBytes) }, INVALID],
   ["SendMessage", withAttribute("AWS.x", text("v")), INVALID],
   ["SendMessage", withAttribute("a..b", text("v")), INVALID],
@@ -320,7 +319,7 @@ const REFUSALS: [action: string, input: object, error: string][] = [
   ["SendMessageBatch", { Entries: entries(11) }, "TooManyEntriesInBatchRequest"],
   ["DeleteMessageBatch", { Entries: entries(1, { Id: "a.b" }) }, "InvalidBatchEntryId"],
   ["DeleteMessageBatch", { Entries: entries(2, { Id: "a" }) }, "BatchEntryIdsNotDistinct"],
-  ["SendMessageBatch", { Entries: entries(2, { MessageBody: '"'.repeat(300_000) }) }, "BatchRequestTooLong"],
+  ["SendMessageBatch", { Entries: entries(2, { MessageBody: '"'.repeat(600_000) }) }, "BatchRequestTooLong"],
   ["SendMessageBatch", { Entries: entries(1, { MessageBody: "m".repeat(1_048_577) }) }, "BatchRequestTooLong"],
 ];
 

@@ -1,3 +1,4 @@
+import { MOMENT_LEVEL } from "../../../kernel/feature-level.ts";
 import { limits } from "../../../kernel/limits.ts";
 import { withAttributes } from "../../../kernel/message-attributes.ts";
 import type { QueueMachine } from "../../../queue/queue-machine.ts";
@@ -68,14 +69,16 @@ export class DeadLetterMover {
   private async movePage(shard: MovedShard, queue: string, target: string): Promise<boolean> {
     const { record } = await recordsFor(this.backend, "move").describe(target);
     if (record === undefined) return false;
+    const isRoomy = await recordsFor(this.backend, "move").hasLevel(target, MOMENT_LEVEL);
+    const maxBytes = isRoomy ? limits.maxStoredBodyBytes : limits.maxBodyBytes;
     const letters = shard.machine.messages(queue, "dead", 0, PAGE_MESSAGES);
     const moved: NewMessage[] = [];
     let bytes = 0;
     for (const letter of letters) {
-      const message = movedMessage(queue, idOf(shard, letter.message), letter);
+      const message = movedMessage(queue, idOf(shard, letter.message), letter, maxBytes);
       bytes += message.body.length;
       // Otherwise the publish could exceed `maxProposalBytes`.
-      if (bytes > limits.maxBodyBytes) break;
+      if (bytes > maxBytes) break;
       moved.push(message);
     }
     if (moved.length === 0) return false;
@@ -84,12 +87,12 @@ export class DeadLetterMover {
   }
 }
 
-function movedMessage(source: string, id: string, letter: StoredMessageView): NewMessage {
+function movedMessage(source: string, id: string, letter: StoredMessageView, maxBytes: number): NewMessage {
   const { attempt, priority, publishedAtMs } = letter;
   const envelope = decodeEnvelope(letter.body);
   const first = envelope.moved ?? { id, receives: 0, sent_at_ms: publishedAtMs };
   const wrapped = encodeEnvelope({ ...envelope, moved: { ...first, source, receives: first.receives + attempt } });
   // A message that has no room for its history moves without it.
-  const body = wrapped.length <= limits.maxBodyBytes ? wrapped : letter.body;
+  const body = wrapped.length <= maxBytes ? wrapped : letter.body;
   return withAttributes({ body, delayMs: 0, priority, expiresMs: 0, dedupeId: `moved:${id}:${attempt}` }, letter);
 }

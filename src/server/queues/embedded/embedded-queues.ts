@@ -44,6 +44,7 @@ import type {
 } from "../../../queue/types.ts";
 import {
   endsOf,
+  hasLevel,
   idOf,
   query,
   type QueueShard,
@@ -90,6 +91,7 @@ export class EmbeddedQueues implements QueueBackend {
       const { record, isUsed, view } = await this.commands.query({ type: "record", queue }, "record");
       return { record, isUsed, settings: view.settings, statistics: this.statisticsOf(view) };
     },
+    hasLevel: (queue, level) => hasLevel(this.shard(queue), level),
     setRecord: async (queue, version, record, changes, options) =>
       (await this.commands.execute(setRecord, { queue, version, record, changes }, options)).count > 0,
     names: async ({ prefix, after, limit, deadLetterQueue }) => {

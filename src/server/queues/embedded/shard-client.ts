@@ -83,6 +83,11 @@ export async function query<T extends QueueAnswer["type"]>(
   return answer as Extract<QueueAnswer, { type: T }>;
 }
 
+/** @throws {QueueError} */
+export function hasLevel(shard: QueueShard, level: number): Promise<boolean> {
+  return shard.hasLevel(level).catch(rethrow);
+}
+
 /** Whether the shard can store the reason of a nack. @throws {QueueError} */
 export function storesReasons(shard: QueueShard): Promise<boolean> {
   return shard.hasLevel(CORRECTIONS_LEVEL).catch(rethrow);

@@ -1,7 +1,8 @@
 import { encodeAckToken } from "../../../api/ack-token.ts";
-import { type JsonBytes, JsonText } from "../../../api/json-text.ts";
+import type { JsonBytes, JsonText } from "../../../api/json-text.ts";
 import { publishBatch, publishMessage, receiveBatch, receiveMessage } from "../../../api/queues/messages.ts";
 import { type ChangeOptions, QueueError, type ReceiveRequest } from "../backend.ts";
+import { nativeData } from "../traced-message.ts";
 import { assert } from "../../../kernel/assert.ts";
 import type { Delivery, NewMessage } from "../../../queue/types.ts";
 import type { Register, RunContext } from "../../dispatch/handler.ts";
@@ -109,7 +110,7 @@ export function deliveryOutput(delivery: Delivery<JsonBytes>, withFailures: bool
     id,
     attempt,
     ack_token: encodeAckToken(receipt),
-    data: new JsonText(body),
+    data: nativeData(body),
     priority,
     ...attributeFields(delivery),
     published_at_ms: publishedAtMs,

@@ -1,6 +1,7 @@
-import { type JsonBytes, JsonText } from "../../../api/json-text.ts";
+import type { JsonBytes } from "../../../api/json-text.ts";
 import { browseMessages, deadMessages, listQueues, listWorkers, queueStatistics } from "../../../api/queues/views.ts";
 import type { BrowseRequest } from "../backend.ts";
+import { nativeData } from "../traced-message.ts";
 import { limits } from "../../../kernel/limits.ts";
 import type { MessageView, QueueStatistics, WorkerView } from "../../../queue/types.ts";
 import type { Register, RunContext } from "../../dispatch/handler.ts";
@@ -71,7 +72,7 @@ export function messageOutput(view: MessageView<JsonBytes>) {
   const { id, body, attempt, failures, priority, publishedAtMs, dueInMs, deadReason, reason } = view;
   return {
     id,
-    data: new JsonText(body),
+    data: nativeData(body),
     attempt,
     failures,
     priority,

@@ -18,6 +18,14 @@ export const limits = {
   maxStoredBodyBytes: 2112 * 1024,
   /** The `AWSTraceHeader` that a message takes from a request header, in bytes. */
   maxTraceHeaderBytes: 1024,
+  /** The messages that move from one queue to another in one step, and the steps that one shard has open. */
+  maxMoveMessages: 100,
+  maxOpenMoves: 256,
+  /** The message move tasks that a queue lists, and the source queues to which one task returns messages. */
+  maxMoveTasks: 10,
+  maxMoveSources: 1_000,
+  /** How long a redrive from a dead-letter queue waits for its messages to arrive. */
+  maxMoveWaitMs: 4_000,
   /** Nesting depth of incoming JSON. Parsers in other languages stop between 100 and 10,000. */
   maxJsonDepth: 1_000,
   /** Fields per object in incoming JSON. */

@@ -2,7 +2,7 @@ import { answer as answerJobs } from "../jobs/answer.ts";
 import type { AnswerOf, JobQuestion } from "../jobs/questions.ts";
 import type { BlockRestoration } from "../kernel/block-restoration.ts";
 import { crc32c } from "../kernel/crc32c.ts";
-import { CORRECTIONS_LEVEL } from "../kernel/feature-level.ts";
+import { CORRECTIONS_LEVEL, MOMENT_LEVEL } from "../kernel/feature-level.ts";
 import { limits } from "../kernel/limits.ts";
 import { type KeptPages, snapshotBytes } from "../kernel/snapshot-pages.ts";
 import { type MachineRules, ReplicatedMachine } from "../machine/replicated-machine.ts";
@@ -99,6 +99,12 @@ export class QueueMachine extends ReplicatedMachine<QueueTypes, QueueState> {
     const consumers = state.clients.size + state.subscriptions + state.receivers;
     const jobs = state.jobs.store.pageCount + Math.ceil(state.jobs.store.rows / JOB_ROWS_PER_RECORD);
     return 4 * state.queues.size + state.hotMessages + pages + remembered + consumers + jobs;
+  }
+
+  /** See `StateMachine.countsTime`. Rate limits, and the ages, locks and deduplication ids of jobs, set no deadline. */
+  get countsTime(): boolean {
+    const { queues, jobs } = this.state;
+    return this.featureLevel >= MOMENT_LEVEL && (queues.size > 0 || jobs.tables.queues.size > 0);
   }
 
   /** See `StateMachine.bodyBytes`. */
@@ -216,7 +222,7 @@ export class QueueMachine extends ReplicatedMachine<QueueTypes, QueueState> {
     for (const queue of this.state.scheduled) yield { queue: queue.key, schedules: schedulesOf(queue) };
   }
 
-  /** @param nowMs lease time */
+  /** @param nowMs lease time. A node must pass the present one, because the last entry's may be old. */
   askJobs<Asked extends JobQuestion>(
     prefix: string,
     question: Asked,

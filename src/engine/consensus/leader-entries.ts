@@ -11,7 +11,7 @@ import type { GroupDisks } from "./group-disks.ts";
 import type { GroupServices } from "./group-services.ts";
 import type { StateMachine } from "./state-machine.ts";
 
-/** The longest interval between time entries while a deadline is pending, in ms of lease time (rule T1). */
+/** The longest interval between time entries while the state depends on time, in ms. A restart loses that much (rule T1). */
 const TIME_ENTRY_MS = 5_000;
 /** How long a new group holds its first commands for a replica that has not announced its level. */
 const FIRST_LEVEL_MS = 2_000;
@@ -57,7 +57,7 @@ export class LeaderEntries {
   /** Only one time entry is in flight at a time, because the next deadline is known only after it is applied. */
   get isTimeDue(): boolean {
     if (!this.raft.established) return false;
-    const deadlineMs = this.machine.nextDeadlineMs();
+    const deadlineMs = this.machine.nextDeadlineMs() ?? (this.machine.countsTime === true ? Infinity : undefined);
     const { log, leaseTime } = this.raft;
     if (deadlineMs === undefined || log.appliedIndex < this.timeIndex) return false;
     // Proposals are refused during a transfer or a pause and on a full disk, so true would make the loop spin.

@@ -24,6 +24,8 @@ export interface StateMachine<Result> {
   apply(entry: Entry, emit: (outcome: Outcome<Result>) => void): void;
   /** Earliest lease time at which a time entry would expire something, in ms; undefined when nothing is pending. */
   nextDeadlineMs(): number | undefined;
+  /** Whether the state has ages or windows without a deadline. The leader then logs the time regularly (rule T1). */
+  readonly countsTime?: boolean;
   /** A digest of the whole state, for comparing replicas. */
   digest(): string;
   /**

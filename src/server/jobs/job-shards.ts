@@ -90,7 +90,7 @@ export class JobShards {
       const restMs = Math.min(untilMs - clock.monotonicMs(), shard.isElsewhere() ? POLL_MS : RECHECK_MS);
       await this.observers.wait(queue, { after: this.revisionOf(queue), waitMs: Math.ceil(restMs), signal });
       if (this.isClosed) break;
-      answer = shard.isElsewhere() ? await this.ask(prefix, question) : shard.machine.askJobs(prefix, question);
+      answer = await this.askAgain(prefix, question);
     }
     return answer;
   }
@@ -102,20 +102,26 @@ export class JobShards {
     this.idle.close();
   }
 
+  /** Reads the local replica without a barrier, if this node has one. */
+  private async askAgain<Asked extends JobQuestion>(prefix: string, question: Asked): Promise<AnswerOf<Asked["type"]>> {
+    const shard = this.shard(prefix);
+    return shard.isElsewhere()
+      ? this.ask(prefix, question)
+      : shard.machine.askJobs(prefix, question, shard.leaseTimeMs());
+  }
+
   private workOf(prefix: string, queue: string): WorkSource {
     const shard = this.shard(prefix);
     const key = `${prefix}:${queue}`;
-    const read = async <Asked extends JobQuestion>(question: Asked): Promise<AnswerOf<Asked["type"]>> =>
-      shard.isElsewhere() ? await this.ask(prefix, question) : shard.machine.askJobs(prefix, question);
     return {
-      look: async (wallMs) => {
-        const question = { type: "work", queue, wallMs, knownDueMs: 0 } as const;
-        const seen = await read(question);
-        // The local state has the time of its last entry, and a group's window may have ended since.
-        return seen.isReady || seen.nextDueMs === 0 || shard.isElsewhere() ? seen : await this.ask(prefix, question);
-      },
-      async count(wallMs) {
-        const { counts } = await read({ type: "counts", queue, dueBeforeMs: wallMs + 1, priorities: [] });
+      look: (wallMs) => this.askAgain(prefix, { type: "work", queue, wallMs, knownDueMs: 0 }),
+      count: async (wallMs) => {
+        const { counts } = await this.askAgain(prefix, {
+          type: "counts",
+          queue,
+          dueBeforeMs: wallMs + 1,
+          priorities: [],
+        });
         return counts.waiting + counts.prioritized + counts.delayed;
       },
       changed: (withinMs, signal) => {

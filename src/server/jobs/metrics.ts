@@ -1,11 +1,14 @@
 import { splitQueueKey } from "../../jobs/fields.ts";
 import type { QueueLoad } from "../../queue/views.ts";
 import { shardOf } from "../../ring/shard-of.ts";
+import type { HostedShard } from "../queues/embedded/shard-machines.ts";
 import type { ReportedShard } from "../queues/metrics/queue-sources.ts";
 import { type QueueSource, QueueSurvey } from "../queues/metrics/queue-survey.ts";
 import { labels, seriesBy } from "../telemetry/exposition.ts";
 import type { SubsystemMetrics } from "../telemetry/metrics.ts";
 import { figuresOf, type JobQueueFigures } from "./operations.ts";
+
+type TimedShard = ReportedShard & Pick<HostedShard, "leaseTimeMs">;
 
 const PAGE = 250;
 const STATES = ["waiting", "delayed", "waiting_children", "active", "completed", "failed"] as const;
@@ -24,7 +27,7 @@ const figures: readonly (readonly [string, "counter" | "gauge", string, (queue: 
 ];
 
 /** @param limit the most job queues that get series of their own */
-export function jobMetrics(shards: readonly ReportedShard[], limit: number, wallMs: () => number): SubsystemMetrics {
+export function jobMetrics(shards: readonly TimedShard[], limit: number, wallMs: () => number): SubsystemMetrics {
   const survey = limit === 0 ? undefined : new QueueSurvey(sourceOf(shards, wallMs), limit);
   return {
     figures: () => [
@@ -68,10 +71,12 @@ export function jobMetrics(shards: readonly ReportedShard[], limit: number, wall
 }
 
 /** Only a shard's leader reports its job queues, as with queues of messages. */
-function sourceOf(shards: readonly ReportedShard[], wallMs: () => number): QueueSource<QueueLoad, JobQueueFigures> {
-  const read = (shard: ReportedShard, startsWith: string, after: string, limit: number): JobQueueFigures[] =>
+function sourceOf(shards: readonly TimedShard[], wallMs: () => number): QueueSource<QueueLoad, JobQueueFigures> {
+  const read = (shard: TimedShard, startsWith: string, after: string, limit: number): JobQueueFigures[] =>
     shard.leads()
-      ? shard.machine.askJobs("", { type: "queues", startsWith, after, limit, wallMs: wallMs() }).queues.map(figuresOf)
+      ? shard.machine
+          .askJobs("", { type: "queues", startsWith, after, limit, wallMs: wallMs() }, shard.leaseTimeMs())
+          .queues.map(figuresOf)
       : [];
   return {
     *pages() {

@@ -9,9 +9,19 @@ test("a wait notices work that came without an entry, in a snapshot or after the
     const timer = setTimeout(() => ((nowMs += delayMs), run()), delayMs > 1_000 ? delayMs : 0);
     return () => clearTimeout(timer);
   };
-  const work = () => ({ type: "work", isReady: nowMs > 0, nextDueMs: 0, isSooner: false });
+  const work = (_prefix?: string, _question?: object, atMs = 0) => ({
+    type: "work",
+    isReady: atMs > 0,
+    nextDueMs: 0,
+    isSooner: false,
+  });
   const read = async () => ({ type: "jobs", answer: work() });
-  const shard = { machine: { askJobs: work }, isElsewhere: () => false, read } as unknown as HostedShard;
+  const shard = {
+    machine: { askJobs: work },
+    isElsewhere: () => false,
+    leaseTimeMs: () => nowMs,
+    read,
+  } as unknown as HostedShard;
   const shards = new JobShards([shard], { after, monotonicMs: () => nowMs } as unknown as NodeClock);
   await shards.wait("bull", { type: "work", queue: "q", wallMs: 0, knownDueMs: 0 }, 60_000, undefined);
   expect(nowMs).toBe(1_000);

@@ -34,6 +34,8 @@ export interface HostedShard extends QueueShard {
   readonly machine: QueueMachine;
   /** True if this node is not a replica, in which case the local machine is stale. */
   isElsewhere(): boolean;
+  /** The present lease time, for reads of the local machine. */
+  leaseTimeMs(): number;
 }
 
 /** Owns a node's shard state machines and builds the queue backend on them. */
@@ -138,6 +140,7 @@ function shardFrom(engine: Engine, groups: HostedGroups, group: GroupId, machine
     hasLevel: (level) => reader.hasLevel(level),
     awaitLevel: (level) => (gates.get(level) ?? addGate(level)).pass(),
     isElsewhere: () => client.host.isOutside,
+    leaseTimeMs: () => Math.max(client.host.raft.leaseTime.nowMs, machine.leaseTimeMs),
   };
 }
 

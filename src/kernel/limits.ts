@@ -148,19 +148,28 @@ export const limits = {
   minPagedBodyBytes: 128,
   /** The stored form of a job's data, or of the rest of the job. The limits of commands keep both below it. */
   maxJobValueBytes: 8 * 1024 * 1024,
-  /** The events that a job queue keeps. The oldest are dropped beyond it. */
+  /** The events of all job queues of a shard, in bytes. Beyond it, each queue keeps only `maxJobEventBytes`. */
+  maxShardEventBytes: 4 * 1024 * 1024 * 1024,
+  /** The events that a job queue keeps on a shard that is short of room, in bytes. */
   maxJobEventBytes: 32 * 1024 * 1024,
 
   /** A job's name, data and options together, and its return value, in bytes. */
   maxJobBytes: 750_000,
   /** A job's progress, a log row, and the reason and the stack of a failure, in bytes. */
   maxJobNoteBytes: 256 * 1024,
-  /** The job commands of one request, and so a whole flow, in bytes. As base64 they fit into `maxBodyBytes`. */
+  /** The job commands of one request, in bytes. As base64 they fit into `maxBodyBytes`. */
   maxJobRequestBytes: 780_000,
   /** The id of a job or a deduplication, and the token of a lock, in bytes of UTF-8. */
   maxJobIdBytes: 1024,
-  /** Jobs that one command adds, and so the jobs of a flow. */
+  /** Jobs that one command adds. A larger flow is sent in parts. */
   maxFlowJobs: 1_000,
+  /** A flow that is sent in parts: its jobs, and their names, data and options in bytes. */
+  maxLargeFlowJobs: 100_000,
+  maxLargeFlowBytes: 128 * 1024 * 1024,
+  /** How long a shard waits for the next part of a flow, or the next step of a removal. */
+  maxJobStepGapMs: 120_000,
+  /** The answers in which a long listing of jobs catches up with those that moved meanwhile. */
+  maxCatchUpSteps: 250,
   /** Jobs that one command claims, moves or removes, approximately, and items in one answer (rule D10). */
   maxJobsPerStep: 1_000,
   /** Per shard: job queues, jobs in any state, and their bytes. */

@@ -7,6 +7,7 @@ import { closeIfSurplus } from "./http/replies.ts";
 import { route } from "./http/route.ts";
 import { type Router, routerOf } from "./http/router.ts";
 import { SqsExchange } from "./sqs/exchange.ts";
+import { answerForm } from "./sqs/forms.ts";
 
 /** SDKs of the XML protocol send no such header. They post a form to the root or to the queue's URL. */
 const QUEUE_PATH = /^\/\d{12}\/[\w.-]+$/;
@@ -15,12 +16,6 @@ const PATHS: ReadonlyMap<string, string> = new Map(
 );
 const OTHER = "/sqs Other";
 const QUERY = "/sqs Query";
-
-const USE_JSON = `<?xml version="1.0"?>
-<ErrorResponse xmlns="http://queue.amazonaws.com/doc/2012-11-05/"><Error><Type>Sender</Type>\
-<Code>AWS.SimpleQueueService.UnsupportedOperation</Code>\
-<Message>mufakat speaks only the JSON protocol of SQS: upgrade the AWS SDK to a release from 2024 or later.</Message>\
-</Error></ErrorResponse>`;
 
 /**
  * The path under which the router finds the action, if the request is one of SQS. No URL contains its space: see
@@ -43,9 +38,9 @@ export function sqsRouter(front: Front, credentials: SqsCredentials): Router {
   }
   const statistics = front.dispatcher.statistics.route("POST", "/sqs/Query");
   router.post(QUERY, ({ req: { raw }, env }) => {
-    statistics.observe(400, 0);
+    const response = answerForm(raw);
+    statistics.observe(response.status, 0);
     front.guard(raw);
-    const response = new Response(USE_JSON, { status: 400, headers: { "Content-Type": "text/xml" } });
     return closeIfSurplus(front.dispatcher, raw, env, response);
   });
   return router;

@@ -57,3 +57,18 @@ test("a stopping node refuses with an error that SDKs retry", async () => {
     await Promise.all([held, stopped]);
   }
 });
+
+test("STS's GetCallerIdentity names the account, and its other actions are refused", async () => {
+  await using node = await GuardedApp.start();
+  const post = (body: string) => {
+    const headers = {
+      authorization: "AWS4-HMAC-SHA256 Credential=any/20270101/us-east-1/sts/aws4_request, SignedHeaders=host",
+      "content-type": "application/x-www-form-urlencoded",
+      "content-length": String(body.length),
+    };
+    return node.app.request("/", { method: "POST", headers, body });
+  };
+  const identity = await post("Action=GetCallerIdentity&Version=2011-06-15");
+  expect([identity.status, await identity.text()]).toEqual([200, expect.stringContaining("<Account>000000000000<")]);
+  expect((await post("Action=GetSessionToken&Version=2011-06-15")).status).toBe(400);
+});

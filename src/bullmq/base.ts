@@ -108,19 +108,6 @@ export abstract class BackendBase extends EventEmitter {
     return this.session.ask(this.prefix, question);
   }
 
-  /** Asks for a range in as many steps as its size needs. */
-  protected async pages<Question extends Extract<JobQuestion, { start: number }>>(
-    question: Question,
-  ): Promise<AnswerOf<Question["type"]>[]> {
-    const pages: AnswerOf<Question["type"]>[] = [];
-    for (let start: number | undefined = question.start; start !== undefined;) {
-      const page: AnswerOf<Question["type"]> = await this.ask<Question>({ ...question, start });
-      pages.push(page);
-      start = (page as { readonly next: number | undefined }).next;
-    }
-    return pages;
-  }
-
   private async getReady(): Promise<void> {
     await this.greet();
     if (this.name !== undefined && this.listedId === undefined && this.closing === undefined) {

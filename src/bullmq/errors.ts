@@ -55,7 +55,7 @@ export function refusal(reason: RefusalReason, { command, jobId, parentKey, stat
 
 const FREE_ROOM = "Remove finished jobs with `queue.clean` or `removeOnComplete`, or use more prefixes.";
 
-const LIMIT_MESSAGES: Readonly<Record<JobLimit | "maxFlowJobs" | "maxJobRequestBytes", string>> = {
+const LIMIT_MESSAGES: Readonly<Record<JobLimit | "maxFlowJobs" | "maxJobRequestBytes" | "maxCatchUpSteps", string>> = {
   maxJobBytes: `A job's data or result is too large: the limit is ${limits.maxJobBytes} bytes. Store it elsewhere, and pass a reference.`,
   maxJobNoteBytes: `A job's progress or log row is too large: the limit is ${limits.maxJobNoteBytes} bytes. Shorten it.`,
   maxFlowJobs: `A flow has at most ${limits.maxFlowJobs} jobs. Add further children with the \`parent\` option.`,
@@ -68,6 +68,7 @@ const LIMIT_MESSAGES: Readonly<Record<JobLimit | "maxFlowJobs" | "maxJobRequestB
   maxJobLogRows: "The job has too many log rows. Set its `keepLogs` option.",
   maxJobMetaFields: "The queue's metadata has too many fields. Remove some.",
   maxJobSchedulers: "The queue has too many job schedulers. Remove some, or divide them among several queues.",
+  maxCatchUpSteps: "The list changes faster than it can be read. Ask for a smaller range.",
   maxJobClients: "The queue lists too many workers and listeners. Close some.",
 };
 
@@ -79,6 +80,13 @@ export function overLimit(limit: keyof typeof LIMIT_MESSAGES): MufakatError {
 export function acrossPrefixes(prefix: string, other: string): MufakatError {
   const names = `${JSON.stringify(prefix)} and ${JSON.stringify(other)}`;
   return new MufakatError("bad_request", `A flow cannot span the prefixes ${names}. Give its queues one prefix.`);
+}
+
+/** Whether the cluster has refused a command or a question because it is of a later release. */
+export function isUnsupported(error: unknown): boolean {
+  if (!(error instanceof MufakatError) || error.code !== "bad_request") return false;
+  const { fields = [] } = (error.details ?? {}) as { readonly fields?: readonly { readonly field: string }[] };
+  return fields.some(({ field }) => field === "commands" || field === "question");
 }
 
 export function closed(cause?: unknown): Error {

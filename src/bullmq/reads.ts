@@ -2,15 +2,21 @@ import { Buffer } from "node:buffer";
 import type { DependenciesOpts, IQueueBackend, JobJson, JobType } from "bullmq";
 import { messageOf } from "../client/errors.ts";
 import { type ChildKind, CHILD_KINDS, JOB_STATES, type JobState, MAX_MS } from "../jobs/fields.ts";
+import type { ListSubject } from "../jobs/listing-fields.ts";
 import type { AnswerOf } from "../jobs/questions.ts";
 import { limits } from "../kernel/limits.ts";
 import { BackendBase } from "./base.ts";
-import { jobJsonOf, keyOf, priorityOf, textOf, wholeIfSet } from "./convert.ts";
+import { jobJsonOf, priorityOf, textOf, whole, wholeIfSet } from "./convert.ts";
 import { isOutage } from "./errors.ts";
+import { type Listed, type Ranks, readLists } from "./listing.ts";
 import { pause, RETRY_MS } from "./session.ts";
 
 type Dependencies = Awaited<ReturnType<IQueueBackend["getDependencies"]>>;
 type Child = readonly [key: string, value: string];
+type DueScheduler = Pick<AnswerOf<"schedulers">["schedulers"][number], "id" | "nextMs">;
+
+/** The size of a page of `getDependencies`, as in BullMQ. */
+const DEFAULT_CHILDREN = 20;
 
 const CURSOR_NAMES = {
   processed: "nextProcessedCursor",
@@ -24,7 +30,7 @@ export function stateOf(type: string): JobState | undefined {
   return type === "wait" ? "waiting" : JOB_STATES.find((state) => state === type);
 }
 
-export function rangeOf(start = 0, end = -1, ascending = true): { start: number; end: number; ascending: boolean } {
+export function rangeOf(start = 0, end = -1, ascending = true): Ranks {
   const rank = (value: number): number => Math.max(-MAX_MS, Math.min(Math.trunc(value) || 0, MAX_MS));
   return { start: rank(start), end: rank(end), ascending };
 }
@@ -77,8 +83,8 @@ export abstract class BackendReads extends BackendBase {
     end: number,
     asc: boolean,
   ): Promise<{ logs: string[]; count: number }> {
-    const pages = await this.pages({ type: "logs", queue: this.queue, id: String(jobId), ...rangeOf(start, end, asc) });
-    return { logs: pages.flatMap(({ rows }) => rows.map((row) => textOf(row))), count: pages[0]?.total ?? 0 };
+    const { items, total } = await this.list({ type: "logs", id: String(jobId) }, rangeOf(start, end, asc));
+    return { logs: items.map(({ value }) => textOf(value)), count: total };
   }
 
   async getDeduplicationJobId(id: string): Promise<string | null> {
@@ -102,11 +108,13 @@ export abstract class BackendReads extends BackendBase {
 
   async getRanges(types: JobType[], start = 0, end = 1, asc = false): Promise<[string][]> {
     const range = rangeOf(start, end, asc);
+    const states = JOB_STATES.filter((state) => types.some((type) => stateOf(type) === state));
+    const lists = await this.lists({ type: "jobs", states }, range);
     const idsOf = async (type: JobType): Promise<string[]> => {
       if (type === "repeat") return (await this.schedulers(undefined, range)).map(({ id }) => id);
       const state = stateOf(type);
       if (state === undefined) return [];
-      const ids = (await this.pages({ type: "range", queue: this.queue, state, ...range })).flatMap((page) => page.ids);
+      const ids = lists[states.indexOf(state)]?.items.map(({ id }) => id) ?? [];
       // BullMQ reverses these two, because they are lists in Redis.
       return asc && (state === "waiting" || state === "active") ? ids.reverse() : ids;
     };
@@ -155,7 +163,8 @@ export abstract class BackendReads extends BackendBase {
   }
 
   async getDependencyCounts(jobId: string, types: string[]): Promise<number[]> {
-    return Promise.all(types.map(async (kind) => (await this.children(jobId, kind as ChildKind, 1, 0)).total));
+    const lists = await this.lists(childrenOf(jobId, CHILD_KINDS), rangeOf(1, 0));
+    return types.map((kind) => lists[CHILD_KINDS.indexOf(kind as ChildKind)]?.total ?? 0);
   }
 
   async getProcessedChildrenValues(jobId: string): Promise<Record<string, string>> {
@@ -166,19 +175,23 @@ export abstract class BackendReads extends BackendBase {
     return Object.fromEntries((await this.children(jobId, "ignored")).items);
   }
 
-  /** A cursor is a rank, and 0 after the last page. Without any kind in `opts`, it returns all children. */
+  /** A cursor is the sequence of a page's last child, or 0 at the end. Without any kind in `opts`, it returns all. */
   async getDependencies(jobId: string, opts: DependenciesOpts = {}): Promise<Dependencies> {
     const paged = CHILD_KINDS.filter((kind) => opts[kind]);
+    if (paged.length === 0) {
+      const lists = await this.lists(childrenOf(jobId, CHILD_KINDS), rangeOf());
+      return Object.fromEntries(CHILD_KINDS.map((kind, at) => [kind, shaped(kind, this.toChildren(lists[at]?.items))]));
+    }
     const entriesOf = async (kind: ChildKind): Promise<[string, unknown][]> => {
-      if (paged.length === 0) return [[kind, shaped(kind, (await this.children(jobId, kind)).items)]];
-      const { cursor = 0, count = 20 } = opts[kind] ?? {};
-      const { items, total } = await this.children(jobId, kind, cursor, cursor + count - 1);
+      const after = whole(opts[kind]?.cursor);
+      const count = whole(opts[kind]?.count) || DEFAULT_CHILDREN;
+      const { items, total } = await this.list(childrenOf(jobId, [kind], after), rangeOf(0, count - 1));
       return [
-        [kind, shaped(kind, items)],
-        [CURSOR_NAMES[kind], cursor + count < total ? cursor + count : 0],
+        [kind, shaped(kind, this.toChildren(items))],
+        [CURSOR_NAMES[kind], count < total ? (items.at(-1)?.sequence ?? 0) : 0],
       ];
     };
-    return Object.fromEntries((await Promise.all((paged.length > 0 ? paged : CHILD_KINDS).map(entriesOf))).flat());
+    return Object.fromEntries((await Promise.all(paged.map(entriesOf))).flat());
   }
 
   /** @param key is `toKey` of `ID:processed` or `ID:dependencies`, the two that BullMQ passes */
@@ -207,9 +220,25 @@ export abstract class BackendReads extends BackendBase {
     return this.ask({ type: "settings", queue: this.queue, max });
   }
 
-  protected async schedulers(id: string | undefined, range = rangeOf()): Promise<AnswerOf<"schedulers">["schedulers"]> {
-    const pages = await this.pages({ type: "schedulers", queue: this.queue, id, ...range });
-    return pages.flatMap((page) => page.schedulers);
+  /** The scheduler with this id, if it exists, or the ids and due times of a range. */
+  protected schedulers(id: string): Promise<AnswerOf<"schedulers">["schedulers"]>;
+  protected schedulers(id: undefined, range: Ranks): Promise<readonly DueScheduler[]>;
+  protected async schedulers(id: string | undefined, range = rangeOf()): Promise<readonly DueScheduler[]> {
+    if (id !== undefined) return (await this.ask({ type: "schedulers", queue: this.queue, id, ...range })).schedulers;
+    return (await this.list({ type: "schedulers" }, range)).items.map((item) => ({ id: item.id, nextMs: item.score }));
+  }
+
+  /** Closing waits for all answers of a listing. */
+  private lists(subject: ListSubject, ranks: Ranks): Promise<Listed[]> {
+    return this.session.keepOpen(() => readLists((question) => this.ask(question), this.queue, subject, ranks));
+  }
+
+  private async list(subject: ListSubject, ranks: Ranks): Promise<Listed> {
+    return (await this.lists(subject, ranks))[0] as Listed;
+  }
+
+  private toChildren(items: Listed["items"] = []): Child[] {
+    return items.map(({ id, value }) => [`${this.prefix}:${id}`, textOf(value)]);
   }
 
   private async children(
@@ -218,11 +247,8 @@ export abstract class BackendReads extends BackendBase {
     start?: number,
     end?: number,
   ): Promise<{ items: Child[]; total: number }> {
-    const { queue, prefix } = this;
-    const pages = await this.pages({ type: "children", queue, id: String(jobId), kind, ...rangeOf(start, end) });
-    const children = pages.flatMap((page) => page.children);
-    const items = children.map(({ key, value }): Child => [keyOf(prefix, key), textOf(value) ?? "null"]);
-    return { items, total: pages[0]?.total ?? 0 };
+    const { items, total } = await this.list(childrenOf(jobId, [kind]), rangeOf(start, end));
+    return { items: this.toChildren(items), total };
   }
 
   private async jobsOf(wanted: readonly string[]): Promise<(JobJson | undefined)[]> {
@@ -234,6 +260,10 @@ export abstract class BackendReads extends BackendBase {
     }
     return jobs;
   }
+}
+
+function childrenOf(jobId: string, kinds: readonly ChildKind[], after = 0): ListSubject {
+  return { type: "children", id: String(jobId), kinds, after };
 }
 
 function shaped(kind: ChildKind, children: readonly Child[]): unknown {

@@ -4,6 +4,7 @@ import { hasWork, nextDue } from "./claim.ts";
 import { findDeduplication } from "./deduplicate.ts";
 import { JOB_STATES, type JobState, splitQueueKey } from "./fields.ts";
 import { keyOfLink } from "./flows.ts";
+import { readList } from "./listing.ts";
 import { readMetrics } from "./metrics.ts";
 import { GROUPED } from "./moves.ts";
 import type { AnswerOf, JobAnswer, JobQuestion, JobQueueSummary, QuestionOf } from "./questions.ts";
@@ -74,6 +75,8 @@ const readers: {
     if (job?.list === "completed") return { type, state: job.list, value: job.head.returnValue };
     return { type, state: job?.list, value: job?.list === "failed" ? job.head.failedReason : undefined };
   },
+
+  list: readList,
 
   range(queue, question) {
     const range = { scope: queue.scope, list: question.state };

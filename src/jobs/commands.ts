@@ -1,3 +1,4 @@
+import { MOMENT_LEVEL } from "../kernel/feature-level.ts";
 import { limits } from "../kernel/limits.ts";
 import {
   blob,
@@ -33,13 +34,17 @@ import {
 // What a client can do to the job queues of one prefix, which travels beside the command. `wallMs` is the sender's
 // time of day. Each comment names the command's result; any command may return `refused` or `limit` instead.
 
+/** The commands and questions from this code on need `MOMENT_LEVEL`. */
+const FIRST_MOMENT_CODE = 32;
+
 /** A command or a question that concerns one queue. */
 export function onQueue<const Type extends string, Named extends Fields>(
   code: number,
   type: Type,
   fields: Named,
 ): Variant<Tagged<Type, { queue: typeof queueName } & Named>> {
-  return variant({ type, code, fields: { queue: queueName, ...fields } });
+  const since = code < FIRST_MOMENT_CODE ? 0 : MOMENT_LEVEL;
+  return variant({ type, code, since, fields: { queue: queueName, ...fields } });
 }
 
 const MAX = limits.maxJobsPerStep;

@@ -26,6 +26,7 @@ import {
   schedulerFields,
   signed,
 } from "./fields.ts";
+import { listCursor, listItem, listSubject } from "./listing-fields.ts";
 
 // What a client can read of the job queues of one prefix. Each answer has its question's type. An unknown queue
 // appears empty. A list ends after `maxJobsPerStep` items, or with the item that reaches `maxAnswerBytes`.
@@ -53,6 +54,8 @@ export const jobQuestion = union([
   onQueue(6, "range", { state: jobState, ...rangeFields }),
   onQueue(7, "logs", { id, ...rangeFields }),
   onQueue(8, "children", { id, kind: childKind, ...rangeFields }),
+  // The ranks apply to each list. Unlike the questions that page by rank, it omits nothing when rows move (rule J8).
+  onQueue(32, "list", { of: listSubject, ...rangeFields, cursor: optional(listCursor) }),
   onQueue(9, "deduplication", { id }),
   // By due time. With `id`, the list has only that scheduler.
   onQueue(10, "schedulers", { id: optional(id), ...rangeFields }),
@@ -121,6 +124,8 @@ export const jobAnswer = union([
   answer(7, "logs", { rows: list(blob), ...pageFields }),
   // `value` is the return value of a processed child, or the reason of an ignored one.
   answer(8, "children", { children: list(struct({ key: jobKey, value: optional(blob) })), ...pageFields }),
+  // With a cursor, the sender asks again with it. A later item replaces an earlier one with its id.
+  answer(32, "list", { items: list(listItem), totals: list(varint), cursor: optional(listCursor) }),
   answer(9, "deduplication", { jobId: optional(string) }),
   answer(10, "schedulers", { schedulers: list(scheduler), ...pageFields }),
   // `points` has the jobs of each minute, the latest first. The other fields are BullMQ's count, prevTS and prevCount.

@@ -1,5 +1,5 @@
 import { jobCommands } from "../jobs/batch.ts";
-import { usesReserve } from "../jobs/commands.ts";
+import { jobCommand, usesReserve } from "../jobs/commands.ts";
 import { execute } from "../jobs/execute.ts";
 import { jobResult } from "../jobs/results.ts";
 import { ByteWriter } from "../kernel/bytes.ts";
@@ -19,6 +19,7 @@ export const runJobs = command({
   since: JOBS_LEVEL,
   keyed: true,
   fields: { prefix: name, commands: jobCommands },
+  levelOf: ({ commands }) => commands.reduce((level, each) => Math.max(level, jobCommand.variantOf(each).since), 0),
   result: jobResults,
   execute({ jobs }, { prefix, commands }) {
     const lastWork = jobs.work + limits.maxJobsPerStep;

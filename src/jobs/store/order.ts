@@ -115,6 +115,19 @@ export class Order {
     return found;
   }
 
+  /** Visits the slots between two places, until `visit` returns false. */
+  scan(from: Cursor, to: Cursor, reverse: boolean, visit: (slot: Slot) => boolean): void {
+    const first = from >> CHUNK_BITS;
+    const last = to >> CHUNK_BITS;
+    for (let step = 0; from < to && step <= last - first; step++) {
+      const number = reverse ? last - step : first + step;
+      const slots = this.chunk(number);
+      const start = number === first ? from & INDEX_MASK : 0;
+      const end = number === last ? to & INDEX_MASK : this.size(number);
+      for (let i = 0; i < end - start; i++) if (!visit(slots[reverse ? end - 1 - i : start + i] ?? 0)) return;
+    }
+  }
+
   *all(): Generator<Slot> {
     for (const [number, slots] of this.chunks.entries()) yield* slots.subarray(0, this.size(number));
   }

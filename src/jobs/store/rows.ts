@@ -50,6 +50,8 @@ export interface Range<List extends string = string> {
   /** Leaves out the rows of `minScore` that have a lower sequence. */
   readonly minSequence?: number | undefined;
   readonly maxScore?: number | undefined;
+  /** Leaves out the rows of `maxScore` that have a higher sequence. */
+  readonly maxSequence?: number | undefined;
 }
 
 export interface Slice {
@@ -162,6 +164,35 @@ export class Rows<Head, List extends string = string> {
     return this.range(range, { limit: 1, reverse: true })[0];
   }
 
+  /** The first rows of a range that have kept their places since the table's `sequence` was `arrival`. */
+  *arrivedBy(range: Range<List>, arrival: number, limit: number, reverse: boolean): Generator<Row<Head, List>> {
+    const slots: Slot[] = [];
+    this.order.scan(this.startOf(range), this.endOf(range), reverse, (slot) => {
+      if (this.arrivalOf(slot) <= arrival) slots.push(slot);
+      return slots.length < limit;
+    });
+    for (const slot of slots) yield this.rowAt(slot);
+  }
+
+  /** The first rows that took their places after `arrival`, in that order. It scans the ranges in memory. */
+  *arrivedAfter(ranges: readonly Range<List>[], arrival: number, limit: number): Generator<Row<Head, List>> {
+    const slots: Slot[] = [];
+    let latest = Infinity;
+    const keepEarliest = (): void => {
+      const [dropped] = slots.sort((a, b) => this.arrivalOf(a) - this.arrivalOf(b)).splice(limit);
+      if (dropped !== undefined) latest = this.arrivalOf(dropped);
+    };
+    for (const range of ranges) {
+      this.order.scan(this.startOf(range), this.endOf(range), false, (slot) => {
+        const own = this.arrivalOf(slot);
+        if (own > arrival && own < latest && slots.push(slot) === 2 * limit) keepEarliest();
+        return true;
+      });
+    }
+    keepEarliest();
+    for (const slot of slots) yield this.rowAt(slot);
+  }
+
   /** Reads no page. */
   firstScore(range: Range<List>): number | undefined {
     const [slot] = this.slice(range, 0, 1, false);
@@ -250,6 +281,10 @@ export class Rows<Head, List extends string = string> {
     return 0;
   }
 
+  private arrivalOf(slot: Slot): number {
+    return Math.abs(this.order.sequences.get(slot));
+  }
+
   private slotOf({ scope, id }: RowKey): Slot {
     const slot = this.find(scope, id);
     assert(slot !== 0, "the row does not exist");
@@ -306,9 +341,9 @@ export class Rows<Head, List extends string = string> {
     return this.order.seek(list === undefined ? scope * MAX_LISTS : this.lineOf(scope, list), minScore, minSequence);
   }
 
-  private endOf({ scope, list, maxScore = Infinity }: Range<List>): Cursor {
+  private endOf({ scope, list, maxScore = Infinity, maxSequence = Infinity }: Range<List>): Cursor {
     const line = list === undefined ? (scope + 1) * MAX_LISTS - 1 : this.lineOf(scope, list);
-    return this.order.seek(line, maxScore, Infinity);
+    return this.order.seek(line, maxScore, maxSequence + 1);
   }
 
   private lineOf(scope: number, list: List): number {

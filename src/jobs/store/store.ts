@@ -35,6 +35,10 @@ export class JobStore {
     return this.parts.reduce((sum, { pageCount }) => sum + pageCount, 0);
   }
 
+  get lastSerial(): number {
+    return this.serial;
+  }
+
   /** A scope that was never used before. Scope 0 exists from the start. */
   nextSerial(): number {
     return ++this.serial;

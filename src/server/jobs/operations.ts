@@ -1,9 +1,11 @@
+import { ApiError, badField } from "../../api/errors.ts";
 import { askJobs, executeJobs, listJobFailures, listJobQueues } from "../../api/jobs.ts";
 import type { OperationOutput } from "../../api/operation.ts";
 import { splitQueueKey } from "../../jobs/fields.ts";
-import { jobAnswer, type JobQueueSummary } from "../../jobs/questions.ts";
+import { jobAnswer, jobQuestion, type JobQueueSummary } from "../../jobs/questions.ts";
+import { JOBS_LEVEL } from "../../kernel/feature-level.ts";
 import { encode } from "../../machine/variants.ts";
-import { isReservedBatch } from "../../queue/jobs.ts";
+import { isReservedBatch, runJobs } from "../../queue/jobs.ts";
 import { base64Of } from "../../text/base64.ts";
 import type { Register } from "../dispatch/handler.ts";
 import { QueueError } from "../queues/backend.ts";
@@ -23,15 +25,23 @@ export function jobOperations(register: Register, { shards, admit, wallMs }: Job
     if (context.isBusy === true && !isReservedBatch({ commands })) throw new QueueError("limit");
     // Schedulers pass. An application sets them as it starts, before its workers can free memory.
     if (commands.some(({ type }) => type === "add")) admit();
-    return { results: base64Of(await shards().execute({ prefix, commands }, changeOptions(request_id, context))) };
+    try {
+      return { results: base64Of(await shards().execute({ prefix, commands }, changeOptions(request_id, context))) };
+    } catch (error) {
+      throw toFinalRefusal(error, "commands", runJobs.levelOf({ type: "jobs", prefix, commands }));
+    }
   });
 
   register(askJobs, async ({ key_prefix: prefix, question, wait }, context) => {
-    const answer =
-      wait > 0 && "queue" in question
-        ? await shards().wait(prefix, question, wait, context.signal)
-        : await shards().ask(prefix, question);
-    return { answer: base64Of(encode(jobAnswer, answer)) };
+    try {
+      const answer =
+        wait > 0 && "queue" in question
+          ? await shards().wait(prefix, question, wait, context.signal)
+          : await shards().ask(prefix, question);
+      return { answer: base64Of(encode(jobAnswer, answer)) };
+    } catch (error) {
+      throw toFinalRefusal(error, "question", jobQuestion.variantOf(question).since);
+    }
   });
 
   register(listJobQueues, async ({ prefix, after, limit }) => {
@@ -52,6 +62,15 @@ export function jobOperations(register: Register, { shards, admit, wallMs }: Job
     }));
     return { queue, failures };
   });
+}
+
+/**
+ * Refuses a command or question of a later level as a node of 0.3.0 does. The client would repeat a `feature_level`
+ * until its timeout, instead of falling back at once.
+ */
+function toFinalRefusal(error: unknown, field: string, level: number): unknown {
+  if (level <= JOBS_LEVEL || !(error instanceof ApiError) || error.code !== "feature_level") return error;
+  return badField(field, `needs feature level ${level}: upgrade all nodes, and remove --hold-level`);
 }
 
 export type JobQueueFigures = OperationOutput<typeof listJobQueues>["queues"][number];

@@ -12,6 +12,8 @@ import type { Cluster } from "../../../src/client/cluster.ts";
 import type { MufakatError } from "../../../src/client/errors.ts";
 import { jobCommands } from "../../../src/jobs/batch.ts";
 import type { CommandOf, JobCommand } from "../../../src/jobs/commands.ts";
+import { type JobQuestion, jobQuestion } from "../../../src/jobs/questions.ts";
+import { limits } from "../../../src/kernel/limits.ts";
 import { decode } from "../../../src/machine/variants.ts";
 
 /** BullMQ's objects on one client, as a process of an application has them. Disposing closes them and the client. */
@@ -20,6 +22,8 @@ export class BullmqApp implements AsyncDisposable {
   readonly errors: Error[] = [];
   /** Runs before each request with commands is sent. */
   beforeSending: (commands: readonly JobCommand[]) => unknown = () => {};
+  /** Runs before each question is sent. */
+  beforeAsking: (question: JobQuestion) => unknown = () => {};
   private readonly commands: JobCommand[] = [];
   private readonly opened: { close(force: boolean): Promise<void> }[] = [];
   private readonly classes;
@@ -30,6 +34,9 @@ export class BullmqApp implements AsyncDisposable {
         const commands = decode(jobCommands, Buffer.from((input as { commands: string }).commands, "base64"));
         this.commands.push(...commands);
         await this.beforeSending(commands);
+      }
+      if (name === "jobs.ask") {
+        await this.beforeAsking(decode(jobQuestion, Buffer.from((input as { question: string }).question, "base64")));
       }
       return cluster.call(name, input, options);
     };
@@ -67,6 +74,13 @@ export class BullmqApp implements AsyncDisposable {
     this.opened.push(made);
     return made as Kept;
   }
+}
+
+/** Changes limits for the in-memory cluster and the backend, until the result is disposed. */
+export function withLimits(changes: Partial<Record<keyof typeof limits, number>>): Disposable {
+  const before = { ...limits };
+  Object.assign(limits, changes);
+  return { [Symbol.dispose]: () => void Object.assign(limits, before) };
 }
 
 export function jobs(

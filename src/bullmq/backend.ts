@@ -2,6 +2,8 @@ import type { IQueueBackend, StreamReadRaw } from "bullmq";
 import { brand } from "../client/brand.ts";
 import type { JobEvent } from "../jobs/events.ts";
 import type { AnswerOf } from "../jobs/questions.ts";
+import type { JobResult } from "../jobs/results.ts";
+import type { TransferStep } from "../jobs/transfer-fields.ts";
 import { limits } from "../kernel/limits.ts";
 import { utf8Prefix } from "../kernel/utf8.ts";
 import { textOf, whole } from "./convert.ts";
@@ -63,6 +65,16 @@ export class JobBackend extends BackendWork implements IQueueBackend {
   cancellations(after: number): Promise<AnswerOf<"cancellations">> {
     const { queue, session } = this;
     return session.wait(this.prefix, { type: "cancellations", queue, after }, limits.maxWaitMs, session.signal);
+  }
+
+  /** Writes for `moveJobs`. */
+  transfer(step: TransferStep): Promise<JobResult> {
+    return this.session.execute(this.prefix, { type: "transfer", queue: this.queue, step });
+  }
+
+  /** Reads for `moveJobs`. */
+  export(ids: readonly string[], scheduler = ""): Promise<AnswerOf<"export">> {
+    return this.ask({ type: "export", queue: this.queue, ids, scheduler });
   }
 
   /** Aborts when the backend closes. */

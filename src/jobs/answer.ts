@@ -11,6 +11,7 @@ import type { AnswerOf, JobAnswer, JobQuestion, JobQueueSummary, QuestionOf } fr
 import { noteBytes, type Queue, Queues } from "./queue.ts";
 import type { Range, Row, Rows } from "./store/rows.ts";
 import type { JobTable } from "./table.ts";
+import { exportJob } from "./transfer.ts";
 import { viewBytes, viewOf } from "./views.ts";
 import { limitedMs } from "./windows.ts";
 
@@ -68,6 +69,16 @@ const readers: {
       return [view, view === undefined ? 0 : viewBytes(view)];
     });
     return { type, jobs };
+  },
+
+  export(queue, { type, ids, scheduler }) {
+    const jobs = collect(queue, ids.length, (index) => exportJob(queue, ids[index] ?? ""));
+    return {
+      type,
+      jobs,
+      lastId: queue.head.lastId,
+      latestJobId: queue.tables.schedulers.get(queue.scope, scheduler)?.head.jobId,
+    };
   },
 
   state(queue, { type, id }) {

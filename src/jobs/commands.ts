@@ -30,6 +30,7 @@ import {
   schedulerFields,
   sweepCursor,
 } from "./fields.ts";
+import { isDrop, relatedQueues, transferStep } from "./transfer-fields.ts";
 
 // What a client can do to the job queues of one prefix, which travels beside the command. `wallMs` is the sender's
 // time of day. Each comment names the command's result; any command may return `refused` or `limit` instead.
@@ -169,6 +170,9 @@ export const jobCommand = union([
   onQueue(30, "advanceScheduler", { ...iterationFields, producer: id }),
   // → `count` 1 if it existed, or 0.
   onQueue(31, "removeScheduler", { id }),
+
+  // → `count`. One step of moving a job or a scheduler into or out of this queue.
+  onQueue(48, "transfer", { step: transferStep }),
 ]);
 
 export type JobCommand = ValueOf<typeof jobCommand>;
@@ -176,6 +180,7 @@ export type CommandOf<Type extends JobCommand["type"]> = Extract<JobCommand, { t
 
 /** The queues that a command names, perhaps with repeats. Its sender needs a grant for each. */
 export function queuesOf(command: JobCommand): string[] {
+  if (command.type === "transfer") return [command.queue, ...relatedQueues(command.step)];
   if (command.type === "detach") return [command.queue, command.parent.queue];
   if (command.type !== "add") return [command.queue];
   return command.jobs.flatMap(({ queue, parent }) => (parent === undefined ? [queue] : [queue, parent.queue]));
@@ -210,11 +215,13 @@ const OVERWRITING: Types = new Set([
   "forgetDeduplication",
   "setScheduler",
   "removeScheduler",
+  "transfer",
 ]);
 
 /** Whether the command only renews, ends or removes something, and so may use reserved capacity (rule R9). */
 export function usesReserve(command: JobCommand): boolean {
   if (command.type === "finish" || command.type === "postpone") return command.next === undefined;
+  if (command.type === "transfer") return isDrop(command.step);
   if (command.type === "sweep") return command.action !== "retry";
   return RESERVED.has(command.type);
 }

@@ -21,6 +21,7 @@ import { advanceScheduler, removeScheduler, setScheduler } from "./schedulers.ts
 import { announce, forgetDeduplication, pause, publishEvent, setMeta, throttle, trimEvents } from "./settings.ts";
 import { obliterate, sweep } from "./sweep.ts";
 import type { JobTable } from "./table.ts";
+import { transfer } from "./transfer.ts";
 
 type Handler<Command> = (queue: Queue, command: Command) => JobResult;
 
@@ -71,6 +72,7 @@ const handlers: { readonly [Type in Exclude<JobCommand["type"], "add">]: Handler
   setScheduler: creating(setScheduler),
   advanceScheduler,
   removeScheduler,
+  transfer,
 };
 
 /** Applies a command at the host's lease time. It never throws for a command that `jobCommand` can decode (rule J4). */

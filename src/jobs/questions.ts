@@ -26,6 +26,7 @@ import {
   schedulerFields,
   signed,
 } from "./fields.ts";
+import { exportedJob } from "./transfer-fields.ts";
 import { listCursor, listItem, listSubject } from "./listing-fields.ts";
 
 // What a client can read of the job queues of one prefix. Each answer has its question's type. An unknown queue
@@ -61,6 +62,8 @@ export const jobQuestion = union([
   onQueue(10, "schedulers", { id: optional(id), ...rangeFields }),
   onQueue(11, "metrics", { state: finishedState }),
   onQueue(12, "clients", {}),
+  // What a move needs to know about jobs, and about a scheduler.
+  onQueue(48, "export", { ids: list(id, 0, MAX), scheduler: id }),
 
   // A client can wait for the next three: see `isEmpty`.
   // Whether a claim at `wallMs` would find something to do, apart from the rate limit, which the claim reports.
@@ -136,6 +139,8 @@ export const jobAnswer = union([
   // The numbers rise with gaps. `last` is the next `after`.
   answer(14, "events", { events: list(struct({ number: varint, event: jobEvent })), last: varint }),
   answer(15, "cancellations", { jobs: list(struct({ id, token: id, reason: string })), last: varint }),
+  // The list is as in `jobs`. `latestJobId` is set if the scheduler exists.
+  answer(48, "export", { jobs: list(optional(exportedJob)), lastId: varint, latestJobId: optional(string) }),
 ]);
 
 export type JobQuestion = ValueOf<typeof jobQuestion>;

@@ -3,6 +3,7 @@ import { askJobs, executeJobs, listJobFailures, listJobQueues } from "../../api/
 import type { OperationOutput } from "../../api/operation.ts";
 import { splitQueueKey } from "../../jobs/fields.ts";
 import { jobAnswer, jobQuestion, type JobQueueSummary } from "../../jobs/questions.ts";
+import { isDrop } from "../../jobs/transfer-fields.ts";
 import { JOBS_LEVEL } from "../../kernel/feature-level.ts";
 import { encode } from "../../machine/variants.ts";
 import { isReservedBatch, runJobs } from "../../queue/jobs.ts";
@@ -25,6 +26,7 @@ export function jobOperations(register: Register, { shards, admit, wallMs }: Job
     if (context.isBusy === true && !isReservedBatch({ commands })) throw new QueueError("limit");
     // Schedulers pass. An application sets them as it starts, before its workers can free memory.
     if (commands.some(({ type }) => type === "add")) admit();
+    else if (commands.some((each) => each.type === "transfer" && !isDrop(each.step))) admit();
     try {
       return { results: base64Of(await shards().execute({ prefix, commands }, changeOptions(request_id, context))) };
     } catch (error) {

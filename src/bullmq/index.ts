@@ -7,6 +7,8 @@ import { checkVersion } from "./errors.ts";
 import type { BackendOptions } from "./options.ts";
 import { pause, Session } from "./session.ts";
 
+export { moveJobs } from "./move/move-jobs.ts";
+export type { LeftJob, MoveOptions, MoveProgress, MoveReport, QueuePair } from "./move/types.ts";
 export type { GroupOptions, JobGroup } from "./options.ts";
 
 /** A Queue or a Worker. */

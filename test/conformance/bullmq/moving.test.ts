@@ -1,46 +1,366 @@
-import { expect, test } from "bun:test";
-import { symlinkSync, writeFileSync } from "node:fs";
-import { join } from "node:path";
-import { type BackendFactory, createRedisBackend, FlowProducer, type Job, Queue } from "bullmq";
-import { codeBlocks, readPage } from "../../support/docs/manual.ts";
+/** `moveJobs` between a Redis process and the in-memory cluster. */
+import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, setSystemTime, spyOn, test } from "bun:test";
+import type { Job } from "bullmq";
+import type { JobBackend } from "../../../src/bullmq/backend.ts";
+import { moveJobs } from "../../../src/bullmq/move/move-jobs.ts";
+import type { MoveOptions, MoveReport } from "../../../src/bullmq/move/types.ts";
+import { limits } from "../../../src/kernel/limits.ts";
+import { Prng } from "../../../src/kernel/prng.ts";
+import { eventually } from "../../support/eventually.ts";
+import { addBacklog, addStartedFlow, namesIn, pictureOf } from "../../support/jobs/moving/backlog.ts";
+import { moveUntil } from "../../support/jobs/moving/interrupt.ts";
+import { DIRECTIONS, HOUR_MS, type Kind, type Site, Sites, VERSIONS } from "../../support/jobs/moving/sites.ts";
 import { has } from "../../support/needs.ts";
-import { projectRoot } from "../../support/source-files.ts";
-import { temporaryDirectory } from "../../support/temporary-directory.ts";
-import { startStores } from "./stores.ts";
 
-test.if(has("redis-server"))("the guide's function moves a queue to mufakat and back", async () => {
-  using folder = temporaryDirectory();
-  symlinkSync(join(projectRoot, "node_modules"), join(folder.path, "node_modules"));
-  const [{ code } = { code: "" }] = codeBlocks(readPage("docs/guides/from-bullmq.md"), "js");
-  writeFileSync(join(folder.path, "move.mjs"), `${code}\nexport { moveQueue };`);
-  const { moveQueue } = (await import(join(folder.path, "move.mjs"))) as Record<
-    string,
-    (...inputs: unknown[]) => Promise<void>
-  >;
+let sites: Sites;
+let source: Site;
+let target: Site;
+beforeAll(async () => {
+  if (has("redis-server")) sites = await Sites.start();
+});
+afterAll(() => sites?.[Symbol.asyncDispose]());
 
-  await using stores = await startStores();
-  const { connection } = stores.redis;
-  const [redis, ours] = [createRedisBackend, stores.ours.factory] as [BackendFactory, BackendFactory];
-  const schedule = { pattern: "0 9 1 1 *", tz: "Asia/Jakarta" };
-  const template = { data: { to: "all" }, opts: { attempts: 2 } };
-  for (const [from, to] of [
-    [redis, ours],
-    [ours, redis],
-  ] as const) {
-    const [old, current] = [new Queue("mails", { connection }, from), new Queue("mails", { connection }, to)];
-    const flows = new FlowProducer({ connection }, from);
-    if (from === redis) await old.upsertJobScheduler("yearly", schedule, { name: "greeting", ...template });
-    await old.add("delayed", {}, { delay: 50 });
-    await flows.add({ name: "parent", queueName: "mails", children: [{ name: "child", queueName: "mails" }] });
+function describeMoves(title: string, directions: [Kind, Kind][], declare: () => void): void {
+  const cases = VERSIONS.flatMap(([age, bullmq]) => directions.map(([from, to]) => [age, from, to, bullmq] as const));
+  describe.if(has("redis-server")).each(cases)(`with the %s BullMQ, from %s to %s, ${title}`, (_, from, to, bullmq) => {
+    beforeEach(() => {
+      source = sites.open(bullmq, from);
+      target = sites.open(bullmq, to);
+    });
+    afterEach(async () => {
+      setSystemTime();
+      await Promise.all([source[Symbol.asyncDispose](), target[Symbol.asyncDispose]()]);
+    });
+    declare();
+  });
+}
 
-    const done: string[] = [];
-    await moveQueue!("mails", async (job: Job) => done.push(job.name), connection, from, to);
-    expect(done.toSorted()).toEqual(["child", "delayed", "parent"]);
-    expect(await old.getJobSchedulers()).toEqual([]);
-    expect(await current.getJobSchedulers()).toMatchObject([
-      { key: "yearly", name: "greeting", ...schedule, template },
+/** Moves both queues. @returns the report of `a` */
+async function move(options?: MoveOptions): Promise<MoveReport> {
+  return (await moveJobs(source.pairsTo(target), options))[0]!;
+}
+
+function refusalOf(call: Promise<unknown>): Promise<string> {
+  return call.then(
+    () => "no refusal",
+    (error: Error) => error.message,
+  );
+}
+
+const DROP = /drop(Job)?$/;
+const COPY = /(put|job)$/;
+
+describeMoves("jobs", DIRECTIONS, () => {
+  test("look the same after a move to another prefix, and after a move back", async () => {
+    await addBacklog(source, new Prng(1));
+    const before = await pictureOf(source);
+    const moved = await source.a.count();
+    expect(await move()).toEqual({
+      queue: source.a.qualifiedName,
+      moved,
+      schedulers: 1,
+      remaining: 0,
+      running: 0,
+      wasUsed: true,
+      left: [],
+    });
+    expect(await pictureOf(target)).toEqual(before);
+    await moveJobs(target.pairsTo(source));
+    expect(await pictureOf(source)).toEqual(before);
+  });
+
+  test("keep a retry's due time and its attempts", async () => {
+    const startMs = Date.now();
+    await source.a.add("retried", {}, { attempts: 2, backoff: HOUR_MS });
+    setSystemTime(startMs + 5_000);
+    await (await source.take()).moveToFailed(new Error("first"), "t");
+    setSystemTime(startMs + 9_000);
+    await move();
+    setSystemTime(startMs + 4_999 + HOUR_MS);
+    expect(await target.take()).toBeUndefined();
+    setSystemTime(startMs + 5_000 + HOUR_MS);
+    await (await target.take()).moveToFailed(new Error("second"), "t");
+    expect(await target.a.getFailed()).toMatchObject([{ id: `${source.kind}-1`, attemptsMade: 2 }]);
+  });
+
+  test("keep their order across batches, past more than a page of jobs that stay", async () => {
+    const names = Array.from({ length: 2 * limits.maxMovedJobs + 20 }, (_, at) => `n${at}`);
+    const taken = names.filter((_, at) => at % 2 === 0);
+    await source.a.addBulk(names.map((name) => ({ name, data: 1, opts: { jobId: name } })));
+    await target.a.addBulk(taken.map((name) => ({ name, data: 2, opts: { jobId: name, delay: HOUR_MS } })));
+    const seen: number[] = [];
+    const { left } = await move({ onProgress: ({ moved }) => seen.push(moved) });
+    expect(seen).toEqual([125, 250, 260]);
+    expect(left).toMatchObject(taken.map((id) => ({ type: "job", id, reason: "id_taken" })));
+    expect(await namesIn(target.a)).toEqual(names.filter((_, at) => at % 2 === 1));
+  });
+
+  test("that a producer keeps adding are reported, and a second move takes them", async () => {
+    await source.a.add("first", {});
+    const report = await move({ onProgress: () => source.a.add("late", {}) });
+    expect(report).toMatchObject({ moved: 3, remaining: 1, left: [{ id: "4", reason: "added" }] });
+    expect(await move({ idPrefix: "late." })).toMatchObject({ moved: 1, remaining: 0 });
+    expect(await target.a.getJobState("late.4")).toBe("waiting");
+  });
+
+  test("hold their deduplication ids, but move also if the target holds them", async () => {
+    await source.a.add("throttled", {}, { deduplication: { id: "x", ttl: HOUR_MS } });
+    await source.a.add("plain", {}, { deduplication: { id: "y" } });
+    await source.a.add("both", {}, { deduplication: { id: "z" } });
+    await target.a.add("own", {}, { deduplication: { id: "z" }, delay: HOUR_MS });
+    expect(await move()).toMatchObject({ moved: 3 });
+    for (let done = 0; done < 3; done++) await (await target.take()).moveToCompleted(1, "t", false);
+    for (const id of ["x", "y", "z"]) await target.a.add(id, {}, { deduplication: { id } });
+    expect(await namesIn(target.a)).toEqual(["y"]);
+  });
+});
+
+describeMoves("active jobs", DIRECTIONS, () => {
+  test("finish where they run, and their parent gets the result", async () => {
+    await source.flows.add({ name: "parent", queueName: "a", children: [{ name: "child", queueName: "b" }] });
+    const child = await source.take("b");
+    await move({ onProgress: ({ running }) => running > 0 && child.moveToCompleted(42, "t", false) });
+    expect(Object.values(await (await target.take()).getChildrenValues())).toEqual([42]);
+    expect(await target.b.count()).toBe(0);
+  });
+
+  test("stay with their flow if they outlast the timeout", async () => {
+    await source.flows.add({ name: "parent", queueName: "a", children: [{ name: "child", queueName: "a" }] });
+    const child = await source.take();
+    await source.a.add("other", {});
+    const left = [{ reason: "running" }, { reason: "running" }];
+    expect(await move({ activeTimeoutMs: 0 })).toMatchObject({ moved: 1, running: 1, left });
+    await child.moveToCompleted(1, "t", false);
+    expect((await source.take()).name).toBe("parent");
+  });
+
+  test("of a dead worker move to the front, with the job that deduplication has kept back", async () => {
+    const deduplication = { id: "x", keepLastIfActive: true };
+    await source.a.add("dead", {}, { deduplication });
+    await source.a.add("next", {});
+    await source.take("a", 1);
+    await source.a.add("kept back", {}, { deduplication });
+    expect(await move()).toMatchObject({ moved: 2, remaining: 0 });
+    await (await target.take()).moveToCompleted(1, "t", false);
+    expect(await target.a.getWaiting()).toMatchObject([
+      { name: "next" },
+      { id: `${source.kind}-3`, deduplicationId: "x" },
     ]);
-    expect(await current.getDelayed()).toMatchObject([{ name: "greeting", data: template.data }]);
-    await Promise.all([old.close(), current.close(), flows.close()]);
-  }
+  });
+});
+
+describeMoves("flows", DIRECTIONS, () => {
+  test("go on under waiting workers, with the results of their finished children", async () => {
+    await addStartedFlow(source);
+    const ran: unknown[] = [];
+    const processor = async (job: Job): Promise<string> => {
+      const results = { ...(await job.getChildrenValues()), ...(await job.getIgnoredChildrenFailures()) };
+      ran.push([job.name, new Set(Object.values(results))]);
+      return job.name;
+    };
+    await Promise.all(["a", "b"].map((queue) => target.worker(queue, processor).waitUntilReady()));
+    await move();
+    await eventually(() => ran.length >= 2, { what: "the rest of the flow has run" });
+    expect(ran).toEqual([
+      ["open", new Set()],
+      ["root", new Set([{ sum: 7 }, "gone", "open", "no luck"])],
+    ]);
+  });
+
+  test("bring their failed children, for a retry or to fail the parent", async () => {
+    for (const failParentOnFailure of [false, true]) {
+      const opts = { jobId: `fails-${failParentOnFailure}`, failParentOnFailure };
+      await source.flows.add({ name: opts.jobId, queueName: "a", children: [{ name: "c", queueName: "b", opts }] });
+      await (await source.take("b")).moveToFailed(new Error("no"), "t");
+    }
+    await move();
+    const doomed = await target.take();
+    expect(doomed.deferredFailure).toEndWith("fails-true failed");
+    expect((await doomed.getDependencies()).failed).toEqual([target.b.toKey("fails-true")]);
+    await (await target.b.getJob("fails-false"))!.retry();
+    await (await target.take("b")).moveToCompleted(1, "t", false);
+    expect(await namesIn(target.a)).toEqual(["fails-false"]);
+  });
+
+  test("stay whole if one of their queues is not listed", async () => {
+    await addStartedFlow(source);
+    const before = await pictureOf(source);
+    for (const pair of source.pairsTo(target)) {
+      expect(await moveJobs([pair])).toMatchObject([{ moved: 0, left: [{ reason: "queue_missing" }] }]);
+    }
+    expect(await pictureOf(source)).toEqual(before);
+  });
+
+  test("stay paused if an id is taken while they are half moved", async () => {
+    await source.flows.add({
+      name: "p",
+      queueName: "b",
+      opts: { jobId: "p" },
+      children: [{ name: "c", queueName: "a" }],
+    });
+    await moveUntil(source.pairsTo(target), (writes) => DROP.test(writes.at(-1)!));
+    const other = await target.b.add("other", {}, { jobId: "p" });
+    expect(await refusalOf(move())).toContain("its rest cannot follow");
+    expect(await target.a.isPaused()).toBe(true);
+    await other.remove();
+    await move();
+    await (await target.take()).moveToCompleted(1, "t", false);
+    expect(await namesIn(target.b)).toEqual(["p"]);
+  });
+});
+
+describeMoves("schedulers", DIRECTIONS, () => {
+  test.each([{ every: HOUR_MS }, { pattern: "0 * * * *" }])(
+    "with %j keep their rhythm and their limit",
+    async (repeat) => {
+      await source.a.upsertJobScheduler("s", { ...repeat, limit: 3 }, { data: { n: 1 } });
+      const firstMs = (await source.a.getJobScheduler("s"))!.next!;
+      for (const [hour, site] of [source, target, target].entries()) {
+        setSystemTime(firstMs + hour * HOUR_MS + 10);
+        const job = await site.take();
+        expect(job).toMatchObject({ id: `repeat:s:${firstMs + hour * HOUR_MS}`, data: { n: 1 } });
+        await job.moveToCompleted(1, "t", false);
+        await move();
+      }
+      expect(await target.a.count()).toBe(0);
+    },
+  );
+
+  test("past their end move with their last job", async () => {
+    await source.a.upsertJobScheduler("s", { every: 1_000, endDate: Date.now() + HOUR_MS });
+    setSystemTime(Date.now() + 2 * HOUR_MS);
+    expect(await move()).toMatchObject({ moved: 1, schedulers: 1, remaining: 0 });
+    expect((await target.take()).name).toBe("s");
+    expect(await target.a.count()).toBe(0);
+  });
+
+  test.each(["0 9 1 1 *", "0 9 1 2 *"])(
+    "give way to the target's own for %s, and leave one next job",
+    async (pattern) => {
+      await source.a.upsertJobScheduler("s", { pattern: "0 9 1 1 *" }, { name: "old" });
+      await target.a.upsertJobScheduler("s", { pattern }, { name: "new" });
+      expect(await move()).toMatchObject({ remaining: 0 });
+      expect(await namesIn(target.a, "delayed")).toEqual(["new"]);
+    },
+  );
+});
+
+describeMoves("queues", DIRECTIONS, () => {
+  test("hand their settings over once, and get the present ones on a move back", async () => {
+    const settingsOf = ({ a }: Site) => Promise.all([a.isPaused(), a.getGlobalConcurrency(), a.getGlobalRateLimit()]);
+    await Promise.all([source.a.pause(), source.a.setGlobalConcurrency(2), source.a.setGlobalRateLimit(5, 60)]);
+    await Promise.all([source.a.add("old", {}), target.a.add("new", {}), target.a.setGlobalConcurrency(9)]);
+    await move();
+    expect(await settingsOf(target)).toEqual([true, 9, { max: 5, duration: 60 }]);
+    await Promise.all([target.a.resume(), target.a.removeGlobalRateLimit()]);
+    await move();
+    await moveJobs(target.pairsTo(source));
+    expect(await settingsOf(source)).toEqual([false, 9, null]);
+    expect(await source.a.getWaiting()).toMatchObject([{ id: `${target.kind}-1` }, { id: `${source.kind}-1` }]);
+  });
+
+  test("are told from an empty queue if they never had a job, as under a wrong prefix", async () => {
+    await source.a.add("only", {});
+    await move();
+    const reports = [{ wasUsed: true }, { wasUsed: false }];
+    expect(await moveJobs(source.pairsTo(target))).toMatchObject(reports);
+    expect(await moveJobs(target.pairsTo(source))).toMatchObject(reports);
+  });
+
+  test("move within one store, but not onto themselves", async () => {
+    await using same = sites.open(source.bullmq, source.kind, source.options.prefix);
+    await source.a.add("only", {});
+    expect(await refusalOf(moveJobs(source.pairsTo(same)))).toContain("is both `from` and `to`");
+    expect(await source.a.isPaused()).toBe(false);
+    await moveJobs([{ from: source.a, to: same.b }]);
+    expect(await namesIn(source.b)).toEqual(["only"]);
+  });
+
+  test("refuse another move until an interrupted one is finished", async () => {
+    await source.a.add("only", {});
+    await moveUntil(source.pairsTo(target), (writes) => COPY.test(writes.at(-1)!));
+    expect(await refusalOf(moveJobs(target.pairsTo(source)))).toContain("unfinished move");
+    expect(await refusalOf(move({ idPrefix: "other-" }))).toContain("unfinished move");
+    await moveJobs(source.pairsTo(target).toReversed());
+    expect(await namesIn(target.a)).toEqual(["only"]);
+  });
+
+  test("stop their move if something resumes them", async () => {
+    for (const { a } of [source, target]) {
+      await Promise.all([source.a.add("now", {}), source.a.add("later", {}, { delay: HOUR_MS })]);
+      expect(await refusalOf(move({ onProgress: () => a.resume() }))).toContain("was resumed during its move");
+      expect(await move()).toMatchObject({ moved: 1, remaining: 0 });
+    }
+  });
+});
+
+describeMoves("odd data", [["redis", "mufakat"]], () => {
+  test("that is too large stays, with its flow or its scheduler", async () => {
+    const data = "x".repeat(limits.maxJobBytes);
+    await source.a.add("data", data);
+    await source.a.add("id", {}, { jobId: "x".repeat(limits.maxJobIdBytes + 1) });
+    await (await source.a.add("log", {})).log(data);
+    await source.a.upsertJobScheduler("s", { every: HOUR_MS }, { data });
+    await source.flows.add({ name: "parent", queueName: "b", data, children: [{ name: "child", queueName: "a" }] });
+    await source.a.add("fits", data.slice(100));
+    const { left } = await move();
+    expect(left.map(({ reason }) => reason)).toEqual(Array(6).fill("refused"));
+    expect(left[0]).toMatchObject({ type: "scheduler", message: expect.stringContaining("750000 bytes") });
+    expect(await namesIn(target.a)).toEqual(["fits"]);
+  });
+
+  test.each(["job", "log"])("stays, without a copy, if a full target refuses its %s", async (type) => {
+    const backend = target.a.getBackend() as unknown as JobBackend;
+    const transfer = backend.transfer.bind(backend);
+    spyOn(backend, "transfer").mockImplementation(async (step) =>
+      step.type === type ? { type: "limit", limit: "maxKeptJobBytes" } : transfer(step),
+    );
+    await (await source.a.add("only", {})).log("row");
+    expect(await move()).toMatchObject({ left: [{ reason: "refused", message: expect.stringContaining("is full") }] });
+    expect([await target.a.count(), await target.a.isPaused()]).toEqual([0, false]);
+  });
+
+  test("of BullMQ 5 moves from its list of paused jobs, and its repeatable jobs are reported", async () => {
+    const { redis } = sites;
+    await source.a.addBulk(["one", "evicted", "two"].map((name) => ({ name, data: {} })));
+    await source.a.pause();
+    await redis.rename(source.a.toKey("wait"), source.a.toKey("paused"));
+    await redis.del(source.a.toKey("2"));
+    await source.a.add("three", {});
+    await source.a.upsertJobScheduler("legacy", { pattern: "0 9 1 1 *" });
+    await redis.hdel(source.a.toKey("repeat:legacy"), "ic");
+    const left = ["scheduler", "job"].map((type) => ({ type, reason: "legacy_repeat" }));
+    expect(await move()).toMatchObject({ moved: 3, remaining: 2, left });
+    expect(await namesIn(target.a)).toEqual(["one", "two", "three"]);
+  });
+
+  test("in the arguments is refused before any effect", async () => {
+    const pair = { from: source.a, to: target.a };
+    const mistakes: [pairs: unknown, options: unknown, message: string][] = [
+      [pair, {}, "takes a list"],
+      [source.a, target.a, "takes a list"],
+      [[], {}, "takes a list"],
+      [[pair, null], {}, "`from` must be a Queue"],
+      [[{ from: source.a, to: "a" }], {}, "`to` must be a Queue"],
+      [[{ from: source.flows, to: target.a }], {}, "`from` must be a Queue"],
+      [[pair, { from: source.b, to: target.a }], {}, "`to` in two pairs"],
+      [[pair, { from: target.a, to: target.b }], {}, "both `from` and `to`"],
+      [[pair], null, "must be an object"],
+      [[pair], { dryRun: true }, "no option dryRun"],
+      [[pair], { activeTimeoutMs: "5" }, "activeTimeoutMs must"],
+      [[pair], { idPrefix: "1" }, "idPrefix must"],
+      [[pair], { onProgress: true }, "onProgress must"],
+    ];
+    for (const [pairs, options, message] of mistakes) {
+      expect(await refusalOf(moveJobs(pairs as never, options as never))).toContain(message);
+    }
+    expect([await source.a.isPaused(), await target.a.isPaused()]).toEqual([false, false]);
+  });
+});
+
+describeMoves("a job", [["mufakat", "redis"]], () => {
+  test("stays if its id names one of the queue's keys", async () => {
+    for (const jobId of ["wait", "meta", "fine"]) await source.a.add(jobId, {}, { jobId });
+    expect(await move()).toMatchObject({ moved: 1, left: [{ reason: "refused" }, { reason: "refused" }] });
+  });
 });

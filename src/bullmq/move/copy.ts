@@ -1,0 +1,127 @@
+// Moves a batch of jobs: it copies them, reads the copies back, and only then removes the originals.
+import { MufakatError } from "../../client/errors.ts";
+import { locate, type Obstacle, relativesOf, type Route, translate } from "./routes.ts";
+import { readJobs, readParts, resumedEarly, type StoredJob, type WholeJob } from "./store.ts";
+
+export interface Candidate {
+  readonly original: WholeJob;
+  readonly copy: WholeJob;
+  readonly obstacle: Obstacle | undefined;
+}
+
+export function isFinished({ state }: StoredJob): boolean {
+  return state === "completed" || state === "failed";
+}
+
+/** Reads the rest of each job, and finds what would keep it from moving. */
+export async function inspect(
+  routes: readonly Route[],
+  route: Route,
+  jobs: readonly StoredJob[],
+): Promise<Candidate[]> {
+  const originals = await Promise.all(jobs.map((job) => readParts(route.from, job)));
+  const candidates = originals.map((original): Candidate => {
+    const copy = translate(routes, route, original);
+    return { original, copy, obstacle: findObstacle(routes, route, original, copy) };
+  });
+  const present = await readCopies(
+    route,
+    candidates.filter(({ obstacle }) => obstacle === undefined),
+  );
+  return candidates.map((candidate) => {
+    const other = present.get(candidate.copy.json.id);
+    return other === undefined || isCopy(other, candidate.copy)
+      ? candidate
+      : { ...candidate, obstacle: idTaken(route, other) };
+  });
+}
+
+export async function moveBatch(routes: readonly Route[], route: Route, jobs: readonly StoredJob[]): Promise<void> {
+  const { from, to } = route;
+  if (jobs.length === 0) return;
+  if (!(await from.backend.hasQueueMetaField("paused"))) throw resumedEarly(from);
+  const candidates = await inspect(routes, route, jobs);
+  const sent = candidates.filter(({ obstacle }) => obstacle === undefined);
+  const refusals = await to.put(sent.map(({ copy }) => copy));
+  const present = await readCopies(route, sent);
+  const outcomes = await Promise.all(
+    sent.map(async (candidate, at): Promise<Candidate> => {
+      const { copy } = candidate;
+      const refusal = refusals[at];
+      return {
+        ...candidate,
+        obstacle: refusal ? refused(refusal.message) : await complete(route, copy, present.get(copy.json.id)),
+      };
+    }),
+  );
+  const arrived = outcomes.filter(({ obstacle }) => obstacle === undefined).map(({ original }) => original);
+  await from.drop(arrived.map(({ json, stamp }) => ({ id: json.id, stamp })));
+  route.moved += arrived.filter((job) => !isFinished(job)).length;
+  for (const { json } of arrived) route.owed.delete(json.id);
+  for (const { original, obstacle } of [...candidates, ...outcomes])
+    if (obstacle) leave(route, original.json.id, obstacle);
+}
+
+export function refused(message: string): Obstacle {
+  return { reason: "refused", message };
+}
+
+function leave(route: Route, id: string, obstacle: Obstacle): void {
+  route.leftJobs.set(id, obstacle);
+  if (route.owed.has(id)) throw tornFlow(obstacle);
+}
+
+/** The queues must stay paused while a flow is in both stores, or its parent would miss its children's results. */
+export function tornFlow(obstacle: Obstacle): MufakatError {
+  const message = `A flow has begun to move, and its rest cannot follow. ${obstacle.message} Then call moveJobs again.`;
+  return new MufakatError(obstacle.reason === "refused" ? "limit" : "bad_request", message);
+}
+
+/** Checks the stored copy, and gives it the job's other parts. */
+async function complete(route: Route, copy: WholeJob, stored: StoredJob | undefined): Promise<Obstacle | undefined> {
+  const { id } = copy.json;
+  if (stored === undefined) return refused("The copy could not be read back from the target. Move again.");
+  if (!isCopy(stored, copy)) return idTaken(route, stored);
+  const refusal = copy.hasLogs || copy.hasChildren || copy.hold ? await route.to.putParts(copy) : undefined;
+  if (refusal === undefined) return undefined;
+  await route.to.drop([{ id, stamp: stored.stamp }]);
+  return refused(refusal.message);
+}
+
+function findObstacle(
+  routes: readonly Route[],
+  route: Route,
+  original: WholeJob,
+  copy: WholeJob,
+): Obstacle | undefined {
+  const key = route.from.backend.toKey(original.json.id);
+  if (original.state === "active") {
+    return { reason: "running", message: `A worker is running ${key}. Move again when it has finished.` };
+  }
+  const stranger = relativesOf(original).find((relative) => locate(routes, relative) === undefined);
+  if (stranger !== undefined) {
+    return { reason: "queue_missing", message: `The flow includes ${stranger}. Move all its queues in one call.` };
+  }
+  const objection = route.to.objection(copy);
+  return objection === undefined ? undefined : refused(`The target refuses ${key}. ${objection}`);
+}
+
+async function readCopies({ to }: Route, candidates: readonly Candidate[]): Promise<Map<string, StoredJob>> {
+  const present = new Map<string, StoredJob>();
+  const ids = candidates.map(({ copy }) => copy.json.id);
+  for await (const { jobs } of readJobs(to, ids)) for (const job of jobs) present.set(job.json.id, job);
+  return present;
+}
+
+/** Whether a job of the target stands for this one. A scheduler's jobs for the same instant are one job. */
+function isCopy({ json: other }: StoredJob, { json, hasChildren }: StoredJob): boolean {
+  if (json.repeatJobKey && json.repeatJobKey === other.repeatJobKey && !hasChildren) return true;
+  return (["timestamp", "name", "data", "attemptsMade", "parentKey"] as const).every(
+    (field) => other[field] === json[field],
+  );
+}
+
+function idTaken({ to }: Route, { json, state }: StoredJob): Obstacle {
+  const message = `The target has another job ${to.backend.toKey(json.id)}, which is ${state}. Remove that job, or the one to be moved.`;
+  return { reason: "id_taken", message };
+}

@@ -1,0 +1,84 @@
+// A flow moves whole or stays whole. Its unfinished jobs move when their lists reach them, and so keep their places.
+import { inspect, isFinished, moveBatch, tornFlow } from "./copy.ts";
+import { type Address, locate, type Obstacle, relativesOf, type Route } from "./routes.ts";
+import { readJobs, type StoredJob } from "./store.ts";
+
+interface Member extends Address {
+  readonly isFinished: boolean;
+  /** The number of links between this job and the one from which its flow was found. */
+  readonly distance: number;
+}
+
+export function isUndecided(route: Route, { json, hasChildren }: StoredJob): boolean {
+  return (hasChildren || Boolean(json.parentKey)) && !route.owed.has(json.id) && !route.leftJobs.has(json.id);
+}
+
+/** Marks every job in the flows of these jobs as owed or as left, and moves the finished ones that are owed. */
+export async function decideFlows(routes: readonly Route[], start: Route, jobs: readonly StoredJob[]): Promise<void> {
+  const finished = new Map<number, Member[]>();
+  for (const job of jobs) {
+    if (!isUndecided(start, job)) continue;
+    const { members, obstacle } = await survey(routes, { route: start, id: job.json.id });
+    for (const member of members) {
+      if (obstacle !== undefined) member.route.leftJobs.set(member.id, obstacle);
+      else member.route.owed.add(member.id);
+      if (obstacle !== undefined || !member.isFinished) continue;
+      if (!finished.get(member.distance)?.push(member)) finished.set(member.distance, [member]);
+    }
+  }
+  // Only links lead to a finished job. The farthest go first, so that a run after an interruption finds the rest.
+  for (const [, members] of [...finished].toSorted(([a], [b]) => b - a)) {
+    for (const route of routes) await moveIds(routes, route, idsIn(route, members));
+  }
+}
+
+/** Moves the jobs of flows that were added behind the lists' readers. */
+export async function moveOwed(routes: readonly Route[]): Promise<void> {
+  for (const route of routes) await moveIds(routes, route, [...route.owed]);
+}
+
+async function moveIds(routes: readonly Route[], route: Route, ids: readonly string[]): Promise<void> {
+  for await (const { jobs } of readJobs(route.from, ids)) await moveBatch(routes, route, jobs);
+}
+
+/** Follows the links from a job. A relative that is missing was removed, or has moved before an interruption. */
+async function survey(
+  routes: readonly Route[],
+  first: Address,
+): Promise<{ members: Member[]; obstacle: Obstacle | undefined }> {
+  const members: Member[] = [];
+  const seen = new Set([first.route.from.backend.toKey(first.id)]);
+  let obstacle: Obstacle | undefined;
+  for (let distance = 0, ring = [first]; ring.length > 0; distance++) {
+    const next = new Set<string>();
+    for (const route of routes) {
+      for await (const { jobs } of readJobs(route.from, idsIn(route, ring))) {
+        for (const candidate of await inspect(routes, route, jobs)) {
+          const { id } = candidate.original.json;
+          obstacle ??= route.leftJobs.get(id) ?? candidate.obstacle;
+          members.push({ route, id, distance, isFinished: isFinished(candidate.original) });
+          for (const key of relativesOf(candidate.original)) if (!seen.has(key)) next.add(key);
+        }
+      }
+    }
+    for (const key of next) seen.add(key);
+    ring = [...next].flatMap((key) => locate(routes, key) ?? []);
+  }
+  // Only this obstacle can arise between two runs while the queues are paused.
+  if (obstacle?.reason === "id_taken" && first.route.wasInterrupted && (await hasBegun(routes, seen)))
+    throw tornFlow(obstacle);
+  return { members, obstacle };
+}
+
+/** Whether the target has one of these jobs from an earlier run. */
+async function hasBegun(routes: readonly Route[], keys: ReadonlySet<string>): Promise<boolean> {
+  for (const { route, id } of [...keys].flatMap((key) => locate(routes, key) ?? [])) {
+    const [[original], [copy]] = await Promise.all([route.from.read([id]), route.to.read([route.newId(id)])]);
+    if (copy !== undefined && (original === undefined || original.stamp === copy.stamp)) return true;
+  }
+  return false;
+}
+
+function idsIn(route: Route, addresses: readonly Address[]): string[] {
+  return addresses.filter((address) => address.route === route).map(({ id }) => id);
+}

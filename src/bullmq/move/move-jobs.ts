@@ -1,0 +1,139 @@
+import { setTimeout } from "node:timers/promises";
+import { limits } from "../../kernel/limits.ts";
+import { checkVersion } from "../errors.ts";
+import { checkArguments, openRoutes } from "./arguments.ts";
+import { isFinished, moveBatch } from "./copy.ts";
+import { decideFlows, isUndecided, moveOwed } from "./flows.ts";
+import { pauseAll, resumeAll } from "./pauses.ts";
+import type { Obstacle, Route } from "./routes.ts";
+import { moveScheduler } from "./schedulers.ts";
+import { countJobs, type List, listIds, LISTS, readJobs } from "./store.ts";
+import type { LeftJob, MoveOptions, MoveProgress, MoveReport, QueuePair } from "./types.ts";
+
+/** Twice BullMQ's default `lockDuration`, so that the locks of a killed worker end within it. */
+const ACTIVE_TIMEOUT_MS = 60_000;
+const POLL_MS = 100;
+/** Later passes move what was added or became due meanwhile. They are few, so a busy producer cannot prolong the pause. */
+const MAX_PASSES = 3;
+
+const SCHEDULERS_AND_JOBS = ["repeat", ...LISTS] as const;
+const ADDED: Obstacle = {
+  reason: "added",
+  message: "It was added during the move. Stop its producer, and move again.",
+};
+
+type Notify = (route: Route) => Promise<unknown>;
+
+/**
+ * Moves the unfinished jobs, schedulers, pause and global limits of each `from` to its `to`, without running a job.
+ * Either queue may be on Redis or on mufakat. List all queues of a flow in one call.
+ *
+ * The queues are paused until the move ends. If it throws or is killed, they stay paused: call it again with the same
+ * pairs, and no job is lost or doubled.
+ *
+ * @returns a report for each pair. A `from` has nothing left to run if its `remaining` is 0.
+ * @example
+ * ```ts
+ * const from = new Queue("mails", { connection: {}, prefix: "old" }, backend(cluster));
+ * const to = new Queue("mails", { connection: {} }, backend(cluster));
+ * await from.add("welcome", { to: "ana@example.com" });
+ * for (const { queue, moved, left } of await moveJobs([{ from, to }])) console.log(queue, moved, left);
+ * await Promise.all([from.close(), to.close()]);
+ * ```
+ */
+export async function moveJobs(pairs: readonly QueuePair[], options: MoveOptions = {}): Promise<MoveReport[]> {
+  checkVersion();
+  checkArguments(pairs, options);
+  const { activeTimeoutMs = ACTIVE_TIMEOUT_MS, idPrefix, onProgress } = options;
+  const notify: Notify = async (route) => onProgress?.(await progressOf(route));
+  const routes = await openRoutes(pairs, idPrefix);
+
+  await pauseAll(routes);
+  const deadlineMs = performance.now() + activeTimeoutMs;
+  for (const route of routes) await awaitWorkers(route, deadlineMs, notify);
+  for (let pass = 0, foundWork = true; foundWork && pass < MAX_PASSES; pass++) {
+    foundWork = false;
+    for (const route of routes) {
+      for (const list of SCHEDULERS_AND_JOBS) if (await moveList(routes, route, list, notify)) foundWork = true;
+    }
+  }
+  await moveOwed(routes);
+  const reports = await Promise.all(routes.map(reportOf));
+  await resumeAll(routes);
+  return reports;
+}
+
+/** Waits until no job has a lock. A live worker finishes its job, and a dead worker's lock ends. */
+async function awaitWorkers(route: Route, deadlineMs: number, notify: Notify): Promise<void> {
+  for (; ; await setTimeout(POLL_MS)) {
+    const before = route.running;
+    const [ids = []] = await route.from.backend.getRanges(["active"], 0, -1);
+    route.running = 0;
+    for await (const { jobs } of readJobs(route.from, ids)) {
+      route.running += jobs.filter(({ state }) => state === "active").length;
+    }
+    if (route.running !== before) await notify(route);
+    if (route.running === 0 || performance.now() >= deadlineMs) return;
+  }
+}
+
+/** Moves about as many entries as the list has now, from its front. @returns whether it tried any */
+async function moveList(
+  routes: readonly Route[],
+  route: Route,
+  list: List | "repeat",
+  notify: Notify,
+): Promise<boolean> {
+  const left = list === "repeat" ? route.leftSchedulers : route.leftJobs;
+  let foundWork = false;
+  for (let unread = await countJobs(route.from, [list]), start = 0; unread > 0; unread -= limits.maxMovedJobs) {
+    const page = await listIds(route.from, list, start);
+    const ids = page.filter((id) => !left.has(id));
+    if (list === "repeat") await Promise.all(ids.map((id) => moveScheduler(routes, route, id)));
+    else await moveListed(routes, route, ids);
+    start += page.filter((id) => left.has(id)).length;
+    if (ids.length === 0) continue;
+    foundWork = true;
+    await notify(route);
+  }
+  return foundWork;
+}
+
+async function moveListed(routes: readonly Route[], route: Route, ids: readonly string[]): Promise<void> {
+  for await (const { jobs, missing } of readJobs(route.from, ids)) {
+    // Redis can evict a job and keep its id in a list.
+    if (missing.length > 0) await route.from.drop(missing.map((id) => ({ id, stamp: "" })));
+    const movable = jobs.filter((job) => !isFinished(job) && !route.leftJobs.has(job.json.id));
+    if (movable.some((job) => isUndecided(route, job))) {
+      await decideFlows(routes, route, movable);
+      // A child that was still running may have changed its parent, so the jobs are read again.
+      await moveListed(
+        routes,
+        route,
+        movable.map(({ json }) => json.id),
+      );
+    } else await moveBatch(routes, route, movable);
+  }
+}
+
+async function progressOf({ from, moved, schedulers, running }: Route): Promise<MoveProgress> {
+  const remaining = await countJobs(from, SCHEDULERS_AND_JOBS);
+  return { queue: from.backend.qualifiedName, moved, schedulers, remaining, running };
+}
+
+/** Lists what the source has now, so the report also covers jobs that the move never saw. */
+async function reportOf(route: Route): Promise<MoveReport> {
+  const progress = await progressOf(route);
+  const wanted = Math.min(progress.remaining, limits.maxListedLeftJobs);
+  const left: LeftJob[] = [];
+  for (const list of SCHEDULERS_AND_JOBS) {
+    const type = list === "repeat" ? "scheduler" : "job";
+    const obstacles = list === "repeat" ? route.leftSchedulers : route.leftJobs;
+    for (let start = 0; left.length < wanted; start += limits.maxMovedJobs) {
+      const ids = await listIds(route.from, list, start);
+      for (const id of ids) left.push({ type, id, ...(obstacles.get(id) ?? ADDED) });
+      if (ids.length < limits.maxMovedJobs) break;
+    }
+  }
+  return { ...progress, wasUsed: await route.from.wasUsed(), left: left.slice(0, wanted) };
+}

@@ -1,0 +1,75 @@
+// Pauses the queues of a move, hands their settings over, and resumes them. Each queue's metadata says how it is to end,
+// because a second run could not tell the first run's pause from the application's.
+import { createHash, randomUUID } from "node:crypto";
+import { MufakatError } from "../../client/errors.ts";
+import type { Route } from "./routes.ts";
+import type { Store } from "./store.ts";
+
+/** During a move: a hash of its arguments, and whether the queue stays paused afterwards. */
+const MOVE = "mufakat.move";
+const STAYS_PAUSED = "mufakat.staysPaused";
+/** These stay. A source and a target have the same random value once the settings were handed over. */
+const MOVED_TO = "mufakat.movedTo";
+const MOVED_FROM = "mufakat.movedFrom";
+
+const GLOBAL_LIMITS = ["concurrency", "max", "duration"];
+
+type Meta = Readonly<Record<string, string>>;
+
+export async function pauseAll(routes: readonly Route[]): Promise<void> {
+  const move = hashOf(routes);
+  const metas = await Promise.all(
+    routes.map(async (route) => ({
+      route,
+      source: await readMeta(route.from, move),
+      target: await readMeta(route.to, move),
+    })),
+  );
+  for (const { route, source, target } of metas) {
+    route.wasInterrupted = MOVE in source;
+    const mark = source[MOVED_TO] || randomUUID();
+    await route.from.backend.setQueueMeta({ [MOVE]: move, [STAYS_PAUSED]: Number(isPaused(source)), [MOVED_TO]: mark });
+    const settings = await settingsFor(route.to, source, target);
+    await route.to.backend.setQueueMeta({ ...settings, [MOVE]: move, [MOVED_FROM]: mark, [MOVED_TO]: "" });
+  }
+  for (const { to } of routes) await to.backend.pause(true);
+  for (const { from } of routes) await from.backend.pause(true);
+}
+
+export async function resumeAll(routes: readonly Route[]): Promise<void> {
+  for (const { backend } of [...routes.map(({ to }) => to), ...routes.map(({ from }) => from)]) {
+    if ((await backend.getQueueMetaField(STAYS_PAUSED)) === "0") await backend.pause(false);
+    await backend.removeQueueMetaFields([MOVE, STAYS_PAUSED]);
+  }
+}
+
+function hashOf(routes: readonly Route[]): string {
+  const lines = routes.map(({ from, to, idPrefix }) =>
+    JSON.stringify([from.kind, from.backend.qualifiedName, to.kind, to.backend.qualifiedName, idPrefix]),
+  );
+  return createHash("sha256").update(lines.toSorted().join("\n")).digest("hex");
+}
+
+/** Another move would not recognize the copies of an unfinished one, and could tear its flows apart. */
+async function readMeta({ backend }: Store, move: string): Promise<Meta> {
+  const meta = await backend.getQueueMeta();
+  if ((meta[MOVE] ?? move) === move) return meta;
+  const message = `The queue ${backend.qualifiedName} is part of an unfinished move. Finish that first: call moveJobs with the same pairs and idPrefix as then.`;
+  throw new MufakatError("bad_request", message);
+}
+
+/** Whether the application has paused the queue. */
+function isPaused(meta: Meta): boolean {
+  return MOVE in meta ? meta[STAYS_PAUSED] === "1" : "paused" in meta;
+}
+
+/** The target's own settings win, except on a move back, where they date from before the first move. */
+async function settingsFor(to: Store, source: Meta, target: Meta): Promise<Record<string, string | number>> {
+  const wereHandedOver = Boolean(source[MOVED_TO]) && source[MOVED_TO] === target[MOVED_FROM];
+  if (wereHandedOver) return { [STAYS_PAUSED]: Number(isPaused(target)) };
+  const isBack = Boolean(target[MOVED_TO]) && target[MOVED_TO] === source[MOVED_FROM];
+  if (isBack) await to.backend.removeQueueMetaFields(GLOBAL_LIMITS);
+  const own = isBack ? {} : target;
+  const taken = Object.entries(source).filter(([name]) => GLOBAL_LIMITS.includes(name) && !(name in own));
+  return { ...Object.fromEntries(taken), [STAYS_PAUSED]: Number(isPaused(source) || isPaused(own)) };
+}

@@ -1,0 +1,124 @@
+// What a move needs from a queue's store, beyond BullMQ's backend. That cannot read a retry's due time, nor write a
+// job's attempts or the results of its children.
+import type { IQueueBackend, JobJson } from "bullmq";
+import { MufakatError } from "../../client/errors.ts";
+import type { ChildKind, JobState } from "../../jobs/fields.ts";
+import { limits } from "../../kernel/limits.ts";
+
+/** The lists of unfinished jobs, in the order in which their jobs run. BullMQ 5 kept a paused queue's jobs apart. */
+export const LISTS = ["active", "paused", "waiting", "prioritized", "delayed", "waiting-children"] as const;
+export type List = (typeof LISTS)[number];
+
+export interface StoredJob {
+  readonly json: JobJson;
+  /** A job whose lock has ended is `waiting`. */
+  readonly state: JobState;
+  /** When a delayed job is due, or when the job finished or began to wait for children. */
+  readonly atMs: number;
+  /** The timestamp as the store has it. It tells the job from a later one with the same id. */
+  readonly stamp: string;
+  readonly hasLogs: boolean;
+  readonly hasChildren: boolean;
+  /** Set if the job holds its deduplication id. A `ttlMs` of 0 lasts until it finishes. */
+  readonly hold: { readonly ttlMs: number; readonly successor: Successor | undefined } | undefined;
+}
+
+/** The job that `keepLastIfActive` keeps back. */
+export type Successor = Pick<JobJson, "id" | "name" | "data" | "opts">;
+
+export interface Child {
+  /** `PREFIX:QUEUE:ID` */
+  readonly key: string;
+  readonly kind: ChildKind;
+  /** The result as JSON, or the reason of an ignored failure. */
+  readonly value: string;
+}
+
+export interface WholeJob extends StoredJob {
+  readonly logs: readonly string[];
+  readonly children: readonly Child[];
+}
+
+export interface StoredScheduler {
+  readonly id: string;
+  /** Its latest job has the id `repeat:ID:NEXT_MS`. */
+  readonly nextMs: number;
+  /** The fields of its hash in Redis. */
+  readonly fields: Readonly<Record<string, string>>;
+}
+
+/** Every write can be repeated, and none emits an event or releases a parent. Only a paused queue takes a `put`. */
+export interface Store {
+  readonly kind: "redis" | "mufakat";
+  readonly backend: IQueueBackend;
+  /** @throws if the store cannot take part in a move */
+  prepare(): Promise<void>;
+  /** Whether the queue has ever had a job. */
+  wasUsed(): Promise<boolean>;
+  /** Reads the first of the jobs, and as many more as fit into an answer. */
+  read(ids: readonly string[]): Promise<(StoredJob | undefined)[]>;
+  /** @returns why the store could never keep the job */
+  objection(job: WholeJob): string | undefined;
+  /** Stores each job whose id is free, in order. @returns for each job the limit that refused it, if any */
+  put(jobs: readonly StoredJob[]): Promise<(Error | undefined)[]>;
+  /** Gives a stored job its logs, children and deduplication id. @returns the limit that refused them, if any */
+  putParts(job: WholeJob): Promise<Error | undefined>;
+  /** Removes each job that has this stamp and no lock. An empty stamp removes a listed id that has no job. */
+  drop(jobs: readonly { readonly id: string; readonly stamp: string }[]): Promise<void>;
+  readScheduler(id: string): Promise<StoredScheduler | undefined>;
+  /** Stores the scheduler without a job, if its id is free. @returns the limit that refused it, if any */
+  putScheduler(scheduler: StoredScheduler): Promise<Error | undefined>;
+  /** Leaves the scheduler's job. */
+  dropScheduler(id: string): Promise<void>;
+}
+
+/** A page of ids, of which the first runs first. */
+export async function listIds({ backend }: Store, list: List | "repeat", start: number): Promise<string[]> {
+  const [ids = []] = await backend.getRanges([list as JobState], start, start + limits.maxMovedJobs - 1, true);
+  return list === "active" || list === "paused" || list === "waiting" ? ids.toReversed() : ids;
+}
+
+export async function countJobs({ backend }: Store, lists: readonly (List | "repeat")[]): Promise<number> {
+  return (await backend.getCounts(lists as JobState[])).reduce((sum, count) => sum + count, 0);
+}
+
+/** Reads jobs in portions that fit into memory. */
+export async function* readJobs(
+  store: Store,
+  ids: readonly string[],
+): AsyncGenerator<{ jobs: StoredJob[]; missing: string[] }> {
+  for (let start = 0; start < ids.length;) {
+    const asked = ids.slice(start, start + limits.maxMovedJobs);
+    const found = await store.read(asked);
+    start += found.length;
+    const missing = asked.filter((_, at) => at < found.length && found[at] === undefined);
+    yield { jobs: found.filter((job) => job !== undefined), missing };
+  }
+}
+
+export async function readParts({ backend }: Store, job: StoredJob): Promise<WholeJob> {
+  const { id } = job.json;
+  const logs = job.hasLogs ? (await backend.getJobLogs(id, 0, -1, true)).logs : [];
+  if (!job.hasChildren) return { ...job, logs, children: [] };
+  const { processed, ignored, failed, unprocessed } = await backend.getDependencies(id, {});
+  // On Redis, BullMQ omits a list whose read has failed.
+  if (!processed || !ignored || !failed || !unprocessed) {
+    throw new MufakatError("no_connection", `The children of ${backend.toKey(id)} could not be read. Move again.`);
+  }
+  const children = [
+    ...Object.entries(processed).map(([key, value]): Child => ({
+      key,
+      kind: "processed",
+      value: JSON.stringify(value),
+    })),
+    ...Object.entries(ignored).map(([key, value]): Child => ({ key, kind: "ignored", value: String(value) })),
+    ...failed.map((key): Child => ({ key, kind: "failed", value: "" })),
+    ...unprocessed.map((key): Child => ({ key, kind: "unprocessed", value: "" })),
+  ];
+  return { ...job, logs, children };
+}
+
+export function resumedEarly({ backend }: Store): MufakatError {
+  const message = `The queue ${backend.qualifiedName} was resumed during its move. Stop what resumes it, and call moveJobs again.`;
+  return new MufakatError("bad_request", message);
+}

@@ -1,10 +1,13 @@
 import * as bullmq from "bullmq";
+import { backendAccessOf } from "../client/backend-access.ts";
 import type { Cluster } from "../client/cluster.ts";
+import type { MufakatError } from "../client/errors.ts";
 import type { JobCommand } from "../jobs/commands.ts";
 import type { AnswerOf, JobQuestion } from "../jobs/questions.ts";
 import type { JobResult } from "../jobs/results.ts";
 import { closed, forBullmq } from "./errors.ts";
 import { JobLink } from "./link.ts";
+import { OutageWatch } from "./outages.ts";
 
 /** Read as the module loads, because the application's tests may replace them with fakes. */
 const { setTimeout, clearTimeout } = globalThis;
@@ -40,13 +43,21 @@ export class Session {
   private readonly closer = new AbortController();
   /** Aborts when the session has closed, and ends the calls that still repeat. */
   private readonly ender = new AbortController();
+  private readonly outages: OutageWatch;
   private pending = 0;
+  private releaseClient: (() => void) | undefined;
 
-  /** @param isPatient makes calls outlast an outage, as a Worker's must. A producer's fail after the client's timeout. */
+  /**
+   * @param isPatient makes calls outlast an outage, as a Worker's must. A producer's fail after the client's timeout.
+   * @param onOutage gets the failures that the application should hear of, although the calls go on
+   */
   constructor(
     private readonly cluster: Cluster,
     private readonly isPatient: boolean,
-  ) {}
+    private readonly onOutage?: (error: Error) => void,
+  ) {
+    this.outages = new OutageWatch(cluster);
+  }
 
   /** Aborts when the session begins to close. */
   get signal(): AbortSignal {
@@ -78,7 +89,7 @@ export class Session {
   async greet<Question extends JobQuestion>(prefix: string, question: Question): Promise<AnswerOf<Question["type"]>> {
     for (const { signal } = this; ; await pause(RETRY_MS, signal)) {
       try {
-        return await this.keepOpen(() => new JobLink(this.cluster, prefix).wait(question, 0, signal));
+        return await this.keepOpen(() => new JobLink(this.watchedClient, prefix).wait(question, 0, signal));
       } catch (error) {
         if (!this.isPatient || signal.aborted || !(error instanceof bullmq.ConnectionClosedError)) throw error;
       }
@@ -89,25 +100,48 @@ export class Session {
   async close(): Promise<void> {
     this.closer.abort();
     if (this.pending > 0) await pause(CLOSE_MS, this.ender.signal);
-    this.ender.abort();
+    this.end();
   }
 
   /** Makes `close` wait for the task, which may make several calls. */
   async keepOpen<Reply>(task: () => Promise<Reply>): Promise<Reply> {
     if (this.ender.signal.aborted) throw closed();
     this.pending++;
+    this.releaseClient ??= backendAccessOf(this.cluster)?.retain();
     try {
       return await task();
     } catch (error) {
       throw forBullmq(error, this.isPatient);
     } finally {
-      if (--this.pending === 0 && this.signal.aborted) this.ender.abort();
+      if (--this.pending === 0 && this.signal.aborted) this.end();
     }
   }
 
+  private end(): void {
+    this.ender.abort();
+    // A call that still repeats would connect the client again.
+    if (this.pending > 0) return;
+    this.releaseClient?.();
+    this.releaseClient = undefined;
+  }
+
+  private readonly watchedClient: Pick<Cluster, "call"> = {
+    call: async (name, input, options) => {
+      const output = await this.cluster.call(name, input, { ...options, onAttemptFailed: this.onAttemptFailed });
+      this.outages.answered();
+      return output;
+    },
+  };
+
+  private readonly onAttemptFailed = (cause: MufakatError): void => {
+    if (this.signal.aborted) return;
+    const error = this.outages.failed(cause, performance.now());
+    if (error !== undefined) this.onOutage?.(error);
+  };
+
   private linkTo(prefix: string): JobLink {
-    const { links, cluster, isPatient, ender } = this;
-    const link = links.get(prefix) ?? new JobLink(cluster, prefix, isPatient ? ender.signal : undefined);
+    const { links, watchedClient, isPatient, ender } = this;
+    const link = links.get(prefix) ?? new JobLink(watchedClient, prefix, isPatient ? ender.signal : undefined);
     links.set(prefix, link);
     return link;
   }

@@ -29,6 +29,8 @@ export interface CallOptions extends RequestOptions {
   readonly retryMs?: number | undefined;
   /** Called just before each attempt. The result belongs to the last attempt. */
   readonly onSend?: (() => void) | undefined;
+  /** Called after each failed attempt, also if another follows. */
+  readonly onAttemptFailed?: ((error: MufakatError) => void) | undefined;
   /** Called when a `queues.subscribe` has confirmed its acks and waits. Only the connection reports that. */
   readonly onWaiting?: (() => void) | undefined;
 }
@@ -108,6 +110,8 @@ export class Caller {
   private readonly ids = new RequestIds();
   private closing: Promise<void> | undefined;
   private isClosed = false;
+  private jobUsers = 0;
+  private servesOnlyJobs = true;
   private giveUp: (() => void) | undefined;
 
   constructor(private readonly options: CallerOptions) {
@@ -133,6 +137,17 @@ export class Caller {
   on(event: CallerEvent, listener: () => void): () => void {
     this.listeners[event].add(listener);
     return () => void this.listeners[event].delete(listener);
+  }
+
+  /**
+   * Disconnects when the last of BullMQ's objects has closed, so that the process can exit. The next call connects again.
+   * A client that has made other calls stays connected, because locks and deliveries may depend on its connections.
+   */
+  retainForJobs(): () => void {
+    this.jobUsers++;
+    return () => {
+      if (--this.jobUsers === 0 && this.servesOnlyJobs) this.nodes.disconnect();
+    };
   }
 
   /** A holder calls this every second, so that it learns of a replaced cluster before its next request. */
@@ -191,6 +206,7 @@ export class Caller {
     const needsId = route.takesId === true && idempotencyKey === undefined && input["request_id"] === undefined;
     const sequence = needsId ? ids.take() : undefined;
     let retries: Retries | undefined;
+    this.servesOnlyJobs &&= name.startsWith("jobs.") || name === "cluster.status";
     try {
       for (let elapsedMs = 0; ; elapsedMs = clock.monotonicMs() - startMs) {
         let node: RemoteNode | undefined;
@@ -224,6 +240,7 @@ export class Caller {
           const error =
             cause instanceof MufakatError ? cause : new MufakatError("bad_request", messageOf(cause), { cause });
           if (node !== undefined && error.retryable && error.code !== "limit") nodes.failed(node);
+          options.onAttemptFailed?.(error);
           const failedAtMs = clock.monotonicMs() - startMs;
           retries ??= new Retries(error, repetitionOf(route, options), budgetMs, retryMs);
           retries.record(error, node, failedAtMs - elapsedMs);

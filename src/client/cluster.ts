@@ -68,6 +68,7 @@ const callOptions: Known<CallOptions> = {
   attemptMs: readLimit,
   retryMs: readLimit,
   onSend: readHook,
+  onAttemptFailed: readListener,
   onWaiting: readListener,
 };
 
@@ -91,7 +92,13 @@ export function clusterOver(caller: Caller, nearCache?: NearCacheOptions): Clust
         const options = readOptions("call", given, callOptions);
         const onSend = bindContext(options.onSend);
         const onWaiting = options.onWaiting && detached(options.onWaiting);
-        return caller.callUntilClosing(name, readInput(name, input) as typeof input, { ...options, onSend, onWaiting });
+        const onAttemptFailed = options.onAttemptFailed && detached(options.onAttemptFailed);
+        return caller.callUntilClosing(name, readInput(name, input) as typeof input, {
+          ...options,
+          onSend,
+          onWaiting,
+          onAttemptFailed,
+        });
       } catch (error) {
         return Promise.reject(error);
       }

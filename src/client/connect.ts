@@ -1,4 +1,5 @@
 import { limits } from "./api/limits.ts";
+import { type ClientSettings, withBackendAccess } from "./backend-access.ts";
 import { Caller, type TraceHook } from "./caller.ts";
 import { type Clock, systemClock } from "./clock.ts";
 import { type Cluster, clusterOver } from "./cluster.ts";
@@ -126,7 +127,25 @@ export function connect(
     caller.on("replaced", detached(onClusterReplaced));
     return caller;
   };
-  return isWorkerd ? perRequest(create) : clusterOver(create(), options.nearCache);
+  if (isWorkerd) return perRequest(create);
+  const caller = create();
+  const settings = portableSettings(urls, options);
+  return withBackendAccess(clusterOver(caller, options.nearCache), {
+    settings: () => settings,
+    retain: () => caller.retainForJobs(),
+  });
+}
+
+function portableSettings(urls: readonly string[], options: Settings): ClientSettings | undefined {
+  const { ca, timeoutMs, transport, discover, followLeaders } = options;
+  // The in-memory cluster has a name that no resolver knows.
+  if (typeof transport === "function" || urls.some((url) => new URL(url).hostname.endsWith(".invalid")))
+    return undefined;
+  return { urls, token: tokenOf(options), ca, timeoutMs, transport, discover, followLeaders };
+}
+
+function tokenOf({ token }: Settings): string | undefined {
+  return (token ?? variable("MUFAKAT_TOKEN"))?.trim() || undefined;
 }
 
 /** Anything that is wrongly taken for the options would send the client to the default address. */
@@ -158,7 +177,7 @@ function warnOfReplacement(): void {
 function transportOf(options: Settings, clock: Clock): Transport {
   const { transport } = options;
   if (typeof transport === "function") return transport;
-  const token = (options.token ?? variable("MUFAKAT_TOKEN"))?.trim() || undefined;
+  const token = tokenOf(options);
   if (token !== undefined && !/^[ -~]+$/.test(token)) throw badOption("The token must be printable ASCII.");
   const { fetch, WebSocket } = networkOf(options);
   const http = httpTransport({ clock, fetch, token });

@@ -32,6 +32,8 @@ export class Nodes {
   private readonly homes: KeyHomes | undefined;
   private connecting: Promise<void> | undefined;
   private isClosed = false;
+  /** No link opens until the next attempt. */
+  private isDisconnected = false;
 
   constructor(
     private readonly options: NodeOptions,
@@ -43,6 +45,7 @@ export class Nodes {
 
   /** @returns undefined if the request must wait for a link; call {@link connect} then */
   choose(operation: string, queue: unknown, key: unknown, wallMs: number): RemoteNode | undefined {
+    this.isDisconnected = false;
     for (const node of this.nodes) node.dropIfIdle(wallMs);
     if (this.homes && typeof key === "string") return this.homes.choose(key);
     const id = this.options.followLeaders !== false && this.leaderOf(operation, queue);
@@ -100,6 +103,15 @@ export class Nodes {
     this.nodes.sort((a, b) => Number(a === node) - Number(b === node));
   }
 
+  /** Closes the links that carry no request, and abandons those that are opening. */
+  disconnect(): void {
+    this.isDisconnected = true;
+    for (const node of this.nodes) {
+      if (!node.isOpen) node.drop(connectionError(node.url, "the connection was abandoned", "unknown"));
+      else if (!node.hasRequests) node.drop(closedError());
+    }
+  }
+
   close(): void {
     this.isClosed = true;
     for (const node of this.nodes) node.drop(closedError("unknown"));
@@ -114,7 +126,7 @@ export class Nodes {
   private async openAnother(): Promise<void> {
     const opening = new Set<Promise<unknown>>();
     for (const node of this.nodes.filter(({ isOpen }) => !isOpen)) {
-      if (this.isClosed || this.firstUsable()) return;
+      if (this.isClosed || this.isDisconnected || this.firstUsable()) return;
       const opened: Promise<unknown> = node.open().then(() => opening.delete(opened));
       opening.add(opened);
       await settles(this.options.clock, Promise.race(opening), STAGGER_MS);

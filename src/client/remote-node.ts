@@ -61,6 +61,11 @@ export class RemoteNode {
     return this.isOpen && !this.link?.refresh;
   }
 
+  /** The link's own probe does not count. */
+  get hasRequests(): boolean {
+    return this.pending.items.some((pending) => pending && pending.route !== routes["node.health"]);
+  }
+
   get isAvoided(): boolean {
     return this.avoidUntilMs > Number.NEGATIVE_INFINITY && this.clock.monotonicMs() < this.avoidUntilMs;
   }

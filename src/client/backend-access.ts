@@ -1,0 +1,29 @@
+/** What another process or thread needs to reach the same cluster. It survives JSON. */
+export interface ClientSettings {
+  readonly urls: readonly string[];
+  readonly token?: string | undefined;
+  readonly ca?: string | undefined;
+  readonly timeoutMs?: number | undefined;
+  readonly transport?: "http" | "connection" | undefined;
+  readonly discover?: boolean | undefined;
+  readonly followLeaders?: boolean | undefined;
+}
+
+/** What `mufakat/bullmq` needs of a client besides its public methods. */
+export interface BackendAccess {
+  /** @returns undefined if only this process can reach the cluster, as with one in memory */
+  settings(): ClientSettings | undefined;
+  /** Counts one of BullMQ's objects as a user of the client. @returns a function to call once, when it has closed */
+  retain(): () => void;
+}
+
+/** The symbol is global, because the backend and the client may come from two copies of the library. */
+const ACCESS = Symbol.for("mufakat.backendAccess");
+
+export function withBackendAccess<Client extends object>(client: Client, access: BackendAccess): Client {
+  return Object.assign(client, { [ACCESS]: access });
+}
+
+export function backendAccessOf(client: object): BackendAccess | undefined {
+  return (client as { [ACCESS]?: BackendAccess })[ACCESS];
+}

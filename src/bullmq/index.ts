@@ -1,11 +1,15 @@
 // The public interface of `mufakat/bullmq`.
 import type { BackendFactory, IQueueBackend } from "bullmq";
+import * as bullmq from "bullmq";
+import { backendAccessOf } from "../client/backend-access.ts";
 import type { Cluster } from "../client/cluster.ts";
 import { MufakatError } from "../client/errors.ts";
 import { JobBackend } from "./backend.ts";
-import { checkVersion } from "./errors.ts";
 import type { BackendOptions } from "./options.ts";
+import { loadedCopies } from "./preload/copies.ts";
+import { prepareSandboxes } from "./preload/sandbox.ts";
 import { pause, Session } from "./session.ts";
+import { checkBullmqVersion } from "./version.ts";
 
 export { moveJobs } from "./move/move-jobs.ts";
 export type { LeftJob, MoveOptions, MoveProgress, MoveReport, QueuePair } from "./move/types.ts";
@@ -29,7 +33,8 @@ const CANCEL_AGAIN_MS = 250;
  * Makes BullMQ keep its jobs in the cluster. Pass the result to `setDefaultBackendFactory`, to `withBackend`, or as a
  * constructor's last argument. The `connection` option is ignored, but a Worker insists on one: `{}` will do.
  *
- * Close BullMQ's objects before the client.
+ * Sandboxed processors inherit the default backend. A client that only BullMQ uses lets the process exit once BullMQ's
+ * objects are closed. Close any other client after them.
  *
  * @throws {MufakatError} `bad_request` if BullMQ is not version 6.2 or a later 6
  * @example
@@ -41,19 +46,42 @@ const CANCEL_AGAIN_MS = 250;
  * ```
  */
 export function backend(cluster: Cluster): BackendFactory<IQueueBackend, unknown> {
-  checkVersion();
+  checkBullmqVersion(bullmq.Queue);
   if (typeof (cluster as Partial<Cluster> | undefined)?.call !== "function") {
     throw new MufakatError("bad_request", "backend takes a client, as in `backend(connect(urls))`.");
   }
-  return (
+  const factory: BackendFactory<IQueueBackend, unknown> = (
     queue,
     options: BackendOptions,
     { blocking: isListener = false, withBlockingConnection: isWorker = false } = {},
   ) => {
-    const made = new JobBackend(new Session(cluster, isWorker || isListener), queue, options);
+    const session = new Session(cluster, isWorker || isListener, (error) => made.emit("error", error));
+    const made: JobBackend = new JobBackend(session, queue, options);
+    if (isListener) closeDuplicateClient(options);
+    if (isWorker) {
+      prepareSandboxes(options, import.meta.url, () =>
+        isDefault(factory) ? { settings: backendAccessOf(cluster)?.settings() } : undefined,
+      );
+    }
     if (isWorker) void made.setName(made.clientName(options.name ? `:w:${options.name}` : ""));
     return made;
   };
+  return factory;
+}
+
+/** A linked package imports another copy of BullMQ than the application does. */
+function isDefault(factory: unknown): boolean {
+  const copies: Partial<typeof bullmq>[] = [bullmq, ...loadedCopies().map((copy) => copy.exports)];
+  return copies.some((copy) => copy.getDefaultBackendFactory?.() === factory);
+}
+
+/**
+ * In BullMQ 6.2, QueueEvents duplicates the application's Redis client and leaves the duplicate to its backend. It would
+ * keep the process alive. By 6.7, the backend gets the application's own client, which must stay open.
+ */
+function closeDuplicateClient(options: object): void {
+  const { connection } = options as { readonly connection: { disconnect(): void } };
+  if (bullmq.isRedisInstance(connection) && String(bullmq.QueueEvents).includes(".duplicate(")) connection.disconnect();
 }
 
 /**

@@ -70,6 +70,35 @@ describe("three nodes that require tokens", () => {
     await worker.close();
   });
 
+  test("a client disconnects with its last queue and connects for the next, unless it has other uses", async () => {
+    const sockets: WebSocket[] = [];
+    class WatchedSocket extends WebSocket {
+      constructor(url: string, protocol: string) {
+        super(url, protocol);
+        sockets.push(this);
+      }
+    }
+    const isConnected = (): boolean => sockets.some(({ readyState }) => readyState <= WebSocket.OPEN);
+    await using app = appOn(nodes, { ...nodes.credentials, WebSocket: WatchedSocket });
+    const useTwoQueues = async (prefix: string): Promise<void> => {
+      const queues = [app.queue("a", prefix), app.queue("b", prefix)];
+      for (const queue of queues) {
+        await queue.add("", {});
+        await queue.close();
+        if (queue === queues[0]) expect(isConnected()).toBe(true);
+      }
+    };
+    for (const prefix of ["one", "two", "three"]) {
+      // This queue closes while its connection opens.
+      await app.queue("a", prefix).close();
+      await useTwoQueues(prefix);
+      await eventually(() => !isConnected(), { what: "the end of all connections" });
+    }
+    await app.cluster.call("locks.list", {});
+    await useTwoQueues("four");
+    expect([isConnected(), app.errors]).toEqual([true, []]);
+  });
+
   test("after kill -9 of the leader under load, every job runs once, `waitUntilFinished` returns, and cancelling works", async () => {
     await using app = appOn(nodes, { ...nodes.credentials, timeoutMs: 60_000 });
     const [queue, events] = [app.queue(), app.events()];
@@ -170,10 +199,11 @@ test.if(has("redis-server"))("a cluster with the Redis store says to use BullMQ 
   await expectRefusal(["--queue-store", "redis", "--redis", redis.url], /use BullMQ directly/);
 });
 
-test("without any node, a queue's call fails as a connection error, and a worker waits until it is closed", async () => {
+test("without any node, a queue's call fails as a connection error, and a worker reports the address", async () => {
   await using app = new BullmqApp(connect(`127.0.0.1:${freePorts(1)[0]}`, { timeoutMs: 200 }));
   const worker = app.worker(async () => {});
+  const error = await eventually(() => app.errors[0], { what: "the worker's error" });
+  expect(error.message).toMatch(/^BullMQ cannot reach mufakat: http:..127.0.0.1:\d+ does not answer/);
   await expect(app.queue().add("", {})).rejects.toBeInstanceOf(ConnectionClosedError);
   await worker.close();
-  expect(app.errors).toEqual([]);
 });

@@ -312,7 +312,7 @@ describe.if(has("registry", "redis-server", "chromium"))(
       expect(await shop.stop()).toBe("");
     });
 
-    test("with the README's line, runs each job once across a killed leader, and bull-board manages them", async () => {
+    test("with the README's variables, runs each job once across a killed leader, and bull-board manages them", async () => {
       await using nodes = await ProcessCluster.start({ size: 3, flags: SLOW_HEARTBEATS });
       await nodes.featureLevelRaised();
       await using cluster = connect(nodes.url("node1"));

@@ -170,7 +170,7 @@ describe("the direction of imports", () => {
   test("names files with their extension", () => {
     const short = everything.flatMap((file) =>
       importsOf(file)
-        .filter((target) => target.startsWith(".") && !/\.(ts|tsx|json|lua)$/.test(target))
+        .filter((target) => target.startsWith(".") && !/\.(ts|tsx|mjs|json|lua)$/.test(target))
         .map((target) => `${file.path} → ${target}`),
     );
     expect(short).toEqual([]);

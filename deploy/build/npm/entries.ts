@@ -16,6 +16,7 @@ export const clientEntries: readonly Entry[] = [
   { subpath: ".", module: "client/index", onNode: "client/node" },
   { subpath: "./hono", module: "client/hono" },
   { subpath: "./bullmq", module: "bullmq/index" },
+  { subpath: "./bullmq/register", module: "bullmq/register" },
 ];
 
 /** The in-memory cluster runs the server's code, so only the full package has it. */

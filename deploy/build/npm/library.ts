@@ -43,7 +43,9 @@ export async function buildLibrary(folder: string, entries: readonly Entry[] = a
 
 /** Bun splits only ES modules into chunks, so each of them is converted by itself. */
 async function asCommonJs(path: string): Promise<string> {
-  const { outputs } = await Bun.build({ entrypoints: [path], format: "cjs", target: "node", external: ["*"] });
+  // Bun would otherwise write the path of the build in its place.
+  const define = { "import.meta.url": "module.filename" };
+  const { outputs } = await Bun.build({ entrypoints: [path], define, format: "cjs", target: "node", external: ["*"] });
   const text = (await outputs[0]?.text()) ?? "";
   const head = `"use strict";\n${/\bText(En|De)coder\b/.test(text) ? TEXT_CODERS : ""}`;
   // Bun's comment holds the path of the build.

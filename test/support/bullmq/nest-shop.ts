@@ -1,6 +1,6 @@
 /** Installs and drives the NestJS service in test/consumers/nest, and its bull-board. */
 import { expect } from "bun:test";
-import { cpSync, readFileSync, writeFileSync } from "node:fs";
+import { cpSync } from "node:fs";
 import { join } from "node:path";
 import type { Browser, Page } from "playwright-core";
 import { cleanEnvironment } from "../cluster/process-cluster.ts";
@@ -40,9 +40,6 @@ export async function installShop(project: string, tarball: string): Promise<voi
     ...PACKAGES,
   );
   cpSync(join(projectRoot, "test/consumers/nest"), join(project, "src"), { recursive: true });
-  // The same service, below the lines that the README tells its owner to add.
-  const added = /```js\n(import [^`]*"mufakat\/bullmq"[^`]*)```/.exec(readPage("README.md"))![1]!;
-  writeFileSync(join(project, "src/moved.ts"), added + readFileSync(join(project, "src/main.ts"), "utf8"));
   const decorators = { experimentalDecorators: true, emitDecoratorMetadata: true };
   const checks = { strict: true, target: "es2022", module: "nodenext", skipLibCheck: true, types: ["node"] };
   writeJson(project, "tsconfig.json", {
@@ -60,22 +57,21 @@ export class Shop implements AsyncDisposable {
   private output = "";
   private errors = "";
 
-  private constructor(cwd: string, program: string, redisPort: number) {
-    const env = { ...cleanEnvironment(), PORT: String(this.port), REDIS_PORT: String(redisPort) };
-    this.process = Bun.spawn(["node", program], { cwd, env, stdio: ["ignore", "pipe", "pipe"] });
+  private constructor(cwd: string, redisPort: number, variables: object = {}) {
+    const env = { ...cleanEnvironment(), ...variables, PORT: String(this.port), REDIS_PORT: String(redisPort) };
+    this.process = Bun.spawn(["node", "dist/main.js"], { cwd, env, stdio: ["ignore", "pipe", "pipe"] });
     void this.collect(this.process.stdout, "output");
     void this.collect(this.process.stderr, "errors");
   }
 
   static onRedis(project: string, port: number): Shop {
-    return new Shop(project, "dist/main.js", port);
+    return new Shop(project, port);
   }
 
-  /** The service keeps its settings for Redis, where nothing listens. */
+  /** The service gets the README's variables. It keeps its settings for Redis, where nothing listens. */
   static onMufakat(project: string, ports: readonly number[]): Shop {
-    const program = join(project, "dist/moved.js");
-    writeFileSync(program, withPorts(readFileSync(program, "utf8"), ports));
-    return new Shop(project, program, freePorts(1)[0]!);
+    const lines = withPorts(readPage("README.md"), ports).matchAll(/^(MUFAKAT_URL|NODE_OPTIONS)="?([^"\n]+)/gm);
+    return new Shop(project, freePorts(1)[0]!, Object.fromEntries([...lines].map((line) => line.slice(1))));
   }
 
   /** Places orders before, during and after the fault. Every order must get its total, and every job must run once. */

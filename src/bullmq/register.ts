@@ -1,0 +1,71 @@
+// `mufakat/bullmq/register` makes the cluster the default backend of every copy of BullMQ in the process. NODE_OPTIONS
+// also reaches npm and other tools, so the client loads only when the application creates one of BullMQ's objects.
+import { createRequire } from "node:module";
+import type { Cluster } from "../client/cluster.ts";
+import { MufakatError } from "../client/errors.ts";
+import type * as clientEntry from "../client/index.ts";
+import { warnOnce } from "../client/warnings.ts";
+import type * as backendEntry from "./index.ts";
+import type { BullmqModule } from "./preload/copies.ts";
+import { libraryFile } from "./preload/library-file.ts";
+import { watchRedisConnections } from "./preload/redis-guard.ts";
+import { requireWithCopy, watchCopies } from "./preload/require-hook.ts";
+import { readClientSettings } from "./preload/settings.ts";
+import { preloadInBunThreads, warnIfBunThreadsAreMissed } from "./preload/threads.ts";
+import { checkBullmqVersion } from "./version.ts";
+
+type Factory = ReturnType<typeof backendEntry.backend>;
+
+/** A sandbox may load this module twice: through NODE_OPTIONS, and through the flag that its worker adds. */
+const REGISTERED = Symbol.for("mufakat.bullmq.registered");
+
+/** The `RedisConnection` class of each copy whose default is the cluster. */
+const knownConnections = new Set<new (...parameters: never[]) => object>();
+let cluster: Cluster | undefined;
+
+/** It runs late, because the application may first load its variables from a file. */
+function connectClient(): Cluster {
+  const { urls, ...options } = readClientSettings();
+  const file = libraryFile(import.meta.url, "client/node");
+  return (createRequire(file)(file) as typeof clientEntry).connect(urls, options);
+}
+
+function loadFactory(copy: BullmqModule): Factory {
+  cluster ??= connectClient();
+  return (requireWithCopy(libraryFile(import.meta.url, "bullmq/index"), copy) as typeof backendEntry).backend(cluster);
+}
+
+function setDefault(copy: BullmqModule): void {
+  const { Queue, RedisConnection } = copy.require("./classes");
+  checkBullmqVersion(Queue, copy.filename);
+  const defaults = copy.require("./utils/create-backend");
+  let factory: Factory | undefined;
+  const lazyFactory: Factory = (...parameters) => {
+    factory ??= loadFactory(copy);
+    // A factory prepares its workers' sandboxes only while it is the default itself.
+    if (defaults.getDefaultBackendFactory() === lazyFactory) defaults.setDefaultBackendFactory(factory);
+    return factory(...parameters);
+  };
+  defaults.setDefaultBackendFactory(lazyFactory);
+  knownConnections.add(RedisConnection);
+}
+
+function checkRedisConnection(connection: object): void {
+  if (![...knownConnections].some((type) => connection instanceof type)) {
+    throw new MufakatError(
+      "bad_request",
+      'This copy of BullMQ would use Redis: it is bundled, or another loader has hidden it from mufakat. Mark "bullmq" as external in the bundler, or call `setDefaultBackendFactory(backend(connect()))` in the program. Both need BullMQ 6.2 or a later 6.',
+    );
+  }
+  warnOnce("one of BullMQ's objects still uses Redis. It is a Relay, or the program has chosen its backend.");
+}
+
+if (!(REGISTERED in globalThis)) {
+  Object.defineProperty(globalThis, REGISTERED, { value: true });
+  watchRedisConnections(checkRedisConnection);
+  watchCopies(setDefault);
+  if ("Bun" in globalThis) {
+    preloadInBunThreads(libraryFile(import.meta.url, "bullmq/register"));
+    void warnIfBunThreadsAreMissed();
+  }
+}

@@ -37,7 +37,8 @@ function encoded<Value>(field: Field<Value>) {
 
 export const executeJobs = operation({
   name: "jobs.execute",
-  summary: "Run commands of `mufakat/bullmq` in order. The reply has the results of the first, and at least one.",
+  summary:
+    "Run commands of `mufakat/bullmq` in order. The reply has the results of those that ran; send the others again.",
   input: z
     .strictObject({ key_prefix: KeyPrefix, commands: encoded(jobCommands), ...numbered })
     .transform(({ key_prefix: prefix, commands, request_id }) => ({

@@ -50,16 +50,23 @@ export function refusal(reason: RefusalReason, { command, jobId, parentKey, stat
       return new Error("Cannot obliterate non-paused queue");
     case "hasActiveJobs":
       return new Error("Cannot obliterate queue with active jobs");
+    case "missingPart":
+      return new Error(
+        `The cluster no longer has the parts of the flow: it waits ${limits.maxJobStepGapMs / 1000} s for each.`,
+      );
   }
 }
 
+const UPGRADE = "For larger flows, upgrade all nodes to 0.4.0, and remove --hold-level.";
 const FREE_ROOM = "Remove finished jobs with `queue.clean` or `removeOnComplete`, or use more prefixes.";
 
 const LIMIT_MESSAGES: Readonly<Record<JobLimit | "maxFlowJobs" | "maxJobRequestBytes" | "maxCatchUpSteps", string>> = {
   maxJobBytes: `A job's data or result is too large: the limit is ${limits.maxJobBytes} bytes. Store it elsewhere, and pass a reference.`,
   maxJobNoteBytes: `A job's progress or log row is too large: the limit is ${limits.maxJobNoteBytes} bytes. Shorten it.`,
-  maxFlowJobs: `A flow has at most ${limits.maxFlowJobs} jobs. Add further children with the \`parent\` option.`,
-  maxJobRequestBytes: `A flow has at most ${limits.maxJobRequestBytes} bytes. Add further children with the \`parent\` option.`,
+  maxFlowJobs: `A flow has at most ${limits.maxFlowJobs} jobs on this cluster. ${UPGRADE}`,
+  maxJobRequestBytes: `A flow has at most ${limits.maxJobRequestBytes} bytes on this cluster. ${UPGRADE}`,
+  maxLargeFlowJobs: `A flow has at most ${limits.maxLargeFlowJobs} jobs. Divide it into several flows.`,
+  maxLargeFlowBytes: `A flow has at most ${limits.maxLargeFlowBytes} bytes. Store its data elsewhere, and pass references.`,
   maxJobs: `The shard of this prefix is full: it has too many jobs. ${FREE_ROOM}`,
   maxKeptJobBytes: `The shard of this prefix is full: its jobs have too many bytes. ${FREE_ROOM}`,
   maxJobRecords: `The shard of this prefix is full: it has too many log rows, children or deduplication ids. ${FREE_ROOM}`,
@@ -73,7 +80,14 @@ const LIMIT_MESSAGES: Readonly<Record<JobLimit | "maxFlowJobs" | "maxJobRequestB
 };
 
 export function overLimit(limit: keyof typeof LIMIT_MESSAGES): MufakatError {
-  const isSize = ["maxJobBytes", "maxJobNoteBytes", "maxFlowJobs", "maxJobRequestBytes"].includes(limit);
+  const isSize = [
+    "maxJobBytes",
+    "maxJobNoteBytes",
+    "maxFlowJobs",
+    "maxJobRequestBytes",
+    "maxLargeFlowJobs",
+    "maxLargeFlowBytes",
+  ].includes(limit);
   return new MufakatError(isSize ? "too_large" : "limit", LIMIT_MESSAGES[limit], { details: { limit } });
 }
 

@@ -53,7 +53,7 @@ function checkLimits(queues: Queues, jobs: readonly NewJob[]): JobResult | undef
     const size = sizeOf(job);
     if (size > maxJobBytes) return beyond("maxJobBytes");
     bytes += size;
-    for (const record of [job.parent, job.group, job.deduplication]) if (record !== undefined) records += 1;
+    records += countRecords(job);
     if (job.parent === undefined) continue;
     const count = (children.get(linkId(job.parent)) ?? countChildren(queues.open(job.queue), job.parent)) + 1;
     if (count > maxJobChildren) return beyond("maxJobChildren");
@@ -62,12 +62,17 @@ function checkLimits(queues: Queues, jobs: readonly NewJob[]): JobResult | undef
   return table.lacksRoom({ jobs: jobs.length, records, bytes });
 }
 
-function countChildren(from: Queue, key: JobKey): number {
+/** The most rows that a job adds beside its own. */
+export function countRecords({ parent, group, deduplication }: NewJob): number {
+  return Number(parent !== undefined) + Number(group !== undefined) + Number(deduplication !== undefined);
+}
+
+export function countChildren(from: Queue, key: JobKey): number {
   const parent = locate(from, key);
   return parent === undefined ? 0 : from.tables.children.count({ scope: parent.job.head.serial });
 }
 
-function addOne(queue: Queue, job: NewJob): Added {
+export function addOne(queue: Queue, job: NewJob): Added {
   if (job.parent !== undefined && locate(queue, job.parent) === undefined) return refuse("missingParent");
   queue.create();
   countId(queue);

@@ -139,10 +139,9 @@ const readers: {
 
   metrics: (queue, { state }) => readMetrics(queue, state),
 
-  clients({ scope, nowMs, tables }, { type }) {
-    const rows = tables.clients.range({ scope, list: "all", minScore: nowMs + 1 }, { limit: Infinity });
-    return { type, names: rows.map((row) => row.head) };
-  },
+  clients: (queue, { type }) => ({ type, names: liveClients(queue, undefined).map(({ name }) => name) }),
+
+  clientEntries: (queue, { type, id }) => ({ type, clients: liveClients(queue, id) }),
 
   work(queue, { type, wallMs, knownDueMs }) {
     const nextDueMs = nextDue(queue, wallMs);
@@ -153,9 +152,7 @@ const readers: {
   events(queue, { type, after }) {
     const { scope, tables, limits: bounds } = queue;
     if (after === undefined) return { type, events: [], last: tables.events.last(scope) };
-    const read = tables.events.after(scope, after, bounds.maxJobsPerStep);
-    // The difference of two numbers is the bytes between their events.
-    const events = read.filter(({ number }) => number - (read[0]?.number ?? 0) < bounds.maxAnswerBytes);
+    const events = tables.events.after(scope, after, bounds.maxJobsPerStep, bounds.maxAnswerBytes);
     return { type, events, last: events.at(-1)?.number ?? tables.events.last(scope) };
   },
 
@@ -201,6 +198,15 @@ function page<Head, List extends string, Item>(
 /** A job that does not exist has the empty scope 0. */
 function scopeOfJob(queue: Queue, id: string): number {
   return queue.job(id)?.head.serial ?? 0;
+}
+
+function liveClients(
+  { clientScope: scope, nowMs, tables }: Queue,
+  id: string | undefined,
+): { id: string; name: string }[] {
+  const rows =
+    id === undefined ? tables.clients.range({ scope }, { limit: Infinity }) : [tables.clients.get(scope, id)];
+  return rows.flatMap((row) => (row !== undefined && row.score > nowMs ? [{ id: row.id, name: row.head }] : []));
 }
 
 function countsOf(queue: Queue): Record<JobState, number> {

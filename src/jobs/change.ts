@@ -35,14 +35,30 @@ function lacksRoomToGrow(queue: Queue, old: Uint8Array | undefined, value: Uint8
   return bytes > 0 ? queue.table.lacksRoom({ bytes }, true) : undefined;
 }
 
-export function log(queue: Queue, job: Job, { row, keep = Infinity }: CommandOf<"log">): JobResult {
+/** Cuts a log that is far longer than `keep` in steps, before it runs the command (rule J5). */
+export function logInSteps(queue: Queue, job: Job, command: CommandOf<"log">): JobResult | undefined {
   const { table, tables, limits } = queue;
+  const own = { scope: job.head.serial };
+  const excess = command.keep === undefined || !table.hasMomentLevel ? 0 : tables.logs.count(own) - command.keep;
+  if (excess <= limits.maxJobsPerStep) return log(queue, job, command);
+  const refusal = command.row && checkLogRow(queue, command.row, command.keep ?? 0);
+  if (refusal === undefined) table.work += tables.logs.deleteFirst(own, limits.maxJobsPerStep);
+  return refusal;
+}
+
+/** @param count the rows that the log would then have */
+function checkLogRow({ table, limits }: Queue, row: Uint8Array, count: number): JobResult | undefined {
+  if (row.length > limits.maxJobNoteBytes) return beyond("maxJobNoteBytes");
+  if (count > limits.maxJobLogRows) return beyond("maxJobLogRows");
+  return table.lacksRoom({ records: 1, bytes: row.length }, true);
+}
+
+export function log(queue: Queue, job: Job, { row, keep = Infinity }: CommandOf<"log">): JobResult {
+  const { table, tables } = queue;
   const scope = job.head.serial;
   let count = tables.logs.count({ scope });
   if (row !== undefined) {
-    if (row.length > limits.maxJobNoteBytes) return beyond("maxJobNoteBytes");
-    if (Math.min(count + 1, keep) > limits.maxJobLogRows) return beyond("maxJobLogRows");
-    const refusal = table.lacksRoom({ records: 1, bytes: row.length }, true);
+    const refusal = checkLogRow(queue, row, Math.min(count + 1, keep));
     if (refusal !== undefined) return refusal;
     tables.logs.put({ scope, id: String(table.store.nextSerial()), list: "all", head: {}, body: row });
     count += 1;

@@ -1,5 +1,5 @@
 import type { Claim, JobView } from "./fields.ts";
-import { countStart, nextInGroups } from "./groups.ts";
+import { countStart, nextInTurn } from "./groups.ts";
 import { enqueue, GROUPED, place } from "./moves.ts";
 import type { Queue } from "./queue.ts";
 import type { Job } from "./records.ts";
@@ -9,7 +9,7 @@ import { limitedMs, withStart } from "./windows.ts";
 
 export const NOTHING_CLAIMED: ResultOf<"claimed"> = { type: "claimed", jobs: [], limitedMs: 0, nextDueMs: 0 };
 
-/** Takes the jobs without a priority first, then the prioritized ones, then those of groups. */
+/** Takes the jobs without a priority first, then the prioritized ones. Groups take turns with them. */
 export function claimJobs(queue: Queue, claim: Claim, wallMs: number): ResultOf<"claimed"> {
   promoteDue(queue, wallMs);
   const { nowMs } = queue;
@@ -19,15 +19,12 @@ export function claimJobs(queue: Queue, claim: Claim, wallMs: number): ResultOf<
   let bytes = 0;
   for (const token of claim.tokens) {
     if (!mayStart(queue) || limitedMs(queue.head.window, max, nowMs) > 0) break;
-    const job =
-      queue.first("waiting", GROUPED - 1) ??
-      queue.first("prioritized", GROUPED - 1) ??
-      nextInGroups(queue, claim.groups, isSpent);
+    const ungrouped = queue.first("waiting", GROUPED - 1) ?? queue.first("prioritized", GROUPED - 1);
+    const job = nextInTurn(queue, ungrouped, claim.groups, isSpent);
     if (job === undefined) break;
     // A job that is only taken to be failed does not count against the rate limit.
     if (max !== undefined && job.head.deferredFailure === undefined) {
-      const durationMs = claim.limiter?.durationMs ?? queue.head.rateMs ?? 0;
-      queue.change({ window: withStart(queue.head.window, durationMs, nowMs) });
+      queue.change({ window: withStart(queue.head.window, windowMs(queue, claim), nowMs) });
     }
     const view = start(queue, job, { claim, token, wallMs });
     jobs.push(view);
@@ -36,6 +33,11 @@ export function claimJobs(queue: Queue, claim: Claim, wallMs: number): ResultOf<
   }
   const nextDueMs = nextDue(queue, wallMs);
   return { type: "claimed", jobs, limitedMs: limitedMs(queue.head.window, max, nowMs), nextDueMs };
+}
+
+/** The queue's duration overrides the worker's, as in BullMQ 6.9. Lower levels follow 6.7, where the worker's won. */
+function windowMs({ head, table }: Queue, { limiter }: Claim): number {
+  return (table.hasMomentLevel ? (head.rateMs ?? limiter?.durationMs) : (limiter?.durationMs ?? head.rateMs)) ?? 0;
 }
 
 function start(queue: Queue, job: Job, by: { claim: Claim; token: string; wallMs: number }): JobView {

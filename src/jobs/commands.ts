@@ -75,6 +75,16 @@ const iterationFields = {
 export const jobCommand = union([
   // → `added`. One job, many, or flows with each parent before its children. A `limit` adds none of them.
   variant({ type: "add", code: 0, fields: { wallMs: ms, jobs: list(newJob, 0, limits.maxFlowJobs) } }),
+  // → `count` 0. The parts of a larger flow, from index 0 on. The last one commits it, and a `limit` drops it.
+  onQueue(32, "stage", {
+    flow: name,
+    index: varint,
+    isLast: flag,
+    wallMs: ms,
+    jobs: list(newJob, 1, limits.maxFlowJobs),
+  }),
+  // → `added` for one part of a committed flow. It drops a flow that is not committed.
+  onQueue(33, "collect", { flow: name, index: varint }),
 
   // → `claimed`. Promotes the jobs that are due, then takes jobs.
   onQueue(1, "claim", { wallMs: ms, claim }),
@@ -182,8 +192,9 @@ export type CommandOf<Type extends JobCommand["type"]> = Extract<JobCommand, { t
 export function queuesOf(command: JobCommand): string[] {
   if (command.type === "transfer") return [command.queue, ...relatedQueues(command.step)];
   if (command.type === "detach") return [command.queue, command.parent.queue];
-  if (command.type !== "add") return [command.queue];
-  return command.jobs.flatMap(({ queue, parent }) => (parent === undefined ? [queue] : [queue, parent.queue]));
+  if (!("jobs" in command)) return [command.queue];
+  const queues = command.jobs.flatMap(({ queue, parent }) => (parent === undefined ? [queue] : [queue, parent.queue]));
+  return command.type === "add" ? queues : [command.queue, ...queues];
 }
 
 type Types = ReadonlySet<JobCommand["type"]>;
@@ -227,6 +238,7 @@ export function usesReserve(command: JobCommand): boolean {
 }
 
 const RESERVED: Types = new Set([
+  "collect",
   "extend",
   "requeue",
   "giveBack",

@@ -10,24 +10,26 @@ import {
   unclaim,
 } from "./active.ts";
 import { add } from "./add.ts";
-import { log, promote, retry, setData, setDelay, setPriority, setProgress } from "./change.ts";
+import { logInSteps, promote, retry, setData, setDelay, setPriority, setProgress } from "./change.ts";
 import { claimJobs } from "./claim.ts";
 import type { CommandOf, JobCommand } from "./commands.ts";
+import { addFlowStep, collect, stage } from "./large-flows.ts";
 import { type Queue, Queues } from "./queue.ts";
 import type { Job } from "./records.ts";
-import { detach, remove } from "./remove.ts";
+import { detach } from "./remove.ts";
 import { beyond, type JobResult, refuse } from "./results.ts";
 import { advanceScheduler, removeScheduler, setScheduler } from "./schedulers.ts";
 import { announce, forgetDeduplication, pause, publishEvent, setMeta, throttle, trimEvents } from "./settings.ts";
 import { obliterate, sweep } from "./sweep.ts";
 import type { JobTable } from "./table.ts";
 import { transfer } from "./transfer.ts";
+import { removeTree } from "./tree-removal.ts";
 
-type Handler<Command> = (queue: Queue, command: Command) => JobResult;
+type Handler<Command> = (queue: Queue, command: Command) => JobResult | undefined;
 
 /** For a command that needs its job to exist. */
 function onJob<Command extends { readonly id: string }>(
-  handle: (queue: Queue, job: Job, command: Command) => JobResult,
+  handle: (queue: Queue, job: Job, command: Command) => JobResult | undefined,
 ): Handler<Command> {
   return (queue, command) => {
     const job = queue.job(command.id);
@@ -41,6 +43,8 @@ function creating<Command>(handle: Handler<Command>): Handler<Command> {
 }
 
 const handlers: { readonly [Type in Exclude<JobCommand["type"], "add">]: Handler<CommandOf<Type>> } = {
+  stage,
+  collect,
   claim: (queue, { claim, wallMs }) => claimJobs(queue, claim, wallMs),
   extend,
   finish: onJob(finish),
@@ -55,10 +59,10 @@ const handlers: { readonly [Type in Exclude<JobCommand["type"], "add">]: Handler
   setDelay: onJob(setDelay),
   setPriority: onJob(setPriority),
   promote: (queue, { id }) => promote(queue, queue.job(id)),
-  log: onJob(log),
+  log: onJob(logInSteps),
   retry: onJob(retry),
   cancel: onJob(cancel),
-  remove,
+  remove: removeTree,
   detach: onJob(detach),
   sweep,
   obliterate,
@@ -75,8 +79,13 @@ const handlers: { readonly [Type in Exclude<JobCommand["type"], "add">]: Handler
   transfer,
 };
 
-/** Applies a command at the host's lease time. It never throws for a command that `jobCommand` can decode (rule J4). */
-export function execute(table: JobTable, prefix: string, command: JobCommand): JobResult {
+/**
+ * Applies a command at the host's lease time. It never throws for a command that `jobCommand` can decode (rule J4).
+ *
+ * @returns undefined if work that comes first has used up the entry. The sender then repeats the command (rule J5).
+ */
+export function execute(table: JobTable, prefix: string, command: JobCommand): JobResult | undefined {
+  if (addFlowStep(table)) return undefined;
   const queues = new Queues(table, prefix, table.host.nowMs);
   table.work += 1;
   const result =

@@ -124,7 +124,7 @@ export const claim = struct({
   lockMs: ms,
   /** The worker's name, for `processedBy`. */
   worker: optional(name),
-  /** The worker's limit for the whole queue. The queue's `max` overrides its `max`. */
+  /** The worker's limit for the whole queue. The queue's own limit overrides it. */
   limiter: optional(rateLimit),
   /** The worker's limits for each group. */
   groups: optional(groupLimits),

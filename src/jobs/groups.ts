@@ -35,8 +35,33 @@ export function noteInGroup(queue: Queue, job: Placed, change: 1 | -1, front = f
 
 type Placed = Pick<Job, "id" | "list" | "head">;
 
-/** The next job of the first group that may deliver. */
-export function nextInGroups(queue: Queue, defaults: GroupLimits | undefined, isSpent: () => boolean): Job | undefined {
+/** The row that holds the turn of the jobs without a group. No group has this id, and no line has this scope. */
+export const UNGROUPED = { id: "", head: { serial: 0, active: 0, window: NO_WINDOW } } as const;
+
+/** The jobs without a group take their turns as if they were one more group. @param ungrouped the first of them */
+export function nextInTurn(
+  queue: Queue,
+  ungrouped: Job | undefined,
+  defaults: GroupLimits | undefined,
+  isSpent: () => boolean,
+): Job | undefined {
+  const { scope, nowMs, table } = queue;
+  const { groups } = queue.tables;
+  if (groups.size === 0) return ungrouped;
+  if (!table.hasMomentLevel) return ungrouped ?? nextInGroups(queue, defaults, isSpent);
+  if (ungrouped !== undefined && groups.get(scope, UNGROUPED.id) !== undefined) {
+    const earlier = nextInGroups(queue, defaults, isSpent);
+    if (earlier !== undefined) return earlier;
+  }
+  groups.delete(scope, UNGROUPED.id);
+  if (ungrouped === undefined) return nextInGroups(queue, defaults, isSpent);
+  const isGroupReady = groups.firstScore({ scope, list: "ready", maxScore: nowMs }) !== undefined;
+  if (isGroupReady) groups.put({ scope, ...UNGROUPED, list: "ready", score: nowMs });
+  return ungrouped;
+}
+
+/** The next job of the first group that may deliver. It stops at {@link UNGROUPED}, whose line is empty. */
+function nextInGroups(queue: Queue, defaults: GroupLimits | undefined, isSpent: () => boolean): Job | undefined {
   const { scope, nowMs } = queue;
   const { groups, lines } = queue.tables;
   while (!isSpent()) {
@@ -53,7 +78,7 @@ export function nextInGroups(queue: Queue, defaults: GroupLimits | undefined, is
   return undefined;
 }
 
-/** Counts a job that {@link nextInGroups} has returned, and ends its group's turn. */
+/** Counts a job that {@link nextInTurn} has returned, and ends its group's turn. */
 export function countStart(queue: Queue, job: Job, defaults: GroupLimits | undefined): void {
   const { scope, nowMs, tables } = queue;
   const group = job.head.group && tables.groups.get(scope, job.head.group.id);

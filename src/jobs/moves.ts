@@ -75,11 +75,16 @@ export function update(queue: Queue, job: Job, changes: Changes): void {
 
 /** Deletes a job with its logs and its links to children. `remove.ts` also tells its parent. */
 export function erase(queue: Queue, job: Job): void {
-  const { table, tables } = queue;
+  const { table, tables, siblings } = queue;
   leave(queue, job);
   tables.jobs.delete(job.scope, job.id);
-  table.work += tables.logs.deleteFirst({ scope: job.head.serial }, Infinity);
-  table.work += tables.children.deleteFirst({ scope: job.head.serial }, Infinity);
+  const own = { scope: job.head.serial };
+  const most = table.hasMomentLevel ? queue.limits.maxJobsPerStep - siblings.erasedRows : Infinity;
+  let erased = tables.logs.deleteFirst(own, most);
+  erased += tables.children.deleteFirst(own, most - erased);
+  siblings.erasedRows += erased;
+  table.work += erased;
+  if (erased === most && tables.logs.count(own) + tables.children.count(own) > 0) table.clearLater(own.scope);
 }
 
 function leave(queue: Queue, job: Job): void {

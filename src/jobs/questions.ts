@@ -64,6 +64,8 @@ export const jobQuestion = union([
   onQueue(12, "clients", {}),
   // What a move needs to know about jobs, and about a scheduler.
   onQueue(48, "export", { ids: list(id, 0, MAX), scheduler: id }),
+  // With `id`, the list has only that client.
+  onQueue(33, "clientEntries", { id: optional(id) }),
 
   // A client can wait for the next three: see `isEmpty`.
   // Whether a claim at `wallMs` would find something to do, apart from the rate limit, which the claim reports.
@@ -134,6 +136,7 @@ export const jobAnswer = union([
   // `points` has the jobs of each minute, the latest first. The other fields are BullMQ's count, prevTS and prevCount.
   answer(11, "metrics", { count: varint, previousMs: varint, previousCount: varint, points: list(varint) }),
   answer(12, "clients", { names: list(string) }),
+  answer(33, "clientEntries", { clients: list(struct({ id, name: string })) }),
   // `nextDueMs` is as in the result `claimed`. `isSooner` says that it comes before `knownDueMs`.
   answer(13, "work", { isReady: flag, nextDueMs: varint, isSooner: flag }),
   // The numbers rise with gaps. `last` is the next `after`.

@@ -30,6 +30,8 @@ const MISSING: QueueHead = {
 
 /** The queues of one prefix, as one command or question sees them. It reads each queue's row once. */
 export class Queues {
+  /** The log rows and links that this command has deleted with their jobs. */
+  erasedRows = 0;
   private readonly opened = new Map<string, Queue>();
 
   /** @param nowMs lease time */
@@ -85,6 +87,15 @@ export class Queue {
     return this.head.serial;
   }
 
+  /** The scope of the listed workers and listeners, which outlive their queue. */
+  get clientScope(): number {
+    return this.scope || (this.table.chore("litter", this.clientsChoreId)?.scope ?? 0);
+  }
+
+  private get clientsChoreId(): string {
+    return `clients:${this.key}`;
+  }
+
   get exists(): boolean {
     return this.scope !== 0;
   }
@@ -95,10 +106,16 @@ export class Queue {
 
   /** The caller has checked `Queues.fit`. */
   create(): void {
-    if (!this.exists) this.change({ serial: this.table.store.nextSerial() });
+    if (this.exists) return;
+    this.change({ serial: this.clientScope || this.table.store.nextSerial() });
+    this.tables.chores.delete(0, this.clientsChoreId);
   }
 
+  /** Only the queue's clients are left. They stay listed, and a new queue of this name takes over their scope. */
   destroy(): void {
+    const { scope, nowMs } = this;
+    const endsMs = this.tables.clients.lastScore({ scope });
+    if (endsMs !== undefined) this.table.putChore(this.clientsChoreId, { type: "litter", scope }, endsMs - nowMs);
     this.head = MISSING;
   }
 
@@ -149,7 +166,7 @@ export class Queue {
     return this.exists ? this.tables.events.append(this.scope, event, Math.max(keep, MIN_EVENTS)) : 0;
   }
 
-  /** Nothing has a deadline. Readers ignore what has expired, and the commands that add such rows delete some. */
+  /** These rows have no deadline. Readers ignore the expired ones, and the commands that add such rows delete some. */
   deleteExpired(): void {
     const { scope, nowMs: maxScore, table } = this;
     const limit = this.limits.maxJobsPerStep;

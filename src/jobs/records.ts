@@ -1,5 +1,6 @@
 import { blob, flag, optional, string, struct, type ValueOf, varint } from "../machine/fields.ts";
-import { jobGroup, type JobState, parentLink, priority } from "./fields.ts";
+import { union, variant } from "../machine/variants.ts";
+import { jobGroup, jobKey, type JobState, parentLink, priority } from "./fields.ts";
 import type { Row } from "./store/rows.ts";
 
 // The heads and bodies of the rows that `table.ts` lists. They are stored data: a change needs a new format.
@@ -77,3 +78,40 @@ export const schedulerHead = struct({
 });
 
 export const metricsHead = struct({ count: varint, previousMs: varint, previousCount: varint });
+
+/** Work that outlasts the command that began it. */
+export const chore = union([
+  // Rows whose job, queue or flow is gone.
+  variant({ type: "litter", code: 0, fields: { scope: varint } }),
+  // A flow that is sent in parts. `scope` has its parts and notes, and the last four fields count what has arrived.
+  variant({
+    type: "flow",
+    code: 1,
+    fields: {
+      prefix: string,
+      scope: varint,
+      wallMs: varint,
+      isCommitted: flag,
+      parts: varint,
+      jobs: varint,
+      records: varint,
+      bytes: varint,
+    },
+  }),
+  // The removal of the descendants of `root` has stopped `at` the job with this `serial`.
+  variant({
+    type: "removal",
+    code: 2,
+    fields: {
+      prefix: string,
+      root: jobKey,
+      isWhole: flag,
+      at: jobKey,
+      serial: varint,
+      depth: varint,
+      minSequence: varint,
+    },
+  }),
+]);
+export type Chore = ValueOf<typeof chore>;
+export type ChoreOf<Type extends Chore["type"]> = Extract<Chore, { type: Type }>;

@@ -5,7 +5,7 @@ import { dropDependency, isReleasable, isSame, keyOfLink, locate, type Located, 
 import { enqueue, erase, isLocked, line, update } from "./moves.ts";
 import type { Queue } from "./queue.ts";
 import type { Job } from "./records.ts";
-import { counted, type JobResult, refuse } from "./results.ts";
+import { counted, type JobResult, type RefusalReason, refuse } from "./results.ts";
 
 /** A parent that has lost its last child runs next, whatever its priority and delay, as in BullMQ. */
 const ORPHANED = { front: true, ignoresPriority: true };
@@ -13,8 +13,12 @@ const ORPHANED = { front: true, ignoresPriority: true };
 /** Ends a parent's wait for a job that is gone or detached. @returns whether it was waiting for the job */
 export function leaveParent(queue: Queue, job: Job, key: JobKey | undefined = job.head.parent): boolean {
   const parent = dropDependency(queue, job, key);
-  if (parent !== undefined && isReleasable(parent)) enqueue(parent.queue, parent.job, ORPHANED);
+  releaseOrphaned(parent);
   return parent !== undefined;
+}
+
+export function releaseOrphaned(parent: Located | undefined): void {
+  if (parent !== undefined && isReleasable(parent)) enqueue(parent.queue, parent.job, ORPHANED);
 }
 
 /** Removes a job without an event, and each ancestor in its queue that then has nothing left to wait for. */
@@ -60,13 +64,18 @@ export function detach(queue: Queue, job: Job, { parent }: CommandOf<"detach">):
   return counted(1);
 }
 
+/** Why a client may not remove the job. */
+export function removalFault(queue: Queue, job: Job): RefusalReason | undefined {
+  if (isSchedulersNext(queue, job)) return "belongsToScheduler";
+  return isLocked(queue, job) ? "locked" : undefined;
+}
+
+/** From `MOMENT_LEVEL` on, it removes only single jobs, and `tree-removal.ts` removes descendants. */
 export function remove(queue: Queue, { id, what }: CommandOf<"remove">): JobResult {
   const job = queue.job(id);
   if (job === undefined) return { type: "ids", ids: [], more: false };
-  if (what !== "unprocessedChildren") {
-    if (isSchedulersNext(queue, job)) return refuse("belongsToScheduler");
-    if (isLocked(queue, job)) return refuse("locked");
-  }
+  const fault = what === "unprocessedChildren" ? undefined : removalFault(queue, job);
+  if (fault !== undefined) return refuse(fault);
   const plan = what === "job" ? { links: [], more: false } : planRemoval({ queue, job }, what === "tree");
   if (plan === undefined) return refuse("locked");
   for (const { parent, child, isOwn } of plan.links) {
@@ -78,7 +87,7 @@ export function remove(queue: Queue, { id, what }: CommandOf<"remove">): JobResu
 }
 
 /** It reads the job again, because the removal of its children may have moved it. */
-function removeOne(from: Queue, key: JobKey): void {
+export function removeOne(from: Queue, key: JobKey): void {
   const found = locate(from, key);
   if (found === undefined) return;
   const { queue, job } = found;
@@ -88,7 +97,7 @@ function removeOne(from: Queue, key: JobKey): void {
   queue.emit({ event: "removed", jobId: job.id, prev: job.list === "waiting" ? "wait" : job.list });
 }
 
-interface Link {
+export interface Link {
   readonly parent: Located;
   readonly child: JobKey;
   /** False if the child is gone or has another parent by now. Then only the link is removed. */

@@ -18,6 +18,7 @@ const refusalReason = oneOf([
   "locked",
   "notPaused",
   "hasActiveJobs",
+  "missingPart",
 ]);
 export type RefusalReason = ValueOf<typeof refusalReason>;
 
@@ -34,6 +35,8 @@ const jobLimit = oneOf([
   "maxJobMetaFields",
   "maxJobSchedulers",
   "maxJobClients",
+  "maxLargeFlowJobs",
+  "maxLargeFlowBytes",
 ]);
 export type JobLimit = ValueOf<typeof jobLimit>;
 

@@ -75,10 +75,10 @@ export function trimEvents({ scope, table, tables, limits }: Queue, { keep }: Co
 export function announce(queue: Queue, { id, name, forMs }: CommandOf<"announce">): JobResult {
   const { clients } = queue.tables;
   queue.deleteExpired();
-  const isKnown = clients.delete(queue.scope, id);
+  const isKnown = clients.delete(queue.clientScope, id);
   if (forMs === 0) return counted(0);
   if (!isKnown) {
-    if (clients.count({ scope: queue.scope }) >= queue.limits.maxJobClients) return beyond("maxJobClients");
+    if (clients.count({ scope: queue.clientScope }) >= queue.limits.maxJobClients) return beyond("maxJobClients");
     const refusal = queue.table.lacksRoom({ records: 1, bytes: 0 }, true);
     if (refusal !== undefined) return refusal;
   }

@@ -75,7 +75,14 @@ function deleteSome(queue: Queue): boolean {
   }
   const limit = queue.limits.maxJobsPerStep;
   const { schedulers, deduplications, successors, groups, metrics, clients, events, meta } = tables;
-  for (const rows of [schedulers, deduplications, successors, groups, metrics, clients]) {
+  for (const rows of [
+    schedulers,
+    deduplications,
+    successors,
+    groups,
+    metrics,
+    ...(table.hasMomentLevel ? [] : [clients]),
+  ]) {
     table.work += rows.deleteFirst({ scope }, limit);
     if (isSpent()) return false;
   }

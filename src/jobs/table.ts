@@ -1,13 +1,28 @@
+import { assert } from "../kernel/assert.ts";
+import { MOMENT_LEVEL } from "../kernel/feature-level.ts";
 import type { limits } from "../kernel/limits.ts";
-import { string, struct } from "../machine/fields.ts";
+import { string, struct, varint } from "../machine/fields.ts";
 import { jobEvent } from "./events.ts";
 import { CHILD_KINDS, JOB_STATES, newJob } from "./fields.ts";
-import { groupHead, jobHead, metricsHead, queueHead, schedulerHead } from "./records.ts";
+import {
+  type Chore,
+  chore,
+  type ChoreOf,
+  groupHead,
+  jobHead,
+  metricsHead,
+  queueHead,
+  schedulerHead,
+} from "./records.ts";
 import { beyond, type JobLimit, type ResultOf } from "./results.ts";
 import { JobStore, type StoreHost } from "./store/store.ts";
 
 export type JobLimits = Readonly<
-  Record<JobLimit | keyof Pick<typeof limits, "maxJobsPerStep" | "maxAnswerBytes" | "maxJobMetricsPoints">, number>
+  Record<
+    | JobLimit
+    | keyof Pick<typeof limits, "maxJobsPerStep" | "maxAnswerBytes" | "maxJobMetricsPoints" | "maxJobStepGapMs">,
+    number
+  >
 >;
 
 export interface JobHost extends StoreHost {
@@ -47,6 +62,12 @@ function declareTables(store: JobStore) {
     /** The head is the client's name, and the score is when it leaves the list. */
     clients: store.table(string, ["all"]),
     events: store.events(jobEvent),
+    /** In scope 0. An urgent chore comes before every command. The score is the lease time at which it is due. */
+    chores: store.table(chore, ["urgent", "timed"], MOMENT_LEVEL),
+    /** In the scope of a flow, by index. The body has the part's jobs, and then the result of adding them. */
+    flowParts: store.table(noHead, ["jobs", "result"], MOMENT_LEVEL),
+    /** In the scope of a flow: the queues that it creates, and by `QUEUE:ID` how many children it gives a parent. */
+    flowNotes: store.table(varint, ["queue", "parent"], MOMENT_LEVEL),
   };
 }
 
@@ -67,6 +88,32 @@ export class JobTable {
   constructor(readonly host: JobHost) {
     this.store = new JobStore(host);
     this.tables = declareTables(this.store);
+  }
+
+  /** Below this level, every command must do exactly what it did in 0.3.0 (rule R7). */
+  get hasMomentLevel(): boolean {
+    return this.host.featureLevel >= MOMENT_LEVEL;
+  }
+
+  /** The lease time at which `doChores` has work. */
+  get nextChoreMs(): number | undefined {
+    const { chores } = this.tables;
+    return chores.size === 0 ? undefined : chores.firstScore({ scope: 0 });
+  }
+
+  chore<Type extends Chore["type"]>(type: Type, id: string): ChoreOf<Type> | undefined {
+    const head = this.tables.chores.get(0, id)?.head;
+    return head?.type === type ? (head as ChoreOf<Type>) : undefined;
+  }
+
+  putChore(id: string, head: Chore, afterMs: number): void {
+    assert(this.hasMomentLevel, "a snapshot of this level has no chores");
+    this.tables.chores.put({ scope: 0, id, list: "timed", score: this.host.nowMs + afterMs, head });
+  }
+
+  /** Lets later entries delete the rows of a scope that nothing refers to any more. */
+  clearLater(scope: number): void {
+    this.putChore(`litter:${scope}`, { type: "litter", scope }, 0);
   }
 
   /** The used share of the nearest of the shard's limits. */

@@ -25,7 +25,9 @@ export const runJobs = command({
     const lastWork = jobs.work + limits.maxJobsPerStep;
     scratch.reset();
     for (const each of commands) {
-      jobResult.write(scratch, execute(jobs, prefix, each));
+      const result = execute(jobs, prefix, each);
+      if (result === undefined) break;
+      jobResult.write(scratch, result);
       if (jobs.work >= lastWork || scratch.length >= limits.maxAnswerBytes) break;
     }
     return { type: "jobResults" as const, bytes: scratch.copy() };

@@ -47,7 +47,8 @@ export type QueueQuestion = ValueOf<typeof questions>;
 
 /** The feature level that a node must support to decode the question. */
 export function levelOfQuestion(question: QueueQuestion): number {
-  return questions.variantOf(question).since;
+  const inner = question.type === "jobs" ? jobQuestion.variantOf(question.question).since : 0;
+  return Math.max(questions.variantOf(question).since, inner);
 }
 
 export function encodeQuestion(question: QueueQuestion): Uint8Array {

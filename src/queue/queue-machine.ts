@@ -1,4 +1,5 @@
 import { answer as answerJobs } from "../jobs/answer.ts";
+import { doChores } from "../jobs/chores.ts";
 import type { AnswerOf, JobQuestion } from "../jobs/questions.ts";
 import type { BlockRestoration } from "../kernel/block-restoration.ts";
 import { crc32c } from "../kernel/crc32c.ts";
@@ -50,6 +51,7 @@ const rules: MachineRules<QueueTypes, QueueState> = {
   revokeGrant,
   retire,
   expire,
+  afterExpiry: (state) => doChores(state.jobs),
   afterUpgrade(state, previousLevel) {
     if (previousLevel >= CORRECTIONS_LEVEL || !state.usesRateLog) return;
     for (const queue of state.queues.ordered()) adoptRateLog(queue, state.nowMs);
@@ -89,6 +91,12 @@ export class QueueMachine extends ReplicatedMachine<QueueTypes, QueueState> {
     if (touched.size === 0) return;
     for (const queue of touched) this.onJobQueueChanged?.(queue);
     touched.clear();
+  }
+
+  override nextDeadlineMs(): number | undefined {
+    const deadlineMs = super.nextDeadlineMs();
+    const choreMs = this.state.jobs.nextChoreMs;
+    return choreMs === undefined ? deadlineMs : Math.min(choreMs, deadlineMs ?? choreMs);
   }
 
   /** See `StateMachine.records`. A page counts as one record, and a queue with its many lists as four. */

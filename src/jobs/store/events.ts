@@ -1,4 +1,5 @@
 import { ByteWriter } from "../../kernel/bytes.ts";
+import { MOMENT_LEVEL } from "../../kernel/feature-level.ts";
 import type { BlockReader, BlockWriter, Pieces, Steps } from "../../kernel/snapshot-blocks.ts";
 import type { SnapshotPiece } from "../../kernel/snapshot-pages.ts";
 import type { Field } from "../../machine/fields.ts";
@@ -54,7 +55,12 @@ export class Events<Event> {
     return this.rows.pageCount;
   }
 
-  /** Drops the oldest events beyond about `maxCount` or `maxJobEventBytes`, but never the new one. @returns its number */
+  /**
+   * Drops the oldest events beyond about `maxCount`, but never the new one. While all rings together exceed
+   * `maxShardEventBytes`, it also drops those beyond `maxJobEventBytes`.
+   *
+   * @returns the event's number
+   */
   append(scope: number, event: Event, maxCount: number): number {
     const { rows } = this;
     scratch.reset();
@@ -67,8 +73,11 @@ export class Events<Event> {
     extent.count += 1;
     extent.last = number;
     if (extent.count > maxCount * (1 + SLACK)) this.trim(scope, Math.max(1, maxCount), MAX_DROPS);
-    const maxScore = number - this.host.limits.maxJobEventBytes;
-    if (extent.first <= maxScore) this.drop({ scope, list: "ring", maxScore }, MAX_DROPS);
+    const { limits, featureLevel } = this.host;
+    const maxScore = number - limits.maxJobEventBytes;
+    if (extent.first <= maxScore && (featureLevel < MOMENT_LEVEL || rows.bytes > limits.maxShardEventBytes)) {
+      this.drop({ scope, list: "ring", maxScore }, MAX_DROPS);
+    }
     return number;
   }
 
@@ -77,8 +86,11 @@ export class Events<Event> {
     return (this.total = Math.max(this.total + 1, least));
   }
 
-  after(scope: number, number: number, limit: number): Numbered<Event>[] {
-    const rows = this.rows.range({ scope, list: "ring", minScore: number + 1 }, { limit });
+  /** @param maxBytes bounds the events behind the first */
+  after(scope: number, number: number, limit: number, maxBytes = Infinity): Numbered<Event>[] {
+    const minScore = this.rows.firstScore({ scope, list: "ring", minScore: number + 1 });
+    if (minScore === undefined) return [];
+    const rows = this.rows.range({ scope, list: "ring", minScore, maxScore: minScore + maxBytes - 1 }, { limit });
     return rows.map(({ score, head }) => ({ number: score, event: head }));
   }
 

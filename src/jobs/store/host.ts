@@ -1,6 +1,11 @@
 /** The part of the shard's state that the store uses. */
 export interface StoreHost {
-  readonly limits: { readonly pageBytes: number; readonly maxJobEventBytes: number };
+  readonly limits: {
+    readonly pageBytes: number;
+    readonly maxJobEventBytes: number;
+    readonly maxShardEventBytes: number;
+  };
+  readonly featureLevel: number;
   /** The id of the newest page. */
   readonly pageCounter: number;
   /** Takes the pages that a snapshot brings. */

@@ -20,6 +20,8 @@ type Part = Pick<Rows<unknown>, "size" | "bytes" | "pageCount" | "write" | "read
 export class JobStore {
   private serial = 0;
   private readonly parts: Part[] = [];
+  /** The feature level from which a snapshot has a table. */
+  private readonly levels = new Map<Part, number>();
 
   constructor(private readonly host: StoreHost) {}
 
@@ -44,10 +46,11 @@ export class JobStore {
     return ++this.serial;
   }
 
-  /** @param lists append only */
-  table<Head, const List extends string>(head: Field<Head>, lists: readonly List[]): Rows<Head, List> {
+  /** @param lists append only @param since the feature level below which the table stays empty */
+  table<Head, const List extends string>(head: Field<Head>, lists: readonly List[], since = 0): Rows<Head, List> {
     const rows = new Rows(this.host, head, lists);
     this.parts.push(rows);
+    this.levels.set(rows, since);
     return rows;
   }
 
@@ -59,7 +62,7 @@ export class JobStore {
 
   *write(out: BlockWriter): Pieces<SnapshotPiece> {
     out.bytes.varint(this.serial);
-    for (const part of this.parts) yield* part.write(out);
+    for (const part of this.storedParts()) yield* part.write(out);
   }
 
   /** Fills an empty store that has the same tables. */
@@ -67,6 +70,10 @@ export class JobStore {
     if (input.isEmpty) yield;
     this.serial = readUpTo(input.bytes, MAX_SERIAL);
     const pageIds = new Set<number>();
-    for (const part of this.parts) yield* part.read(input, this.serial, pageIds);
+    for (const part of this.storedParts()) yield* part.read(input, this.serial, pageIds);
+  }
+
+  private storedParts(): Part[] {
+    return this.parts.filter((part) => (this.levels.get(part) ?? 0) <= this.host.featureLevel);
   }
 }

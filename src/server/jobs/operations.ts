@@ -25,8 +25,7 @@ export function jobOperations(register: Register, { shards, admit, wallMs }: Job
   register(executeJobs, async ({ prefix, commands, request_id }, context) => {
     if (context.isBusy === true && !isReservedBatch({ commands })) throw new QueueError("limit");
     // Schedulers pass. An application sets them as it starts, before its workers can free memory.
-    if (commands.some(({ type }) => type === "add")) admit();
-    else if (commands.some((each) => each.type === "transfer" && !isDrop(each.step))) admit();
+    if (commands.some((each) => "jobs" in each || (each.type === "transfer" && !isDrop(each.step)))) admit();
     try {
       return { results: base64Of(await shards().execute({ prefix, commands }, changeOptions(request_id, context))) };
     } catch (error) {

@@ -1,4 +1,5 @@
 import { assert } from "../../../src/kernel/assert.ts";
+import { FEATURE_LEVEL } from "../../../src/kernel/feature-level.ts";
 import { limits } from "../../../src/kernel/limits.ts";
 import type { StoreHost } from "../../../src/jobs/store/host.ts";
 
@@ -8,6 +9,7 @@ export function memoryHost(bounds: StoreHost["limits"] = limits): StoreHost {
   const load = (id: number): Uint8Array => pages.get(id) ?? (assert(false, "no such page") as never);
   const host = {
     limits: bounds,
+    featureLevel: FEATURE_LEVEL,
     pageCounter: 0,
     pages: { put: (id: number, content: Uint8Array) => void pages.set(id, content) },
     store(content: Uint8Array): number {

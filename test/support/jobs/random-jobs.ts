@@ -8,6 +8,7 @@ import {
   MAX_MS,
   type NewJob,
 } from "../../../src/jobs/fields.ts";
+import type { ListSubject } from "../../../src/jobs/listing-fields.ts";
 import type { JobQuestion } from "../../../src/jobs/questions.ts";
 import type { Prng } from "../../../src/kernel/prng.ts";
 import { bytes, newJob, type TestTable } from "./test-table.ts";
@@ -24,6 +25,7 @@ export class RandomJobs {
   command(): JobCommand {
     const { prng } = this;
     const [queue, wallMs, roll] = [this.queue(), this.ms(), prng.int(100)];
+    if (roll < 6) return this.ofFlow(queue, wallMs);
     if (roll < 22) return { type: "add", wallMs, jobs: Array.from({ length: prng.int(4) }, () => this.job()) };
     if (roll < 40) return { type: "claim", queue, wallMs, claim: this.claim() };
     if (roll < 68) return this.ofHolder(queue, wallMs);
@@ -35,7 +37,24 @@ export class RandomJobs {
     const [queue, id, wallMs] = [this.queue(), this.id(), this.ms()];
     const rank = (): number => prng.pick([0, 1, 3, -1, -3, 2 ** 52 - 1, -(2 ** 52)]);
     const ranks = { start: rank(), end: rank(), ascending: this.flag() };
+    const of = prng.pick<ListSubject>([
+      { type: "jobs", states: [prng.pick(JOB_STATES), "waiting"] },
+      { type: "logs", id },
+      { type: "children", id, kinds: CHILD_KINDS, after: this.ms() },
+      { type: "schedulers" },
+    ]);
+    const place = () => this.maybe({ score: this.count(), sequence: rank() });
+    const spans = [{ first: place(), last: place() }];
+    const cursor = this.maybe({
+      spans,
+      list: this.count(),
+      next: place(),
+      arrival: this.count(),
+      serial: this.count(),
+    });
     return prng.pick<JobQuestion>([
+      { type: "list", queue, of, ...ranks, cursor },
+      { type: "clientEntries", queue, id: this.maybe(id) },
       { type: "queues", startsWith: "", after: "", limit: prng.int(3), wallMs },
       { type: "failures", queue, limit: prng.int(3) },
       { type: "counts", queue, dueBeforeMs: this.maybe(wallMs), priorities: [0, 2 ** 31] },
@@ -53,6 +72,12 @@ export class RandomJobs {
       { type: "events", queue, after: this.maybe(this.count()) },
       { type: "cancellations", queue, after: this.count() },
     ]);
+  }
+
+  private ofFlow(queue: string, wallMs: number): JobCommand {
+    const part = { queue, flow: "f", index: this.prng.int(2) };
+    if (this.prng.chance(0.2)) return { type: "collect", ...part };
+    return { type: "stage", ...part, isLast: this.flag(), wallMs, jobs: [this.job(), this.job()] };
   }
 
   private ofHolder(queue: string, wallMs: number): JobCommand {

@@ -1,12 +1,14 @@
 import { answer } from "../../../src/jobs/answer.ts";
+import { doChores } from "../../../src/jobs/chores.ts";
 import { type CommandOf, type JobCommand, jobCommand } from "../../../src/jobs/commands.ts";
 import { execute } from "../../../src/jobs/execute.ts";
-import type { Claim, JobState, JobView, NewJob } from "../../../src/jobs/fields.ts";
+import type { Claim, JobState, JobView, NewJob, ParentLink } from "../../../src/jobs/fields.ts";
 import { type AnswerOf, jobAnswer, type JobQuestion, jobQuestion } from "../../../src/jobs/questions.ts";
 import { type JobResult, jobResult, type ResultOf } from "../../../src/jobs/results.ts";
 import { memoryHost } from "./memory-host.ts";
 import { type JobHost, JobTable } from "../../../src/jobs/table.ts";
 import { BlockRestoration, encodeHead } from "../../../src/kernel/block-restoration.ts";
+import { FEATURE_LEVEL } from "../../../src/kernel/feature-level.ts";
 import { limits } from "../../../src/kernel/limits.ts";
 import { BlockWriter } from "../../../src/kernel/snapshot-blocks.ts";
 import { snapshotBytes } from "../../../src/kernel/snapshot-pages.ts";
@@ -39,6 +41,14 @@ export function newJob(id: string, changes: Partial<NewJob> = {}): NewJob {
     deduplication: undefined,
     ...changes,
   };
+}
+
+export function many(count: number, changes?: Partial<NewJob>, stem = "j"): NewJob[] {
+  return Array.from({ length: count }, (_, index) => newJob(`${stem}${index}`, changes));
+}
+
+export function under(id: string, onFailure: ParentLink["onFailure"] = "wait"): Partial<NewJob> {
+  return { parent: { queue: "q", id, onFailure } };
 }
 
 /** Every job is locked with the token `t`, for a second. */
@@ -74,18 +84,34 @@ function carried<Value>(field: Field<Value>, value: Value): Value {
 /** A job table under the prefix `bull`. Everything that enters or leaves it passes through its encoding. */
 export class TestTable {
   readonly hash = new TransitionHash<0>();
-  readonly host: JobHost & { nowMs: number; pageCounter: number };
+  readonly host: JobHost & { nowMs: number; pageCounter: number; featureLevel: number };
   readonly table: JobTable;
 
-  constructor(private readonly bounds: Partial<JobHost["limits"]> = {}) {
+  constructor(
+    private readonly bounds: Partial<JobHost["limits"]> = {},
+    featureLevel: number = FEATURE_LEVEL,
+  ) {
     const all = { ...limits, ...bounds };
     const note = (a: number, b: number, c: number): void => this.hash.note(0, a, b, c);
-    this.host = Object.assign(memoryHost(all), { limits: all, nowMs: 1, note });
+    this.host = Object.assign(memoryHost(all), { limits: all, nowMs: 1, featureLevel, note });
     this.table = new JobTable(this.host);
   }
 
+  /** One entry. @returns undefined if the command must be sent again */
+  attempt(command: JobCommand): JobResult | undefined {
+    const result = execute(this.table, "bull", carried(jobCommand, command));
+    return result && carried(jobResult, result);
+  }
+
   run(command: JobCommand): JobResult {
-    return carried(jobResult, execute(this.table, "bull", carried(jobCommand, command)));
+    return this.attempt(command) ?? this.run(command);
+  }
+
+  /** A time entry. @returns false if none is due */
+  tick(): boolean {
+    if ((this.table.nextChoreMs ?? Infinity) > this.host.nowMs) return false;
+    doChores(this.table);
+    return true;
   }
 
   ask<Question extends JobQuestion>(question: Question): AnswerOf<Question["type"]> {
@@ -123,7 +149,7 @@ export class TestTable {
   }
 
   restored(): TestTable {
-    const copy = new TestTable(this.bounds);
+    const copy = new TestTable(this.bounds, this.host.featureLevel);
     copy.host.pageCounter = this.host.pageCounter;
     copy.host.nowMs = this.host.nowMs;
     copy.hash.resume(this.hash.lanes);

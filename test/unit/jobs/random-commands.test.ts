@@ -1,6 +1,8 @@
 /** Random commands with few names so that they collide (rules J1, J3, J4, J6). */
 import { expect, test } from "bun:test";
 import type { JobCommand } from "../../../src/jobs/commands.ts";
+import { MAX_MS } from "../../../src/jobs/fields.ts";
+import { UNGROUPED } from "../../../src/jobs/groups.ts";
 import { GROUPED } from "../../../src/jobs/moves.ts";
 import type { Job } from "../../../src/jobs/records.ts";
 import { Prng } from "../../../src/kernel/prng.ts";
@@ -9,6 +11,7 @@ import { TestTable } from "../../support/jobs/test-table.ts";
 
 const BOUNDS = {
   maxJobsPerStep: 4,
+  maxJobStepGapMs: 200,
   maxJobs: 24,
   maxJobChildren: 6,
   maxJobLogRows: 3,
@@ -23,7 +26,12 @@ const ALL = { limit: Infinity };
 function faultsOf({ table: { tables, store } }: TestTable): string[] {
   const faults: string[] = [];
   const check = (holds: boolean, fault: string): unknown => holds || faults.push(fault);
-  let reached = 0;
+  let reached = tables.chores.size;
+  for (const { head } of tables.chores.range({ scope: 0 }, ALL)) {
+    const { logs, children, clients, flowParts, flowNotes } = tables;
+    if ("scope" in head)
+      for (const rows of [logs, children, clients, flowParts, flowNotes]) reached += rows.count(head);
+  }
   for (const { id: key, head } of tables.queues.range({ scope: 0 }, ALL)) {
     const range = { scope: head.serial };
     const jobs = tables.jobs.range(range, ALL);
@@ -46,7 +54,7 @@ function faultsOf({ table: { tables, store } }: TestTable): string[] {
     for (const { id } of cancellations.range(range, ALL)) {
       check(tables.jobs.get(head.serial, id)?.list === "active", `${key}:${id} is cancelled but not active`);
     }
-    for (const group of groups.range(range, ALL)) {
+    for (const group of groups.range(range, ALL).filter(({ id }) => id !== UNGROUPED.id)) {
       const members = jobs.filter((job) => job.head.group?.id === group.id);
       const line = tables.lines.range({ scope: group.head.serial }, ALL).map(({ id }) => id);
       const active = members.filter(({ list }) => list === "active").length;
@@ -86,16 +94,19 @@ test.each(Array.from({ length: SEEDS }, (_, seed) => seed))(
       jobs.ask(random.question());
       const command = random.command();
       const isEarly = completesEarly(jobs, command);
-      const result = jobs.run(command);
-      if (isEarly) expect(result).toEqual({ type: "refused", reason: "pendingChildren" });
+      const result = jobs.attempt(command);
+      if (step % 3 === 0) jobs.tick();
+      if (isEarly && result !== undefined) expect(result).toEqual({ type: "refused", reason: "pendingChildren" });
       if (step % 5 === 0) expect(faultsOf(jobs)).toEqual([]);
       if (copy === undefined) continue;
       copy.host.nowMs = jobs.host.nowMs;
-      expect(copy.run(command)).toEqual(result);
+      expect(copy.attempt(command)).toEqual(result);
+      if (step % 3 === 0) copy.tick();
       expect(copy.hash.hash).toBe(jobs.hash.hash);
     }
     expect(copy?.snapshot()).toEqual(jobs.snapshot());
 
+    while (jobs.tick());
     for (const { id } of jobs.table.tables.queues.range({ scope: 0 }, ALL)) {
       const queue = id.slice("bull:".length);
       jobs.run({ type: "pause", queue, paused: true });
@@ -103,6 +114,8 @@ test.each(Array.from({ length: SEEDS }, (_, seed) => seed))(
         jobs.run({ type: "obliterate", queue, force: true });
       }
     }
+    jobs.host.nowMs += MAX_MS;
+    while (jobs.tick());
     expect(jobs.table.store.rows).toBe(0);
   },
 );

@@ -24,7 +24,7 @@ class Subject {
   readonly events;
 
   constructor(readonly pageBytes = 512) {
-    const inner = memoryHost({ pageBytes, maxJobEventBytes: 1000 });
+    const inner = memoryHost({ pageBytes, maxJobEventBytes: 1000, maxShardEventBytes: 0 });
     const load = (id: number): Uint8Array => (this.reads++, inner.load(id));
     this.host = {
       ...inner,

@@ -1,9 +1,11 @@
 import { describe, expect, spyOn, test } from "bun:test";
 import type { CommandOf, JobCommand } from "../../../src/jobs/commands.ts";
-import type { GroupLimits, NewJob, ParentLink } from "../../../src/jobs/fields.ts";
+import { jobEvent } from "../../../src/jobs/events.ts";
+import type { GroupLimits, NewJob } from "../../../src/jobs/fields.ts";
 import { isEmpty } from "../../../src/jobs/questions.ts";
 import { beyond, counted, type JobResult, refuse } from "../../../src/jobs/results.ts";
-import { bytes, claimOf, finishOf, newJob, TestTable, WALL_MS } from "../../support/jobs/test-table.ts";
+import { MOMENT_LEVEL } from "../../../src/kernel/feature-level.ts";
+import { bytes, claimOf, finishOf, many, newJob, TestTable, under, WALL_MS } from "../../support/jobs/test-table.ts";
 
 const queue = "q";
 const CHECK_STALLS = { type: "recoverStalled", queue, maxStalls: 1, intervalMs: 0 } as const;
@@ -19,14 +21,6 @@ const ITERATION = {
   group: undefined,
 };
 const TEMPLATE = { name: "tick", data: bytes("{}"), details: bytes("{}"), offsetMs: undefined, startMs: undefined };
-
-function many(count: number, changes?: Partial<NewJob>, stem = "j"): NewJob[] {
-  return Array.from({ length: count }, (_, index) => newJob(`${stem}${index}`, changes));
-}
-
-function under(id: string, onFailure: ParentLink["onFailure"] = "wait"): Partial<NewJob> {
-  return { parent: { queue, id, onFailure } };
-}
 
 function inGroup(id: string, count: number, limits?: GroupLimits): NewJob[] {
   return many(count, { group: { id, limits } }, id);
@@ -140,11 +134,27 @@ describe("a parent (rule J3)", () => {
 });
 
 describe("groups (rule J6)", () => {
-  test("take turns, after the jobs without a group", () => {
+  test("take turns", () => {
     const jobs = new TestTable();
     jobs.add(...inGroup("a", 3), ...inGroup("b", 1), ...inGroup("c", 2), newJob("plain", { priority: 9 }));
     expect(jobs.claim(3)).toEqual(["plain", "a0", "b0"]);
     expect(jobs.claim(9)).toEqual(["c0", "a1", "c1", "a2"]);
+  });
+
+  test.each([
+    [MOMENT_LEVEL, "j0 a0 b0 j1 a1 j2 a2 a3"],
+    [MOMENT_LEVEL - 1, "j0 j1 j2 a0 b0 a1 a2 a3"],
+  ])("and the jobs without a group run at level %d as %s", (level, order) => {
+    const jobs = new TestTable({}, level);
+    jobs.add(...many(3), ...inGroup("a", 4), ...inGroup("b", 1));
+    expect(Array.from({ length: 8 }, () => jobs.claim(1)).join(" ")).toBe(order);
+    expect(hasWork(jobs)).toBe(false);
+  });
+
+  test("that are full do not hold up the jobs without a group", () => {
+    const jobs = new TestTable();
+    jobs.add(...many(4), ...inGroup("a", 2, { concurrency: 1, rate: undefined }));
+    expect(jobs.claim(9)).toEqual(["j0", "a0", "j1", "j2", "j3"]);
   });
 
   test("order their own jobs by priority", () => {
@@ -378,12 +388,15 @@ describe("bounded work (rule J5)", () => {
     expect(jobs.ids("completed")).toHaveLength(5);
   });
 
-  test("a wide tree is removed in steps, and no parent is released between them", () => {
-    const jobs = new TestTable({ maxJobsPerStep: STEP });
+  test.each([
+    [MOMENT_LEVEL, 4],
+    [MOMENT_LEVEL - 1, 3],
+  ])("at level %d, a wide tree is removed in %d steps, and no parent is released between them", (level, steps) => {
+    const jobs = new TestTable({ maxJobsPerStep: STEP }, level);
     jobs.add(newJob("root", { waitsForChildren: true }), ...many(3, { ...under("root"), waitsForChildren: true }, "p"));
     for (const id of ["p0", "p1", "p2"]) jobs.add(...many(10, under(id), `${id}-`));
     const check = (): void => expect(jobs.ids("waiting").filter((id) => !id.includes("-"))).toEqual([]);
-    expect(repeat(jobs, { type: "remove", queue, id: "root", what: "tree" }, check)).toBe(3);
+    expect(repeat(jobs, { type: "remove", queue, id: "root", what: "tree" }, check)).toBe(steps);
     expect(jobs.table.tables.jobs.size + jobs.table.tables.children.size).toBe(0);
   });
 
@@ -488,4 +501,31 @@ test("the figures of one queue, and the empty page that greets a shard, need no 
   const first = (limit: number) => jobs.ask({ type: "queues", startsWith: "bull:q", after: "", limit, wallMs: 0 });
   expect([first(0).queues, first(1).queues]).toMatchObject([[], [{ name: "bull:q" }]]);
   expect(scans).not.toHaveBeenCalled();
+});
+
+test.each([
+  [MOMENT_LEVEL, 0],
+  [MOMENT_LEVEL - 1, 5],
+])("at level %d, a queue's rate limit admits %d more jobs after the worker's own window", (level, more) => {
+  const jobs = new TestTable({}, level);
+  const limiter = { max: 100, durationMs: 1000 };
+  const fields = Object.entries({ max: "5", duration: "60000" }).map(([name, value]) => ({ name, value }));
+  jobs.run({ type: "setMeta", queue, fields });
+  jobs.add(...many(30));
+  expect(jobs.claim(30, { limiter })).toHaveLength(5);
+  jobs.host.nowMs += 1000;
+  expect(jobs.claim(30, { limiter })).toHaveLength(more);
+});
+
+test("large events give way only when those of the shard reach their limit, and an answer reads few of them", () => {
+  const jobs = new TestTable({ maxJobEventBytes: 3000, maxShardEventBytes: 30_000, maxAnswerBytes: 1500 });
+  const { events } = jobs.table.tables;
+  const publish = (): unknown => jobs.run({ type: "publishEvent", queue, fields: ["x".repeat(1000)], keep: 10_000 });
+  Array.from({ length: 25 }, publish);
+  expect(events.size).toBe(25);
+  using reads = spyOn(jobEvent, "read");
+  expect(jobs.ask({ type: "events", queue, after: 0 }).events).toHaveLength(2);
+  expect(reads.mock.calls.length).toBeLessThan(6);
+  Array.from({ length: 25 }, publish);
+  expect(events.bytes).toBeLessThanOrEqual(30_000);
 });

@@ -1,0 +1,28 @@
+import { addFlowStep, dropFlow } from "./large-flows.ts";
+import type { JobTable } from "./table.ts";
+import { resumeRemoval } from "./tree-removal.ts";
+
+// The work that the shard does without a client, in time entries. `records.ts` lists its kinds.
+
+/** Does one entry's share of the chores that are due (rule J5). */
+export function doChores(table: JobTable): void {
+  const { chores } = table.tables;
+  if (chores.size === 0 || addFlowStep(table)) return;
+  for (const isSpent = table.budget(); !isSpent(); table.work++) {
+    const row = chores.first({ scope: 0, list: "timed", maxScore: table.host.nowMs });
+    if (row === undefined) return;
+    const { id, head } = row;
+    if (head.type === "flow") dropFlow(table, id, head);
+    else if (head.type === "removal") resumeRemoval(table, id, head);
+    else if (clearScope(table, head.scope)) chores.delete(0, id);
+  }
+}
+
+/** @returns whether the scope is empty */
+function clearScope(table: JobTable, scope: number): boolean {
+  const { logs, children, clients, flowParts, flowNotes } = table.tables;
+  let left = table.host.limits.maxJobsPerStep;
+  for (const rows of [logs, children, clients, flowParts, flowNotes]) left -= rows.deleteFirst({ scope }, left);
+  table.work += table.host.limits.maxJobsPerStep - left;
+  return left > 0;
+}

@@ -1,0 +1,166 @@
+import type { CommandOf } from "./commands.ts";
+import type { JobKey } from "./fields.ts";
+import { isSame, keyOfLink, linkId, locate, type Located, unlink } from "./flows.ts";
+import { isLocked } from "./moves.ts";
+import { type Queue, Queues } from "./queue.ts";
+import type { ChoreOf } from "./records.ts";
+import { type Link, releaseOrphaned, remove, removalFault, removeOne } from "./remove.ts";
+import { type JobResult, refuse } from "./results.ts";
+import type { JobTable } from "./table.ts";
+
+// Removes a job's descendants, each before its parent (rule J5). A step visits a bounded number of jobs, and leaves a
+// bookmark at the job where it stopped. The next step needs no more than that, because each job names its parent.
+
+type Bookmark = ChoreOf<"removal">;
+
+/** A job whose children the walk is reading. */
+interface Visit {
+  readonly at: Located;
+  readonly depth: number;
+  /** The links with a lower sequence were passed in earlier steps. */
+  readonly minSequence: number;
+  /** The link by which the walk came up to this job. */
+  readonly passed?: string;
+  offset: number;
+}
+
+export function removeTree(queue: Queue, command: CommandOf<"remove">): JobResult {
+  const job = queue.table.hasMomentLevel && command.what !== "job" ? queue.job(command.id) : undefined;
+  if (job === undefined) return remove(queue, command);
+  return step({ queue, job }, command.what === "tree", queue.limits.maxJobStepGapMs);
+}
+
+/** Takes over from a sender that has given up. Otherwise the bookmarked job could wait without any child. */
+export function resumeRemoval(table: JobTable, id: string, bookmark: Bookmark): void {
+  const queues = new Queues(table, bookmark.prefix, table.host.nowMs);
+  const queue = queues.open(bookmark.root.queue);
+  const root = locate(queue, bookmark.root);
+  if (root !== undefined && bookmarkId(root, bookmark.isWhole) === id) step(root, bookmark.isWhole, 0);
+  else {
+    table.tables.chores.delete(0, id);
+    releaseOrphaned(findBookmarked(queue, bookmark));
+  }
+  queues.save();
+}
+
+/** @param waitMs how long the shard leaves the next step to the sender */
+function step(root: Located, isWhole: boolean, waitMs: number): JobResult {
+  const { queue, job } = root;
+  const id = bookmarkId(root, isWhole);
+  const bookmark = queue.table.chore("removal", id);
+  if (bookmark !== undefined) queue.tables.chores.delete(0, id);
+  const walk = new Walk(root, isWhole);
+  const stop = (isWhole ? removalFault(queue, job) : undefined) ?? walk.run(bookmark);
+  if (typeof stop === "string") {
+    releaseOrphaned(findBookmarked(queue, bookmark));
+    return refuse(stop);
+  }
+
+  const serial = stop?.at.job.head.serial;
+  for (const { parent, child, isOwn } of walk.links) {
+    // Without the link, the removal of its last child does not let the bookmarked job run before the next step.
+    if (parent.job.head.serial === serial) unlink(parent, child);
+    if (isOwn) removeOne(queue, child);
+    unlink(parent, child);
+  }
+  if (stop !== undefined) {
+    const { at, depth, minSequence } = stop;
+    const place = { at: toKey(at), serial: at.job.head.serial, depth, minSequence };
+    queue.table.putChore(
+      id,
+      { type: "removal", prefix: queue.siblings.prefix, root: toKey(root), isWhole, ...place },
+      waitMs,
+    );
+  } else if (isWhole) removeOne(queue, toKey(root));
+  if (bookmark?.serial !== serial) releaseOrphaned(findBookmarked(queue, bookmark));
+  return { type: "ids", ids: [], more: stop !== undefined };
+}
+
+function bookmarkId({ job }: Located, isWhole: boolean): string {
+  return `${isWhole ? "tree" : "unprocessed"}:${job.head.serial}`;
+}
+
+function findBookmarked(queue: Queue, bookmark: Bookmark | undefined): Located | undefined {
+  const found = locate(queue, bookmark?.at);
+  return found?.job.head.serial === bookmark?.serial ? found : undefined;
+}
+
+function toKey({ queue, job }: Located): JobKey {
+  return { queue: queue.name, id: job.id };
+}
+
+/** Lists what one step removes. It changes nothing, so a small tree with a locked job stays whole. */
+class Walk {
+  readonly links: Link[] = [];
+
+  /** @param isWhole if not, it reads only unprocessed children, and passes over the locked and the failed ones */
+  constructor(
+    private readonly root: Located,
+    private readonly isWhole: boolean,
+  ) {}
+
+  /** @returns where the next step begins, or undefined if the walk has ended */
+  run(bookmark: Bookmark | undefined): Visit | "locked" | undefined {
+    const { root, isWhole, links } = this;
+    const { table, tables } = root.queue;
+    const list = isWhole ? undefined : "unprocessed";
+    const ancestors: Visit[] = [];
+    let visit = this.resume(bookmark) ?? this.start();
+    for (const isSpent = table.budget(); ;) {
+      const { at, minSequence } = visit;
+      const [row] = tables.children.range(
+        { scope: at.job.head.serial, list, minSequence },
+        { offset: visit.offset++, limit: 1 },
+      );
+      if (row === undefined && this.isRoot(at)) return undefined;
+      // A whole removal leaves no link behind, so it goes on with the first.
+      if (isSpent()) return { ...visit, minSequence: isWhole ? 0 : (row?.sequence ?? tables.children.sequence + 1) };
+      if (row === undefined) {
+        const above = ancestors.pop() ?? this.ascend(visit);
+        if (above === undefined) return this.start();
+        links.push({ parent: above.at, child: toKey(at), isOwn: true });
+        visit = above;
+      } else if (row.id !== visit.passed) {
+        const child = keyOfLink(row.id);
+        const found = locate(root.queue, child);
+        if (found === undefined) table.work += 1;
+        if (found === undefined || this.isRoot(found) || !isSame(found.job.head.parent, toKey(at))) {
+          links.push({ parent: at, child, isOwn: false });
+        } else if (this.mayEnter(found)) {
+          ancestors.push(visit);
+          visit = { at: found, depth: visit.depth + 1, minSequence: 0, offset: 0 };
+        } else if (isWhole) return "locked";
+      }
+    }
+  }
+
+  /** The walk also returns here if the tree has changed around its bookmark. */
+  private start(): Visit {
+    return { at: this.root, depth: 0, minSequence: 0, offset: 0 };
+  }
+
+  private resume(bookmark: Bookmark | undefined): Visit | undefined {
+    const at = findBookmarked(this.root.queue, bookmark);
+    if (bookmark === undefined || at === undefined || !this.mayEnter(at)) return undefined;
+    const { depth, minSequence } = bookmark;
+    // Between two steps, a client can close a cycle of parents, which the walk would descend without end.
+    return depth > at.queue.tables.jobs.size ? undefined : { at, depth, minSequence, offset: 0 };
+  }
+
+  private ascend({ at, depth }: Visit): Visit | undefined {
+    const parent = locate(at.queue, at.job.head.parent);
+    if (parent === undefined || !this.mayEnter(parent) || this.isRoot(parent) !== (depth === 1)) return undefined;
+    const link = at.queue.tables.children.get(parent.job.head.serial, linkId(toKey(at)));
+    if (link === undefined || (!this.isWhole && link.list !== "unprocessed")) return undefined;
+    return { at: parent, depth: depth - 1, minSequence: this.isWhole ? 0 : link.sequence, passed: link.id, offset: 0 };
+  }
+
+  private mayEnter(found: Located): boolean {
+    const { queue, job } = found;
+    return this.isRoot(found) || (!isLocked(queue, job) && (this.isWhole || job.list !== "failed"));
+  }
+
+  private isRoot({ job }: Located): boolean {
+    return job.head.serial === this.root.job.head.serial;
+  }
+}

@@ -1,16 +1,13 @@
 import { Buffer } from "node:buffer";
-import { randomUUID } from "node:crypto";
 import { EventEmitter } from "node:events";
 import type { JobCommand } from "../jobs/commands.ts";
 import type { AnswerOf, JobQuestion } from "../jobs/questions.ts";
 import type { JobResult, ResultOf } from "../jobs/results.ts";
 import { assert } from "../kernel/assert.ts";
+import { ClientEntry } from "./client-list.ts";
 import { type Attempt, overLimit, refusal } from "./errors.ts";
 import type { BackendOptions } from "./options.ts";
-import { pause, type Session } from "./session.ts";
-
-/** `getWorkers` lists a worker this long after its process has died. A live one renews its entry twice as often. */
-const LISTED_MS = 60_000;
+import type { Session } from "./session.ts";
 
 /**
  * The names and the lifecycle of a backend. Each of its subclasses adds one area of BullMQ's `IQueueBackend`, up to
@@ -25,7 +22,7 @@ export abstract class BackendBase extends EventEmitter {
   private ready: Promise<void> | undefined;
   private name: string | undefined;
   /** Set once the backend is listed. */
-  private listedId: string | undefined;
+  private entry: ClientEntry | undefined;
 
   /** @param queue is empty for a FlowProducer */
   constructor(
@@ -75,7 +72,7 @@ export abstract class BackendBase extends EventEmitter {
     if (!this.ownsSession) return;
     if (this.closing === undefined) {
       this.release();
-      void this.announce(0);
+      this.entry?.remove();
       this.closing = this.session.close().then(() => void this.emit("close"));
     }
     if (!force) await this.closing;
@@ -110,25 +107,11 @@ export abstract class BackendBase extends EventEmitter {
 
   private async getReady(): Promise<void> {
     await this.greet();
-    if (this.name !== undefined && this.listedId === undefined && this.closing === undefined) {
-      this.listedId = randomUUID();
-      await this.announce(LISTED_MS);
-      void this.stayListed();
+    if (this.name !== undefined && this.entry === undefined && this.closing === undefined) {
+      this.entry = new ClientEntry(this.session, this.prefix, this.queue, this.name);
+      await this.entry.add();
     }
     this.emit("ready");
-  }
-
-  private async stayListed(): Promise<void> {
-    const { signal } = this.session;
-    for (await pause(LISTED_MS / 2, signal); !signal.aborted; await pause(LISTED_MS / 2, signal)) {
-      await this.announce(LISTED_MS);
-    }
-  }
-
-  private async announce(forMs: number): Promise<void> {
-    const { queue, listedId: id, name = "" } = this;
-    // A listener whose token may only read cannot be listed, and works all the same.
-    if (id !== undefined) await this.count({ type: "announce", queue, id, name, forMs }).catch(() => {});
   }
 }
 

@@ -102,7 +102,7 @@ export class JobLink {
       const reader = new ByteReader(Buffer.from(reply.results, "base64"));
       const results: JobResult[] = [];
       while (reader.remaining > 0) results.push(jobResult.read(reader));
-      // The shard may stop early (rule D10). The other commands stay pending.
+      // The shard may stop early, even before the first command (rule J5). The other commands stay pending.
       this.pending.splice(0, results.length).forEach(({ resolve }, at) => resolve(results[at] as JobResult));
     } catch (error) {
       if (prepareRetry(batch, error)) return;
@@ -125,7 +125,7 @@ export class JobLink {
       details: cause.details,
       retryable: true,
     });
-    const mayPass = ({ command }: Pending): boolean => cause.code === "limit" && command.type !== "add";
+    const mayPass = ({ command }: Pending): boolean => cause.code === "limit" && !("jobs" in command);
     const waited = this.pending.splice(0, count);
     for (const each of waited) if (!mayPass(each)) each.reject(error);
     this.pending = [...waited.filter(mayPass), ...this.pending];
@@ -136,11 +136,11 @@ export class JobLink {
 function batchLength(pending: readonly Pending[]): number {
   const [first] = pending;
   if (first === undefined || first.isAlone || OPERATOR_COMMANDS.has(first.command.type)) return 1;
-  const adds = first.command.type === "add";
+  const adds = "jobs" in first.command;
   let size = 0;
-  const end = pending.findIndex(({ command: { type }, bytes }, at) => {
+  const end = pending.findIndex(({ command, bytes }, at) => {
     size += bytes.length;
-    const isAlike = (type === "add") === adds && !OPERATOR_COMMANDS.has(type);
+    const isAlike = "jobs" in command === adds && !OPERATOR_COMMANDS.has(command.type);
     return !isAlike || size > MAX_COMMAND_BYTES || at === limits.maxJobsPerStep;
   });
   return end < 0 ? pending.length : end;
@@ -150,7 +150,7 @@ function batchLength(pending: readonly Pending[]): number {
 function prepareRetry(batch: readonly Pending[], error: unknown): boolean {
   if (!(error instanceof MufakatError) || error.outcome !== "definite") return false;
   const isFull = error.code === "disk_full";
-  if (batch.length > 1 && (isFull || error.code === "forbidden")) {
+  if (batch.length > 1 && (isFull || error.code === "forbidden" || error.code === "bad_request")) {
     for (const each of batch) each.isAlone = true;
     return true;
   }

@@ -6,6 +6,7 @@ import type { ListSubject } from "../jobs/listing-fields.ts";
 import type { AnswerOf } from "../jobs/questions.ts";
 import { limits } from "../kernel/limits.ts";
 import { BackendBase } from "./base.ts";
+import { readClientList } from "./client-list.ts";
 import { jobJsonOf, priorityOf, textOf, whole, wholeIfSet } from "./convert.ts";
 import { isOutage } from "./errors.ts";
 import { type Listed, type Ranks, readLists } from "./listing.ts";
@@ -129,8 +130,7 @@ export abstract class BackendReads extends BackendBase {
 
   /** BullMQ parses the text of Redis's `CLIENT LIST`. */
   async getClientList(): Promise<string[]> {
-    const { names } = await this.ask({ type: "clients", queue: this.queue });
-    return [names.map((name) => `name=${name.replace(/\s/g, "_")}`).join("\n")];
+    return [await readClientList((question) => this.ask(question), this.queue)];
   }
 
   async isMaxed(): Promise<boolean> {

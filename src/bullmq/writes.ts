@@ -1,12 +1,13 @@
 import type { JobJson, JobProgress, MinimalJob, ParentKeyOpts, RetryOptions } from "bullmq";
 import { warnOnce } from "../client/warnings.ts";
-import type { CommandOf } from "../jobs/commands.ts";
+import type { CommandOf, JobCommand } from "../jobs/commands.ts";
 import type { FinishedState, NewJob, SweepCursor } from "../jobs/fields.ts";
-import type { ResultOf } from "../jobs/results.ts";
+import type { JobResult, ResultOf } from "../jobs/results.ts";
 import { limits } from "../kernel/limits.ts";
 import { expected } from "./base.ts";
 import { bytesOf, jsonOf, keyOf, newJobOf, priorityOf, sizeOf, whole } from "./convert.ts";
-import { acrossPrefixes, overLimit, refusal } from "./errors.ts";
+import { acrossPrefixes, refusal } from "./errors.ts";
+import { addInParts } from "./large-flows.ts";
 import { MAX_COMMAND_BYTES } from "./link.ts";
 import { BackendReads, stateOf } from "./reads.ts";
 
@@ -19,18 +20,25 @@ interface FlowEntry {
 
 /** Leaves room for the command's own fields. */
 const MAX_ADDED_BYTES = MAX_COMMAND_BYTES - 16;
+/** The part of a flow also names a queue and the flow. */
+const MAX_PART_BYTES = MAX_ADDED_BYTES - limits.maxNameBytes - 64;
 
 /** The methods that add, change and remove jobs, and that steer a queue. */
 export abstract class BackendWrites extends BackendReads {
   async addJob(job: JobJson): Promise<string> {
-    const [id = ""] = await this.add(this.prefix, [newJobOf(this.prefix, this.queue, job)]);
-    return id;
+    const [outcome = ""] = await this.tryToAdd(this.prefix, [newJobOf(this.prefix, this.queue, job)]);
+    return idOrThrow(outcome);
   }
 
   /** It checks every job before it sends the first. A list that exceeds one command takes several. */
-  async addJobs(entries: { job: JobJson }[]): Promise<string[]> {
+  async addJobs(entries: { job: JobJson }[], onJobAdded?: (index: number, id: string) => void): Promise<string[]> {
     const batches = batchesOf(entries.map(({ job }) => newJobOf(this.prefix, this.queue, job)));
-    return (await Promise.all(batches.map((batch) => this.add(this.prefix, batch)))).flat();
+    const attempts = batches.map((batch) =>
+      this.tryToAdd(this.prefix, batch).catch((error: Error) => batch.map(() => error)),
+    );
+    const outcomes = (await Promise.all(attempts)).flat();
+    for (const [index, outcome] of outcomes.entries()) if (typeof outcome === "string") onJobAdded?.(index, outcome);
+    return outcomes.map(idOrThrow);
   }
 
   async addFlow(entries: FlowEntry[]): Promise<[Error | null, string | number][]> {
@@ -39,9 +47,11 @@ export abstract class BackendWrites extends BackendReads {
       if (entry.prefix !== prefix) throw acrossPrefixes(prefix, entry.prefix);
       return newJobOf(prefix, entry.queueName, entry.jobData, entry.parentKeyOpts.addToWaitingChildren);
     });
-    if (jobs.length > limits.maxFlowJobs) throw overLimit("maxFlowJobs");
-    if (batchesOf(jobs).length > 1) throw overLimit("maxJobRequestBytes");
-    const outcomes = await this.tryToAdd(prefix, jobs);
+    const execute = (command: JobCommand): Promise<JobResult> => this.session.execute(prefix, command);
+    const outcomes =
+      batchesOf(jobs).length > 1
+        ? toOutcomes(prefix, jobs, await addInParts(execute, batchesOf(jobs, MAX_PART_BYTES)))
+        : await this.tryToAdd(prefix, jobs);
     return outcomes.map((outcome) => (outcome instanceof Error ? [outcome, ""] : [null, outcome]));
   }
 
@@ -189,22 +199,9 @@ export abstract class BackendWrites extends BackendReads {
     return 0;
   }
 
-  private async add(prefix: string, jobs: readonly NewJob[]): Promise<string[]> {
-    return (await this.tryToAdd(prefix, jobs)).map((outcome) => {
-      if (outcome instanceof Error) throw outcome;
-      return outcome;
-    });
-  }
-
-  /** @returns for each job its id, or why its parent cannot have it */
   private async tryToAdd(prefix: string, jobs: readonly NewJob[]): Promise<(string | Error)[]> {
     const result = await this.session.execute(prefix, { type: "add", wallMs: Date.now(), jobs });
-    const added: ResultOf<"added"> = expected("added", result, { command: "addJob" });
-    return added.jobs.map((outcome, at) => {
-      if (outcome.type === "job") return outcome.id;
-      const parent = jobs[at]?.parent;
-      return refusal(outcome.reason, { command: "addJob", parentKey: parent && keyOf(prefix, parent) });
-    });
+    return toOutcomes(prefix, jobs, expected("added", result, { command: "addJob" }).jobs);
   }
 
   /** @returns false if a job is locked */
@@ -234,12 +231,26 @@ export abstract class BackendWrites extends BackendReads {
   }
 }
 
-function batchesOf(jobs: readonly NewJob[]): NewJob[][] {
+/** @returns for each job its id, or why its parent cannot have it */
+function toOutcomes(prefix: string, jobs: readonly NewJob[], added: ResultOf<"added">["jobs"]): (string | Error)[] {
+  return added.map((outcome, at) => {
+    if (outcome.type === "job") return outcome.id;
+    const parent = jobs[at]?.parent;
+    return refusal(outcome.reason, { command: "addJob", parentKey: parent && keyOf(prefix, parent) });
+  });
+}
+
+function idOrThrow(outcome: string | Error): string {
+  if (typeof outcome !== "string") throw outcome;
+  return outcome;
+}
+
+function batchesOf(jobs: readonly NewJob[], maxBytes = MAX_ADDED_BYTES): NewJob[][] {
   const batches: NewJob[][] = [];
   let [batch, bytes] = [[] as NewJob[], Infinity];
   for (const job of jobs) {
     const size = sizeOf(job);
-    if (bytes + size > MAX_ADDED_BYTES || batch.length === limits.maxFlowJobs) {
+    if (bytes + size > maxBytes || batch.length === limits.maxFlowJobs) {
       batches.push((batch = []));
       bytes = 0;
     }

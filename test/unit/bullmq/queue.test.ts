@@ -1,11 +1,11 @@
 import { describe, expect, spyOn, test } from "bun:test";
-import { ConnectionClosedError, type FlowJob, isNotConnectionError, Queue } from "bullmq";
+import { ConnectionClosedError, type FlowJob, isNotConnectionError, Job, Queue } from "bullmq";
 import { backend } from "../../../src/bullmq/index.ts";
 import { MufakatError } from "../../../src/client/errors.ts";
 import { limits } from "../../../src/kernel/limits.ts";
 import { memoryCluster } from "../../../src/testing/index.ts";
 import { eventually } from "../../support/eventually.ts";
-import { BullmqApp, failure, jobs } from "../../support/jobs/bullmq-app.ts";
+import { BullmqApp, failure, jobs, withLimits } from "../../support/jobs/bullmq-app.ts";
 import { Session } from "../../../src/bullmq/session.ts";
 
 const oversized = "x".repeat(limits.maxJobBytes);
@@ -74,15 +74,13 @@ describe("an error names its remedy, and nothing is added, for", () => {
     expect(await queue.count()).toBe(0);
   });
 
-  test("a flow that spans prefixes, or is too large", async () => {
+  test("a flow that spans prefixes", async () => {
     await using app = new BullmqApp(memoryCluster());
     const [queue, flows] = [app.queue(), app.flows()];
     const child: FlowJob = { name: "child", queueName: "mail" };
     const refusalOf = async (...children: FlowJob[]): Promise<string> =>
       (await failure(flows.add({ name: "parent", queueName: "mail", children }))).message;
     expect(await refusalOf(child, { ...child, prefix: "other" })).toContain("Give its queues one prefix");
-    expect(await refusalOf(...Array<FlowJob>(limits.maxFlowJobs).fill(child))).toContain("at most 1000 jobs");
-    expect(await refusalOf(...Array<FlowJob>(3).fill({ ...child, data: "x".repeat(400_000) }))).toContain("`parent`");
     const parent = { id: "1", queue: "other:mail" };
     expect((await failure(queue.add("", {}, { parent }))).message).toContain('"bull" and "other"');
     expect([await queue.count(), await app.queue("mail", "other").count()]).toEqual([0, 0]);
@@ -178,4 +176,35 @@ test("the methods that repair Redis keys say that they do nothing here", async (
   using warn = spyOn(console, "warn").mockImplementation(() => {});
   expect([await app.queue().removeOrphanedJobs(), await app.queue().removeDeprecatedPriorityKey()]).toEqual([0, 0]);
   expect(warn).toHaveBeenCalledTimes(2);
+});
+
+test("a listener that is busy misses no result, however large they are together", async () => {
+  using _ = withLimits({ maxJobEventBytes: 10_000 });
+  await using app = new BullmqApp(memoryCluster());
+  const queue = app.queue();
+  const busy = Promise.withResolvers<void>();
+  app.beforeAsking = (question) => question.type === "events" && question.after !== undefined && busy.promise;
+  const events = app.events();
+  const heard: string[] = [];
+  events.on("completed", ({ jobId }) => heard.push(jobId));
+  await events.waitUntilReady();
+  await queue.addBulk(jobs(12));
+  app.worker(async () => "x".repeat(4_000));
+  await eventually(async () => (await queue.getCompletedCount()) === 12, { what: "all results" });
+  busy.resolve();
+  await eventually(() => heard.includes("12"), { what: "the last event" });
+  expect(heard).toHaveLength(12);
+});
+
+test("a bulk reports each stored job to BullMQ's metrics, even if another is refused", async () => {
+  using _ = withLimits({ maxFlowJobs: 2 });
+  await using app = new BullmqApp(memoryCluster());
+  const queue = app.queue();
+  const entries = [{}, { parent: { id: "gone", queue: "bull:mail" } }, {}].map((opts) => ({
+    job: new Job(queue, "", {}, opts).asJSON(),
+    jobId: "",
+  }));
+  const stored: string[] = [];
+  const error = await failure(queue.getBackend().addJobs(entries, (index, id) => stored.push(`${index}: ${id}`)));
+  expect([error.message, stored]).toEqual([expect.stringContaining("Missing key for parent"), ["0: 1", "2: 2"]]);
 });

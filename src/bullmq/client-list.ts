@@ -1,0 +1,81 @@
+// The list behind `getWorkers` and `getQueueEvents`, which Redis derives from its connections.
+import { randomUUID } from "node:crypto";
+import { processName } from "../client/process-name.ts";
+import { isUnsupported } from "./errors.ts";
+import type { Ask } from "./listing.ts";
+import { pause, type Session } from "./session.ts";
+
+/** A worker stays listed this long after its process has died. A live one renews its entry twice as often. */
+const LISTED_MS = 60_000;
+/** Between renewals, a worker asks this often whether its entry is there. A restored cluster may lack it. */
+const CHECK_MS = 5_000;
+const CHECKS_PER_RENEWAL = LISTED_MS / 2 / CHECK_MS;
+
+/** Keeps one worker or listener in its queue's list. */
+export class ClientEntry {
+  /** The id carries the address and the start time, because the clients of 0.3.0 compare the whole name. */
+  private readonly id = `${randomUUID()} ${toWord(processName() ?? "unknown")} ${Date.now()}`;
+  /** A listener whose token may only read cannot be listed, and works all the same. */
+  private isForbidden = false;
+
+  constructor(
+    private readonly session: Session,
+    private readonly prefix: string,
+    private readonly queue: string,
+    private readonly name: string,
+  ) {}
+
+  /** Renews the entry from now until the session closes. */
+  async add(): Promise<void> {
+    await this.announce(LISTED_MS);
+    void this.stayListed();
+  }
+
+  remove(): void {
+    void this.announce(0);
+  }
+
+  private async stayListed(): Promise<void> {
+    const { signal } = this.session;
+    for (let checks = 1; !signal.aborted; checks++) {
+      await pause(CHECK_MS, signal);
+      const isDue = checks % CHECKS_PER_RENEWAL === 0 || (await this.isMissing());
+      if (isDue && !signal.aborted) await this.announce(LISTED_MS);
+    }
+  }
+
+  private async isMissing(): Promise<boolean> {
+    const { session, prefix, queue, id } = this;
+    if (this.isForbidden || session.signal.aborted) return false;
+    const askedMs = performance.now();
+    const answer = await session.wait(prefix, { type: "clientEntries", queue, id }, 0, session.signal).catch(() => {});
+    // An outage has put off the renewal, so the entry may be about to end.
+    return answer?.clients.length === 0 || performance.now() - askedMs > CHECK_MS;
+  }
+
+  private async announce(forMs: number): Promise<void> {
+    const { session, prefix, queue, id, name } = this;
+    this.isForbidden = await session.execute(prefix, { type: "announce", queue, id, name, forMs }).then(
+      () => false,
+      (error: { readonly code?: unknown }) => error.code === "forbidden",
+    );
+  }
+}
+
+/** @returns the text of Redis's `CLIENT LIST`, with the fields that BullMQ and bull-board read */
+export async function readClientList(ask: Ask, queue: string): Promise<string> {
+  const { clients } = await ask({ type: "clientEntries", queue, id: undefined }).catch(async (error: unknown) => {
+    if (!isUnsupported(error)) throw error;
+    return { clients: (await ask({ type: "clients", queue })).names.map((name, at) => ({ id: `${at + 1}`, name })) };
+  });
+  const lines = clients.map((client) => {
+    const [id, address = "unknown", startedMs] = client.id.split(/\s/);
+    const ageSeconds = Math.max(0, Math.floor((Date.now() - Number(startedMs)) / 1000)) || 0;
+    return `id=${id} addr=${address} name=${toWord(client.name)} age=${ageSeconds}`;
+  });
+  return lines.join("\n");
+}
+
+function toWord(text: string): string {
+  return text.replace(/\s/g, "_");
+}

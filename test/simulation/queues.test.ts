@@ -58,7 +58,14 @@ describe("a simulated cluster with queues", () => {
       expect(() => simulation.run(WORKER_EVENTS), `npm run sim -- --seed ${seed} --jobs`).not.toThrow();
       for (const [name, count] of Object.entries(simulation.shardJudge.jobs.counts)) if (count > 0) covered.add(name);
     }
-    expect([...covered].sort()).toEqual(["added", "finished", "lateFinishes", "parentsStarted", "startedAgain"]);
+    expect([...covered].sort()).toEqual([
+      "added",
+      "finished",
+      "flowsInParts",
+      "lateFinishes",
+      "parentsStarted",
+      "startedAgain",
+    ]);
   });
 
   // Rule R6.

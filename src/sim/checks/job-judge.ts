@@ -23,11 +23,15 @@ export function executedJobCommands(commands: readonly JobCommand[], results: Ui
   return commands.flatMap((command) => (reader.remaining > 0 ? [[command, jobResult.read(reader)]] : []));
 }
 
-/** Checks rules J1–J3 from the commands and results in the log. It assumes that no id is used twice. */
+/** Checks rules J1–J3 and J9 from the commands and results in the log. It assumes that no id is used twice. */
 export class JobJudge {
-  readonly counts = { added: 0, parentsStarted: 0, startedAgain: 0, finished: 0, lateFinishes: 0 };
+  readonly counts = { added: 0, flowsInParts: 0, parentsStarted: 0, startedAgain: 0, finished: 0, lateFinishes: 0 };
   /** By id. */
   private readonly jobs = new Map<string, Job>();
+  /** By flow: the jobs of the parts that have arrived. */
+  private readonly staged = new Map<string, NewJob[]>();
+  /** The jobs of the flow that the last command has committed. The shard adds them before it runs another. */
+  private committed: readonly NewJob[] = [];
 
   get unfinished(): number {
     return this.counts.added - this.counts.finished;
@@ -36,6 +40,8 @@ export class JobJudge {
   /** Call once for each batch that executed, in log order. */
   executed(commands: readonly JobCommand[], results: Uint8Array): void {
     for (const [command, result] of executedJobCommands(commands, results)) {
+      this.committed = [];
+      if (command.type === "stage" && result.type === "count") this.stages(command);
       if (command.type === "add" && result.type === "added") for (const job of command.jobs) this.adds(job);
       if (command.type === "finish" && result.type === "refused") this.counts.lateFinishes++;
       if (result.type !== "claimed") continue;
@@ -48,6 +54,7 @@ export class JobJudge {
   /** Checks that the machine holds exactly the jobs that were added and not removed at their end. */
   count(machine: QueueMachine): void {
     for (const { added, end, isKept } of this.jobs.values()) {
+      if (this.committed.includes(added)) continue;
       const { queue, id, data } = added;
       const [found] = machine.askJobs(SIM_PREFIX, { type: "jobs", queue, ids: [id] }).jobs;
       const isThere = found !== undefined && hashBytes(found.data) === hashBytes(data);
@@ -57,6 +64,15 @@ export class JobJudge {
         return `job ${id} has ${end}${isKept ? "" : " and was removed"}, but is ${found.state}`;
       });
     }
+  }
+
+  private stages({ flow, jobs, isLast }: CommandOf<"stage">): void {
+    const all = [...(this.staged.get(flow) ?? []), ...jobs];
+    this.staged.set(flow, all);
+    if (!isLast) return;
+    for (const job of all) this.adds(job);
+    this.committed = all;
+    this.counts.flowsInParts++;
   }
 
   private adds(added: NewJob): void {

@@ -24,6 +24,8 @@ export class JobClient implements CommandSource {
   private readonly numbers: RequestNumbers;
   private readonly held: Lock[] = [];
   private past: Lock[] = [];
+  /** The commands of a flow in parts that are still to be sent. If one is lost, the flow is never committed. */
+  private parts: JobCommand[] = [];
   private names = 0;
 
   constructor(
@@ -70,13 +72,28 @@ export class JobClient implements CommandSource {
 
   private command(): JobCommand {
     const { random } = this;
+    const part = this.parts.shift();
+    if (part !== undefined) return part;
     const dice = random.next();
     if (dice < 0.05 && this.past.length > 0) return this.finish(random.pick(this.past), "completed");
     const [lock] = dice < 0.5 ? this.held.splice(random.int(this.held.length + 1), 1) : [];
     if (lock !== undefined) return this.use(lock);
     if (dice < 0.7) return this.claim(random.pick(QUEUES), random.pick(LOCKS_MS));
     if (dice < 0.82) return recoverStalled(random.pick(QUEUES));
-    return { type: "add", wallMs: this.wallMs(), jobs: this.flow(undefined, random.pick([0, 0, 1, 2])) };
+    const jobs = this.flow(undefined, random.pick([0, 0, 1, 2]));
+    return jobs.length > 1 && dice < 0.9 ? this.inParts(jobs) : { type: "add", wallMs: this.wallMs(), jobs };
+  }
+
+  /** @returns the first of two parts, which has the root and its first child if there are more */
+  private inParts(jobs: NewJob[]): JobCommand {
+    const key = { queue: QUEUES[0], flow: this.fresh() };
+    const part = { type: "stage", ...key, wallMs: this.wallMs() } as const;
+    const rest = jobs.splice(Math.min(2, jobs.length - 1));
+    this.parts = [
+      { ...part, index: 1, isLast: true, jobs: rest },
+      { type: "collect", ...key, index: 1 },
+    ];
+    return { ...part, index: 0, isLast: false, jobs };
   }
 
   private use(lock: Lock): JobCommand {

@@ -33,6 +33,16 @@ export class LinkedList<Element extends Linked<Element>> {
     this.size += 1;
   }
 
+  /** Inserts the element before `next`, which must be in this list. */
+  insertBefore(element: Element, next: Element): void {
+    element.previous = next.previous;
+    element.next = next;
+    if (next.previous === undefined) this.first = element;
+    else next.previous.next = element;
+    next.previous = element;
+    this.size += 1;
+  }
+
   /** The element must be in this list. */
   remove(element: Element): void {
     if (element.previous === undefined) this.first = element.next;

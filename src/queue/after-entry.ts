@@ -1,3 +1,4 @@
+import { reinstateStranded } from "./moves.ts";
 import { pageOut } from "./page-out.ts";
 import type { Queue } from "./queue.ts";
 import { allowedAtMs } from "./rate-limit.ts";
@@ -9,6 +10,7 @@ import type { QueueState } from "./state.ts";
 export function afterEntry(state: QueueState): void {
   let budget = state.limits.maxExpiriesPerEntry;
   for (const queue of state.touched) {
+    if (queue.stranded > 0) reinstateStranded(state, queue);
     budget -= dropOverdue(state, queue, budget);
     serveReceivers(state, queue);
     pageOut(state, queue);
@@ -21,7 +23,8 @@ export function afterEntry(state: QueueState): void {
 function setTimer(state: QueueState, queue: Queue): void {
   const delayedMs = queue.delayed.peek()?.deadlineMs ?? Number.POSITIVE_INFINITY;
   const expiryMs = queue.expiries.peek()?.message.expiresAtMs ?? Number.POSITIVE_INFINITY;
-  const dueMs = Math.min(delayedMs, expiryMs, allowedMs(state, queue), overdueAtMs(state, queue));
+  const strandedMs = queue.stranded > 0 ? state.nowMs : Number.POSITIVE_INFINITY;
+  const dueMs = Math.min(strandedMs, delayedMs, expiryMs, allowedMs(state, queue), overdueAtMs(state, queue));
   if (dueMs === Number.POSITIVE_INFINITY) state.deadlines.cancel(queue);
   else state.deadlines.schedule(queue, dueMs);
 }

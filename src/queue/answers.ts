@@ -15,6 +15,7 @@ import {
 import { decode, encode, union, variant } from "../machine/variants.ts";
 import { sentAttributes } from "./attributes.ts";
 import { schedule, storedRecord } from "./fields.ts";
+import { moveTasks } from "./move-fields.ts";
 import { COUNTERS } from "./queue.ts";
 import { allSettings } from "./settings.ts";
 import type { MessageState, WorkerView } from "./types.ts";
@@ -27,7 +28,7 @@ export const messageState: Field<MessageState> = oneOf(["ready", "delayed", "in_
 
 const counters = Object.fromEntries(COUNTERS.map((name) => [name, varint]));
 
-const queueView: Field<QueueView> = struct({
+const viewFields = {
   queue: string,
   paused: flag,
   settings: allSettings,
@@ -39,7 +40,14 @@ const queueView: Field<QueueView> = struct({
   bytes: varint,
   receivers: varint,
   oldestReadyAtMs: optional(varint),
+};
+const queueView: Field<QueueView> = struct(viewFields);
+/** Only a shard at `MOMENT_LEVEL` has these figures, so no earlier release gets them. */
+const viewWithSqs: Field<QueueView> = struct({
+  ...viewFields,
+  sqs: optional(struct({ retentionMs: varint, deadLetterQueue: optional(string), moved: varint })),
 });
+const described = { record: optional(storedRecord), isUsed: flag };
 
 const scheduleTimes = struct({ schedule, setAtMs: varint, firedAtMs: varint });
 /** Only a schedule with `overlap` has a count, so that earlier releases can read the others. */
@@ -90,14 +98,27 @@ function messagesAnswer(code: number, withReasons: boolean) {
 }
 
 const answers = union([
-  variant({ type: "queues", code: 0, fields: { queues: list(queueView) } }),
+  variant({
+    type: "queues",
+    code: 0,
+    fields: { queues: list(queueView) },
+    when: ({ queues }) => queues.every(({ sqs }) => sqs === undefined),
+  }),
   messagesAnswer(1, false),
   variant({ type: "schedules", code: 2, fields: { isCut: flag, schedules: list(scheduleState) } }),
   messagesAnswer(3, true),
   variant({ type: "level", code: 4, fields: { level: varint } }),
   variant({ type: "workers", code: 5, fields: { workers: list(workerView) } }),
-  variant({ type: "record", code: 32, fields: { record: optional(storedRecord), isUsed: flag, view: queueView } }),
+  variant({
+    type: "record",
+    code: 32,
+    fields: { ...described, view: queueView, firstClusterId: constant<string | undefined>(undefined) },
+    when: ({ view }) => view.sqs === undefined,
+  }),
   variant({ type: "names", code: 33, fields: { names: list(string) } }),
+  variant({ type: "queues", code: 34, fields: { queues: list(viewWithSqs) } }),
+  variant({ type: "record", code: 35, fields: { ...described, view: viewWithSqs, firstClusterId: optional(string) } }),
+  variant({ type: "moveTasks", code: 36, fields: { tasks: moveTasks } }),
   variant({ type: "jobs", code: 64, fields: { answer: jobAnswer } }),
 ]);
 

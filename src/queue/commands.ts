@@ -5,7 +5,9 @@ import type { QueueContext } from "./command.ts";
 import { configureCommands } from "./configure.ts";
 import { deleteCommands } from "./delete.ts";
 import { nodeId } from "./fields.ts";
-import { publish } from "./publish.ts";
+import { moveTaskCommands } from "./move-tasks.ts";
+import { moveCommands } from "./moves.ts";
+import { publish, send } from "./publish.ts";
 import { purgeCommands } from "./purge.ts";
 import { setRecord } from "./queue-record.ts";
 import { receive, receiveRuns } from "./receive.ts";
@@ -17,9 +19,10 @@ import { singleMessageCommands } from "./single.ts";
 import { endsDeliveries, type Subscribe, subscribe, subscribeWithReport } from "./subscribe.ts";
 import { isReservedBatch, type JobBatch, runJobs } from "./jobs.ts";
 
-/** The commands that do one thing to one queue. Codes up to 24 are taken; a duplicate code fails at start. */
+/** The commands that do one thing to one queue. Codes up to 30 are taken; a duplicate code fails at start. */
 const basicCommands = [
   publish,
+  send,
   receive,
   receiveRuns,
   setRecord,
@@ -29,6 +32,8 @@ const basicCommands = [
   ...purgeCommands,
   ...scheduleCommands,
   ...singleMessageCommands,
+  ...moveCommands,
+  ...moveTaskCommands,
 ];
 
 export type BasicCommand = VariantValue<(typeof basicCommands)[number]>;

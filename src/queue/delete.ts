@@ -4,6 +4,7 @@ import { command } from "./command.ts";
 import { changeSettings } from "./configure.ts";
 import { forgetIdOf } from "./dedupe.ts";
 import { removeAcked } from "./messages.ts";
+import { closeMove } from "./move-tasks.ts";
 import { purgeDead, purgeLive } from "./purge.ts";
 import { COUNTERS, type Queue } from "./queue.ts";
 import { counted } from "./results.ts";
@@ -12,7 +13,7 @@ import type { QueueState } from "./state.ts";
 import { changes } from "./transitions.ts";
 import { inFlightOf } from "./views.ts";
 
-/** Drops the messages that are ready, delayed or in flight. */
+/** Drops the messages that are ready, delayed or in flight, and from `MOMENT_LEVEL` on the dead letters. */
 export const purgeAll = command({
   type: "purgeAll",
   code: 20,
@@ -20,7 +21,7 @@ export const purgeAll = command({
   keyed: false,
   fields: { queue: name },
   result: counted,
-  execute: (state, request) => dropFrom(state, request.queue, dropLive),
+  execute: (state, request) => dropFrom(state, request.queue, state.keepsMoves ? dropMessages : dropLive),
 });
 
 /** Drops all that a queue has. Its receivers go on waiting, as they would for a queue that never existed. */
@@ -55,12 +56,17 @@ function dropLive(state: QueueState, queue: Queue): number {
     forgetIdOf(state, message);
     removeAcked(state, message);
   }
+  closeMove(state, queue, 0);
   queue.counters.purged += inFlight.length;
   return count + inFlight.length;
 }
 
+function dropMessages(state: QueueState, queue: Queue): number {
+  return dropLive(state, queue) + purgeDead(state, queue);
+}
+
 function dropEverything(state: QueueState, queue: Queue): number {
-  const count = dropLive(state, queue) + purgeDead(state, queue);
+  const count = dropMessages(state, queue);
   // This voids its dedupe ids. There may be a million, too many to remove in one entry (rule D10).
   queue.deletedAt = state.nextSerial();
   state.transitions.note(changes.deleted, queue.serial, queue.deletedAt);
@@ -70,7 +76,9 @@ function dropEverything(state: QueueState, queue: Queue): number {
   queue.retention = undefined;
   queue.schedules.clear();
   state.scheduled.delete(queue);
-  state.moving.delete(queue);
+  queue.tasks = [];
+  queue.moved = 0;
+  state.moves.track(queue);
   for (const counter of COUNTERS) queue.counters[counter] = 0;
   return count;
 }

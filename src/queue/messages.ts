@@ -90,6 +90,44 @@ export function deliver(
   queue.counters.delivered += 1;
 }
 
+/** Puts a message in flight without a delivery or a deadline. It has left its container and its group. */
+export function holdForMove(state: QueueState, message: Message): void {
+  setState(message, "in_flight");
+  message.deadlineMs = 0;
+  state.transitions.note(changes.heldForMove, message.number);
+  state.inFlight.set(message.number, message);
+  message.queue.inFlight += 1;
+  message.queue.flightBytes += message.body.length;
+}
+
+/** Whether a message in flight is held by a move, and not by a receiver. */
+export function isMoving({ deadlineMs }: Message): boolean {
+  return deadlineMs === 0;
+}
+
+/** Makes a message ready that could not move. It goes before the later messages of its group that are still waiting. */
+export function reinstate(state: QueueState, message: Message): void {
+  const { queue, number } = message;
+  queue.liveBytes += message.body.length;
+  noteMove(state, message, "live");
+  makeReady(state, message, false);
+  const { group, previous } = message;
+  if (group?.head === undefined || group.head === message) return;
+  const { head, waiting } = group;
+  if (head.state === "ready" && head.number > number) {
+    waiting.remove(message);
+    queue.ready.remove(head);
+    waiting.unshift(head);
+    group.head = message;
+    queue.ready.add(message, false);
+  } else if (previous !== undefined && previous.number > number) {
+    waiting.remove(message);
+    let later = waiting.first;
+    while (later !== undefined && later.number < number) later = later.next;
+    waiting.insertBefore(message, later ?? previous);
+  }
+}
+
 /** Records the subscription, if any, to which a message is in flight. */
 export function assignDelivery(message: Message, subscriber: Subscriber | undefined): void {
   message.subscriber = subscriber;
@@ -111,7 +149,7 @@ export function requeue(state: QueueState, message: Message, delayMs: number): v
   noteMove(state, message, "live");
   message.queue.liveBytes += message.body.length;
   const { group } = message;
-  if (group !== undefined && waitsForRun(group, message)) returnToRun(state, group, message);
+  if (group !== undefined && waitsForRun(state, group, message)) returnToRun(state, group, message);
   else if (delayMs > 0) makeDelayed(state, message, delayMs);
   else makeReady(state, message, false);
 }
@@ -178,7 +216,7 @@ function joinGroup(queue: Queue, message: Message): boolean {
 export function advanceGroup(state: QueueState, message: Message): void {
   const { group, queue } = message;
   message.group = undefined;
-  if (group === undefined || leaveRun(group, message) || group.head !== message) return;
+  if (group === undefined || leaveRun(state, group, message) || group.head !== message) return;
   const next = group.waiting.first;
   group.head = next;
   if (next === undefined) {
@@ -191,7 +229,8 @@ export function advanceGroup(state: QueueState, message: Message): void {
   queue.ready.add(next, false);
 }
 
-function endDelivery(state: QueueState, message: Message): void {
+/** Takes a message out of flight. The caller puts it elsewhere. */
+export function endDelivery(state: QueueState, message: Message): void {
   const { queue, batch } = message;
   state.deadlines.cancel(message);
   state.inFlight.delete(message.number);

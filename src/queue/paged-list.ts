@@ -123,16 +123,27 @@ export class PagedList {
       return message;
     }
     const place = this.pageWith(number);
-    if (place === undefined) return undefined;
-    const { index, page, messages, found } = place;
-    const rest = messages.filter((message) => message !== found);
-    if (rest.length === 0) this.pages.splice(index, 1);
-    else this.pages[index] = this.store(rest);
-    this.host.drop(page.id);
-    this.host.countHot(1, found.body.length);
-    this.size -= 1;
-    // Copy the body: a view would keep the whole page alive.
-    return this.revive({ ...found, body: bytesOf(found.body).slice() });
+    return place && this.takeFromPage(place.index, place.page, place.messages, new Set([number]))[0];
+  }
+
+  /** Like {@link take} for several messages, but it rewrites no page twice. The list must be sorted by number. */
+  takeAll(numbers: ReadonlySet<number>): Message[] {
+    const wanted = [...numbers];
+    const highest = Math.max(...wanted);
+    const taken: Message[] = [];
+    for (const part of [this.head, this.tail]) {
+      for (let next = part.first; next !== undefined && next.number <= highest; next = next.next) {
+        if (numbers.has(next.number)) taken.push(next);
+      }
+    }
+    for (const message of taken) this.remove(message);
+    for (let index = this.pages.length - 1; index >= this.firstPage; index--) {
+      const page = this.pages[index] as Page;
+      if (page.minNumber > highest || !wanted.some((each) => each >= page.minNumber && each <= page.maxNumber))
+        continue;
+      taken.push(...this.takeFromPage(index, page, [...this.read(page)], numbers));
+    }
+    return taken;
   }
 
   /** Removes all messages. @returns the number and bytes of those that were paged out */
@@ -177,6 +188,24 @@ export class PagedList {
     if (part !== this.tail) return;
     this.tailBytes -= message.body.length;
     if (isPinned(message)) this.pinned -= 1;
+  }
+
+  private takeFromPage(
+    index: number,
+    page: Page,
+    messages: readonly PagedMessage[],
+    numbers: ReadonlySet<number>,
+  ): Message[] {
+    const found = messages.filter(({ number }) => numbers.has(number));
+    if (found.length === 0) return [];
+    const rest = messages.filter(({ number }) => !numbers.has(number));
+    if (rest.length === 0) this.pages.splice(index, 1);
+    else this.pages[index] = this.store(rest);
+    this.host.drop(page.id);
+    for (const { body } of found) this.host.countHot(1, body.length);
+    this.size -= found.length;
+    // Copy the body: a view would keep the whole page alive.
+    return found.map((each) => this.revive({ ...each, body: bytesOf(each.body).slice() }));
   }
 
   private pageWith(number: number) {

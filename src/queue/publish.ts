@@ -1,5 +1,5 @@
 import { numberAt } from "../kernel/clock-numbers.ts";
-import { RESTORE_LEVEL } from "../kernel/feature-level.ts";
+import { MOMENT_LEVEL, RESTORE_LEVEL } from "../kernel/feature-level.ts";
 import { limits } from "../kernel/limits.ts";
 import { list, name, varint } from "../machine/fields.ts";
 import { limitReached } from "../machine/types.ts";
@@ -53,6 +53,43 @@ export const publish = command({
     })),
 });
 
+/** The publish of SQS. It publishes nothing unless the queue has a record, so it cannot bring a deleted queue back. */
+export const send = command({
+  type: "send",
+  code: 25,
+  since: MOMENT_LEVEL,
+  keyed: false,
+  fields,
+  result: published,
+  execute(state, { queue: key, wallMs, messages }) {
+    const queue = state.queues.find(key);
+    if (queue?.record === undefined) return { type: "published", messages: [] };
+    const refusal = checkCapacity(state, messages, queue);
+    if (refusal !== undefined) return refusal;
+    state.touched.add(queue);
+    return {
+      type: "published",
+      messages: messages.map((each) => sendOne(state, queue, each, messages.length, wallMs)),
+    };
+  },
+});
+
+/** Publishes a message that does not overtake the delayed ones of its group. */
+export function sendOne(
+  state: QueueState,
+  queue: Queue,
+  message: NewMessage,
+  batchLength: number,
+  wallMs: number,
+  reason?: string,
+): PublishedMessage {
+  const dueMs = message.groupKey === undefined ? undefined : queue.delayed.lastDueMs(message.groupKey);
+  // The delay is at least 1, because an earlier message may be due and still wait for its time entry.
+  const inTurn =
+    dueMs === undefined ? message : { ...message, delayMs: Math.max(message.delayMs, dueMs - state.nowMs, 1) };
+  return publishOne(state, queue, detached(inTurn, batchLength), wallMs, reason);
+}
+
 /**
  * Returns a refusal if the messages would exceed a limit.
  *
@@ -88,20 +125,32 @@ function detached(message: NewMessage, batchLength: number): NewMessage {
   return isMinor ? { ...message, body: new Uint8Array(body) } : message;
 }
 
-function publishOne(state: QueueState, queue: Queue, message: NewMessage, wallMs: number): PublishedMessage {
+function publishOne(
+  state: QueueState,
+  queue: Queue,
+  message: NewMessage,
+  wallMs: number,
+  reason?: string,
+): PublishedMessage {
   const { dedupeId } = message;
   const known = dedupeId === undefined ? undefined : publishedUnder(state, queue, dedupeId);
   if (known !== undefined) {
     queue.counters.duplicates += 1;
     return { message: known, duplicate: true };
   }
-  const number = publishNew(state, queue, message, wallMs);
+  const number = publishNew(state, queue, message, wallMs, reason);
   if (dedupeId !== undefined && queue.settings.dedupeWindowMs > 0) rememberId(state, queue, dedupeId, number);
   return { message: number, duplicate: false };
 }
 
 /** @returns the new message's number */
-export function publishNew(state: QueueState, queue: Queue, message: NewMessage, wallMs: number): number {
+export function publishNew(
+  state: QueueState,
+  queue: Queue,
+  message: NewMessage,
+  wallMs: number,
+  reason?: string,
+): number {
   const { body, delayMs, priority } = message;
   const expiresAtMs = expiryOf(state, queue, message);
   // Otherwise a shard that lost its newest messages, or a new cluster, would give their numbers again (rule M2).
@@ -109,6 +158,7 @@ export function publishNew(state: QueueState, queue: Queue, message: NewMessage,
   state.messageCounter = Math.max(state.messageCounter + 1, least);
   const number = state.messageCounter;
   const record = new Message(number, queue, body, priority, attributesOf(message), wallMs, expiresAtMs);
+  if (reason !== undefined) record.reason = reason;
   state.transitions.note(changes.published, number, queue.serial, expiresAtMs);
   state.messages += 1;
   state.bytes += body.length;

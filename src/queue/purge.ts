@@ -53,7 +53,10 @@ export function purgeLive(state: QueueState, queue: Queue): number {
   queue.grouped = 0;
   for (const group of queue.groups.values()) {
     group.waiting = new LinkedList();
-    if (group.head?.state !== "in_flight") queue.groups.delete(group.key);
+    if (group.head?.state === "in_flight") continue;
+    group.head = group.followers?.shift();
+    if (group.followers?.length === 0) group.followers = undefined;
+    if (group.head === undefined) queue.groups.delete(group.key);
   }
   queue.liveBytes = 0;
   notePurge(state, queue, "live");

@@ -1,8 +1,9 @@
-import { CORRECTIONS_LEVEL, JOBS_LEVEL, SQS_LEVEL, WORKER_LEVEL } from "../kernel/feature-level.ts";
+import { CORRECTIONS_LEVEL, JOBS_LEVEL, MOMENT_LEVEL, SQS_LEVEL, WORKER_LEVEL } from "../kernel/feature-level.ts";
 import { limits } from "../kernel/limits.ts";
 import { constant, optional, string, type ValueOf, varint } from "../machine/fields.ts";
 import { decode, encode, union, variant } from "../machine/variants.ts";
 import { messageState, type QueueAnswer } from "./answers.ts";
+import type { MoveTask } from "./move-fields.ts";
 import type { MessageState, StoredRecord, WorkerView } from "./types.ts";
 import type { QueueView, ScheduleState, StoredMessageView } from "./views.ts";
 import { type JobAnswer, type JobQuestion, jobQuestion } from "../jobs/questions.ts";
@@ -39,6 +40,7 @@ const questions = union([
     since: SQS_LEVEL,
     fields: { prefix: string, after: string, limit: varint, deadLetterQueue: optional(string) },
   }),
+  variant({ type: "moveTasks", code: 34, since: MOMENT_LEVEL, fields: { queue: string } }),
   variant({ type: "jobs", code: 64, since: JOBS_LEVEL, fields: { prefix: string, question: jobQuestion } }),
 ]);
 
@@ -70,7 +72,8 @@ interface ShardReader {
   message(name: string, number: number): StoredMessageView | undefined;
   workers(name: string, nowMs: number): WorkerView[];
   schedules(name: string): ScheduleState[];
-  describe(name: string): { record: StoredRecord | undefined; isUsed: boolean };
+  describe(name: string): { record: StoredRecord | undefined; isUsed: boolean; firstClusterId: string | undefined };
+  moveTasks(name: string): readonly MoveTask[];
   recorded(options: { prefix: string; after: string; limit: number }, target: string | undefined): string[];
   askJobs(prefix: string, question: JobQuestion, nowMs: number): JobAnswer;
 }
@@ -103,6 +106,8 @@ export function answerTo(machine: ShardReader, question: QueueQuestion, nowMs: n
       return { type: "workers", workers: machine.workers(question.queue, leaseTimeMs) };
     case "record":
       return { type: "record", ...machine.describe(question.queue), view: machine.view(question.queue) };
+    case "moveTasks":
+      return { type: "moveTasks", tasks: machine.moveTasks(question.queue) };
     case "recorded":
       return { type: "names", names: machine.recorded(question, question.deadLetterQueue) };
     case "jobs":

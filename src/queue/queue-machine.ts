@@ -14,6 +14,7 @@ import { encodeAnswer } from "./answers.ts";
 import { cancelWait, retire, revokeGrant } from "./cancel.ts";
 import { queueCommands, usesReserve } from "./commands.ts";
 import { expire } from "./expiry.ts";
+import type { MoveTask, OpenMove } from "./move-fields.ts";
 import { MemoryPages, PagesOverSnapshot, type PageStore } from "./pages.ts";
 import { answerTo, decodeQuestion } from "./questions.ts";
 import type { Queue } from "./queue.ts";
@@ -38,6 +39,13 @@ import {
 
 /** The rows of jobs are in pages, and a snapshot has only a few numbers for each. */
 const JOB_ROWS_PER_RECORD = 8;
+
+/** A queue with its open move, the target of its dead letters, or its running task. */
+export type DueMove = { readonly queue: string } & (
+  | { readonly move: OpenMove }
+  | { readonly target: string }
+  | { readonly task: MoveTask }
+);
 
 const rules: MachineRules<QueueTypes, QueueState> = {
   hashFormula: QUEUE_FORMULA,
@@ -166,19 +174,26 @@ export class QueueMachine extends ReplicatedMachine<QueueTypes, QueueState> {
     if (this.state.keepsJobs) this.state.jobs.skipNumbersTo(number);
   }
 
+  /** Records whose state a new cluster takes over. Every replica must start from the next snapshot. */
+  inheritFrom(clusterId: string): void {
+    if (this.state.keepsMoves) this.state.firstClusterId ??= clusterId;
+  }
+
   /** An unknown queue appears empty. */
   view(name: string): QueueView {
-    return viewOf(name, this.state.queues.find(name));
+    return viewOf(this.state, name, this.state.queues.find(name));
   }
 
   /** By name in code-unit order, after `after`, at most `limit`. */
   page(options: { prefix: string; after: string; limit: number }): QueueView[] {
-    return this.state.queues.page(options, (queue) => !queue.isDeleted).map((queue) => viewOf(queue.key, queue));
+    return this.state.queues
+      .page(options, (queue) => !queue.isDeleted)
+      .map((queue) => viewOf(this.state, queue.key, queue));
   }
 
-  describe(name: string): { record: StoredRecord | undefined; isUsed: boolean } {
+  describe(name: string): { record: StoredRecord | undefined; isUsed: boolean; firstClusterId: string | undefined } {
     const queue = this.state.queues.find(name);
-    return { record: queue?.record, isUsed: queue?.isUsed === true };
+    return { record: queue?.record, isUsed: queue?.isUsed === true, firstClusterId: this.state.firstClusterId };
   }
 
   /** Like {@link page}, for the queues that have a record, and this dead-letter queue if one is given. */
@@ -188,10 +203,17 @@ export class QueueMachine extends ReplicatedMachine<QueueTypes, QueueState> {
     return this.state.queues.page(options, accepts).map(({ key }) => key);
   }
 
-  /** The queues that have dead letters for the leader to move. */
-  *dueMoves(): Generator<{ readonly queue: string; readonly target: string }> {
-    for (const { key, dead, record } of this.state.moving) {
-      if (dead.size > 0 && record?.deadLetterQueue !== undefined) yield { queue: key, target: record.deadLetterQueue };
+  /** Newest first. */
+  moveTasks(name: string): readonly MoveTask[] {
+    return this.state.queues.find(name)?.tasks ?? [];
+  }
+
+  /** The queues that have messages for the leader to move. */
+  *dueMoves(): Generator<DueMove> {
+    for (const { key: queue, move, dead, record, runningTask: task } of this.state.moves.queues) {
+      if (move !== undefined) yield { queue, move };
+      else if (dead.size > 0 && record?.deadLetterQueue !== undefined) yield { queue, target: record.deadLetterQueue };
+      else if (task !== undefined) yield { queue, task };
     }
   }
 

@@ -24,6 +24,8 @@ export const setRecord = command({
     }
     return changeQueue(state, request.queue, (queue) => {
       const { content, retentionMs, deadLetterQueue = "" } = request.record;
+      if (deadLetterQueue !== "") queue.stranded = 0;
+      else if (state.keepsMoves && queue.record?.deadLetterQueue !== undefined) queue.stranded = queue.dead.size;
       // A serial never repeats, so a version from before a deletion does not match a later record.
       queue.record = { ...request.record, version: state.nextSerial() };
       state.transitions.note(changes.recorded, hashText(content), retentionMs, hashText(deadLetterQueue));
@@ -32,8 +34,7 @@ export const setRecord = command({
         queue.retention = new Retention();
         markPublished(state, queue);
       }
-      if (deadLetterQueue === "") state.moving.delete(queue);
-      else state.moving.add(queue);
+      state.moves.track(queue);
       changeSettings(state, queue, request.changes);
       return { type: "counted", count: 1 };
     });

@@ -3,6 +3,7 @@ import { Heap } from "../kernel/heap.ts";
 import { type Linked, LinkedList } from "../kernel/linked-list.ts";
 import type { Timed } from "../machine/deadlines.ts";
 import { Bodies } from "./bodies.ts";
+import type { MoveTask, OpenMove } from "./move-fields.ts";
 import { PagedList, type PageHost } from "./paged-list.ts";
 import type { PagedMessage } from "./pages.ts";
 import { RateLog } from "./rate-log.ts";
@@ -41,6 +42,8 @@ export const COUNTERS = [
   "purged",
 ] as const satisfies readonly (keyof QueueCounters)[];
 
+const NO_TASKS: readonly MoveTask[] = [];
+
 interface ScheduleRecord {
   readonly schedule: Schedule;
   /** Wall time at which it was set. */
@@ -74,6 +77,13 @@ export class Queue implements Hashed<Queue>, Timed, Linked<Queue> {
   retention: Retention | undefined = undefined;
   /** The serial that its last deletion took, or 0. Dedupe ids with lower serials are void. */
   deletedAt = 0;
+  move: OpenMove | undefined = undefined;
+  /** Newest first. */
+  tasks: readonly MoveTask[] = NO_TASKS;
+  /** The messages that have left for other queues. */
+  moved = 0;
+  /** The number of dead letters that must become ready, because the queue no longer has a dead-letter queue. */
+  stranded = 0;
   readonly ready: ReadyMessages;
   /** Ready messages that are never paged out, by number: see `isUnpageable`. */
   records = new HashTable<Message, number>();
@@ -129,6 +139,11 @@ export class Queue implements Hashed<Queue>, Timed, Linked<Queue> {
     return this.ready.size + this.grouped;
   }
 
+  get runningTask(): MoveTask | undefined {
+    const [latest] = this.tasks;
+    return latest?.end === undefined ? latest : undefined;
+  }
+
   get messageCount(): number {
     return this.readyCount + this.delayed.size + this.inFlight + this.dead.size;
   }
@@ -182,6 +197,8 @@ export class DelayedMessages {
     (a, b) => a.deadlineMs < b.deadlineMs || (a.deadlineMs === b.deadlineMs && a.number < b.number),
   );
   private readonly byNumber = new HashTable<Message, number>();
+  /** The ascending due times of each group's undelivered messages. It is built on first use, so only for FIFO queues. */
+  private dueByGroup: Map<string, number[]> | undefined;
 
   get size(): number {
     return this.heap.size;
@@ -203,10 +220,33 @@ export class DelayedMessages {
   push(message: Message): void {
     this.heap.push(message);
     this.byNumber.add(message);
+    this.addDueTime(message);
   }
 
   remove(message: Message): void {
     this.heap.remove(message);
     this.byNumber.remove(message);
+    const { groupKey, attempt, deadlineMs } = message;
+    if (groupKey === undefined || attempt > 0) return;
+    const times = this.dueByGroup?.get(groupKey);
+    if (times?.[0] === deadlineMs) times.shift();
+    else times?.splice(times.indexOf(deadlineMs), 1);
+    if (times?.length === 0) this.dueByGroup?.delete(groupKey);
+  }
+
+  /** When the last of the group's messages is due that have never been delivered, if it has any. */
+  lastDueMs(groupKey: string): number | undefined {
+    if (this.dueByGroup === undefined) {
+      this.dueByGroup = new Map();
+      for (const message of [...this.values()].sort((a, b) => a.deadlineMs - b.deadlineMs)) this.addDueTime(message);
+    }
+    return this.dueByGroup.get(groupKey)?.at(-1);
+  }
+
+  private addDueTime({ groupKey, attempt, deadlineMs }: Message): void {
+    if (this.dueByGroup === undefined || groupKey === undefined || attempt > 0) return;
+    const times = this.dueByGroup.get(groupKey);
+    if (times === undefined) this.dueByGroup.set(groupKey, [deadlineMs]);
+    else times.splice(times.findLastIndex((ms) => ms <= deadlineMs) + 1, 0, deadlineMs);
   }
 }

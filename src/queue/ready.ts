@@ -115,6 +115,19 @@ export class ReadyMessages {
     return this.lane(priority).fresh.take(number);
   }
 
+  /** Removes the messages with these numbers, in unspecified order. None may have a group or an expiry. */
+  takeAll(numbers: ReadonlySet<number>): Message[] {
+    const taken: Message[] = [];
+    for (const lane of this.lanes) {
+      if (lane === undefined) continue;
+      const returned = [...lane.returned.values()].filter(({ number }) => numbers.has(number));
+      for (const message of returned) lane.returned.remove(message);
+      taken.push(...returned, ...lane.fresh.takeAll(numbers));
+    }
+    this.size -= taken.length;
+    return taken;
+  }
+
   /** Removes all messages. @returns the number and bytes of those that were paged out */
   clear(): { paged: number; pagedBytes: number } {
     let paged = 0;

@@ -137,7 +137,8 @@ export function available(state: QueueState, queue: Queue): number {
 function allowed(state: QueueState, queue: Queue): number {
   if (queue.paused) return 0;
   const { maxInFlight } = queue.settings;
-  const room = (maxInFlight > 0 ? maxInFlight : state.limits.maxInFlight) - queue.inFlight;
+  const delivered = queue.inFlight - (queue.move?.messages.length ?? 0);
+  const room = (maxInFlight > 0 ? maxInFlight : state.limits.maxInFlight) - delivered;
   return Math.max(0, Math.min(room, allowance(state, queue)));
 }
 

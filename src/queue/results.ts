@@ -1,5 +1,5 @@
 import { unreachable } from "../kernel/assert.ts";
-import { JOBS_LEVEL, WORKER_LEVEL } from "../kernel/feature-level.ts";
+import { JOBS_LEVEL, MOMENT_LEVEL, WORKER_LEVEL } from "../kernel/feature-level.ts";
 import { hashText } from "../kernel/hash-table.ts";
 import { limits } from "../kernel/limits.ts";
 import { readBytes, writeBytes } from "../kernel/snapshot-blocks.ts";
@@ -22,6 +22,7 @@ import type { Refusal } from "../machine/types.ts";
 import { decode, encode, union, type Variant, variant, type VariantValue } from "../machine/variants.ts";
 import { sentAttributes } from "./attributes.ts";
 import { nonce } from "./fields.ts";
+import { verdictFields } from "./move-fields.ts";
 import { allSettings, hashedSettings } from "./settings.ts";
 import { changes, type Transitions } from "./transitions.ts";
 import type { FailureHistory } from "./types.ts";
@@ -114,6 +115,8 @@ export const partlyAcked = variant({
   when: lacksHistory,
 });
 
+export const verdict = variant({ type: "verdict", code: 13, since: MOMENT_LEVEL, fields: verdictFields });
+
 /** The encoded results of the job commands that ran. */
 export const jobResults = variant({
   type: "jobResults",
@@ -135,6 +138,7 @@ const results = union([
   single,
   partlyAcked,
   jobResults,
+  verdict,
   variant({ type: "received", code: 11, since: WORKER_LEVEL, fields: withHistory }),
   variant({ type: "partlyAcked", code: 12, since: WORKER_LEVEL, fields: { ...withHistory, ends } }),
 ]);
@@ -190,6 +194,8 @@ function noteFields(notes: Transitions, result: QueueResult): void {
       return;
     case "counted":
       return notes.note(changes.result, result.count);
+    case "verdict":
+      return notes.note(changes.result, result.id, result.isAccepted ? 1 : 0);
     case "jobResults":
       return notes.note(changes.result, result.bytes.length);
     case "single":

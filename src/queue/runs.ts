@@ -1,23 +1,30 @@
 import type { Group, Message } from "./records.ts";
+import type { QueueState } from "./state.ts";
 
 /*
  * A run is several messages of one group that one receive takes together, in ascending order. Only a queue with a record
- * has runs. The group delivers nothing else until none of them is in flight, and those that return keep their order.
- * The oldest in flight is the group's head, and the others are its followers.
+ * has runs. Those that return keep their order, and none is delivered while another receive holds an older one.
+ * The oldest is the group's head, and the others in flight are its followers. Below `MOMENT_LEVEL` the head is the oldest
+ * in flight, so the group delivers nothing until the whole run has ended.
  */
 
 /** Adds the next waiting message to the run of this one, if it may follow. The caller takes it out and delivers it. */
 export function extendRun({ group, queue, number }: Message): Message | undefined {
   const next = group?.waiting.first;
   if (group === undefined || queue.record === undefined || next === undefined || next.number < number) return undefined;
-  (group.followers ??= []).push(next);
+  const followers = (group.followers ??= []);
+  const place = followers.findLastIndex((each) => each.number <= number) + 1;
+  if ((followers[place]?.number ?? Number.POSITIVE_INFINITY) < next.number) return undefined;
+  followers.splice(place, 0, next);
   return next;
 }
 
-/** Removes the message from its group's run. @returns whether it was part of one, which then still holds the group */
-export function leaveRun(group: Group, message: Message): boolean {
+/** Removes the message from its group's run. @returns false unless the rest of a run keeps the group as it is */
+export function leaveRun(state: QueueState, group: Group, message: Message): boolean {
   const { followers } = group;
-  if (followers === undefined) return false;
+  if (followers?.[0] === undefined) return false;
+  if (state.redeliversWithinRuns && group.head === message && firstBefore(group, followers[0]) !== undefined)
+    return false;
   if (group.head === message) group.head = followers.shift();
   else if (followers.includes(message)) followers.splice(followers.indexOf(message), 1);
   else return false;
@@ -26,9 +33,10 @@ export function leaveRun(group: Group, message: Message): boolean {
 }
 
 /** Whether a message whose delivery has ended must wait for others of its run. */
-export function waitsForRun(group: Group, message: Message): boolean {
+export function waitsForRun(state: QueueState, group: Group, message: Message): boolean {
   if (message.queue.record === undefined) return false;
-  return group.followers !== undefined || firstBefore(group, message) !== undefined;
+  const isBehind = state.redeliversWithinRuns ? group.head !== message : group.followers !== undefined;
+  return isBehind || firstBefore(group, message) !== undefined;
 }
 
 /** Makes such a message wait, behind only the older ones that have returned too. */

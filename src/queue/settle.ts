@@ -5,7 +5,7 @@ import { union, variant } from "../machine/variants.ts";
 import { backOffMs } from "./back-off.ts";
 import { command } from "./command.ts";
 import { type DeliveryId, deliveryId, visibility } from "./fields.ts";
-import { deadLetter, removeAcked, requeue } from "./messages.ts";
+import { deadLetter, isMoving, removeAcked, requeue } from "./messages.ts";
 import type { Message } from "./records.ts";
 import { done, settled } from "./results.ts";
 import { isLastAttempt } from "./settings.ts";
@@ -154,6 +154,7 @@ export function delivered(
   const message = state.inFlight.get(receipt.message);
   if (message === undefined) return receipt.message <= state.messageCounter ? "stale_attempt" : "unknown_receipt";
   if (message.queue.key !== queue || receipt.attempt > message.attempt) return "unknown_receipt";
+  if (isMoving(message)) return "stale_attempt";
   return message.attempt === receipt.attempt && message.nonce === receipt.nonce ? message : "stale_attempt";
 }
 

@@ -18,6 +18,7 @@ import { KeyTable } from "../machine/deduplication.ts";
 import { type MachineLimits, MachineState, type MachineTypes } from "../machine/state.ts";
 import type { MachineOutcome } from "../machine/types.ts";
 import type { OwnQueueCommand } from "./commands.ts";
+import { MoveTable } from "./move-table.ts";
 import { noteResult, type QueueResult } from "./results.ts";
 import type { PageHost } from "./paged-list.ts";
 import type { PageStore } from "./pages.ts";
@@ -92,6 +93,8 @@ export class QueueState extends MachineState<QueueTypes> implements PageHost, Jo
   subscriptions = 0;
   /** The results kept for request ids. A long result counts as several. */
   requestResults = 0;
+  /** Set by the first restore or recovery. The ids of SQS messages derive from it, and so outlast the cluster. */
+  firstClusterId: string | undefined = undefined;
 
   readonly deadlines = new QueueDeadlines(this.transitions);
   readonly queues = new Queues(this);
@@ -101,8 +104,7 @@ export class QueueState extends MachineState<QueueTypes> implements PageHost, Jo
   readonly purgeable = new HashTable<DedupeRecord, number>();
   /** The queues that have schedules. */
   readonly scheduled = new Set<Queue>();
-  /** The queues whose record names a dead-letter queue. */
-  readonly moving = new Set<Queue>();
+  readonly moves = new MoveTable();
   /** By number. */
   readonly inFlight = new ChurnMap<number, Message>();
 
@@ -175,6 +177,11 @@ export class QueueState extends MachineState<QueueTypes> implements PageHost, Jo
 
   /** Whether the shard has reached {@link MOMENT_LEVEL}, from which it keeps track of moves between queues. */
   get keepsMoves(): boolean {
+    return this.featureLevel >= MOMENT_LEVEL;
+  }
+
+  /** Whether the oldest message of a run can be delivered again while later ones are in flight. */
+  get redeliversWithinRuns(): boolean {
     return this.featureLevel >= MOMENT_LEVEL;
   }
 

@@ -50,6 +50,9 @@ export const changes = {
   instantSkipped: 50,
   recorded: 51,
   deleted: 52,
+  heldForMove: 53,
+  moveBegun: 54,
+  moveTask: 55,
   jobs: 64,
 } as const;
 export type Change = (typeof changes)[keyof typeof changes];

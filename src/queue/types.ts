@@ -162,6 +162,13 @@ export interface QueueStatistics {
   readonly deadLettered: number;
   readonly redriven: number;
   readonly purged: number;
+  /** Set if the queue has a record, from `MOMENT_LEVEL` on. */
+  readonly sqs?: SqsFigures | undefined;
+}
+
+export interface SqsFigures extends Omit<QueueRecord, "content"> {
+  /** The messages that have left for other queues. */
+  readonly moved: number;
 }
 
 /** What the SQS protocol keeps about a queue. A queue that has a record is never forgotten. */

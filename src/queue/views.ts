@@ -23,6 +23,7 @@ export interface QueueView extends Readonly<QueueCounters> {
   readonly receivers: number;
   /** Wall time at which the oldest ready message was published, if there is one. */
   readonly oldestReadyAtMs: number | undefined;
+  readonly sqs?: QueueStatistics["sqs"];
 }
 
 /** The figures by which metrics rank a queue. They cost much less than a view. */
@@ -56,7 +57,7 @@ export interface ScheduleState {
 
 const NO_COUNTERS = Object.fromEntries(COUNTERS.map((name) => [name, 0])) as unknown as QueueCounters;
 
-export function viewOf(name: string, queue: Queue | undefined): QueueView {
+export function viewOf(state: Pick<QueueState, "keepsMoves">, name: string, queue: Queue | undefined): QueueView {
   const { settings = DEFAULT_SETTINGS, paused = false, counters = NO_COUNTERS } = queue ?? {};
   return {
     ...counters,
@@ -70,6 +71,14 @@ export function viewOf(name: string, queue: Queue | undefined): QueueView {
     bytes: queue?.bytes ?? 0,
     receivers: queue?.receivers.size ?? 0,
     oldestReadyAtMs: queue === undefined ? undefined : oldestReady(queue),
+    ...(state.keepsMoves &&
+      queue?.record !== undefined && {
+        sqs: {
+          retentionMs: queue.record.retentionMs,
+          deadLetterQueue: queue.record.deadLetterQueue,
+          moved: queue.moved,
+        },
+      }),
   };
 }
 

@@ -3,7 +3,7 @@ import { groupOf, readPeerMessages, writePeerMessage } from "../engine/peer-mess
 import { firstShardConfiguration } from "../engine/shards/desired-placement.ts";
 import { assert } from "../kernel/assert.ts";
 import { ByteWriter } from "../kernel/bytes.ts";
-import { CORRECTIONS_LEVEL, FEATURE_LEVEL, NEAR_CACHE_LEVEL, SQS_LEVEL } from "../kernel/feature-level.ts";
+import { CORRECTIONS_LEVEL, FEATURE_LEVEL, MOMENT_LEVEL, NEAR_CACHE_LEVEL } from "../kernel/feature-level.ts";
 import { Hash } from "../kernel/hash.ts";
 import { Prng } from "../kernel/prng.ts";
 import type { GroupId, ReplicaId } from "../raft/types.ts";
@@ -251,7 +251,7 @@ export class Simulation implements World {
     event.run();
     this.nearCaches?.check();
     if (this.shardChecks === undefined) return;
-    if (this.shardJudge.level >= SQS_LEVEL) this.queues?.admitWorkers();
+    if (this.shardJudge.level >= MOMENT_LEVEL) this.queues?.admitWorkers();
     this.departures?.observe(this.checks.raft.members.committed, this.shardChecks.raft.members.committed);
   }
 

@@ -3,6 +3,7 @@ import {
   CLIENT_LEVEL,
   CORRECTIONS_LEVEL,
   FEATURE_LEVEL,
+  MOMENT_LEVEL,
   SQS_LEVEL,
   WORKER_LEVEL,
 } from "../../src/kernel/feature-level.ts";
@@ -12,7 +13,7 @@ import type { ControlCommand } from "../../src/control/types.ts";
 import type { MachineEntry } from "../../src/machine/types.ts";
 import type { QueueCommand } from "../../src/queue/commands.ts";
 import { adminToken } from "../../src/server/access/secret.ts";
-import { COMMANDS, SQS_COMMANDS } from "../support/queues/queue-commands.ts";
+import { COMMANDS, MOVE_COMMANDS, SQS_COMMANDS } from "../support/queues/queue-commands.ts";
 import { JobClient } from "../../src/sim/workloads/job-client.ts";
 import { type RandomEntry, randomLog, encodeEntry } from "../unit/locks/random-log.ts";
 import { Harness, message, small, subscribing } from "../unit/queue/harness.ts";
@@ -80,7 +81,11 @@ export function queueRun(level: number, seed: number, length: number = LENGTH): 
     harness.publish("a", ...["x", "y", "z"].map((body) => message(body, { groupKey: "g0", priority: 9 })));
     for (const command of SQS_COMMANDS.slice(0, 2)) ask({ ...command, queue: "a" } as QueueCommand, "a");
   }
-  const fixed = [...COMMANDS.slice(1), ...(level >= SQS_LEVEL ? SQS_COMMANDS : [])];
+  const fixed = [
+    ...COMMANDS.slice(1),
+    ...(level >= SQS_LEVEL ? SQS_COMMANDS : []),
+    ...(level >= MOMENT_LEVEL ? MOVE_COMMANDS : []),
+  ];
   while (harness.index < length) {
     const isFixed = level >= CORRECTIONS_LEVEL && random.chance(0.2);
     const command = isFixed

@@ -1,16 +1,17 @@
 /** The actions of the SQS protocol. Their inputs ignore unknown fields, as those of SQS do. */
 import { z } from "zod";
-import { SQS_LEVEL } from "../../kernel/feature-level.ts";
+import { MOMENT_LEVEL, SQS_LEVEL } from "../../kernel/feature-level.ts";
 import { limits } from "../../kernel/limits.ts";
 import type { RankedRole } from "../../kernel/roles.ts";
 import { NamePart } from "../names.ts";
 import { type Operation, operation } from "../operation.ts";
-import { REQUIRED } from "./errors.ts";
+import { invalidValue, REQUIRED } from "./errors.ts";
 import {
   AnyMap,
   between,
   checkedEntries,
   Entries,
+  isQueueName,
   MAX_DELAY_SECONDS,
   MAX_VISIBILITY_SECONDS,
   MAX_WAIT_SECONDS,
@@ -19,20 +20,25 @@ import {
   TextMap,
   Texts,
 } from "./fields.ts";
-import { givenPolicies, parseAttributes, type QueueAttributes } from "./queue-attributes.ts";
+import { Arn, givenPolicies, parseAttributes, type QueueAttributes } from "./queue-attributes.ts";
 
 interface Named {
   readonly queue?: string;
   readonly attributes?: QueueAttributes;
+  readonly destination?: string;
+  readonly sources?: readonly string[];
 }
 
-/** A redrive policy writes to its target, so it needs a grant for that queue too. */
-function queuesOf({ queue, attributes }: Named): string[] {
-  return [queue, attributes?.RedrivePolicy?.deadLetterTargetArn].filter((name) => name !== undefined);
+/** A redrive policy and a move task write to their targets, so they need grants for those queues too. */
+function queuesOf({ queue, attributes, destination, sources = [] }: Named): string[] {
+  return [queue, attributes?.RedrivePolicy?.deadLetterTargetArn, destination, ...sources].filter(
+    (name) => name !== undefined,
+  );
 }
 
 /** The actions that could undo a later one (rule Q5). */
-const OVERWRITING = /^(CreateQueue|DeleteQueue|PurgeQueue|SetQueueAttributes|TagQueue|UntagQueue|ChangeMessage.*)$/;
+const OVERWRITING =
+  /^(CreateQueue|DeleteQueue|PurgeQueue|SetQueueAttributes|TagQueue|UntagQueue|ChangeMessage.*|StartMessageMoveTask)$/;
 
 const Reply = z.custom<object>();
 
@@ -104,6 +110,34 @@ const Receiving = onQueue({
   // `wait` is what the dispatcher must allow for, in ms. The queue's own default is not known yet.
 }).transform((input) => Object.assign(input, { wait: (input.WaitTimeSeconds ?? MAX_WAIT_SECONDS) * 1000 }));
 
+const MAX_MOVES_PER_SECOND = 500;
+const TaskStart = z
+  .object({
+    SourceArn: Text.pipe(Arn),
+    DestinationArn: Text.transform((arn) => arn || undefined)
+      .pipe(Arn.optional())
+      .optional(),
+    MaxNumberOfMessagesPerSecond: between(1, MAX_MOVES_PER_SECOND).optional(),
+  })
+  .transform((input) => ({
+    queue: input.SourceArn,
+    destination: input.DestinationArn,
+    perSecond: input.MaxNumberOfMessagesPerSecond,
+  }));
+const TaskListing = z
+  .object({ SourceArn: Text.pipe(Arn), MaxResults: between(1, limits.maxMoveTasks).default(1) })
+  .transform(({ SourceArn: queue, MaxResults: max }) => ({ queue, max }));
+const TaskCancellation = z.object({ TaskHandle: Text }).transform(({ TaskHandle }) => {
+  const [, id, queue = ""] = /^([1-9]\d{0,15}):(.{1,80})$/.exec(TaskHandle) ?? [];
+  if (isQueueName(queue) && Number.isSafeInteger(Number(id))) return { queue, task: Number(id) };
+  throw invalidValue("TaskHandle: must be the unmodified handle of a message move task");
+});
+
+/** A handle names its queue, so that the grants apply to it. */
+export function taskHandleOf(queue: string, task: number): string {
+  return `${task}:${queue}`;
+}
+
 export const actions = {
   CreateQueue: action("CreateQueue", "writer", Creation),
   GetQueueUrl: action("GetQueueUrl", "reader", Lookup),
@@ -127,7 +161,13 @@ export const actions = {
   DeleteMessageBatch: action("DeleteMessageBatch", "writer", batch, true),
   ChangeMessageVisibility: action("ChangeMessageVisibility", "writer", onQueue(VisibilityChange.shape), true),
   ChangeMessageVisibilityBatch: action("ChangeMessageVisibilityBatch", "writer", batch, true),
+  StartMessageMoveTask: { ...action("StartMessageMoveTask", "writer", TaskStart), since: MOMENT_LEVEL },
+  ListMessageMoveTasks: { ...action("ListMessageMoveTasks", "reader", TaskListing), since: MOMENT_LEVEL },
+  CancelMessageMoveTask: { ...action("CancelMessageMoveTask", "writer", TaskCancellation), since: MOMENT_LEVEL },
 };
+
+/** A step of StartMessageMoveTask, which has already counted towards the token's rate. */
+export const returnToSources = action("ReturnToSources", "writer", z.object({ sources: z.array(z.string()) }), true);
 
 /** Stands for every other target, so that its refusal comes after the check of the credentials. */
 export const otherAction = action("Other", "reader", z.object({}));

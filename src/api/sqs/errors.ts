@@ -25,6 +25,7 @@ const ERROR_TYPES = {
   QueueNameExists: [400, "QueueAlreadyExists"],
   ReceiptHandleIsInvalid: [404, "ReceiptHandleIsInvalid"],
   RequestThrottled: [403, "RequestThrottled"],
+  ResourceNotFoundException: [404, "ResourceNotFoundException"],
   ServiceUnavailable: [503, "ServiceUnavailable"],
   SignatureDoesNotMatch: [403, "SignatureDoesNotMatch"],
   TooManyEntriesInBatchRequest: [400, `${LEGACY}TooManyEntriesInBatchRequest`],

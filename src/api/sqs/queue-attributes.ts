@@ -27,7 +27,7 @@ function oneOf<const Value extends string>(...values: [Value, ...Value[]]) {
 const Truth = z.stringbool({ truthy: ["true"], falsy: ["false"], error: "must be true or false" });
 
 /** Gives the queue's name, because neither the region nor the account separates queues. */
-const Arn = z
+export const Arn = z
   .string({ error: "must be the ARN of a queue" })
   .transform((arn) => /^arn:[^:]+:sqs:[^:]*:[^:]*:(.+)$/.exec(arn)?.[1] ?? "")
   .refine(isQueueName, { error: "must be the ARN of a queue" });

@@ -10,6 +10,7 @@ import { QueueKey } from "../records.ts";
 import { readResult, writeResult } from "../results.ts";
 import type { QueueState, QueueTypes } from "../state.ts";
 import { readClients, writeClients } from "./clients.ts";
+import { readShardMoves, writeShardMoves } from "./moves.ts";
 import { readQueues, writeQueues } from "./queues.ts";
 
 const FORMAT = 9;
@@ -47,6 +48,7 @@ function formatOf(state: QueueState): number {
 function* writeTables(out: BlockWriter, state: QueueState): Pieces<SnapshotPiece> {
   yield* writeKeys(out, state);
   if (state.tracksClients) yield* writeClients(out, state);
+  if (state.keepsMoves) yield* writeShardMoves(out, state);
   yield* writeQueues(out, state);
   if (state.keepsJobs) yield* state.jobs.store.write(out);
 }
@@ -54,6 +56,7 @@ function* writeTables(out: BlockWriter, state: QueueState): Pieces<SnapshotPiece
 function* readTables(input: BlockReader, state: QueueState): Steps {
   yield* readKeys(input, state);
   if (state.tracksClients) yield* readClients(input, state);
+  if (state.keepsMoves) yield* readShardMoves(input, state);
   yield* readQueues(input, state);
   if (state.keepsJobs) yield* state.jobs.store.read(input);
 }

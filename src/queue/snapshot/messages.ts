@@ -142,7 +142,7 @@ function joinGroup(queue: Queue, message: Message, waits: boolean): void {
   const { groupKey } = message;
   demand(groupKey !== undefined, "a grouped message has no group key");
   let group = queue.groups.get(groupKey);
-  if (message.state === "in_flight" && group?.head?.state === "in_flight" && queue.record !== undefined) {
+  if (message.state === "in_flight" && group !== undefined && queue.record !== undefined) {
     group.admit(message);
     (group.followers ??= []).push(message);
     return;

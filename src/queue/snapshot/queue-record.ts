@@ -28,5 +28,5 @@ export function* readRecord(input: BlockReader, state: QueueState, queue: Queue)
   queue.deletedAt = deletedAt;
   queue.record = record;
   queue.retention = retention && new Retention([...retention.marks], retention.overdue);
-  if (record?.deadLetterQueue !== undefined) state.moving.add(queue);
+  state.moves.track(queue);
 }

@@ -3,7 +3,7 @@ import { limits } from "../../kernel/limits.ts";
 import type { BlockReader, BlockWriter, Pieces, Steps } from "../../kernel/snapshot-blocks.ts";
 import type { SnapshotPiece } from "../../kernel/snapshot-pages.ts";
 import { readFlag, readName, readPositive, readText, readUpTo, writeOptional } from "../../machine/codec.ts";
-import { assignDelivery } from "../messages.ts";
+import { assignDelivery, isMoving } from "../messages.ts";
 import { COUNTERS, Queue } from "../queue.ts";
 import { DeliveryBatch, type Message } from "../records.ts";
 import { allSettings } from "../settings.ts";
@@ -18,6 +18,7 @@ import {
 } from "./attachments.ts";
 import { readSubscriber, readSubscriptions, writeSubscriber, writeSubscriptions } from "./clients.ts";
 import { readPagedList, readStoredMessage, writePagedList, writeStoredMessage } from "./messages.ts";
+import { readQueueMoves, writeQueueMoves } from "./moves.ts";
 import { readBodyPages, writeBodyPages } from "./pages.ts";
 import { readRecord, writeRecord } from "./queue-record.ts";
 
@@ -34,6 +35,7 @@ export function* writeQueues(out: BlockWriter, state: QueueState): Pieces<Snapsh
     yield* writeInFlight(out, state, queue);
     yield* writeWaiting(out, queue);
     yield* writePagedList(out, state, queue.dead);
+    if (state.keepsMoves && queue.record !== undefined) yield* writeQueueMoves(out, queue);
     yield* writeDedupe(out, state, queue);
     yield* writeSchedules(out, queue);
     yield* writeReceivers(out, state, queue);
@@ -61,6 +63,7 @@ export function* readQueues(input: BlockReader, state: QueueState): Steps {
     yield* readWaiting(input, state, queue);
     yield* readPagedList(input, state, queue, queue.dead, "dead");
     for (const page of queue.bodies.pages.values()) demand(page.isUsed, "no message refers to a page of bodies");
+    if (state.keepsMoves && queue.record !== undefined) yield* readQueueMoves(input, state, queue);
     yield* readDedupe(input, state, queue);
     yield* readSchedules(input, state, queue);
     yield* readReceivers(input, state, queue);
@@ -190,11 +193,12 @@ function* readInFlight(input: BlockReader, state: QueueState, queue: Queue): Ste
   const count = input.bytes.varint();
   for (let i = 0; i < count; i++) {
     const message = yield* readStoredMessage(input, state, queue, "in_flight");
+    message.deadlineMs = input.bytes.varint();
     demand(
-      message.attempt > 0 && !state.inFlight.has(message.number),
+      (isMoving(message) ? state.keepsMoves : message.attempt > 0) && !state.inFlight.has(message.number),
       "a message in flight is a duplicate or has no attempt",
     );
-    state.deadlines.schedule(message, input.bytes.varint());
+    if (!isMoving(message)) state.deadlines.schedule(message, message.deadlineMs);
     state.inFlight.set(message.number, message);
     queue.inFlight += 1;
     const ingress = input.bytes.varint();

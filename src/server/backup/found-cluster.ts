@@ -113,6 +113,11 @@ export function raiseTokens({ machine, shards }: States, wallMs: number, earlier
   for (const shard of queues) shard.skipNumbersTo(machine.lastToken);
 }
 
+/** Lets the SQS messages of the old cluster keep their ids in the new one. */
+export function keepMessageIds({ shards }: States, oldClusterId: string): void {
+  for (const { machine } of shards) if (machine instanceof QueueMachine) machine.inheritFrom(oldClusterId);
+}
+
 /**
  * Voids all bearer tokens. Otherwise the new cluster would accept a token that was revoked after the backup.
  *

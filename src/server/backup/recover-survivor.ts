@@ -22,6 +22,7 @@ import {
   type InheritedState,
   notedToken,
   noteToken,
+  keepMessageIds,
   type Progress,
   raiseTokens,
   voidAccessTokens,
@@ -148,6 +149,7 @@ async function recoverLocked(
   try {
     const survivor = readSurvivor(path, progress, machineFor);
     const note = join(path, NOTE);
+    keepMessageIds(survivor, survivor.identity.clusterId);
     raiseTokens(survivor, wallMs, {
       highest: Math.max(tokensAbove, notedToken(note)),
       takenAtMs: survivor.ledger?.changedAtMs,

@@ -25,6 +25,7 @@ import {
   type InheritedState,
   notedToken,
   noteToken,
+  keepMessageIds,
   type Progress,
   raiseTokens,
   requireKnownLevels,
@@ -102,6 +103,7 @@ export async function restoreBackup(options: RestoreOptions, progress: Progress)
   let backup: ReadBackup;
   try {
     backup = await readBackup(options, progress, () => opened().path);
+    keepMessageIds(backup, backup.head.clusterId);
     raiseTokens(backup, wallMs, {
       highest: Math.max(tokensAbove, note === undefined ? 0 : notedToken(note)),
       takenAtMs: backup.head.wallMs,

@@ -4,6 +4,7 @@ import type { QueueSettings } from "../../kernel/queue-settings.ts";
 import type { QueueAnswer } from "../../queue/answers.ts";
 import type { Declared } from "../../queue/command.ts";
 import type { BasicCommand } from "../../queue/commands.ts";
+import type { MoveTask, MoveTerms } from "../../queue/move-fields.ts";
 import type { QueueQuestion } from "../../queue/questions.ts";
 import type {
   Delivery,
@@ -124,6 +125,8 @@ export interface QueueDescription {
   readonly isUsed: boolean;
   readonly settings: QueueSettings;
   readonly statistics: QueueStatistics;
+  /** Set if the cluster was restored or recovered: the id of the cluster with which its queues began. */
+  readonly firstClusterId: string | undefined;
 }
 
 /** What the SQS protocol needs of a store. The methods throw {@link QueueError}, and need `SQS_LEVEL`. */
@@ -146,11 +149,19 @@ export interface QueueRecords {
     limit: number;
     deadLetterQueue?: string | undefined;
   }): Promise<string[]>;
-  /** Drops the messages that are ready, delayed or in flight. @returns how many */
+  /** A publish that keeps each group's order. Needs `MOMENT_LEVEL`. @returns nothing if the queue has no record */
+  send(queue: string, messages: readonly NewMessage[]): Promise<readonly Published[]>;
+  /** Tasks need `MOMENT_LEVEL`. @returns its id, or undefined if the queue has no record or already runs a task */
+  startMoveTask(queue: string, terms: MoveTerms, options?: ChangeOptions): Promise<number | undefined>;
+  /** @returns whether the task was running */
+  cancelMoveTask(queue: string, task: number): Promise<boolean>;
+  /** The latest tasks, newest first. */
+  moveTasks(queue: string): Promise<readonly MoveTask[]>;
+  /** Drops all messages. Below `MOMENT_LEVEL` the dead letters stay. @returns how many */
   purgeAll(queue: string, options?: ChangeOptions): Promise<number>;
   /** Drops the queue's messages, dedupe ids, settings, schedules and record. @returns the number of messages */
   delete(queue: string, options?: ChangeOptions): Promise<number>;
-  /** A receive that may take several messages of a group, in order. The group then waits until none is in flight. */
+  /** A receive that may take several messages of a group, in order. The later ones wait for those. */
   receiveRuns(queue: string, request: ReceiveRequest, options?: QueryOptions): Promise<readonly Delivery[]>;
   /** An ack that also removes a message whose delivery has ended, unless a later one has begun (rule U1). */
   ackLate(queue: string, receipts: readonly Receipt[]): Promise<readonly SettlementResult[]>;

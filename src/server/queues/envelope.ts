@@ -17,7 +17,18 @@ const Envelope = z.object({
   dedupe_id: z.string().optional(),
   group: z.string().optional(),
   /** Set in a dead-letter queue: the queue that it came from, its first id, its deliveries and when it was sent. */
-  moved: z.object({ source: z.string(), id: z.string(), receives: z.int(), sent_at_ms: z.int() }).optional(),
+  moved: z
+    .object({
+      source: z.string(),
+      id: z.string(),
+      receives: z.int(),
+      sent_at_ms: z.int(),
+      /** The reason of its last native nack. */
+      reason: z.string().optional(),
+      /** Set if native receivers got it without its trace header, as they will again after a redrive. */
+      hides_trace: z.boolean().optional(),
+    })
+    .optional(),
 });
 export type Envelope = z.output<typeof Envelope>;
 

@@ -30,7 +30,7 @@ export function* openQueues(context: NodeContext): Steps<QueueSubsystem> {
   const admit = (): void => context.group.admit();
   const queues = redis ?? shards.queues(engine, groups, wallMs, admit);
   const firer = shards.firer(engine, context.log);
-  const mover = queues && shards.mover(engine, queues, context.log);
+  const mover = queues && shards.mover(engine, { backend: queues, wallMs, admit }, context.log);
   const source = redis === undefined ? shards.metricsSource(engine, wallMs) : redisSource(redis);
   const workerLevel = redis && clusterLevel(context, WORKER_LEVEL);
   const parts = { nodeId, queues, conflict: context.queueConflict, workerLevel, wallMs };

@@ -5,6 +5,7 @@ import type { AccessGate } from "../access/gate.ts";
 import type { Handlers } from "../dispatch/handler.ts";
 import { SqsCredentials } from "./credentials.ts";
 import type { SqsKey } from "./key.ts";
+import { moveTaskActions } from "./move-tasks.ts";
 import { queueChangeActions } from "./queue-changes.ts";
 import { queueViewActions } from "./queue-views.ts";
 import { receiveAction } from "./receive.ts";
@@ -24,7 +25,7 @@ export interface SqsParts {
   readonly hasEncryptedDisks?: boolean | undefined;
 }
 
-const UNSUPPORTED = /^AmazonSQS\.(?:(?:Add|Remove)Permission|(?:Start|Cancel)MessageMoveTask|ListMessageMoveTasks)$/;
+const UNSUPPORTED = /^AmazonSQS\.(?:Add|Remove)Permission$/;
 
 /** The protocol of Amazon SQS over the queues. It keeps no state of its own. */
 export function openSqs(parts: SqsParts): Handlers & { readonly credentials: SqsCredentials } {
@@ -39,6 +40,7 @@ export function openSqs(parts: SqsParts): Handlers & { readonly credentials: Sqs
       sendActions(register, queues, clusterId);
       receiveAction(register, queues, clusterId);
       settleActions(register, queues);
+      moveTaskActions(register, queues, parts.gate);
       credentials.handlers(register, keyConflict);
       register(otherAction, async (_, { request }) => {
         const target = request?.headers.get("x-amz-target") ?? "";

@@ -78,8 +78,9 @@ function shownAttributes(queue: SqsQueue, context: RunContext): Map<string, stri
   const all = {
     QueueArn: arnOf(name, context),
     ApproximateNumberOfMessages: statistics.ready,
-    ApproximateNumberOfMessagesNotVisible: statistics.inFlight,
+    ApproximateNumberOfMessagesNotVisible: statistics.inFlight + statistics.dead,
     ApproximateNumberOfMessagesDelayed: statistics.delayed,
+    ...queue.obstacles,
     CreatedTimestamp: Math.floor(queue.createdAtMs / 1000),
     LastModifiedTimestamp: Math.floor(queue.modifiedAtMs / 1000),
     ...attributes,

@@ -11,23 +11,26 @@ import { arnOf } from "./addresses.ts";
 import { digestOf, isAskedFor } from "./message-attributes.ts";
 import { messageIdOf, sequenceNumberOf } from "./message-ids.ts";
 import { mapOf } from "./queue-views.ts";
-import { NO_VISIBILITY_MS, type SqsQueues, visibilityMsOf } from "./records.ts";
+import { NO_VISIBILITY_MS, type SqsQueue, type SqsQueues, visibilityMsOf } from "./records.ts";
 
 type Input = OperationInput<typeof actions.ReceiveMessage>;
 
 export function receiveAction(register: Register, queues: SqsQueues, clusterId: string): void {
   const { store } = queues;
   register(actions.ReceiveMessage, async (input, context) => {
-    const deliveries = await receive(queues, input, context);
+    const queue = await queues.recent(input.queue);
+    const deliveries = await receive(queues, queue, input, context);
     if (deliveries.length === 0) return {};
     const systemNames = [...input.AttributeNames, ...input.MessageSystemAttributeNames];
     const Messages = deliveries.map((delivery) => {
       const envelope = decodeEnvelope(delivery.body);
       const { body, attributes = {}, moved } = envelope;
       const asked = Object.entries(attributes).filter(([name]) => isAskedFor(name, input.MessageAttributeNames));
-      const system = systemNames.length === 0 ? [] : systemAttributes(delivery, envelope, store.wallMs(), context);
+      const MessageId = messageIdOf(queue.firstClusterId ?? clusterId, moved?.id ?? delivery.id);
+      const system =
+        systemNames.length === 0 ? [] : systemAttributes(delivery, envelope, MessageId, store.wallMs(), context);
       return {
-        MessageId: messageIdOf(clusterId, moved?.id ?? delivery.id),
+        MessageId,
         ReceiptHandle: encodeAckToken(delivery.receipt),
         MD5OfBody: hash("md5", body, "hex"),
         Body: body,
@@ -40,9 +43,13 @@ export function receiveAction(register: Register, queues: SqsQueues, clusterId: 
   });
 }
 
-async function receive(queues: SqsQueues, input: Input, { signal }: RunContext): Promise<readonly Delivery[]> {
+async function receive(
+  queues: SqsQueues,
+  { attributes }: SqsQueue,
+  input: Input,
+  { signal }: RunContext,
+): Promise<readonly Delivery[]> {
   const { queue, MaxNumberOfMessages: max, VisibilityTimeout: visibility } = input;
-  const { attributes } = await queues.recent(queue);
   const { backend } = queues.store;
   const waitMs = (input.WaitTimeSeconds ?? attributes.ReceiveMessageWaitTimeSeconds ?? 0) * 1000;
   const request = { max, waitMs, visibilityMs: visibility === undefined ? undefined : visibilityMsOf(visibility) };
@@ -60,6 +67,7 @@ async function receive(queues: SqsQueues, input: Input, { signal }: RunContext):
 function systemAttributes(
   { id, attempt, publishedAtMs, groupKey, receipt }: Delivery,
   { body, moved, group, dedupe_id, trace_header }: Envelope,
+  messageId: string,
   nowMs: number,
   context: RunContext,
 ): (readonly [string, string])[] {
@@ -71,8 +79,10 @@ function systemAttributes(
     ApproximateReceiveCount: attempt + (moved?.receives ?? 0),
     // The store does not keep the time of the first delivery.
     ApproximateFirstReceiveTimestamp: Math.floor(nowMs),
-    MessageGroupId: groupKey ?? group,
-    MessageDeduplicationId: dedupe_id ?? (isOrdered ? hash("sha256", body, "hex") : undefined),
+    // A native message without a group waits for no other, so it is a group of its own.
+    MessageGroupId: groupKey ?? group ?? (isOrdered ? messageId : undefined),
+    // Its source still knows a dead letter's first id, and would drop the letter if a script sent it back under that.
+    MessageDeduplicationId: isOrdered ? (moved ? messageId : (dedupe_id ?? hash("sha256", body, "hex"))) : dedupe_id,
     SequenceNumber: isOrdered ? sequenceNumberOf(id) : undefined,
     AWSTraceHeader: trace_header,
     DeadLetterQueueSourceArn: moved && arnOf(moved.source, context),

@@ -1,5 +1,6 @@
 /** The record that makes a queue exist for SQS, and a node's short memory of it. */
 import { isDeepStrictEqual } from "node:util";
+import type { JsonBytes } from "../../api/json-text.ts";
 import { invalidValue } from "../../api/sqs/errors.ts";
 import { isFifo, noSuchQueue } from "../../api/sqs/fields.ts";
 import type { GivenPolicies, QueueAttributes } from "../../api/sqs/queue-attributes.ts";
@@ -7,7 +8,7 @@ import { MOMENT_LEVEL } from "../../kernel/feature-level.ts";
 import { limits } from "../../kernel/limits.ts";
 import type { QueueSettings } from "../../kernel/queue-settings.ts";
 import { utf8Length } from "../../kernel/utf8.ts";
-import type { QueueRecord, QueueStatistics } from "../../queue/types.ts";
+import type { NewMessage, Published, QueueRecord, QueueStatistics } from "../../queue/types.ts";
 import type { ChangeOptions, QueueRecords } from "../queues/backend.ts";
 import { recordsFor } from "../queues/capabilities.ts";
 import type { QueueStore } from "../queues/operations/store.ts";
@@ -31,6 +32,10 @@ export interface SqsQueue extends Content {
   /** Whether its shard has `MOMENT_LEVEL`. */
   readonly isUpgraded: boolean;
   readonly statistics: QueueStatistics;
+  /** If it is set, MessageIds derive from it instead of the cluster's id. */
+  readonly firstClusterId: string | undefined;
+  /** Further attributes, for what keeps messages from receivers and has no name in SQS. Most are usually undefined. */
+  readonly obstacles: Readonly<Record<string, number | boolean | undefined>>;
 }
 
 /** Tags replace the former ones, and attributes are merged with them. */
@@ -72,7 +77,7 @@ export class SqsQueues {
 
   /** The queue as it is now, also if it has no record. */
   async read(name: string): Promise<SqsQueue> {
-    const { record, isUsed, settings, statistics } = await this.records.describe(name);
+    const { record, isUsed, settings, statistics, firstClusterId } = await this.records.describe(name);
     const isUpgraded = await this.records.hasLevel(name, MOMENT_LEVEL);
     const nowMs = this.store.wallMs();
     const content: Content =
@@ -81,7 +86,9 @@ export class SqsQueues {
         : (JSON.parse(record.content) as Content);
     const defaults = isFifo(name) ? FIFO_DEFAULTS : DEFAULTS;
     const attributes = { ...defaults, ...content.attributes, ...storeAttributes(settings, record) };
-    return { ...content, attributes, name, version: record?.version ?? 0, isUsed, isUpgraded, statistics };
+    const obstacles = obstaclesOf(settings, statistics, record);
+    const version = record?.version ?? 0;
+    return { ...content, attributes, name, version, isUsed, isUpgraded, statistics, firstClusterId, obstacles };
   }
 
   /** @throws {ApiError} if the queue has no record */
@@ -134,6 +141,19 @@ export class SqsQueues {
       .finally(() => this.forget());
   }
 
+  /** @throws {ApiError} if the queue has been deleted since it was read */
+  async send(
+    { name, isUpgraded }: SqsQueue,
+    messages: readonly NewMessage<JsonBytes>[],
+  ): Promise<readonly Published[]> {
+    const published = await (isUpgraded
+      ? this.records.send(name, messages)
+      : this.store.backend.publish(name, messages));
+    if (published.length > 0) return published;
+    this.cache.delete(name);
+    throw noSuchQueue(name);
+  }
+
   async delete(name: string, options: ChangeOptions): Promise<void> {
     await this.records.delete(name, options).finally(() => this.forget());
   }
@@ -163,6 +183,22 @@ function storeAttributes({ visibilityMs, maxDeliveries }: QueueSettings, record?
     ...(deadLetterQueue !== undefined && {
       RedrivePolicy: { deadLetterTargetArn: deadLetterQueue, maxReceiveCount: maxDeliveries },
     }),
+  };
+}
+
+function obstaclesOf(
+  settings: QueueSettings,
+  { dead, paused }: QueueStatistics,
+  record?: QueueRecord,
+): SqsQueue["obstacles"] {
+  const keepsDeadLetters = record?.deadLetterQueue === undefined;
+  return {
+    MufakatDeadLetters: (keepsDeadLetters && dead) || undefined,
+    MufakatMaxDeliveries: (keepsDeadLetters && settings.maxDeliveries) || undefined,
+    MufakatExpires: settings.expiresMs / 1000 || undefined,
+    MufakatMaxInFlight: settings.maxInFlight || undefined,
+    MufakatRateLimit: settings.rateLimit || undefined,
+    MufakatPaused: paused || undefined,
   };
 }
 

@@ -36,9 +36,9 @@ export function sendActions(register: Register, queues: SqsQueues, clusterId: st
       messages.map(({ body }) => body.length),
       maxStoredBytes(queue),
     );
-    const published = await queues.store.backend.publish(queue.name, messages);
+    const published = await queues.send(queue, messages);
     return published.map(({ id }, place) => ({
-      MessageId: messageIdOf(clusterId, id),
+      MessageId: messageIdOf(queue.firstClusterId ?? clusterId, id),
       MD5OfMessageBody: hash("md5", all[place]?.input.MessageBody ?? "", "hex"),
       MD5OfMessageAttributes: all[place]?.attributesDigest,
       MD5OfMessageSystemAttributes: all[place]?.systemDigest,

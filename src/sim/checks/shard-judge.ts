@@ -188,7 +188,11 @@ export class ShardJudge {
     if (key !== undefined) this.keys.add(key);
     if (command.type === "jobs" && result.type === "jobResults") this.jobs.executed(command.commands, result.bytes);
     else if (command.type === "publish" && result.type === "published") this.publishes(command, result, nowMs);
-    else if (
+    else if (command.type === "send" && result.type === "published") {
+      const isRight = this.retentions.has(command.queue) === result.messages.length > 0;
+      check(isRight, "U1 only a queue with a record takes a send", () => command.queue);
+      this.publishes(command, result, nowMs);
+    } else if (
       (command.type === "receive" || command.type === "receiveRuns" || command.type === "subscribe") &&
       isReceived
     ) {
@@ -224,6 +228,11 @@ export class ShardJudge {
     } else if (command.type === "purgeAll" || command.type === "deleteQueue") {
       const { queue } = command;
       const dead = new Set(machine.messages(queue, "dead", 0, ALL).map(({ message }) => message));
+      check(
+        dead.size === 0 || machine.featureLevel < MOMENT_LEVEL,
+        "a purge of SQS leaves no dead letter",
+        () => queue,
+      );
       const gone = [...this.live.values()].filter((message) => message.queue === queue && !dead.has(message.number));
       check(gone.length === count, "a purge reports the right count", () => `${count} of ${gone.length} of ${queue}`);
       this.dropped(gone);
@@ -270,7 +279,7 @@ export class ShardJudge {
   }
 
   private publishes(
-    { queue, messages }: Extract<QueueCommand, { type: "publish" }>,
+    { queue, messages }: Extract<QueueCommand, { type: "publish" | "send" }>,
     result: Extract<QueueResult, { type: "published" }>,
     nowMs: number,
   ): void {
@@ -338,7 +347,11 @@ export class ShardJudge {
   }
 
   /** Checks that a group delivers to one receive at a time, in publish order. */
-  private inTurn({ group, queue, number, redriven }: LiveMessage, operation: number, machine: QueueMachine): void {
+  private inTurn(
+    { group, queue, number, attempt, redriven }: LiveMessage,
+    operation: number,
+    machine: QueueMachine,
+  ): void {
     if (group === undefined) return;
     for (const other of this.live.values()) {
       if (other.group !== group || other.queue !== queue || other.number === number) continue;
@@ -350,6 +363,10 @@ export class ShardJudge {
         this.sqs.followers++;
         continue;
       }
+      // The oldest message of a run returns while the later ones are still in flight.
+      const isFollower =
+        other.number > number && this.asked.get(other.inFlight?.operation ?? 0)?.type === "receiveRuns";
+      if (isFollower && attempt > 0 && machine.featureLevel >= MOMENT_LEVEL) continue;
       check(other.inFlight === undefined, "U1 one message per group is in flight", () => {
         return `message ${number} of ${queue} is delivered while ${other.number} of group ${group} is in flight`;
       });

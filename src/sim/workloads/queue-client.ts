@@ -67,7 +67,7 @@ export class QueueClient implements CommandSource {
   }
 
   /** @param isGrouped whether bulk messages share a group */
-  publish(queue: string, isGrouped = false): BasicCommand {
+  publish(queue: string, isGrouped = false): Extract<BasicCommand, { type: "publish" }> {
     const { random } = this;
     // Bulk publishes build a backlog whose middle is paged out.
     const isBulk = random.chance(isGrouped ? 0.5 : 0.1);

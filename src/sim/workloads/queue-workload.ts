@@ -64,7 +64,7 @@ export class QueueWorkload {
     for (let id = 1; id <= clients; id++) this.add(new QueueClient(id, random), 1);
   }
 
-  /** Starts the workers of jobs, or those of messages and the SQS client. Call it once the shard has reached `SQS_LEVEL`. */
+  /** Starts the workers of jobs, or those of messages and the SQS client. The shard must have `MOMENT_LEVEL`. */
   admitWorkers(): void {
     const { awaited, clients, random, world } = this;
     if (awaited === undefined) return;

@@ -35,6 +35,7 @@ export class SqsClient implements CommandSource {
       return { type: "setRecord", queue, version: 0, record: RECORD, changes: { maxDeliveries: 1 + random.int(2) } };
     }
     if (dice < 0.1) return { type: random.pick(["purgeAll", "deleteQueue"] as const), queue };
+    if (dice < 0.25) return { ...plain.publish(queue, true), type: "send" };
     if (dice < 0.35) return plain.publish(queue, true);
     const receipts = this.receipts.slice(-LATEST).filter(() => random.chance(0.5));
     if (dice < 0.6 || receipts.length === 0) return this.drain();

@@ -1,3 +1,4 @@
+import { DeadLetterMover } from "../../../src/server/queues/embedded/dead-letter-mover.ts";
 import { EmbeddedQueues } from "../../../src/server/queues/embedded/embedded-queues.ts";
 import { ScheduleFirer } from "../../../src/server/queues/embedded/schedule-firer.ts";
 import { LocalShard } from "./local-shard.ts";
@@ -10,11 +11,17 @@ export function localNonce(): number {
   return Math.floor(Math.random() * 2 ** 48);
 }
 
-/** The embedded backend over in-process shards. Schedules fire until it is closed. */
+/** The embedded backend over in-process shards. Schedules fire and dead letters move until it is closed. */
 export function localQueues(count = 2): EmbeddedQueues {
   const shards = Array.from({ length: count }, (_, i) => new LocalShard(i + 1));
   const firer = new ScheduleFirer(shards, log);
-  const firing = setInterval(() => firer.tick(Date.now()), FIRE_MS);
+  const wallMs = (): number => Date.now();
+  const backend = new EmbeddedQueues({ shards, shardOf: (queue) => queue.length % count, nonce: localNonce, wallMs });
+  const mover = new DeadLetterMover(shards, { backend, wallMs, admit: ignore }, log);
+  const firing = setInterval(() => {
+    firer.tick(wallMs());
+    mover.tick();
+  }, FIRE_MS);
   firing.unref();
   const [first] = shards;
   const close = first!.client.close;
@@ -22,10 +29,5 @@ export function localQueues(count = 2): EmbeddedQueues {
     clearInterval(firing);
     close();
   };
-  return new EmbeddedQueues({
-    shards,
-    shardOf: (queue) => queue.length % count,
-    nonce: localNonce,
-    wallMs: () => Date.now(),
-  });
+  return backend;
 }

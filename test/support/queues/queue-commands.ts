@@ -59,3 +59,16 @@ export const SQS_COMMANDS: readonly QueueCommand[] = [
   { type: "purgeAll", queue: "q" },
   { type: "deleteQueue", queue: "q" },
 ];
+
+const sent = { ...plain, dedupeId: undefined };
+const terms = { destination: undefined, sources: ["a", "b"], isSelective: false, perSecond: 2, max: undefined };
+
+/** Those of `MOMENT_LEVEL`. */
+export const MOVE_COMMANDS: readonly QueueCommand[] = [
+  { type: "send", queue: "q", wallMs: 5, messages: [sent] },
+  { type: "startMoveTask", queue: "q", wallMs: 5, terms },
+  { type: "beginMove", queue: "q", wallMs: 5, target: "b", task: 1, after: 0, messages: [1, 2, 3] },
+  { type: "offerMove", queue: "q", wallMs: 5, shard: 1, slot: 0, id: 2, arrivals: [{ message: sent, reason: "é" }] },
+  { type: "finishMove", queue: "q", id: 2, verdict: { id: 2, isAccepted: false } },
+  { type: "endMoveTask", queue: "q", task: 1, end: "cancelled" },
+];

@@ -75,12 +75,16 @@ function checkDeliveries({ body, send, id, seen }: Sent): Violation[] {
   });
 }
 
-/** While a delivery is hidden, no other receive of its queue gets the message or any of its group. */
+/** While a delivery is hidden, no other receive of its queue gets the message or a later one of its group. */
 function checkHidden(group: readonly Sent[]): Violation[] {
   const all = group.flatMap(({ seen }) => seen);
   return all.flatMap(({ body, receive, end, hiddenUntilUs }) => {
+    // In a dead-letter queue, a group has the order of its deaths, so only a receive's own order is known.
+    const run = deliveriesOf(receive).map((each) => each.body);
+    const earlier = run.slice(0, run.indexOf(body));
     const untilUs = Math.min(hiddenUntilUs, end?.from_us ?? Infinity);
-    const rival = all.find(({ receive: { input, from_us, to_us } }) => {
+    const rival = all.find(({ body: other, receive: { input, from_us, to_us } }) => {
+      if (earlier.includes(other)) return false;
       return input["queue"] === receive.input["queue"] && from_us > receive.to_us && to_us < untilUs;
     });
     return rival === undefined

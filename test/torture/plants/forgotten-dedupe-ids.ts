@@ -2,6 +2,6 @@
 import { rewriteQueueCommands } from "./rewrite-queue-commands.ts";
 
 rewriteQueueCommands((command) => {
-  if (command.type !== "publish") return command;
+  if (command.type !== "publish" && command.type !== "send") return command;
   return { ...command, messages: command.messages.map((message) => ({ ...message, dedupeId: undefined })) };
 });

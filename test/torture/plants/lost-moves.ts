@@ -2,6 +2,9 @@
 import { rewriteQueueCommands } from "./rewrite-queue-commands.ts";
 
 rewriteQueueCommands((command) => {
-  if (command.type !== "publish" || command.messages[0]?.dedupeId?.startsWith("moved:") !== true) return command;
-  return { ...command, messages: command.messages.map((message) => ({ ...message, dedupeId: "moved" })) };
+  if (command.type !== "offerMove") return command;
+  return {
+    ...command,
+    arrivals: command.arrivals.map((each) => ({ ...each, message: { ...each.message, dedupeId: "moved" } })),
+  };
 });

@@ -117,7 +117,7 @@ class RandomCommands {
     }
     if (draw > 0.85) {
       const messages = [1, 2, 3].map(() => ({ ...this.message(queue), groupKey: "run" }));
-      return { type: "publish", queue, wallMs: 9_000, messages };
+      return { type: this.level >= MOMENT_LEVEL && draw > 0.92 ? "send" : "publish", queue, wallMs: 9_000, messages };
     }
     const receipt = draw < 0.45 ? this.receipts.at(-1 - random.int(12)) : undefined;
     if (receipt !== undefined) return { type: "ackLate", queue: receipt.queue, receipts: [receipt, receipt] };
@@ -255,7 +255,7 @@ describe("the queue machine matches the reference model", () => {
   });
 
   test("in runs that isolate suspects, and reach all that SQS needs", () => {
-    const { isolations, effects } = run(51, 1_500).model;
+    const { isolations, effects } = run(52, 1_500).model;
     for (const [name, count] of Object.entries({ isolations, ...effects })) expect(count, name).toBeGreaterThan(1);
   });
 
@@ -308,7 +308,7 @@ describe("the queue machine matches the reference model", () => {
   });
 });
 
-describe.each([CORRECTIONS_LEVEL, WORKER_LEVEL, CONTINUITY_LEVEL, SQS_LEVEL])(
+describe.each([CORRECTIONS_LEVEL, WORKER_LEVEL, CONTINUITY_LEVEL, SQS_LEVEL, MOMENT_LEVEL])(
   "a group that reaches feature level %i",
   (level) => {
     test("has the same state on replicas that were restored before, meanwhile and never", () => {

@@ -35,6 +35,8 @@ interface ModelMessage {
   /** When its retention began, and whether it has ended. */
   keptSinceMs: number;
   isOverdue: boolean;
+  /** In flight, it holds back even the older messages of its group, which a redrive has put behind it. */
+  leads?: boolean;
 }
 
 interface ModelReceiver {
@@ -53,6 +55,7 @@ interface ModelQueue {
   paused: boolean;
   /** Undefined without a record. */
   retentionMs?: number | undefined;
+  hasTarget?: boolean;
   /** State of the legacy rate limiter. */
   arrivalUs: number;
   /** Delivery times within the rate limit's interval. */
@@ -192,11 +195,15 @@ export class Model {
     switch (command.type) {
       case "setRecord":
         return { type: "counted", count: this.setRecord(command) ? 1 : 0 };
+      case "send": {
+        const messages = this.queue(command.queue).retentionMs === undefined ? [] : command.messages;
+        return { type: "published", messages: messages.map((each) => this.send(command.queue, each, command.wallMs)) };
+      }
       case "purgeAll":
       case "deleteQueue": {
         const isWhole = command.type === "deleteQueue";
         const gone = this.messages.filter(
-          ({ queue, state }) => queue === command.queue && (isWhole || state !== "dead"),
+          ({ queue, state }) => queue === command.queue && (isWhole || this.level >= MOMENT_LEVEL || state !== "dead"),
         );
         this.drop(gone);
         if (isWhole) this.queues.delete(command.queue);
@@ -239,9 +246,33 @@ export class Model {
       message.isOverdue = false;
     }
     queue.retentionMs = record.retentionMs;
+    const strands = this.level >= MOMENT_LEVEL && queue.hasTarget === true && record.deadLetterQueue === undefined;
+    if (strands) for (const message of this.where(name, "dead")) this.reinstate(message);
+    queue.hasTarget = record.deadLetterQueue !== undefined;
     this.configure(name, changes);
     this.touched.add(name);
     return true;
+  }
+
+  /** A dead letter goes before the later messages of its group that are ready. */
+  private reinstate(message: ModelMessage): void {
+    this.markLead(message);
+    const ready = this.members(message, "ready");
+    const isLater = (other: ModelMessage | undefined): boolean => (other?.number ?? 0) > message.number;
+    const isLast = !isLater(ready.at(-1)) && !(isLater(ready[0]) && this.isTurn(ready[0]!));
+    const place = isLast ? ready.length : ready.findIndex(isLater);
+    for (const each of ready.toSpliced(place, 0, message)) each.turn = ++this.turns;
+    this.makeReady(message);
+  }
+
+  private markLead(joining: ModelMessage): void {
+    const [oldest] = this.members(joining, "in_flight").sort((a, b) => a.number - b.number);
+    if (oldest !== undefined && !this.hasWaitingHead(joining)) oldest.leads = true;
+  }
+
+  private hasWaitingHead(message: ModelMessage): boolean {
+    const others = [...this.members(message, "ready"), ...this.members(message, "delayed")];
+    return others.some((other) => other.turn > 0 && this.isTurn(other));
   }
 
   private ackLate(queue: string, receipt: DeliveryId): SettlementResult {
@@ -282,8 +313,9 @@ export class Model {
     const waiting = this.members(message, "ready");
     let place = 0;
     while (place < waiting.length && waiting[place]!.attempt > 0 && waiting[place]!.number < message.number) place++;
-    const waits = place > 0 || this.members(message, "in_flight").length > 0;
-    if (waiting.length > 0) for (const each of waiting.toSpliced(place, 0, message)) each.turn = ++this.turns;
+    const isAhead = (other: ModelMessage): boolean => this.level < MOMENT_LEVEL || other.number < message.number;
+    const waits = place > 0 || this.members(message, "in_flight").some(isAhead) || this.hasWaitingHead(message);
+    if (waiting.length > 0 || waits) for (const each of waiting.toSpliced(place, 0, message)) each.turn = ++this.turns;
     if (waits) this.effects.returnsToRun += 1;
     return waits;
   }
@@ -312,10 +344,19 @@ export class Model {
   }
 
   private revive(message: ModelMessage): void {
+    this.markLead(message);
     message.failures = 0;
     message.turn = 0;
     message.reason = undefined;
     this.makeReady(message);
+  }
+
+  private send(queue: string, news: NewMessage, wallMs: number) {
+    const ahead = this.where(queue, "delayed").filter(
+      ({ groupKey, attempt }) => groupKey !== undefined && groupKey === news.groupKey && attempt === 0,
+    );
+    const delayMs = Math.max(news.delayMs, ...ahead.map(({ dueAtMs }) => Math.max(1, dueAtMs - this.nowMs)));
+    return this.publish(queue, { ...news, delayMs }, wallMs);
   }
 
   private publish(queue: string, news: NewMessage, wallMs: number) {
@@ -367,16 +408,18 @@ export class Model {
     message.dueAtMs = this.nowMs + delayMs;
   }
 
-  /** The message of a group that became ready first blocks the others, and so does one in flight. */
-  private isTurn({ queue, groupKey, turn }: ModelMessage): boolean {
+  /** The message of a group that became ready first blocks the others, and so does one in flight, unless it followed it. */
+  private isTurn({ queue, groupKey, turn, attempt, number }: ModelMessage): boolean {
     if (groupKey === undefined) return true;
+    const follows = (other: ModelMessage): boolean =>
+      this.level >= MOMENT_LEVEL && other.leads !== true && attempt > 0 && other.number > number;
     return !this.messages.some((other) => {
       return (
         other.queue === queue &&
         other.groupKey === groupKey &&
         other.state !== "dead" &&
         other.turn > 0 &&
-        (other.turn < turn || other.state === "in_flight")
+        (other.state === "in_flight" ? !follows(other) : other.turn < turn)
       );
     });
   }
@@ -450,7 +493,10 @@ export class Model {
       if (follower !== undefined) this.effects.followers += 1;
       const message = follower ?? this.next(receiver.queue)!;
       const [behind] = receiver.type === "receiveRuns" ? this.members(message, "ready") : [];
-      follower = behind !== undefined && behind.number > message.number ? behind : undefined;
+      message.leads = follower === undefined;
+      const isBetween = ({ number }: ModelMessage): boolean => number > message.number && number < behind!.number;
+      const isNext = behind !== undefined && behind.number > message.number;
+      follower = isNext && !this.members(message, "in_flight").some(isBetween) ? behind : undefined;
       if (message.isSuspect && this.holdsSeveral(receiver.subscription)) this.isolations += 1;
       message.worker = receiver.subscription ?? 0;
       message.attempt += 1;

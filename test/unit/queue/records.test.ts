@@ -71,7 +71,10 @@ describe("deleting a queue", () => {
     harness.machine = harness.restored();
     const { machine } = harness;
     expect(machine.view("q")).toEqual({ ...machine.view("never used"), queue: "q", receivers: 1 });
-    expect([machine.page(ALL), machine.describe("q")]).toEqual([[], { record: undefined, isUsed: false }]);
+    expect([machine.page(ALL), machine.describe("q")]).toEqual([
+      [],
+      { record: undefined, isUsed: false, firstClusterId: undefined },
+    ]);
     expect(machine.counts).toMatchObject({ messages: 0, bytes: 0, inFlight: 0 });
     expect(harness.ack("q", held)).toEqual(["stale_attempt"]);
 
@@ -98,8 +101,8 @@ test("a late ack removes a message only until its next delivery", () => {
   expect([harness.bodies("q", "ready"), harness.machine.view("q").acked]).toEqual([["again"], 1]);
 });
 
-test("a run holds its group until none of it is in flight, and returns in order", () => {
-  const harness = new Harness();
+test("below feature level 14, a run holds its group until none of it is in flight, and returns in order", () => {
+  const harness = new Harness(limits, 1, SQS_LEVEL);
   const run = (max: number): readonly TakenMessage[] => {
     harness.machine = harness.restored();
     const result = harness.ask({ type: "receiveRuns", queue: "q", max, waitMs: 0, visibilityMs: 100, nonce: 1 });

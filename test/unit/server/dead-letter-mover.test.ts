@@ -1,4 +1,5 @@
 import { describe, expect, test } from "bun:test";
+import { MOMENT_LEVEL } from "../../../src/kernel/feature-level.ts";
 import { limits } from "../../../src/kernel/limits.ts";
 import type { QueueCommand } from "../../../src/queue/commands.ts";
 import type { NewMessage } from "../../../src/queue/types.ts";
@@ -14,7 +15,7 @@ type Submit = LocalShard["client"]["submit"];
 
 /** The queue "work" in one shard, and its dead-letter queue "failed" in another. */
 class TwoShards implements AsyncDisposable {
-  readonly shards = [new LocalShard(1), new LocalShard(2)];
+  readonly shards = [1, 2].map((group) => new LocalShard(group, undefined, MOMENT_LEVEL - 1));
   readonly queues = new EmbeddedQueues({
     shards: this.shards,
     shardOf: (queue) => (queue === "work" ? 0 : 1),
@@ -41,9 +42,13 @@ class TwoShards implements AsyncDisposable {
 
   /** Runs a new mover, as a new leader would. The shards answer within a turn, so each tick ends all its work. */
   async move(ticks = 1): Promise<void> {
-    const mover = new DeadLetterMover(this.shards, this.queues, {
-      warn: (fields: unknown) => this.warnings.push(fields),
-    });
+    const mover = new DeadLetterMover(
+      this.shards,
+      { backend: this.queues, wallMs: () => 5_000, admit() {} },
+      {
+        warn: (fields: unknown) => this.warnings.push(fields),
+      },
+    );
     for (let i = 0; i < ticks; i++) {
       mover.tick();
       await new Promise(setImmediate);
@@ -84,7 +89,7 @@ async function withDeadLetters(bodies: readonly string[]): Promise<TwoShards> {
 }
 
 // Rule U6.
-describe("the mover of dead letters", () => {
+describe("the mover of dead letters, below feature level 14", () => {
   for (const type of ["publish", "dropMoved"] as const) {
     test.each([
       ["before", never],

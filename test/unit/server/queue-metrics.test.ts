@@ -9,7 +9,7 @@ import { QueueSurvey } from "../../../src/server/queues/metrics/queue-survey.ts"
 import { samplesOf, valuesOf } from "../../support/telemetry/metrics-text.ts";
 
 function queue(name: string, figures: Partial<QueueStatistics> = {}): QueueStatistics {
-  return { ...viewOf(name, undefined), oldestReadyMs: undefined, ...figures };
+  return { ...viewOf({ keepsMoves: true }, name, undefined), oldestReadyMs: undefined, ...figures };
 }
 
 const busy = Array.from({ length: 300 }, (_, i) => queue(`busy${100 + i}`, { ready: 100 + i, oldestReadyMs: 5 }));

@@ -278,7 +278,7 @@ const manyTags = (count: number, value: string) =>
 const REFUSALS: [action: string, input: object, error: string][] = [
   ["Frobnicate", {}, "InvalidAction"],
   ["AddPermission", {}, "UnsupportedOperation"],
-  ["StartMessageMoveTask", {}, "UnsupportedOperation"],
+  ["StartMessageMoveTask", {}, MISSING],
   ["CreateQueue", {}, MISSING],
   ...["", "a b", "a".repeat(81), "ack", "f.fifo"].map((QueueName): (typeof REFUSALS)[0] => [
     "CreateQueue",
@@ -363,7 +363,7 @@ describe("bad input and faults", () => {
     expect((await sqs("CreateQueue", { QueueName: "q" }, app))["QueueUrl"]).toBe(
       "https://queues.example/000000000000/q",
     );
-    queues.publish = () => Promise.reject(new QueueError("outcome_unknown"));
+    queues.capabilities.records!.send = () => Promise.reject(new QueueError("outcome_unknown"));
     const headers = { "x-amz-target": "AmazonSQS.SendMessage" };
     const reply = await app.request("/", { method: "POST", headers, body: '{"QueueUrl":"q","MessageBody":"m"}' });
     expect([reply.status, reply.headers.get("x-amzn-query-error")]).toEqual([503, "ServiceUnavailable;Receiver"]);

@@ -53,7 +53,7 @@ test.each(FORMS)("with %s, each action needs its role", async (_, senderOf) => {
     const replies = await Promise.all(names.map((name) => sqs(sender, name)));
     return names.filter((_name, place) => replies[place]?.error === error);
   };
-  expect(await deniedTo(FOREIGN, "InvalidClientTokenId")).toHaveLength(18);
+  expect(await deniedTo(FOREIGN, "InvalidClientTokenId")).toHaveLength(21);
   const changes = Object.keys(actions).filter((name) => !/^(Get|List)/.test(name));
   expect(await deniedTo(await senderOf(await node.token("reader")), "AccessDenied")).toEqual(changes);
   expect(await deniedTo(await senderOf(await node.token("writer")), "AccessDenied")).toEqual([

@@ -1,98 +1,70 @@
-import { MOMENT_LEVEL } from "../../../kernel/feature-level.ts";
-import { limits } from "../../../kernel/limits.ts";
-import { withAttributes } from "../../../kernel/message-attributes.ts";
-import type { QueueMachine } from "../../../queue/queue-machine.ts";
-import { dropMoved } from "../../../queue/single.ts";
-import type { NewMessage } from "../../../queue/types.ts";
-import type { StoredMessageView } from "../../../queue/views.ts";
+import type { DueMove } from "../../../queue/queue-machine.ts";
 import type { Logger } from "../../running-node.ts";
-import type { QueueBackend } from "../backend.ts";
-import { recordsFor } from "../capabilities.ts";
-import { decodeEnvelope, encodeEnvelope } from "../envelope.ts";
-import { idOf, type QueueShard, submit } from "./shard-client.ts";
+import { type MovedShard, type MoveParts, MoveSteps } from "./move-steps.ts";
 
-export interface MovedShard extends QueueShard {
-  readonly machine: Pick<QueueMachine, "dueMoves" | "messages">;
-  /** Whether this node leads the shard and has applied all earlier entries. */
-  leads(): boolean;
-}
-
-/** The dead letters that move together. */
-const PAGE_MESSAGES = 100;
-/** The queues whose dead letters move at the same time. Each holds a page of a few MiB at most. */
+/** The queues whose messages move at the same time. Each holds a page of a few MiB at most. */
 const MAX_MOVES = 16;
-/** After a failure, or while its target is gone, a queue waits for this many ticks. */
+/** After a failure, a queue waits for this many ticks. */
 const PAUSE_TICKS = 20;
 
-/**
- * Moves dead letters to the queue that their own queue's record names, for the shards that this node leads (rule U6).
- * The target may be in another shard, so a move takes two steps: publish, then drop.
- */
+/** Moves messages into dead-letter queues and out of them, for the shards that this node leads. The queues take turns. */
 export class DeadLetterMover {
+  private readonly steps: MoveSteps;
   private readonly moving = new Set<string>();
+  /** The queues that have had a step in this round. */
+  private readonly served = new Set<string>();
   /** The tick at which each paused queue is tried again. */
   private readonly paused = new Map<string, number>();
   private ticks = 0;
 
   constructor(
     private readonly shards: readonly MovedShard[],
-    private readonly backend: Pick<QueueBackend, "publish" | "capabilities">,
+    parts: MoveParts,
     private readonly log: Pick<Logger, "warn">,
-  ) {}
+  ) {
+    this.steps = new MoveSteps(parts);
+  }
 
   tick(): void {
     this.ticks += 1;
     for (const [queue, until] of this.paused) if (until <= this.ticks) this.paused.delete(queue);
-    for (const shard of this.shards) this.startMoves(shard);
+    this.steps.keepOnly(new Set(Array.from(this.dueMoves(), ({ due }) => due.queue)));
+    this.startSteps();
   }
 
-  private startMoves(shard: MovedShard): void {
-    if (!shard.leads()) return;
-    for (const { queue, target } of shard.machine.dueMoves()) {
+  private *dueMoves(): Generator<{ shard: MovedShard; due: DueMove }> {
+    for (const shard of this.shards)
+      if (shard.leads()) for (const due of shard.machine.dueMoves()) yield { shard, due };
+  }
+
+  private startSteps(): void {
+    this.continueRound();
+    if (this.moving.size >= MAX_MOVES || this.served.size === 0) return;
+    this.served.clear();
+    this.continueRound();
+  }
+
+  private continueRound(): void {
+    for (const { shard, due } of this.dueMoves()) {
       if (this.moving.size >= MAX_MOVES) return;
-      if (!this.moving.has(queue) && !this.paused.has(queue)) void this.move(shard, queue, target);
+      if (this.moving.has(due.queue) || this.paused.has(due.queue)) continue;
+      // An open move does not wait for its turn, because it hides messages and takes up a slot.
+      if ("move" in due || !this.served.has(due.queue)) void this.step(shard, due);
     }
   }
 
-  private async move(shard: MovedShard, queue: string, target: string): Promise<void> {
+  private async step(shard: MovedShard, due: DueMove): Promise<void> {
+    const { queue } = due;
     this.moving.add(queue);
-    const isMoved = await this.movePage(shard, queue, target).catch((error: unknown) => {
+    this.served.add(queue);
+    try {
+      if (!(await this.steps.take(shard, due))) this.paused.set(queue, this.ticks + 1);
+    } catch (error) {
+      const target = "move" in due ? due.move.target : "task" in due ? due.task.destination : due.target;
       this.log.warn({ queue, target, error: String(error) }, "dead letters could not be moved; retrying");
-      return false;
-    });
-    this.moving.delete(queue);
-    if (isMoved) this.startMoves(shard);
-    else this.paused.set(queue, this.ticks + PAUSE_TICKS);
-  }
-
-  /** @returns whether any dead letter left */
-  private async movePage(shard: MovedShard, queue: string, target: string): Promise<boolean> {
-    const { record } = await recordsFor(this.backend, "move").describe(target);
-    if (record === undefined) return false;
-    const isRoomy = await recordsFor(this.backend, "move").hasLevel(target, MOMENT_LEVEL);
-    const maxBytes = isRoomy ? limits.maxStoredBodyBytes : limits.maxBodyBytes;
-    const letters = shard.machine.messages(queue, "dead", 0, PAGE_MESSAGES);
-    const moved: NewMessage[] = [];
-    let bytes = 0;
-    for (const letter of letters) {
-      const message = movedMessage(queue, idOf(shard, letter.message), letter, maxBytes);
-      bytes += message.body.length;
-      // Otherwise the publish could exceed `maxProposalBytes`.
-      if (bytes > maxBytes) break;
-      moved.push(message);
+      this.paused.set(queue, this.ticks + PAUSE_TICKS);
     }
-    if (moved.length === 0) return false;
-    await this.backend.publish(target, moved);
-    return (await submit(shard, dropMoved, { queue, messages: letters.slice(0, moved.length) })).count > 0;
+    this.moving.delete(queue);
+    this.startSteps();
   }
-}
-
-function movedMessage(source: string, id: string, letter: StoredMessageView, maxBytes: number): NewMessage {
-  const { attempt, priority, publishedAtMs } = letter;
-  const envelope = decodeEnvelope(letter.body);
-  const first = envelope.moved ?? { id, receives: 0, sent_at_ms: publishedAtMs };
-  const wrapped = encodeEnvelope({ ...envelope, moved: { ...first, source, receives: first.receives + attempt } });
-  // A message that has no room for its history moves without it.
-  const body = wrapped.length <= maxBytes ? wrapped : letter.body;
-  return withAttributes({ body, delayMs: 0, priority, expiresMs: 0, dedupeId: `moved:${id}:${attempt}` }, letter);
 }

@@ -11,12 +11,14 @@ import type {
   SubscribeOptions,
   SubscribeRequest,
 } from "../backend.ts";
+import { ApiError } from "../../../api/errors.ts";
 import { assert } from "../../../kernel/assert.ts";
-import { SQS_LEVEL, WORKER_LEVEL } from "../../../kernel/feature-level.ts";
+import { MOMENT_LEVEL, SQS_LEVEL, WORKER_LEVEL } from "../../../kernel/feature-level.ts";
 import { withAttributes } from "../../../kernel/message-attributes.ts";
 import { configure, pause } from "../../../queue/configure.ts";
 import { deleteQueue, purgeAll } from "../../../queue/delete.ts";
-import { publish } from "../../../queue/publish.ts";
+import { endMoveTask, ONE_TASK, startMoveTask } from "../../../queue/move-tasks.ts";
+import { publish, send } from "../../../queue/publish.ts";
 import { purge, redrive } from "../../../queue/purge.ts";
 import { setRecord } from "../../../queue/queue-record.ts";
 import { receive, receiveRuns } from "../../../queue/receive.ts";
@@ -88,8 +90,8 @@ export class EmbeddedQueues implements QueueBackend {
   private readonly records: QueueRecords = {
     describe: async (queue) => {
       await reachLevel(this.shard(queue), SQS_LEVEL);
-      const { record, isUsed, view } = await this.commands.query({ type: "record", queue }, "record");
-      return { record, isUsed, settings: view.settings, statistics: this.statisticsOf(view) };
+      const { record, isUsed, firstClusterId, view } = await this.commands.query({ type: "record", queue }, "record");
+      return { record, isUsed, firstClusterId, settings: view.settings, statistics: this.statisticsOf(view) };
     },
     hasLevel: (queue, level) => hasLevel(this.shard(queue), level),
     setRecord: async (queue, version, record, changes, options) =>
@@ -100,6 +102,26 @@ export class EmbeddedQueues implements QueueBackend {
         return (await query(shard, { type: "recorded", prefix, after, limit, deadLetterQueue }, "names")).names;
       });
       return (await Promise.all(asked)).flat().sort().slice(0, limit);
+    },
+    send: (queue, messages) => this.put(send, queue, messages),
+    startMoveTask: async (queue, terms, options) => {
+      try {
+        const { count: id } = await this.commands.execute(
+          startMoveTask,
+          { queue, wallMs: this.options.wallMs(), terms },
+          options,
+        );
+        return id === 0 ? undefined : id;
+      } catch (error) {
+        if (error instanceof ApiError && error.details?.["limit"] === ONE_TASK) return undefined;
+        throw error;
+      }
+    },
+    cancelMoveTask: async (queue, task) =>
+      (await this.commands.execute(endMoveTask, { queue, task, end: "cancelled" })).count > 0,
+    moveTasks: async (queue) => {
+      await reachLevel(this.shard(queue), MOMENT_LEVEL);
+      return (await this.commands.query({ type: "moveTasks", queue }, "moveTasks")).tasks;
     },
     purgeAll: async (queue, options) => (await this.commands.execute(purgeAll, { queue }, options)).count,
     delete: async (queue, options) => (await this.commands.execute(deleteQueue, { queue }, options)).count,
@@ -115,15 +137,8 @@ export class EmbeddedQueues implements QueueBackend {
 
   constructor(private readonly options: EmbeddedQueuesOptions) {}
 
-  async publish(
-    queue: string,
-    messages: readonly NewMessage[],
-    options: ChangeOptions = {},
-  ): Promise<readonly Published[]> {
-    this.options.admit?.();
-    const shard = this.shard(queue);
-    const published = await this.commands.execute(publish, { queue, wallMs: this.options.wallMs(), messages }, options);
-    return published.messages.map(({ message, duplicate }) => ({ id: idOf(shard, message), duplicate }));
+  publish(queue: string, messages: readonly NewMessage[], options?: ChangeOptions): Promise<readonly Published[]> {
+    return this.put(publish, queue, messages, options);
   }
 
   receive(queue: string, request: ReceiveRequest, options?: QueryOptions): Promise<readonly Delivery[]> {
@@ -284,6 +299,20 @@ export class EmbeddedQueues implements QueueBackend {
 
   async close(): Promise<void> {
     for (const { client } of this.options.shards) client.close();
+  }
+
+  private async put(
+    command: typeof publish | typeof send,
+    queue: string,
+    messages: readonly NewMessage[],
+    options: ChangeOptions = {},
+  ): Promise<readonly Published[]> {
+    this.options.admit?.();
+    const shard = this.shard(queue);
+    const fields = { queue, wallMs: this.options.wallMs(), messages };
+    // Both commands have the same fields and the same result.
+    const published = await this.commands.execute(command as typeof publish, fields, options);
+    return published.messages.map(({ message, duplicate }) => ({ id: idOf(shard, message), duplicate }));
   }
 
   private async take(

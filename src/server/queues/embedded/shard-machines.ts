@@ -10,9 +10,9 @@ import { answerTo, encodeQuestion, levelOfQuestion, type QueueQuestion } from ".
 import { QueueMachine } from "../../../queue/queue-machine.ts";
 import type { Configuration, GroupId } from "../../../raft/types.ts";
 import { shardOf } from "../../../ring/shard-of.ts";
-import type { QueueBackend } from "../backend.ts";
 import { DeadLetterMover } from "./dead-letter-mover.ts";
 import { EmbeddedQueues } from "./embedded-queues.ts";
+import type { MoveParts } from "./move-steps.ts";
 import { GroupClient } from "../../cluster/group-client.ts";
 import { CONTROL_GROUP, newQueueMachine } from "../../cluster/group-kinds.ts";
 import type { HostedGroups } from "../../cluster/hosted-groups.ts";
@@ -75,8 +75,8 @@ export class QueueShards {
   }
 
   /** Creates the mover for the dead letters of the shards that this node leads. */
-  mover(engine: Engine, queues: QueueBackend, log: Logger): DeadLetterMover {
-    return new DeadLetterMover(this.withLeadership(engine), queues, log);
+  mover(engine: Engine, parts: MoveParts, log: Logger): DeadLetterMover {
+    return new DeadLetterMover(this.withLeadership(engine), parts, log);
   }
 
   metricsSource(engine: Engine, wallMs: () => number): QueueSource {

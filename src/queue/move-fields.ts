@@ -1,0 +1,75 @@
+import { limits } from "../kernel/limits.ts";
+import {
+  between,
+  flag,
+  list,
+  name,
+  oneOf,
+  optional,
+  positive,
+  struct,
+  upTo,
+  type ValueOf,
+  type Values,
+  varint,
+} from "../machine/fields.ts";
+
+// The formats of moves between queues, which commands, answers and snapshots share.
+
+export const moveSlot = upTo(limits.maxOpenMoves - 1);
+export const movedNumbers = list(positive, 1, limits.maxMoveMessages);
+
+export const openMove = struct({
+  /** Rises within the source's shard. */
+  id: positive,
+  /** No two open moves of a shard have the same. */
+  slot: moveSlot,
+  target: name,
+  /** The id of the task that it belongs to, or 0 if it moves the queue's dead letters. */
+  task: varint,
+  messages: movedNumbers,
+});
+/** Messages that a queue holds in flight until their target's shard has answered. */
+export type OpenMove = ValueOf<typeof openMove>;
+
+export const verdictFields = { id: positive, isAccepted: flag };
+/** What a target's shard has decided about a move. */
+export type MoveVerdict = Values<typeof verdictFields>;
+
+export const termFields = {
+  /** Undefined returns each message to the queue that it came from. */
+  destination: optional(name),
+  /** The queues to which messages may return. A publisher can forge a message's source, so no other is trusted. */
+  sources: list(name, 0, limits.maxMoveSources),
+  /** Whether the task succeeds although it leaves messages of other sources. */
+  isSelective: flag,
+  perSecond: optional(between(1, limits.maxMessages)),
+  max: optional(positive),
+};
+export type MoveTerms = Values<typeof termFields>;
+
+export const taskEnd = oneOf(["completed", "cancelled", "unknown_source", "missing_target"]);
+export type TaskEnd = ValueOf<typeof taskEnd>;
+
+export const moveTasks = list(
+  struct({
+    ...termFields,
+    id: positive,
+    /** Wall time. */
+    startedAtMs: varint,
+    /** Later messages stay. Otherwise a message that keeps failing would circle for as long as the task runs. */
+    lastMessage: varint,
+    toMove: varint,
+    moved: varint,
+    /** The lease time at which the present second of its rate began, and the messages taken since. */
+    secondMs: varint,
+    takenInSecond: varint,
+    /** It ends with its open move. */
+    isCancelling: flag,
+    end: optional(taskEnd),
+  }),
+  0,
+  limits.maxMoveTasks,
+);
+/** A task that moves the ready messages of a dead-letter queue. */
+export type MoveTask = ValueOf<typeof moveTasks>[number];

@@ -1,0 +1,43 @@
+import { numberAt } from "../kernel/clock-numbers.ts";
+import { limits } from "../kernel/limits.ts";
+import type { MoveVerdict } from "./move-fields.ts";
+import type { Queue } from "./queue.ts";
+
+/** What a shard keeps about moves, besides each queue's open move and tasks. */
+export class MoveTable {
+  lastId = 0;
+  /** The slots of the open moves. */
+  readonly slots = new Set<number>();
+  /** The latest verdict for each slot of each shard, by {@link verdictKey}. It never expires. */
+  readonly verdicts = new Map<number, MoveVerdict>();
+  /** The queues that have a dead-letter queue, an open move or a running task. */
+  readonly queues = new Set<Queue>();
+
+  /** Ids follow the clock. Otherwise a shard that lost its newest entries would repeat an id that has a verdict. */
+  nextId(wallMs: number): number {
+    this.lastId = Math.max(this.lastId + 1, numberAt(wallMs));
+    return this.lastId;
+  }
+
+  freeSlot(): number | undefined {
+    for (let slot = 0; slot < limits.maxOpenMoves; slot++) if (!this.slots.has(slot)) return slot;
+    return undefined;
+  }
+
+  close(queue: Queue): void {
+    if (queue.move !== undefined) this.slots.delete(queue.move.slot);
+    queue.move = undefined;
+    this.track(queue);
+  }
+
+  /** Call after a change of the queue's record, move or tasks. */
+  track(queue: Queue): void {
+    if (queue.move !== undefined) this.slots.add(queue.move.slot);
+    if ((queue.record?.deadLetterQueue ?? queue.move ?? queue.runningTask) === undefined) this.queues.delete(queue);
+    else this.queues.add(queue);
+  }
+}
+
+export function verdictKey(shard: number, slot: number): number {
+  return shard * 2 ** 16 + slot;
+}

@@ -1,0 +1,106 @@
+import { MOMENT_LEVEL } from "../kernel/feature-level.ts";
+import { limits } from "../kernel/limits.ts";
+import { name, positive, struct, varint } from "../machine/fields.ts";
+import { limitReached } from "../machine/types.ts";
+import { command } from "./command.ts";
+import { type MoveTask, type TaskEnd, taskEnd, termFields } from "./move-fields.ts";
+import type { Queue } from "./queue.ts";
+import { counted } from "./results.ts";
+import type { QueueState } from "./state.ts";
+import { changes } from "./transitions.ts";
+
+// A task is only a standing order in its queue's state. The shard's leader carries it out through `moves.ts`.
+
+const SECOND_MS = 1_000;
+/** The limit that refuses a second task. A refusal is not kept under the request's key, so a retry can succeed. */
+export const ONE_TASK = "runningMoveTasks";
+
+/** The count is the task's id, or 0 if the queue has no record. A queue runs one task at a time. */
+export const startMoveTask = command({
+  type: "startMoveTask",
+  code: 29,
+  since: MOMENT_LEVEL,
+  keyed: true,
+  fields: { queue: name, wallMs: varint, terms: struct(termFields) },
+  result: counted,
+  // A retry has another wall time, and may find other sources.
+  fingerprint: (hash, { queue, terms }) => hash.text(queue).value(terms.destination).value(terms.max),
+  execute(state, { queue: key, wallMs, terms }) {
+    const queue = state.queues.find(key);
+    if (queue?.record === undefined) return { type: "counted", count: 0 };
+    if (queue.runningTask !== undefined) return limitReached(ONE_TASK);
+    const task: MoveTask = {
+      ...terms,
+      id: state.moves.nextId(wallMs),
+      startedAtMs: wallMs,
+      lastMessage: state.messageCounter,
+      toMove: Math.min(queue.readyCount, terms.max ?? Number.POSITIVE_INFINITY),
+      moved: 0,
+      secondMs: state.nowMs,
+      takenInSecond: 0,
+      isCancelling: false,
+      end: undefined,
+    };
+    queue.tasks = [task, ...queue.tasks].slice(0, limits.maxMoveTasks);
+    updateTask(state, queue, task.toMove === 0 ? ended(task, "completed") : task);
+    return { type: "counted", count: task.id };
+  },
+});
+
+/** The count is 1 if the task was running. While it has an open move, it can only be cancelled. */
+export const endMoveTask = command({
+  type: "endMoveTask",
+  code: 30,
+  since: MOMENT_LEVEL,
+  keyed: false,
+  fields: { queue: name, task: positive, end: taskEnd },
+  result: counted,
+  execute(state, { queue: key, task: id, end }) {
+    const queue = state.queues.find(key);
+    const task = queue?.runningTask;
+    if (queue === undefined || task?.id !== id || task.isCancelling) return { type: "counted", count: 0 };
+    const isMoving = queue.move?.task === id;
+    if (isMoving && end !== "cancelled") return { type: "counted", count: 0 };
+    updateTask(state, queue, isMoving ? { ...task, isCancelling: true } : ended(task, end));
+    return { type: "counted", count: 1 };
+  },
+});
+
+export const moveTaskCommands = [startMoveTask, endMoveTask];
+
+/** The number of messages that the task may take now. Seconds in which it took none are not made up for. */
+export function allowanceOf(task: MoveTask, nowMs: number): number {
+  const { perSecond = Number.POSITIVE_INFINITY, max = Number.POSITIVE_INFINITY } = task;
+  return Math.min(perSecond - inPresentSecond(task, nowMs).takenInSecond, max - task.moved);
+}
+
+export function countTaken(state: QueueState, queue: Queue, task: MoveTask, count: number): void {
+  const present = inPresentSecond(task, state.nowMs);
+  updateTask(state, queue, { ...present, takenInSecond: present.takenInSecond + count });
+}
+
+/** Forgets the queue's open move, if it has one, and counts it towards its task. */
+export function closeMove(state: QueueState, queue: Queue, moved: number, failure?: TaskEnd): void {
+  const { move, runningTask } = queue;
+  state.moves.close(queue);
+  if (runningTask === undefined || move?.task !== runningTask.id) return;
+  const task = { ...runningTask, moved: runningTask.moved + moved };
+  const end = task.isCancelling ? "cancelled" : task.moved === task.max ? "completed" : failure;
+  updateTask(state, queue, end === undefined ? task : ended(task, end));
+}
+
+function inPresentSecond(task: MoveTask, nowMs: number): MoveTask {
+  const passedMs = nowMs - task.secondMs;
+  return passedMs < SECOND_MS ? task : { ...task, secondMs: nowMs - (passedMs % SECOND_MS), takenInSecond: 0 };
+}
+
+/** The list of sources may be long, and only a running task needs it. */
+function ended(task: MoveTask, end: TaskEnd): MoveTask {
+  return { ...task, sources: [], isCancelling: false, end };
+}
+
+function updateTask(state: QueueState, queue: Queue, task: MoveTask): void {
+  state.transitions.note(changes.moveTask, task.id, task.moved, task.end === undefined ? 0 : 1);
+  queue.tasks = [task, ...queue.tasks.slice(1)];
+  state.moves.track(queue);
+}

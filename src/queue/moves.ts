@@ -1,0 +1,189 @@
+import { assert } from "../kernel/assert.ts";
+import { MOMENT_LEVEL } from "../kernel/feature-level.ts";
+import { limits } from "../kernel/limits.ts";
+import { list, name, optional, positive, struct, text, upTo, varint } from "../machine/fields.ts";
+import { limitReached } from "../machine/types.ts";
+import { command } from "./command.ts";
+import { newMessage } from "./fields.ts";
+import { advanceGroup, endDelivery, holdForMove, reinstate, removeAcked, takeOut } from "./messages.ts";
+import { movedNumbers, moveSlot, verdictFields } from "./move-fields.ts";
+import { verdictKey } from "./move-table.ts";
+import { allowanceOf, closeMove, countTaken } from "./move-tasks.ts";
+import { pageOutBodies } from "./page-out.ts";
+import { checkCapacity, sendOne } from "./publish.ts";
+import type { Queue } from "./queue.ts";
+import type { Message } from "./records.ts";
+import { counted, verdict } from "./results.ts";
+import type { QueueState } from "./state.ts";
+import { changes } from "./transitions.ts";
+
+/*
+ * A move takes messages to a queue that may be in another shard, exactly once (rule U6). The source begins it, and holds
+ * the messages. The target's shard decides once whether it accepts them. The source then drops them or takes them back.
+ * Any leader of the source may repeat the last two steps, after any delay.
+ */
+
+/** A verdict raises the ids at most this far, which leaves room for further ones. */
+const MAX_ID = Number.MAX_SAFE_INTEGER - 2 ** 40;
+
+/** Takes those of the messages that can still be moved. The count is their number. */
+export const beginMove = command({
+  type: "beginMove",
+  code: 26,
+  since: MOMENT_LEVEL,
+  keyed: false,
+  fields: {
+    queue: name,
+    wallMs: varint,
+    target: name,
+    task: varint,
+    /** The task has passed the messages up to this number. */
+    after: varint,
+    messages: movedNumbers,
+  },
+  result: counted,
+  execute(state, { queue: key, wallMs, target, task, after, messages }) {
+    const queue = state.queues.find(key);
+    if (queue === undefined || queue.move !== undefined) return { type: "counted", count: 0 };
+    const slot = state.moves.freeSlot();
+    if (slot === undefined) return limitReached("maxOpenMoves");
+    const taken = task === 0 ? takeDead(queue, target, messages) : takeReady(state, queue, task, after, messages);
+    if (taken.length === 0) return { type: "counted", count: 0 };
+    for (const message of taken) holdForMove(state, message);
+    queue.move = { id: state.moves.nextId(wallMs), slot, target, task, messages: taken.map(({ number }) => number) };
+    state.transitions.note(changes.moveBegun, queue.move.id, slot, task);
+    state.moves.track(queue);
+    state.touched.add(queue);
+    return { type: "counted", count: taken.length };
+  },
+});
+
+const arrival = struct({ message: newMessage, reason: optional(text(0, limits.maxReasonBytes)) });
+
+/** Publishes the messages if the queue has a record. The result is the latest verdict for the slot of `shard`. */
+export const offerMove = command({
+  type: "offerMove",
+  code: 27,
+  since: MOMENT_LEVEL,
+  keyed: false,
+  fields: {
+    queue: name,
+    wallMs: varint,
+    shard: upTo(limits.maxShards),
+    slot: moveSlot,
+    id: positive,
+    arrivals: list(arrival, 1, limits.maxMoveMessages),
+  },
+  result: verdict,
+  execute(state, { queue: key, wallMs, shard, slot, id, arrivals }) {
+    const known = state.moves.verdicts.get(verdictKey(shard, slot));
+    if (known !== undefined && known.id >= id) return { type: "verdict", ...known };
+    const queue = state.queues.find(key);
+    const isAccepted = queue?.record !== undefined;
+    if (isAccepted) {
+      const messages = arrivals.map(({ message }) => message);
+      const refusal = checkCapacity(state, messages, queue);
+      if (refusal !== undefined) return refusal;
+      for (const { message, reason } of arrivals) sendOne(state, queue, message, arrivals.length, wallMs, reason);
+      state.touched.add(queue);
+    }
+    state.moves.verdicts.set(verdictKey(shard, slot), { id, isAccepted });
+    return { type: "verdict", id, isAccepted };
+  },
+});
+
+/** Ends the open move if it has this id. The count is the number of messages that have left. */
+export const finishMove = command({
+  type: "finishMove",
+  code: 28,
+  since: MOMENT_LEVEL,
+  keyed: false,
+  fields: { queue: name, id: positive, verdict: struct(verdictFields) },
+  result: counted,
+  execute(state, { queue: key, id, verdict: given }) {
+    const queue = state.queues.find(key);
+    if (queue?.move?.id !== id) return { type: "counted", count: 0 };
+    if (given.id !== id) {
+      // The target knows a later id, which this shard gave before it lost entries. The move is offered again above it.
+      state.moves.lastId = Math.max(state.moves.lastId, Math.min(given.id, MAX_ID));
+      queue.move = { ...queue.move, id: state.moves.nextId(0) };
+      state.transitions.note(changes.moveBegun, queue.move.id);
+      return { type: "counted", count: 0 };
+    }
+    const count = given.isAccepted ? queue.move.messages.length : 0;
+    for (const number of queue.move.messages) {
+      const message = state.inFlight.get(number);
+      assert(message !== undefined, "the messages of an open move are in flight");
+      if (given.isAccepted) removeAcked(state, message);
+      else {
+        endDelivery(state, message);
+        reinstate(state, message);
+      }
+    }
+    queue.moved += count;
+    closeMove(state, queue, count, given.isAccepted ? undefined : "missing_target");
+    state.touched.add(queue);
+    return { type: "counted", count };
+  },
+});
+
+export const moveCommands = [beginMove, offerMove, finishMove];
+
+/** Makes some of the dead letters ready that were waiting for their move when the queue lost its dead-letter queue. */
+export function reinstateStranded(state: QueueState, queue: Queue): void {
+  queue.stranded = Math.min(queue.stranded, queue.dead.size);
+  for (let count = 0; count < limits.maxMoveMessages && queue.stranded > 0; count++) {
+    reinstate(state, shiftDead(queue));
+    queue.stranded -= 1;
+    pageOutBodies(state, queue);
+  }
+}
+
+/** Takes the oldest dead letters, for as long as they are the named ones. */
+function takeDead(queue: Queue, target: string, numbers: readonly number[]): Message[] {
+  const taken: Message[] = [];
+  if (queue.record?.deadLetterQueue !== target) return taken;
+  for (const number of numbers) {
+    if (queue.dead.peek()?.number !== number) break;
+    taken.push(shiftDead(queue));
+  }
+  return taken;
+}
+
+function shiftDead(queue: Queue): Message {
+  const message = queue.dead.shift();
+  assert(message !== undefined, "the queue has a dead letter");
+  queue.deadBytes -= message.body.length;
+  message.deadReason = undefined;
+  return message;
+}
+
+/** Takes the named messages that are ready. A group stays while a receiver holds a part of it, to keep its order. */
+function takeReady(state: QueueState, queue: Queue, id: number, after: number, numbers: readonly number[]): Message[] {
+  const task = queue.runningTask;
+  if (task?.id !== id) return [];
+  const named = new Set(numbers);
+  const isFree = (number: number): boolean => {
+    const group = queue.records.get(number)?.group;
+    if (group?.head === undefined) return true;
+    const { state: where, number: first } = group.head;
+    // The head may have returned since the leader chose the messages.
+    const overtakes = first > after && first < number && !named.has(first);
+    return where === "ready" && group.followers === undefined && !overtakes;
+  };
+  const taken: Message[] = [];
+  const pageable = new Set<number>();
+  for (const number of [...named].filter(isFree).slice(0, allowanceOf(task, state.nowMs))) {
+    const message = queue.records.get(number);
+    if (message === undefined) pageable.add(number);
+    else {
+      takeOut(queue, message);
+      advanceGroup(state, message);
+      taken.push(message);
+    }
+  }
+  if (pageable.size > 0) taken.push(...queue.ready.takeAll(pageable));
+  for (const { body } of taken) queue.liveBytes -= body.length;
+  countTaken(state, queue, task, taken.length);
+  return taken.sort((a, b) => a.number - b.number);
+}

@@ -1,0 +1,144 @@
+import { assert } from "../../../kernel/assert.ts";
+import { MOMENT_LEVEL } from "../../../kernel/feature-level.ts";
+import { limits } from "../../../kernel/limits.ts";
+import type { MoveTask, OpenMove, TaskEnd } from "../../../queue/move-fields.ts";
+import { endMoveTask } from "../../../queue/move-tasks.ts";
+import { beginMove, finishMove, offerMove } from "../../../queue/moves.ts";
+import type { DueMove, QueueMachine } from "../../../queue/queue-machine.ts";
+import { dropMoved } from "../../../queue/single.ts";
+import type { StoredMessageView } from "../../../queue/views.ts";
+import type { QueueBackend, QueueRecords } from "../backend.ts";
+import { commandsFor, recordsFor } from "../capabilities.ts";
+import { decodeEnvelope } from "../envelope.ts";
+import { asDeadLetter, asRedriven } from "./moved-messages.ts";
+import { idOf, type QueueShard, submit } from "./shard-client.ts";
+
+export interface MovedShard extends QueueShard {
+  readonly machine: Pick<QueueMachine, "dueMoves" | "messages" | "message" | "featureLevel">;
+  /** Whether this node leads the shard and has applied all earlier entries. */
+  leads(): boolean;
+}
+
+export interface MoveParts {
+  readonly backend: Pick<QueueBackend, "publish" | "capabilities">;
+  readonly wallMs: () => number;
+  /** Throws if the nodes have no memory for further messages. */
+  readonly admit: () => void;
+}
+
+/** The messages that a task cannot move, and has passed. A new leader looks at them again. */
+interface Passed {
+  readonly task: number;
+  readonly last: number;
+  readonly failure: TaskEnd;
+}
+
+/** An envelope can double a body and adds its history, and a move must still fit into `maxProposalBytes`. */
+const MOVE_BYTES = limits.maxBodyBytes / 2;
+
+/** The steps by which a shard's leader moves messages to other queues (rule U6). */
+export class MoveSteps {
+  private readonly passed = new Map<string, Passed>();
+
+  constructor(private readonly parts: MoveParts) {}
+
+  /** Takes the queue's next step. @returns false if the queue must wait before another */
+  async take(shard: MovedShard, due: DueMove): Promise<boolean> {
+    if ("move" in due) return this.finish(shard, due.queue, due.move);
+    if ("task" in due) return this.advance(shard, due.queue, due.task);
+    if (shard.machine.featureLevel < MOMENT_LEVEL) return this.publishAndDrop(shard, due.queue, due.target);
+    const letters = shard.machine.messages(due.queue, "dead", 0, limits.maxMoveMessages);
+    return this.begin(shard, due.queue, due.target, 0, letters);
+  }
+
+  /** Forgets what the tasks of all other queues have passed. */
+  keepOnly(queues: ReadonlySet<string>): void {
+    for (const queue of this.passed.keys()) if (!queues.has(queue)) this.passed.delete(queue);
+  }
+
+  private get records(): QueueRecords {
+    return recordsFor(this.parts.backend, "move");
+  }
+
+  private async begin(
+    shard: MovedShard,
+    queue: string,
+    target: string,
+    task: number,
+    letters: readonly StoredMessageView[],
+  ): Promise<boolean> {
+    this.parts.admit();
+    // An open move hides its messages until the target's shard answers, so none begins while that shard is down.
+    await this.records.describe(target);
+    const messages = fitting(letters, MOVE_BYTES).map(({ message }) => message);
+    const after = this.passed.get(queue)?.last ?? 0;
+    const fields = { queue, wallMs: this.parts.wallMs(), target, task, after, messages };
+    return (await submit(shard, beginMove, fields)).count > 0;
+  }
+
+  private async finish(
+    shard: MovedShard,
+    queue: string,
+    { id, slot, target, task, messages }: OpenMove,
+  ): Promise<boolean> {
+    const arrivals = messages.map((number) => {
+      const letter = shard.machine.message(queue, number);
+      assert(letter !== undefined, "a queue holds the messages of its open move");
+      return task === 0
+        ? { message: asDeadLetter(queue, idOf(shard, number), letter, true), reason: letter.reason }
+        : { message: asRedriven(letter), reason: undefined };
+    });
+    const offer = { queue: target, wallMs: this.parts.wallMs(), shard: shard.group, slot, id, arrivals };
+    const verdict = await commandsFor(this.parts.backend, "move").execute(offerMove, offer);
+    await submit(shard, finishMove, { queue, id, verdict });
+    return true;
+  }
+
+  /** Begins a move to the target of the oldest message, passes messages that have no target, or ends the task. */
+  private async advance(shard: MovedShard, queue: string, task: MoveTask): Promise<boolean> {
+    if (this.passed.get(queue)?.task !== task.id) this.passed.delete(queue);
+    // This proves that the local state is current, and lets the node work between the pages of a long search.
+    await this.records.describe(queue);
+    const passed = this.passed.get(queue);
+    const page = shard.machine
+      .messages(queue, "ready", passed?.last ?? 0, limits.maxMoveMessages)
+      .filter(({ message }) => message <= task.lastMessage);
+    if (page.length === 0) {
+      const end = passed === undefined || task.isSelective ? "completed" : passed.failure;
+      return (await submit(shard, endMoveTask, { queue, task: task.id, end })).count > 0;
+    }
+    const targets = page.map(({ body }) => task.destination ?? decodeEnvelope(body).moved?.source);
+    const place = targets.findIndex(
+      (each) => each !== undefined && (each === task.destination || task.sources.includes(each)),
+    );
+    const last = (place === -1 ? page : page.slice(0, place)).at(-1)?.message;
+    if (last !== undefined) {
+      this.passed.set(queue, {
+        task: task.id,
+        last,
+        failure: targets[0] === undefined ? "unknown_source" : "missing_target",
+      });
+    }
+    const target = targets[place];
+    if (target === undefined) return true;
+    const letters = page.filter((_, at) => targets[at] === target);
+    return this.begin(shard, queue, target, task.id, letters);
+  }
+
+  /** The move below `MOMENT_LEVEL`. Only the target's dedupe window keeps it from repeating a message. */
+  private async publishAndDrop(shard: MovedShard, queue: string, target: string): Promise<boolean> {
+    if ((await this.records.describe(target)).record === undefined) return false;
+    const letters = shard.machine.messages(queue, "dead", 0, limits.maxMoveMessages);
+    const all = letters.map((letter) => asDeadLetter(queue, idOf(shard, letter.message), letter, false));
+    const moved = fitting(all, limits.maxBodyBytes);
+    if (moved.length === 0) return false;
+    await this.parts.backend.publish(target, moved);
+    return (await submit(shard, dropMoved, { queue, messages: letters.slice(0, moved.length) })).count > 0;
+  }
+}
+
+/** The first message, and as many of the next as fit with it. */
+function fitting<Item extends { readonly body: Uint8Array }>(messages: readonly Item[], maxBytes: number): Item[] {
+  let bytes = 0;
+  return messages.filter(({ body }, place) => (bytes += body.length) <= maxBytes || place === 0);
+}

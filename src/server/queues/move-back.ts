@@ -1,0 +1,42 @@
+/** Returns messages from a dead-letter queue to the queues that they came from. */
+import { ApiError } from "../../api/errors.ts";
+import { limits } from "../../kernel/limits.ts";
+import { type ChangeOptions, QueueError, type QueueRecords } from "./backend.ts";
+
+const POLL_MS = 50;
+
+/** The queues whose dead letters go to this one. @throws {ApiError} if there are more than one task can serve */
+export async function sourcesOf(records: QueueRecords, deadLetterQueue: string): Promise<string[]> {
+  const sources = await records.names({ prefix: "", after: "", limit: limits.maxMoveSources + 1, deadLetterQueue });
+  if (sources.length > limits.maxMoveSources) throw new ApiError("limit", { details: { limit: "maxMoveSources" } });
+  return sources;
+}
+
+/**
+ * Runs a task for up to `max` messages that came from one of `sources`. A retry with the same key waits for the same task.
+ *
+ * @returns the number of messages moved
+ * @throws {ApiError} `change_under_way` while another task runs
+ * @throws {QueueError} `outcome_unknown` if the task outlasts the wait
+ */
+export async function moveBack(
+  records: QueueRecords,
+  { queue, sources, max }: { readonly queue: string; readonly sources: readonly string[]; readonly max: number },
+  options?: ChangeOptions,
+): Promise<number> {
+  const terms = { destination: undefined, sources, isSelective: true, perSecond: undefined, max };
+  const id = await records.startMoveTask(queue, terms, options);
+  if (id === undefined) {
+    if ((await records.describe(queue)).record === undefined) return 0;
+    throw new ApiError("change_under_way", {
+      message: `A task is moving the messages of ${queue}: wait for it, or cancel it.`,
+    });
+  }
+  for (const endMs = performance.now() + limits.maxMoveWaitMs; performance.now() < endMs;) {
+    // A failed read must not look like a refusal, because the task has started (rule Q2).
+    const task = (await records.moveTasks(queue).catch(() => [])).find((each) => each.id === id);
+    if (task?.end !== undefined) return task.moved;
+    await new Promise((resolve) => setTimeout(resolve, POLL_MS));
+  }
+  throw new QueueError("outcome_unknown", `the messages of ${queue} are still being moved`);
+}

@@ -16,7 +16,11 @@ export function queueProtocol(nodeId: string): OperationProtocol<QueueCommand, Q
 
 /** The ingress options for a command. Commands that settle or return messages use the reserved capacity (rule R9). */
 export function queueOperationOptions(command: QueueCommand, idempotencyKey: string | undefined): OperationOptions {
-  if (command.type === "receive" || (command.type === "subscribe" && command.max > 0)) {
+  if (
+    command.type === "receive" ||
+    command.type === "receiveRuns" ||
+    (command.type === "subscribe" && command.max > 0)
+  ) {
     return { cancellable: true, waitMs: command.waitMs };
   }
   return { idempotencyKey, reserved: usesReserve(command) };

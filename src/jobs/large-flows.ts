@@ -11,7 +11,7 @@ import { beyond, counted, type JobResult, jobResult, refuse } from "./results.ts
 import type { JobTable } from "./table.ts";
 
 // A flow that exceeds one command (rule J9). Its parts are stored out of sight, and the last one commits it. The shard
-// then adds one part in each entry, and runs no other job command until it is done. So no command meets half a flow.
+// then adds one part in each entry, and other job commands wait until it is done. So no command meets half a flow.
 
 type Flow = ChoreOf<"flow">;
 

@@ -40,7 +40,7 @@ export class JobJudge {
   /** Call once for each batch that executed, in log order. */
   executed(commands: readonly JobCommand[], results: Uint8Array): void {
     for (const [command, result] of executedJobCommands(commands, results)) {
-      this.committed = [];
+      if (command.type !== "extend") this.committed = [];
       if (command.type === "stage" && result.type === "count") this.stages(command);
       if (command.type === "add" && result.type === "added") for (const job of command.jobs) this.adds(job);
       if (command.type === "finish" && result.type === "refused") this.counts.lateFinishes++;

@@ -92,3 +92,12 @@ test("a part needs a grant for each of its queues, and the level of 0.4.0", () =
   expect(parts.flatMap(queuesOf)).toEqual(["q", "r", "s"]);
   expect(() => jobCommands.read(new ByteReader(encode(jobCommands, parts)), MOMENT_LEVEL - 1)).toThrow(DecodeError);
 });
+
+test("a worker renews its lock while a flow is being added", () => {
+  const jobs = new TestTable();
+  jobs.add(newJob("running"));
+  jobs.claim(1);
+  send(jobs, partsOf(FAMILY));
+  const locks = [{ id: "running", token: "t" }];
+  expect(jobs.attempt({ type: "extend", queue: "q", locks, lockMs: 1000 })).toMatchObject({ ids: [] });
+});

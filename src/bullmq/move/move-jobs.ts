@@ -1,6 +1,7 @@
 import { setTimeout } from "node:timers/promises";
+import * as bullmq from "bullmq";
 import { limits } from "../../kernel/limits.ts";
-import { checkVersion } from "../errors.ts";
+import { checkBullmqVersion } from "../version.ts";
 import { checkArguments, openRoutes } from "./arguments.ts";
 import { isFinished, moveBatch } from "./copy.ts";
 import { decideFlows, isUndecided, moveOwed } from "./flows.ts";
@@ -42,7 +43,7 @@ type Notify = (route: Route) => Promise<unknown>;
  * ```
  */
 export async function moveJobs(pairs: readonly QueuePair[], options: MoveOptions = {}): Promise<MoveReport[]> {
-  checkVersion();
+  checkBullmqVersion(bullmq.Queue);
   checkArguments(pairs, options);
   const { activeTimeoutMs = ACTIVE_TIMEOUT_MS, idPrefix, onProgress } = options;
   const notify: Notify = async (route) => onProgress?.(await progressOf(route));

@@ -121,6 +121,16 @@ test("the native client and the SDK exchange messages through one queue", async 
   ]);
 });
 
+test("the largest message, signed and posted to another server's form of the queue's URL, arrives whole", async () => {
+  const QueueUrl = await create("large");
+  const MessageBody = '"'.repeat(2 ** 20 - "aStringb".length);
+  const MessageAttributes = { a: { DataType: "String", StringValue: "b" } };
+  const sender = client("node1", pair, { endpoint: `${nodes.url("node1")}/queue/large` });
+  await sender.sendMessage({ QueueUrl, MessageBody, MessageAttributes });
+  const { Messages } = await sqs.receiveMessage({ QueueUrl, WaitTimeSeconds: 20 });
+  expect(Messages?.[0]?.Body === MessageBody).toBe(true);
+});
+
 test("the SDK throws its own exceptions, and corrects its clock after an expired signature", async () => {
   const QueueUrl = await create("faults");
   const typed: [Promise<unknown>, unknown][] = [

@@ -135,15 +135,3 @@ export function forBullmq(error: unknown, isForWorker: boolean): unknown {
 export function isOutage(error: unknown): boolean {
   return error instanceof bullmq.ConnectionClosedError && "code" in error;
 }
-
-/** BullMQ does not export its version, but a queue reports it in its metadata. */
-export function checkVersion(): void {
-  const meta = Reflect.get(bullmq.Queue.prototype, "metaValues", { libName: "" }) as { version?: string } | undefined;
-  const version = meta?.version?.slice(1);
-  const [major, minor = 0] = version?.split(".").map(Number) ?? [];
-  if (major === 6 && minor >= 2) return;
-  throw new MufakatError(
-    "bad_request",
-    `This mufakat works with BullMQ 6.2 to 6.x, not with ${version ?? "this version"}. Run \`npm install bullmq@6\`.`,
-  );
-}

@@ -19,8 +19,8 @@ import { numbered, numberedErrors, readErrors } from "./queues/fields.ts";
 const DEFAULT_PAGE = 100;
 const DEFAULT_FAILURES = 20;
 
-/** BullMQ's `prefix`. It decides the shard. */
-const KeyPrefix = Name;
+/** BullMQ's `prefix`. It decides the shard, and may be empty from feature level 14. */
+const KeyPrefix = z.union([Name, z.literal("")]);
 const Base64 = z.string({ error: "must be base64" }).max(Math.ceil(limits.maxJobRequestBytes / 3) * 4);
 
 function encoded<Value>(field: Field<Value>) {

@@ -6,8 +6,12 @@ import type { JobResult } from "../jobs/results.ts";
 import type { TransferStep } from "../jobs/transfer-fields.ts";
 import { limits } from "../kernel/limits.ts";
 import { utf8Prefix } from "../kernel/utf8.ts";
-import { textOf, whole } from "./convert.ts";
+import { textOf } from "./convert.ts";
+import { requireAtLeast, toCount, whole } from "./numbers.ts";
 import { BackendWork } from "./work.ts";
+
+/** How many events `publishEvent` keeps by default, as in BullMQ. */
+const DEFAULT_PUBLISHED_EVENTS = 1_000;
 
 /** All of BullMQ's backend. This last part adds the events and cancelling. */
 export class JobBackend extends BackendWork implements IQueueBackend {
@@ -24,12 +28,14 @@ export class JobBackend extends BackendWork implements IQueueBackend {
 
   async publishEvent(fields: Record<string, string | number>, maxEvents: number): Promise<string> {
     const entry = Object.entries(fields).flat().map(String);
-    return idOf(await this.count({ type: "publishEvent", queue: this.queue, fields: entry, keep: whole(maxEvents) }));
+    const keep = toCount(maxEvents) ?? DEFAULT_PUBLISHED_EVENTS;
+    return idOf(await this.count({ type: "publishEvent", queue: this.queue, fields: entry, keep }));
   }
 
   async trimEvents(maxLength: number): Promise<number> {
+    const keep = requireAtLeast(0, "The number of events to keep", maxLength);
     for (let total = 0; ;) {
-      const removed = await this.count({ type: "trimEvents", queue: this.queue, keep: whole(maxLength) });
+      const removed = await this.count({ type: "trimEvents", queue: this.queue, keep });
       if (removed === 0) return total;
       total += removed;
     }

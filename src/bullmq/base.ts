@@ -32,7 +32,7 @@ export abstract class BackendBase extends EventEmitter {
     private readonly ownsSession = true,
   ) {
     super();
-    this.prefix = options.prefix ?? "bull";
+    this.prefix = String(options.prefix ?? "bull");
     this.qualifiedName = `${this.prefix}:${queue}`;
   }
 

@@ -5,28 +5,20 @@ import {
   type GroupLimits,
   type JobKey,
   type JobView,
-  MAX_MS,
   type NewJob,
   type ParentLink,
   type RateLimit,
 } from "../jobs/fields.ts";
 import { limits } from "../kernel/limits.ts";
 import { acrossPrefixes, overLimit, refusal } from "./errors.ts";
+import { effectiveDelay, isOn, parseOptions, stringifyOptions } from "./job-options.ts";
+import { toThreshold, whole } from "./numbers.ts";
 import type { GroupOptions } from "./options.ts";
 
 const MAX_PRIORITY = 2 ** 31;
 const FAILURE_FLAGS = { fail: "fpof", continue: "cpof", ignore: "idof", remove: "rdof" } as const;
 const ON_FAILURE = ["fail", "continue", "ignore", "remove"] as const;
 const decoder = new TextDecoder("utf-8", { ignoreBOM: true });
-
-/** The nearest integer below in 0…`max`. BullMQ passes on fractions, negative delays, `NaN` and numeric text. */
-export function whole(value: unknown, max = MAX_MS): number {
-  return Math.min(Math.max(Math.floor(Number(value)) || 0, 0), max);
-}
-
-export function wholeIfSet(value: unknown): number | undefined {
-  return value === undefined || value === null ? undefined : whole(value);
-}
 
 export function priorityOf(value: number | undefined): number {
   return whole(value, MAX_PRIORITY);
@@ -50,11 +42,15 @@ export function textOf(bytes: Uint8Array | undefined): string | undefined {
 }
 
 export function rateOf(limiter: RateLimiterOptions | undefined): RateLimit | undefined {
-  return limiter?.max ? { max: whole(limiter.max) || 1, durationMs: whole(Math.abs(limiter.duration)) } : undefined;
+  const max = toThreshold(limiter?.max);
+  // A window opens with its first job, so a `max` of 0 admits one.
+  return max === undefined ? undefined : { max: max || 1, durationMs: whole(Math.abs(limiter?.duration ?? 0)) };
 }
 
 export function groupLimitsOf(group: GroupOptions | undefined): GroupLimits | undefined {
-  const [concurrency, rate] = [whole(group?.concurrency) || undefined, rateOf(group?.limit)];
+  const concurrency = whole(group?.concurrency) || undefined;
+  // Groups do not exist on Redis. Their limits round down, and 0 is no limit.
+  const rate = group?.limit?.max ? rateOf({ ...group.limit, max: whole(group.limit.max) }) : undefined;
   return (concurrency ?? rate) === undefined ? undefined : { concurrency, rate };
 }
 
@@ -67,7 +63,7 @@ export function groupOf({ group }: JobsOptions): NewJob["group"] {
  * @throws if the queue has another prefix, or none
  */
 export function relativeOf(prefix: string, queueKey: string, id: string | undefined): JobKey {
-  const colon = queueKey.lastIndexOf(":");
+  const colon = String(queueKey).lastIndexOf(":");
   if (colon < 0) throw refusal("missingParent", { command: "addJob", parentKey: `${queueKey}:${id}` });
   if (queueKey.slice(0, colon) !== prefix) throw acrossPrefixes(prefix, queueKey.slice(0, colon));
   return { queue: queueKey.slice(colon + 1), id: String(id) };
@@ -80,33 +76,33 @@ export function keyOf(prefix: string, { queue, id }: JobKey): string {
 export function newJobOf(prefix: string, queue: string, job: JobJson, waitsForChildren = false): NewJob {
   const { opts, parent } = job;
   const { deduplication } = opts;
-  const [name, data, options] = [String(job.name ?? ""), bytesOf(job.data), jsonOf(opts)];
+  const [name, data, options] = [String(job.name ?? ""), bytesOf(job.data), bytesOf(stringifyOptions(opts))];
   if (Buffer.byteLength(name) + data.length + options.length > limits.maxJobBytes) throw overLimit("maxJobBytes");
   return {
     queue,
-    id: job.id ?? "",
+    id: job.id || "",
     name,
     data,
     options,
     timestamp: whole(job.timestamp),
-    delayMs: whole(opts.delay),
+    delayMs: whole(effectiveDelay(opts, waitsForChildren)),
     priority: priorityOf(opts.priority),
-    lifo: Boolean(opts.lifo),
+    lifo: isOn(opts.lifo),
     waitsForChildren,
     parent: parent && {
       ...relativeOf(prefix, parent.queueKey, parent.id),
       onFailure: ON_FAILURE.find((kind) => parent[FAILURE_FLAGS[kind]]) ?? "wait",
     },
     group: groupOf(opts),
-    scheduler: job.repeatJobKey || undefined,
+    scheduler: job.repeatJobKey ? String(job.repeatJobKey) : undefined,
     deduplication: deduplication
       ? {
           id: String(deduplication.id),
           ttlMs: whole(deduplication.ttl),
-          extend: Boolean(deduplication.extend),
-          replace: Boolean(deduplication.replace),
-          reschedule: Boolean(deduplication.reschedule),
-          keepLastIfActive: Boolean(deduplication.keepLastIfActive),
+          extend: isOn(deduplication.extend),
+          replace: isOn(deduplication.replace),
+          reschedule: isOn(deduplication.reschedule),
+          keepLastIfActive: isOn(deduplication.keepLastIfActive),
         }
       : undefined,
   };
@@ -121,7 +117,7 @@ export function sizeOf({ queue, id, name, data, options, parent, group, schedule
 
 export function jobJsonOf(prefix: string, view: JobView): JobJson {
   const { id, parent, timestamp } = view;
-  const opts = JSON.parse(textOf(view.options)) as JobsOptions;
+  const opts = parseOptions(textOf(view.options));
   if (view.scheduler !== undefined && "repeat" in opts) {
     // The table chose the due time, which ends the id, after the options were written.
     opts.jobId = id;

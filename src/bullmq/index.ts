@@ -10,6 +10,7 @@ import { loadedCopies } from "./preload/copies.ts";
 import { prepareSandboxes } from "./preload/sandbox.ts";
 import { pause, Session } from "./session.ts";
 import { checkBullmqVersion } from "./version.ts";
+import { checkWorkerOptions } from "./worker-options.ts";
 
 export { moveJobs } from "./move/move-jobs.ts";
 export type { LeftJob, MoveOptions, MoveProgress, MoveReport, QueuePair } from "./move/types.ts";
@@ -55,6 +56,7 @@ export function backend(cluster: Cluster): BackendFactory<IQueueBackend, unknown
     options: BackendOptions,
     { blocking: isListener = false, withBlockingConnection: isWorker = false } = {},
   ) => {
+    if (isWorker) checkWorkerOptions(options);
     const session = new Session(cluster, isWorker || isListener, (error) => made.emit("error", error));
     const made: JobBackend = new JobBackend(session, queue, options);
     if (isListener) closeDuplicateClient(options);

@@ -7,9 +7,10 @@ import type { AnswerOf } from "../jobs/questions.ts";
 import { limits } from "../kernel/limits.ts";
 import { BackendBase } from "./base.ts";
 import { readClientList } from "./client-list.ts";
-import { jobJsonOf, priorityOf, textOf, whole, wholeIfSet } from "./convert.ts";
+import { jobJsonOf, priorityOf, textOf } from "./convert.ts";
 import { isOutage } from "./errors.ts";
 import { type Listed, type Ranks, readLists } from "./listing.ts";
+import { toThreshold, whole, wholeIfSet } from "./numbers.ts";
 import { pause, RETRY_MS } from "./session.ts";
 
 type Dependencies = Awaited<ReturnType<IQueueBackend["getDependencies"]>>;
@@ -104,7 +105,9 @@ export abstract class BackendReads extends BackendBase {
 
   async getCountsPerPriority(wanted: number[]): Promise<number[]> {
     const priorities = wanted.map(priorityOf);
-    return [...(await this.ask({ type: "counts", queue: this.queue, dueBeforeMs: undefined, priorities })).priorities];
+    const answer = await this.ask({ type: "counts", queue: this.queue, dueBeforeMs: undefined, priorities });
+    // No job has a negative or fractional priority.
+    return answer.priorities.map((count, at) => (priorities[at] === Number(wanted[at] || 0) ? count : 0));
   }
 
   async getRanges(types: JobType[], start = 0, end = 1, asc = false): Promise<[string][]> {
@@ -124,7 +127,8 @@ export abstract class BackendReads extends BackendBase {
 
   async getMetrics(state: "completed" | "failed", start = 0, end = -1): Promise<[string[], string[], number]> {
     const { count, previousMs, previousCount, points } = await this.ask({ type: "metrics", queue: this.queue, state });
-    const data = points.slice(start, end === -1 ? undefined : end + 1);
+    const range = rangeOf(start, end);
+    const data = points.slice(range.start, range.end === -1 ? undefined : range.end + 1);
     return [[count, previousMs, previousCount].map(String), data.map(String), points.length];
   }
 
@@ -138,7 +142,7 @@ export abstract class BackendReads extends BackendBase {
   }
 
   async getRateLimitTtl(maxJobs?: number): Promise<number> {
-    return (await this.settings(wholeIfSet(maxJobs) || undefined)).limitedMs;
+    return (await this.settings(Number.isNaN(maxJobs) ? MAX_MS : toThreshold(maxJobs) || undefined)).limitedMs;
   }
 
   async getQueueMeta(): Promise<Record<string, string>> {

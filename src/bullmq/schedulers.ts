@@ -3,8 +3,10 @@ import type { CommandOf } from "../jobs/commands.ts";
 import type { AnswerOf } from "../jobs/questions.ts";
 import { limits } from "../kernel/limits.ts";
 import { expected } from "./base.ts";
-import { bytesOf, groupOf, jsonOf, priorityOf, textOf, whole, wholeIfSet } from "./convert.ts";
+import { bytesOf, groupOf, jsonOf, priorityOf, textOf } from "./convert.ts";
 import { overLimit } from "./errors.ts";
+import { checkPriority, checkSchedule, isOn, stringifyOptions } from "./job-options.ts";
+import { whole, wholeIfSet } from "./numbers.ts";
 import { rangeOf } from "./reads.ts";
 import { BackendWrites } from "./writes.ts";
 
@@ -17,12 +19,15 @@ export abstract class BackendSchedulers extends BackendWrites {
     nextMillis: number,
     templateData: string,
     templateOpts: JobsOptions,
-    { name, every, offset, startDate, endDate, limit, pattern, tz }: RepeatableOptions,
+    schedule: RepeatableOptions,
     jobOpts: JobsOptions,
   ): Promise<[string, number]> {
+    checkSchedule(schedule);
+    checkPriority(jobOpts.priority);
+    const { name, every, offset, startDate, endDate, limit, pattern, tz } = schedule;
     const iteration = this.iterationOf(id, nextMillis, jobOpts);
     const data = bytesOf(templateData);
-    const details = jsonOf({ endDate, limit, pattern, tz, opts: unlessEmpty(JSON.stringify(templateOpts)) });
+    const details = jsonOf({ endDate, limit, pattern, tz, opts: unlessEmpty(stringifyOptions(templateOpts)) });
     if (data.length + details.length + iteration.options.length > limits.maxJobBytes) throw overLimit("maxJobBytes");
     const next = await this.run(
       "scheduled",
@@ -82,9 +87,9 @@ export abstract class BackendSchedulers extends BackendWrites {
       id: String(id),
       wallMs: Date.now(),
       nextMs: whole(nextMillis),
-      options: jsonOf(opts),
+      options: bytesOf(stringifyOptions(opts)),
       priority: priorityOf(opts.priority),
-      lifo: Boolean(opts.lifo),
+      lifo: isOn(opts.lifo),
       group: groupOf(opts),
     };
   }

@@ -1,24 +1,25 @@
 import { Buffer } from "node:buffer";
-import type { JobJson, KeepJobs, MinimalJob, MoveToDelayedOpts, MoveToWaitingChildrenOpts, RetryJobOpts } from "bullmq";
+import type { JobJson, MinimalJob, MoveToDelayedOpts, MoveToWaitingChildrenOpts, RetryJobOpts } from "bullmq";
 import { onAbort } from "../client/abort.ts";
 import { MufakatError } from "../client/errors.ts";
-import type { CommandOf, JobCommand } from "../jobs/commands.ts";
-import type { Claim, FinishedState } from "../jobs/fields.ts";
+import type { JobCommand } from "../jobs/commands.ts";
+import type { FinishedState } from "../jobs/fields.ts";
 import type { ResultOf } from "../jobs/results.ts";
 import { limits } from "../kernel/limits.ts";
-import { failureOf, groupLimitsOf, jobJsonOf, jsonOf, rateOf, relativeOf, whole, wholeIfSet } from "./convert.ts";
+import { failureOf, jobJsonOf, jsonOf, relativeOf } from "./convert.ts";
 import { closed } from "./errors.ts";
+import { requireAtLeast, toThreshold, whole } from "./numbers.ts";
+import { chooseRetention, type Retention } from "./retention.ts";
 import { BackendSchedulers } from "./schedulers.ts";
 import { after, pause, RETRY_MS } from "./session.ts";
+import { DEFAULT_LOCK_MS, toClaim, toStallCheck } from "./worker-options.ts";
 
 /** The job and its id, or else how long the rate limit lasts and when the next job is due. */
 type NextJob = [job: JobJson | null, id: string | null, limitedMs: number, dueMs: number];
-type Retention = boolean | number | KeepJobs | undefined;
 type Finished = Promise<{ result: NextJob | undefined; finishedOn: number }>;
 
 /** How long a Worker that pauses or closes waits for a claim that is under way. */
 const LAST_CLAIM_MS = 250;
-const DEFAULT_LOCK_MS = 30_000;
 const NO_JOB: NextJob = [null, null, 0, 0];
 
 /**
@@ -59,7 +60,11 @@ export abstract class BackendWork extends BackendSchedulers {
     const { signal } = this.fetching;
     const wallMs = Date.now();
     const knownDueMs = this.dueMs;
-    const timeoutMs = Math.min(Math.ceil(1000 * blockTimeout), limits.maxWaitMs, (knownDueMs || Infinity) - wallMs);
+    const timeoutMs = Math.min(
+      Math.ceil(1000 * blockTimeout) || Infinity,
+      limits.maxWaitMs,
+      (knownDueMs || Infinity) - wallMs,
+    );
     try {
       const question = { type: "work", queue: this.queue, wallMs, knownDueMs } as const;
       const { isReady, nextDueMs } = await this.session.wait(this.prefix, question, timeoutMs, signal);
@@ -82,8 +87,7 @@ export abstract class BackendWork extends BackendSchedulers {
   }
 
   async moveToCompleted(job: MinimalJob, value: unknown, keep: Retention, token: string, fetchNext: boolean): Finished {
-    const retention = keep ?? this.options.removeOnComplete;
-    return this.finish(job, token, "completed", encodeResult(value), undefined, retention, fetchNext);
+    return this.finish(job, token, "completed", encodeResult(value), undefined, keep, fetchNext);
   }
 
   async moveToFailed(
@@ -95,7 +99,7 @@ export abstract class BackendWork extends BackendSchedulers {
     fields?: Record<string, unknown>,
   ): Finished {
     const { failedReason = jsonOf(null), stacktrace } = failureOf({ ...fields, failedReason: reason });
-    return this.finish(job, token, "failed", failedReason, stacktrace, keep ?? this.options.removeOnFail, fetchNext);
+    return this.finish(job, token, "failed", failedReason, stacktrace, keep, fetchNext);
   }
 
   async moveToDelayed(
@@ -105,7 +109,7 @@ export abstract class BackendWork extends BackendSchedulers {
     token = "0",
     opts: MoveToDelayedOpts = {},
   ): Promise<NextJob | []> {
-    const next = opts.fetchNext ? this.claimOf(token) : undefined;
+    const next = opts.fetchNext ? toClaim(this.options, token) : undefined;
     const claimed = await this.leave("claimed", "moveToDelayed", {
       type: "postpone",
       queue: this.queue,
@@ -151,18 +155,19 @@ export abstract class BackendWork extends BackendSchedulers {
     return 1 - (await this.extendLocks([jobId], [token], duration)).length;
   }
 
-  async extendLocks(jobIds: string[], tokens: string[], duration: number): Promise<string[]> {
+  async extendLocks(jobIds: string[], tokens: string[], duration = DEFAULT_LOCK_MS): Promise<string[]> {
+    const lockMs = requireAtLeast(1, "A lock's duration", duration);
     const all = jobIds.map((id, at) => ({ id, token: tokens[at] ?? "" }));
     const steps: Promise<ResultOf<"ids">>[] = [];
     while (all.length > 0) {
       const locks = all.splice(0, limits.maxJobsPerStep);
-      steps.push(this.run("ids", { type: "extend", queue: this.queue, locks, lockMs: whole(duration) }));
+      steps.push(this.run("ids", { type: "extend", queue: this.queue, locks, lockMs }));
     }
     return (await Promise.all(steps)).flatMap(({ ids }) => ids);
   }
 
   async moveStalledJobsToWait(): Promise<string[]> {
-    const [maxStalls, intervalMs] = [whole(this.options.maxStalledCount), whole(this.options.stalledInterval)];
+    const { maxStalls, intervalMs } = toStallCheck(this.options);
     const stalled: string[] = [];
     await this.waitUntilReady();
     for (let more = true; more;) {
@@ -191,7 +196,7 @@ export abstract class BackendWork extends BackendSchedulers {
         type: "claim",
         queue,
         wallMs: Date.now(),
-        claim: this.claimOf(token),
+        claim: toClaim(this.options, token),
       });
       const [job] = claimed.jobs;
       if (!isAbandoned || job === undefined) return this.nextOf(claimed);
@@ -213,18 +218,6 @@ export abstract class BackendWork extends BackendSchedulers {
     });
   }
 
-  private claimOf(token: string): Claim {
-    const { lockDuration = DEFAULT_LOCK_MS, name, limiter, group } = this.options;
-    const lockMs = whole(lockDuration);
-    return {
-      tokens: [token],
-      lockMs,
-      worker: name || undefined,
-      limiter: rateOf(limiter),
-      groups: groupLimitsOf(group),
-    };
-  }
-
   private nextOf({ jobs: [job], limitedMs }: ResultOf<"claimed">): NextJob {
     return job === undefined ? [null, null, limitedMs, 0] : [jobJsonOf(this.prefix, job), job.id, 0, 0];
   }
@@ -239,8 +232,9 @@ export abstract class BackendWork extends BackendSchedulers {
     fetchNext: boolean,
   ): Finished {
     const finishedOn = Date.now();
-    const next = fetchNext ? this.claimOf(token) : undefined;
-    const { keepCount, keepMs, keepLimit } = keepOf(retention);
+    const next = fetchNext ? toClaim(this.options, token) : undefined;
+    const ofWorker = state === "completed" ? this.options.removeOnComplete : this.options.removeOnFail;
+    const { keepCount, keepMs, keepLimit } = chooseRetention(retention, ofWorker);
     const claimed = await this.leave("claimed", "moveToFinished", {
       type: "finish",
       queue: this.queue,
@@ -250,7 +244,7 @@ export abstract class BackendWork extends BackendSchedulers {
       state,
       value,
       stacktrace,
-      attempts: whole(job.opts.attempts),
+      attempts: toThreshold(job.opts.attempts) ?? 0,
       keepCount,
       keepMs,
       keepLimit,
@@ -277,17 +271,4 @@ function encodeResult(value: unknown): Uint8Array {
   const message = `The job has run, but its result is too large to keep: it has ${bytes.length} bytes as JSON, and the limit is ${limits.maxJobBytes}. Store it elsewhere, and return a reference.`;
   const error = new MufakatError("too_large", message, { details: { limit: "maxJobBytes" } });
   throw Object.assign(error, { name: "UnrecoverableError" });
-}
-
-function keepOf(retention: Retention): Pick<CommandOf<"finish">, "keepCount" | "keepMs" | "keepLimit"> {
-  const keep: { count?: number; age?: number; limit?: number } =
-    typeof retention === "object"
-      ? retention
-      : { count: typeof retention === "number" ? retention : retention ? 0 : -1 };
-  const { count = -1, age, limit } = keep;
-  return {
-    keepCount: count < 0 ? undefined : wholeIfSet(count),
-    keepMs: age === undefined ? undefined : whole(1000 * age),
-    keepLimit: wholeIfSet(limit),
-  };
 }

@@ -5,10 +5,13 @@ import type { FinishedState, NewJob, SweepCursor } from "../jobs/fields.ts";
 import type { JobResult, ResultOf } from "../jobs/results.ts";
 import { limits } from "../kernel/limits.ts";
 import { expected } from "./base.ts";
-import { bytesOf, jsonOf, keyOf, newJobOf, priorityOf, sizeOf, whole } from "./convert.ts";
+import { bytesOf, jsonOf, keyOf, newJobOf, priorityOf, sizeOf } from "./convert.ts";
 import { acrossPrefixes, refusal } from "./errors.ts";
+import { checkJobOptions, checkPriority } from "./job-options.ts";
 import { addInParts } from "./large-flows.ts";
 import { MAX_COMMAND_BYTES } from "./link.ts";
+import { requireAtLeast, whole } from "./numbers.ts";
+import { toMetaFields } from "./queue-meta.ts";
 import { BackendReads, stateOf } from "./reads.ts";
 
 interface FlowEntry {
@@ -26,12 +29,14 @@ const MAX_PART_BYTES = MAX_ADDED_BYTES - limits.maxNameBytes - 64;
 /** The methods that add, change and remove jobs, and that steer a queue. */
 export abstract class BackendWrites extends BackendReads {
   async addJob(job: JobJson): Promise<string> {
+    checkJobOptions(job.opts);
     const [outcome = ""] = await this.tryToAdd(this.prefix, [newJobOf(this.prefix, this.queue, job)]);
     return idOrThrow(outcome);
   }
 
   /** It checks every job before it sends the first. A list that exceeds one command takes several. */
   async addJobs(entries: { job: JobJson }[], onJobAdded?: (index: number, id: string) => void): Promise<string[]> {
+    for (const { job } of entries) checkJobOptions(job.opts);
     const batches = batchesOf(entries.map(({ job }) => newJobOf(this.prefix, this.queue, job)));
     const attempts = batches.map((batch) =>
       this.tryToAdd(this.prefix, batch).catch((error: Error) => batch.map(() => error)),
@@ -42,9 +47,10 @@ export abstract class BackendWrites extends BackendReads {
   }
 
   async addFlow(entries: FlowEntry[]): Promise<[Error | null, string | number][]> {
-    const prefix = entries[0]?.prefix ?? this.prefix;
+    for (const { jobData } of entries) checkJobOptions(jobData.opts);
+    const prefix = String(entries[0]?.prefix ?? this.prefix);
     const jobs = entries.map((entry) => {
-      if (entry.prefix !== prefix) throw acrossPrefixes(prefix, entry.prefix);
+      if (String(entry.prefix) !== prefix) throw acrossPrefixes(prefix, entry.prefix);
       return newJobOf(prefix, entry.queueName, entry.jobData, entry.parentKeyOpts.addToWaitingChildren);
     });
     const execute = (command: JobCommand): Promise<JobResult> => this.session.execute(prefix, command);
@@ -85,7 +91,7 @@ export abstract class BackendWrites extends BackendReads {
       queue: this.queue,
       id,
       row: undefined,
-      keep: whole(keepLogs),
+      keep: requireAtLeast(0, "The number of log rows to keep", keepLogs || 0),
     });
   }
 
@@ -97,6 +103,7 @@ export abstract class BackendWrites extends BackendReads {
   }
 
   async changePriority(id: string, priority?: number, lifo?: boolean): Promise<void> {
+    checkPriority(priority);
     await this.count(
       { type: "setPriority", queue: this.queue, id, priority: priorityOf(priority), lifo: Boolean(lifo) },
       { command: "changePriority", jobId: id },
@@ -168,8 +175,8 @@ export abstract class BackendWrites extends BackendReads {
     await this.count({ type: "pause", queue: this.queue, paused });
   }
 
-  setQueueMeta(values: Record<string, string | number>): Promise<number> {
-    const fields = Object.entries(values).map(([name, value]) => ({ name, value: String(value) }));
+  async setQueueMeta(values: Record<string, string | number>): Promise<number> {
+    const fields = toMetaFields(values);
     return this.count({ type: "setMeta", queue: this.queue, fields });
   }
 

@@ -3,9 +3,9 @@ import { jobCommand, usesReserve } from "../jobs/commands.ts";
 import { execute } from "../jobs/execute.ts";
 import { jobResult } from "../jobs/results.ts";
 import { ByteWriter } from "../kernel/bytes.ts";
-import { JOBS_LEVEL } from "../kernel/feature-level.ts";
+import { JOBS_LEVEL, MOMENT_LEVEL } from "../kernel/feature-level.ts";
 import { limits } from "../kernel/limits.ts";
-import { name } from "../machine/fields.ts";
+import { text } from "../machine/fields.ts";
 import type { VariantValue } from "../machine/variants.ts";
 import { command } from "./command.ts";
 import { jobResults } from "./results.ts";
@@ -18,8 +18,13 @@ export const runJobs = command({
   code: 64,
   since: JOBS_LEVEL,
   keyed: true,
-  fields: { prefix: name, commands: jobCommands },
-  levelOf: ({ commands }) => commands.reduce((level, each) => Math.max(level, jobCommand.variantOf(each).since), 0),
+  fields: { prefix: text(0, limits.maxNameBytes), commands: jobCommands },
+  // A node of 0.3.0 cannot decode an empty prefix.
+  levelOf: ({ prefix, commands }) =>
+    commands.reduce(
+      (level, each) => Math.max(level, jobCommand.variantOf(each).since),
+      prefix === "" ? MOMENT_LEVEL : 0,
+    ),
   result: jobResults,
   execute({ jobs }, { prefix, commands }) {
     const lastWork = jobs.work + limits.maxJobsPerStep;

@@ -7,9 +7,10 @@ import { limits } from "../../kernel/limits.ts";
 import { encode } from "../../machine/variants.ts";
 import type { JobBackend } from "../backend.ts";
 import { expected } from "../base.ts";
-import { bytesOf, failureOf, jobJsonOf, jsonOf, newJobOf, priorityOf, textOf, whole, wholeIfSet } from "../convert.ts";
+import { bytesOf, failureOf, jobJsonOf, jsonOf, newJobOf, priorityOf, textOf } from "../convert.ts";
 import { acrossPrefixes, isUnsupported, overLimit } from "../errors.ts";
 import { MAX_COMMAND_BYTES } from "../link.ts";
+import { whole, wholeIfSet } from "../numbers.ts";
 import {
   resumedEarly,
   type Store,

@@ -1,6 +1,6 @@
 // Which queue goes where, and what a job is called there.
 import type { JobJson } from "bullmq";
-import { whole } from "../convert.ts";
+import { whole } from "../numbers.ts";
 import type { Store, WholeJob } from "./store.ts";
 import type { LeftJob } from "./types.ts";
 

@@ -29,7 +29,11 @@ export function jobOperations(register: Register, { shards, admit, wallMs }: Job
     try {
       return { results: base64Of(await shards().execute({ prefix, commands }, changeOptions(request_id, context))) };
     } catch (error) {
-      throw toFinalRefusal(error, "commands", runJobs.levelOf({ type: "jobs", prefix, commands }));
+      throw toFinalRefusal(
+        error,
+        prefix === "" ? "key_prefix" : "commands",
+        runJobs.levelOf({ type: "jobs", prefix, commands }),
+      );
     }
   });
 

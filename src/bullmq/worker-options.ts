@@ -1,0 +1,38 @@
+// Converts a Worker's options to the fields of its commands.
+import { warnOnce } from "../client/warnings.ts";
+import type { CommandOf } from "../jobs/commands.ts";
+import { type Claim, MAX_MS } from "../jobs/fields.ts";
+import { groupLimitsOf, rateOf } from "./convert.ts";
+import { badValue, requireAtLeast, toNumber, whole, wholeIfSet } from "./numbers.ts";
+import type { BackendOptions } from "./options.ts";
+
+export const DEFAULT_LOCK_MS = 30_000;
+
+/** @throws {MufakatError} for an option with which the Worker would harm its queue. Redis fails only later on these. */
+export function checkWorkerOptions({ lockDuration, stalledInterval, skipStalledCheck, limiter }: BackendOptions): void {
+  if (lockDuration !== undefined) requireAtLeast(1, "A worker's lockDuration", lockDuration);
+  // BullMQ's timer would fire every millisecond. An endless interval would also end the checks of all other workers.
+  if (!skipStalledCheck && typeof stalledInterval === "number" && !Number.isFinite(stalledInterval)) {
+    throw badValue("A worker's stalledInterval", "finite unless skipStalledCheck is set", stalledInterval);
+  }
+  if (rateOf(limiter) !== undefined && toNumber(limiter?.duration) === undefined) {
+    warnOnce("A worker's limiter has no duration, so its max limits nothing. Set limiter.duration in milliseconds.");
+  }
+}
+
+export function toClaim(
+  { lockDuration = DEFAULT_LOCK_MS, name, limiter, group }: BackendOptions,
+  token: string,
+): Claim {
+  return {
+    tokens: [token],
+    lockMs: whole(lockDuration),
+    worker: name || typeof name === "number" ? String(name) : undefined,
+    limiter: rateOf(limiter),
+    groups: groupLimitsOf(group),
+  };
+}
+
+export function toStallCheck(options: BackendOptions): Pick<CommandOf<"recoverStalled">, "maxStalls" | "intervalMs"> {
+  return { maxStalls: wholeIfSet(options.maxStalledCount) ?? MAX_MS, intervalMs: whole(options.stalledInterval) };
+}

@@ -1,10 +1,12 @@
 import type { JobsOptions, RepeatableOptions } from "bullmq";
+import * as bullmq from "bullmq";
+import { MufakatError } from "../client/errors.ts";
 import type { CommandOf } from "../jobs/commands.ts";
 import type { AnswerOf } from "../jobs/questions.ts";
 import { limits } from "../kernel/limits.ts";
 import { expected } from "./base.ts";
 import { bytesOf, groupOf, jsonOf, priorityOf, textOf } from "./convert.ts";
-import { overLimit } from "./errors.ts";
+import { isOutage, overLimit } from "./errors.ts";
 import { checkPriority, checkSchedule, isOn, stringifyOptions } from "./job-options.ts";
 import { whole, wholeIfSet } from "./numbers.ts";
 import { rangeOf } from "./reads.ts";
@@ -14,6 +16,21 @@ type Iteration = Omit<CommandOf<"advanceScheduler">, "type" | "producer">;
 
 /** The methods of job schedulers. BullMQ computes the due times of cron patterns, and the table those of intervals. */
 export abstract class BackendSchedulers extends BackendWrites {
+  private hasReportedClose = false;
+
+  /**
+   * Rethrows the error of a call that a Worker repeats. While it closes, a Worker of BullMQ 6.2 repeats it without a
+   * pause after each connection error, which blocks the process. A closed client or backend therefore reports such an
+   * error only once. This can go when `closing.test.ts` passes without it.
+   */
+  protected readonly endRetries = (error: unknown): never => {
+    if (!(error instanceof bullmq.ConnectionClosedError) || isOutage(error)) throw error;
+    if (this.hasReportedClose)
+      throw new MufakatError("closed", "The worker or its client is closed.", { cause: error });
+    this.hasReportedClose = true;
+    throw error;
+  };
+
   async addJobScheduler(
     id: string,
     nextMillis: number,
@@ -54,7 +71,7 @@ export abstract class BackendSchedulers extends BackendWrites {
     producer = "",
   ): Promise<string | null> {
     const command = { type: "advanceScheduler", ...this.iterationOf(id, nextMillis, jobOpts), producer } as const;
-    const result = await this.session.execute(this.prefix, command);
+    const result = await this.session.execute(this.prefix, command).catch(this.endRetries);
     return result.type === "count" ? null : expected("scheduled", result, { command: "updateJobScheduler" }).id;
   }
 
@@ -74,7 +91,7 @@ export abstract class BackendSchedulers extends BackendWrites {
   }
 
   async isJobScheduler(id: string): Promise<boolean> {
-    return (await this.schedulers(id)).length > 0;
+    return (await this.schedulers(id).catch(this.endRetries)).length > 0;
   }
 
   async getJobSchedulersRange(start: number, end: number, asc: boolean): Promise<string[]> {

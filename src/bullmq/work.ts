@@ -260,7 +260,7 @@ export abstract class BackendWork extends BackendSchedulers {
     script: string,
     command: Extract<JobCommand, { token: string }>,
   ): Promise<ResultOf<Type>> {
-    return this.run(type, command, { command: script, jobId: command.id });
+    return this.run(type, command, { command: script, jobId: command.id }).catch(this.endRetries);
   }
 }
 

@@ -1,15 +1,15 @@
-import {
-  type ConnectionOptions,
+import type {
+  ConnectionOptions,
   FlowProducer,
   Job,
-  type JobState,
+  JobState,
   Queue,
   QueueEvents,
   QueueEventsProducer,
-  setDefaultBackendFactory,
   Worker,
-  type WorkerOptions,
+  WorkerOptions,
 } from "bullmq";
+import type { Bullmq } from "./versions.ts";
 
 export const QUEUES = ["a", "b"] as const;
 export type QueueName = (typeof QUEUES)[number];
@@ -25,7 +25,7 @@ export const STATES = [
 
 /** All that differs between the two sides of the comparison. Without a factory, BullMQ uses Redis. */
 export interface Store {
-  readonly factory?: Parameters<typeof setDefaultBackendFactory>[0];
+  readonly factory?: Parameters<Bullmq["setDefaultBackendFactory"]>[0];
   readonly connection: ConnectionOptions;
 }
 
@@ -44,11 +44,16 @@ class Line {
   private events: unknown[] = [];
   private onMark = (): void => {};
 
-  constructor(name: string, options: { connection: ConnectionOptions; prefix: string }, settings: WorkerSettings) {
-    this.queue = new Queue(name, options);
-    this.worker = new Worker(name, null, { ...options, ...settings, lockDuration: 3_600_000 });
-    this.producer = new QueueEventsProducer(name, options);
-    this.listener = new QueueEvents(name, { ...options, lastEventId: "0" });
+  constructor(
+    bullmq: Bullmq,
+    name: string,
+    options: { connection: ConnectionOptions; prefix: string },
+    settings: WorkerSettings,
+  ) {
+    this.queue = new bullmq.Queue(name, options);
+    this.worker = new bullmq.Worker(name, null, { ...options, ...settings, lockDuration: 3_600_000 });
+    this.producer = new bullmq.QueueEventsProducer(name, options);
+    this.listener = new bullmq.QueueEvents(name, { ...options, lastEventId: "0" });
     // BullMQ has no listener for all events. It repeats each under a name with the job's id.
     this.listener.emit = (event, ...[fields]) => {
       if (event === "mark") this.onMark();
@@ -85,15 +90,16 @@ export class Application implements AsyncDisposable {
   private readonly tokenOf = new Map<string, string>();
 
   constructor(
+    private readonly bullmq: Bullmq,
     { factory, connection }: Store,
     readonly prefix: string,
     settings: WorkerSettings,
   ) {
     const options = { connection, prefix };
-    setDefaultBackendFactory(factory);
-    this.lines = { a: new Line("a", options, settings), b: new Line("b", options, {}) };
-    this.flows = new FlowProducer(options);
-    setDefaultBackendFactory(undefined);
+    bullmq.setDefaultBackendFactory(factory);
+    this.lines = { a: new Line(bullmq, "a", options, settings), b: new Line(bullmq, "b", options, {}) };
+    this.flows = new bullmq.FlowProducer(options);
+    bullmq.setDefaultBackendFactory(undefined);
   }
 
   async fetch(name: QueueName): Promise<Job | undefined> {
@@ -106,7 +112,7 @@ export class Application implements AsyncDisposable {
   /** Ends an attempt. With `fetchNext`, the reply may name a job that now has the same token. */
   async finish(job: Job, move: (held: Job, token: string) => Promise<unknown[] | void>): Promise<unknown> {
     // A job takes its retention, metrics and lock duration from the object that has read it.
-    const held = (await Job.fromId(this.lines[job.queueName as QueueName].worker, job.id!)) ?? job;
+    const held = (await this.bullmq.Job.fromId(this.lines[job.queueName as QueueName].worker, job.id!)) ?? job;
     const [, nextId] = (await move(held, this.token(job))) ?? [];
     if (typeof nextId !== "string") return undefined;
     this.tokenOf.set(`${job.queueName}:${nextId}`, this.token(job));

@@ -4,6 +4,7 @@ import type { BackendFactory, IQueueBackend } from "bullmq";
 import { has } from "../../support/needs.ts";
 import { compare } from "./comparison.ts";
 import { startStores, type Stores } from "./stores.ts";
+import { VERSIONS } from "./versions.ts";
 
 const FIRST_SEED = Number(process.env["MUFAKAT_JOBS_SEED"] ?? 0);
 const RUNS = Number(process.env["MUFAKAT_JOBS_RUNS"] ?? 16);
@@ -30,17 +31,21 @@ const PLANTS: [string, (backend: IQueueBackend) => void, RegExp][] = [
   ],
 ];
 
-describe.if(has("redis-server"))("BullMQ on Redis and on mufakat", () => {
+describe.if(has("redis-server")).each(VERSIONS)("Redis and mufakat with the %s BullMQ", (version, bullmq) => {
   let stores: Stores;
   beforeAll(async () => {
     stores = await startStores();
   });
   afterAll(() => stores[Symbol.asyncDispose]());
 
-  test.each(Array.from({ length: RUNS }, (_, run) => FIRST_SEED + run))("agree with seed %d", async (seed) => {
-    expect(await compare([stores.redis, stores.ours], seed)).toBeUndefined();
-  });
+  test.each(Array.from({ length: version === "newest" ? RUNS : Math.ceil(RUNS / 4) }, (_, run) => FIRST_SEED + run))(
+    "agree with seed %d",
+    async (seed) => {
+      expect(await compare(bullmq, [stores.redis, stores.ours], seed)).toBeUndefined();
+    },
+  );
 
+  if (version === "oldest") return;
   test.each(PLANTS)("differ if a backend %s", async (_, plant, place) => {
     const factory: BackendFactory<IQueueBackend, unknown> = (...inputs) => {
       const backend = stores.ours.factory!(...inputs);
@@ -49,7 +54,7 @@ describe.if(has("redis-server"))("BullMQ on Redis and on mufakat", () => {
     };
     let found: string | undefined;
     for (let seed = 0; seed < 20 && found === undefined; seed++) {
-      found = await compare([stores.redis, { ...stores.ours, factory }], seed, false);
+      found = await compare(bullmq, [stores.redis, { ...stores.ours, factory }], seed, false);
     }
     expect(found).toMatch(place);
   });

@@ -1,7 +1,9 @@
 import { setSystemTime } from "bun:test";
+import * as newest from "bullmq";
 import fc from "fast-check";
 import { Application, type Store, type WorkerSettings } from "./application.ts";
 import { type Step, steps, workerSettings } from "./steps.ts";
+import type { Bullmq } from "./versions.ts";
 
 const START_MS = Date.UTC(2030, 0, 1);
 const MAX_STEPS = 80;
@@ -14,8 +16,8 @@ async function outcomeOf(step: Step, application: Application): Promise<unknown>
   const result = await step.run(application).catch((error: Error) => ({ error: error.message }));
   const text = JSON.stringify({ result, ...(await application.observe()) });
   return JSON.parse(text, (key, value: unknown) => {
-    // Redis drops an option whose value is null.
-    if (key === "offset") return value ?? undefined;
+    // The two sides may have different versions of BullMQ.
+    if (key === "version") return typeof value;
     // Redis removes a job's children in a random order.
     if (key === "events" && step.name.startsWith("remove")) return (value as unknown[]).map(brief).toSorted();
     return value;
@@ -41,6 +43,7 @@ function differences(redis: unknown, ours: unknown, path: string): string[] {
 }
 
 async function runOnBoth(
+  bullmq: Bullmq,
   stores: readonly [Store, Store],
   settings: WorkerSettings,
   sequence: readonly Step[],
@@ -49,8 +52,9 @@ async function runOnBoth(
   // BullMQ sends its own time with each call, so both stores see the same times.
   let nowMs = START_MS;
   setSystemTime(nowMs);
-  await using redis = new Application(stores[0], prefix, settings);
-  await using ours = new Application(stores[1], prefix, settings);
+  // The table follows the newest scripts. Older ones have bugs, such as a retried job that loses its priority.
+  await using redis = new Application(newest, stores[0], prefix, settings);
+  await using ours = new Application(bullmq, stores[1], prefix, settings);
   await Promise.all([redis.observe(), ours.observe()]);
   for (const step of sequence) {
     setSystemTime((nowMs += step.afterMs));
@@ -61,6 +65,7 @@ async function runOnBoth(
 
 /** Runs the seed's sequence on both stores. @returns the first difference, with the shortest sequence that still shows one */
 export async function compare(
+  bullmq: Bullmq,
   stores: readonly [Store, Store],
   seed: number,
   shrinks = true,
@@ -68,7 +73,7 @@ export async function compare(
   const sequences = fc.array(steps, { maxLength: MAX_STEPS, size: "max" });
   const startMs = performance.now();
   const property = fc.asyncProperty(workerSettings, sequences, async (...inputs) => {
-    if (performance.now() - startMs < MAX_SHRINK_MS) await runOnBoth(stores, ...inputs);
+    if (performance.now() - startMs < MAX_SHRINK_MS) await runOnBoth(bullmq, stores, ...inputs);
   });
   const report = await fc
     .check(property, { seed, numRuns: 1, unbiased: true, endOnFailure: !shrinks })

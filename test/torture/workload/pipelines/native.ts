@@ -117,6 +117,19 @@ export async function browse(
   return items;
 }
 
+/** The items of queues between which the cluster moves messages. @throws if any moved meanwhile, and could be missed */
+export async function browseAtRest(url: string, queues: readonly string[]): Promise<string[]> {
+  const countsOf = async (queue: string): Promise<unknown[]> => {
+    const all = success(await callOnce<Fields>("GET", `${url}/queue/${queue}/stats`, { timeoutMs: PATIENCE_MS }));
+    return ["published", "ready", "in_flight", "dead"].map((name) => all[name]);
+  };
+  const count = async (): Promise<string> => JSON.stringify(await Promise.all(queues.map(countsOf)));
+  const before = await count();
+  const items = await Promise.all(queues.map((queue) => browse(url, queue)));
+  if ((await count()) !== before) throw new Error(`messages are moving between ${queues.join(" and ")}`);
+  return items.flat();
+}
+
 /** The consumer's view of an `items.take` record. */
 export function takenIn({ output }: OperationRecord): Taken[] {
   const { items = [], handles = [] } = (output ?? {}) as Partial<Record<string, string[]>>;

@@ -4,7 +4,7 @@ import { NodeChoice } from "../../../support/cluster/node-choice.ts";
 import { type ClientContext, type TargetNode, TortureClient } from "../../client.ts";
 import type { CensusRecord, History } from "../../history.ts";
 import { Flows, listJobs } from "./flows.ts";
-import { browse, raiseTally, readTally, TALLY, tallyItem } from "./native.ts";
+import { browse, browseAtRest, raiseTally, readTally, TALLY, tallyItem } from "./native.ts";
 import { DEAD_LABELS, DEPOT, LABELS, MESSAGE_QUEUES, PLANT, ScratchQueues } from "./places.ts";
 import { consumers, producers, type Shared } from "./scenarios.ts";
 import { createQueue } from "./sqs.ts";
@@ -142,8 +142,7 @@ export class Pipelines {
 async function listWork(url: string): Promise<Record<string, string[]>> {
   const places: Record<string, string[]> = {};
   for (const queue of MESSAGE_QUEUES) places[queue] = await browse(url, queue);
-  // A dead letter reaches its target before it leaves its source, so this order cannot miss one that is moving.
-  places[LABELS] = [...(await browse(url, LABELS)), ...(await browse(url, DEAD_LABELS))];
+  places[LABELS] = await browseAtRest(url, [LABELS, DEAD_LABELS]);
   for (const prefix of [PLANT, DEPOT]) places[prefix] = await listJobs(url, prefix);
   return places;
 }

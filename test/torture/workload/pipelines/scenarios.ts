@@ -47,7 +47,12 @@ export const consumers: readonly Scenario[] = [
 ];
 
 /** The scenarios that create work. */
-export const producers: readonly Scenario[] = [feed, refillNative, refillSqs];
+export const producers: readonly Scenario[] = [
+  feed,
+  refillNative,
+  refillSqs,
+  (client) => sqs.moveBack(client, DEAD_LABELS),
+];
 
 async function feed(client: TortureClient): Promise<void> {
   await native.publish(client, INTAKE, 1 + client.prng.int(4));
@@ -99,6 +104,7 @@ async function refillSqs(client: TortureClient, { scratch }: Shared): Promise<vo
   const slot = client.prng.pick(["drafts", "samples"]);
   const place = scratch.nameOf(slot);
   if (!(await sqs.createQueue(client, place))) return;
+  await sqs.checkDefaults(client, place);
   await sqs.send(client, place);
   if (!client.prng.chance(0.2) || !(await native.listAll(client, place))) return;
   if ((await sqs.deleteQueue(client, place)).outcome === "unknown") scratch.abandon(slot);

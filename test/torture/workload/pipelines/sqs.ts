@@ -1,8 +1,11 @@
 /** The pipelines' requests through the AWS SDK, recorded by what they do to items. */
+import { QueueDoesNotExist } from "@aws-sdk/client-sqs";
 import type { TortureClient } from "../../client.ts";
 import type { OperationRecord } from "../../history.ts";
 import { callSqs } from "../sqs/sdk.ts";
 import { MAX_TAKEN, type Taken, takenIn, VISIBILITY_SECONDS } from "./native.ts";
+
+const ARN = "arn:aws:sqs:us-east-1:000000000000:";
 
 /** The cluster moves messages to a dead-letter queue by itself, so that queue counts as the place of its source. */
 export interface SqsQueue {
@@ -12,12 +15,33 @@ export interface SqsQueue {
 
 /** @param target the queue that gets a message after its first failed delivery @returns whether it was confirmed */
 export async function createQueue(client: TortureClient, queue: string, target?: string): Promise<boolean> {
-  const policy = { deadLetterTargetArn: `arn:aws:sqs:us-east-1:000000000000:${target}`, maxReceiveCount: 1 };
+  const policy = { deadLetterTargetArn: `${ARN}${target}`, maxReceiveCount: 1 };
   const Attributes = target === undefined ? {} : { RedrivePolicy: JSON.stringify(policy) };
   const { outcome } = await callSqs(client, "sqs.create", { queue }, async (sdk, _, options) => ({
     url: (await sdk.createQueue({ QueueName: queue, Attributes }, options)).QueueUrl,
   }));
   return outcome === "ok";
+}
+
+/** Records a failure if the queue lacks the retention of SQS, as it would if a send had outlived its deletion. */
+export async function checkDefaults(client: TortureClient, queue: string): Promise<void> {
+  await callSqs(client, "sqs.attributes", { queue }, async (sdk, QueueUrl, options) => {
+    try {
+      const { Attributes = {} } = await sdk.getQueueAttributes({ QueueUrl, AttributeNames: ["All"] }, options);
+      return Attributes.MessageRetentionPeriod === undefined ? { failed: Attributes } : {};
+    } catch (error) {
+      if (error instanceof QueueDoesNotExist) return {};
+      throw error;
+    }
+  });
+}
+
+/** Starts a task that returns the queue's dead letters. They keep their place. */
+export async function moveBack(client: TortureClient, queue: string): Promise<void> {
+  const asked = { SourceArn: ARN + queue, MaxNumberOfMessagesPerSecond: client.prng.pick([5, 500]) };
+  await callSqs(client, "sqs.move", { queue }, async (sdk, _, options) => ({
+    task: (await sdk.startMessageMoveTask(asked, options)).TaskHandle,
+  }));
 }
 
 export function deleteQueue(client: TortureClient, place: string): Promise<OperationRecord> {

@@ -1,6 +1,7 @@
 import * as bullmq from "bullmq";
 import { backendAccessOf } from "../client/backend-access.ts";
 import type { Cluster } from "../client/cluster.ts";
+import { detached } from "../client/context.ts";
 import type { MufakatError } from "../client/errors.ts";
 import type { JobCommand } from "../jobs/commands.ts";
 import type { AnswerOf, JobQuestion } from "../jobs/questions.ts";
@@ -40,6 +41,7 @@ export function pause(delayMs: number, signal: AbortSignal): Promise<void> {
 /** What one of BullMQ's objects has in place of a Redis connection: a link for each prefix that it uses. */
 export class Session {
   private readonly links = new Map<string, JobLink>();
+  private readonly prefixes = new Set<string>();
   private readonly closer = new AbortController();
   /** Aborts when the session has closed, and ends the calls that still repeat. */
   private readonly ender = new AbortController();
@@ -54,7 +56,7 @@ export class Session {
   constructor(
     private readonly cluster: Cluster,
     private readonly isPatient: boolean,
-    private readonly onOutage?: (error: Error) => void,
+    private readonly onOutage: (error: Error) => void = () => {},
   ) {
     this.outages = new OutageWatch(cluster);
   }
@@ -65,11 +67,11 @@ export class Session {
   }
 
   execute(prefix: string, command: JobCommand): Promise<JobResult> {
-    return this.keepOpen(() => this.linkTo(prefix).execute(command));
+    return this.run(prefix, () => this.linkTo(prefix).execute(command));
   }
 
   ask<Question extends JobQuestion>(prefix: string, question: Question): Promise<AnswerOf<Question["type"]>> {
-    return this.keepOpen(() => this.linkTo(prefix).ask(question));
+    return this.run(prefix, () => this.linkTo(prefix).ask(question));
   }
 
   /** @param signal must abort when the session closes */
@@ -79,7 +81,7 @@ export class Session {
     timeoutMs: number,
     signal: AbortSignal,
   ): Promise<AnswerOf<Question["type"]>> {
-    return this.keepOpen(() => this.linkTo(prefix).wait(question, timeoutMs, signal));
+    return this.run(prefix, () => this.linkTo(prefix).wait(question, timeoutMs, signal));
   }
 
   /**
@@ -89,7 +91,7 @@ export class Session {
   async greet<Question extends JobQuestion>(prefix: string, question: Question): Promise<AnswerOf<Question["type"]>> {
     for (const { signal } = this; ; await pause(RETRY_MS, signal)) {
       try {
-        return await this.keepOpen(() => new JobLink(this.watchedClient, prefix).wait(question, 0, signal));
+        return await this.run(prefix, () => new JobLink(this.cluster, prefix).wait(question, 0, signal));
       } catch (error) {
         if (!this.isPatient || signal.aborted || !(error instanceof bullmq.ConnectionClosedError)) throw error;
       }
@@ -104,12 +106,20 @@ export class Session {
   }
 
   /** Makes `close` wait for the task, which may make several calls. */
-  async keepOpen<Reply>(task: () => Promise<Reply>): Promise<Reply> {
+  keepOpen<Reply>(task: () => Promise<Reply>): Promise<Reply> {
+    return this.run(undefined, task);
+  }
+
+  /** @param prefix is given if the task is one call, whose success shows that the cluster answers */
+  private async run<Reply>(prefix: string | undefined, task: () => Promise<Reply>): Promise<Reply> {
     if (this.ender.signal.aborted) throw closed();
     this.pending++;
-    this.releaseClient ??= backendAccessOf(this.cluster)?.retain();
+    this.releaseClient ??= backendAccessOf(this.cluster)?.retain(this.onAttemptFailed);
+    if (prefix !== undefined) this.prefixes.add(prefix);
     try {
-      return await task();
+      const reply = await task();
+      if (prefix !== undefined) this.outages.answered();
+      return reply;
     } catch (error) {
       throw forBullmq(error, this.isPatient);
     } finally {
@@ -125,23 +135,15 @@ export class Session {
     this.releaseClient = undefined;
   }
 
-  private readonly watchedClient: Pick<Cluster, "call"> = {
-    call: async (name, input, options) => {
-      const output = await this.cluster.call(name, input, { ...options, onAttemptFailed: this.onAttemptFailed });
-      this.outages.answered();
-      return output;
-    },
-  };
-
-  private readonly onAttemptFailed = (cause: MufakatError): void => {
-    if (this.signal.aborted) return;
+  private readonly onAttemptFailed = (cause: MufakatError, prefix: string): void => {
+    if (this.signal.aborted || this.pending === 0 || !this.prefixes.has(prefix)) return;
     const error = this.outages.failed(cause, performance.now());
-    if (error !== undefined) this.onOutage?.(error);
+    if (error !== undefined) detached(this.onOutage)(error);
   };
 
   private linkTo(prefix: string): JobLink {
-    const { links, watchedClient, isPatient, ender } = this;
-    const link = links.get(prefix) ?? new JobLink(watchedClient, prefix, isPatient ? ender.signal : undefined);
+    const { links, cluster, isPatient, ender } = this;
+    const link = links.get(prefix) ?? new JobLink(cluster, prefix, isPatient ? ender.signal : undefined);
     links.set(prefix, link);
     return link;
   }

@@ -1,3 +1,8 @@
+import type { MufakatError } from "./errors.ts";
+
+/** Hears of each failed attempt at a call for jobs, also if another attempt follows. It must not throw. */
+export type JobFailureListener = (error: MufakatError, prefix: string) => void;
+
 /** What another process or thread needs to reach the same cluster. It survives JSON. */
 export interface ClientSettings {
   readonly urls: readonly string[];
@@ -13,8 +18,8 @@ export interface ClientSettings {
 export interface BackendAccess {
   /** @returns undefined if only this process can reach the cluster, as with one in memory */
   settings(): ClientSettings | undefined;
-  /** Counts one of BullMQ's objects as a user of the client. @returns a function to call once, when it has closed */
-  retain(): () => void;
+  /** Counts one of BullMQ's objects as a user of the client. @returns a function to call when it has closed */
+  retain(onFailure: JobFailureListener): () => void;
 }
 
 /** The symbol is global, because the backend and the client may come from two copies of the library. */

@@ -1,5 +1,6 @@
 import { onAbort } from "./abort.ts";
 import { limits } from "./api/limits.ts";
+import type { JobFailureListener } from "./backend-access.ts";
 import { type Clock, sleep } from "./clock.ts";
 import { type ConnectionState, ConnectionWatch, PROBE_MS } from "./connection-watch.ts";
 import { abortError, closedError, inRange, messageOf, MufakatError } from "./errors.ts";
@@ -29,8 +30,6 @@ export interface CallOptions extends RequestOptions {
   readonly retryMs?: number | undefined;
   /** Called just before each attempt. The result belongs to the last attempt. */
   readonly onSend?: (() => void) | undefined;
-  /** Called after each failed attempt, also if another follows. */
-  readonly onAttemptFailed?: ((error: MufakatError) => void) | undefined;
   /** Called when a `queues.subscribe` has confirmed its acks and waits. Only the connection reports that. */
   readonly onWaiting?: (() => void) | undefined;
 }
@@ -110,7 +109,7 @@ export class Caller {
   private readonly ids = new RequestIds();
   private closing: Promise<void> | undefined;
   private isClosed = false;
-  private jobUsers = 0;
+  private readonly jobUsers = new Set<JobFailureListener>();
   private servesOnlyJobs = true;
   private giveUp: (() => void) | undefined;
 
@@ -143,10 +142,11 @@ export class Caller {
    * Disconnects when the last of BullMQ's objects has closed, so that the process can exit. The next call connects again.
    * A client that has made other calls stays connected, because locks and deliveries may depend on its connections.
    */
-  retainForJobs(): () => void {
-    this.jobUsers++;
+  retainForJobs(user: JobFailureListener): () => void {
+    this.jobUsers.add(user);
     return () => {
-      if (--this.jobUsers === 0 && this.servesOnlyJobs) this.nodes.disconnect();
+      this.jobUsers.delete(user);
+      if (this.jobUsers.size === 0 && this.servesOnlyJobs) this.nodes.disconnect();
     };
   }
 
@@ -240,7 +240,7 @@ export class Caller {
           const error =
             cause instanceof MufakatError ? cause : new MufakatError("bad_request", messageOf(cause), { cause });
           if (node !== undefined && error.retryable && error.code !== "limit") nodes.failed(node);
-          options.onAttemptFailed?.(error);
+          if (name.startsWith("jobs.")) for (const user of this.jobUsers) user(error, String(input["key_prefix"]));
           const failedAtMs = clock.monotonicMs() - startMs;
           retries ??= new Retries(error, repetitionOf(route, options), budgetMs, retryMs);
           retries.record(error, node, failedAtMs - elapsedMs);

@@ -68,7 +68,6 @@ const callOptions: Known<CallOptions> = {
   attemptMs: readLimit,
   retryMs: readLimit,
   onSend: readHook,
-  onAttemptFailed: readListener,
   onWaiting: readListener,
 };
 
@@ -92,13 +91,7 @@ export function clusterOver(caller: Caller, nearCache?: NearCacheOptions): Clust
         const options = readOptions("call", given, callOptions);
         const onSend = bindContext(options.onSend);
         const onWaiting = options.onWaiting && detached(options.onWaiting);
-        const onAttemptFailed = options.onAttemptFailed && detached(options.onAttemptFailed);
-        return caller.callUntilClosing(name, readInput(name, input) as typeof input, {
-          ...options,
-          onSend,
-          onWaiting,
-          onAttemptFailed,
-        });
+        return caller.callUntilClosing(name, readInput(name, input) as typeof input, { ...options, onSend, onWaiting });
       } catch (error) {
         return Promise.reject(error);
       }

@@ -132,7 +132,7 @@ export function connect(
   const settings = portableSettings(urls, options);
   return withBackendAccess(clusterOver(caller, options.nearCache), {
     settings: () => settings,
-    retain: () => caller.retainForJobs(),
+    retain: (onFailure) => caller.retainForJobs(onFailure),
   });
 }
 

@@ -123,7 +123,6 @@ const ofCluster: Rows<api.Cluster> = {
       retryMs: limit,
       onSend: optional(handler),
       onWaiting: listener,
-      onAttemptFailed: listener,
     } satisfies Places<api.CallOptions>,
     call: (cluster, { a, b }, options) => cluster.call(a as "fences.check", { resource: b, token: 1 }, options),
   },

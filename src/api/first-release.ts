@@ -15,10 +15,15 @@ export function isOfFirstRelease(operation: string, request: Request): boolean {
   return operation !== "cluster.status" || new URL(request.url).search === "?consistency=local";
 }
 
+/** Whether the request comes from a command of release 0.2.0, which rejects replies with unknown fields too. */
+export function isOfSecondRelease(request: Request | undefined): boolean {
+  return request?.headers.get("user-agent")?.startsWith("mufakat/0.2.") === true;
+}
+
 /** Whether a download may be for the `backup` command of 0.1.0 or 0.2.0, which cannot read a backup with parts. */
 export function readsOnlyFirstBackups(request: Request): boolean {
   const { headers } = request;
-  if (headers.get("user-agent")?.startsWith("mufakat/0.2.") === true) return true;
+  if (isOfSecondRelease(request)) return true;
   return mayBeOfFirstRelease(request) && !headers.has("accept");
 }
 

@@ -33,7 +33,7 @@ type Fields<Reply> = {
 };
 
 export type QueueStats = Fields<Output<"queues.stats">>;
-export type QueueSettings = Fields<Output<"queues.settings">>;
+export type QueueSettings = Fields<Output<"queues.configure">>;
 export type QueueWorkerInfo = Fields<Output<"queues.workers">["workers"][number]>;
 export type DeadLetter<Data> = Fields<Omit<Output<"queues.dead">["messages"][number], "data">> & {
   /** Undefined if `parse` rejects the message. */
@@ -163,7 +163,8 @@ export interface Queue<Data = unknown> {
   deadLetters(options?: RequestOptions): AsyncIterable<DeadLetter<Data>>;
 
   /**
-   * Requeues the oldest dead letters, up to 1,000, and returns their number.
+   * Requeues the oldest dead letters, up to 1,000, and returns their number. On an SQS queue or on its dead-letter
+   * queue, it moves them back.
    *
    * @example
    * ```ts

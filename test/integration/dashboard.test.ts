@@ -201,6 +201,35 @@ describe.if(has("chromium"))("the dashboard in Chromium", () => {
     expect((await stats()).ready).toBe(0);
   });
 
+  test("marks the queues of SQS, names their dead-letter queues, and moves dead letters back from either", async () => {
+    const queue = "pay.fifo";
+    const dead = "pay-dead.fifo";
+    const RedrivePolicy = JSON.stringify({ deadLetterTargetArn: `arn:aws:sqs:::${dead}`, maxReceiveCount: 1 });
+    const headers = { authorization: `Bearer ${cluster.adminToken}`, "x-amz-target": "AmazonSQS.CreateQueue" };
+    for (const QueueName of [dead, queue]) {
+      const Attributes = { FifoQueue: "true", ...(QueueName === queue && { RedrivePolicy }) };
+      const creation = { method: "POST", headers, body: JSON.stringify({ QueueName, Attributes }) };
+      await eventually(async () => (await fetch(cluster.url("node1"), creation)).ok, { what: QueueName });
+    }
+    const isBack = async () => (await client.call("queues.stats", { queue })).ready === 1;
+    await client.call("queues.publish", { queue, data: 1, group: "g" });
+    await deadLetter(client, queue, 1, "declined");
+    await visit(page, "queues");
+    await shows(page.locator("tr"), /pay.fifo SQS FIFO.*in pay-dead.fifo/);
+    await visit(page, `queues?name=${queue}`);
+    await shows(card(page, "Settings"), "Messages expireDropped after 4 d");
+    await shows(page.locator(".stats"), `Dead letters1in ${dead}`);
+    await expectAccessible();
+    await act("Redrive dead letters", "Redrove 1 message");
+    await eventually(isBack, { what: "the first move" });
+    await deadLetter(client, queue, 1, "declined again");
+    await card(page, "Settings").locator("a").press("Enter");
+    await shows(card(page, "Settings"), `Holds the dead letters of${queue}`);
+    await shows(card(page, "Messages"), "declined again");
+    await act("Redrive dead letters", "Redrove 1 message");
+    await eventually(isBack, { what: "the second move" });
+  });
+
   test("shows a queue's workers, settings and schedules, with odd names as text", async () => {
     const queue = "served";
     const name = `${ODD.slice(0, -1).padEnd(110, "w")}:4182`;

@@ -10,6 +10,7 @@ import { cli } from "../support/cli/cli-context.ts";
 import { ProcessCluster, SLOW_HEARTBEATS } from "../support/cluster/process-cluster.ts";
 import { eventually } from "../support/eventually.ts";
 import { MockCollector } from "../support/telemetry/mock-collector.ts";
+import { deadLetter } from "../support/telemetry/sample-data.ts";
 
 process.env["AWS_EC2_METADATA_DISABLED"] = "true";
 
@@ -103,6 +104,85 @@ test("sqs-consumer works through a batch, and a message that keeps failing moves
       Attributes: { ApproximateReceiveCount: "3", DeadLetterQueueSourceArn: source },
     },
   ]);
+});
+
+/** Creates queues that share the dead-letter queue, and fails one message of each with the reason "no stock". */
+async function failInto(dead: string, ...sources: string[]): Promise<void> {
+  await create(dead);
+  const policy = { deadLetterTargetArn: `arn:aws:sqs:eu-west-1:000000000000:${dead}`, maxReceiveCount: 1 };
+  await using cluster = connect(nodes.url("node1"), nodes.credentials);
+  for (const queue of sources) {
+    const QueueUrl = await create(queue, { RedrivePolicy: JSON.stringify(policy) });
+    await sqs.sendMessage({ QueueUrl, MessageBody: queue });
+    await deadLetter(cluster, queue, 1, "no stock");
+    await untilStatistics(queue, { moved: 1 });
+  }
+}
+
+async function untilStatistics(queue: string, wanted: object): Promise<void> {
+  let seen = "";
+  const matches = async () => {
+    seen = (await mufakat(`queue stats ${queue} --json`)).stdout;
+    return Bun.deepMatch(wanted, JSON.parse(seen || "{}"));
+  };
+  await eventually(matches, { what: () => `${JSON.stringify(wanted)} in ${seen}` });
+}
+
+test("the commands show a queue's retention, kind, dead-letter queue and moves", async () => {
+  await failInto("shown-dead", "shown");
+  await create("shown.fifo", { FifoQueue: "true" });
+  const shown = async (line: string) => (await mufakat(`queue ${line}`)).stdout;
+  expect(await shown("settings shown")).toMatch(/retention_ms +345600000\ndead_letter_queue +shown-dead\n/);
+  expect(await shown("settings shown-dead")).toMatch(/source_queues +shown\n/);
+  expect(await shown("stats shown")).toMatch(/purged +0\nmoved +1\n/);
+  expect(await shown("ls --prefix shown")).toMatch(/SQS, dead letters go to shown-dead.*shown.fifo.*SQS FIFO/s);
+  expect(await shown("peek shown-dead")).toContain("no stock");
+  const headers = { authorization: `Bearer ${nodes.adminToken}`, "user-agent": "mufakat/0.2.0" };
+  for (const path of ["/queue/shown/stats", "/queue/shown/settings", "/queues"]) {
+    const reply = await fetch(nodes.url("node1") + path, { headers, tls: { ca: nodes.ca } });
+    expect([reply.status, /"(fifo|moved|retention_ms|dead_letter_queue)"/.test(await reply.text())]).toEqual([
+      200,
+      false,
+    ]);
+  }
+});
+
+test("`queue show` with a MessageId says which id it needs", async () => {
+  const { MessageId } = await sqs.sendMessage({ QueueUrl: await create("ids"), MessageBody: "m" });
+  expect((await mufakat(`queue show ids ${MessageId}`)).stderr).toContain("native id");
+});
+
+test("`queue redrive` moves back the dead letters of one source, or all of a dead-letter queue", async () => {
+  await failInto("parked", "back-a", "back-b", "back-c");
+  expect((await mufakat("queue redrive back-b")).stdout).toBe("moved 1 dead letters from parked back to back-b\n");
+  await untilStatistics("back-b", { ready: 1 });
+  await untilStatistics("parked", { ready: 2, in_flight: 0 });
+  expect((await mufakat("queue redrive parked")).stdout).toStartWith("moved 2 dead letters");
+  for (const Body of ["back-a", "back-b", "back-c"]) {
+    const { Messages } = await sqs.receiveMessage({ QueueUrl: await create(Body), WaitTimeSeconds: 20 });
+    expect(Messages).toMatchObject([{ Body }]);
+  }
+});
+
+test("a repeated redrive with the same key moves no further message", async () => {
+  await failInto("twice", "twice-a", "twice-b");
+  await using cluster = connect(nodes.url("node2"), nodes.credentials);
+  for (let attempt = 0; attempt < 2; attempt++) {
+    const reply = await cluster.call("queues.redrive", { queue: "twice", max: 1 }, { idempotencyKey: "same" });
+    expect(reply.redriven).toBe(1);
+  }
+  await untilStatistics("twice", { ready: 1, moved: 1 });
+  expect(await cluster.queue("twice").redrive()).toBe(1);
+});
+
+test("`queue redrive` needs a grant for both queues", async () => {
+  await failInto("kept-dead", "kept");
+  for (const queue of ["kept", "kept-dead"]) {
+    const token = (await mufakat(`token create --role writer --allow queues:${queue}`)).stdout.trim();
+    expect((await mufakat(`queue redrive ${queue}`, token)).stderr).toContain("grant");
+    expect((await mufakat(`queue settings ${queue}`, token)).stdout).toMatch(/source_queues +none/);
+  }
+  await untilStatistics("kept-dead", { ready: 1 });
 });
 
 test("the native client and the SDK exchange messages through one queue", async () => {

@@ -2,7 +2,7 @@ import { z } from "zod";
 import { SQS_LEVEL } from "../../kernel/feature-level.ts";
 import { integer } from "../names.ts";
 import { operation } from "../operation.ts";
-import { confirmed, numbered, numberedErrors, QueueName, readErrors } from "./fields.ts";
+import { confirmed, numbered, numberedErrors, QueueName, readErrors, sqsOutputs } from "./fields.ts";
 import { settingInputs, settingOutputs } from "./declared.ts";
 
 const Settings = z.strictObject({ ...confirmed, ...settingOutputs });
@@ -10,8 +10,16 @@ const Settings = z.strictObject({ ...confirmed, ...settingOutputs });
 export const readSettings = operation({
   name: "queues.settings",
   summary: "Get a queue's settings.",
-  input: z.strictObject({ queue: QueueName }),
-  output: Settings,
+  input: z.strictObject({
+    queue: QueueName,
+    /** Asks for `source_queues`, which needs an answer from every shard. */
+    include: z.enum(["sources"], { error: 'must be "sources"' }).optional(),
+  }),
+  output: Settings.extend({
+    ...sqsOutputs,
+    /** The SQS queues that move their dead letters to this one, as far as the token may see them. */
+    source_queues: z.array(z.string()).readonly().optional(),
+  }),
   errors: readErrors,
   access: { role: "reader", scope: "queues", names: ({ queue }) => [queue] },
   retry: "read",
@@ -67,8 +75,14 @@ export const redriveQueue = operation({
   name: "queues.redrive",
   summary: "Make the oldest dead letters ready again, as if they had never been delivered.",
   input: z.strictObject({ queue: QueueName, max: integer(1, DEFAULT_REDRIVE).default(DEFAULT_REDRIVE), ...numbered }),
-  output: z.strictObject({ status: z.literal("redriven"), ...confirmed, redriven: z.int() }),
-  errors: numberedErrors,
+  output: z.strictObject({
+    status: z.literal("redriven"),
+    ...confirmed,
+    redriven: z.int(),
+    /** The dead-letter queue of SQS from which the messages move back, if there is one. */
+    dead_letter_queue: z.string().optional(),
+  }),
+  errors: ["change_under_way", ...numberedErrors],
   access: { role: "writer", scope: "queues", names: ({ queue }) => [queue] },
   retry: "request_id",
   overwrites: true,

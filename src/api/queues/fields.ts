@@ -101,3 +101,13 @@ export const numbered = {
     })
     .optional(),
 };
+
+/** Only a queue that exists for SQS has these. */
+export const sqsOutputs = {
+  /** Whether the SQS queue is a FIFO queue. Absent unless the queue exists for SQS. */
+  fifo: z.boolean().optional(),
+  /** The SQS queue drops a message after this time, or never if it is 0. */
+  retention_ms: z.int().optional(),
+  /** The queue to which the SQS queue moves its dead letters. */
+  dead_letter_queue: z.string().optional(),
+};

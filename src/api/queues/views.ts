@@ -2,7 +2,17 @@ import { z } from "zod";
 import { WORKER_LEVEL } from "../../kernel/feature-level.ts";
 import { NamePart } from "../names.ts";
 import { operation } from "../operation.ts";
-import { confirmed, Durability, MessageId, MessageState, Page, QueueName, readErrors, shownMessage } from "./fields.ts";
+import {
+  confirmed,
+  Durability,
+  MessageId,
+  MessageState,
+  Page,
+  QueueName,
+  readErrors,
+  shownMessage,
+  sqsOutputs,
+} from "./fields.ts";
 
 const DEFAULT_PAGE = 100;
 
@@ -30,6 +40,9 @@ const figures = {
   dead_lettered: z.int(),
   redriven: z.int(),
   purged: z.int(),
+  /** The messages that an SQS queue has moved to another queue: dead letters, or those of a move task. */
+  moved: z.int().optional(),
+  ...sqsOutputs,
 };
 
 export const queueStatistics = operation({

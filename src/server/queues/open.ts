@@ -33,7 +33,7 @@ export function* openQueues(context: NodeContext): Steps<QueueSubsystem> {
   const mover = queues && shards.mover(engine, { backend: queues, wallMs, admit }, context.log);
   const source = redis === undefined ? shards.metricsSource(engine, wallMs) : redisSource(redis);
   const workerLevel = redis && clusterLevel(context, WORKER_LEVEL);
-  const parts = { nodeId, queues, conflict: context.queueConflict, workerLevel, wallMs };
+  const parts = { nodeId, queues, conflict: context.queueConflict, workerLevel, wallMs, gate: context.gate };
   return {
     store: queueStore(parts),
     handlers: (register) => queueOperations(register, parts),

@@ -1,6 +1,7 @@
 import type { Register } from "../dispatch/handler.ts";
 import { queueControlOperations } from "./operations/control.ts";
 import { messageOperations } from "./operations/messages.ts";
+import { redriveOperation } from "./operations/redrive.ts";
 import { scheduleOperations } from "./operations/schedules.ts";
 import { settlementOperations } from "./operations/settlements.ts";
 import { singleMessageOperations } from "./operations/single-messages.ts";
@@ -17,5 +18,6 @@ export function queueOperations(register: Register, parts: QueueParts): void {
   queueViewOperations(register, store);
   singleMessageOperations(register, store);
   queueControlOperations(register, store);
+  redriveOperation(register, store);
   scheduleOperations(register, store);
 }

@@ -8,7 +8,8 @@ import { clockTime, count, duration, plural, visible } from "../format.ts";
 import { Action, hasRole } from "../parts/actions.tsx";
 import { Badge, Card, Loaded, Notice, Payload } from "../parts/layout.tsx";
 import { Publish } from "../parts/publish.tsx";
-import { Schedules, Settings, Workers } from "../parts/queue-setup.tsx";
+import { Schedules, Settings, useSources, Workers } from "../parts/queue-setup.tsx";
+import { SqsBadge } from "../parts/sqs.tsx";
 import { type Column, Table, usePaging } from "../parts/table.tsx";
 import { QueueFigures, STATES } from "../pictures/queue-figures.tsx";
 
@@ -25,29 +26,52 @@ export function QueuePage({ name: queue }: { name: string }): VNode {
   );
   const history = useQueueHistory(reading, { prefix: queue, until: queue });
   const figures = reading.value?.queues[0];
+  const sources = useSources(queue, figures?.fifo !== undefined);
+  const deadLetters = useDeadLetterQueue(figures?.dead_letter_queue);
   return (
     <>
       <div class="row spread">
         <h2>
-          <a href="#queues">All queues</a> / <bdi>{visible(queue)}</bdi>{" "}
+          <a href="#queues">All queues</a> / <bdi>{visible(queue)}</bdi> <SqsBadge fifo={figures?.fifo} />{" "}
           {figures?.paused && <Badge tone="warn">Paused</Badge>}
         </h2>
-        {figures && <Controls {...figures} />}
+        {figures && <Controls figures={figures} hasSources={sources.length > 0} />}
       </div>
       {!hasRole(token, "writer") && (
         <Notice tone="plain">Your token may only read. Publishing and pausing need one with the role writer.</Notice>
       )}
       {reading.error && <Notice tone="bad">{visible(reading.error)}</Notice>}
-      <QueueFigures history={history} scope="in this queue" />
+      <QueueFigures history={history} scope="in this queue" deadLetters={deadLetters} />
       <Workers queue={queue} receivers={figures?.receivers} />
-      <Settings queue={queue} />
+      <Settings queue={queue} sources={sources} />
       <Schedules queue={queue} />
       <Messages queue={queue} figures={figures} />
     </>
   );
 }
 
-function Controls({ queue, paused, ready, delayed, dead }: Queue): VNode {
+/** The number of messages in a dead-letter queue, and a note that names it. */
+function useDeadLetterQueue(queue: string | undefined): [value: string, note: string] | undefined {
+  const { caller } = useView();
+  // A listing omits a queue that the token may not see. A refused read would be audited at every poll.
+  const read = async () =>
+    queue === undefined ? undefined : caller.call("queues.list", { prefix: queue, limit: 1 }, POLL);
+  const found = useReading(read, [queue]).value?.queues.find((each) => each.queue === queue);
+  if (queue === undefined) return undefined;
+  return [count(found && found.ready + found.delayed + found.in_flight), `in ${visible(queue)}, from all its sources`];
+}
+
+/** @returns undefined if a redrive would find nothing */
+function describeRedrive({ dead, ready, dead_letter_queue: target }: Queue, hasSources: boolean): string | undefined {
+  if (target !== undefined)
+    return `Up to 1,000 dead letters of this queue move back from ${target}, and are delivered again.`;
+  if (dead > 0) return "The dead letters become ready, oldest first, and are delivered again.";
+  return hasSources && ready > 0 ? "Up to 1,000 messages move back to the queues that they came from." : undefined;
+}
+
+function Controls({ figures, hasSources }: { figures: Queue; hasSources: boolean }): VNode {
+  const { queue, paused, ready, delayed, dead } = figures;
+  const redrive = describeRedrive(figures, hasSources);
   const purge = (label: string, part: "live" | "dead", what: string): VNode => (
     <Action
       label={label}
@@ -74,12 +98,12 @@ function Controls({ queue, paused, ready, delayed, dead }: Queue): VNode {
           `The queue is ${(await caller.call(paused ? "queues.resume" : "queues.pause", { queue })).status}.`
         }
       />
-      {dead > 0 && (
+      {redrive !== undefined && (
         <Action
           label="Redrive dead letters"
           subject={queue}
           needs="writer"
-          consequence="The dead letters become ready, oldest first, and are delivered again."
+          consequence={redrive}
           run={async (caller) =>
             `Redrove ${plural((await caller.call("queues.redrive", { queue })).redriven, "message")}.`
           }
@@ -105,6 +129,7 @@ function Messages({ queue, figures }: { queue: string; figures: Queue | undefine
     [queue, state, after],
     revisions[state],
   );
+  const target = figures?.dead_letter_queue;
   const tabs = STATES.map(([each, label]) => (
     <button key={each} aria-pressed={each === state} onClick={() => setState(each)}>
       {label}
@@ -116,9 +141,17 @@ function Messages({ queue, figures }: { queue: string; figures: Queue | undefine
         {({ messages }) => (
           <Table
             rows={messages}
-            columns={columnsOf(queue, state)}
+            columns={columnsOf(
+              queue,
+              state,
+              messages.some(({ reason }) => reason !== undefined),
+            )}
             keyOf={({ id }) => id}
-            empty="No message is in this state."
+            empty={
+              state === "dead" && target !== undefined
+                ? `Dead letters move to ${visible(target)}.`
+                : "No message is in this state."
+            }
           />
         )}
       </Loaded>
@@ -127,7 +160,7 @@ function Messages({ queue, figures }: { queue: string; figures: Queue | undefine
   );
 }
 
-function columnsOf(queue: string, state: State): Column<Message>[] {
+function columnsOf(queue: string, state: State, hasReasons: boolean): Column<Message>[] {
   const actions = ({ id }: Message): VNode => (
     <>
       {state === "dead" && (
@@ -152,7 +185,7 @@ function columnsOf(queue: string, state: State): Column<Message>[] {
   const columns: (Column<Message> | false)[] = [
     ["Id", ({ id }) => id],
     ["Data", ({ data }) => <Payload text={data.text} />],
-    state === "dead" && [
+    (state === "dead" || hasReasons) && [
       "Reason",
       ({ dead_reason: cause, reason }) => (
         <>

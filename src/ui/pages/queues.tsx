@@ -4,20 +4,18 @@ import { limits } from "../../kernel/limits.ts";
 import { POLL } from "../data/feed.ts";
 import { useReading, useView } from "../data/hooks.ts";
 import { type RatedQueue, useQueueHistory } from "../data/queue-history.ts";
-import { count, duration, linkTo, rate } from "../format.ts";
-import { Badge, Card, Loaded, Name } from "../parts/layout.tsx";
+import { count, duration, rate } from "../format.ts";
+import { Badge, Card, Loaded } from "../parts/layout.tsx";
+import { QueueLink, SqsBadge } from "../parts/sqs.tsx";
 import { type Column, Search, Table, usePaging } from "../parts/table.tsx";
 import { QueueFigures } from "../pictures/queue-figures.tsx";
 
 const COLUMNS: readonly Column<RatedQueue>[] = [
   [
     "Queue",
-    ({ queue, paused }) => (
+    ({ queue, paused, fifo }) => (
       <>
-        <a href={linkTo("queues", queue)}>
-          <Name text={queue} />
-        </a>{" "}
-        {paused && <Badge tone="warn">Paused</Badge>}
+        <QueueLink queue={queue} /> <SqsBadge fifo={fifo} /> {paused && <Badge tone="warn">Paused</Badge>}
       </>
     ),
   ],
@@ -26,7 +24,20 @@ const COLUMNS: readonly Column<RatedQueue>[] = [
   ["Ready", ({ ready }) => count(ready), "end"],
   ["Oldest", (queue) => duration(queue.oldest_ready_ms), "end"],
   ["In flight", (queue) => count(queue.in_flight), "end"],
-  ["Dead letters", ({ dead }) => (dead > 0 ? <Badge tone="bad">{count(dead)}</Badge> : "0"), "end"],
+  [
+    "Dead letters",
+    ({ dead, dead_letter_queue: target }) => {
+      if (dead > 0) return <Badge tone="bad">{count(dead)}</Badge>;
+      return target === undefined ? (
+        "0"
+      ) : (
+        <>
+          in <QueueLink queue={target} />
+        </>
+      );
+    },
+    "end",
+  ],
 ];
 
 export function QueuesPage(): VNode {

@@ -8,12 +8,15 @@ import { useReading, useView } from "../data/hooks.ts";
 import { isUnsupported } from "../data/track.ts";
 import { clockTime, count, exact, plural } from "../format.ts";
 import { Badge, Card, ClientName, Empty, Loaded, Name, Payload } from "./layout.tsx";
+import { QueueLink } from "./sqs.tsx";
 import { type Column, Table } from "./table.tsx";
 
 type Worker = Output<"queues.workers">["workers"][number];
 type Schedule = Output<"schedules.list">["schedules"][number];
+type Fact = readonly [label: string, value: string | VNode];
 
 const FIRST_WORKERS = 6;
+const SHOWN_SOURCES = 10;
 /** A healthy worker reports every `workerReportMs`. */
 const SILENT_MS = 1.25 * limits.workerReportMs;
 /** Settings rarely change, and the data of schedules can be large. */
@@ -77,7 +80,14 @@ export function Workers({ queue, receivers }: { queue: string; receivers: number
   );
 }
 
-export function Settings({ queue }: { queue: string }): VNode {
+/** The queues whose dead letters move to this one. Only a queue of SQS can have any. */
+export function useSources(queue: string, isSqs: boolean): readonly string[] {
+  const { caller } = useView();
+  const read = async () => (isSqs ? caller.call("queues.settings", { queue, include: "sources" }, POLL) : undefined);
+  return useReading(read, [queue, isSqs], useSlowRevision()).value?.source_queues ?? [];
+}
+
+export function Settings({ queue, sources }: { queue: string; sources: readonly string[] }): VNode {
   const { caller } = useView();
   const reading = useReading(() => caller.call("queues.settings", { queue }, POLL), [queue], useSlowRevision());
   return (
@@ -85,7 +95,7 @@ export function Settings({ queue }: { queue: string }): VNode {
       <Loaded from={reading}>
         {(settings) => (
           <dl class="facts">
-            {factsOf(settings).map(([label, value]) => (
+            {[...factsOf(settings), ...linksOf(settings.dead_letter_queue, sources)].map(([label, value]) => (
               <div key={label}>
                 <dt>{label}</dt>
                 <dd>{value}</dd>
@@ -98,7 +108,7 @@ export function Settings({ queue }: { queue: string }): VNode {
   );
 }
 
-function factsOf(settings: Output<"queues.settings">): (readonly [label: string, value: string])[] {
+function factsOf(settings: Output<"queues.settings">): Fact[] {
   const { max_deliveries: deliveries, max_in_flight: inFlight, rate_limit: rate, expires_ms: expiresMs } = settings;
   const firstDelayMs = Math.min(settings.backoff_ms, settings.max_backoff_ms);
   return [
@@ -110,9 +120,32 @@ function factsOf(settings: Output<"queues.settings">): (readonly [label: string,
     ],
     ["Messages in flight", inFlight === 0 ? "No limit" : `At most ${count(inFlight)}`],
     ["Rate limit", rate === 0 ? "No limit" : `${count(rate)} per ${exact(settings.rate_interval_ms)}`],
-    ["Messages expire", expiresMs === 0 ? "Never" : `After ${exact(expiresMs)}`],
+    ["Messages expire", describeExpiry(expiresMs, settings.retention_ms ?? 0)],
     ["Dedupe window", settings.dedupe_window_ms === 0 ? "None" : exact(settings.dedupe_window_ms)],
   ];
+}
+
+/** An expired message becomes a dead letter, but the retention of SQS drops it. */
+function describeExpiry(expiresMs: number, retentionMs: number): string {
+  if (retentionMs > 0 && (expiresMs === 0 || retentionMs < expiresMs)) return `Dropped after ${exact(retentionMs)}`;
+  return expiresMs === 0 ? "Never" : `After ${exact(expiresMs)}`;
+}
+
+function linksOf(target: string | undefined, sources: readonly string[]): Fact[] {
+  const facts: Fact[] = [];
+  if (target !== undefined) facts.push(["Dead-letter queue", <QueueLink queue={target} />]);
+  if (sources.length === 0) return facts;
+  const links = (
+    <>
+      {sources.slice(0, SHOWN_SOURCES).map((source) => (
+        <div key={source}>
+          <QueueLink queue={source} />
+        </div>
+      ))}
+      {sources.length > SHOWN_SOURCES && `and ${count(sources.length - SHOWN_SOURCES)} more`}
+    </>
+  );
+  return [...facts, ["Holds the dead letters of", links]];
 }
 
 const SCHEDULE_COLUMNS: readonly Column<Schedule>[] = [

@@ -18,9 +18,17 @@ const FLOWS: readonly Series<QueuePoint>[] = [
   ["Failed", ({ failed }) => failed],
 ];
 
-export function QueueFigures({ history, scope }: { history: QueueHistory; scope: string }): VNode {
+export function QueueFigures(props: {
+  history: QueueHistory;
+  scope: string;
+  /** Replaces the count of dead letters, if they are in another queue. */
+  deadLetters?: readonly [value: string, note: string] | undefined;
+}): VNode {
+  const { history, scope, deadLetters } = props;
   const { queues = [], points, isBeyondLimit } = history;
   const now = points.at(-1);
+  const hasMoves = queues.some((queue) => queue.dead_letter_queue !== undefined);
+  const own = [count(now?.dead), hasMoves ? "not counting dead-letter queues" : "failed or expired"] as const;
   return (
     <>
       <Stats
@@ -32,7 +40,7 @@ export function QueueFigures({ history, scope }: { history: QueueHistory; scope:
             duration(Math.max(...queues.flatMap((queue) => queue.oldest_ready_ms ?? []))),
             "waiting for a worker",
           ],
-          ["Dead letters", count(now?.dead), "failed or expired"],
+          ["Dead letters", ...(deadLetters ?? own)],
         ]}
       />
       <Chart title="Rates" note={`Messages per second ${scope}`} points={points} series={FLOWS} format={rate} />

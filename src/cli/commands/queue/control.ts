@@ -45,7 +45,10 @@ export const dropCommand = clientCommand({
 
 export const redriveCommand = clientCommand({
   brief: "Requeue dead letters",
-  details: ["Requeues the given message, or the oldest first, as if they had never been delivered."],
+  details: [
+    "Requeues the given message, or the oldest first, as if they had never been delivered.",
+    "Without an id, it also moves the dead letters of SQS back: those of the given queue, or all in the given dead-letter queue.",
+  ],
   args: [queueParameter, { ...messageParameter, optional: true }],
   flags: { max: numberFlag(redriveQueue.input, "max", "Maximum number to requeue, up to 1000 (default 1000)", "N") },
   async run(context, queue, id) {
@@ -56,7 +59,10 @@ export const redriveCommand = clientCommand({
       return context.print(result, plain`message ${id} of ${queue} is ready again\n`);
     }
     const result = await change(context, "queues.redrive", { queue, max });
-    context.print(result, plain`${result.redriven} dead letters of ${queue} are ready again\n`);
+    const { redriven, dead_letter_queue: from } = result;
+    if (from === undefined) return context.print(result, plain`${redriven} dead letters of ${queue} are ready again\n`);
+    const target = from === queue ? "their queues" : queue;
+    context.print(result, plain`moved ${redriven} dead letters from ${from} back to ${target}\n`);
   },
 });
 
@@ -95,11 +101,22 @@ export const settingsCommand = clientCommand({
     validName("queue", queue);
     const settings =
       changes.length === 0
-        ? await context.call("queues.settings", { queue })
+        ? await readAllSettings(context, queue)
         : await context.call("queues.configure", { queue, ...fields }, { repeatable: true });
     context.print(settings, () => settingsText(knownFields(readSettings.output, settings)));
   },
 });
+
+/** A node of an earlier release refuses `include`. It shows no `fifo` either. */
+async function readAllSettings(context: ClientContext, queue: string): Promise<Output<"queues.settings">> {
+  const settings = await context.call("queues.settings", { queue });
+  if (settings.fifo === undefined) return settings;
+  return context.call("queues.settings", { queue, include: "sources" }, { retryMs: 0 }).catch((error: unknown) => {
+    // The outage of another shard must not hide this queue's settings.
+    if (error instanceof CliError) return settings;
+    throw error;
+  });
+}
 
 /** Sends one change with an idempotency key, so that retries are safe. */
 function change<Name extends OperationName>(
@@ -115,6 +132,6 @@ function settingsText(settings: Readonly<Record<string, unknown>>): string {
   const { queue: _queue, node: _node, durability: _durability, ...shown } = settings;
   const width = Math.max(...Object.keys(shown).map((name) => name.length));
   return Object.entries(shown)
-    .map(([name, value]) => `${name.padEnd(width)}  ${String(value)}\n`)
+    .map(([name, value]) => `${name.padEnd(width)}  ${String(value) || "none"}\n`)
     .join("");
 }

@@ -121,11 +121,19 @@ export const queueLsCommand = clientCommand({
 function queuesText(context: CliContext, queues: readonly Figures[]): string {
   if (queues.length === 0) return "no queue has messages\n";
   const head = ["queue", "ready", "delayed", "in flight", "dead", "oldest", "receivers", ""];
-  const rows = queues.map(({ queue, ready, delayed, in_flight: out, dead, oldest_ready_ms: ms, receivers, paused }) => [
-    ...[queue, String(ready), String(delayed), String(out), String(dead)],
-    ...[ms === null ? "" : shortDuration(ms), String(receivers), paused ? "paused" : ""],
+  const rows = queues.map((each) => [
+    each.queue,
+    ...[each.ready, each.delayed, each.in_flight, each.dead].map(String),
+    each.oldest_ready_ms === null ? "" : shortDuration(each.oldest_ready_ms),
+    String(each.receivers),
+    remarksOn(each),
   ]);
   return tableText(context, head, rows);
+}
+
+function remarksOn({ paused, fifo, dead_letter_queue: target }: Figures): string {
+  const kind = fifo !== undefined && (fifo ? "SQS FIFO" : "SQS");
+  return [paused && "paused", kind, target && `dead letters go to ${target}`].filter(Boolean).join(", ");
 }
 
 function workersText(context: CliContext, { queue, workers, truncated }: Output<"queues.workers">): string {
@@ -158,7 +166,7 @@ function statisticsText(statistics: Output<"queues.stats">, workers: string | un
 }
 
 /** Formats one aligned line per field. */
-function columns(rows: Readonly<Record<string, string | number | boolean>>): string {
+function columns(rows: Readonly<Record<string, string | number | boolean | undefined>>): string {
   const width = widthOf(rows);
   const lines = Object.entries(rows).map(
     ([name, value]) => plain`${name.replaceAll("_", " ").padEnd(width)}  ${String(value)}\n`,

@@ -33,7 +33,7 @@ export function messageFields(flags: FlagValues<typeof messageFlags>): FlagValue
 /** A message id, as printed by `publish`, `receive` and `peek`. */
 export const messageParameter = {
   parse: fieldParser("the id of a message", showMessage.input.shape.id),
-  brief: "Id of the message",
+  brief: "Id of the message, as `queue peek` lists it",
   placeholder: "ID",
 } as const;
 

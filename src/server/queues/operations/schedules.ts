@@ -1,4 +1,5 @@
 import { ApiError, badField } from "../../../api/errors.ts";
+import { isOfSecondRelease } from "../../../api/first-release.ts";
 import { type JsonBytes, JsonText } from "../../../api/json-text.ts";
 import { shownName } from "../../../api/names.ts";
 import { listSchedules, removeSchedule, setSchedule } from "../../../api/queues/schedules.ts";
@@ -34,9 +35,7 @@ export function scheduleOperations(register: Register, store: QueueStore): void 
 
   register(listSchedules, async ({ queue }, { signal, request }) => {
     const schedules = await store.backend.schedules(queue, { signal });
-    // The commands of release 0.2.0 reject a reply with a field that they do not know.
-    const isStrict = request?.headers.get("user-agent")?.startsWith("mufakat/0.2.") === true;
-    const output = isStrict ? releasedOutput : scheduleOutput;
+    const output = isOfSecondRelease(request) ? releasedOutput : scheduleOutput;
     return { queue, ...store.confirmed(), schedules: schedules.map((view) => output(view, store.wallMs())) };
   });
 }

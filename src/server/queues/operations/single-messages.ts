@@ -5,6 +5,8 @@ import type { Register } from "../../dispatch/handler.ts";
 import { changeOptions, type QueueStore } from "./store.ts";
 import { messageOutput } from "./views.ts";
 
+const UUID = /^[\da-f]{8}(?:-[\da-f]{4}){3}-[\da-f]{12}$/i;
+
 /** Handlers that address one message by id. */
 export function singleMessageOperations(register: Register, store: QueueStore): void {
   register(showMessage, async ({ queue, id }, { signal }) => {
@@ -29,6 +31,12 @@ export function singleMessageOperations(register: Register, store: QueueStore): 
 }
 
 function notFound(queue: string, id: string): ApiError {
+  // A MessageId is a hash of the native id, so no index leads from it to the message.
+  if (UUID.test(id)) {
+    return new ApiError("not_found", {
+      message: `${shownName(id)} is a MessageId of SQS: give the message's native id instead, which \`mufakat queue peek\` lists.`,
+    });
+  }
   return new ApiError("not_found", {
     message: `The queue ${shownName(queue)} holds no message ${shownName(id)}: it was acked or dropped, or never existed.`,
   });

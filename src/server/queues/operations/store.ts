@@ -3,6 +3,7 @@ import type { JsonBytes } from "../../../api/json-text.ts";
 import { type ChangeOptions, type Durability, type QueueBackend, QueueError } from "../backend.ts";
 import { limits } from "../../../kernel/limits.ts";
 import type { NewMessage, RequestId } from "../../../queue/types.ts";
+import type { AccessGate } from "../../access/gate.ts";
 import type { LevelGate } from "../../cluster/level-gate.ts";
 import type { RunContext } from "../../dispatch/handler.ts";
 
@@ -18,6 +19,8 @@ export interface QueueStore {
   /** Set if nodes of an earlier release could share the store. A shard checks its own level instead. */
   readonly workerLevel: Pick<LevelGate, "pass"> | undefined;
   readonly wallMs: () => number;
+  /** Counts and audits the denials that only a handler can find. */
+  readonly gate?: Pick<AccessGate, "denied"> | undefined;
 }
 
 export interface QueueParts {
@@ -28,9 +31,10 @@ export interface QueueParts {
   readonly conflict?: (() => string | undefined) | undefined;
   readonly workerLevel?: QueueStore["workerLevel"];
   readonly wallMs?: QueueStore["wallMs"];
+  readonly gate?: QueueStore["gate"];
 }
 
-export function queueStore({ nodeId, queues, conflict, workerLevel, wallMs = Date.now }: QueueParts): QueueStore {
+export function queueStore({ nodeId, queues, conflict, workerLevel, gate, wallMs = Date.now }: QueueParts): QueueStore {
   const kept = (): JsonQueues => {
     // The cast is safe: a store returns the bytes that it was given, and only these handlers give it any.
     if (queues !== undefined) return queues as JsonQueues;
@@ -50,6 +54,7 @@ export function queueStore({ nodeId, queues, conflict, workerLevel, wallMs = Dat
     confirmed: () => ({ node: nodeId, durability: kept().durability }),
     workerLevel,
     wallMs,
+    gate,
   };
 }
 

@@ -5,13 +5,14 @@ import { nativeData } from "../traced-message.ts";
 import { limits } from "../../../kernel/limits.ts";
 import type { MessageView, QueueStatistics, WorkerView } from "../../../queue/types.ts";
 import type { Register, RunContext } from "../../dispatch/handler.ts";
+import { sqsFields } from "./sqs-fields.ts";
 import type { QueueStore } from "./store.ts";
 import { attributeFields } from "../../../api/queues/declared.ts";
 
 /** Read-only queue handlers. */
 export function queueViewOperations(register: Register, store: QueueStore): void {
-  register(queueStatistics, async ({ queue }, { signal }) => ({
-    ...figures(await store.backend.statistics(queue, { signal })),
+  register(queueStatistics, async ({ queue }, context) => ({
+    ...figures(await store.backend.statistics(queue, { signal: context.signal }), context),
     ...store.confirmed(),
   }));
 
@@ -21,13 +22,14 @@ export function queueViewOperations(register: Register, store: QueueStore): void
     return { queue, ...store.confirmed(), workers, truncated: found.length > workers.length };
   });
 
-  register(listQueues, async ({ prefix, after, limit }, { signal }) => {
+  register(listQueues, async ({ prefix, after, limit }, context) => {
+    const { signal } = context;
     // Fetch one extra to detect a next page.
     const found = await store.backend.list({ prefix, after, limit: limit + 1 }, { signal });
     const shown = found.slice(0, limit);
     const last = found.length > limit ? shown.at(-1) : undefined;
     return {
-      queues: shown.map(figures),
+      queues: shown.map((each) => figures(each, context)),
       ...(last === undefined ? {} : { next: last.queue }),
       ...store.confirmed(),
     };
@@ -93,7 +95,8 @@ function workerOutput({ name, subscription, inFlight, capacity, isStopping, last
   return { name, subscription, in_flight: inFlight, capacity, stopping: isStopping, last_seen_ms: lastSeenMs };
 }
 
-function figures(of: QueueStatistics) {
+function figures(of: QueueStatistics, context: RunContext) {
+  const sqs = sqsFields(of, context);
   const { queue, paused, ready, delayed, dead, bytes, receivers } = of;
   const { published, duplicates, delivered, acked, nacked, returned, redriven, purged } = of;
   return {
@@ -116,5 +119,6 @@ function figures(of: QueueStatistics) {
     dead_lettered: of.deadLettered,
     redriven,
     purged,
+    ...(sqs && { moved: of.sqs?.moved ?? 0, ...sqs }),
   };
 }

@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { shardOf } from "../../src/ring/shard-of.ts";
 import { success } from "../support/cluster/node-client.ts";
 import { ProcessCluster } from "../support/cluster/process-cluster.ts";
-import { codeBlocks, readPage, SQS_PAGE, withPorts } from "../support/docs/manual.ts";
+import { codeBlocks, readPage, SQS_DEAD_LETTERS_PAGE, SQS_PAGE, withPorts } from "../support/docs/manual.ts";
 import { Terminal } from "../support/docs/terminal.ts";
 import { cli } from "../support/cli/cli-context.ts";
 import { eventually } from "../support/eventually.ts";
@@ -65,6 +65,18 @@ describe.if(has("python clients", "haproxy"))("a cluster of three nodes", () => 
     const environment = { ...awsEnvironment(nodes.url("node1")), PATH: `${PYTHON_BIN}:${process.env["PATH"]}` };
     await using terminal = new Terminal(ports, folder.path, environment);
     await terminal.paste(codeBlocks(page, "sh")[0]!);
+  });
+
+  test("moves a dead letter back, as the guide shows", async () => {
+    const guide = readPage(SQS_DEAD_LETTERS_PAGE);
+    const example = codeBlocks(guide, "python")[0]!;
+    await using run = python(example.code, awsEnvironment(nodes.url("node2")));
+    expect(await run.ended()).toEqual({ code: 0, output: `${example.shown.join()}\n` });
+    // A redrive is refused until the example's task has ended.
+    const redrive = () => cli(["queue", "redrive", "invoices", "--url", nodes.url("node1")]);
+    await eventually(async () => (await redrive()).code === 0, { what: "the end of the task" });
+    await using terminal = new Terminal(ports, folder.path);
+    await terminal.paste(codeBlocks(guide, "sh")[0]!);
   });
 
   test(`runs ${TASKS} tasks of Celery through HAProxy while the leader is killed, and loses none`, async () => {

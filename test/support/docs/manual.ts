@@ -28,12 +28,13 @@ export function developerPages(): string[] {
   const patterns = ["docs/README.md", "docs/{concepts,guides}/*.md", "docs/reference/{http,client,connection}.md"];
   return patterns
     .flatMap((pattern) => [...new Bun.Glob(pattern).scanSync(projectRoot)])
-    .filter((path) => path !== ORIGIN_PAGE && path !== SQS_PAGE)
+    .filter((path) => path !== ORIGIN_PAGE && path !== SQS_PAGE && path !== SQS_DEAD_LETTERS_PAGE)
     .toSorted();
 }
 
-/** Its examples need the Python clients. */
+/** The examples of these two pages need the Python clients. */
 export const SQS_PAGE = "docs/guides/sqs.md";
+export const SQS_DEAD_LETTERS_PAGE = "docs/guides/sqs-dead-letters.md";
 /** Its examples need nodes with {@link ORIGIN_FLAGS}. */
 export const ORIGIN_PAGE = "docs/guides/cache-origins.md";
 export const ORIGIN_FLAGS: string[] = ["--cache-origin", `file:${join(projectRoot, "deploy/sample-origin.json")}`];

@@ -1,10 +1,9 @@
 /** The marks of a queue that exists for SQS. */
 import type { VNode } from "preact";
-import type { Queue } from "../data/queue-history.ts";
 import { linkTo } from "../format.ts";
 import { Badge, Name } from "./layout.tsx";
 
-export function SqsBadge({ fifo }: Pick<Queue, "fifo">): VNode | null {
+export function SqsBadge({ fifo }: { fifo: boolean | undefined }): VNode | null {
   return fifo === undefined ? null : <Badge>{fifo ? "SQS FIFO" : "SQS"}</Badge>;
 }
 

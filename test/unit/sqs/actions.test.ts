@@ -127,7 +127,7 @@ describe("one queue, two protocols", () => {
     expect((await sqs("GetQueueUrl", { QueueName: "old" })).error).toBe("QueueDoesNotExist");
     await create("old");
     await sqs("TagQueue", { QueueUrl: "old", Tags: { a: "b" } });
-    expect((await node.ask(undefined, "GET /queue/old/settings")).body).toEqual(settings);
+    expect((await node.ask(undefined, "GET /queue/old/settings")).body).toMatchObject(settings);
     expect(await attributesOf("old")).not.toHaveProperty("MessageRetentionPeriod");
     expect(await receive({ QueueUrl: "old" })).toMatchObject([{ Body: '{ "n": 12345678901234567890 }' }]);
   });

@@ -279,6 +279,10 @@ export interface QueueOperations {
       dead_lettered: number;
       redriven: number;
       purged: number;
+      moved?: number;
+      fifo?: boolean;
+      retention_ms?: number;
+      dead_letter_queue?: string;
       node: string;
       durability: "majority_disk" | "redis_always" | "redis_everysec" | "redis_memory";
     };
@@ -376,6 +380,10 @@ export interface QueueOperations {
         dead_lettered: number;
         redriven: number;
         purged: number;
+        moved?: number;
+        fifo?: boolean;
+        retention_ms?: number;
+        dead_letter_queue?: string;
       }[];
       next?: string;
       node: string;
@@ -384,7 +392,7 @@ export interface QueueOperations {
   };
   /** Get a queue's settings. */
   "queues.settings": {
-    input: { queue: string };
+    input: { queue: string; include?: "sources" | undefined };
     output: {
       queue: string;
       node: string;
@@ -398,6 +406,10 @@ export interface QueueOperations {
       rate_limit: number;
       rate_interval_ms: number;
       expires_ms: number;
+      fifo?: boolean;
+      retention_ms?: number;
+      dead_letter_queue?: string;
+      source_queues?: readonly string[];
     };
   };
   /** Change a queue's settings. Omitted settings keep their values. */
@@ -467,6 +479,7 @@ export interface QueueOperations {
       node: string;
       durability: "majority_disk" | "redis_always" | "redis_everysec" | "redis_memory";
       redriven: number;
+      dead_letter_queue?: string;
     };
   };
   /** Pause deliveries. All other operations keep working. */
@@ -623,15 +636,15 @@ export interface QueueOperations {
       failures: readonly { id: string; name: string; reason: string; attempts: number; failed_at_ms: number }[];
     };
   };
-  /** Run commands of `mufakat/bullmq` in order. The reply has the results of the first, and at least one. */
+  /** Run commands of `mufakat/bullmq` in order. The reply has the results of those that ran; send the others again. */
   "jobs.execute": {
-    input: { key_prefix: string; commands: string; request_id?: string | undefined };
+    input: { key_prefix: string | ""; commands: string; request_id?: string | undefined };
     output: { results: string };
   };
   /** Answer a question of `mufakat/bullmq`. With `wait`, wait until there is work, an event or a cancellation. */
   "jobs.ask": {
     input: {
-      key_prefix: string;
+      key_prefix: string | "";
       question: string;
       /** In seconds. */
       wait?: number | undefined;
@@ -662,6 +675,10 @@ export interface QueueOperations {
         dead_lettered: number;
         redriven: number;
         purged: number;
+        moved?: number;
+        fifo?: boolean;
+        retention_ms?: number;
+        dead_letter_queue?: string;
       }[];
       next?: string;
       node: string;

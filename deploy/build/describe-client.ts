@@ -50,13 +50,13 @@ function shapesFile(): string {
 
 function shapeOf(schema: Schema): Shape {
   const { type, items, properties = {} } = schema as { type?: string; items: Schema } & Schema;
-  if (type === "string") return "text";
+  if (isText(schema)) return "text";
   if (type === "number" || type === "integer") return "number";
   if (type === "boolean") return "switch";
   if (type === "array") return [shapeOf(items)];
   if (isAnyJson(schema)) return "json";
-  // The variants of an input are objects, whose common fields have the same types.
   const variants = variantsOf(schema)?.map(shapeOf);
+  // The variants of an input are objects, whose common fields have the same types.
   if (variants !== undefined) return Object.assign({}, ...variants) as Shape;
   const content: Shape = { type: "text", base64: "text" };
   return Object.fromEntries(
@@ -128,6 +128,11 @@ function variantsOf(schema: Schema): Schema[] | undefined {
   return (schema["anyOf"] ?? schema["oneOf"]) as Schema[] | undefined;
 }
 
+/** A name that may also be empty is a union of two strings. */
+function isText(schema: Schema): boolean {
+  return variantsOf(schema)?.every(isText) ?? schema["type"] === "string";
+}
+
 function isAnyJson(schema: Schema): boolean {
   return schema["type"] === undefined && variantsOf(schema) === undefined;
 }
@@ -152,6 +157,7 @@ function typeOf(schema: Schema, side: Side): string {
     items: Schema;
     prefixItems?: Schema[];
   } & Schema;
+  if (isText(schema)) return "string";
   const variants = Array.isArray(type) ? type.map((one) => ({ ...schema, type: one })) : variantsOf(schema);
   if (variants !== undefined) return variants.map((variant) => typeOf(variant, side)).join(" | ");
   if (prefixItems !== undefined) return `readonly [${prefixItems.map((item) => typeOf(item, side)).join(", ")}]`;

@@ -638,13 +638,13 @@ export interface QueueOperations {
   };
   /** Run commands of `mufakat/bullmq` in order. The reply has the results of those that ran; send the others again. */
   "jobs.execute": {
-    input: { key_prefix: string | ""; commands: string; request_id?: string | undefined };
+    input: { key_prefix: string; commands: string; request_id?: string | undefined };
     output: { results: string };
   };
   /** Answer a question of `mufakat/bullmq`. With `wait`, wait until there is work, an event or a cancellation. */
   "jobs.ask": {
     input: {
-      key_prefix: string | "";
+      key_prefix: string;
       question: string;
       /** In seconds. */
       wait?: number | undefined;

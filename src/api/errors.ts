@@ -336,6 +336,12 @@ const adviceByLimit: Readonly<Record<string, LimitAdvice>> = {
   maxSchedulesPerQueue: persistent(
     `The queue has the maximum of ${limits.maxSchedulesPerQueue} schedules: remove one first, or use another queue.`,
   ),
+  maxOpenMoves: transient(
+    `The shard is moving ${limits.maxOpenMoves} batches of messages to other queues: retry shortly.`,
+  ),
+  maxMoveSources: persistent(
+    `More than ${limits.maxMoveSources} queues use this dead-letter queue: redrive each of them, or give the task a destination.`,
+  ),
   maxNodeClients: persistent(
     `${limits.maxNodeClients} ledger clients have already used this node: reuse a client name, or try another node.`,
   ),

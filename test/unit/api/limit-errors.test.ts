@@ -15,8 +15,8 @@ const used = new Set(
 describe("a limit error", () => {
   test("names the cause and the remedy for every limit", () => {
     expect(used.size).toBeGreaterThan(15);
-    // `maxNodes` and `memoryBudget` have their own messages, and `maxGenerations` never fails a request.
-    const elsewhere = ["maxNodes", "memoryBudget", "maxGenerations"];
+    // The first three have their own messages, and `maxGenerations` never fails a request.
+    const elsewhere = ["maxNodes", "maxJobBytes", "memoryBudget", "maxGenerations"];
     const unexplained = [...used].filter((limit) => limitAdvice({ limit }) === undefined && !elsewhere.includes(limit));
     expect(unexplained).toEqual([]);
   });

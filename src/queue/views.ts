@@ -176,11 +176,13 @@ function readyMessages(queue: Queue, after: number, limit: number): Listed[] {
     found.push(...records(lane.returned.values(), after, limit));
     found.push(...listed(lane.fresh, after, limit));
   }
+  // Sorting the first messages of a thousand groups would stall the loop, so those that cannot be listed are left out.
+  const highest = found.sort((a, b) => a.number - b.number)[limit - 1]?.number ?? Number.POSITIVE_INFINITY;
   for (const group of queue.groups.values()) {
     let room = limit;
     for (let next = group.waiting.first; next !== undefined && room > 0; next = next.next) {
       if (next.number <= after) continue;
-      found.push(next);
+      if (next.number < highest) found.push(next);
       room -= 1;
     }
   }

@@ -39,7 +39,14 @@ export type QueueOperationName =
 
 export type CacheOperationName = "cache.read" | "cache.write" | "cache.delete" | "cache.invalidate";
 
-export type SqsOperationName = "sqs.create" | "sqs.send" | "sqs.receive" | "sqs.delete" | "sqs.release";
+export type SqsOperationName =
+  | "sqs.create"
+  | "sqs.attributes"
+  | "sqs.move"
+  | "sqs.send"
+  | "sqs.receive"
+  | "sqs.delete"
+  | "sqs.release";
 /** A request of the pipelines, in any protocol, named after what it does to items. */
 export type ItemOperationName = "items.put" | "items.take" | "items.return" | "items.remove" | "items.clear";
 export type NativeOperationName = Exclude<OperationName, SqsOperationName | ItemOperationName>;

@@ -31,8 +31,8 @@ export const transferStep = union([
     code: 4,
     fields: { id: name, nextMs: ms, iterations: upTo(MAX_MS), ...schedulerFields },
   }),
-  // Removes the job without telling its parent, unless it is locked or has another timestamp.
-  variant({ type: "dropJob", code: 5, fields: { id, timestamp: varint } }),
+  // Removes the job without telling its parent, unless it has a lock, another timestamp or more unprocessed children.
+  variant({ type: "dropJob", code: 5, fields: { id, timestamp: varint, maxPending: varint } }),
   // Removes the scheduler, and leaves its job.
   variant({ type: "dropScheduler", code: 6, fields: { id } }),
 ]);

@@ -91,9 +91,10 @@ function putScheduler(queue: Queue, { type: _, id, nextMs, data, ...fields }: St
   return counted(1);
 }
 
-function dropJob(queue: Queue, { id, timestamp }: Step<"dropJob">): JobResult {
+function dropJob(queue: Queue, { id, timestamp, maxPending }: Step<"dropJob">): JobResult {
   const job = queue.job(id);
   if (job?.head.timestamp !== timestamp || isLocked(queue, job)) return counted(0);
+  if (queue.tables.children.count({ scope: job.head.serial, list: "unprocessed" }) > maxPending) return counted(0);
   erase(queue, job);
   freeDeduplication(queue, job);
   return counted(1);

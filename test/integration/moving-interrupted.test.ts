@@ -9,6 +9,8 @@ import { has } from "../support/needs.ts";
 
 const FIRST_SEED = Number(process.env["MUFAKAT_JOBS_SEED"] ?? 0);
 const RUNS = Number(process.env["MUFAKAT_JOBS_RUNS"] ?? 1);
+/** A seed takes some hundred moves, which a starved machine does not finish within the usual limit. */
+const TIMEOUT_MS = RUNS * 600_000;
 
 describe.if(has("redis-server")).each(VERSIONS)("with the %s BullMQ, an interrupted move", (_, bullmq) => {
   let sites: Sites;
@@ -38,14 +40,18 @@ describe.if(has("redis-server")).each(VERSIONS)("with the %s BullMQ, an interrup
     return runs[0]!;
   }
 
-  test.each(DIRECTIONS)("from %s to %s loses and doubles nothing", async (from, to) => {
-    for (let seed = FIRST_SEED; seed < FIRST_SEED + RUNS; seed++) {
-      const prng = new Prng(seed);
-      const writes = await moveInRuns([from, to], seed, [Infinity]);
-      expect(new Set(writes).size, "kinds of writes").toBe(from === "redis" ? 16 : 13);
-      for (const at of writes.keys()) {
-        await moveInRuns([from, to], seed, [at + 1, 1 + prng.int(writes.length - at + 10)]);
+  test.each(DIRECTIONS)(
+    "from %s to %s loses and doubles nothing",
+    async (from, to) => {
+      for (let seed = FIRST_SEED; seed < FIRST_SEED + RUNS; seed++) {
+        const prng = new Prng(seed);
+        const writes = await moveInRuns([from, to], seed, [Infinity]);
+        expect(new Set(writes).size, "kinds of writes").toBe(from === "redis" ? 16 : 13);
+        for (const at of writes.keys()) {
+          await moveInRuns([from, to], seed, [at + 1, 1 + prng.int(writes.length - at + 10)]);
+        }
       }
-    }
-  });
+    },
+    TIMEOUT_MS,
+  );
 });

@@ -12,6 +12,7 @@ import { acrossPrefixes, isUnsupported, overLimit } from "../errors.ts";
 import { MAX_COMMAND_BYTES } from "../link.ts";
 import { whole, wholeIfSet } from "../numbers.ts";
 import {
+  type Drop,
   resumedEarly,
   type Store,
   type StoredJob,
@@ -64,9 +65,11 @@ export class ClusterStore implements Store {
     return (await Promise.all(this.partSteps(job).map((step) => this.run(step)))).find(Boolean);
   }
 
-  async drop(jobs: readonly { id: string; stamp: string }[]): Promise<void> {
+  async drop(jobs: readonly Drop[]): Promise<void> {
     const known = jobs.filter(({ stamp }) => stamp !== "");
-    await Promise.all(known.map(({ id, stamp }) => this.run({ type: "dropJob", id, timestamp: Number(stamp) })));
+    await Promise.all(
+      known.map(({ stamp, ...job }) => this.run({ type: "dropJob", ...job, timestamp: Number(stamp) })),
+    );
   }
 
   async readScheduler(id: string): Promise<StoredScheduler | undefined> {

@@ -55,11 +55,35 @@ export async function moveBatch(routes: readonly Route[], route: Route, jobs: re
     }),
   );
   const arrived = outcomes.filter(({ obstacle }) => obstacle === undefined).map(({ original }) => original);
-  await from.drop(arrived.map(({ json, stamp }) => ({ id: json.id, stamp })));
+  await dropOriginals(route, arrived);
   route.moved += arrived.filter((job) => !isFinished(job)).length;
+  // A child may have been added since its flow was surveyed.
+  for (const child of arrived.flatMap(pendingChildren).map((key) => locate(routes, key)))
+    child?.route.owed.add(child.id);
   for (const { json } of arrived) route.owed.delete(json.id);
   for (const { original, obstacle } of [...candidates, ...outcomes])
     if (obstacle) leave(route, original.json.id, obstacle);
+}
+
+function pendingChildren({ children }: WholeJob): string[] {
+  return children.filter(({ kind }) => kind === "unprocessed").map(({ key }) => key);
+}
+
+/** @throws if a job stays in both stores, so that the queues stay paused */
+async function dropOriginals({ from }: Route, originals: readonly WholeJob[]): Promise<void> {
+  const drops = originals.map((job) => ({
+    id: job.json.id,
+    stamp: job.stamp,
+    maxPending: pendingChildren(job).length,
+  }));
+  await from.drop(drops);
+  const stamps = new Map(drops.map(({ id, stamp }) => [id, stamp]));
+  for await (const { jobs } of readJobs(from, [...stamps.keys()])) {
+    const kept = jobs.find(({ json, stamp }) => stamp === stamps.get(json.id));
+    if (kept === undefined) continue;
+    const message = `The job ${from.backend.toKey(kept.json.id)} has changed during its move. Call moveJobs again.`;
+    throw new MufakatError("bad_request", message);
+  }
 }
 
 export function refused(message: string): Obstacle {
@@ -84,7 +108,7 @@ async function complete(route: Route, copy: WholeJob, stored: StoredJob | undefi
   if (!isCopy(stored, copy)) return idTaken(route, stored);
   const refusal = copy.hasLogs || copy.hasChildren || copy.hold ? await route.to.putParts(copy) : undefined;
   if (refusal === undefined) return undefined;
-  await route.to.drop([{ id, stamp: stored.stamp }]);
+  await route.to.drop([{ id, stamp: stored.stamp, maxPending: pendingChildren(copy).length }]);
   return refused(refusal.message);
 }
 

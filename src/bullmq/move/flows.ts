@@ -34,7 +34,13 @@ export async function decideFlows(routes: readonly Route[], start: Route, jobs: 
 
 /** Moves the jobs of flows that were added behind the lists' readers. */
 export async function moveOwed(routes: readonly Route[]): Promise<void> {
-  for (const route of routes) await moveIds(routes, route, [...route.owed]);
+  while (routes.some(({ owed }) => owed.size > 0)) {
+    for (const route of routes) {
+      const ids = [...route.owed];
+      await moveIds(routes, route, ids);
+      for (const id of ids) route.owed.delete(id);
+    }
+  }
 }
 
 async function moveIds(routes: readonly Route[], route: Route, ids: readonly string[]): Promise<void> {

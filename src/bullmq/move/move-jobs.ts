@@ -103,7 +103,7 @@ async function moveList(
 async function moveListed(routes: readonly Route[], route: Route, ids: readonly string[]): Promise<void> {
   for await (const { jobs, missing } of readJobs(route.from, ids)) {
     // Redis can evict a job and keep its id in a list.
-    if (missing.length > 0) await route.from.drop(missing.map((id) => ({ id, stamp: "" })));
+    if (missing.length > 0) await route.from.drop(missing.map((id) => ({ id, stamp: "", maxPending: 0 })));
     const movable = jobs.filter((job) => !isFinished(job) && !route.leftJobs.has(job.json.id));
     if (movable.some((job) => isUndecided(route, job))) {
       await decideFlows(routes, route, movable);

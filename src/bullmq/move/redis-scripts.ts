@@ -1,5 +1,5 @@
 // The scripts with which a move reads and writes BullMQ 6's keys. KEYS[1] is `PREFIX:QUEUE:`, which begins every key of
-// the queue. ARGV[1] is JSON in which all values are text, because Lua would round large numbers.
+// the queue. ARGV[1] is JSON in which times are text, because Lua would round large numbers.
 
 const START = `
 local base, input = KEYS[1], cjson.decode(ARGV[1])
@@ -82,7 +82,8 @@ end
 for _, job in ipairs(input) do
   local key = base .. job.id
   local stamp, held = stampOf(key), redis.call("HGET", key, "deid")
-  if stamp == job.stamp and unlist(key, job.id) then
+  local isUnchanged = stamp == job.stamp and (stamp == "" or redis.call("SCARD", key .. ":dependencies") <= job.maxPending)
+  if isUnchanged and unlist(key, job.id) then
     if held and redis.call("GET", base .. "de:" .. held) == job.id then
       redis.call("DEL", base .. "de:" .. held, base .. "dn:" .. held)
     end

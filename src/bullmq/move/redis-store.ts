@@ -2,7 +2,7 @@ import * as bullmq from "bullmq";
 import type { JobJson, JobsOptions, RedisQueueBackend } from "bullmq";
 import { limits } from "../../kernel/limits.ts";
 import { SCRIPTS } from "./redis-scripts.ts";
-import { resumedEarly, type Store, type StoredJob, type StoredScheduler, type WholeJob } from "./store.ts";
+import { type Drop, resumedEarly, type Store, type StoredJob, type StoredScheduler, type WholeJob } from "./store.ts";
 
 /** What the script `read` says about a job. */
 interface Placement extends Pick<StoredJob, "stamp" | "state" | "hasLogs" | "hasChildren"> {
@@ -60,7 +60,7 @@ export class RedisStore implements Store {
     await this.run("putParts", { id: json.id, logs, children, hold: held });
   }
 
-  async drop(jobs: readonly { id: string; stamp: string }[]): Promise<void> {
+  async drop(jobs: readonly Drop[]): Promise<void> {
     await this.run("drop", jobs);
   }
 

@@ -30,7 +30,7 @@ export async function moveScheduler(routes: readonly Route[], route: Route, id: 
   // An application that has started on the target has set the scheduler there, with a next job of its own.
   const isSuperseded = (await to.readScheduler(id))?.nextMs !== scheduler.nextMs;
   if (isSuperseded && job?.state === "delayed" && job.json.attemptsStarted === 0 && job.atMs > Date.now()) {
-    await from.drop([{ id: jobId, stamp: job.stamp }]);
+    await from.drop([{ id: jobId, stamp: job.stamp, maxPending: 0 }]);
   }
   await from.dropScheduler(id);
   route.schedulers += 1;

@@ -39,6 +39,14 @@ export interface WholeJob extends StoredJob {
   readonly children: readonly Child[];
 }
 
+export interface Drop {
+  readonly id: string;
+  /** It is empty for a listed id that has no job. */
+  readonly stamp: string;
+  /** The most unprocessed children that the job may have. Its copy would not wait for a further one. */
+  readonly maxPending: number;
+}
+
 export interface StoredScheduler {
   readonly id: string;
   /** Its latest job has the id `repeat:ID:NEXT_MS`. */
@@ -63,8 +71,8 @@ export interface Store {
   put(jobs: readonly StoredJob[]): Promise<(Error | undefined)[]>;
   /** Gives a stored job its logs, children and deduplication id. @returns the limit that refused them, if any */
   putParts(job: WholeJob): Promise<Error | undefined>;
-  /** Removes each job that has this stamp and no lock. An empty stamp removes a listed id that has no job. */
-  drop(jobs: readonly { readonly id: string; readonly stamp: string }[]): Promise<void>;
+  /** Removes each job that is as described, and has no lock. */
+  drop(jobs: readonly Drop[]): Promise<void>;
   readScheduler(id: string): Promise<StoredScheduler | undefined>;
   /** Stores the scheduler without a job, if its id is free. @returns the limit that refused it, if any */
   putScheduler(scheduler: StoredScheduler): Promise<Error | undefined>;

@@ -182,6 +182,30 @@ describeMoves("flows", DIRECTIONS, () => {
     expect(await namesIn(target.a)).toEqual(["fails-false"]);
   });
 
+  test("keep a child that is added between the copy of its parent and the removal", async () => {
+    const { job } = await source.flows.add({ name: "p", queueName: "a", children: [{ name: "c", queueName: "b" }] });
+    const backend = source.a.getBackend();
+    const getDependencies = backend.getDependencies.bind(backend);
+    const reads = spyOn(backend, "getDependencies").mockImplementation(async (...inputs) => {
+      const children = await getDependencies(...inputs);
+      // The first read surveys the flow, and the second makes the copy.
+      if (reads.mock.calls.length === 2)
+        await source.b.add("late", {}, { parent: { id: job.id!, queue: source.a.qualifiedName } });
+      return children;
+    });
+    expect(await refusalOf(move())).toContain("has changed during its move");
+    await move();
+    expect(await (await target.a.getJob(job.id!))!.getDependenciesCount()).toMatchObject({ unprocessed: 2 });
+  });
+
+  test("that are added behind the last pass move whole", async () => {
+    await source.b.add("first", {});
+    const flow = { name: "p", queueName: "b", children: [{ name: "c", queueName: "a" }] };
+    await move({ onProgress: () => source.flows.add(flow) });
+    expect(await target.a.count()).toBe(await target.b.getWaitingChildrenCount());
+    expect(await source.a.count()).toBeGreaterThan(0);
+  });
+
   test("stay whole if one of their queues is not listed", async () => {
     await addStartedFlow(source);
     const before = await pictureOf(source);
@@ -265,6 +289,16 @@ describeMoves("queues", DIRECTIONS, () => {
     const reports = [{ wasUsed: true }, { wasUsed: false }];
     expect(await moveJobs(source.pairsTo(target))).toMatchObject(reports);
     expect(await moveJobs(target.pairsTo(source))).toMatchObject(reports);
+  });
+
+  test("move under an empty prefix", async () => {
+    await using own = await Sites.start();
+    await using from = own.open(source.bullmq, source.kind, "");
+    await using to = own.open(source.bullmq, target.kind, "");
+    await addStartedFlow(from);
+    const before = await pictureOf(from);
+    await moveJobs(from.pairsTo(to));
+    expect(await pictureOf(to)).toEqual(before);
   });
 
   test("move within one store, but not onto themselves", async () => {

@@ -85,7 +85,7 @@ test("a drop spares a locked job and a later one with the same id, and releases 
     newJob("p", { waitsForChildren: true }),
     newJob("a", { parent: { queue: "q", id: "p", onFailure: "wait" } }),
   );
-  const drop = { type: "dropJob", id: "a", timestamp: WALL_MS } as const;
+  const drop = { type: "dropJob", id: "a", timestamp: WALL_MS, maxPending: 0 } as const;
   expect(run(jobs, { ...drop, timestamp: WALL_MS - 1 })).toEqual(counted(0));
   jobs.claim(1);
   expect(run(jobs, drop)).toEqual(counted(0));

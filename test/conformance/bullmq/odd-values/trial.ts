@@ -1,5 +1,14 @@
 import { setSystemTime } from "bun:test";
-import type { FlowProducer, Job, Processor, Queue, QueueEvents, QueueEventsProducer, Worker } from "bullmq";
+import type {
+  FlowProducer,
+  IQueueBackend,
+  Job,
+  Processor,
+  Queue,
+  QueueEvents,
+  QueueEventsProducer,
+  Worker,
+} from "bullmq";
 import { eventually } from "../../../support/eventually.ts";
 import { STATES, type Store } from "../application.ts";
 import { type Bullmq, onStore } from "../versions.ts";
@@ -23,6 +32,8 @@ export class Trial implements AsyncDisposable {
   /** What the objects have emitted as `error`. */
   readonly errors: Error[] = [];
   private readonly opened: Closable[] = [];
+  /** A constructor that refuses an option has already made its backend, and leaves it open. */
+  private readonly backends: IQueueBackend[] = [];
   private lastWorker: Worker | undefined;
   queue: Queue;
 
@@ -115,13 +126,20 @@ export class Trial implements AsyncDisposable {
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
-    await Promise.allSettled(this.opened.map((each) => each.waitUntilReady()));
+    await Promise.allSettled(this.backends.map((each) => each.waitUntilReady()));
     await Promise.all(this.opened.map((each) => each.close(true)));
+    await Promise.all(this.backends.map((each) => each.close(true)));
     setSystemTime();
   }
 
   private open<Made extends Closable>(options: object, create: (all: Pick<Store, "connection">) => Made): Made {
-    const made = onStore(this.bullmq, this.store, () => create({ connection: this.store.connection, ...options }));
+    const { connection, factory: plain = this.bullmq.createRedisBackend } = this.store;
+    const factory: Store["factory"] = (...inputs) => {
+      const backend = plain(...(inputs as [string, never]));
+      this.backends.push(backend);
+      return backend;
+    };
+    const made = onStore(this.bullmq, { connection, factory }, () => create({ connection, ...options }));
     made.on("error", (error) => this.errors.push(error));
     this.opened.push(made);
     return made;

@@ -14,8 +14,9 @@ export function checkJobOptions({ priority, timestamp = 0 }: JobsOptions): void 
   if (timestamp < 0 || timestamp > MAX_MS) throw badValue("A job's timestamp", "in milliseconds since 1970", timestamp);
 }
 
+/** Redis and release 0.3.0 accept a negative priority, so it is not refused. */
 export function checkPriority(priority = 0): void {
-  if (priority < 0) throw badValue("A job's priority", "at least 0", priority);
+  if (priority < 0) warnOnce("A job's priority is negative, so it counts as 0. Pass a number from 0 on.");
 }
 
 /** @throws {MufakatError} if the options describe no series of times */

@@ -12,13 +12,13 @@ test("the options of a job of 0.3.0 lose their nulls, and their text stays", () 
 
 test("one refused job keeps a whole list or flow from being added", async () => {
   await using app = new BullmqApp(memoryCluster());
-  const opts = { priority: -1 };
+  const opts = { timestamp: -1 };
   const node = { name: "job", queueName: "mail" };
   const errors = [
     await failure(app.queue().addBulk([...jobs(2), ...jobs(1, opts)])),
     await failure(app.flows().add({ ...node, children: [node, { ...node, opts }] })),
   ];
-  for (const { message } of errors) expect(message).toBe("A job's priority must be at least 0, not -1.");
+  for (const { message } of errors) expect(message).toBe("A job's timestamp must be in milliseconds since 1970, not -1.");
   expect(app.sent("add")).toEqual([]);
 });
 

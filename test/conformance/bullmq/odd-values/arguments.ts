@@ -67,9 +67,9 @@ const CHANGING_JOBS: Row[] = [
     tidy: { null: 0, NaN: 0 },
   }),
   call("changePriority", prioritized, async (trial, priority) => (await trial.job()).changePriority({ priority }), {
-    refused: ["negative"],
+    differs: ["negative"],
     breaksRedis: ["Infinity"],
-    tidy: { Infinity: 2 ** 31 },
+    tidy: { negative: 0, Infinity: 2 ** 31 },
   }),
   call("moveToDelayed", active, async (trial, ms) => (await trial.job()).moveToDelayed(ms, TOKEN), {
     usual: START_MS + 1_000,

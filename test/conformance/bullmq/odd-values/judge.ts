@@ -23,6 +23,8 @@ export interface Row {
   readonly tidy?: Partial<Record<Odd, unknown>>;
   /** With these, BullMQ on Redis hangs, hides an error or returns nonsense. They count as failures, and are not tried. */
   readonly breaksRedis?: readonly Odd[];
+  /** These work on Redis, but act as their tidy values here. The manual lists them as differences. */
+  readonly differs?: readonly Odd[];
 }
 
 interface Outcome {
@@ -94,7 +96,7 @@ export async function judge(bullmq: Bullmq, stores: Stores, row: Row): Promise<s
       if (!ours.isRefusal || !isOwnError) report(name, "a refusal", ours);
       continue;
     }
-    const redis = row.breaksRedis?.includes(name) ? {} : await onRedis(value);
+    const redis = row.breaksRedis?.includes(name) || row.differs?.includes(name) ? {} : await onRedis(value);
     // BullMQ's own classes throw the same error for both stores.
     if (ours.error !== undefined && !isOwnError && print(ours) === print(redis)) continue;
     if (redis.seen !== undefined) compare(name, redis, ours);

@@ -78,7 +78,7 @@ const parent = rowsOf(
 const JOBS: Row[] = [
   job("delay", { usual: 1_000 }),
   job("timestamp", { usual: START_MS + 500, beside: { delay: 1_000 }, refused: ["negative", "Infinity"] }),
-  job("priority", { ...behindOthers, refused: ["negative"] }),
+  job("priority", { ...behindOthers, differs: ["negative"], tidy: { negative: 0 } }),
   job("lifo", behindOthers),
   job("jobId", { also: [""] }),
   job("attempts"),
@@ -112,7 +112,7 @@ const JOBS: Row[] = [
   }),
   ...["failParent", "continueParent", "ignoreDependency", "removeDependency"].map((name) => child(`${name}OnFailure`)),
   parent("delay", { usual: 1_000 }),
-  parent("priority", { ...behindOthers, refused: ["negative"] }),
+  parent("priority", { ...behindOthers, differs: ["negative"], tidy: { negative: 0 } }),
 ];
 
 const scheduler = rowsOf(
@@ -145,7 +145,12 @@ const SCHEDULERS: Row[] = [
   scheduler("pattern", { beside: interval }),
   scheduler("immediately", { beside: cron }),
   scheduler("tz", { beside: cron }),
-  scheduler("opts.priority", { ...behindOthers, beside: interval, refused: ["negative"], tidy: { Infinity: 2 ** 31 } }),
+  scheduler("opts.priority", {
+    ...behindOthers,
+    beside: interval,
+    differs: ["negative"],
+    tidy: { negative: 0, Infinity: 2 ** 31 },
+  }),
   scheduler("opts.lifo", { ...behindOthers, beside: interval }),
   scheduler("opts.attempts", { beside: interval, show: failFour }),
   scheduler("opts.removeOnComplete.age", { usual: 1, beside: interval }),

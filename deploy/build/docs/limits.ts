@@ -21,6 +21,10 @@ export const documentedLimits: Readonly<Record<string, Rows>> = {
   Requests: {
     maxBodyBytes: ["a body, and so a message or a cached value", `${TOO_LARGE}; above 16 MiB without a JSON body`],
     maxSqsRequestBytes: ["the body of an SQS request", "400 `InvalidParameterValue`"],
+    maxOpenMoves: [
+      "batches of messages that a shard moves to other queues at once",
+      "further moves wait, or get 429 `limit`",
+    ],
     maxMoveTasks: ["listed message move tasks of an SQS queue", "the oldest are dropped"],
     maxMoveSources: ["queues to which one such task returns messages", "the task is refused"],
     maxSqsBatchEntries: ["entries of an SQS batch", "400 `TooManyEntriesInBatchRequest`"],
@@ -102,6 +106,7 @@ export const documentedLimits: Readonly<Record<string, Rows>> = {
     maxJobIdBytes: ["a job's id or deduplication id", THROWS],
     maxLargeFlowJobs: ["jobs in one flow", THROWS],
     maxLargeFlowBytes: ["their size", THROWS],
+    maxJobRequestBytes: ["the job commands of one request", "the client sends several requests"],
     maxJobChildren: ["children of a job", THROWS],
     maxJobLogRows: ["log rows of a job", THROWS],
     maxJobs: ["jobs per shard, including finished ones", THROWS],

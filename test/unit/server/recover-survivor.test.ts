@@ -159,6 +159,7 @@ describe("recovering a node with several groups", () => {
     expect(survived?.last.index).toBe(index);
     expect(survived?.machine.digest()).toBe(machine.digest());
     expect(folderDigest(path)).toEqual(before);
+    machine.inheritFrom(readSurvivor(path, silent).identity.clusterId);
     machine.skipNumbersTo((await recoverSurvivor(path, silent, { wallMs: 0 })).tokenFloor);
     expect(readSurvivor(path, silent).shards[0]?.machine.digest()).toBe(machine.digest());
   });

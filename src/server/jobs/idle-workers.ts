@@ -14,7 +14,7 @@ const CLOCK_REPORT_MS = 2_000;
 /** A job queue, as this node sees it. */
 export interface WorkSource {
   look(wallMs: number): Promise<AnswerOf<"work">>;
-  /** The jobs that wait or are due. */
+  /** The jobs that wait or are due, including those that a pause or a limit holds back. */
   count(wallMs: number): Promise<number>;
   /** Resolves when the queue may have changed, and at the latest after `withinMs`. */
   changed(withinMs: number, signal: CancelSignal): Promise<void>;
@@ -90,18 +90,26 @@ export class IdleWorkers {
     });
   }
 
-  /** Watches the queue for the whole line, so a change costs one look however many workers wait. */
+  /**
+   * Watches the queue for the whole line, so a change costs one look however many workers wait.
+   *
+   * Only new jobs wake a worker each. An older job has woken one already, or a limit holds it back. So the older jobs
+   * together wake one worker, whose claim is the next change.
+   */
   private async serve(line: Line, source: WorkSource, seen: AnswerOf<"work">): Promise<void> {
     const { workers, emptied } = line;
+    let known = await source.count(this.wallMsOf(line));
     for (let { isReady, nextDueMs } = seen; !emptied.aborted;) {
       const dueInMs = nextDueMs === 0 ? Infinity : Math.max(1, nextDueMs - this.wallMsOf(line));
       await source.changed(Math.min(dueInMs, isReady ? HANDOVER_MS : Infinity), emptied);
       const wallMs = this.wallMsOf(line);
+      const wasReady = isReady;
       ({ isReady, nextDueMs } = await source.look(wallMs));
       if (!isReady && nextDueMs > 0) this.endOldWaits(line);
+      const before = known;
+      if (isReady || wasReady) known = await source.count(wallMs);
       if (!isReady) continue;
-      const jobs = workers.size > 1 ? await source.count(wallMs) : 1;
-      for (const leave of workers.values().take(Math.max(1, jobs))) leave(true);
+      for (const leave of workers.values().take(Math.max(1, known - before))) leave(true);
       nextDueMs = 0;
     }
   }

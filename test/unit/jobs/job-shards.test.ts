@@ -14,6 +14,7 @@ test("a wait notices work that came without an entry, in a snapshot or after the
     isReady: atMs > 0,
     nextDueMs: 0,
     isSooner: false,
+    counts: { waiting: 0, prioritized: 0, delayed: 0 },
   });
   const read = async () => ({ type: "jobs", answer: work() });
   const shard = {

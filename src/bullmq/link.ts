@@ -108,7 +108,16 @@ export class JobLink {
       if (prepareRetry(batch, error)) return;
       for (const { reject } of this.pending.splice(0, batch.length)) reject(error);
       if (error instanceof MufakatError && error.retryable) this.giveUp(waiting, error);
+      else if (error instanceof MufakatError && error.code === "bad_request") this.giveUpFlow(batch[0]?.command, error);
     }
+  }
+
+  /** A cluster that does not know large flows would refuse each part, and may take seconds for each refusal. */
+  private giveUpFlow(refused: JobCommand | undefined, error: MufakatError): void {
+    if (refused?.type !== "stage" || refused.index > 0) return;
+    const isOfFlow = ({ command }: Pending): boolean => "flow" in command && command.flow === refused.flow;
+    for (const { reject } of this.pending.filter(isOfFlow)) reject(error);
+    this.pending = this.pending.filter((each) => !isOfFlow(each));
   }
 
   /**

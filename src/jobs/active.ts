@@ -4,6 +4,7 @@ import type { CommandOf } from "./commands.ts";
 import { passDeduplication } from "./deduplicate.ts";
 import { hasChildren, kindOf, tellParent } from "./flows.ts";
 import { uncountStart } from "./groups.ts";
+import { lockTimeMs } from "./lock-grace.ts";
 import { countFinished } from "./metrics.ts";
 import { byOption, type Changes, delay, enqueue, erase, isLocked, place } from "./moves.ts";
 import type { Queue } from "./queue.ts";
@@ -153,8 +154,9 @@ export function recoverStalled(queue: Queue, { maxStalls, intervalMs }: CommandO
   const { scope, nowMs, tables } = queue;
   if (nowMs < queue.head.nextCheckMs) return { type: "ids", ids, more: false };
   queue.deleteExpired();
+  const endedMs = lockTimeMs(queue.table, nowMs);
   for (const isSpent = queue.table.budget(); !isSpent();) {
-    const job = queue.first("active", nowMs);
+    const job = queue.first("active", endedMs);
     if (job === undefined) break;
     const { scheduler } = job.head;
     const stalls = job.head.stalls + 1;
@@ -165,7 +167,7 @@ export function recoverStalled(queue: Queue, { maxStalls, intervalMs }: CommandO
     queue.emit({ event: "stalled", jobId: job.id });
     ids.push(job.id);
   }
-  const more = queue.has("active", nowMs);
+  const more = queue.has("active", endedMs);
   queue.change({ stalled: queue.head.stalled + ids.length, nextCheckMs: more ? nowMs : nowMs + intervalMs });
   return { type: "ids", ids, more };
 }

@@ -14,7 +14,7 @@ export function doChores(table: JobTable): void {
     const { id, head } = row;
     if (head.type === "flow") dropFlow(table, id, head);
     else if (head.type === "removal") resumeRemoval(table, id, head);
-    else if (clearScope(table, head.scope)) chores.delete(0, id);
+    else if (head.type === "grace" || clearScope(table, head.scope)) chores.delete(0, id);
   }
 }
 

@@ -85,8 +85,7 @@ const handlers: { readonly [Type in Exclude<JobCommand["type"], "add">]: Handler
  * @returns undefined if work that comes first has used up the entry. The sender then repeats the command (rule J5).
  */
 export function execute(table: JobTable, prefix: string, command: JobCommand): JobResult | undefined {
-  // Renewing a lock cannot affect a flow, and the lock might end during the wait.
-  if (command.type !== "extend" && addFlowStep(table)) return undefined;
+  if (addFlowStep(table)) return undefined;
   const queues = new Queues(table, prefix, table.host.nowMs);
   table.work += 1;
   const result =

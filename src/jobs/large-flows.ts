@@ -5,6 +5,7 @@ import { addOne, countChildren, countRecords, sizeOf } from "./add.ts";
 import type { CommandOf } from "./commands.ts";
 import { type JobKey, type NewJob, newJob } from "./fields.ts";
 import { isReleasable, keyOfLink, linkId, locate, release } from "./flows.ts";
+import { beginGrace, scheduleGraceEnd } from "./lock-grace.ts";
 import { type Queue, Queues } from "./queue.ts";
 import type { ChoreOf } from "./records.ts";
 import { beyond, counted, type JobResult, jobResult, refuse } from "./results.ts";
@@ -39,12 +40,14 @@ export function stage(queue: Queue, command: CommandOf<"stage">): JobResult {
     return refusal;
   }
   tables.flowParts.put({ scope: flow.scope, id: String(index), list: "jobs", head: {}, body });
-  if (isLast) tables.chores.put({ scope: 0, id, list: "urgent", head: flow });
-  else awaitSender(table, id, flow);
+  if (isLast) {
+    tables.chores.put({ scope: 0, id, list: "urgent", head: flow });
+    beginGrace(table);
+  } else awaitSender(table, id, flow);
   return counted(0);
 }
 
-/** The queue is a part of it, so that only a sender with a grant for that queue reaches the flow. */
+/** The id contains the queue, so that only a sender with a grant for that queue reaches the flow. */
 function flowChoreId({ key }: Queue, flow: string): string {
   return `flow:${key.length}:${key}:${flow}`;
 }
@@ -101,14 +104,19 @@ export function addFlowStep(table: JobTable): boolean {
   const queues = new Queues(table, flow.prefix, table.host.nowMs);
   const part = flowParts.first({ scope, list: "jobs" });
   if (part !== undefined) {
-    const jobs = decode(partBody, flowParts.body(part)).map((job) => {
+    const newJobs = decode(partBody, flowParts.body(part));
+    for (const name of new Set(newJobs.map((job) => job.queue))) queues.open(name).deleteExpired();
+    const jobs = newJobs.map((job) => {
       const result = addOne(queues.open(job.queue), job);
       // As in a small flow, a parent that could not get one of its children goes on waiting.
       if (result.type === "refused" && job.parent !== undefined) flowNotes.delete(scope, linkId(job.parent));
       return result;
     });
     flowParts.put({ scope, id: part.id, list: "result", head: {}, body: encode(jobResult, { type: "added", jobs }) });
-  } else if (releaseParents(queues, flow)) awaitSender(table, row.id, flow);
+  } else if (releaseParents(queues, flow)) {
+    awaitSender(table, row.id, flow);
+    scheduleGraceEnd(table);
+  }
   queues.save();
   return true;
 }

@@ -1,5 +1,6 @@
 import type { JobState } from "./fields.ts";
 import { noteInGroup } from "./groups.ts";
+import { lockTimeMs } from "./lock-grace.ts";
 import type { Queue } from "./queue.ts";
 import type { Job, JobHead } from "./records.ts";
 
@@ -93,5 +94,5 @@ function leave(queue: Queue, job: Job): void {
 }
 
 export function isLocked(queue: Queue, job: Job): boolean {
-  return job.list === "active" && job.score > queue.nowMs;
+  return job.list === "active" && (job.score > queue.nowMs || job.score > lockTimeMs(queue.table, queue.nowMs));
 }

@@ -112,6 +112,8 @@ export const chore = union([
       minSequence: varint,
     },
   }),
+  // No lock has ended since `sinceMs`, because of large flows. The latest of them was committed at `committedMs`.
+  variant({ type: "grace", code: 3, fields: { sinceMs: varint, committedMs: varint } }),
 ]);
 export type Chore = ValueOf<typeof chore>;
 export type ChoreOf<Type extends Chore["type"]> = Extract<Chore, { type: Type }>;

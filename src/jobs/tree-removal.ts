@@ -103,6 +103,7 @@ class Walk {
   run(bookmark: Bookmark | undefined): Visit | "locked" | undefined {
     const { root, isWhole, links } = this;
     const { table, tables } = root.queue;
+    // The unprocessed children come last, so a parent cannot start while the walk is among its other children.
     const list = isWhole ? undefined : "unprocessed";
     const ancestors: Visit[] = [];
     let visit = this.resume(bookmark) ?? this.start();

@@ -93,11 +93,63 @@ test("a part needs a grant for each of its queues, and the level of 0.4.0", () =
   expect(() => jobCommands.read(new ByteReader(encode(jobCommands, parts)), MOMENT_LEVEL - 1)).toThrow(DecodeError);
 });
 
-test("a worker renews its lock while a flow is being added", () => {
+/** Sends a flow, whose five entries then take a second each. */
+function addSlowly(jobs: TestTable, flow = "f"): void {
+  for (const part of partsOf(FAMILY)) jobs.run({ ...part, flow });
+  for (let entry = 0; entry < 5; entry++) {
+    jobs.host.nowMs += 1_000;
+    jobs.tick();
+  }
+}
+
+function stalled(jobs: TestTable): readonly string[] {
+  return (jobs.run({ type: "recoverStalled", queue: "q", maxStalls: 1, intervalMs: 0 }) as ResultOf<"ids">).ids;
+}
+
+test.each([1, 2])("a lock does not end while %d flows keep its holder waiting", (flows) => {
+  let jobs = new TestTable();
+  jobs.add(...["expired", "finished", "renewed", "abandoned"].map((id) => newJob(id)));
+  jobs.claim(1);
+  jobs.host.nowMs += 1_000;
+  jobs.claim(3);
+  for (let flow = 0; flow < flows; flow++) addSlowly(jobs, `f${flow}`);
+  jobs = jobs.restored();
+  while (jobs.tick());
+  expect(stalled(jobs)).toEqual(["expired"]);
+  expect(jobs.run(finishOf("finished")).type).toBe("claimed");
+  jobs.run({ type: "extend", queue: "q", locks: [{ id: "renewed", token: "t" }], lockMs: 30_000 });
+  jobs.host.nowMs += 5_000;
+  while (jobs.tick());
+  expect(stalled(jobs)).toEqual(["abandoned"]);
+});
+
+test("one flow after another does not keep a dead worker's lock forever", () => {
+  const jobs = new TestTable({ maxJobStepGapMs: 12_000 });
+  jobs.add(newJob("abandoned"));
+  jobs.claim(1);
+  const found = ["a", "b", "c"].map((flow) => {
+    addSlowly(jobs, flow);
+    return stalled(jobs);
+  });
+  expect(found).toEqual([[], [], ["abandoned"]]);
+});
+
+test("each part deletes expired rows, so that a producer of large flows does not fill the shard with them", () => {
+  const jobs = new TestTable({ maxJobsPerStep: 2 });
+  jobs.add(...many(6).map((job) => ({ ...job, group: { id: job.id, limits: undefined } })));
+  for (const { id } of many(6)) jobs.run({ type: "remove", queue: "q", id, what: "job" });
+  expect(jobs.table.tables.groups.size).toBe(6);
+  send(jobs, partsOf(FAMILY));
+  while (jobs.tick());
+  expect(jobs.table.tables.groups.size).toBe(0);
+});
+
+test("a quick flow does not shorten the time that workers have after a slow one", () => {
   const jobs = new TestTable();
   jobs.add(newJob("running"));
   jobs.claim(1);
+  addSlowly(jobs, "slow");
   send(jobs, partsOf(FAMILY));
-  const locks = [{ id: "running", token: "t" }];
-  expect(jobs.attempt({ type: "extend", queue: "q", locks, lockMs: 1000 })).toMatchObject({ ids: [] });
+  while (jobs.tick());
+  expect(stalled(jobs)).toEqual([]);
 });

@@ -1,0 +1,33 @@
+import { assert } from "../kernel/assert.ts";
+import type { JobTable } from "./table.ts";
+
+// While the shard adds a large flow, workers can neither renew their locks nor finish their jobs. So no lock ends
+// during that time, nor for as long again, in which the workers catch up (rule J9).
+
+const GRACE_ID = "grace";
+
+/** Runs when a flow is committed. If the grace of an earlier flow still lasts, it goes on. */
+export function beginGrace(table: JobTable): void {
+  const { nowMs } = table.host;
+  const sinceMs = table.chore("grace", GRACE_ID)?.sinceMs ?? nowMs;
+  table.putChore(GRACE_ID, { type: "grace", sinceMs, committedMs: nowMs }, remainingMs(table));
+}
+
+/** Runs when the flow is whole. */
+export function scheduleGraceEnd(table: JobTable): void {
+  const { nowMs, limits } = table.host;
+  const grace = table.chore("grace", GRACE_ID);
+  assert(grace !== undefined, "no chore ends while a flow is being added");
+  const tookMs = Math.min(nowMs - grace.committedMs, limits.maxJobStepGapMs);
+  table.putChore(GRACE_ID, grace, Math.max(tookMs, remainingMs(table)));
+}
+
+function remainingMs({ tables, host }: JobTable): number {
+  return Math.max(0, (tables.chores.get(0, GRACE_ID)?.score ?? 0) - host.nowMs);
+}
+
+/** The lease time up to which locks have ended. It lags by at most `maxJobStepGapMs`, however many flows follow. */
+export function lockTimeMs(table: JobTable, nowMs: number): number {
+  const grace = table.chore("grace", GRACE_ID);
+  return grace === undefined ? nowMs : Math.max(grace.sinceMs, nowMs - table.host.limits.maxJobStepGapMs);
+}

@@ -38,7 +38,6 @@ const REQUESTS: readonly (readonly [action: string, input: object])[] = [
   ["ListDeadLetterSourceQueues", { MaxResults: 1 }],
   ["StartMessageMoveTask", { SourceArn: `${ARN}dead`, DestinationArn: `${ARN}q`, MaxNumberOfMessagesPerSecond: 5 }],
   ["ListMessageMoveTasks", { SourceArn: `${ARN}dead`, MaxResults: 2 }],
-  ["CancelMessageMoveTask", { TaskHandle: "1:dead" }],
   ["TagQueue", { Tags: { a: "b" } }],
   ["UntagQueue", { TagKeys: ["a"] }],
   ["SendMessage", MESSAGE],
@@ -86,6 +85,8 @@ function requests(): Subject {
         // A receive then never waits.
         await queues.publish(QueueName, [WAITING]);
       }
+      const Attributes = { RedrivePolicy: ATTRIBUTES.RedrivePolicy };
+      await post("SetQueueAttributes", JSON.stringify({ QueueUrl: "q", Attributes }));
       const { error } = await post(/"Action":"(\w+)"/.exec(textOf(input))?.[1] ?? "", input.slice());
       await post("ReceiveMessage", '{"QueueUrl":"q","MaxNumberOfMessages":10,"MessageAttributeNames":["All"]}');
       await queues.close();

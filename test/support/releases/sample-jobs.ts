@@ -93,7 +93,9 @@ async function read({ main, parents, paused }: Queues): Promise<unknown> {
 /** Reads everything, and changes nothing. */
 export async function expectJobs(bullmq: Bullmq, { name, seen }: SampleJobs): Promise<void> {
   await using queues = open(bullmq, name);
-  expect(await read(queues)).toMatchObject(seen as object);
+  // The client of 0.3.0 showed a job's `repeat.offset` as null. Later ones leave it out, as BullMQ does on Redis.
+  const expected = JSON.stringify(seen, (key, value) => (key === "offset" && value === null ? undefined : value));
+  expect(await read(queues)).toMatchObject(JSON.parse(expected));
   const counts = { waiting: 4, prioritized: 1, delayed: 2, active: 1, completed: 1, failed: 1 };
   expect(await queues.main.getJobCounts()).toMatchObject(counts);
 }

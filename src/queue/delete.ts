@@ -3,10 +3,11 @@ import { name } from "../machine/fields.ts";
 import { command } from "./command.ts";
 import { changeSettings } from "./configure.ts";
 import { forgetIdOf } from "./dedupe.ts";
-import { removeAcked } from "./messages.ts";
-import { closeMove } from "./move-tasks.ts";
+import { isMoving, removeAcked } from "./messages.ts";
+import { withdrawMove } from "./move-tasks.ts";
 import { purgeDead, purgeLive } from "./purge.ts";
 import { COUNTERS, type Queue } from "./queue.ts";
+import type { Message } from "./records.ts";
 import { counted } from "./results.ts";
 import { DEFAULT_SETTINGS } from "./settings.ts";
 import type { QueueState } from "./state.ts";
@@ -50,15 +51,19 @@ function dropFrom(
 
 function dropLive(state: QueueState, queue: Queue): number {
   const count = purgeLive(state, queue);
+  // A task reports how many messages have arrived, so its open move must wait for the target's verdict.
+  if (queue.move?.task === 0) state.moves.close(queue);
+  else withdrawMove(state, queue, "purge");
+  const inFlight = [...inFlightOf(state, queue)].filter((message) => queue.move === undefined || !isMoving(message));
   // Sort by number, because a snapshot does not keep the order of delivery.
-  const inFlight = [...inFlightOf(state, queue)].sort((a, b) => a.number - b.number);
-  for (const message of inFlight) {
-    forgetIdOf(state, message);
-    removeAcked(state, message);
-  }
-  closeMove(state, queue, 0);
-  queue.counters.purged += inFlight.length;
+  for (const message of inFlight.sort((a, b) => a.number - b.number)) purgeInFlight(state, message);
   return count + inFlight.length;
+}
+
+export function purgeInFlight(state: QueueState, message: Message): void {
+  forgetIdOf(state, message);
+  removeAcked(state, message);
+  message.queue.counters.purged += 1;
 }
 
 function dropMessages(state: QueueState, queue: Queue): number {
@@ -66,6 +71,7 @@ function dropMessages(state: QueueState, queue: Queue): number {
 }
 
 function dropEverything(state: QueueState, queue: Queue): number {
+  state.moves.close(queue);
   const count = dropMessages(state, queue);
   // This voids its dedupe ids. There may be a million, too many to remove in one entry (rule D10).
   queue.deletedAt = state.nextSerial();

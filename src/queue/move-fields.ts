@@ -28,6 +28,8 @@ export const openMove = struct({
   /** The id of the task that it belongs to, or 0 if it moves the queue's dead letters. */
   task: varint,
   messages: movedNumbers,
+  /** If it is set, the leader asks the target to refuse the move. After a purge, the refused messages are dropped. */
+  withdrawnBy: optional(oneOf(["cancel", "purge"])),
 });
 /** Messages that a queue holds in flight until their target's shard has answered. */
 export type OpenMove = ValueOf<typeof openMove>;

@@ -61,6 +61,7 @@ export const endMoveTask = command({
     if (queue === undefined || task?.id !== id || task.isCancelling) return { type: "counted", count: 0 };
     const isMoving = queue.move?.task === id;
     if (isMoving && end !== "cancelled") return { type: "counted", count: 0 };
+    if (isMoving) withdrawMove(state, queue, "cancel");
     updateTask(state, queue, isMoving ? { ...task, isCancelling: true } : ended(task, end));
     return { type: "counted", count: 1 };
   },
@@ -79,14 +80,29 @@ export function countTaken(state: QueueState, queue: Queue, task: MoveTask, coun
   updateTask(state, queue, { ...present, takenInSecond: present.takenInSecond + count });
 }
 
-/** Forgets the queue's open move, if it has one, and counts it towards its task. */
-export function closeMove(state: QueueState, queue: Queue, moved: number, failure?: TaskEnd): void {
+/** The move stays open, because only its target knows whether the messages have arrived. */
+export function withdrawMove(state: QueueState, queue: Queue, withdrawnBy: "cancel" | "purge"): void {
+  if (queue.move === undefined || queue.move.withdrawnBy === "purge") return;
+  queue.move = { ...queue.move, withdrawnBy };
+  state.transitions.note(changes.moveWithdrawn, queue.move.id, withdrawnBy === "purge" ? 1 : 0);
+}
+
+/** Forgets the queue's open move, and counts it towards its task. @param moved 0 if the target has refused it */
+export function closeMove(state: QueueState, queue: Queue, moved: number): void {
   const { move, runningTask } = queue;
   state.moves.close(queue);
   if (runningTask === undefined || move?.task !== runningTask.id) return;
-  const task = { ...runningTask, moved: runningTask.moved + moved };
-  const end = task.isCancelling ? "cancelled" : task.moved === task.max ? "completed" : failure;
-  updateTask(state, queue, end === undefined ? task : ended(task, end));
+  const isTargetGone = moved === 0 && move.withdrawnBy === undefined;
+  const task = {
+    ...runningTask,
+    moved: runningTask.moved + moved,
+    // A message that a receiver held at the start may have returned since.
+    toMove: Math.max(runningTask.toMove, runningTask.moved + moved),
+    sources: isTargetGone ? runningTask.sources.filter((source) => source !== move.target) : runningTask.sources,
+  };
+  if (task.isCancelling) updateTask(state, queue, ended(task, "cancelled"));
+  else if (isTargetGone && task.sources.length === 0) updateTask(state, queue, ended(task, "missing_target"));
+  else updateTask(state, queue, task.moved === task.max ? ended(task, "completed") : task);
 }
 
 function inPresentSecond(task: MoveTask, nowMs: number): MoveTask {
@@ -94,9 +110,11 @@ function inPresentSecond(task: MoveTask, nowMs: number): MoveTask {
   return passedMs < SECOND_MS ? task : { ...task, secondMs: nowMs - (passedMs % SECOND_MS), takenInSecond: 0 };
 }
 
-/** The list of sources may be long, and only a running task needs it. */
 function ended(task: MoveTask, end: TaskEnd): MoveTask {
-  return { ...task, sources: [], isCancelling: false, end };
+  // A selective task knows only at its end how many of the queue's messages were meant.
+  const toMove = task.isSelective && end === "completed" ? task.moved : task.toMove;
+  // The list of sources may be long, and only a running task needs it.
+  return { ...task, toMove, sources: [], isCancelling: false, end };
 }
 
 function updateTask(state: QueueState, queue: Queue, task: MoveTask): void {

@@ -4,6 +4,7 @@ import { limits } from "../kernel/limits.ts";
 import { list, name, optional, positive, struct, text, upTo, varint } from "../machine/fields.ts";
 import { limitReached } from "../machine/types.ts";
 import { command } from "./command.ts";
+import { purgeInFlight } from "./delete.ts";
 import { newMessage } from "./fields.ts";
 import { advanceGroup, endDelivery, holdForMove, reinstate, removeAcked, takeOut } from "./messages.ts";
 import { movedNumbers, moveSlot, verdictFields } from "./move-fields.ts";
@@ -50,7 +51,8 @@ export const beginMove = command({
     const taken = task === 0 ? takeDead(queue, target, messages) : takeReady(state, queue, task, after, messages);
     if (taken.length === 0) return { type: "counted", count: 0 };
     for (const message of taken) holdForMove(state, message);
-    queue.move = { id: state.moves.nextId(wallMs), slot, target, task, messages: taken.map(({ number }) => number) };
+    const held = taken.map(({ number }) => number);
+    queue.move = { id: state.moves.nextId(wallMs), slot, target, task, messages: held, withdrawnBy: undefined };
     state.transitions.note(changes.moveBegun, queue.move.id, slot, task);
     state.moves.track(queue);
     state.touched.add(queue);
@@ -72,14 +74,15 @@ export const offerMove = command({
     shard: upTo(limits.maxShards),
     slot: moveSlot,
     id: positive,
-    arrivals: list(arrival, 1, limits.maxMoveMessages),
+    /** An empty list withdraws the move: the target refuses it, unless it has already accepted it. */
+    arrivals: list(arrival, 0, limits.maxMoveMessages),
   },
   result: verdict,
   execute(state, { queue: key, wallMs, shard, slot, id, arrivals }) {
     const known = state.moves.verdicts.get(verdictKey(shard, slot));
     if (known !== undefined && known.id >= id) return { type: "verdict", ...known };
     const queue = state.queues.find(key);
-    const isAccepted = queue?.record !== undefined;
+    const isAccepted = queue?.record !== undefined && arrivals.length > 0;
     if (isAccepted) {
       const messages = arrivals.map(({ message }) => message);
       const refusal = checkCapacity(state, messages, queue);
@@ -115,13 +118,14 @@ export const finishMove = command({
       const message = state.inFlight.get(number);
       assert(message !== undefined, "the messages of an open move are in flight");
       if (given.isAccepted) removeAcked(state, message);
+      else if (queue.move.withdrawnBy === "purge") purgeInFlight(state, message);
       else {
         endDelivery(state, message);
         reinstate(state, message);
       }
     }
     queue.moved += count;
-    closeMove(state, queue, count, given.isAccepted ? undefined : "missing_target");
+    closeMove(state, queue, count);
     state.touched.add(queue);
     return { type: "counted", count };
   },

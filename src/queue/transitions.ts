@@ -53,6 +53,7 @@ export const changes = {
   heldForMove: 53,
   moveBegun: 54,
   moveTask: 55,
+  moveWithdrawn: 56,
   jobs: 64,
 } as const;
 export type Change = (typeof changes)[keyof typeof changes];

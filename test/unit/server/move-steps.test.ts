@@ -15,7 +15,7 @@ import type { MovedShard } from "../../../src/server/queues/embedded/move-steps.
 import { decodeEnvelope } from "../../../src/server/queues/envelope.ts";
 import { Harness, message, small, snapshotOf } from "../queue/harness.ts";
 
-const BOUNDS = { ...small, headMessages: 2, maxHotMessages: 4 };
+const BOUNDS = { ...small, headMessages: 2, maxHotMessages: 4, maxMessages: 500 };
 const QUEUES = ["far", "near", "dead"];
 const shardOf = (queue: string): number => (queue === "far" ? 0 : 1);
 const numbers = (count: number): string[] => Array.from({ length: count }, (_, i) => `${i}`);
@@ -147,6 +147,45 @@ describe("a move task", () => {
     expect([...world.bodies("far"), ...world.bodies("dead")]).toEqual(numbers(150));
   });
 
+  test("can be cancelled while its target's shard is full, and a late offer is refused", async () => {
+    const world = await withLetters("1");
+    world.start();
+    world.fateOf = ({ type }) => (type === "offerMove" && world.held.length === 0 ? "held" : "applied");
+    await world.move();
+    world.of("far").publish("far", ...numbers(BOUNDS.maxMessages));
+    world.cancel();
+    await world.move();
+    world.ask({ type: "purgeAll", queue: "far" });
+    world.held[0]!();
+    expect([world.task!.end, world.bodies("dead"), world.bodies("far")]).toEqual(["cancelled", ["1"], []]);
+  });
+
+  test.each([
+    ["unanswered", 2],
+    ["held", 0],
+  ] as const)("counts exactly what has arrived if a purge meets an offer that is %s", async (fate, moved) => {
+    const world = await withLetters(...numbers(5));
+    world.start({ perSecond: 2 });
+    world.fateOf = ({ type }) => (type === "offerMove" ? fate : "applied");
+    await world.move();
+    world.ask({ type: "purgeAll", queue: "dead" });
+    world.fateOf = () => "applied";
+    await world.move();
+    for (const apply of world.held) apply();
+    expect([world.task, world.bodies("far")]).toMatchObject([{ end: "completed", moved }, numbers(moved)]);
+    expect(world.of("dead").machine.view("dead")).toMatchObject({ bytes: 0, purged: 5 - moved, sqs: { moved } });
+  });
+
+  test("still serves the other sources after one is deleted", async () => {
+    const world = await withLetters("1");
+    world.fail("near", "2");
+    await world.move();
+    world.start();
+    world.ask({ type: "deleteQueue", queue: "far" });
+    await world.move();
+    expect([world.task!.end, world.bodies("dead"), world.bodies("near")]).toEqual(["missing_target", ["1"], ["2"]]);
+  });
+
   test("fails without a loss if its target is gone, and a late offer does not reach a new one", async () => {
     const world = await withLetters("1");
     world.start();
@@ -167,6 +206,16 @@ describe("a move task", () => {
     world.fateOf = () => (world.of("dead").nack("dead", first, 0), "applied");
     for (let i = 0; i < 2; i++) await world.move();
     expect([world.task!.end, world.bodies("far")]).toEqual(["completed", numbers(3)]);
+    expect(world.task).toMatchObject({ moved: 3, toMove: 3 });
+  });
+
+  test("for one source ends with a total that leaves out the others", async () => {
+    const world = await withLetters("1");
+    world.fail("near", "2");
+    await world.move();
+    world.start({ sources: ["near"], isSelective: true });
+    await world.move();
+    expect(world.task).toMatchObject({ end: "completed", moved: 1, toMove: 1 });
   });
 
   test("finds the messages of one source behind pages of others, up to its limit", async () => {
@@ -193,6 +242,23 @@ describe("a move between queues", () => {
     for (const shard of world.shards) shard.raise(MOMENT_LEVEL);
     await world.move();
     expect([world.bodies("far", "dead"), world.bodies("dead")]).toEqual([[], ["1"]]);
+  });
+
+  test.each([
+    ["deleteQueue", "dead"],
+    ["deleteQueue", "far"],
+    ["purgeAll", "far"],
+  ] as const)("leaves nothing behind after %s of its source %s", async (type, queue) => {
+    const world = await withLetters("1");
+    if (queue === "dead") world.start();
+    else world.fail("far", "2");
+    world.fateOf = (command) => (command.type === "finishMove" ? "held" : "applied");
+    await world.move();
+    expect(world.ask({ type, queue })).toMatchObject({ count: 1 });
+    world.setRecord(queue);
+    world.held[0]!();
+    const machine = world.of(queue).restored();
+    expect([machine.view(queue), [...machine.dueMoves()]]).toMatchObject([{ bytes: 0, inFlight: 0 }, []]);
   });
 
   test("arrives although its shard has lost the entries of later ids", async () => {

@@ -79,9 +79,10 @@ export class MoveSteps {
   private async finish(
     shard: MovedShard,
     queue: string,
-    { id, slot, target, task, messages }: OpenMove,
+    { id, slot, target, task, messages, withdrawnBy }: OpenMove,
   ): Promise<boolean> {
-    const arrivals = messages.map((number) => {
+    const offered = withdrawnBy === undefined ? messages : [];
+    const arrivals = offered.map((number) => {
       const letter = shard.machine.message(queue, number);
       assert(letter !== undefined, "a queue holds the messages of its open move");
       return task === 0

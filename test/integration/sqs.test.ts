@@ -164,6 +164,14 @@ test("`queue redrive` moves back the dead letters of one source, or all of a dea
   }
 });
 
+test("`queue redrive` says what stays in a dead-letter queue, and its task fails", async () => {
+  await failInto("mixed", "mixed-a");
+  await sqs.sendMessage({ QueueUrl: await create("mixed"), MessageBody: "sent directly" });
+  const { stdout } = await mufakat("queue redrive mixed");
+  const { Results } = await sqs.listMessageMoveTasks({ SourceArn: "arn:aws:sqs:us-east-1:000000000000:mixed" });
+  expect([stdout, Results?.[0]?.Status]).toEqual([expect.stringMatching(/^moved 1 .*\n1 stay in mixed: /), "FAILED"]);
+});
+
 test("a repeated redrive with the same key moves no further message", async () => {
   await failInto("twice", "twice-a", "twice-b");
   await using cluster = connect(nodes.url("node2"), nodes.credentials);

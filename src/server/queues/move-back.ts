@@ -1,6 +1,7 @@
 /** Returns messages from a dead-letter queue to the queues that they came from. */
 import { ApiError } from "../../api/errors.ts";
 import { limits } from "../../kernel/limits.ts";
+import type { MoveTerms } from "../../queue/move-fields.ts";
 import { type ChangeOptions, QueueError, type QueueRecords } from "./backend.ts";
 
 const POLL_MS = 50;
@@ -21,10 +22,10 @@ export async function sourcesOf(records: QueueRecords, deadLetterQueue: string):
  */
 export async function moveBack(
   records: QueueRecords,
-  { queue, sources, max }: { readonly queue: string; readonly sources: readonly string[]; readonly max: number },
+  { queue, ...given }: { readonly queue: string } & Pick<MoveTerms, "sources" | "isSelective" | "max">,
   options?: ChangeOptions,
 ): Promise<number> {
-  const terms = { destination: undefined, sources, isSelective: true, perSecond: undefined, max };
+  const terms = { ...given, destination: undefined, perSecond: undefined };
   const id = await records.startMoveTask(queue, terms, options);
   if (id === undefined) {
     if ((await records.describe(queue)).record === undefined) return 0;
@@ -32,11 +33,16 @@ export async function moveBack(
       message: `A task is moving the messages of ${queue}: wait for it, or cancel it.`,
     });
   }
+  let moved = 0;
   for (const endMs = performance.now() + limits.maxMoveWaitMs; performance.now() < endMs;) {
     // A failed read must not look like a refusal, because the task has started (rule Q2).
     const task = (await records.moveTasks(queue).catch(() => [])).find((each) => each.id === id);
-    if (task?.end !== undefined) return task.moved;
+    moved = task?.moved ?? moved;
+    if (task?.end !== undefined) return moved;
     await new Promise((resolve) => setTimeout(resolve, POLL_MS));
   }
-  throw new QueueError("outcome_unknown", `the messages of ${queue} are still being moved`);
+  throw new QueueError(
+    "outcome_unknown",
+    `The redrive has moved ${moved} messages of ${queue} so far, and goes on. It may be waiting for a FIFO group that a receiver holds, or for a shard that is down or full.`,
+  );
 }

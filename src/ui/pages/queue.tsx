@@ -66,7 +66,9 @@ function describeRedrive({ dead, ready, dead_letter_queue: target }: Queue, hasS
   if (target !== undefined)
     return `Up to 1,000 dead letters of this queue move back from ${target}, and are delivered again.`;
   if (dead > 0) return "The dead letters become ready, oldest first, and are delivered again.";
-  return hasSources && ready > 0 ? "Up to 1,000 messages move back to the queues that they came from." : undefined;
+  return hasSources && ready > 0
+    ? "Up to 1,000 messages move back to the queues that they came from. Those without such a queue stay."
+    : undefined;
 }
 
 function Controls({ figures, hasSources }: { figures: Queue; hasSources: boolean }): VNode {

@@ -1,4 +1,7 @@
-import { afterEach, beforeEach, describe, expect, test } from "bun:test";
+import { afterEach, beforeEach, describe, expect, spyOn, test } from "bun:test";
+import { limits } from "../../../src/kernel/limits.ts";
+import type { QueueRecords } from "../../../src/server/queues/backend.ts";
+import { moveBack } from "../../../src/server/queues/move-back.ts";
 import { eventually } from "../../support/eventually.ts";
 import { GuardedApp } from "../../support/http/guarded-app.ts";
 import { signed } from "../../support/sqs/signer.ts";
@@ -251,5 +254,31 @@ describe("a message move task", () => {
     for (let rate = 1; rate <= 12; rate++) await start({ DestinationArn: "", MaxNumberOfMessagesPerSecond: rate });
     expect(await list()).toMatchObject([{ MaxNumberOfMessagesPerSecond: 12 }]);
     expect(await list({ MaxResults: 10 })).toHaveLength(10);
+  });
+});
+
+describe("a native redrive on a dead-letter queue", () => {
+  test.each(["own", "moved"])("repeats its answer to a retry, after it has redriven %s letters", async (kind) => {
+    await create("q", "dead");
+    await native("PUT /queue/dead/settings", { max_deliveries: 1 });
+    const failOwn = async (): Promise<void> => {
+      await fail("dead", "own");
+      await eventually(async () => (await attributesOf("dead"))["MufakatDeadLetters"] === "1", { what: "a letter" });
+    };
+    const redrive = () => native("POST /queue/dead/redrive", { request_id: "1:1:1" });
+    if (kind === "own") await failOwn();
+    else await fail("q", "moved").then(() => holds("dead", 1));
+    expect(await redrive()).toMatchObject({ redriven: 1 });
+    if (kind === "moved") await failOwn();
+    expect(await redrive()).toMatchObject({ redriven: 1 });
+  });
+
+  test("says how far it has come and what it may wait for, if it outlasts its request", async () => {
+    // The wait begins in the past, so it ends after one read.
+    const clock = spyOn(performance, "now").mockReturnValue(-limits.maxMoveWaitMs);
+    const moveTasks = async () => (clock.mockRestore(), [{ id: 1, moved: 6 }]);
+    const records = { startMoveTask: async () => 1, moveTasks };
+    const way = { queue: "dead", sources: ["q"], isSelective: false, max: 9 };
+    await expect(moveBack(records as unknown as QueueRecords, way)).rejects.toThrow(/moved 6 .* a receiver .*\.$/);
   });
 });

@@ -62,7 +62,8 @@ export const redriveCommand = clientCommand({
     const { redriven, dead_letter_queue: from } = result;
     if (from === undefined) return context.print(result, plain`${redriven} dead letters of ${queue} are ready again\n`);
     const target = from === queue ? "their queues" : queue;
-    context.print(result, plain`moved ${redriven} dead letters from ${from} back to ${target}\n`);
+    const rest = from === queue ? await describeRest(context, queue) : "";
+    context.print(result, plain`moved ${redriven} dead letters from ${from} back to ${target}\n` + rest);
   },
 });
 
@@ -106,6 +107,15 @@ export const settingsCommand = clientCommand({
     context.print(settings, () => settingsText(knownFields(readSettings.output, settings)));
   },
 });
+
+/** Says what a redrive has left in a dead-letter queue, if anything. */
+async function describeRest(context: ClientContext, queue: string): Promise<string> {
+  // The redrive has succeeded, so a failed read must not fail the command.
+  const figures = await context.call("queues.stats", { queue }, { retryMs: 0 }).catch(() => undefined);
+  const count = figures === undefined ? 0 : figures.ready + figures.delayed + figures.in_flight;
+  if (count === 0) return "";
+  return plain`${count} stay in ${queue}: they exceed --max, are new or not visible, or came from no queue that still uses it\n`;
+}
 
 /** A node of an earlier release refuses `include`. It shows no `fifo` either. */
 async function readAllSettings(context: ClientContext, queue: string): Promise<Output<"queues.settings">> {

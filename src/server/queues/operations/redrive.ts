@@ -1,40 +1,57 @@
+import { ApiError } from "../../../api/errors.ts";
 import { isOfSecondRelease } from "../../../api/first-release.ts";
 import { redriveQueue } from "../../../api/queues/control.ts";
 import { lacksGrant } from "../../access/refusals.ts";
 import type { Register, RunContext } from "../../dispatch/handler.ts";
-import { recordsFor } from "../capabilities.ts";
+import type { ChangeOptions } from "../backend.ts";
 import { moveBack, sourcesOf } from "../move-back.ts";
-import { changeOptions, type JsonQueues, type QueueStore } from "./store.ts";
+import { changeOptions, type QueueStore } from "./store.ts";
 
-/** A dead-letter queue of SQS, and the queues whose dead letters return from it. */
-interface WayBack {
-  readonly queue: string;
-  readonly sources: string[];
+interface Redriven {
+  readonly redriven: number;
+  readonly dead_letter_queue?: string;
 }
 
 /** Redrives a queue's own dead letters, or moves them back from a dead-letter queue. */
 export function redriveOperation(register: Register, store: QueueStore): void {
   register(redriveQueue, async ({ queue, max, request_id }, context) => {
-    const { backend } = store;
-    const options = changeOptions(request_id, context);
-    const reply = { status: "redriven" as const, queue, ...store.confirmed() };
-    const way = await findWayBack(backend, queue);
-    if (way === undefined) return { ...reply, redriven: await backend.redrive(queue, max, options) };
-    checkGrants([way.queue, ...way.sources], context, store);
-    const redriven = await moveBack(recordsFor(backend, redriveQueue.name), { ...way, max }, options);
-    return { ...reply, redriven, ...(!isOfSecondRelease(context.request) && { dead_letter_queue: way.queue }) };
+    const result = await redrive(store, queue, max, changeOptions(request_id, context), context);
+    return { status: "redriven" as const, queue, ...store.confirmed(), ...result };
   });
 }
 
-/** A queue in the middle of a chain counts as a source. Its own sources can still fetch their letters from it. */
-async function findWayBack(backend: JsonQueues, queue: string): Promise<WayBack | undefined> {
+async function redrive(
+  store: QueueStore,
+  queue: string,
+  max: number,
+  options: ChangeOptions,
+  context: RunContext,
+): Promise<Redriven> {
+  const { backend } = store;
   const { records } = backend.capabilities;
-  if (records === undefined) return undefined;
+  const redriveOwn = async (): Promise<Redriven> => ({ redriven: await backend.redrive(queue, max, options) });
+  if (records === undefined) return redriveOwn();
   const { sqs, dead } = await backend.statistics(queue);
-  if (sqs?.deadLetterQueue !== undefined) return { queue: sqs.deadLetterQueue, sources: [queue] };
-  if (sqs === undefined || dead > 0) return undefined;
-  const sources = await sourcesOf(records, queue);
-  return sources.length === 0 ? undefined : { queue, sources };
+  if (sqs === undefined) return redriveOwn();
+
+  // A queue in the middle of a chain counts as a source. Its own sources can still fetch their letters from it.
+  const isSource = sqs.deadLetterQueue !== undefined;
+  const from = sqs.deadLetterQueue ?? queue;
+  const returnMoved = async (): Promise<Redriven> => {
+    const sources = isSource ? [queue] : await sourcesOf(records, queue);
+    if (sources.length === 0) return redriveOwn();
+    checkGrants([from, ...sources], context, store);
+    const redriven = await moveBack(records, { queue: from, sources, isSelective: isSource, max }, options);
+    return { redriven, ...(!isOfSecondRelease(context.request) && { dead_letter_queue: from }) };
+  };
+  if (isSource) return returnMoved();
+
+  const [chosen, other] = dead > 0 ? [redriveOwn, returnMoved] : [returnMoved, redriveOwn];
+  return chosen().catch((error: unknown) => {
+    // A retry may choose differently than its first attempt. The shard then refuses its key as that of another request.
+    if (error instanceof ApiError && error.code === "bad_request") return other();
+    throw error;
+  });
 }
 
 /** The gate has checked only the queue that the request names. */

@@ -1,12 +1,17 @@
 // Moves a batch of jobs: it copies them, reads the copies back, and only then removes the originals.
 import { MufakatError } from "../../client/errors.ts";
 import { locate, type Obstacle, relativesOf, type Route, translate } from "./routes.ts";
-import { readJobs, readParts, resumedEarly, type StoredJob, type WholeJob } from "./store.ts";
+import { readJobs, readParts, resumedEarly, type Store, type StoredJob, type WholeJob } from "./store.ts";
+
+/** A new copy must be read back with the same values in these fields. */
+const CHECKED_FIELDS = ["data", "attemptsMade", "parentKey"] as const;
 
 export interface Candidate {
   readonly original: WholeJob;
   readonly copy: WholeJob;
   readonly obstacle: Obstacle | undefined;
+  /** Whether the target had the job before this batch. */
+  readonly wasCopied?: boolean;
 }
 
 export function isFinished({ state }: StoredJob): boolean {
@@ -24,15 +29,19 @@ export async function inspect(
     const copy = translate(routes, route, original);
     return { original, copy, obstacle: findObstacle(routes, route, original, copy) };
   });
-  const present = await readCopies(
-    route,
-    candidates.filter(({ obstacle }) => obstacle === undefined),
-  );
+  const movable = candidates.filter(({ obstacle }) => obstacle === undefined);
+  const renamed = movable.filter(({ original, copy }) => original.json.id !== copy.json.id);
+  const [inTarget, inSource] = await Promise.all([readNewIds(route.to, movable), readNewIds(route.from, renamed)]);
   return candidates.map((candidate) => {
-    const other = present.get(candidate.copy.json.id);
-    return other === undefined || isCopy(other, candidate.copy)
-      ? candidate
-      : { ...candidate, obstacle: idTaken(route, other) };
+    const { original, copy, obstacle } = candidate;
+    if (obstacle !== undefined) return candidate;
+    const other = inTarget.get(copy.json.id);
+    if (other !== undefined) {
+      const isCopy = isSameRun(other, copy) || (route.journal.has(original) && looksAlike(other, copy));
+      return isCopy ? { ...candidate, wasCopied: true } : { ...candidate, obstacle: idTaken(route, other) };
+    }
+    const isWanted = original.json.id !== copy.json.id && inSource.has(copy.json.id);
+    return isWanted ? { ...candidate, obstacle: idWanted(route, candidate) } : candidate;
   });
 }
 
@@ -42,20 +51,23 @@ export async function moveBatch(routes: readonly Route[], route: Route, jobs: re
   if (!(await from.backend.hasQueueMetaField("paused"))) throw resumedEarly(from);
   const candidates = await inspect(routes, route, jobs);
   const sent = candidates.filter(({ obstacle }) => obstacle === undefined);
+  const originals = sent.map(({ original }) => original);
+  await route.journal.record(originals);
   const refusals = await to.put(sent.map(({ copy }) => copy));
-  const present = await readCopies(route, sent);
+  const present = await readNewIds(to, sent);
   const outcomes = await Promise.all(
     sent.map(async (candidate, at): Promise<Candidate> => {
       const { copy } = candidate;
       const refusal = refusals[at];
       return {
         ...candidate,
-        obstacle: refusal ? refused(refusal.message) : await complete(route, copy, present.get(copy.json.id)),
+        obstacle: refusal ? refused(refusal.message) : await complete(route, candidate, present.get(copy.json.id)),
       };
     }),
   );
   const arrived = outcomes.filter(({ obstacle }) => obstacle === undefined).map(({ original }) => original);
   await dropOriginals(route, arrived);
+  route.journal.forget(originals);
   route.moved += arrived.filter((job) => !isFinished(job)).length;
   // A child may have been added since its flow was surveyed.
   for (const child of arrived.flatMap(pendingChildren).map((key) => locate(routes, key)))
@@ -80,10 +92,13 @@ async function dropOriginals({ from }: Route, originals: readonly WholeJob[]): P
   const stamps = new Map(drops.map(({ id, stamp }) => [id, stamp]));
   for await (const { jobs } of readJobs(from, [...stamps.keys()])) {
     const kept = jobs.find(({ json, stamp }) => stamp === stamps.get(json.id));
-    if (kept === undefined) continue;
-    const message = `The job ${from.backend.toKey(kept.json.id)} has changed during its move. Call moveJobs again.`;
-    throw new MufakatError("bad_request", message);
+    if (kept !== undefined) throw changedDuringMove(from, kept.json.id);
   }
+}
+
+function changedDuringMove({ backend }: Store, id: string): MufakatError {
+  const message = `The job ${backend.toKey(id)} has changed during its move. Call moveJobs again.`;
+  return new MufakatError("bad_request", message);
 }
 
 export function refused(message: string): Obstacle {
@@ -102,13 +117,25 @@ export function tornFlow(obstacle: Obstacle): MufakatError {
 }
 
 /** Checks the stored copy, and gives it the job's other parts. */
-async function complete(route: Route, copy: WholeJob, stored: StoredJob | undefined): Promise<Obstacle | undefined> {
+async function complete(
+  route: Route,
+  { copy, wasCopied }: Candidate,
+  stored: StoredJob | undefined,
+): Promise<Obstacle | undefined> {
   const { id } = copy.json;
   if (stored === undefined) return refused("The copy could not be read back from the target. Move again.");
-  if (!isCopy(stored, copy)) return idTaken(route, stored);
+  const drop = { id, stamp: stored.stamp, maxPending: pendingChildren(copy).length };
+  if (!isSameRun(stored, copy)) {
+    if (!looksAlike(stored, copy)) return idTaken(route, stored);
+    if (!wasCopied && CHECKED_FIELDS.some((field) => stored.json[field] !== copy.json[field])) {
+      // The next call would trust this copy, although the store may have damaged it.
+      await route.to.drop([drop]);
+      throw changedDuringMove(route.to, id);
+    }
+  }
   const refusal = copy.hasLogs || copy.hasChildren || copy.hold ? await route.to.putParts(copy) : undefined;
   if (refusal === undefined) return undefined;
-  await route.to.drop([{ id, stamp: stored.stamp, maxPending: pendingChildren(copy).length }]);
+  await route.to.drop([drop]);
   return refused(refusal.message);
 }
 
@@ -130,19 +157,27 @@ function findObstacle(
   return objection === undefined ? undefined : refused(`The target refuses ${key}. ${objection}`);
 }
 
-async function readCopies({ to }: Route, candidates: readonly Candidate[]): Promise<Map<string, StoredJob>> {
+/** Reads the jobs that the store has under the ids of the copies. */
+async function readNewIds(store: Store, candidates: readonly Candidate[]): Promise<Map<string, StoredJob>> {
   const present = new Map<string, StoredJob>();
   const ids = candidates.map(({ copy }) => copy.json.id);
-  for await (const { jobs } of readJobs(to, ids)) for (const job of jobs) present.set(job.json.id, job);
+  for await (const { jobs } of readJobs(store, ids)) for (const job of jobs) present.set(job.json.id, job);
   return present;
 }
 
-/** Whether a job of the target stands for this one. A scheduler's jobs for the same instant are one job. */
-function isCopy({ json: other }: StoredJob, { json, hasChildren }: StoredJob): boolean {
-  if (json.repeatJobKey && json.repeatJobKey === other.repeatJobKey && !hasChildren) return true;
-  return (["timestamp", "name", "data", "attemptsMade", "parentKey"] as const).every(
-    (field) => other[field] === json[field],
-  );
+/** A scheduler's jobs for the same instant are one job. */
+function isSameRun({ json: other }: StoredJob, { json, hasChildren }: StoredJob): boolean {
+  return Boolean(json.repeatJobKey) && json.repeatJobKey === other.repeatJobKey && !hasChildren;
+}
+
+/** Compares only what never changes, because the application may already have updated the copy. */
+function looksAlike({ json: other }: StoredJob, { json }: StoredJob): boolean {
+  return other.timestamp === json.timestamp && other.name === json.name;
+}
+
+function idWanted({ from }: Route, { original, copy }: Candidate): Obstacle {
+  const message = `The job ${from.backend.toKey(original.json.id)} would get the id ${copy.json.id}, which another job of its queue has. Remove one of them, or pass another idPrefix.`;
+  return { reason: "id_taken", message };
 }
 
 function idTaken({ to }: Route, { json, state }: StoredJob): Obstacle {

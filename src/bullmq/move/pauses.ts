@@ -2,6 +2,7 @@
 // because a second run could not tell the first run's pause from the application's.
 import { createHash, randomUUID } from "node:crypto";
 import { MufakatError } from "../../client/errors.ts";
+import { JOURNAL_FIELDS } from "./copy-journal.ts";
 import type { Route } from "./routes.ts";
 import type { Store } from "./store.ts";
 
@@ -27,6 +28,7 @@ export async function pauseAll(routes: readonly Route[]): Promise<void> {
   );
   for (const { route, source, target } of metas) {
     route.wasInterrupted = MOVE in source;
+    route.journal.load(target);
     const mark = source[MOVED_TO] || randomUUID();
     await route.from.backend.setQueueMeta({ [MOVE]: move, [STAYS_PAUSED]: Number(isPaused(source)), [MOVED_TO]: mark });
     const settings = await settingsFor(route.to, source, target);
@@ -39,7 +41,7 @@ export async function pauseAll(routes: readonly Route[]): Promise<void> {
 export async function resumeAll(routes: readonly Route[]): Promise<void> {
   for (const { backend } of [...routes.map(({ to }) => to), ...routes.map(({ from }) => from)]) {
     if ((await backend.getQueueMetaField(STAYS_PAUSED)) === "0") await backend.pause(false);
-    await backend.removeQueueMetaFields([MOVE, STAYS_PAUSED]);
+    await backend.removeQueueMetaFields([MOVE, STAYS_PAUSED, ...JOURNAL_FIELDS]);
   }
 }
 

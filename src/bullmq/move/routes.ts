@@ -1,6 +1,7 @@
 // Which queue goes where, and what a job is called there.
 import type { JobJson } from "bullmq";
 import { whole } from "../numbers.ts";
+import { CopyJournal } from "./copy-journal.ts";
 import type { Store, WholeJob } from "./store.ts";
 import type { LeftJob } from "./types.ts";
 
@@ -18,12 +19,15 @@ export class Route {
   readonly leftSchedulers = new Map<string, Obstacle>();
   /** The ids of jobs whose flows have begun to move, and which must therefore follow. */
   readonly owed = new Set<string>();
+  readonly journal: CopyJournal;
 
   constructor(
     readonly from: Store,
     readonly to: Store,
     readonly idPrefix: string,
-  ) {}
+  ) {
+    this.journal = new CopyJournal(to);
+  }
 
   /** An automatic id needs a prefix, because the target hands out the same numbers. */
   newId(id: string): string {

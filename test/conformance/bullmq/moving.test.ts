@@ -115,6 +115,57 @@ describeMoves("jobs", DIRECTIONS, () => {
   });
 });
 
+describeMoves("jobs that look alike", DIRECTIONS, () => {
+  const timestamp = 1_000;
+
+  test("stay apart if an automatic id would become another's custom id", async () => {
+    await source.a.add("twin", {}, { timestamp });
+    await source.a.add("twin", {}, { timestamp, jobId: `${source.kind}-1` });
+    expect(await move()).toMatchObject({ moved: 1, left: [{ id: "1", reason: "id_taken" }] });
+    await move({ idPrefix: "other-" });
+    expect(await namesIn(target.a)).toEqual(["twin", "twin"]);
+  });
+
+  test.each([0, 1])("stay apart if they come from two sources, after %d interruptions", async (interruptions) => {
+    for (const queue of [source.a, source.b]) await queue.add("twin", {}, { timestamp });
+    await source.a.add("other", {});
+    await moveJobs([{ from: source.b, to: target.a }]);
+    if (interruptions > 0) await moveUntil(source.pairsTo(target), (writes) => COPY.test(writes.at(-1)!));
+    expect(await move()).toMatchObject({ moved: 1, left: [{ id: "1", reason: "id_taken" }] });
+    await move({ idPrefix: "other-" });
+    expect(await namesIn(target.a)).toEqual(["twin", "other", "twin"]);
+  });
+
+  test("are known as copies if a whole batch is in both stores", async () => {
+    await source.a.addBulk(Array.from({ length: limits.maxMovedJobs }, () => ({ name: "twin", data: {} })));
+    const copies = target.kind === "redis" ? 1 : limits.maxMovedJobs;
+    await moveUntil(source.pairsTo(target), (writes) => writes.filter((write) => COPY.test(write)).length === copies);
+    expect(await move()).toMatchObject({ moved: limits.maxMovedJobs, remaining: 0 });
+    expect(JSON.stringify(await target.a.getBackend().getQueueMeta())).not.toContain("copying");
+  });
+
+  test("are known as copies after the application has changed them in the target", async () => {
+    await source.a.add("only", "old", { delay: HOUR_MS });
+    await moveUntil(source.pairsTo(target), (writes) => COPY.test(writes.at(-1)!));
+    const copy = (await target.a.getJob(`${source.kind}-1`))!;
+    await copy.updateData("new");
+    await copy.changeDelay(2 * HOUR_MS);
+    await copy.promote();
+    await copy.changePriority({ priority: 3 });
+    expect(await move()).toMatchObject({ moved: 1, remaining: 0 });
+    expect(await target.a.getJobs()).toMatchObject([{ data: "new", priority: 3 }]);
+  });
+
+  test("are known as copies after two interruptions in different batches", async () => {
+    await source.a.add("later", {}, { delay: HOUR_MS });
+    await moveUntil(source.pairsTo(target), (writes) => COPY.test(writes.at(-1)!));
+    await source.a.add("now", {});
+    await moveUntil(source.pairsTo(target), (writes) => COPY.test(writes.at(-1)!));
+    expect(await move()).toMatchObject({ moved: 2, remaining: 0 });
+    expect(await target.a.count()).toBe(2);
+  });
+});
+
 describeMoves("active jobs", DIRECTIONS, () => {
   test("finish where they run, and their parent gets the result", async () => {
     await source.flows.add({ name: "parent", queueName: "a", children: [{ name: "child", queueName: "b" }] });
@@ -204,6 +255,20 @@ describeMoves("flows", DIRECTIONS, () => {
     await move({ onProgress: () => source.flows.add(flow) });
     expect(await target.a.count()).toBe(await target.b.getWaitingChildrenCount());
     expect(await source.a.count()).toBeGreaterThan(0);
+  });
+
+  test("stay whole if two of their jobs would get one id", async () => {
+    await source.flows.add({
+      name: "p",
+      queueName: "b",
+      opts: { jobId: "p" },
+      children: [{ name: "c", queueName: "b" }],
+    });
+    const parent = { id: "p", queue: source.b.qualifiedName };
+    await source.a.add("automatic", {}, { parent });
+    await source.a.add("custom", {}, { parent, jobId: `${source.kind}-1` });
+    expect(await move()).toMatchObject({ moved: 0, remaining: 2 });
+    expect(await move({ idPrefix: "other-" })).toMatchObject({ moved: 2, remaining: 0 });
   });
 
   test("stay whole if one of their queues is not listed", async () => {
@@ -352,6 +417,22 @@ describeMoves("odd data", [["redis", "mufakat"]], () => {
     await (await source.a.add("only", {})).log("row");
     expect(await move()).toMatchObject({ left: [{ reason: "refused", message: expect.stringContaining("is full") }] });
     expect([await target.a.count(), await target.a.isPaused()]).toEqual([0, false]);
+  });
+
+  test("in a new copy stops the move before the original is removed", async () => {
+    const backend = target.a.getBackend() as unknown as JobBackend;
+    const transfer = backend.transfer.bind(backend);
+    const damage = spyOn(backend, "transfer").mockImplementation(async (step) => {
+      const result = await transfer(step);
+      if (step.type === "job") await (await target.a.getJob(step.job.id))!.updateData("new");
+      return result;
+    });
+    await source.a.add("only", "old");
+    expect(await refusalOf(move())).toContain("has changed during its move");
+    expect([await source.a.count(), await source.a.isPaused()]).toEqual([1, true]);
+    damage.mockRestore();
+    await move();
+    expect(await target.a.getJobs()).toMatchObject([{ data: "old" }]);
   });
 
   test("of BullMQ 5 moves from its list of paused jobs, and its repeatable jobs are reported", async () => {

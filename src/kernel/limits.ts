@@ -190,6 +190,8 @@ export const limits = {
   /** The jobs that `moveJobs` holds in memory at once, and about how many bytes of their data. */
   maxMovedJobs: 250,
   maxMovedBytes: 8 * 1024 * 1024,
+  /** The batches whose copies `moveJobs` recognizes after interruptions. An older copy is reported as `id_taken`. */
+  maxInterruptedBatches: 8,
   /** The entries in the list of what `moveJobs` has left in a queue. */
   maxListedLeftJobs: 1_000,
 

@@ -5,11 +5,9 @@ import type { Store, StoredJob } from "./store.ts";
 const MARK_LENGTH = 8;
 /** A value in a queue's metadata may be as long as an id. */
 const MARKS_PER_FIELD = Math.floor(limits.maxJobIdBytes / (MARK_LENGTH + 1));
-/** Each interruption can leave a batch behind. A copy from an older batch than these is reported as `id_taken`. */
-const KEPT_BATCHES = 8;
 
 export const JOURNAL_FIELDS: readonly string[] = Array.from(
-  { length: Math.ceil((KEPT_BATCHES * limits.maxMovedJobs) / MARKS_PER_FIELD) },
+  { length: Math.ceil((limits.maxInterruptedBatches * limits.maxMovedJobs) / MARKS_PER_FIELD) },
   (_, at) => `mufakat.copying.${at}`,
 );
 

@@ -10,6 +10,7 @@ import {
 } from "../../../src/jobs/fields.ts";
 import type { ListSubject } from "../../../src/jobs/listing-fields.ts";
 import type { JobQuestion } from "../../../src/jobs/questions.ts";
+import type { TransferStep } from "../../../src/jobs/transfer-fields.ts";
 import type { Prng } from "../../../src/kernel/prng.ts";
 import { bytes, newJob, type TestTable } from "./test-table.ts";
 
@@ -25,6 +26,8 @@ export class RandomJobs {
   command(): JobCommand {
     const { prng } = this;
     const [queue, wallMs, roll] = [this.queue(), this.ms(), prng.int(100)];
+    const isPaused = this.jobs.table.tables.queues.get(0, `bull:${queue}`)?.head.isPaused;
+    if (prng.chance(isPaused ? 0.4 : 0.02)) return { type: "transfer", queue, step: this.transferStep(queue) };
     if (roll < 6) return this.ofFlow(queue, wallMs);
     if (roll < 22) return { type: "add", wallMs, jobs: Array.from({ length: prng.int(4) }, () => this.job()) };
     if (roll < 40) return { type: "claim", queue, wallMs, claim: this.claim() };
@@ -54,6 +57,7 @@ export class RandomJobs {
     });
     return prng.pick<JobQuestion>([
       { type: "list", queue, of, ...ranks, cursor },
+      { type: "export", queue, ids: [id, this.id()], scheduler: "s" },
       { type: "clientEntries", queue, id: this.maybe(id) },
       { type: "queues", startsWith: "", after: "", limit: prng.int(3), wallMs },
       { type: "failures", queue, limit: prng.int(3) },
@@ -71,6 +75,25 @@ export class RandomJobs {
       { type: "work", queue, wallMs, knownDueMs: this.ms() },
       { type: "events", queue, after: this.maybe(this.count()) },
       { type: "cancellations", queue, after: this.count() },
+    ]);
+  }
+
+  private transferStep(queue: string): TransferStep {
+    const { prng } = this;
+    const id = this.idIn(queue, prng.pick(JOB_STATES));
+    const original = this.jobs.job(id, queue);
+    const { name, data, group, parent } = this.job();
+    if (original !== undefined && original.state !== "active" && this.flag()) {
+      return { type: "job", job: { ...original, id: this.id() || "copy", parent }, group, atMs: this.ms() };
+    }
+    const timing = { everyMs: this.maybe(this.ms() || 1), offsetMs: this.maybe(this.ms()), startMs: undefined };
+    return prng.pick<TransferStep>([
+      { type: "log", id, index: prng.int(2), row: data },
+      { type: "child", id, child: { queue: this.queue(), id: this.id() }, kind: prng.pick(CHILD_KINDS), value: data },
+      { type: "hold", id, ttlMs: this.ms(), successor: this.maybe(this.job()) },
+      { type: "scheduler", id: "s", nextMs: this.ms(), iterations: this.ms(), name, data, details: data, ...timing },
+      { type: "dropJob", id, timestamp: original?.timestamp ?? 0, maxPending: this.count() },
+      { type: "dropScheduler", id: "s" },
     ]);
   }
 
@@ -162,7 +185,7 @@ export class RandomJobs {
       sweep,
       sweep,
       { type: "obliterate", queue, force: this.flag() },
-      { type: "pause", queue, paused: prng.chance(0.2) },
+      { type: "pause", queue, paused: prng.chance(0.5) },
       {
         type: "setMeta",
         queue,

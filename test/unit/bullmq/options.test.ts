@@ -18,7 +18,8 @@ test("one refused job keeps a whole list or flow from being added", async () => 
     await failure(app.queue().addBulk([...jobs(2), ...jobs(1, opts)])),
     await failure(app.flows().add({ ...node, children: [node, { ...node, opts }] })),
   ];
-  for (const { message } of errors) expect(message).toBe("A job's timestamp must be in milliseconds since 1970, not -1.");
+  for (const { message } of errors)
+    expect(message).toBe("A job's timestamp must be in milliseconds since 1970, not -1.");
   expect(app.sent("add")).toEqual([]);
 });
 

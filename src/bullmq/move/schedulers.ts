@@ -1,6 +1,7 @@
 // A scheduler moves as it is stored, so it keeps its count and its rhythm. Its next job then moves like any other.
 import { inspect, isFinished, refused } from "./copy.ts";
 import type { Obstacle, Route } from "./routes.ts";
+import type { StoredScheduler } from "./store.ts";
 
 const LEGACY: Obstacle = {
   reason: "legacy_repeat",
@@ -18,7 +19,9 @@ export async function moveScheduler(routes: readonly Route[], route: Route, id: 
 
   // BullMQ too knows a scheduler from a repeatable job by its count of iterations.
   let obstacle = "ic" in scheduler.fields ? undefined : LEGACY;
-  if (job !== undefined && !isFinished(job)) obstacle ??= (await inspect(routes, route, [job]))[0]?.obstacle;
+  if (job !== undefined && !isFinished(job)) {
+    obstacle ??= (await inspect(routes, route, [job]))[0]?.obstacle ?? (await findConflict(route, scheduler));
+  }
   const refusal = obstacle === undefined ? await to.putScheduler(scheduler) : undefined;
   if (refusal !== undefined) obstacle = refused(refusal.message);
   if (obstacle !== undefined) {
@@ -34,4 +37,25 @@ export async function moveScheduler(routes: readonly Route[], route: Route, id: 
   }
   await from.dropScheduler(id);
   route.schedulers += 1;
+}
+
+/** Finds why the target's scheduler of the same id cannot take over from one whose latest job is unfinished. */
+async function findConflict(
+  { to, wasInterrupted }: Route,
+  { id, nextMs }: StoredScheduler,
+): Promise<Obstacle | undefined> {
+  const other = await to.readScheduler(id);
+  // An interrupted move may have copied the scheduler, and not yet its job.
+  if (other === undefined || (wasInterrupted && other.nextMs === nextMs)) return undefined;
+  const [next] = await to.read([`repeat:${id}:${other.nextMs}`]);
+  if (next === undefined || isFinished(next)) {
+    const message = `The target's scheduler ${id} has ended, and this one has not. Remove one of them with removeJobScheduler.`;
+    return { reason: "id_taken", message };
+  }
+  const { ic: iterations, every } = other.fields;
+  const isInStep = !every || (other.nextMs - nextMs) % Number(every) === 0;
+  const mayHaveRun = isInStep && Number(iterations) > 1 && nextMs < Math.min(other.nextMs, Date.now());
+  if (!mayHaveRun || (await to.read([`repeat:${id}:${nextMs}`]))[0] !== undefined) return undefined;
+  const message = `The target's scheduler ${id} may already have run the job that is due here. Remove the scheduler and that job from the source.`;
+  return { reason: "id_taken", message };
 }

@@ -332,6 +332,31 @@ describeMoves("schedulers", DIRECTIONS, () => {
       expect(await namesIn(target.a, "delayed")).toEqual(["new"]);
     },
   );
+
+  async function runInTarget(): Promise<void> {
+    const job = await target.take("a");
+    await job.moveToCompleted("done", job.token!, false);
+  }
+
+  test("stay with a due job that the target may have run and removed", async () => {
+    for (const { a } of [source, target]) {
+      await a.upsertJobScheduler("s", { pattern: "0 9 1 1 *" }, { opts: { removeOnComplete: true } });
+    }
+    setSystemTime((await source.a.getJobScheduler("s"))!.next! + 1_000);
+    await runInTarget();
+    expect((await move()).left.map(({ reason }) => reason)).toEqual(["id_taken", "id_taken"]);
+    await source.a.removeJobScheduler("s");
+    expect([(await move()).remaining, await target.a.count()]).toEqual([0, 1]);
+  });
+
+  test("do not give way to one of the target that has ended", async () => {
+    await source.a.upsertJobScheduler("s", { pattern: "0 9 1 1 *" }, { name: "live" });
+    await target.a.upsertJobScheduler("s", { every: HOUR_MS, limit: 1 });
+    await runInTarget();
+    expect((await move()).left[0]).toMatchObject({ type: "scheduler", reason: "id_taken" });
+    await target.a.removeJobScheduler("s");
+    expect([(await move()).remaining, await namesIn(target.a, "delayed")]).toEqual([0, ["live"]]);
+  });
 });
 
 describeMoves("queues", DIRECTIONS, () => {

@@ -192,6 +192,8 @@ export const limits = {
   maxMovedBytes: 8 * 1024 * 1024,
   /** The batches whose copies `moveJobs` recognizes after interruptions. An older copy is reported as `id_taken`. */
   maxInterruptedBatches: 8,
+  /** The jobs that a pass of `moveJobs` takes from a list, beyond the number that its queue had at the start. */
+  maxLateMovedJobs: 20,
   /** The entries in the list of what `moveJobs` has left in a queue. */
   maxListedLeftJobs: 1_000,
 

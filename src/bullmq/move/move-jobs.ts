@@ -14,7 +14,7 @@ import type { LeftJob, MoveOptions, MoveProgress, MoveReport, QueuePair } from "
 /** Twice BullMQ's default `lockDuration`, so that the locks of a killed worker end within it. */
 const ACTIVE_TIMEOUT_MS = 60_000;
 const POLL_MS = 100;
-/** Later passes move what was added or became due meanwhile. They are few, so a busy producer cannot prolong the pause. */
+/** Later passes move what was added or became due meanwhile. */
 const MAX_PASSES = 3;
 
 const SCHEDULERS_AND_JOBS = ["repeat", ...LISTS] as const;
@@ -52,10 +52,15 @@ export async function moveJobs(pairs: readonly QueuePair[], options: MoveOptions
   await pauseAll(routes);
   const deadlineMs = performance.now() + activeTimeoutMs;
   for (const route of routes) await awaitWorkers(route, deadlineMs, notify);
+  // The backlog bounds each pass. Otherwise a producer that is faster than the move would make each longer than the last.
+  const backlogs = await Promise.all(
+    routes.map(async (route) => ({ route, size: await countJobs(route.from, SCHEDULERS_AND_JOBS) })),
+  );
   for (let pass = 0, foundWork = true; foundWork && pass < MAX_PASSES; pass++) {
     foundWork = false;
-    for (const route of routes) {
-      for (const list of SCHEDULERS_AND_JOBS) if (await moveList(routes, route, list, notify)) foundWork = true;
+    for (const { route, size } of backlogs) {
+      const most = size + limits.maxLateMovedJobs;
+      for (const list of SCHEDULERS_AND_JOBS) if (await moveList(routes, route, list, most, notify)) foundWork = true;
     }
   }
   await moveOwed(routes);
@@ -78,17 +83,19 @@ async function awaitWorkers(route: Route, deadlineMs: number, notify: Notify): P
   }
 }
 
-/** Moves about as many entries as the list has now, from its front. @returns whether it tried any */
+/** Moves as many entries as the list has now, up to `most`, from its front. @returns whether it tried any */
 async function moveList(
   routes: readonly Route[],
   route: Route,
   list: List | "repeat",
+  most: number,
   notify: Notify,
 ): Promise<boolean> {
   const left = list === "repeat" ? route.leftSchedulers : route.leftJobs;
   let foundWork = false;
-  for (let unread = await countJobs(route.from, [list]), start = 0; unread > 0; unread -= limits.maxMovedJobs) {
-    const page = await listIds(route.from, list, start);
+  const count = Math.min(await countJobs(route.from, [list]), most);
+  for (let unread = count, start = 0; unread > 0; unread -= limits.maxMovedJobs) {
+    const page = (await listIds(route.from, list, start)).slice(0, unread);
     const ids = page.filter((id) => !left.has(id));
     if (list === "repeat") await Promise.all(ids.map((id) => moveScheduler(routes, route, id)));
     else await moveListed(routes, route, ids);

@@ -103,6 +103,14 @@ describeMoves("jobs", DIRECTIONS, () => {
     expect(await target.a.getJobState("late.4")).toBe("waiting");
   });
 
+  test("do not keep the target paused while a producer is faster than the move", async () => {
+    await source.a.add("first", {});
+    const late = Array.from({ length: 300 }, () => ({ name: "late", data: {} }));
+    const { moved, left } = await move({ onProgress: () => source.a.addBulk(late) });
+    expect(moved).toBeLessThan(100);
+    expect([left[0]!.reason, await target.a.isPaused()]).toEqual(["added", false]);
+  });
+
   test("hold their deduplication ids, but move also if the target holds them", async () => {
     await source.a.add("throttled", {}, { deduplication: { id: "x", ttl: HOUR_MS } });
     await source.a.add("plain", {}, { deduplication: { id: "y" } });

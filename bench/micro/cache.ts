@@ -4,7 +4,7 @@ import { Lines } from "../../src/cache/lines.ts";
 import { CacheHost, homeRing } from "../../src/engine/cache/cache-host.ts";
 import { EngineCache } from "../../src/engine/cache/engine-cache.ts";
 import { systemClock } from "../../src/io/clocks.ts";
-import { changedRoster, emptyRoster } from "../../src/kernel/roster.ts";
+import { changedRoster, emptyRoster } from "../../src/control/roster.ts";
 import { CacheCluster } from "../../test/support/cache/cache-cluster.ts";
 
 const value = { body: new Uint8Array(100), contentType: "application/json" };

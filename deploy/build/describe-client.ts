@@ -13,7 +13,7 @@ import type { JsonPlaces } from "../../src/client/json.ts";
 import type { Route } from "../../src/client/transport.ts";
 import { limits } from "../../src/kernel/limits.ts";
 import { root } from "./command.ts";
-import { QUEUE_SETTINGS } from "../../src/kernel/queue-settings.ts";
+import { QUEUE_SETTINGS } from "../../src/queue/queue-settings.ts";
 
 /** The operations of each generated file, by the prefix of their names. */
 const FILES = {

@@ -1,6 +1,6 @@
 import { z } from "zod";
 import { CORRECTIONS_LEVEL, MEMBERSHIP_LEVEL } from "../kernel/feature-level.ts";
-import { isWildcard, readHostPort } from "../kernel/addresses.ts";
+import { isWildcard, readHostPort } from "../text/addresses.ts";
 import { limits } from "../kernel/limits.ts";
 import { integer, Switch } from "./names.ts";
 import { operation } from "./operation.ts";

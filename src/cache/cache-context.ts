@@ -1,4 +1,4 @@
-import type { Member, Roster } from "../kernel/roster.ts";
+import type { Member, Roster } from "../control/roster.ts";
 import { Homes, type ChooseHome } from "./homes.ts";
 import type { Change, Outcome } from "./line.ts";
 import type { CacheBounds } from "./lines.ts";

@@ -1,6 +1,6 @@
 import { assert } from "../kernel/assert.ts";
 import type { Position } from "./log-memory.ts";
-import type { Roster } from "../kernel/roster.ts";
+import type { Roster } from "../control/roster.ts";
 import type { Loaded } from "./directory-entry.ts";
 import { Directory } from "./directory.ts";
 import type { Change, SeenLine } from "./line.ts";

@@ -1,4 +1,4 @@
-import type { Member } from "../kernel/roster.ts";
+import type { Member } from "../control/roster.ts";
 import type { DirectoryEvent, DirectoryState } from "./directory-table.ts";
 import type { Condition, FilledBy, SentCopy, ToHome } from "./messages.ts";
 import type { Packing, PackedRef } from "./packed-entries.ts";

@@ -1,5 +1,5 @@
 import { assert, unreachable } from "../kernel/assert.ts";
-import type { Member } from "../kernel/roster.ts";
+import type { Member } from "../control/roster.ts";
 import {
   bitOf,
   clearedEvent,

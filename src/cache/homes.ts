@@ -1,5 +1,5 @@
 import { assert } from "../kernel/assert.ts";
-import type { Member, Roster } from "../kernel/roster.ts";
+import type { Member, Roster } from "../control/roster.ts";
 import type { NodeId } from "./messages.ts";
 
 /** Picks a key's home. It must depend only on the key and the set of nodes, and move few keys when the set changes. */

@@ -2,7 +2,7 @@ import type { BlockRestoration } from "../kernel/block-restoration.ts";
 import { decodeWallTime, RESTORE_LEVEL } from "../kernel/feature-level.ts";
 import { Hash } from "../kernel/hash.ts";
 import { limits } from "../kernel/limits.ts";
-import { decodeRosterEntry } from "../kernel/roster.ts";
+import { decodeRosterEntry } from "./roster.ts";
 import { cancelWait, retire, revokeGrant } from "../locks/cancel.ts";
 import { hashLockState } from "../locks/digest.ts";
 import { expire } from "../locks/expiry.ts";

@@ -1,4 +1,4 @@
-import { DAY_MS, EPOCH_MS, GENERATION_STEP, LAST_CLOCK_GENERATION, numberAt } from "../kernel/clock-numbers.ts";
+import { DAY_MS, EPOCH_MS, GENERATION_STEP, LAST_CLOCK_GENERATION, numberAt } from "../machine/clock-numbers.ts";
 import { RESTORE_LEVEL } from "../kernel/feature-level.ts";
 import { limits } from "../kernel/limits.ts";
 import { limitReached } from "../machine/types.ts";

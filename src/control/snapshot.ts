@@ -1,6 +1,6 @@
 import type { SnapshotFormat } from "../kernel/block-restoration.ts";
 import { CONTINUITY_LEVEL, MOMENT_LEVEL, RESTORE_LEVEL } from "../kernel/feature-level.ts";
-import { readRoster, writeRoster } from "../kernel/roster.ts";
+import { readRoster, writeRoster } from "./roster.ts";
 import { id } from "../locks/fields.ts";
 import { readCounters, writeCounters } from "../locks/snapshot/counters.ts";
 import { readLockTables, writeLockTables } from "../locks/snapshot/tables.ts";

@@ -1,4 +1,4 @@
-import { emptyRoster } from "../kernel/roster.ts";
+import { emptyRoster } from "./roster.ts";
 import type { LockOperation } from "../locks/records.ts";
 import type { LockError } from "../locks/results.ts";
 import { LockState, type LockTypes } from "../locks/state.ts";

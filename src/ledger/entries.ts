@@ -1,6 +1,6 @@
 import { ByteWriter } from "../kernel/bytes.ts";
 import { type Digest, type Sha256, writeDigest } from "../kernel/digest.ts";
-import { merkleLeaf } from "../kernel/merkle.ts";
+import { merkleLeaf } from "../pbft/merkle.ts";
 
 /** An executed request. */
 export interface LedgerEntry {

@@ -1,5 +1,5 @@
 import type { Sha256 } from "../kernel/digest.ts";
-import { merkleNode } from "../kernel/merkle.ts";
+import { merkleNode } from "../pbft/merkle.ts";
 import type { InclusionProof } from "./proof.ts";
 
 /**

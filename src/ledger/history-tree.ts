@@ -1,6 +1,6 @@
 import type { ByteReader, ByteWriter } from "../kernel/bytes.ts";
 import { DIGEST_BYTES, type Sha256 } from "../kernel/digest.ts";
-import { merkleNode } from "../kernel/merkle.ts";
+import { merkleNode } from "../pbft/merkle.ts";
 
 /**
  * The Merkle tree over all executed batches (RFC 9162 §2.1). It keeps only the O(log n) roots of its full subtrees.

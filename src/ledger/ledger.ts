@@ -1,7 +1,7 @@
 import { assert } from "../kernel/assert.ts";
 import { ByteReader, ByteWriter, demand } from "../kernel/bytes.ts";
 import type { Digest, Sha256 } from "../kernel/digest.ts";
-import { merkleRoot } from "../kernel/merkle.ts";
+import { merkleRoot } from "../pbft/merkle.ts";
 import { requestLeaf } from "../pbft/content.ts";
 import type { Application } from "../pbft/options.ts";
 import type { Batch, Bundle, Client, ReplicaId, PbftRequest } from "../pbft/types.ts";

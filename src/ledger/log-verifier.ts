@@ -1,4 +1,4 @@
-import { merkleRoot } from "../kernel/merkle.ts";
+import { merkleRoot } from "../pbft/merkle.ts";
 import type { CommitCertificate, ExecutedCertificate, Batch } from "../pbft/types.ts";
 import { batchLeaf, type LedgerEntry, resultLeaf } from "./entries.ts";
 import { HistoryTree } from "./history-tree.ts";

@@ -1,6 +1,6 @@
 import { assert } from "../kernel/assert.ts";
 import type { Sha256 } from "../kernel/digest.ts";
-import { type MerkleLevels, merkleLevels, pathIn } from "../kernel/merkle.ts";
+import { type MerkleLevels, merkleLevels, pathIn } from "../pbft/merkle.ts";
 import { bundleLeaf } from "../pbft/content.ts";
 import type { CommitCertificate, ExecutedCertificate, ReplicaId, PbftRequest } from "../pbft/types.ts";
 import { resultLeaf } from "./entries.ts";

@@ -1,5 +1,5 @@
 import type { Digest, Sha256 } from "../kernel/digest.ts";
-import { rootOfPath } from "../kernel/merkle.ts";
+import { rootOfPath } from "../pbft/merkle.ts";
 import { batchDigest, bundleDigest, bundleLeaf, requestLeaf } from "../pbft/content.ts";
 import { Certificates } from "../pbft/certificates.ts";
 import { type SignatureCheck, RequiredSignatures } from "../pbft/required-signatures.ts";

@@ -1,4 +1,4 @@
-import { GENERATION_STEP } from "../kernel/clock-numbers.ts";
+import { GENERATION_STEP } from "../machine/clock-numbers.ts";
 import { CORRECTIONS_LEVEL, FIRST_FEATURE_LEVEL } from "../kernel/feature-level.ts";
 import { hashText } from "../kernel/hash-table.ts";
 import { Deadlines } from "../machine/deadlines.ts";

@@ -1,6 +1,6 @@
 import { ByteWriter } from "../kernel/bytes.ts";
 import { type Digest, type Sha256, writeDigest } from "../kernel/digest.ts";
-import { merkleLeaf, merkleRoot } from "../kernel/merkle.ts";
+import { merkleLeaf, merkleRoot } from "./merkle.ts";
 import type { Batch, BatchHeader, Bundle, Outcome, PbftRequest } from "./types.ts";
 
 /**

@@ -3,7 +3,7 @@ import { type ByteReader, type ByteWriter, demand } from "../kernel/bytes.ts";
 import { FIRST_FEATURE_LEVEL, MOMENT_LEVEL } from "../kernel/feature-level.ts";
 import type { Hash } from "../kernel/hash.ts";
 import { limits } from "../kernel/limits.ts";
-import { MESSAGE_ATTRIBUTES, type MessageAttributes, withAttributes } from "../kernel/message-attributes.ts";
+import { MESSAGE_ATTRIBUTES, type MessageAttributes, withAttributes } from "./message-attributes.ts";
 import { type Field, storedAs, string, text } from "../machine/fields.ts";
 
 // The format of a message's attributes: a byte with one bit for each, then those that are present. A message without

@@ -1,4 +1,4 @@
-import type { QueueSettings } from "../kernel/queue-settings.ts";
+import type { QueueSettings } from "./queue-settings.ts";
 
 /** Jitter in both directions, so that messages that failed together are not redelivered together. */
 const JITTER_PERCENT = 25;

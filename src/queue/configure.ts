@@ -1,4 +1,4 @@
-import type { QueueSettings } from "../kernel/queue-settings.ts";
+import type { QueueSettings } from "./queue-settings.ts";
 import { flag, name } from "../machine/fields.ts";
 import { changeQueue, command } from "./command.ts";
 import type { Queue } from "./queue.ts";

@@ -4,7 +4,7 @@ import { crc32c } from "../kernel/crc32c.ts";
 import { MOMENT_LEVEL, WORKER_LEVEL } from "../kernel/feature-level.ts";
 import type { Hash } from "../kernel/hash.ts";
 import { limits } from "../kernel/limits.ts";
-import { withAttributes } from "../kernel/message-attributes.ts";
+import { withAttributes } from "./message-attributes.ts";
 import { readPositive, readUpTo, writePositive, writeUpTo } from "../machine/codec.ts";
 import { between, type Field, flag, joined, name, optional, positive, struct, text, upTo } from "../machine/fields.ts";
 import { attributes, hashAttributes } from "./attributes.ts";

@@ -1,4 +1,4 @@
-import { numberAt } from "../kernel/clock-numbers.ts";
+import { numberAt } from "../machine/clock-numbers.ts";
 import { limits } from "../kernel/limits.ts";
 import type { MoveVerdict } from "./move-fields.ts";
 import type { Queue } from "./queue.ts";

@@ -1,5 +1,5 @@
 import { ByteReader, ByteWriter, demand } from "../kernel/bytes.ts";
-import type { MessageAttributes } from "../kernel/message-attributes.ts";
+import type { MessageAttributes } from "./message-attributes.ts";
 import type { KeptPages } from "../kernel/snapshot-pages.ts";
 import { attributeBits, readAttributes, REASON_BIT, writeAttributes } from "./attributes.ts";
 import { type Body, bytesOf } from "./bodies.ts";

@@ -1,4 +1,4 @@
-import { numberAt } from "../kernel/clock-numbers.ts";
+import { numberAt } from "../machine/clock-numbers.ts";
 import { MOMENT_LEVEL, RESTORE_LEVEL } from "../kernel/feature-level.ts";
 import { limits } from "../kernel/limits.ts";
 import { type Field, list, name, type Values, varint } from "../machine/fields.ts";

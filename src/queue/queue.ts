@@ -11,7 +11,7 @@ import { ReadyMessages } from "./ready.ts";
 import { type DedupeRecord, type Expiry, type Group, Message, type Receiver, type Subscription } from "./records.ts";
 import type { Retention } from "./retention.ts";
 import { DEFAULT_SETTINGS, isDefault } from "./settings.ts";
-import type { QueueSettings } from "../kernel/queue-settings.ts";
+import type { QueueSettings } from "./queue-settings.ts";
 import type { MessageState, Schedule, StoredRecord } from "./types.ts";
 
 /** Totals since the queue was created. */

@@ -1,6 +1,6 @@
 import type { Queue } from "./queue.ts";
 import type { QueueState } from "./state.ts";
-import type { QueueSettings } from "../kernel/queue-settings.ts";
+import type { QueueSettings } from "./queue-settings.ts";
 
 // The delivery rate limit: `RateLog` from `CORRECTIONS_LEVEL` on, and the legacy limiter below it.
 

@@ -1,6 +1,6 @@
 import { SQS_LEVEL } from "../kernel/feature-level.ts";
 import { limits } from "../kernel/limits.ts";
-import { withAttributes } from "../kernel/message-attributes.ts";
+import { withAttributes } from "./message-attributes.ts";
 import { between, name, optional, upTo, type Values } from "../machine/fields.ts";
 import { limitReached } from "../machine/types.ts";
 import { bytesOf } from "./bodies.ts";
@@ -15,7 +15,7 @@ import { DEFAULT_SETTINGS, isLastAttempt } from "./settings.ts";
 import type { QueueState } from "./state.ts";
 import { isHeldBack, needsNewRequest } from "./suspects.ts";
 import { changes } from "./transitions.ts";
-import type { QueueSettings } from "../kernel/queue-settings.ts";
+import type { QueueSettings } from "./queue-settings.ts";
 
 /** The fields that a receive and a subscribe share. */
 export const receiveFields = {

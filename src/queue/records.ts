@@ -1,7 +1,7 @@
 import { type Hashed, hashNumber } from "../kernel/hash-table.ts";
 import type { HeapElement } from "../kernel/heap.ts";
 import { type Linked, LinkedList } from "../kernel/linked-list.ts";
-import type { MessageAttributes } from "../kernel/message-attributes.ts";
+import type { MessageAttributes } from "./message-attributes.ts";
 import type { Timed } from "../machine/deadlines.ts";
 import { type IngressRecord, KeyRecord, OperationWindow } from "../machine/deduplication.ts";
 import type { AdmittedOperation } from "../machine/types.ts";

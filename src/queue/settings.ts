@@ -1,6 +1,6 @@
 import { demand } from "../kernel/bytes.ts";
 import { FIRST_FEATURE_LEVEL } from "../kernel/feature-level.ts";
-import { QUEUE_SETTINGS, type QueueSettings, type SettingKey, settingKey } from "../kernel/queue-settings.ts";
+import { QUEUE_SETTINGS, type QueueSettings, type SettingKey, settingKey } from "./queue-settings.ts";
 import { between, type Field } from "../machine/fields.ts";
 
 const SETTINGS = QUEUE_SETTINGS.map((setting, index) => ({

@@ -1,4 +1,4 @@
-import type { MessageAttributes } from "../kernel/message-attributes.ts";
+import type { MessageAttributes } from "./message-attributes.ts";
 
 /** Types shared by all queue backends. Their snake_case wire forms are in `api/`. Durations are integer ms. */
 

@@ -1,5 +1,5 @@
 import { limits } from "../kernel/limits.ts";
-import { type MessageAttributes, withAttributes } from "../kernel/message-attributes.ts";
+import { type MessageAttributes, withAttributes } from "./message-attributes.ts";
 import { bytesOf } from "./bodies.ts";
 import type { PagedList } from "./paged-list.ts";
 import { COUNTERS, type Queue, type QueueCounters } from "./queue.ts";
@@ -7,7 +7,7 @@ import { Message } from "./records.ts";
 import { DEFAULT_SETTINGS } from "./settings.ts";
 import type { Found } from "./single.ts";
 import type { QueueState } from "./state.ts";
-import type { QueueSettings } from "../kernel/queue-settings.ts";
+import type { QueueSettings } from "./queue-settings.ts";
 import type { DeadReason, MessageState, QueueStatistics, Schedule, ScheduleView, WorkerView } from "./types.ts";
 
 /** A queue, read from one replica's state. */

@@ -2,7 +2,7 @@ import { assert, unreachable } from "../kernel/assert.ts";
 import { accepted, answerToLowerTerm, refused } from "./replies.ts";
 import { Ballot, Election, isCandidate, successionTimeoutMs } from "./election.ts";
 import { encodeConfiguration } from "./configuration.ts";
-import { firstTermOf } from "../kernel/group-generation.ts";
+import { firstTermOf } from "./group-generation.ts";
 import {
   Leadership,
   type MayWait,

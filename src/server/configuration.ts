@@ -1,7 +1,7 @@
 import type { Adversaries } from "./ledger/ledger-service.ts";
 import type { LedgerIdentity } from "./ledger/genesis.ts";
 import type { RedisAddress } from "../io/redis/address.ts";
-import type { HostPort } from "../kernel/addresses.ts";
+import type { HostPort } from "../text/addresses.ts";
 import type { OutsideFiles } from "./tls/outside-certificate.ts";
 
 export const DEFAULT_CLUSTER_NAME = "mufakat";

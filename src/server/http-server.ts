@@ -3,7 +3,7 @@ import { stoppingError } from "../api/connection.ts";
 import { ApiError } from "../api/errors.ts";
 import { isSqsRequest, sqsErrorResponse } from "../api/sqs/replies.ts";
 import { listenOnAnyFamily } from "../io/any-family.ts";
-import type { HostPort } from "../kernel/addresses.ts";
+import type { HostPort } from "../text/addresses.ts";
 import { limits } from "../kernel/limits.ts";
 import { PassingStartError, StartError } from "../kernel/start-error.ts";
 import type { AcceptSocket, RequestControls, SocketHandler } from "./request-controls.ts";

@@ -4,7 +4,7 @@ import { systemClock } from "../io/clocks.ts";
 import { type DataDirectory, explainFailure } from "../io/disk/data-directory.ts";
 import { SHARD_REPLICAS } from "../io/disk/directory-identity.ts";
 import { EventLoopTurns } from "../io/turns.ts";
-import type { HostPort } from "../kernel/addresses.ts";
+import type { HostPort } from "../text/addresses.ts";
 import { assert } from "../kernel/assert.ts";
 import type { Configuration, GroupId, ReplicaId } from "../raft/types.ts";
 import type { CreateApplication } from "./application.ts";

@@ -1,4 +1,4 @@
-import type { HostPort } from "../kernel/addresses.ts";
+import type { HostPort } from "../text/addresses.ts";
 import type { NodeConfiguration } from "./configuration.ts";
 
 /** The result of a reload, as names of settings. */

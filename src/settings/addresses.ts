@@ -1,5 +1,5 @@
 /** Parses addresses, node names and member lists. */
-import { formatHostPort, type HostPort, isWildcard, readHostPort } from "../kernel/addresses.ts";
+import { formatHostPort, type HostPort, isWildcard, readHostPort } from "../text/addresses.ts";
 import { StartError } from "../kernel/start-error.ts";
 import type { Setting } from "./settings.ts";
 import { nodeSettings } from "./definitions.ts";

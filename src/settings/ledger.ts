@@ -1,4 +1,4 @@
-import { type HostPort, isLoopback } from "../kernel/addresses.ts";
+import { type HostPort, isLoopback } from "../text/addresses.ts";
 import { StartError } from "../kernel/start-error.ts";
 import type { NodeConfiguration } from "../server/configuration.ts";
 import { readLedgerIdentity } from "../server/ledger/genesis.ts";

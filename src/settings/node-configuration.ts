@@ -1,4 +1,4 @@
-import { formatHostPort, type HostPort, isLoopback, isWildcard } from "../kernel/addresses.ts";
+import { formatHostPort, type HostPort, isLoopback, isWildcard } from "../text/addresses.ts";
 import { limits } from "../kernel/limits.ts";
 import { StartError } from "../kernel/start-error.ts";
 import { type NodeConfiguration, type SecurityConfiguration } from "../server/configuration.ts";

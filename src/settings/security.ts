@@ -1,7 +1,7 @@
 /** Reads the settings for TLS and tokens. */
 import { existsSync } from "node:fs";
 import { dirname, join } from "node:path";
-import { formatHostPort, type HostPort, isLoopback } from "../kernel/addresses.ts";
+import { formatHostPort, type HostPort, isLoopback } from "../text/addresses.ts";
 import { StartError } from "../kernel/start-error.ts";
 import { ACCESS_FILE, type SecurityConfiguration, SQS_KEY_FILE, tlsFileName } from "../server/configuration.ts";
 import { checkToken, readTokenFile } from "../server/outgoing/credentials.ts";

@@ -6,7 +6,7 @@ import { asyncDispose } from "../client/dispose.ts";
 import { inRange, MufakatError } from "../client/errors.ts";
 import { readOptions, withOwnMembers } from "../client/options.ts";
 import { isPromise, readNumber, wrongValue } from "../client/values.ts";
-import { formatHostPort } from "../kernel/addresses.ts";
+import { formatHostPort } from "../text/addresses.ts";
 import { limits } from "../kernel/limits.ts";
 import { MemoryClock } from "./memory-clock.ts";
 import { ADDRESS, type MemoryNode, startMemoryNode } from "./memory-node.ts";

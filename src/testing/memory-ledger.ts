@@ -5,7 +5,7 @@ import { ledgerTiming } from "../engine/ledger/ledger-settings.ts";
 import type { KeptBatch, LedgerStore } from "../engine/ledger/ledger-store.ts";
 import type { Clock } from "../engine/ports.ts";
 import { Ed25519Checks, ed25519Signer, publicKeyOf } from "../io/crypto/ed25519.ts";
-import { formatHostPort } from "../kernel/addresses.ts";
+import { formatHostPort } from "../text/addresses.ts";
 import type { Sha256 } from "../kernel/digest.ts";
 import { limits } from "../kernel/limits.ts";
 import { appendProgram } from "../ledger/appending.ts";

@@ -1,5 +1,5 @@
 import { assert, unreachable } from "../kernel/assert.ts";
-import { BackupError } from "../kernel/backup-error.ts";
+import { BackupError } from "./backup-error.ts";
 import { crc32c } from "../kernel/crc32c.ts";
 import { limits } from "../kernel/limits.ts";
 import type { GroupId, Snapshot } from "../raft/types.ts";

@@ -5,7 +5,7 @@ import type { Change, Outcome } from "../../src/cache/line.ts";
 import type { PollReply } from "../../src/cache/loan-messages.ts";
 import type { CacheMessage, Condition } from "../../src/cache/messages.ts";
 import type { CacheEffect } from "../../src/cache/cache-context.ts";
-import { changedRoster, emptyRoster, type Member, type Roster, type RosterChange } from "../../src/kernel/roster.ts";
+import { changedRoster, emptyRoster, type Member, type Roster, type RosterChange } from "../../src/control/roster.ts";
 import { clone } from "./clone.ts";
 import type { Model, Step } from "./explore.ts";
 import { knownKey } from "./state-key.ts";

@@ -74,6 +74,15 @@ const allowed: Readonly<Record<string, readonly string[]>> = {
   ui: ["kernel", "text", "ring", "client"],
   main: ["cli", "server", "routes"],
 };
+/** Declarations that these folders may import, although the rest of the declaring folder is closed to them. */
+const shared: Record<string, readonly string[]> = {
+  "src/control/roles.ts": ["api", "cli"],
+  "src/control/roster.ts": ["cache"],
+  "src/queue/message-attributes.ts": ["api", "cli"],
+  "src/queue/queue-settings.ts": ["api", "cli"],
+  "src/raft/group-generation.ts": ["cli"],
+  "src/wal/backup-error.ts": ["cli"],
+};
 const pureFolders = [
   "kernel",
   "raft",
@@ -108,7 +117,7 @@ function wrongDirections(files: readonly SourceFile[]): string[] {
     return importsOf(file)
       .filter((target) => target.startsWith("."))
       .map((target) => normalize(join(dirname(file.path), target)))
-      .filter((target) => target !== "package.json")
+      .filter((target) => target !== "package.json" && !shared[target]?.includes(part))
       .filter((target) => partOf(target) !== part && !(allowed[part] ?? []).includes(partOf(target)))
       .map((target) => `${file.path} → ${target}`);
   });

@@ -1,14 +1,14 @@
 /** The API's fields for the queue settings and message attributes that `kernel` declares. */
 import { z } from "zod";
 import { FIRST_FEATURE_LEVEL } from "../../kernel/feature-level.ts";
-import { type DeclaredAttribute, MESSAGE_ATTRIBUTES, type MessageAttributes } from "../../kernel/message-attributes.ts";
+import { type DeclaredAttribute, MESSAGE_ATTRIBUTES, type MessageAttributes } from "../../queue/message-attributes.ts";
 import {
   type DeclaredSetting,
   QUEUE_SETTINGS,
   type QueueSettings,
   type SettingKey,
   settingKey,
-} from "../../kernel/queue-settings.ts";
+} from "../../queue/queue-settings.ts";
 import { duration, integer, text } from "../names.ts";
 
 type SnakeCase<Name extends string> = Name extends `${infer First}${infer Rest}`

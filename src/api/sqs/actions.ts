@@ -2,7 +2,7 @@
 import { z } from "zod";
 import { MOMENT_LEVEL, SQS_LEVEL } from "../../kernel/feature-level.ts";
 import { limits } from "../../kernel/limits.ts";
-import type { RankedRole } from "../../kernel/roles.ts";
+import type { RankedRole } from "../../control/roles.ts";
 import { NamePart } from "../names.ts";
 import { type Operation, operation } from "../operation.ts";
 import { invalidValue, REQUIRED } from "./errors.ts";

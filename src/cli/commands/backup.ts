@@ -1,5 +1,5 @@
 import type { ErrorBody } from "../../api/errors.ts";
-import { BackupError } from "../../kernel/backup-error.ts";
+import { BackupError } from "../../wal/backup-error.ts";
 import { CONTINUITY_LEVEL } from "../../kernel/feature-level.ts";
 import type { NodeTarget } from "../../server/outgoing/node-client.ts";
 import type { Progress } from "../../server/backup/found-cluster.ts";

@@ -1,7 +1,7 @@
 import { isIP } from "node:net";
 import { buildRouteMap } from "@stricli/core";
 import { shownName } from "../../api/names.ts";
-import { isWildcard } from "../../kernel/addresses.ts";
+import { isWildcard } from "../../text/addresses.ts";
 import { StartError } from "../../kernel/start-error.ts";
 import { APPLE_MAX_DAYS } from "../../server/tls/client-objections.ts";
 import { type CertificateDescription, describeCertificates } from "../../server/tls/describe-files.ts";

@@ -1,7 +1,7 @@
 /** `ledger continue`: writes the successor of a ledger that can never reach a quorum again. */
 import { join } from "node:path";
 import type { Output } from "../../client/operations.ts";
-import type { HostPort } from "../../kernel/addresses.ts";
+import type { HostPort } from "../../text/addresses.ts";
 import { CONTINUITY_LEVEL } from "../../kernel/feature-level.ts";
 import { limits } from "../../kernel/limits.ts";
 import { ACCESS_FILE, SQS_KEY_FILE, tlsFileName } from "../../server/configuration.ts";

@@ -1,7 +1,7 @@
 /** The two commands that create a new cluster from old state: `restore` and `recover`. */
 import { resolve } from "node:path";
-import { formatHostPort, type HostPort, isWildcard } from "../../kernel/addresses.ts";
-import { BackupError } from "../../kernel/backup-error.ts";
+import { formatHostPort, type HostPort, isWildcard } from "../../text/addresses.ts";
+import { BackupError } from "../../wal/backup-error.ts";
 import { StartError } from "../../kernel/start-error.ts";
 import { type Founded, MAX_EARLIER_TOKEN } from "../../server/backup/found-cluster.ts";
 import type { LedgerExtent } from "../../server/backup/kept-ledger.ts";

@@ -1,4 +1,4 @@
-import { formatHostPort } from "../../kernel/addresses.ts";
+import { formatHostPort } from "../../text/addresses.ts";
 import { StartError } from "../../kernel/start-error.ts";
 import { checkStart } from "../../server/startup/check-start.ts";
 import type { StartPlan } from "../../server/startup/cluster-bootstrap.ts";

@@ -1,5 +1,5 @@
 import Table from "cli-table3";
-import { firstTermOf, generationOf } from "../../kernel/group-generation.ts";
+import { firstTermOf, generationOf } from "../../raft/group-generation.ts";
 import type { NodeTarget } from "../../server/outgoing/node-client.ts";
 import { firstNode } from "../support/cluster/choose-node.ts";
 import { CliError } from "../support/cli-error.ts";

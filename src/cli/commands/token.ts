@@ -5,7 +5,7 @@ import { shownName } from "../../api/names.ts";
 import { createToken, TokenId } from "../../api/tokens.ts";
 import type { Output } from "../../client/operations.ts";
 import { limits } from "../../kernel/limits.ts";
-import type { AccessRole } from "../../kernel/roles.ts";
+import type { AccessRole } from "../../control/roles.ts";
 import { StartError } from "../../kernel/start-error.ts";
 import { TOKEN_FILE, writeFirstToken } from "../../server/access/first-token.ts";
 import { ACCESS_FILE } from "../../server/configuration.ts";

@@ -1,7 +1,7 @@
 import { demand } from "../../kernel/bytes.ts";
 import { CONTINUITY_LEVEL } from "../../kernel/feature-level.ts";
 import { limits } from "../../kernel/limits.ts";
-import { ROLES } from "../../kernel/roles.ts";
+import { ROLES } from "../roles.ts";
 import {
   type BlockReader,
   type BlockWriter,

@@ -1,6 +1,6 @@
 import { unreachable } from "../../kernel/assert.ts";
 import { limits } from "../../kernel/limits.ts";
-import type { AccessRole } from "../../kernel/roles.ts";
+import type { AccessRole } from "../roles.ts";
 
 /** What the cluster stores of a bearer token. */
 export interface AccessToken {

@@ -1,4 +1,4 @@
-import { type Roster, rosterAfter, type RosterEntry } from "../../kernel/roster.ts";
+import { type Roster, rosterAfter, type RosterEntry } from "../roster.ts";
 import { changes } from "../../locks/transitions.ts";
 import type { ControlState } from "../state.ts";
 

@@ -9,7 +9,7 @@ import type { Poll, PollReply } from "../../cache/loan-messages.ts";
 import { unreachable } from "../../kernel/assert.ts";
 import { NEAR_CACHE_LEVEL } from "../../kernel/feature-level.ts";
 import type { Sender } from "../../kernel/interrupt.ts";
-import { emptyRoster, type Member, type Roster } from "../../kernel/roster.ts";
+import { emptyRoster, type Member, type Roster } from "../../control/roster.ts";
 import { firstEpochAt } from "../../control/generation.ts";
 import type { ReplicaId } from "../../raft/types.ts";
 import { CACHE_VIRTUAL_NODES, HashRing } from "../../ring/hash-ring.ts";

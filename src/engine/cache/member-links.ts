@@ -1,7 +1,7 @@
 import type { CacheNode } from "../../cache/cache-node.ts";
 import { Link, type Packet, type Parcel } from "../../cache/link.ts";
 import type { CacheMessage } from "../../cache/messages.ts";
-import type { Member, Roster } from "../../kernel/roster.ts";
+import type { Member, Roster } from "../../control/roster.ts";
 import type { ReplicaId } from "../../raft/types.ts";
 
 /** An empty parcel, sent periodically to every peer, member or not, so that peers can tell which nodes they hear. */

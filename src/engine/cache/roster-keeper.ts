@@ -1,7 +1,7 @@
 import { overAfterMs } from "../../cache/lease.ts";
 import { ByteWriter } from "../../kernel/bytes.ts";
 import { CACHE_LEVEL } from "../../kernel/feature-level.ts";
-import { type Member, type Roster, type RosterChange, writeRosterEntry } from "../../kernel/roster.ts";
+import { type Member, type Roster, type RosterChange, writeRosterEntry } from "../../control/roster.ts";
 import { roleIn } from "../../raft/configuration.ts";
 import type { Raft } from "../../raft/raft.ts";
 import type { ReplicaId } from "../../raft/types.ts";

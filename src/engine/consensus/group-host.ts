@@ -1,4 +1,4 @@
-import { generationOf } from "../../kernel/group-generation.ts";
+import { generationOf } from "../../raft/group-generation.ts";
 import type { ChunkOrder, Effects } from "../../raft/outbox.ts";
 import type { FlushMark, Raft } from "../../raft/raft.ts";
 import type { GroupId, ReplicaId, Snapshot, SnapshotChunk } from "../../raft/types.ts";

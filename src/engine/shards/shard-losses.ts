@@ -1,4 +1,4 @@
-import { generationOf } from "../../kernel/group-generation.ts";
+import { generationOf } from "../../raft/group-generation.ts";
 import { roleIn } from "../../raft/configuration.ts";
 import { majority } from "../../raft/quorum.ts";
 import type { Configuration, ReplicaId } from "../../raft/types.ts";

@@ -1,4 +1,4 @@
-import { generationOf } from "../../kernel/group-generation.ts";
+import { generationOf } from "../../raft/group-generation.ts";
 import type { Raft } from "../../raft/raft.ts";
 import type { Configuration, GroupId, ReplicaId } from "../../raft/types.ts";
 

@@ -1,5 +1,5 @@
 import { PLACEMENT_LEVEL } from "../../kernel/feature-level.ts";
-import { generationOf } from "../../kernel/group-generation.ts";
+import { generationOf } from "../../raft/group-generation.ts";
 import { roleIn } from "../../raft/configuration.ts";
 import type { RaftLog } from "../../raft/log.ts";
 import type { GroupId, ReplicaId } from "../../raft/types.ts";

@@ -1,6 +1,6 @@
 import { accessSync, constants, existsSync, mkdirSync, readdirSync, statSync } from "node:fs";
 import { dirname, join, resolve } from "node:path";
-import type { HostPort } from "../../kernel/addresses.ts";
+import type { HostPort } from "../../text/addresses.ts";
 import { PassingStartError, StartError } from "../../kernel/start-error.ts";
 import type { Configuration, ReplicaId } from "../../raft/types.ts";
 import {

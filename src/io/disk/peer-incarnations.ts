@@ -1,4 +1,4 @@
-import { formatHostPort, type HostPort, readHostPort } from "../../kernel/addresses.ts";
+import { formatHostPort, type HostPort, readHostPort } from "../../text/addresses.ts";
 import { StartError } from "../../kernel/start-error.ts";
 import type { NodeFacts, ReplicaId } from "../../raft/types.ts";
 import { isIncarnation, parseObject } from "./directory-identity.ts";

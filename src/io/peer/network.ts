@@ -1,6 +1,6 @@
 import type { Members } from "../../engine/consensus/members.ts";
 import type { PeerEvents, PeerNetwork, Random } from "../../engine/ports.ts";
-import { isWildcard } from "../../kernel/addresses.ts";
+import { isWildcard } from "../../text/addresses.ts";
 import { assert } from "../../kernel/assert.ts";
 import { limits } from "../../kernel/limits.ts";
 import type { NodeFacts, ReplicaId } from "../../raft/types.ts";

@@ -1,5 +1,5 @@
 import { isIP } from "node:net";
-import type { HostPort } from "../../kernel/addresses.ts";
+import type { HostPort } from "../../text/addresses.ts";
 
 export interface RedisCredentials {
   readonly username?: string;

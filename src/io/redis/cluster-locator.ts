@@ -1,4 +1,4 @@
-import { formatHostPort, type HostPort } from "../../kernel/addresses.ts";
+import { formatHostPort, type HostPort } from "../../text/addresses.ts";
 import { optionsFor, type RedisAddress } from "./address.ts";
 import { readSlots } from "./cluster-slots.ts";
 import { type Inspected, isSameAddress } from "./deployment.ts";

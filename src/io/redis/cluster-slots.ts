@@ -1,5 +1,5 @@
 import type { Redis } from "ioredis";
-import { formatHostPort, type HostPort } from "../../kernel/addresses.ts";
+import { formatHostPort, type HostPort } from "../../text/addresses.ts";
 import type { RedisShard, ServerPlace } from "./informants.ts";
 import { factsOfPairs } from "./server-checks.ts";
 

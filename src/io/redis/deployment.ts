@@ -1,5 +1,5 @@
 /** Decides which layouts belong to the Redis deployment that a node has used (rule U7). */
-import { formatHostPort, type HostPort } from "../../kernel/addresses.ts";
+import { formatHostPort, type HostPort } from "../../text/addresses.ts";
 import type { RedisTopology } from "./address.ts";
 import type { RedisShard, ServerPlace } from "./informants.ts";
 

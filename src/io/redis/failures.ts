@@ -1,4 +1,4 @@
-import type { HostPort } from "../../kernel/addresses.ts";
+import type { HostPort } from "../../text/addresses.ts";
 import { UNKNOWN_ENDPOINT } from "./cluster-slots.ts";
 
 /** `outcome_unknown`: the command may have run. The other codes are definite (rule Q2). */

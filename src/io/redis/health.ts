@@ -1,4 +1,4 @@
-import { formatHostPort, type HostPort } from "../../kernel/addresses.ts";
+import { formatHostPort, type HostPort } from "../../text/addresses.ts";
 import { optionsFor } from "./address.ts";
 import { SLOTS } from "./cluster-slots.ts";
 import type { RedisConnection } from "./connection.ts";

@@ -1,5 +1,5 @@
 import { Redis } from "ioredis";
-import { formatHostPort, type HostPort } from "../../kernel/addresses.ts";
+import { formatHostPort, type HostPort } from "../../text/addresses.ts";
 import type { ServerOptions } from "./address.ts";
 import { withRemedy } from "./failures.ts";
 

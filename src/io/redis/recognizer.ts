@@ -1,5 +1,5 @@
 import type { Redis } from "ioredis";
-import { formatHostPort, type HostPort } from "../../kernel/addresses.ts";
+import { formatHostPort, type HostPort } from "../../text/addresses.ts";
 import { optionsFor } from "./address.ts";
 import { readSlots, slotOf } from "./cluster-slots.ts";
 import type { RedisOptions } from "./connection.ts";

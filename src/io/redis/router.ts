@@ -1,5 +1,5 @@
 import type { Redis } from "ioredis";
-import { formatHostPort, type HostPort } from "../../kernel/addresses.ts";
+import { formatHostPort, type HostPort } from "../../text/addresses.ts";
 import type { Sender } from "../../kernel/interrupt.ts";
 import { StartError } from "../../kernel/start-error.ts";
 import { ClusterLocator } from "./cluster-locator.ts";

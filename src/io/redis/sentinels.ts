@@ -1,5 +1,5 @@
 import type { Redis } from "ioredis";
-import { formatHostPort, type HostPort } from "../../kernel/addresses.ts";
+import { formatHostPort, type HostPort } from "../../text/addresses.ts";
 import { limits } from "../../kernel/limits.ts";
 import { optionsFor, type RedisAddress, type RedisTopology } from "./address.ts";
 import { type Inspected, isKnownServer, serversOf } from "./deployment.ts";

@@ -1,5 +1,5 @@
 import { type ByteReader, demand } from "../../kernel/bytes.ts";
-import { GENERATION_STEP } from "../../kernel/clock-numbers.ts";
+import { GENERATION_STEP } from "../../machine/clock-numbers.ts";
 import { RESTORE_LEVEL } from "../../kernel/feature-level.ts";
 import { limits } from "../../kernel/limits.ts";
 import type { BlockReader, BlockWriter } from "../../kernel/snapshot-blocks.ts";

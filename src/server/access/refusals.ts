@@ -1,7 +1,7 @@
 import { ApiError } from "../../api/errors.ts";
 import { shownName } from "../../api/names.ts";
 import type { Subsystem } from "../../api/operation.ts";
-import type { AccessRole } from "../../kernel/roles.ts";
+import type { AccessRole } from "../../control/roles.ts";
 import type { AccessToken } from "../../control/access/table.ts";
 import type { ClientLimit } from "../telemetry/http-statistics.ts";
 

@@ -1,5 +1,5 @@
 import type { Subsystem } from "../../api/operation.ts";
-import { RANKED_ROLES, type RankedRole } from "../../kernel/roles.ts";
+import { RANKED_ROLES, type RankedRole } from "../../control/roles.ts";
 import type { AccessToken } from "../../control/access/table.ts";
 import { TokenShare } from "./token-share.ts";
 

@@ -1,5 +1,5 @@
 /** What a backup may lack, as the node, `backup` and `restore` say it. Each text continues a sentence about the backup. */
-import { BackupError } from "../../kernel/backup-error.ts";
+import { BackupError } from "../../wal/backup-error.ts";
 import { MOMENT_LEVEL } from "../../kernel/feature-level.ts";
 import { type BackupHead, PARTIAL } from "../../wal/backup-format.ts";
 

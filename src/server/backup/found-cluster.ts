@@ -7,7 +7,7 @@ import { FileVolume } from "../../io/disk/file-volume.ts";
 import type { NewDataDirectory } from "../../io/disk/new-data-directory.ts";
 import { systemRandom } from "../../io/crypto/random.ts";
 import { SnapshotDirectory } from "../../io/disk/snapshot-directory.ts";
-import { GENERATION_STEP } from "../../kernel/clock-numbers.ts";
+import { GENERATION_STEP } from "../../machine/clock-numbers.ts";
 import { FEATURE_LEVEL } from "../../kernel/feature-level.ts";
 import { limits } from "../../kernel/limits.ts";
 import { snapshotBytes } from "../../kernel/snapshot-pages.ts";

@@ -5,7 +5,7 @@ import { refuseDirectory, RESTORED_AUDIT } from "../../io/disk/data-directory.ts
 import { errorCode } from "../../io/disk/durable-file.ts";
 import { NewDataDirectory, requireFree } from "../../io/disk/new-data-directory.ts";
 import { assert } from "../../kernel/assert.ts";
-import { BackupError } from "../../kernel/backup-error.ts";
+import { BackupError } from "../../wal/backup-error.ts";
 import { DecodeError } from "../../kernel/bytes.ts";
 import { MOMENT_LEVEL } from "../../kernel/feature-level.ts";
 import { QueueMachine } from "../../queue/queue-machine.ts";

@@ -7,7 +7,7 @@ import { makeDirectory, RESTORED_AUDIT } from "../../io/disk/data-directory.ts";
 import { syncDirectory } from "../../io/disk/durable-file.ts";
 import { SqliteLedger } from "../../io/sqlite/ledger.ts";
 import { unreachable } from "../../kernel/assert.ts";
-import { BackupError } from "../../kernel/backup-error.ts";
+import { BackupError } from "../../wal/backup-error.ts";
 import { ByteReader, DecodeError, demand } from "../../kernel/bytes.ts";
 import { limits } from "../../kernel/limits.ts";
 import { StartError } from "../../kernel/start-error.ts";

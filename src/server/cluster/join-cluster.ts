@@ -5,7 +5,7 @@ import { parseReply } from "../../api/parse-reply.ts";
 import { sleep, systemClock } from "../../client/clock.ts";
 import { MufakatError } from "../../client/errors.ts";
 import type { Input, OperationName } from "../../client/operations.ts";
-import { formatHostPort, type HostPort, readHostPort } from "../../kernel/addresses.ts";
+import { formatHostPort, type HostPort, readHostPort } from "../../text/addresses.ts";
 import { StartError } from "../../kernel/start-error.ts";
 import type { Configuration, NodeFacts, ReplicaId } from "../../raft/types.ts";
 import type { Credentials } from "../outgoing/credentials.ts";

@@ -2,7 +2,7 @@ import { ApiError } from "../../api/errors.ts";
 import { addNode, recoverShard, removeNode } from "../../api/members.ts";
 import type { OperationInput } from "../../api/operation.ts";
 import type { MembershipChange, MembershipResult } from "../../engine/consensus/membership-change.ts";
-import { formatHostPort, type HostPort, isLoopback, readHostPort } from "../../kernel/addresses.ts";
+import { formatHostPort, type HostPort, isLoopback, readHostPort } from "../../text/addresses.ts";
 import { assert, unreachable } from "../../kernel/assert.ts";
 import { limits } from "../../kernel/limits.ts";
 import type { ControlGroup, GroupStatus, MemberStatus } from "./control-group.ts";

@@ -2,7 +2,7 @@
 import type { ErrorBody } from "../../api/errors.ts";
 import { messageOf } from "../../client/errors.ts";
 import { errorCode } from "../../io/disk/durable-file.ts";
-import { BackupError } from "../../kernel/backup-error.ts";
+import { BackupError } from "../../wal/backup-error.ts";
 import { type DialMember, type HttpAnswer, RefusedDownload, tlsFault } from "../outgoing/http-request.ts";
 
 /** A member's name and its advertised client URL. */

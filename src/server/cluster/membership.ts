@@ -1,4 +1,4 @@
-import type { HostPort } from "../../kernel/addresses.ts";
+import type { HostPort } from "../../text/addresses.ts";
 import { createHash } from "node:crypto";
 import type { Members } from "../../engine/consensus/members.ts";
 import { SHARD_REPLICAS } from "../../io/disk/directory-identity.ts";

@@ -1,4 +1,4 @@
-import { formatHostPort, type HostPort } from "../../kernel/addresses.ts";
+import { formatHostPort, type HostPort } from "../../text/addresses.ts";
 import { assert } from "../../kernel/assert.ts";
 import type { FeatureLevels } from "../../engine/consensus/feature-levels.ts";
 import type { DiskWatch } from "../../engine/disk-watch.ts";

@@ -12,7 +12,7 @@ import {
   newEd25519KeyPair,
   publicKeyOf,
 } from "../../io/crypto/ed25519.ts";
-import { formatHostPort, type HostPort } from "../../kernel/addresses.ts";
+import { formatHostPort, type HostPort } from "../../text/addresses.ts";
 import { limits } from "../../kernel/limits.ts";
 import { StartError } from "../../kernel/start-error.ts";
 import type { Genesis } from "../../ledger/verify.ts";

@@ -10,7 +10,7 @@ import {
 import type { KeptBatch, LedgerStore } from "../../engine/ledger/ledger-store.ts";
 import { Ed25519Checker } from "../../io/crypto/ed25519.ts";
 import { ByteReader, ByteWriter } from "../../kernel/bytes.ts";
-import { merkleRoot } from "../../kernel/merkle.ts";
+import { merkleRoot } from "../../pbft/merkle.ts";
 import { batchLeaf, resultLeaf } from "../../ledger/entries.ts";
 import { completedSubtrees } from "../../ledger/history-path.ts";
 import { HistoryTree } from "../../ledger/history-tree.ts";

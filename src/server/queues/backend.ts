@@ -1,6 +1,6 @@
 import type { RedisDurability } from "../../io/redis/server-checks.ts";
 import type { CancelSignal, Sender } from "../../kernel/interrupt.ts";
-import type { QueueSettings } from "../../kernel/queue-settings.ts";
+import type { QueueSettings } from "../../queue/queue-settings.ts";
 import type { QueueAnswer } from "../../queue/answers.ts";
 import type { Declared } from "../../queue/command.ts";
 import type { BasicCommand } from "../../queue/commands.ts";

@@ -1,6 +1,6 @@
 import { ApiError } from "../../api/errors.ts";
-import { MESSAGE_ATTRIBUTES, type MessageAttributes } from "../../kernel/message-attributes.ts";
-import { QUEUE_SETTINGS, type QueueSettings, settingKey } from "../../kernel/queue-settings.ts";
+import { MESSAGE_ATTRIBUTES, type MessageAttributes } from "../../queue/message-attributes.ts";
+import { QUEUE_SETTINGS, type QueueSettings, settingKey } from "../../queue/queue-settings.ts";
 import type { QueueCapabilities, QueueCommands, QueueRecords } from "./backend.ts";
 
 // Refuses what a queue store lacks, and names it.

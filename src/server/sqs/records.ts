@@ -6,7 +6,7 @@ import { isFifo, noSuchQueue } from "../../api/sqs/fields.ts";
 import type { GivenPolicies, QueueAttributes } from "../../api/sqs/queue-attributes.ts";
 import { MOMENT_LEVEL } from "../../kernel/feature-level.ts";
 import { limits } from "../../kernel/limits.ts";
-import type { QueueSettings } from "../../kernel/queue-settings.ts";
+import type { QueueSettings } from "../../queue/queue-settings.ts";
 import { utf8Length } from "../../kernel/utf8.ts";
 import type { NewMessage, Published, QueueRecord, QueueStatistics } from "../../queue/types.ts";
 import type { ChangeOptions, QueueRecords } from "../queues/backend.ts";

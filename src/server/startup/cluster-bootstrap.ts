@@ -8,7 +8,7 @@ import {
 } from "../../io/disk/data-directory.ts";
 import { type FreshIdentity, SHARD_REPLICAS, type WantedIdentity } from "../../io/disk/directory-identity.ts";
 import { systemRandom } from "../../io/crypto/random.ts";
-import { type HostPort, isLoopback, readHostPort } from "../../kernel/addresses.ts";
+import { type HostPort, isLoopback, readHostPort } from "../../text/addresses.ts";
 import { assert } from "../../kernel/assert.ts";
 import { StartError } from "../../kernel/start-error.ts";
 import type { Configuration, NodeFacts, ReplicaId } from "../../raft/types.ts";

@@ -3,7 +3,7 @@ import type { DataDirectory } from "../../io/disk/data-directory.ts";
 import { EMBEDDED } from "../../io/peer/handshake.ts";
 import { nodeFactsOf, TcpPeerNetwork } from "../../io/peer/network.ts";
 import type { PeerIdentity } from "../../io/peer/options.ts";
-import type { HostPort } from "../../kernel/addresses.ts";
+import type { HostPort } from "../../text/addresses.ts";
 import { CORRECTIONS_LEVEL } from "../../kernel/feature-level.ts";
 import { StartError } from "../../kernel/start-error.ts";
 import type { NodeFacts, ReplicaId } from "../../raft/types.ts";

@@ -10,7 +10,7 @@ import {
   type KnownDeployment,
   NO_DEPLOYMENT,
 } from "../../io/redis/deployment.ts";
-import type { HostPort } from "../../kernel/addresses.ts";
+import type { HostPort } from "../../text/addresses.ts";
 import { ExistingCluster } from "../cluster/join-cluster.ts";
 import type { NodeConfiguration } from "../configuration.ts";
 import { joinCredentials } from "../outgoing/credentials.ts";

@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { canonicalHost, certifiedHosts, expiryMs, validityFault } from "../../io/crypto/certificates.ts";
 import { makeDirectory } from "../../io/disk/data-directory.ts";
 import { errorCode, writeFileDurably } from "../../io/disk/durable-file.ts";
-import type { HostPort } from "../../kernel/addresses.ts";
+import type { HostPort } from "../../text/addresses.ts";
 import { limits } from "../../kernel/limits.ts";
 import { StartError } from "../../kernel/start-error.ts";
 import { readFault } from "../../text/read-file.ts";

@@ -1,5 +1,5 @@
 import { decodeFeatureLevel } from "../../kernel/feature-level.ts";
-import { generationOf } from "../../kernel/group-generation.ts";
+import { generationOf } from "../../raft/group-generation.ts";
 import { decodeConfiguration, isSame, roleIn } from "../../raft/configuration.ts";
 import { majority } from "../../raft/quorum.ts";
 import type { Raft } from "../../raft/raft.ts";

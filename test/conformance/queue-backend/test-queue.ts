@@ -8,7 +8,7 @@ import type {
   SubscribeOptions,
   SubscribeRequest,
 } from "../../../src/server/queues/backend.ts";
-import type { QueueSettings } from "../../../src/kernel/queue-settings.ts";
+import type { QueueSettings } from "../../../src/queue/queue-settings.ts";
 import type {
   Delivery,
   MessageState,

@@ -4,7 +4,7 @@ import { CliError } from "../../../src/cli/support/cli-error.ts";
 import { parseHostPort } from "../../../src/settings/addresses.ts";
 import { kebabCase, variableName } from "../../../src/settings/setting.ts";
 import { nodeConfiguration, type NodeFlags } from "../../../src/settings/node-configuration.ts";
-import { formatHostPort, type HostPort, readHostPort } from "../../../src/kernel/addresses.ts";
+import { formatHostPort, type HostPort, readHostPort } from "../../../src/text/addresses.ts";
 import { StartError } from "../../../src/kernel/start-error.ts";
 import { bytesOf, stored, textOf } from "../inputs.ts";
 import { assertSame, roundTrip, type Subject, type Target, unlessRefused } from "../target.ts";

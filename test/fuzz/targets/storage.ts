@@ -3,7 +3,7 @@ import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { decodeIdentity, IDENTITY_FILE, rewriteIdentity } from "../../../src/io/disk/directory-identity.ts";
 import { decodeRecord, encodeRecord } from "../../../src/server/queues/redis/records.ts";
-import { BackupError } from "../../../src/kernel/backup-error.ts";
+import { BackupError } from "../../../src/wal/backup-error.ts";
 import { ByteReader, ByteWriter, DecodeError } from "../../../src/kernel/bytes.ts";
 import { crc32c } from "../../../src/kernel/crc32c.ts";
 import { encodeConfiguration } from "../../../src/raft/configuration.ts";

@@ -3,7 +3,7 @@ import type { Change as ValueChange, Outcome } from "../../../src/cache/line.ts"
 import type { CacheBounds } from "../../../src/cache/lines.ts";
 import type { CacheMessage, Condition } from "../../../src/cache/messages.ts";
 import type { CacheEffect, CacheOptions } from "../../../src/cache/cache-context.ts";
-import { changedRoster, emptyRoster, type Roster } from "../../../src/kernel/roster.ts";
+import { changedRoster, emptyRoster, type Roster } from "../../../src/control/roster.ts";
 
 const utf8 = new TextEncoder();
 /** Lines are packed at once, because most lines of a real cache are packed. */

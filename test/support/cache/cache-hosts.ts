@@ -6,7 +6,7 @@ import { OriginCache } from "../../../src/engine/cache/origin-cache.ts";
 import { type PeerMessage, readPeerMessages, writePeerMessage } from "../../../src/engine/peer-messages.ts";
 import { ByteWriter } from "../../../src/kernel/bytes.ts";
 import { FEATURE_LEVEL } from "../../../src/kernel/feature-level.ts";
-import { decodeRosterEntry, emptyRoster, rosterAfter } from "../../../src/kernel/roster.ts";
+import { decodeRosterEntry, emptyRoster, rosterAfter } from "../../../src/control/roster.ts";
 import { cacheBacking } from "../../../src/server/cache/backing.ts";
 
 const TICK_MS = 10;

@@ -5,7 +5,7 @@ import type { LineState } from "../../../src/cache/line-table.ts";
 import type { CacheMessage, Value } from "../../../src/cache/messages.ts";
 import type { CacheEffect } from "../../../src/cache/cache-context.ts";
 import { Prng } from "../../../src/kernel/prng.ts";
-import { changedRoster, emptyRoster, type Roster } from "../../../src/kernel/roster.ts";
+import { changedRoster, emptyRoster, type Roster } from "../../../src/control/roster.ts";
 import { ClientJudge, type ClientRequest } from "../locks/client-judge.ts";
 
 const NODES = 4;

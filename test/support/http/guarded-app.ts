@@ -1,6 +1,6 @@
 import { createApp } from "../../../routes/app.ts";
 import type { ErrorBody } from "../../../src/api/errors.ts";
-import type { AccessRole } from "../../../src/kernel/roles.ts";
+import type { AccessRole } from "../../../src/control/roles.ts";
 import { AccessGate } from "../../../src/server/access/gate.ts";
 import type { AdministrativeAct, Denial } from "../../../src/server/access/observer.ts";
 import { adminToken, bearerHeaders, generateToken } from "../../../src/server/access/secret.ts";

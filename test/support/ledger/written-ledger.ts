@@ -1,7 +1,7 @@
 /** Writes a ledger without the protocol, so that a test can sign what honest validators would refuse. */
 import { join } from "node:path";
 import { type Ed25519KeyPair, ed25519Signer, newEd25519KeyPair } from "../../../src/io/crypto/ed25519.ts";
-import { merkleLevels, merkleRoot, pathIn } from "../../../src/kernel/merkle.ts";
+import { merkleLevels, merkleRoot, pathIn } from "../../../src/pbft/merkle.ts";
 import { batchLeaf, resultLeaf } from "../../../src/ledger/entries.ts";
 import type { EntryProof } from "../../../src/ledger/proof.ts";
 import { bytesOf, changeBytes, changeResult } from "../../../src/ledger/validator-sets.ts";

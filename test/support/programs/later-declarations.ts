@@ -3,8 +3,8 @@
  * second message attribute at today's feature level. It prints what a shard below and a shard at that level do.
  */
 import { FEATURE_LEVEL } from "../../../src/kernel/feature-level.ts";
-import { MESSAGE_ATTRIBUTES } from "../../../src/kernel/message-attributes.ts";
-import { QUEUE_SETTINGS } from "../../../src/kernel/queue-settings.ts";
+import { MESSAGE_ATTRIBUTES } from "../../../src/queue/message-attributes.ts";
+import { QUEUE_SETTINGS } from "../../../src/queue/queue-settings.ts";
 
 const isDeclared = process.argv[2] === "declared";
 if (isDeclared) {

@@ -40,7 +40,7 @@ import {
   type SubscribeRequest,
 } from "../../../src/server/queues/backend.ts";
 import { elementSlices, memberSlice } from "../../../src/text/json-slices.ts";
-import type { QueueSettings } from "../../../src/kernel/queue-settings.ts";
+import type { QueueSettings } from "../../../src/queue/queue-settings.ts";
 import type {
   Delivery,
   DropResult,

@@ -3,7 +3,7 @@ import type { LeaseGrant, LeaseRequest } from "../../../src/engine/cache/cache-l
 import { type ControlGroup, RosterKeeper } from "../../../src/engine/cache/roster-keeper.ts";
 import { overAfterMs } from "../../../src/cache/lease.ts";
 import { CACHE_LEVEL } from "../../../src/kernel/feature-level.ts";
-import { decodeRosterEntry, emptyRoster, rosterAfter } from "../../../src/kernel/roster.ts";
+import { decodeRosterEntry, emptyRoster, rosterAfter } from "../../../src/control/roster.ts";
 
 const LEASE_MS = 1_000;
 const ALL = [1, 2, 3];

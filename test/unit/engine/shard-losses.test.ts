@@ -1,7 +1,7 @@
 import { describe, expect, test } from "bun:test";
 import type { MembershipChange, MembershipResult } from "../../../src/engine/consensus/membership-change.ts";
 import { CORRECTIONS_LEVEL } from "../../../src/kernel/feature-level.ts";
-import { generationOf } from "../../../src/kernel/group-generation.ts";
+import { generationOf } from "../../../src/raft/group-generation.ts";
 import { FakeNodes, nodeFactsOf } from "../../support/engine/engine-fakes.ts";
 
 const SHARD = 1;

@@ -8,7 +8,7 @@ import { type Genesis, type Verification, Verifier } from "../../../src/ledger/v
 import type { ExecutedCertificate } from "../../../src/pbft/types.ts";
 import { simSha256 as sha256 } from "../../../src/sim/ledger/sim-keys.ts";
 import { PbftCluster, testRealm } from "../../support/ledger/pbft-cluster.ts";
-import { merkleLevels, pathIn } from "../../../src/kernel/merkle.ts";
+import { merkleLevels, pathIn } from "../../../src/pbft/merkle.ts";
 
 /** Builds the whole tree, which the product avoids. */
 function placeInHistory(summaries: readonly Parameters<typeof batchLeaf>[1][], batch: number) {

@@ -1,7 +1,7 @@
 import { ByteWriter } from "../../../src/kernel/bytes.ts";
 import { CORRECTIONS_LEVEL, encodeFeatureLevel } from "../../../src/kernel/feature-level.ts";
 import { Prng } from "../../../src/kernel/prng.ts";
-import { type RosterChange, writeRosterEntry } from "../../../src/kernel/roster.ts";
+import { type RosterChange, writeRosterEntry } from "../../../src/control/roster.ts";
 import { encodeCommand } from "../../../src/control/commands.ts";
 import type { CommandEnvelope, ControlCommand } from "../../../src/control/types.ts";
 import type { LockMode, Principal } from "../../../src/locks/types.ts";

@@ -5,7 +5,7 @@ import type { DeliveryId } from "../../../src/queue/fields.ts";
 import type { QueueResult, TakenMessage } from "../../../src/queue/results.ts";
 import { DEFAULT_SETTINGS } from "../../../src/queue/settings.ts";
 import type { QueueLimits } from "../../../src/queue/state.ts";
-import type { QueueSettings } from "../../../src/kernel/queue-settings.ts";
+import type { QueueSettings } from "../../../src/queue/queue-settings.ts";
 import type { MessageState, NewMessage, SettlementResult } from "../../../src/queue/types.ts";
 
 // A reference model of the queue: one array of messages and linear scans. It is slow, but easy to verify.

@@ -8,7 +8,7 @@ import {
   withNode,
   withoutNode,
 } from "../../../src/raft/configuration.ts";
-import { generationOf } from "../../../src/kernel/group-generation.ts";
+import { generationOf } from "../../../src/raft/group-generation.ts";
 import { majority } from "../../../src/raft/quorum.ts";
 import type { Configuration, ConfigurationFacts, Entry, NodeFacts } from "../../../src/raft/types.ts";
 import { decodeSnapshotHead, encodeSnapshotHead } from "../../../src/wal/snapshot-header.ts";

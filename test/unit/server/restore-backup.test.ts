@@ -4,7 +4,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { openDataDirectory } from "../../../src/io/disk/data-directory.ts";
 import { NewDataDirectory } from "../../../src/io/disk/new-data-directory.ts";
-import { BackupError } from "../../../src/kernel/backup-error.ts";
+import { BackupError } from "../../../src/wal/backup-error.ts";
 import { snapshotBytes } from "../../../src/kernel/snapshot-pages.ts";
 import { ControlMachine } from "../../../src/control/control-machine.ts";
 import type { QueueMachine } from "../../../src/queue/queue-machine.ts";

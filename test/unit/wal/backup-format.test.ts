@@ -1,6 +1,6 @@
 import { describe, expect, test } from "bun:test";
 import fc from "fast-check";
-import { BackupError } from "../../../src/kernel/backup-error.ts";
+import { BackupError } from "../../../src/wal/backup-error.ts";
 import { crc32c } from "../../../src/kernel/crc32c.ts";
 import type { GroupId, Snapshot } from "../../../src/raft/types.ts";
 import {

@@ -9,7 +9,7 @@ import { validName } from "../../support/definition/names.ts";
 import { messageParameter, queueParameter } from "./queue-flags.ts";
 import { clientCommand, type ClientContext } from "../../support/definition/client-command.ts";
 import { snakeCase } from "../../../api/queues/declared.ts";
-import { QUEUE_SETTINGS } from "../../../kernel/queue-settings.ts";
+import { QUEUE_SETTINGS } from "../../../queue/queue-settings.ts";
 
 export const purgeCommand = clientCommand({
   brief: "Delete a queue's ready and delayed messages",

@@ -9,7 +9,7 @@ import { messageOf, MufakatError } from "../../../client/errors.ts";
 import { memberUrl } from "../../../client/member-url.ts";
 import type { Input, OperationName, Output } from "../../../client/operations.ts";
 import type { ClusterView, Link, LinkEvents } from "../../../client/transport.ts";
-import { formatHostPort, type HostPort } from "../../../kernel/addresses.ts";
+import { formatHostPort, type HostPort } from "../../../text/addresses.ts";
 import { limits } from "../../../kernel/limits.ts";
 import { callNode, type NodeTarget, nodeTransport } from "../../../server/outgoing/node-client.ts";
 import { CliError } from "../cli-error.ts";

@@ -1,4 +1,4 @@
-import { formatHostPort, isWildcard } from "../../../kernel/addresses.ts";
+import { formatHostPort, isWildcard } from "../../../text/addresses.ts";
 import { listenAddress, parseUrls, type Scheme } from "../../../settings/addresses.ts";
 import { loadLocalSettings } from "../../../settings/load-settings.ts";
 import { type Environment, findVariable } from "../../../settings/settings.ts";

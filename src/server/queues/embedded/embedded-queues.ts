@@ -14,7 +14,7 @@ import type {
 import { ApiError } from "../../../api/errors.ts";
 import { assert } from "../../../kernel/assert.ts";
 import { MOMENT_LEVEL, SQS_LEVEL, WORKER_LEVEL } from "../../../kernel/feature-level.ts";
-import { withAttributes } from "../../../kernel/message-attributes.ts";
+import { withAttributes } from "../../../queue/message-attributes.ts";
 import { configure, pause } from "../../../queue/configure.ts";
 import { deleteQueue, purgeAll } from "../../../queue/delete.ts";
 import { endMoveTask, ONE_TASK, startMoveTask } from "../../../queue/move-tasks.ts";
@@ -28,7 +28,7 @@ import { ackLate, dropMessage, redriveMessage } from "../../../queue/single.ts";
 import { subscribe, subscribeWithReport } from "../../../queue/subscribe.ts";
 import type { TakenMessage } from "../../../queue/results.ts";
 import { ageMs, type QueueView, type StoredMessageView, viewSchedule } from "../../../queue/views.ts";
-import type { QueueSettings } from "../../../kernel/queue-settings.ts";
+import type { QueueSettings } from "../../../queue/queue-settings.ts";
 import type {
   Delivery,
   DropResult,

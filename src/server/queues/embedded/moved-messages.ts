@@ -1,7 +1,7 @@
 /** How a message changes on its way into a dead-letter queue, and out of it. */
 import type { JsonBytes } from "../../../api/json-text.ts";
 import { limits } from "../../../kernel/limits.ts";
-import { withAttributes } from "../../../kernel/message-attributes.ts";
+import { withAttributes } from "../../../queue/message-attributes.ts";
 import type { NewMessage } from "../../../queue/types.ts";
 import type { StoredMessageView } from "../../../queue/views.ts";
 import { decodeEnvelope, encodeEnvelope } from "../envelope.ts";

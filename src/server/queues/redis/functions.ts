@@ -1,6 +1,6 @@
 import { RESTORE_LEVEL } from "../../../kernel/feature-level.ts";
 import { limits } from "../../../kernel/limits.ts";
-import { QUEUE_SETTINGS, type SettingKey, settingKey } from "../../../kernel/queue-settings.ts";
+import { QUEUE_SETTINGS, type SettingKey, settingKey } from "../../../queue/queue-settings.ts";
 import { COUNTERS } from "../../../queue/queue.ts";
 import { DEFAULT_SETTINGS } from "../../../queue/settings.ts";
 import { QUEUE_KEYS } from "./keys.ts";

@@ -18,7 +18,7 @@ import { encodeRecord } from "./records.ts";
 import type { BasicCommand } from "../../../queue/commands.ts";
 import { COUNTERS, type QueueCounters } from "../../../queue/queue.ts";
 import { DEFAULT_SETTINGS } from "../../../queue/settings.ts";
-import type { QueueSettings } from "../../../kernel/queue-settings.ts";
+import type { QueueSettings } from "../../../queue/queue-settings.ts";
 import type {
   Delivery,
   DropResult,

@@ -1,5 +1,5 @@
 import { type RedisAddress, serverName } from "../../../io/redis/address.ts";
-import { formatHostPort } from "../../../kernel/addresses.ts";
+import { formatHostPort } from "../../../text/addresses.ts";
 
 const DEFAULT_PORT = 6379;
 const SENTINEL_PORT = 26_379;

@@ -1,7 +1,7 @@
 import type { cacheLine, nodeFigures } from "../../../api/monitor.ts";
 import type { OperationOutput } from "../../../api/operation.ts";
 import { lineStates } from "../../../cache/line-table.ts";
-import { formatHostPort, type HostPort } from "../../../kernel/addresses.ts";
+import { formatHostPort, type HostPort } from "../../../text/addresses.ts";
 import type { Counters } from "../../../kernel/rates.ts";
 import type { CacheSubsystem } from "../../cache/open.ts";
 import type { Histogram, NodeStatistics, NodeStatus } from "../../cluster/control-group.ts";

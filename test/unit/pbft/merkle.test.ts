@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import { merkleLeaf, merkleLevels, merkleRoot, pathIn, rootOfPath } from "../../../src/kernel/merkle.ts";
+import { merkleLeaf, merkleLevels, merkleRoot, pathIn, rootOfPath } from "../../../src/pbft/merkle.ts";
 import { HistoryTree } from "../../../src/ledger/history-tree.ts";
 import { simSha256 as sha256 } from "../../../src/sim/ledger/sim-keys.ts";
 

@@ -10,7 +10,7 @@ import {
   type RosterChange,
   writeRoster,
   writeRosterEntry,
-} from "../../../src/kernel/roster.ts";
+} from "../../../src/control/roster.ts";
 
 function after(...epochs: (readonly RosterChange[])[]): Roster {
   return epochs.reduce(changedRoster, emptyRoster);

@@ -1,4 +1,4 @@
-import { limits } from "./limits.ts";
+import { limits } from "../kernel/limits.ts";
 
 /**
  * A queue's setting. Its state, formats, hash, API fields and CLI flag all derive from this declaration. It is in

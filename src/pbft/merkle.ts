@@ -1,5 +1,5 @@
-import { assert } from "./assert.ts";
-import { DIGEST_BYTES, type Sha256 } from "./digest.ts";
+import { assert } from "../kernel/assert.ts";
+import { DIGEST_BYTES, type Sha256 } from "../kernel/digest.ts";
 
 /*
  * The Merkle tree of RFC 9162 §2.1. Leaves and nodes have different hash prefixes, so a node cannot pass for a leaf.

@@ -1,4 +1,4 @@
-import { ByteReader, type ByteWriter, demand } from "./bytes.ts";
+import { ByteReader, type ByteWriter, demand } from "../kernel/bytes.ts";
 
 /** One uninterrupted membership of a process in a roster. */
 export interface Member {

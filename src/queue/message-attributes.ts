@@ -1,4 +1,4 @@
-import { limits } from "./limits.ts";
+import { limits } from "../kernel/limits.ts";
 
 /**
  * An optional text that a publisher attaches to a message, and that stays with it. Its place in commands, pages,

@@ -3,7 +3,7 @@
  * has 2⁴⁰ numbers, 12 million per second, and no cluster uses a tenth of that. So a cluster that starts later, from
  * any backup or from nothing, starts above every number of an earlier one.
  */
-import { limits } from "./limits.ts";
+import { limits } from "../kernel/limits.ts";
 
 /** The numbers of one day, which form a generation. */
 export const GENERATION_STEP = 2 ** 40;

@@ -9,7 +9,7 @@ import { type Router, routerOf } from "./http/router.ts";
 import { SqsExchange } from "./sqs/exchange.ts";
 import { answerForm } from "./sqs/forms.ts";
 
-/** SDKs of the XML protocol send no such header. They post a form to the root or to the queue's URL. */
+/** The path of a queue's URL. SDKs of the XML protocol send no `X-Amz-Target`, and post a form here or to the root. */
 const QUEUE_PATH = /^\/\d{12}\/[\w.-]+$/;
 const PATHS: ReadonlyMap<string, string> = new Map(
   Object.keys(actions).map((name) => [`AmazonSQS.${name}`, `/sqs ${name}`]),
@@ -18,8 +18,8 @@ const OTHER = "/sqs Other";
 const QUERY = "/sqs Query";
 
 /**
- * The path under which the router finds the action, if the request is one of SQS. No URL contains its space: see
- * `routedPath`.
+ * Returns the internal path under which the router finds the action of an SQS request, or undefined for any other
+ * request. The path contains a space, so no real URL can match it: see `routedPath`.
  */
 export function sqsPath(request: Request, path: string): string | undefined {
   const target = request.headers.get("x-amz-target");

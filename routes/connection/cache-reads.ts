@@ -1,6 +1,6 @@
 /**
- * These take the place of the handler of `cache.read`. They answer a local hit without a promise, and with the printed
- * reply that HTTP uses too.
+ * The connection's own handlers for cache reads. Unlike the handler of `cache.read`, they answer a local hit without a
+ * promise, and reuse the reply that was already serialized for HTTP.
  */
 import { ApiError } from "../../src/api/errors.ts";
 import { printJsonText } from "../../src/api/json-text.ts";

@@ -14,7 +14,7 @@ export class CallTable {
     return isSmall(id) ? this.small[id] : this.others.get(id);
   }
 
-  /** The id must be free. */
+  /** The caller must first check that no other call has this id. */
   add(call: Call): void {
     this.size++;
     if (isSmall(call.id)) this.small[call.id] = call;

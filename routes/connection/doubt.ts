@@ -2,7 +2,7 @@ import { limits } from "../../src/kernel/limits.ts";
 import { type Absences, WAITED_MS } from "../../src/server/dispatch/absences.ts";
 import type { ClientSocket } from "../../src/server/request-controls.ts";
 
-/** Over a slow link no pong is prompt, so a probe ends after this many. */
+/** A probe ends after this many pings, because on a slow link no pong ever returns quickly. */
 const MAX_PROBE_PINGS = 3;
 
 /** A call that waits for a pong. */
@@ -10,7 +10,7 @@ interface Unconfirmed {
   cancel(): void;
 }
 
-/** A ping after the node has left the socket unread, and the writes that wait for its pong. */
+/** A round of pings that the node sends after it has left the socket unread. Writes wait until the round ends. */
 interface Probe extends PromiseWithResolvers<void> {
   /** When each of its pings was sent. */
   readonly pingedAtMs: number[];
@@ -19,21 +19,22 @@ interface Probe extends PromiseWithResolvers<void> {
 }
 
 /**
- * Tells which frames of a connection are old after an absence of the node (rule Q5). The node sends a ping. The client's
- * pong follows all that it has sent before, so exactly the frames before the pong are old, even behind a proxy.
+ * Finds the frames that a client may have sent while the node was paused or cut off (rule Q5). After such an absence,
+ * the node sends a ping. The pong arrives after everything that the client sent earlier, even through a proxy, so the
+ * frames before the pong count as old.
  *
- * If the node itself has left the socket unread, for lack of memory, the withdrawal of a write may lie behind megabytes.
- * Such a write is not refused, or a slowed producer would never succeed. It waits for a pong instead.
+ * The node also stops reading a socket when it lacks memory. A write's cancel may then be stuck behind megabytes of
+ * other frames. Refusing such writes would starve a throttled producer, so they wait for a pong instead.
  */
 export class Doubt {
-  /** Whether the frame that has started last is old. */
+  /** Whether the frame that started last may have been sent before the node's pause or isolation ended. */
   isOld = false;
   private pings = 0;
   private received = 0;
   private started = 0;
   /** The number of frames before the last pong. It is infinite while a ping is unanswered. */
   private oldFrames = 0;
-  /** The calls that are held wait for this, and so must all later ones, or they would overtake. */
+  /** The promise that held calls wait for. Later calls wait for it too, so that they do not overtake the held ones. */
   private held: Promise<void> | undefined;
   /** The last wait that {@link held} includes. */
   private awaited: Promise<void> | undefined;
@@ -51,7 +52,7 @@ export class Doubt {
     absences.listeners.add(this.ask);
   }
 
-  /** Whether frames have arrived that have not started. */
+  /** Whether some frames have arrived whose requests have not started yet. */
   get hasBacklog(): boolean {
     return this.started < this.received;
   }
@@ -65,7 +66,7 @@ export class Doubt {
     this.received++;
   }
 
-  /** Call when its requests start, which is later if the frame had to wait. */
+  /** Call when a frame's requests start. That is later than its arrival if the frame had to wait. */
   frameStarted(): void {
     this.isOld = ++this.started <= this.oldFrames;
   }
@@ -119,7 +120,10 @@ export class Doubt {
     this.socket.ping?.(`probe ${++this.probes}`);
   }
 
-  /** A slow pong has waited behind other frames, and the client may have sent a cancel after it meanwhile. */
+  /**
+   * Handles a probe's pong. A slow pong has waited behind other frames, and the client may have sent a cancel since
+   * then, so the node pings again.
+   */
   private probed(probe: Probe): void {
     const nowMs = this.absences.look();
     const agesMs = probe.pingedAtMs.map((atMs) => nowMs - atMs);

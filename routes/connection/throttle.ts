@@ -2,13 +2,16 @@ import { limits } from "../../src/kernel/limits.ts";
 import { type Intake, MAX_INSPECTED_BYTES } from "../../src/server/memory/intake.ts";
 import type { ClientSocket } from "../../src/server/request-controls.ts";
 
-/** The frames that share a turn, which are about one read of the socket. */
+/** The total length of the waiting frames that start in one turn. It is about one read of the socket. */
 const TURN_LENGTH = 512 * 1024;
-/** A connection with less than this at work may send small frames without waiting behind the heavy producers. */
+/** A connection with fewer bytes than this in progress may send small frames without waiting behind heavy producers. */
 const LIGHT_BYTES = 4 * limits.smallRequestBytes;
 /** If no frame has had to wait for this long, the socket has no backlog in which a renewal could be stuck. */
 const CAUGHT_UP_MS = 20;
-/** How long a connection waits only for its turn to be refused, once its pauses have lasted `maxPauseMs`. */
+/**
+ * Once a connection's pauses have lasted `maxPauseMs`, it catches up for this long. Meanwhile its frames do not wait
+ * for room: if there is none, the requests that store data are refused.
+ */
 const CATCH_UP_MS = 500;
 
 export interface FrameTarget {
@@ -16,7 +19,7 @@ export interface FrameTarget {
   stores(frame: string): boolean;
   /** @param hasRoom if false, the requests that store data are refused */
   start(frame: string, hasRoom: boolean): void;
-  /** The socket was not read for this long. */
+  /** Reports that the socket was not read for `ms` milliseconds. */
   wasUnread(ms: number): void;
 }
 
@@ -30,7 +33,7 @@ export class Throttle {
   /** Whether the present wait began while the connection was catching up. */
   private isCatchingUp = false;
   private readsAhead = false;
-  /** Defined while the socket is not read. */
+  /** When the socket was paused, or undefined while it is being read. */
   private pausedAtMs: number | undefined;
   private frames: string[] = [];
   private workBytes = 0;
@@ -137,7 +140,7 @@ export class Throttle {
     }
     for (const frame of frames) this.intake.free(frame.length);
     this.updateSocket();
-    // Before the frames start, because one of them may close the connection, which must free the others.
+    // Queue the remaining frames first. A frame that starts may close the connection, and `close` must then free them.
     if (this.frames.length > 0) this.wait();
     for (const frame of frames) this.target.start(frame, hasRoom);
   };

@@ -39,7 +39,7 @@ export interface Front {
 /** Time allowed on top of the requested wait, for forwarding, an election and reading the reply. */
 const SLACK_SECONDS = 15;
 
-/** What is worked out once for a route. */
+/** The facts about a route that are computed once, instead of for every request. */
 export class HttpEndpoint implements Endpoint {
   readonly operation: Operation;
   readonly statistics: Endpoint["statistics"];
@@ -50,7 +50,7 @@ export class HttpEndpoint implements Endpoint {
   readonly refusesHead: boolean;
   /** The node requires tokens, and this route needs none. */
   readonly isPublic: boolean;
-  /** `c.json` would build these headers again for every reply. */
+  /** The headers of a JSON reply. They are built once, whereas `c.json` would build them for every reply. */
   readonly init: ResponseInit;
   readonly print: (output: unknown) => BodyInit;
 
@@ -87,9 +87,9 @@ export class HttpExchange implements Exchange<Response> {
   token: string | undefined;
   requester: Requester | undefined;
   sender: Sender | undefined;
-  /** Only for a wait that must also end with its token. */
+  /** Ends a waiting request when its token stops being valid. Only a request that waits and has a token gets one. */
   private controller: AbortController | undefined;
-  /** Only for a body that may be large. */
+  /** Counts the body towards the node's memory for requests. Only a body that may be large is counted. */
   private upload: Upload | undefined;
 
   /** @param path as `routedPath` gives it */
@@ -191,7 +191,11 @@ export class HttpExchange implements Exchange<Response> {
     return this.countedBody(limits.maxBodyBytes, false);
   }
 
-  /** Reads the body within the node's memory for requests. @param isUnverified its signature has not been checked */
+  /**
+   * Reads the body, and counts a large one towards the node's memory for requests.
+   *
+   * @param isUnverified whether the request has a signature that is not checked yet
+   */
   protected countedBody(maxBytes: number, isUnverified: boolean): Promise<Uint8Array> {
     const { request, endpoint } = this;
     const { intake } = endpoint.front.dispatcher;

@@ -6,7 +6,7 @@ import type { RawInput } from "../../src/server/dispatch/validate.ts";
 /** How an operation maps to HTTP. */
 export interface Route extends RouteOptions {
   readonly method: "GET" | "POST" | "PUT" | "DELETE" | "OPTIONS";
-  /** The metrics show it, so its parameters keep their released names. */
+  /** The path pattern. It appears in the labels of metrics, so its parameters must keep their released names. */
   readonly pattern: string;
   readonly operation: Operation;
   /** The input fields that the pattern's parameters fill, in order. */
@@ -16,7 +16,7 @@ export interface Route extends RouteOptions {
 }
 
 interface RouteOptions {
-  /** The operation with the further fields and errors that it has only over HTTP. */
+  /** A version of the operation with the additional fields and errors that exist only over HTTP. */
   readonly variant?: Operation;
   /** Headers that set input fields. */
   readonly headers?: {
@@ -55,7 +55,7 @@ type Respond<Input> = (
   },
 ) => Promise<Response>;
 
-/** A row of a subsystem's table. */
+/** Declares one route in a subsystem's table of routes. */
 export function route<O extends Operation>(
   method: Route["method"],
   pattern: string,

@@ -18,7 +18,7 @@ export function routerOf(front: Front, routes: readonly Route[]): Router {
     if (endpoint.refusesHead) front.withoutHead.add(route.pattern);
     for (const path of pathsOf(route)) {
       if (route.method === "GET" && route.segments.length === 0) addQueryRoute(router, path, endpoint);
-      // No target of a validator covers an input that is merged from the path, the query and the body.
+      // Hono's validators check one part of a request, but this input is merged from the path, the query and the body.
       else router.on(route.method, path, (c) => serve(c, endpoint));
     }
   }
@@ -29,7 +29,7 @@ export function routerOf(front: Front, routes: readonly Route[]): Router {
 function addQueryRoute(router: Router, path: string, endpoint: HttpEndpoint): void {
   router.get(
     path,
-    // The dispatcher refuses an invalid query, because a foreign origin or a missing token must be reported first.
+    // An invalid query goes on to the dispatcher, which must report a foreign origin or a missing token first.
     zValidator("query", endpoint.operation.input, (result, c) => (result.success ? undefined : serve(c, endpoint))),
     (c) => serve(c, endpoint, c.req.valid("query")),
   );

@@ -5,7 +5,7 @@ export type Schema = Readonly<Record<string, unknown>> & {
 
 /** Moves the objects and enumerations that occur more than once into the components of an OpenAPI document. */
 export class SharedSchemas {
-  /** By the name under `#/components/schemas/`. */
+  /** The shared schemas, by their name under `#/components/schemas/`. */
   readonly components: Record<string, Schema> = {};
   /** Both maps are keyed by a schema's JSON text. */
   private readonly counts = new Map<string, number>();

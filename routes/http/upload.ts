@@ -4,9 +4,15 @@ import { limits } from "../../src/kernel/limits.ts";
 import { type Intake, MAX_INSPECTED_BYTES } from "../../src/server/memory/intake.ts";
 import { bodyBytes } from "./input.ts";
 
-/** Producers can fill the room for held requests. Acks and other requests that store nothing may take a little more. */
+/**
+ * Requests that store nothing, such as acks, may use this multiple of the memory for waiting requests. They then still
+ * get through when producers have filled that memory.
+ */
 const RESERVED_SHARE = 1.25;
-/** The id of an SQS key is public, so bodies whose signatures are unchecked must leave room for the others. */
+/**
+ * Bodies whose signatures are not checked yet may use only this share of the memory for waiting requests. The id of an
+ * SQS key is public, so any client can send such bodies.
+ */
 const UNVERIFIED_SHARE = 0.5;
 
 /**
@@ -30,7 +36,8 @@ export class Upload {
       if (this.operation.stores === undefined || bytes.length <= limits.smallRequestBytes) return bytes;
       if (this.intake.hasRoom) this.begin(bytes.length);
       else if (this.stores(bytes)) {
-        // It may have arrived in the reserve, where it must not wait.
+        // The body may have used the reserve for requests that store nothing. It does store data, so it must not wait
+        // there.
         if (!this.surelyStores(bytes.length) && this.intake.holdsTooMuch) throw this.intake.refusal();
         await this.turn(request, bytes.length);
       }
@@ -56,7 +63,7 @@ export class Upload {
     try {
       return stores(JSON.parse(new TextDecoder().decode(body)));
     } catch {
-      // The route names the fault of a malformed body.
+      // Treat a malformed body as one that stores data. The route reports the error later.
       return true;
     }
   }

@@ -1,9 +1,9 @@
 import type { MufakatError } from "./errors.ts";
 
-/** Hears of each failed attempt at a call for jobs, also if another attempt follows. It must not throw. */
+/** Called after each failed attempt at a job request, even if a retry follows. It must not throw. */
 export type JobFailureListener = (error: MufakatError, prefix: string) => void;
 
-/** What another process or thread needs to reach the same cluster. It survives JSON. */
+/** What another process or thread needs to reach the same cluster. It can be serialized as JSON. */
 export interface ClientSettings {
   readonly urls: readonly string[];
   readonly token?: string | undefined;

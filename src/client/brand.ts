@@ -8,7 +8,7 @@ export function brand(type: { readonly prototype: object }, name: string): void 
   Object.defineProperty(type, Symbol.hasInstance, {
     value(this: typeof type, value: unknown): boolean {
       if (this !== type) return Function.prototype[Symbol.hasInstance].call(this, value);
-      // A strict proxy throws when a member that it lacks is read.
+      // Use `in`, because some proxies throw when a member that they lack is read.
       return typeof value === "object" && value !== null && mark in value;
     },
   });

@@ -8,15 +8,18 @@ import type { MufakatError } from "./errors.ts";
 export type ConnectionState = "connecting" | "connected" | "unreachable" | "closed";
 
 const PROBE_EVERY_MS = 1_000;
-/** A probe must survive a silent node and an election. */
+/** The timeout of a probe. It is long enough to outlast an unresponsive node and an election. */
 export const PROBE_MS = 5_000;
 
-/** Learns from calls whether the cluster is reachable. It probes the cluster only if something wants to know. */
+/**
+ * Learns from calls whether the cluster is reachable. It probes the cluster only when `check` or `keepChecking` asks
+ * for that.
+ */
 export class ConnectionWatch {
   state: ConnectionState = "connecting";
   /** Why the cluster is unreachable. */
   cause: MufakatError | undefined;
-  /** A call has succeeded since the last check, so that needs no probe. */
+  /** Whether a call has succeeded since the last check. If so, the next check needs no probe. */
   private hasAnswered = false;
   private nextCheckMs = Number.NEGATIVE_INFINITY;
   private stopTimer: (() => void) | undefined;

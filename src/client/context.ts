@@ -2,8 +2,8 @@ import { type AsyncHooks, runtime } from "./runtime.ts";
 import { warn } from "./warnings.ts";
 
 /**
- * Makes every call of a handler or callback start in the present `AsyncLocalStorage` context. What the function then
- * enters reaches neither its next call nor the code that called it.
+ * Makes every call of a handler or callback start in the present `AsyncLocalStorage` context. If the function enters
+ * another context, that affects neither its next call nor its caller.
  */
 export function bindContext<Handler extends ((...args: never[]) => unknown) | undefined>(handler: Handler): Handler {
   const hooks = runtime.asyncHooks;
@@ -24,7 +24,7 @@ export function detached<Args extends unknown[]>(callback: (...args: Args) => un
 }
 
 function capture({ AsyncLocalStorage, AsyncResource }: AsyncHooks): (run: () => unknown) => unknown {
-  // A snapshot takes about ten times as long under Node.
+  // Prefer `AsyncResource`, because `AsyncLocalStorage.snapshot` takes about ten times as long under Node.
   if (AsyncResource === undefined) return AsyncLocalStorage.snapshot();
   const resource = new AsyncResource("mufakat");
   return (run) => resource.runInAsyncScope(run);

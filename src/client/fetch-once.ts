@@ -7,7 +7,10 @@ export interface HttpRequest extends RequestInit {
   readonly body?: Uint8Array<ArrayBuffer> | null;
 }
 
-/** A `change` must reach the node at most once. After an `unsafe` one with an unknown outcome, the call fails. */
+/**
+ * What a request does. The runtime may resend a `read`, but not a `change`. An `unsafe` request is a change that the
+ * client cannot retry either, so an unknown outcome fails the call.
+ */
 export type Effect = "read" | "change" | "unsafe";
 
 const { Deno } = globalThis as { Deno?: { createHttpClient?(options: object): unknown } };
@@ -31,7 +34,8 @@ export async function fetchOnce(
   classify: typeof fetchFailure = fetchFailure,
 ): Promise<[Response, Uint8Array<ArrayBuffer>]> {
   if (effect === "unsafe" && lacksCodes) {
-    // Otherwise a node that is down would leave the outcome unknown, and no other node could be tried.
+    // Check first that the node is up. Otherwise a refused connection would look like an unknown outcome, and the
+    // client could not try another node.
     const probe = { method: "GET", signal: request.signal ?? null };
     await fetchOnce(send, url, "/healthz", probe, "read", (_, error) => failure(url, error, "definite"));
   }
@@ -61,14 +65,14 @@ function withoutResend({ method, body }: HttpRequest): object | false {
 /** Classifies an error that `fetch` threw. Only its code can prove that the request was not sent. */
 export function fetchFailure(url: string, error: unknown): MufakatError {
   const { code, syscall } = systemErrorOf(error);
-  // An established connection can fail with the same codes when it reads or writes.
+  // Prefer the system call to the code, because an established connection can fail with the same codes.
   const isUnsent = syscall
     ? /^(connect|getaddrinfo)$/.test(syscall)
     : NOT_CONNECTED.test(code) || isBadCertificate(code);
   return failure(url, error, isUnsent && !lacksCodes ? "definite" : "unknown");
 }
 
-/** Classifies the failure of a first request. */
+/** Classifies the failure of the request that opens a link to a node. Its outcome is always definite. */
 export function openingFailure(url: string, error: unknown): MufakatError {
   return tlsFailure(url, systemErrorOf(error).code) ?? failure(url, error, "definite");
 }
@@ -78,7 +82,10 @@ export function concernsTls(url: string, error: unknown): boolean {
   return tlsFailure(url, systemErrorOf(error).code) !== undefined;
 }
 
-/** The wording of `error` only chooses the explanation. A URL in it may hold any name. */
+/**
+ * Builds a connection error. The wording of `error` chooses only the explanation, never the outcome. URLs are removed
+ * before matching, because a name in a URL could look like an error message.
+ */
 function failure(url: string, error: unknown, outcome: MufakatError["outcome"]): MufakatError {
   const { code } = systemErrorOf(error);
   const message = messageOf((error as Error | undefined)?.cause ?? error);

@@ -1,4 +1,5 @@
-// Reads what an application has read from a file, as text or as bytes, and accepts what the commands accept.
+// Decodes file contents that an application passes to the client, as text or bytes. It accepts the same files as the
+// CLI.
 import { decodeText } from "../text/decode.ts";
 import { messageOf, MufakatError } from "./errors.ts";
 import { readText, wrongValue } from "./values.ts";

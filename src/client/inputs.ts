@@ -9,8 +9,9 @@ export type Shape = "text" | "number" | "switch" | "json" | readonly [Shape] | {
 type Fields<Value> = Readonly<Record<string, Value>>;
 
 /**
- * Reads the input of `cluster.call`. Without this, HTTP would turn each value into a URL's text and the connection into
- * JSON, and the two differ. The node refuses unknown and missing fields, and checks the ranges.
+ * Converts the input of `cluster.call` to the operation's types. Otherwise the transports would disagree, because HTTP
+ * turns a value into text in a URL and the connection turns it into JSON. The node refuses unknown and missing fields,
+ * and checks the ranges.
  *
  * @returns a copy, because the caller may change its objects before the request is sent or repeated
  */
@@ -39,7 +40,9 @@ function readFields(given: Fields<unknown>, shapes: Fields<Shape>): Fields<unkno
   return fields;
 }
 
-/** Takes only what the node takes, because a switch such as `accept_loss` must not be set by accident. */
+/**
+ * Accepts only the values that the node accepts, because a switch such as `accept_loss` must not be set by accident.
+ */
 function readSwitch(value: unknown, name: string): boolean {
   if (value === true || value === 1 || value === "true" || value === "1") return true;
   if (value === false || value === 0 || value === "false" || value === "0") return false;

@@ -19,8 +19,8 @@ interface Links {
 }
 
 /**
- * Browsers and the edge ignore homes. Their clients are too short-lived to pay for more links: on Workers, each request
- * has its own.
+ * Returns undefined in browsers and edge runtimes, which do not send a key's requests to its home node. Their clients
+ * are too short-lived to benefit from more links: on Workers, each request has its own client.
  */
 export function keyHomes(links: Links, clock: Clock): KeyHomes | undefined {
   return isServerRuntime ? new KeyHomes(links, clock) : undefined;
@@ -40,7 +40,10 @@ export class KeyHomes {
   private homes: readonly string[] = [];
   /** The node ids by replica id. */
   private ids = new Map<string, string>();
-  /** No request waits for these again, because an advertised address may be unreachable from here. */
+  /**
+   * The nodes whose link did not open in time. No request waits for them again, because their advertised address may be
+   * unreachable from this client.
+   */
   private readonly slow = new WeakSet<RemoteNode>();
 
   constructor(
@@ -51,11 +54,13 @@ export class KeyHomes {
   learn(view: ClusterView, nodes: readonly RemoteNode[]): void {
     const { node_id: sender, members, cache } = view;
     const cluster = JSON.stringify([view.cluster_id, view.incarnations]);
-    // After a rollback, no node would correct the last announcement.
+    // Forget the announced ring if the cluster has changed or announces none. After a rollback to an earlier release,
+    // no node would ever correct it.
     if (cluster !== this.cluster || cache === undefined) this.announced = undefined;
     this.cluster = cluster;
     if (cache?.homes.length && cache.epoch > (this.announced?.epoch ?? 0)) this.announced = cache;
-    // The connection of release 0.2.0 names no replicas. The founders of a cluster are numbered in order.
+    // Release 0.2.0 sends no replica ids over the connection. Use the position, because founding members are numbered
+    // in order.
     const ids = new Map(members.map(({ node_id, replica }, at) => [String(replica ?? at + 1), node_id]));
     const homes = this.announced?.homes.map(String) ?? [...ids.keys()];
     const gone = this.homes.filter((home) => !homes.includes(home)).map((home) => this.idOf(home));
@@ -82,7 +87,7 @@ export class KeyHomes {
 
   /** Opens the link to the key's home. Otherwise one node would get all writes of a client's first burst. */
   async reach(key: string): Promise<RemoteNode | undefined> {
-    // An address that the user gave may turn out to be another node's.
+    // Try more than once, because an address that the user gave may turn out to belong to another node.
     for (let tries = this.ids.size; tries > 0; tries--) {
       const node = this.awaited(key);
       if (node === undefined) break;
@@ -109,7 +114,10 @@ export class KeyHomes {
   }
 }
 
-/** An excluded node is probably paused or cut off, so its cache reads are retried elsewhere. Its writes may still succeed. */
+/**
+ * Fails the pending cache reads of a node that has left the ring, so that they are retried elsewhere. The node is
+ * probably paused or cut off. Its pending writes are left alone, because they may still succeed.
+ */
 function recallReads({ pending, url }: RemoteNode): void {
   for (const attempt of pending.items) {
     const route = attempt?.route;

@@ -1,4 +1,5 @@
-// The `mufakat` package on Node, Bun and Deno: the same interface as `index.ts`, with what needs their modules.
+// The entry of the `mufakat` package on Node, Bun and Deno. It exports the same as `index.ts`, and enables the features
+// that need `node:` modules.
 import { AsyncLocalStorage, AsyncResource } from "node:async_hooks";
 import { hostname } from "node:os";
 import { nodeNetwork } from "./node/network.ts";
@@ -6,7 +7,8 @@ import { isWorkerd, runtime } from "./runtime.ts";
 
 runtime.asyncHooks = { AsyncLocalStorage, AsyncResource };
 runtime.os = { hostname };
-// Bun's own WebSocket can be destroyed, and takes a CA. A framework may bundle this entry for workerd.
+// Bun does not need `ws`, because its own WebSocket can be destroyed and takes a CA. workerd is excluded too, because a
+// framework may bundle this entry for it.
 if (!("Bun" in globalThis) && !isWorkerd) runtime.network = nodeNetwork;
 
 // oxlint-disable-next-line oxc/no-barrel-file -- the two entries must have the same exports

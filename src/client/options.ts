@@ -41,7 +41,9 @@ export function readOptions<Options extends object>(
   return options;
 }
 
-/** Reads the options of an iterator when it is created. A wrong one fails its first step, like every other error. */
+/**
+ * Reads an iterator's options when it is created. An invalid option fails the first `next()`, like every other error.
+ */
 export function readIteratorOptions<Options extends object>(
   method: string,
   given: Options | undefined,
@@ -51,8 +53,9 @@ export function readIteratorOptions<Options extends object>(
 }
 
 /**
- * Returns an object in which each known member that `given` has is an ordinary one. A getter of a class, an inherited
- * member or that of a proxy would otherwise be lost in the next copy. Most objects need no change, and are not copied.
+ * Returns an object in which every known member of `given` is an own, enumerable property. Otherwise a later spread
+ * would lose a class's getters, inherited members and the members of a proxy. Most objects need no change, and are not
+ * copied.
  */
 export function withOwnMembers<Given extends object>(given: Given, known: object): Given {
   // A Map or URLSearchParams has entries in place of members.
@@ -81,7 +84,10 @@ function warnOfUnknown(method: string, name: string, known: readonly string[]): 
   warnOnce(`${method} ignores the unknown option ${JSON.stringify(shown)}. The nearest known one is "${meant}".`);
 }
 
-/** Compares pairs of adjacent letters. Unlike an edit distance, that also finds `ttlMs` for `ttl`. */
+/**
+ * Finds the known name that shares the most pairs of adjacent letters. Unlike an edit distance, that finds `ttlMs` for
+ * `ttl`.
+ */
 function nearest(name: string, known: readonly string[]): string | undefined {
   const pairs = Array.from(name, (_, at) => ` ${name}`.slice(at, at + 2).toLowerCase());
   const likeness = (other: string): number =>

@@ -6,9 +6,15 @@ declare const WebSocketPair: new () => readonly [{ readonly readyState: number }
 type Members = Record<PropertyKey, (...args: unknown[]) => unknown>;
 type Choose = (options?: { readonly within?: Partial<Hold> }) => Caller;
 
-/** A request gets a new client once this many others have begun. Each of them costs a new request one exception. */
+/**
+ * How many requests' clients are remembered. An older request gets a new client. The list is short, because a new
+ * request tests every entry, and each test throws an exception.
+ */
 const MAX_REQUESTS = 16;
-/** These methods return objects without I/O, which an application may keep in a module's scope too. */
+/**
+ * These methods do no I/O and return handles. An application may keep a handle at module scope, so it needs a proxy
+ * too.
+ */
 const HANDLES: readonly PropertyKey[] = ["queue", "cache", "semaphore", "election"];
 
 /**
@@ -35,7 +41,7 @@ export function perRequest(create: (isShared?: boolean) => Caller): Cluster {
     if (requests.unshift({ caller, socket }) > MAX_REQUESTS) requests.pop();
     return caller;
   };
-  // This chooses the client of the present request, if there is one.
+  // `follow` creates the client of the current request, if there is one. That must happen before `isShared` is set.
   const cluster = follow(choose, clusterOver);
   isShared = true;
   return cluster as unknown as Cluster;

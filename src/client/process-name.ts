@@ -5,7 +5,7 @@ interface Globals {
   readonly Deno?: { readonly permissions: { querySync(permission: object): { readonly state: string } } };
 }
 
-/** The host and the pid. Browsers and the edge have neither. */
+/** Returns `HOST:PID`, or undefined in browsers and edge runtimes, which have neither. */
 export function processName(): string | undefined {
   if (!isServerRuntime) return undefined;
   const { process, Deno } = globalThis as unknown as Globals;

@@ -16,36 +16,42 @@ export interface Network {
   readonly WebSocket?: SocketClass | undefined;
 }
 
-/** What the standard web interfaces lack. A member is undefined where the runtime lacks it too. */
+/** The features that the client needs beyond the standard web APIs. A member is undefined if the runtime lacks it. */
 interface Runtime {
   asyncHooks: AsyncHooks | undefined;
   os: { hostname(): string } | undefined;
-  /** Has sockets that can be destroyed, and trusts `ca` instead of the public CAs. */
+  /** Creates a network whose sockets can be destroyed, and which trusts `ca` instead of the public CAs. */
   network?: (ca: string | undefined) => Network;
 }
 
 interface Globals {
   readonly process?: { readonly versions?: { readonly node?: string }; getBuiltinModule(name: string): never };
-  /** The Edge runtime of Next.js has it as a global. */
+  /** The Edge runtime of Next.js provides `AsyncLocalStorage` as a global. */
   readonly AsyncLocalStorage?: AsyncHooks["AsyncLocalStorage"];
 }
 
 const { process, AsyncLocalStorage } = globalThis as unknown as Globals;
 
-/** Cloudflare Workers. */
+/** Whether this is workerd, the runtime of Cloudflare Workers. */
 export const isWorkerd: boolean = "WebSocketPair" in globalThis;
 
 /** Node, Bun and Deno, as opposed to browsers and the edge. Workers and the Edge runtime of Next.js imitate `process`. */
 export const isServerRuntime: boolean =
   !isWorkerd && !("EdgeRuntime" in globalThis) && ("Deno" in globalThis || process?.versions?.node !== undefined);
 
-/** `node.ts` completes it, because early releases of Node 20 lack `getBuiltinModule`. */
+/**
+ * The features of this runtime. `node.ts` sets them from imports, because early releases of Node 20 lack
+ * `getBuiltinModule`.
+ */
 export const runtime: Runtime = {
   asyncHooks: AsyncLocalStorage ? { AsyncLocalStorage } : builtin("node:async_hooks"),
   os: undefined,
 };
 
-/** Completes the application's `fetch` and `WebSocket` with the runtime's, and applies `ca` to those. */
+/**
+ * Returns the application's `fetch` and `WebSocket` where it gave them, and otherwise the runtime's, set up to trust
+ * `ca`.
+ */
 export function networkOf({ ca, fetch, WebSocket }: Network & { readonly ca?: string | undefined }): Network {
   const own = runtime.network?.(ca) ?? { WebSocket: globalThis.WebSocket as SocketClass | undefined };
   if (ca === undefined || runtime.network) return { fetch: fetch ?? own.fetch, WebSocket: WebSocket ?? own.WebSocket };

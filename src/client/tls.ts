@@ -2,7 +2,10 @@ import { connectionError, MufakatError } from "./errors.ts";
 import type { Network } from "./runtime.ts";
 import type { SocketClass } from "./socket-transport.ts";
 
-/** Each cause of a failed handshake: the codes of Node and Bun, the words of Deno, and the remedy. */
+/**
+ * The causes of a failed handshake, with their remedies. Each pattern matches the codes of Node and Bun, and Deno's
+ * message.
+ */
 const TLS_FAULTS: readonly (readonly [RegExp, string])[] = [
   [/WRONG_VERSION|EPROTO|InvalidContentType/, "this port has no TLS; use http://, or the node's TLS port"],
   [
@@ -30,7 +33,7 @@ export function isBadCertificate(code: string): boolean {
 /** Explains the failure of a first request, if a certificate or the scheme may be its cause. */
 export function tlsFailure(url: string, code: string): MufakatError | undefined {
   const why = tlsFaultOf(code);
-  // Waiting does not cure a wrong certificate or scheme.
+  // This error is not retryable, because waiting does not fix a wrong certificate or scheme.
   if (why) return new MufakatError("no_connection", `${url} failed the TLS handshake: ${why}.`, { url });
   if (!url.startsWith("http:") || !/^(ECONNRESET|UND_ERR_SOCKET)$/.test(code)) return undefined;
   return connectionError(url, "it closed the connection; if it requires TLS, use https://", "definite");

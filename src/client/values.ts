@@ -4,7 +4,7 @@ import { limits } from "./api/limits.ts";
 import { MufakatError } from "./errors.ts";
 import { warnOnce } from "./warnings.ts";
 
-/** Returns what a caller means by a value. @throws {MufakatError} `bad_request`, with `name` in its message */
+/** Converts an argument to its declared type. @throws {MufakatError} `bad_request`, with `name` in its message */
 export type Reader<Value = unknown> = (value: unknown, name: string) => Value;
 
 const DECIMAL = /^\s*-?\d+(\.\d+)?\s*$/;
@@ -32,7 +32,10 @@ export function readLimit(value: unknown, name: string): number {
   return value === Infinity ? value : readNumber(value, name);
 }
 
-/** Reads a switch as `if` does, except that text such as "false" means what it says. Empty text is an unset variable. */
+/**
+ * Reads a switch by its truthiness, except that "false", "no", "off" and "0" are false. Empty text counts as absent,
+ * like an unset environment variable.
+ */
 export function readFlag(value: unknown, name: string): boolean | undefined {
   if (isPromise(value)) throw wrongValue(name, "true or false", value);
   if (typeof value !== "string") return Boolean(value);
@@ -45,18 +48,18 @@ export function readFunction(value: unknown, name: string): unknown {
   return value;
 }
 
-/** A call of a generator runs none of its body, and would count as a success. */
+/** Refuses a generator function. Calling one runs none of its body, so the handler would seem to have succeeded. */
 export function refuseGenerator(handler: unknown, name: string): void {
   if (!Object.prototype.toString.call(handler).endsWith("GeneratorFunction]")) return;
   throw new MufakatError("bad_request", `${name} must be an ordinary or async function, not a generator.`);
 }
 
-/** Reads an optional function, which `isEnabled && hook` leaves out. */
+/** Reads an optional function. Any falsy value counts as absent, so that a caller can write `isEnabled && hook`. */
 export function readHook(value: unknown, name: string): unknown {
   return value ? readFunction(value, name) : undefined;
 }
 
-/** Reads a function that is only told of events. The call works without it. */
+/** Reads an event listener. An invalid one causes only a warning, because the call works without it. */
 export const readListener: Reader = orWarning(readHook);
 
 export function readSignal(value: unknown, name: string): AbortSignal | undefined {
@@ -72,7 +75,8 @@ export function readObject(value: unknown, name: string): Readonly<Record<string
 }
 
 export function readList(value: unknown, name: string): readonly unknown[] {
-  // `map` would skip a hole, so that no reader refuses it.
+  // Turn the holes of a sparse array into `undefined`. Otherwise `map` would skip them, and no reader would refuse
+  // them.
   if (Array.isArray(value)) return value.includes(undefined) ? Array.from(value) : value;
   // The lists of some libraries, such as Immutable.js, are no arrays.
   const plain = primitiveOf(value);
@@ -80,7 +84,10 @@ export function readList(value: unknown, name: string): readonly unknown[] {
   throw wrongValue(name, "a list", value);
 }
 
-/** For a value that the code behind it checks. Unlike every other reader, it also gets `null`. */
+/**
+ * The reader for an option that later code validates. `readOptions` leaves such an option unchanged, even if it is
+ * `null`.
+ */
 export function keepAsGiven(value: unknown): unknown {
   return value;
 }
@@ -113,7 +120,7 @@ export function readForHandle<Value>(read: Reader<Value>, value: unknown, name: 
 }
 
 export function isPromise(value: unknown): boolean {
-  // A strict proxy throws when a member that it lacks is read.
+  // Check with `in` first, because some proxies throw when a member that they lack is read.
   return typeof value === "object" && value !== null && "then" in value && typeof value.then === "function";
 }
 
@@ -134,7 +141,7 @@ export function describeValue(value: unknown): string {
   return type && type !== "Object" ? `an instance of ${type}` : "a plain object";
 }
 
-/** @returns the one value that an object stands for, or undefined if different objects could give the same one */
+/** @returns an object's `toJSON` or `toString` value, or undefined if that would not tell different objects apart */
 function primitiveOf(value: unknown): unknown {
   if (typeof value !== "object" || value === null) return value;
   if (Array.isArray(value) || ArrayBuffer.isView(value) || isPromise(value)) return undefined;

@@ -22,7 +22,8 @@ const WRITE_HEADERS = ["if-match", "if-none-match", "cache-control", "idempotenc
 
 /**
  * Serves unconditional reads and writes of one key ahead of the router. Routing and schema validation cost several
- * times as much as the cache access itself. The fast path refuses nothing: the router gets every doubtful request.
+ * times as much as the cache access itself. The fast path refuses nothing: it leaves every request that might be
+ * refused to the router.
  */
 export class CacheFastPath {
   private readonly dispatcher: Dispatcher;
@@ -106,7 +107,7 @@ class Shortcut extends HttpExchange {
   override screen(): void {}
 }
 
-/** A read that the gate has admitted, of a key that this node has no copy of. */
+/** An authorized read of a key that this node has no copy of. */
 class Miss extends Shortcut {
   override read(): RawInput {
     return (this.validInput = { key: this.key });
@@ -121,7 +122,10 @@ class Miss extends Shortcut {
   }
 }
 
-/** A write that skips the schema if its body is only `{"data":…}` and the gate admits it. Any other takes the usual way. */
+/**
+ * A write that skips schema validation if it is authorized and its body is only `{"data":…}`. Otherwise it is validated
+ * and run like any other request.
+ */
 class PlainWrite extends Shortcut {
   private data: Uint8Array | undefined;
 

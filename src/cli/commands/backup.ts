@@ -109,7 +109,9 @@ function obtain(
   );
 }
 
-/** A saved backup is good even if the cluster cannot record it, so only `--confirm` fails then. */
+/**
+ * Records the backup in the cluster. The file is usable without that, so a failure is an error only with `--confirm`.
+ */
 async function record(context: Context, { head }: SavedBackup): Promise<boolean> {
   try {
     await context.call("cluster.recordBackup", { cluster_id: head.clusterId, taken_at_ms: head.wallMs });
@@ -131,7 +133,9 @@ async function record(context: Context, { head }: SavedBackup): Promise<boolean>
   }
 }
 
-/** Goes on to the next address if a node cannot make a backup. It says so before it sends any of it. */
+/**
+ * Tries the next address if a node cannot make a backup. A node refuses before it sends any data, so a retry is safe.
+ */
 async function fromAnyNode(
   target: ClusterTarget,
   save: (node: NodeTarget) => Promise<SavedBackup>,
@@ -142,10 +146,11 @@ async function fromAnyNode(
   } catch (error) {
     const urls = target.urls.slice(target.urls.indexOf(node.url) + 1);
     const status = error instanceof NoBackupError ? (error.answer?.status ?? 0) : 0;
-    // With 409 another backup is under way. It may be to the same file, and this one would replace its download.
+    // Only a server error is retried. Status 409 means that another backup is under way, perhaps to the same file, and
+    // a retry would overwrite its download.
     if (status < 500 || urls.length === 0) throw error;
     return fromAnyNode({ ...target, urls }, save).catch((later: unknown) => {
-      // This node's reason says more than that the remaining nodes are down.
+      // If the remaining nodes are down, this node's refusal is the more useful error.
       throw later instanceof CliError && later.code === "unreachable" ? error : later;
     });
   }

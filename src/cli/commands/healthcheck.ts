@@ -50,7 +50,10 @@ interface Health {
   readonly mayNeedTls?: boolean;
 }
 
-/** The node's flags are not visible here, and its certificate need not name a loopback address. */
+/**
+ * Tries HTTP first and then HTTPS, because this command cannot see the node's flags. It accepts any certificate,
+ * because the node's certificate need not name a loopback address.
+ */
 async function checkLocal(environment: Environment): Promise<Health> {
   const [url = ""] = nodeUrls(undefined, environment);
   const plain = await check({ url });

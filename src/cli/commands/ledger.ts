@@ -113,7 +113,7 @@ const tailCommand = clientCommand({
   },
 });
 
-/** For entries that are lost, it warns and returns an empty page that leads past them. */
+/** Reads a page of entries. If those entries are lost, it warns and returns an empty page whose `next` skips them. */
 async function pageFrom(context: ClientContext, from: number): Promise<Omit<Output<"ledger.entries">, "last">> {
   try {
     return await context.call("ledger.entries", { from, limit: PAGE });
@@ -161,7 +161,7 @@ const ledgerStatusCommand = clientCommand({
   json: "the reply of GET /pbft/status",
   async run(context) {
     const status = await context.call("ledger.status", {});
-    // Earlier releases have only the first set, and no operation that tells.
+    // Earlier releases lack `ledger.validators`. Their validators never change, so there is no set to show.
     const set = context.json
       ? undefined
       : await context.call("ledger.validators", {}, { retryMs: 0 }).catch(() => undefined);

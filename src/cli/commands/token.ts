@@ -57,7 +57,7 @@ const createCommand = clientCommand({
   },
   async run(context) {
     const created = await context.call("tokens.create", context.flags).catch((error: unknown) => {
-      // The flag is valid, so only an earlier release can refuse it.
+      // `--role` has passed validation here, so a node that refuses it runs an earlier release.
       if (!(error instanceof CliError) || error.code !== "bad_request" || !error.message.startsWith("role:"))
         throw error;
       throw new CliError(
@@ -121,7 +121,10 @@ const revokeCommand = clientCommand({
   },
 });
 
-/** A failed listing must not block a revocation, which is also served above the token's rate. */
+/**
+ * Returns false if the tokens cannot be listed, so that the revocation goes ahead. A node refuses a listing above the
+ * caller's rate limit, but still serves a revocation.
+ */
 async function isLastAdmin(context: ClientContext, id: string): Promise<boolean> {
   const { tokens } = await context.call("tokens.list", {}).catch(() => ({ tokens: [] }));
   const admins = tokens.filter(({ role, expired }) => role === "admin" && !expired);

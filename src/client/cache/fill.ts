@@ -16,14 +16,14 @@ export type Loaded = Pick<Output<"cache.read">, "data" | "content"> | undefined;
 export interface Load {
   readonly key: string;
   readonly loader: Loader<unknown>;
-  /** In seconds. */
+  /** How long the loaded value stays in the cache, in seconds. */
   readonly ttl: number | undefined;
   readonly leaseMs: number;
   readonly timeoutMs: number;
   readonly signal: AbortSignal | undefined;
 }
 
-/** The time for giving a token back. If that fails, the token expires. */
+/** The timeout for cancelling a fill. If the cancellation fails, the fill token expires by itself. */
 const CANCEL_MS = 2_000;
 
 /** Runs the loader, and stores nothing. */
@@ -60,7 +60,8 @@ export async function fill(caller: Caller, load: Load, token: string, restMs: nu
       .call("cache.completeFill", { ...input, data, ttl: load.ttl }, { repeatable: true, timeoutMs: load.timeoutMs })
       .catch(async (error: MufakatError) => {
         if (error.code === "stale_token") return;
-        // The value is good without the cache, but a value that can never be stored is the caller's mistake.
+        // After a temporary failure, the call still returns the loaded value. A permanent refusal means that the value
+        // can never be stored, so the caller gets that error.
         if (!error.retryable) refusal = error;
         await cancel();
       });
@@ -79,7 +80,10 @@ export async function fill(caller: Caller, load: Load, token: string, restMs: nu
   return loaded;
 }
 
-/** Stops after `maxFillMs`, so that a loader that hangs does not block its key indefinitely. */
+/**
+ * Keeps extending the fill token. It stops after `maxFillMs`, so that a hanging loader does not block its key
+ * indefinitely.
+ */
 async function keepAlive(
   caller: Caller,
   input: { readonly key: string; readonly fill_token: string },

@@ -8,7 +8,7 @@ import { type Output, routes } from "../operations.ts";
 import type { RemoteNode } from "../remote-node.ts";
 import { warnOnce } from "../warnings.ts";
 
-/** A node that lends to this client. */
+/** A node that lends copies of cached values to this client. */
 interface Source {
   readonly node: RemoteNode;
   readonly lender: Lender;
@@ -19,9 +19,9 @@ interface Source {
 
 /** A client that has not read for this long gives up its lease, and sends nothing until it reads again. */
 const IDLE_MS = 3_000;
-/** A later reply could only bring a lease that is over. */
+/** A poll times out after the length of a lease, because a later reply could only grant a lease that has expired. */
 const POLL_TIMEOUT_MS = LEASE_MS;
-/** `close()` waits this long for a node to confirm the goodbye. */
+/** `close()` waits this long for a node to confirm that the client has given up its lease. */
 const GOODBYE_MS = 250;
 /** The pause after a node has refused a poll, for example because it runs an older release. */
 const REFUSED_MS = 10_000;
@@ -43,11 +43,11 @@ export class Lenders {
     caller.closers.leases.add(() => this.close());
   }
 
-  /** The lender behind the node that gets the key's requests. It is polled from now on. */
+  /** Returns the lender for the node that gets the key's requests, and starts to poll that node if necessary. */
   choose(key: string, { monotonicMs, wallMs }: Moment): Lender | undefined {
     const node = this.isClosed ? undefined : this.caller.nodes.choose("cache.borrow", undefined, key, wallMs);
     if (node === undefined) return undefined;
-    // A load balancer could send each poll to another node.
+    // The near cache needs a WebSocket. Over HTTP, a load balancer could send each poll to a different node.
     if (!node.isConnection) {
       warnOnce("the near cache is off, because the client uses HTTP.");
       return undefined;
@@ -76,7 +76,8 @@ export class Lenders {
       if (lender.borrower !== 0 && !this.isClosed) await this.poll(source, "resting", POLL_TIMEOUT_MS);
     } catch (cause) {
       const { code, message } = cause as MufakatError;
-      // The next read misses and polls again. Otherwise a recall would wait for the end of the lease.
+      // End the lease, so that the next read misses and polls again. Otherwise the node could not reach this client to
+      // recall a copy, and would wait for the lease to expire.
       lender.lease.end();
       if (code !== "no_connection") lender.barredUntilMs = clock.monotonicMs() + REFUSED_MS;
       if (code === "forbidden") warnOnce(`the near cache is off. ${message}`);

@@ -3,14 +3,17 @@ import type { MufakatError } from "../errors.ts";
 
 /** The default `timeoutMs` with `failOpen`, and the time for one attempt of a probe. */
 export const FAIL_OPEN_MS = 1_000;
-/** This many slow keys at once are an outage. The first number applies while no other key gets an answer. */
+/**
+ * The numbers of slow keys that count as an outage. `SLOW_KEYS_ALONE` applies while no other key gets an answer, and
+ * `SLOW_KEYS` otherwise.
+ */
 const SLOW_KEYS_ALONE = 3;
 const SLOW_KEYS = 32;
 
 /**
- * Decides which calls with `failOpen` skip the cache. A key whose call has failed is *slow*, and only its own calls skip
- * the cache. That is an *outage* of all keys if the cluster is silent, or if several keys are slow. A background read
- * ends either.
+ * Decides which calls with `failOpen` skip the cache. A key whose call has failed is *slow*, and only its own calls
+ * skip the cache. If the cluster does not answer, or several keys are slow, there is an *outage*, and all keys skip the
+ * cache. A read in the background decides when each state ends.
  */
 export class Outages {
   private outage: MufakatError | undefined;
@@ -23,7 +26,10 @@ export class Outages {
 
   constructor(private readonly caller: Caller) {}
 
-  /** Why a call for the key must not wait for the cache. The caller learns of silent nodes much later than this class. */
+  /**
+   * Returns the reason why a call for the key must skip the cache, if there is one. `Caller.outage` alone is not
+   * enough, because it detects unresponsive nodes much later than this class.
+   */
   causeFor(key: string): MufakatError | undefined {
     const cause = this.outage ?? this.slow.get(key) ?? this.caller.outage;
     if (this.outage !== undefined) void this.probe(key);
@@ -34,7 +40,11 @@ export class Outages {
     this.answeredAtMs = nowMs;
   }
 
-  /** Asks the cluster for a sign of life after `delayMs`, so that it is known in time. @returns a function to stop that */
+  /**
+   * Asks for the cluster's status after `delayMs`, so that {@link failed} can tell a slow key from an outage.
+   *
+   * @returns a function that cancels the timer
+   */
   watch(delayMs: number): () => void {
     return this.caller.clock.after(delayMs, () => void this.askCluster());
   }
@@ -72,7 +82,11 @@ export class Outages {
     this.isProbing = false;
   }
 
-  /** A lasting refusal counts as an answer, so that the next call reports it. @returns the failure, if it can pass */
+  /**
+   * Tests whether the cache answers. A permanent refusal counts as an answer, so that the next call reports it.
+   *
+   * @returns the error, if it is retryable
+   */
   private read(key: string): Promise<MufakatError | undefined> {
     return this.caller.call("cache.read", { key }, { attemptMs: FAIL_OPEN_MS }).then(
       () => undefined,

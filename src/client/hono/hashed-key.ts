@@ -9,13 +9,16 @@ import { binaryText } from "./stored-response.ts";
  * @throws {MufakatError} `bad_request` if different subjects could give the same key
  */
 export async function hashedKey(subject: unknown, headers: Headers, vary: readonly string[]): Promise<string> {
-  // A misspelt field gives every user the same one of these.
+  // A misspelt field yields undefined or null for every user, and all users would then share one cache entry.
   if (subject === undefined || subject === null) throw wrongValue("The key", "an id", subject);
   const text = JSON.stringify([subject, vary.map((name) => [name, headers.get(name)])], keepDistinct);
   return `http:${btoa(binaryText(new Uint8Array(await crypto.subtle.digest("SHA-256", encoder.encode(text)))))}`;
 }
 
-/** JSON leaves out private fields and the contents of a Map or promise. It writes NaN or an invalid Date as null. */
+/**
+ * A JSON replacer that converts to text, or refuses, the values that JSON cannot tell apart. JSON leaves out private
+ * fields and the contents of a Map or promise, and writes NaN or an invalid Date as null.
+ */
 function keepDistinct(this: Readonly<Record<string, unknown>>, field: string, value: unknown): unknown {
   if (value === null && this[field] !== null) return readText(this[field], "The key");
   if (value === undefined || value === null || typeof value === "boolean" || Number.isFinite(value)) return value;

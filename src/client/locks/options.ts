@@ -6,7 +6,7 @@ export const holdOptions: Known<HoldOptions> = {
   ...requestOptions,
   waitMs: readLimit,
   ttlMs: readNumber,
-  // `Holds` checks it, because it must be a lock of the same client.
+  // `Holds` validates `within` itself, because the value must be a lock of the same client.
   within: (value) => value,
 };
 const handlerOptions: Known<HandlerOptions> = { backgroundRelease: readFlag };

@@ -6,7 +6,7 @@ import type { Fetch, Network } from "../runtime.ts";
 
 /** Uses `ws`: Node 20 has no WebSocket, and those of later versions and of Deno cannot be destroyed. */
 export function nodeNetwork(ca: string | undefined): Network {
-  // Release 0.2.0 does not limit the size of its frames.
+  // `maxPayload: 0` removes the size limit, because release 0.2.0 sends frames of any size.
   const options = { perMessageDeflate: false, maxPayload: 0, ...(ca !== undefined && { ca }) };
   return {
     fetch: ca === undefined ? undefined : fetchTrusting(ca),
@@ -20,8 +20,8 @@ export function nodeNetwork(ca: string | undefined): Network {
 
 /** The part of `fetch` that the client uses. The standard one takes no CA. */
 function fetchTrusting(ca: string): Fetch {
-  // An idle connection ends before the node would close it under a new request. Under Deno, a request that is aborted on
-  // a reused connection would keep the process alive.
+  // The timeout closes an idle connection before the node does, which could happen just as a new request is sent. Deno
+  // gets no keep-alive, because a request that is aborted on a reused connection would keep its process alive.
   const agent = new Agent({ ca, keepAlive: !("Deno" in globalThis), timeout: 4_000 });
   return async (url, { method, headers, body, signal }) => {
     // Under Deno the body is a stream.

@@ -50,16 +50,16 @@ interface Failure {
   /** The value or one of its causes says that something was aborted or closed. */
   isAbort?: boolean;
   isFinal?: true;
-  /** In seconds. */
+  /** The delay before the next delivery, in seconds. */
   delay?: number;
 }
 
 type Thrown = Partial<AggregateError> & { readonly code?: string };
 
-/** Ends the walk through causes, which may form a cycle. */
+/** The most causes that are read from one error. The limit is needed because causes may form a cycle. */
 const MAX_CAUSES = 8;
 
-/** @param signal its reason counts as an abort, whatever the user has made it */
+/** @param signal if the handler threw this signal's reason, that counts as an abort, whatever the reason is */
 export function failureOf(thrown: unknown, signal: AbortSignal | undefined): Failure {
   const causes = [thrown] as (Thrown | undefined)[];
   const failure: Failure = { reason: "" };
@@ -74,7 +74,7 @@ export function failureOf(thrown: unknown, signal: AbortSignal | undefined): Fai
       causes.push(...inner.slice(0, MAX_CAUSES - causes.length));
     }
   } catch {
-    // A getter can throw, and an object with a cycle has no JSON.
+    // Keep the reason collected so far. A getter can throw, and so does `JSON.stringify` for an object with a cycle.
   }
   failure.reason = failure.reason.slice(0, limits.maxReasonBytes) || "The handler threw a value without text.";
   if (thrown instanceof DeadLetterError) return { reason: failure.reason, isFinal: true };
@@ -84,7 +84,7 @@ export function failureOf(thrown: unknown, signal: AbortSignal | undefined): Fai
   return failure;
 }
 
-/** It does not use `instanceof`, because an error of another realm, as under Jest, is no instance of `Error`. */
+/** Avoids `instanceof`, because an error from another realm, as under Jest, is not an instance of `Error`. */
 function textOf(value: Thrown | undefined): string {
   const text: unknown = value?.message || (value?.stack ? (value.code ?? value.name) : value);
   return typeof text === "object" ? JSON.stringify(text) : String(text as string);

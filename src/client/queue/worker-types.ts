@@ -2,15 +2,16 @@ import type { MufakatError } from "../errors.ts";
 import type { Job } from "./delivery.ts";
 
 export interface WorkOptions<Data = unknown> {
-  /** The handlers that may run at once. Defaults to 1. */
+  /** How many handlers may run at once. Defaults to 1. */
   readonly concurrency?: number | undefined;
-  /** The messages to hold beyond the running ones. Defaults to 0. */
+  /** How many messages the worker holds in addition to the running ones. Defaults to 0. */
   readonly prefetch?: number | undefined;
   /** How long a message stays with a worker that has died. Defaults to the queue's setting. */
   readonly visibilityMs?: number | undefined;
   /**
-   * After this long, `job.signal` aborts with `job_timeout` and the delivery fails. A handler that goes on loses its
-   * slot and its group's turn, and its result is ignored. By default a handler may take any time.
+   * After this long, `job.signal` aborts with `job_timeout` and the delivery fails. If the handler keeps running, it no
+   * longer counts towards `concurrency` or blocks its message group, and its result is ignored. By default a handler
+   * may take any time.
    */
   readonly handlerTimeoutMs?: number | undefined;
   /** Stops the worker, as `stop()` does. */
@@ -28,8 +29,8 @@ export interface WorkOptions<Data = unknown> {
 
 export interface StopOptions {
   /**
-   * After this long, `job.signal` aborts. A message returns without a failure when its handler ends, and `stop` waits
-   * up to 250 ms more for that. The message of a handler that goes on is left to time out.
+   * After this long, `job.signal` aborts, and `stop` waits up to 250 ms more. If a handler ends in that time, its
+   * message returns to the queue without counting as a failure. Otherwise the message is left to time out.
    */
   readonly timeoutMs?: number | undefined;
 }
@@ -37,7 +38,7 @@ export interface StopOptions {
 export interface WorkerHealth {
   /** `connecting`: the cluster has not answered this worker yet, or not since a failure. */
   readonly state: "connecting" | "working" | "stopping" | "stopped";
-  /** The handlers that occupy a slot. */
+  /** How many handlers count towards `concurrency` at the moment. */
   readonly running: number;
   /** The last failure of a request, until the cluster answers again. */
   readonly error: MufakatError | undefined;

@@ -24,12 +24,12 @@ export async function validatorWarning(
     if (!ledger.validators.includes(node)) return "";
     const { members } = await client.call("cluster.status", { consistency: "local" }, BRIEFLY);
     const isConnected = members.some(({ node_id: id, connected }) => id === node && connected);
-    // The cluster cannot tell what a validator has that is down, or that runs without its keys.
+    // The cluster cannot tell which entries a validator holds while that validator is down or runs without its keys.
     const isAlone = ledger.node_id === node && ledger.reachable <= 1 && ledger.sequence > 0;
     const keep = isAlone ? " Keep its data directory, which may have the only copy of some entries." : "";
     return plain`warning: ${node} is a validator of the ledger and will never sign again with its key. ${outlook(ledger, node, isConnected, change)}${keep}\n`;
   } catch {
-    // The change matters more than its warning.
+    // A warning that cannot be computed must not prevent the membership change.
     return "";
   } finally {
     await client.close();
@@ -48,7 +48,7 @@ function outlook(
   const signs = (id: string): boolean =>
     !ledger.byzantine_nodes.includes(id) &&
     (id !== ledger.node_id || ledger.signs) &&
-    // Only a notice names another validator that no longer signs.
+    // The status has no field for other validators that have stopped signing. Only its notices name them.
     !notices.some((notice) => notice.startsWith(`${id} has stopped signing`));
   const lost = signs(node) ? 1 : 0;
   const signers = validators.filter((id) => id !== node && signs(id)).length;

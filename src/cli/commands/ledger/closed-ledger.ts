@@ -39,7 +39,7 @@ export async function validatorsOf(first: NodeTarget, cluster: ClusterStatus): P
       proven: (await callNode(target, "ledger.batches", { from: Number.MAX_SAFE_INTEGER }, options)).last,
     })),
   );
-  // Any node would refuse this token.
+  // Report a forbidden request instead of counting the node as absent, because every node would refuse this token.
   const refused = answers.find((answer) => answer.status === "rejected" && isForbidden(answer.reason));
   if (refused?.status === "rejected") throw commandError(refused.reason as MufakatError);
   return answers.flatMap((answer) => (answer.status === "fulfilled" ? [answer.value] : []));
@@ -75,20 +75,24 @@ function longest(answers: readonly Validator[], genesis: LedgerGenesis): Validat
         "restart the nodes that lack the newest genesis file with it, and check --dir.",
     );
   }
-  // Among equals a validator comes first, because the source must be one of the successor's.
+  // Among equally long ledgers, prefer that of a validator, because the source must be a validator of the successor.
   const isInSet = ({ status }: Validator): number => Number(status.validators.includes(status.node_id));
   const [source] = answers.toSorted((a, b) => b.proven - a.proven || isInSet(b) - isInSet(a));
   if (source !== undefined) return source;
   throw new CliError("no_ledger", "no validator answers: start the nodes with their usual --genesis and --secrets.");
 }
 
-/** A member that does not answer may still sign. One that was removed, replaced, silenced or convicted never will. */
+/**
+ * Throws if a quorum of validators may still sign. A member that does not answer counts as a possible signer. One that
+ * was removed, replaced or convicted, or that has stopped signing, does not.
+ */
 function requireNoQuorum({ status }: Validator, answers: readonly Validator[], cluster: Membership): void {
   const lost = answers.flatMap((each) => [
     ...each.status.byzantine_nodes,
     ...(each.status.signs ? [] : [each.status.node_id]),
   ]);
-  // A replaced node is expected until it joins again. The answers are newer than the list of members.
+  // A replaced node stays in `expected_nodes` until it rejoins. A node's own answer takes precedence, because it is
+  // newer than the list of members.
   const maySign = (name: string): boolean =>
     answers.some((each) => each.status.node_id === name && each.status.signs) ||
     (cluster.members.some((member) => member.node_id === name) && cluster.expected_nodes?.includes(name) !== true);

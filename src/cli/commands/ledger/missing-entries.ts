@@ -7,7 +7,7 @@ import { commandError } from "../../support/cluster/cluster-client.ts";
 import { STATUS_MS, type Validator } from "./closed-ledger.ts";
 
 export interface MissingEntries extends EntryRange {
-  /** The nodes that have them, none of which is a validator of the successor. */
+  /** The nodes that have these entries. None of them is a validator of the successor. */
   readonly holders: readonly string[];
 }
 

@@ -19,7 +19,7 @@ import { CliError } from "../../support/cli-error.ts";
 import { firstNode } from "../../support/cluster/choose-node.ts";
 import type { ClientContext } from "../../support/definition/client-command.ts";
 
-/** Exceeds a node's own timeout. */
+/** The time for one attempt at a change. It exceeds the node's own timeout, so that the node's answer arrives first. */
 const CHANGE_MS = 25_000;
 
 export class Operator {
@@ -49,7 +49,7 @@ export class Operator {
     }
   }
 
-  /** An earlier release does not know the operations at all. @throws {CliError} */
+  /** Checks the feature level first, because an earlier release lacks the validator operations. @throws {CliError} */
   async checkLevel(): Promise<void> {
     const { status } = await firstNode(this.context.target());
     if ((status.feature_level?.current ?? 0) >= CONTINUITY_LEVEL) return;

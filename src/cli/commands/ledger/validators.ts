@@ -21,7 +21,7 @@ interface Job {
   readonly node: string;
   readonly operator: Operator;
   readonly files: KeyFiles;
-  /** Every set so far. */
+  /** Every validator set that the ledger has had, oldest first. */
   readonly sets: readonly KnownSet[];
   readonly present: KnownSet;
 }
@@ -32,7 +32,7 @@ interface Outcome {
   readonly set: number;
   readonly sequence: number;
   readonly keys: Keys;
-  /** The file with the key that no longer counts. */
+  /** The file that holds the retired key. */
   readonly retired?: string | undefined;
 }
 
@@ -90,7 +90,7 @@ async function rotate({ node, operator, files, sets, present }: Job): Promise<Ou
   return { status: "changed", set: present.number + 1, sequence, keys: next, retired: files.install() };
 }
 
-/** The key is in place before the change, because a small set may need the node to run with it already. */
+/** Installs the key before the change, because a small validator set may need the new node's signature for a quorum. */
 async function add({ node, operator, files, sets, present }: Job): Promise<Outcome> {
   const { keys } = present;
   if (keys.has(node)) {
@@ -115,7 +115,7 @@ async function remove({ node, operator, files, sets, present }: Job): Promise<Ou
   files.check();
   if (!next.delete(node)) {
     if (!sets.some(({ keys }) => keys.has(node))) throw notValidator(node, present);
-    // A lagging node may not know the key yet.
+    // Retire the key only if a known set has used it. It may belong to a newer set that a lagging node did not report.
     return { ...unchanged(present), retired: isSpent(sets, files.present) ? files.retire() : undefined };
   }
   if (next.size === 0) throw new CliError("last_voter", `${node} is the ledger's last validator: add another first.`);
@@ -129,7 +129,7 @@ async function change(operator: Operator, { number }: KnownSet, next: Keys, hint
   } catch (error) {
     if (!(error instanceof CliError)) throw error;
     const { code, message, details, exitCode } = error;
-    // The node refuses the change, and not a flag, if another one came first.
+    // Here `bad_request` means that another change came first, and not that a flag is wrong.
     if (code === "bad_request") throw new CliError(code, `${message} Run this command again.`, { details });
     if (code !== "outcome_unknown") throw new CliError(code, message + hint, { details, exitCode });
     throw new CliError(code, `${message} Run this command again to complete the change.`, { details, exitCode });

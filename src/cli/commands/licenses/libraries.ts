@@ -19,7 +19,10 @@ interface LockedPackage {
   readonly peerDependenciesMeta?: Readonly<Record<string, { readonly optional?: boolean }>>;
 }
 
-/** Most of these are development dependencies, because an application gets them inside the bundled program. */
+/**
+ * The libraries that the executable imports. package.json lists most of them as development dependencies, because they
+ * are bundled into the program.
+ */
 export const IMPORTED_LIBRARIES: readonly string[] = [
   "@hono/zod-validator",
   "@opentelemetry/api",
@@ -41,7 +44,7 @@ export const IMPORTED_LIBRARIES: readonly string[] = [
   "zod",
 ];
 
-/** It is only an install script of `swagger-ui-dist`, which package.json turns off. */
+/** `swagger-ui-dist` depends on this package only for an install script, which package.json turns off. */
 const NEVER_IMPORTED = "@scarf/scarf";
 
 /** Lists the named libraries and all that they depend on, sorted by path. */

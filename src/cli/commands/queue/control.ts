@@ -117,7 +117,10 @@ async function describeRest(context: ClientContext, queue: string): Promise<stri
   return plain`${count} stay in ${queue}: they exceed --max, are new or not visible, or came from no queue that still uses it\n`;
 }
 
-/** A node of an earlier release refuses `include`. It shows no `fifo` either. */
+/**
+ * Reads the settings, and for an SQS queue also its dead-letter sources. It sends `include` only after a reply with
+ * `fifo`, because the earlier releases that lack `fifo` refuse `include`.
+ */
 async function readAllSettings(context: ClientContext, queue: string): Promise<Output<"queues.settings">> {
   const settings = await context.call("queues.settings", { queue });
   if (settings.fifo === undefined) return settings;

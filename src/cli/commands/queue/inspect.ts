@@ -178,7 +178,7 @@ function widthOf(rows: object): number {
   return Math.max(...Object.keys(rows).map((name) => name.length));
 }
 
-/** Reasons are often stack traces. */
+/** Collapses white space, because a failure's reason is often a stack trace of many lines. */
 export function onOneLine(text: string): string {
   return text.replaceAll(/\s+/g, " ").trim();
 }

@@ -173,7 +173,7 @@ export const nackCommand = clientCommand({
   },
   async run(context, ...tokens) {
     const { delay, reason, unstarted, deadLetter } = context.flags;
-    // Earlier nodes refuse the field even if it is false.
+    // Nodes of earlier releases refuse `dead_letter` even if it is false, so it is sent only when set.
     const dead_letter = deadLetter || undefined;
     await settle(context, "queues.nack", { ack_tokens: tokens, delay, reason, unstarted, dead_letter });
   },

@@ -72,7 +72,7 @@ export class Reloader {
   }
 }
 
-/** Undefined for an unreadable file, and for a pipe, whose second reading could block. */
+/** Hashes a file. Returns undefined if it is unreadable or a pipe, because reading a pipe again could block. */
 function digestOf(path: string): string | undefined {
   if (stampOf(path) === undefined) return undefined;
   try {

@@ -11,7 +11,7 @@ const OWN_VARIABLES = [...nodeVariables, ...[...Object.keys(clusterSettings), "c
 
 /** @throws {StartError} */
 export function forwardedFlags(settings: ClusterSettings): string[] {
-  // A misspelt level is reported once, not by every node.
+  // Validate the log level here, so that a misspelt one is reported once instead of by every node.
   settings.value("logLevel");
   return NAMES.filter((name) => forwardedSettings[name].up === "flag").flatMap((name) => {
     const flag = `--${kebabCase(name)}`;
@@ -21,7 +21,10 @@ export function forwardedFlags(settings: ClusterSettings): string[] {
   });
 }
 
-/** Replaces the variables that could contradict a node's flags with the forwarded ones. */
+/**
+ * Builds a node's environment. It drops the variables that could contradict the node's flags, and adds the settings
+ * that `up` forwards as variables.
+ */
 export function nodeEnvironment(settings: ClusterSettings, environment: Environment): Environment {
   const kept = Object.entries(environment).filter(([name]) => !OWN_VARIABLES.includes(name));
   const usesRedis = settings.value("queueStore") === "redis" || settings.value("cacheStore") === "redis";

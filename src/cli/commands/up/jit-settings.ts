@@ -1,6 +1,9 @@
 import type { Environment } from "../../../settings/settings.ts";
 
-/** Bun refuses to start with an option that it does not know, and does not promise to keep any. */
+/**
+ * The option below is set only on this version of Bun. Another version may lack it, and Bun refuses to start with an
+ * option that it does not know.
+ */
 const TESTED_BUN = "1.4.5";
 /**
  * How much a function must run before JavaScriptCore's top tier compiles it. At the default of 64,000, many

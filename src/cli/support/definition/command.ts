@@ -63,7 +63,8 @@ export function command<const Flags extends FlagDefinitions, const Args extends 
     };
     return definition.run(context, ...(values as ArgumentValues<Args>));
   }
-  // The library checks definitions against declared types, whereas these types are derived from the definitions.
+  // The cast is needed because Stricli checks definitions against declared types, whereas these types are derived from
+  // the definitions.
   return buildCommand({ docs: help(definition), parameters: { flags, positional: positionalOf(args) }, func } as never);
 }
 

@@ -17,7 +17,9 @@ export function checkDashes(
   given: Readonly<Record<string, unknown>>,
   values: readonly unknown[],
 ): CliContext["input"] {
-  /** Names the flags with this placeholder whose value is `-`, or else their variables. */
+  /**
+   * Names each flag with this placeholder whose value is `-`. If the value came from a variable, it names the variable.
+   */
   const dashFlags = (placeholder: string): string[] =>
     Object.entries(flags).flatMap(([name, flag]) => {
       if (flag.placeholder !== placeholder) return [];

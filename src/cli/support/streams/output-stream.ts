@@ -47,11 +47,11 @@ export function openOutputStream(context: CliContext, path: string): OutputStrea
 export function isStandardOutput(path: string): boolean {
   if (path === STANDARD_STREAM || path === "/dev/stdout") return true;
   const [found, own] = [statOf(path), fstatSync(1)];
-  // Unrelated outputs share a device such as /dev/null.
+  // A device such as /dev/null does not count, because unrelated outputs can both point to it.
   return found?.dev === own.dev && found.ino === own.ino && !found.isCharacterDevice();
 }
 
-/** The caller reports an unusable path when it writes there. */
+/** Returns undefined for an unusable path. The caller reports the error when it tries to write there. */
 function statOf(path: string): Stats | undefined {
   try {
     return statSync(path);

@@ -14,7 +14,9 @@ type Reads = Pick<CallEndpoint, "handler" | "print" | "takesKeyAlone">;
 
 export function entryReads(cache: CacheApi): Reads {
   return {
-    handler: handlerOf(cache, entryOutput, async (key, { signal }) => entryOutput(key, await cache.read(key, signal))),
+    handler: createReadHandler(cache, entryOutput, async (key, { signal }) =>
+      entryOutput(key, await cache.read(key, signal)),
+    ),
     print: (output) => (output instanceof ReadyReply ? output.text : printJsonText(output)),
   };
 }
@@ -28,12 +30,12 @@ export function valueReads(cache: CacheApi): Reads {
   };
   return {
     takesKeyAlone: true,
-    handler: handlerOf(cache, (_, hit) => shownValue(hit.value), fetch),
+    handler: createReadHandler(cache, (_, hit) => shownValue(hit.value), fetch),
     print: (output) => (output instanceof ReadyReply ? `{"data":${output.data}}` : printJsonText(output)),
   };
 }
 
-function handlerOf(
+function createReadHandler(
   cache: CacheApi,
   show: (key: string, hit: CacheHit) => object,
   fetch: (key: string, context: RunContext) => Promise<object>,

@@ -6,7 +6,7 @@ import type { ClientSocket } from "../../src/server/request-controls.ts";
 const MAX_PROBE_PINGS = 3;
 
 /** A call that waits for a pong. */
-interface Unconfirmed {
+interface HeldCall {
   cancel(): void;
 }
 
@@ -14,7 +14,7 @@ interface Unconfirmed {
 interface Probe extends PromiseWithResolvers<void> {
   /** When each of its pings was sent. */
   readonly pingedAtMs: number[];
-  readonly calls: Unconfirmed[];
+  readonly calls: HeldCall[];
   readonly timer: ReturnType<typeof setTimeout>;
 }
 
@@ -49,7 +49,7 @@ export class Doubt {
     private readonly socket: ClientSocket,
     private readonly onProbe: (isUnderWay: boolean) => void = () => {},
   ) {
-    absences.listeners.add(this.ask);
+    absences.listeners.add(this.markFramesOld);
   }
 
   /** Whether some frames have arrived whose requests have not started yet. */
@@ -72,25 +72,25 @@ export class Doubt {
   }
 
   pong(payload: string): void {
-    if (this.probe !== undefined && payload === `probe ${this.probes}`) this.probed(this.probe);
+    if (this.probe !== undefined && payload === `probe ${this.probes}`) this.onProbePong(this.probe);
     if (payload === String(this.pings)) this.oldFrames = Math.min(this.oldFrames, this.received);
   }
 
   /** @returns what the next call must wait for */
-  hold(overwrites: boolean, call?: Unconfirmed): Promise<void> | undefined {
+  hold(overwrites: boolean, call?: HeldCall): Promise<void> | undefined {
     if (!overwrites) return this.held;
     if (this.unreadMs >= WAITED_MS && this.probe === undefined) this.beginProbe();
     if (call !== undefined) this.probe?.calls.push(call);
-    void this.include(this.probe?.promise);
-    return this.include(this.absences.settling);
+    void this.addWait(this.probe?.promise);
+    return this.addWait(this.absences.settling);
   }
 
   close(): void {
-    this.absences.listeners.delete(this.ask);
+    this.absences.listeners.delete(this.markFramesOld);
     this.endProbe();
   }
 
-  private include(wait: Promise<void> | undefined): Promise<void> | undefined {
+  private addWait(wait: Promise<void> | undefined): Promise<void> | undefined {
     if (wait === undefined || wait === this.awaited) return this.held;
     const held: Promise<void> = Promise.all([this.held, wait]).then(() => {
       if (this.held === held) this.held = undefined;
@@ -124,7 +124,7 @@ export class Doubt {
    * Handles a probe's pong. A slow pong has waited behind other frames, and the client may have sent a cancel since
    * then, so the node pings again.
    */
-  private probed(probe: Probe): void {
+  private onProbePong(probe: Probe): void {
     const nowMs = this.absences.look();
     const agesMs = probe.pingedAtMs.map((atMs) => nowMs - atMs);
     const hasTime = agesMs.length < MAX_PROBE_PINGS && Math.max(...agesMs) < limits.maxPauseMs / 2;
@@ -142,7 +142,7 @@ export class Doubt {
     this.onProbe(false);
   }
 
-  private readonly ask = (): void => {
+  private readonly markFramesOld = (): void => {
     this.oldFrames = Number.POSITIVE_INFINITY;
     this.socket.ping?.(String(++this.pings));
   };

@@ -32,14 +32,14 @@ export class Upload {
   /** Resolves when the body has arrived and the node has room to work on it. @throws {ApiError} */
   async read(request: Request, maxBytes: number): Promise<Uint8Array> {
     try {
-      const bytes = await this.arrival(request, maxBytes);
+      const bytes = await this.receiveBody(request, maxBytes);
       if (this.operation.stores === undefined || bytes.length <= limits.smallRequestBytes) return bytes;
       if (this.intake.hasRoom) this.begin(bytes.length);
       else if (this.stores(bytes)) {
         // The body may have used the reserve for requests that store nothing. It does store data, so it must not wait
         // there.
         if (!this.surelyStores(bytes.length) && this.intake.holdsTooMuch) throw this.intake.refusal();
-        await this.turn(request, bytes.length);
+        await this.waitForRoom(request, bytes.length);
       }
       return bytes;
     } finally {
@@ -68,7 +68,7 @@ export class Upload {
     }
   }
 
-  private async arrival(request: Request, maxBytes: number): Promise<Uint8Array> {
+  private async receiveBody(request: Request, maxBytes: number): Promise<Uint8Array> {
     const { intake } = this;
     const { promise, resolve, reject } = Promise.withResolvers<Uint8Array>();
     let isAborted = false;
@@ -90,7 +90,7 @@ export class Upload {
     return promise.finally(() => intake.uploadEnded(abort));
   }
 
-  private turn(request: Request, bytes: number): Promise<void> {
+  private waitForRoom(request: Request, bytes: number): Promise<void> {
     return new Promise((resolve, reject) => {
       this.intake.wait((hasRoom) => {
         // A write whose client has given up must not take effect now, after that client's later ones.

@@ -7,7 +7,7 @@ import type { Caller, RequestOptions } from "./caller.ts";
 import { inRange, type MufakatError } from "./errors.ts";
 import { RawJson } from "./json.ts";
 import { nearCache, type NearCacheOptions, type NearCacheStats } from "./near-cache.ts";
-import { type Known, readOptions, requestOptions } from "./options.ts";
+import { type OptionReaders, readOptions, requestOptions } from "./options.ts";
 import { readFlag, readLimit, readListener, readNumber, readText } from "./values.ts";
 
 export interface CacheEntry<T> {
@@ -117,9 +117,13 @@ export interface CacheMethods {
   nearCacheStats(): NearCacheStats | undefined;
 }
 
-const setOptions: Known<CacheSetOptions> = { ...requestOptions, ifVersion: readText, ttlMs: readNumber };
-const deleteOptions: Known<CacheDeleteOptions> = { ...requestOptions, ifVersion: readText, repeatable: readFlag };
-const loadOptions: Known<LoadOptions> = {
+const setOptions: OptionReaders<CacheSetOptions> = { ...requestOptions, ifVersion: readText, ttlMs: readNumber };
+const deleteOptions: OptionReaders<CacheDeleteOptions> = {
+  ...requestOptions,
+  ifVersion: readText,
+  repeatable: readFlag,
+};
+const loadOptions: OptionReaders<LoadOptions> = {
   ...requestOptions,
   ttlMs: readNumber,
   waitMs: readLimit,

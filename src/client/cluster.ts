@@ -8,7 +8,7 @@ import { type LedgerMethods, ledgerMethods } from "./ledger.ts";
 import { type LockMethods, lockMethods } from "./locks.ts";
 import type { NearCacheOptions } from "./near-cache.ts";
 import type { Input, OperationName, Output } from "./operations.ts";
-import { type Known, readOptions, requestOptions } from "./options.ts";
+import { type OptionReaders, readOptions, requestOptions } from "./options.ts";
 import { type QueueMethods, queueMethods } from "./queue.ts";
 import { readFlag, readHook, readLimit, readListener, readNumber, readText } from "./values.ts";
 
@@ -61,7 +61,7 @@ export interface Cluster extends LockMethods, QueueMethods, CacheMethods, Ledger
   close(options?: CloseOptions): Promise<void>;
 }
 
-const callOptions: Known<CallOptions> = {
+const callOptions: OptionReaders<CallOptions> = {
   ...requestOptions,
   idempotencyKey: readText,
   repeatable: readFlag,

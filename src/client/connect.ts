@@ -10,7 +10,7 @@ import { type FileContents, isFileContents, readFileText, readPem } from "./file
 import { httpTransport } from "./http-transport.ts";
 import { encoder } from "./json.ts";
 import type { NearCacheOptions } from "./near-cache.ts";
-import { type Known, readOptions } from "./options.ts";
+import { type OptionReaders, readOptions } from "./options.ts";
 import { perRequest } from "./per-request.ts";
 import { processName } from "./process-name.ts";
 import { type Fetch, isWorkerd, networkOf } from "./runtime.ts";
@@ -64,7 +64,7 @@ const FIRST_SOCKET_TRIES = 2;
  */
 const KNOWN_SOCKET_TRIES = 8;
 const DEFAULT_URL = "http://127.0.0.1:8001";
-export const connectOptions: Known<ConnectOptions> = {
+export const connectOptions: OptionReaders<ConnectOptions> = {
   name: readText,
   token: readFileText,
   ca: readPem,

@@ -37,7 +37,7 @@ export async function fetchOnce(
     // Check first that the node is up. Otherwise a refused connection would look like an unknown outcome, and the
     // client could not try another node.
     const probe = { method: "GET", signal: request.signal ?? null };
-    await fetchOnce(send, url, "/healthz", probe, "read", (_, error) => failure(url, error, "definite"));
+    await fetchOnce(send, url, "/healthz", probe, "read", (_, error) => toConnectionError(url, error, "definite"));
   }
   try {
     const init = { ...request, ...(effect !== "read" && withoutResend(request)) };
@@ -69,12 +69,12 @@ export function fetchFailure(url: string, error: unknown): MufakatError {
   const isUnsent = syscall
     ? /^(connect|getaddrinfo)$/.test(syscall)
     : NOT_CONNECTED.test(code) || isBadCertificate(code);
-  return failure(url, error, isUnsent && !lacksCodes ? "definite" : "unknown");
+  return toConnectionError(url, error, isUnsent && !lacksCodes ? "definite" : "unknown");
 }
 
 /** Classifies the failure of the request that opens a link to a node. Its outcome is always definite. */
 export function openingFailure(url: string, error: unknown): MufakatError {
-  return tlsFailure(url, systemErrorOf(error).code) ?? failure(url, error, "definite");
+  return tlsFailure(url, systemErrorOf(error).code) ?? toConnectionError(url, error, "definite");
 }
 
 /** Whether a certificate or the scheme may be the cause of a first request's failure. */
@@ -86,7 +86,7 @@ export function concernsTls(url: string, error: unknown): boolean {
  * Builds a connection error. The wording of `error` chooses only the explanation, never the outcome. URLs are removed
  * before matching, because a name in a URL could look like an error message.
  */
-function failure(url: string, error: unknown, outcome: MufakatError["outcome"]): MufakatError {
+function toConnectionError(url: string, error: unknown, outcome: MufakatError["outcome"]): MufakatError {
   const { code } = systemErrorOf(error);
   const message = messageOf((error as Error | undefined)?.cause ?? error);
   const text = `${code} ${message.replace(/https?:\S+/g, "")}`;

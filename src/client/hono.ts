@@ -9,7 +9,7 @@ import { type StoredResponse, toStored } from "./hono/stored-response.ts";
 import { MIN_TTL_MS } from "./locks/lease.ts";
 import { withLockOptions } from "./locks/options.ts";
 import type { HandlerOptions, Lock, LockOptions } from "./locks/types.ts";
-import { type Known, readOptions } from "./options.ts";
+import { type OptionReaders, readOptions } from "./options.ts";
 import { readFlag, readHook, readListener, readNumber, readObject, readText } from "./values.ts";
 import { warnOnce } from "./warnings.ts";
 
@@ -33,7 +33,7 @@ const PASS_MS = 1_000;
 const BYPASS_HEADERS = ["authorization", "cookie", "range", "upgrade"];
 
 const { signal: _signal, within: _within, ...middlewareLockOptions } = withLockOptions;
-const cachedOptions: Known<CachedOptions> = {
+const cachedOptions: OptionReaders<CachedOptions> = {
   ttlMs: readNumber,
   vary: readHeaderNames,
   key: readHook,

@@ -63,23 +63,23 @@ export class KeyHomes {
     // in order.
     const ids = new Map(members.map(({ node_id, replica }, at) => [String(replica ?? at + 1), node_id]));
     const homes = this.announced?.homes.map(String) ?? [...ids.keys()];
-    const gone = this.homes.filter((home) => !homes.includes(home)).map((home) => this.idOf(home));
+    const gone = this.homes.filter((home) => !homes.includes(home)).map((home) => this.nodeIdOf(home));
     if (ids.size > 0) this.ids = ids;
     if (homes.length === 0 || homes.join() === this.homes.join()) return;
     this.homes = homes;
     this.ring = undefined;
-    for (const node of nodes) if (node.id !== sender && gone.some((id) => id === node.id)) recallReads(node);
+    for (const node of nodes) if (node.id !== sender && gone.some((id) => id === node.id)) failPendingReads(node);
   }
 
   /** @returns undefined if no link works, or the request should first {@link reach} its home */
   choose(key: string): RemoteNode | undefined {
     const ring = this.currentRing();
     if (ring === undefined) return this.links.firstUsable();
-    const home = this.links.linkTo(this.idOf(ring.owner(key)));
-    if (home !== undefined || this.awaited(key) !== undefined) return home;
+    const home = this.links.linkTo(this.nodeIdOf(ring.owner(key)));
+    if (home !== undefined || this.homeToWaitFor(key) !== undefined) return home;
     // The nodes also move the keys of a failed home to the next one on the ring.
     for (const replica of ring.walk(key)) {
-      const next = this.links.linkTo(this.idOf(replica));
+      const next = this.links.linkTo(this.nodeIdOf(replica));
       if (next !== undefined) return next;
     }
     return this.links.firstUsable();
@@ -89,16 +89,16 @@ export class KeyHomes {
   async reach(key: string): Promise<RemoteNode | undefined> {
     // Try more than once, because an address that the user gave may turn out to belong to another node.
     for (let tries = this.ids.size; tries > 0; tries--) {
-      const node = this.awaited(key);
+      const node = this.homeToWaitFor(key);
       if (node === undefined) break;
       if (!(await settles(this.clock, node.open(), OPEN_MS))) this.slow.add(node);
     }
     return this.choose(key);
   }
 
-  private awaited(key: string): RemoteNode | undefined {
+  private homeToWaitFor(key: string): RemoteNode | undefined {
     const ring = this.currentRing();
-    const node = ring && this.links.unopened(this.idOf(ring.owner(key)));
+    const node = ring && this.links.unopened(this.nodeIdOf(ring.owner(key)));
     return node === undefined || node.failure !== undefined || this.slow.has(node) ? undefined : node;
   }
 
@@ -109,7 +109,7 @@ export class KeyHomes {
     return (this.ring = new HashRing(members, CACHE_VIRTUAL_NODES));
   }
 
-  private idOf(replica: string): string {
+  private nodeIdOf(replica: string): string {
     return this.ids.get(replica) ?? "";
   }
 }
@@ -118,7 +118,7 @@ export class KeyHomes {
  * Fails the pending cache reads of a node that has left the ring, so that they are retried elsewhere. The node is
  * probably paused or cut off. Its pending writes are left alone, because they may still succeed.
  */
-function recallReads({ pending, url }: RemoteNode): void {
+function failPendingReads({ pending, url }: RemoteNode): void {
   for (const attempt of pending.items) {
     const route = attempt?.route;
     const isRead = route?.isRead === true ? route.path.startsWith("/cache") : route === routes["cache.beginFill"];

@@ -7,7 +7,7 @@ import { demand } from "./ledger/encoding.ts";
 import { Identities, type Identity } from "./ledger/identities.ts";
 import { badProof, entryOf, jsonOf, type LedgerEntry, type Parse, type Receipt, receiptOf } from "./ledger/receipt.ts";
 import type { Output } from "./operations.ts";
-import { type Known, readIteratorOptions, readOptions, requestOptions } from "./options.ts";
+import { type OptionReaders, readIteratorOptions, readOptions, requestOptions } from "./options.ts";
 import { keepAsGiven, readNumber, readObject, readText } from "./values.ts";
 
 export interface ReceiptOptions extends RequestOptions {
@@ -85,8 +85,8 @@ export interface LedgerMethods {
 /** The names that one submission tries while other processes' timestamps conflict with its own. */
 const MAX_NAMES = 8;
 /** A genesis of `null` is refused. If it counted as absent, the receipt would silently go unverified. */
-const receiptOptions: Known<ReceiptOptions> = { ...requestOptions, genesis: keepAsGiven };
-const submitOptions: Known<SubmitOptions> = { ...receiptOptions, identity: readIdentity };
+const receiptOptions: OptionReaders<ReceiptOptions> = { ...requestOptions, genesis: keepAsGiven };
+const submitOptions: OptionReaders<SubmitOptions> = { ...receiptOptions, identity: readIdentity };
 
 export function ledgerMethods(caller: Caller): LedgerMethods {
   const identities = new Identities(caller.clock);

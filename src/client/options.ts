@@ -3,7 +3,7 @@ import { isPromise, keepAsGiven, type Reader, readForHandle, readNumber, readSig
 import { warnOnce } from "./warnings.ts";
 
 /** Has a reader for every member of an interface of options. A table that lacks one does not compile. */
-export type Known<Options> = Readonly<Record<keyof Options, Reader>>;
+export type OptionReaders<Options> = Readonly<Record<keyof Options, Reader>>;
 
 /** The readers of `RequestOptions`. */
 export const requestOptions = { signal: readSignal, timeoutMs: readNumber } as const;
@@ -18,7 +18,7 @@ export const requestOptions = { signal: readSignal, timeoutMs: readNumber } as c
 export function readOptions<Options extends object>(
   method: string,
   given: Options | undefined,
-  known: Known<NoInfer<Options>>,
+  known: OptionReaders<NoInfer<Options>>,
 ): Options {
   if (given === undefined || given === null) return {} as Options;
   if (isPromise(given)) throw wrongValue(`The options of ${method}`, "an object", given);
@@ -47,7 +47,7 @@ export function readOptions<Options extends object>(
 export function readIteratorOptions<Options extends object>(
   method: string,
   given: Options | undefined,
-  known: Known<NoInfer<Options>>,
+  known: OptionReaders<NoInfer<Options>>,
 ): () => Options {
   return readForHandle(() => readOptions(method, given, known), given, method);
 }
@@ -80,7 +80,7 @@ export function withOwnMembers<Given extends object>(given: Given, known: object
 
 function warnOfUnknown(method: string, name: string, known: readonly string[]): void {
   const shown = name.slice(0, limits.maxShownName);
-  const meant = nearest(shown, known);
+  const meant = closestSpelling(shown, known);
   warnOnce(`${method} ignores the unknown option ${JSON.stringify(shown)}. The nearest known one is "${meant}".`);
 }
 
@@ -88,7 +88,7 @@ function warnOfUnknown(method: string, name: string, known: readonly string[]): 
  * Finds the known name that shares the most pairs of adjacent letters. Unlike an edit distance, that finds `ttlMs` for
  * `ttl`.
  */
-function nearest(name: string, known: readonly string[]): string | undefined {
+function closestSpelling(name: string, known: readonly string[]): string | undefined {
   const pairs = Array.from(name, (_, at) => ` ${name}`.slice(at, at + 2).toLowerCase());
   const likeness = (other: string): number =>
     pairs.filter((pair) => ` ${other}`.toLowerCase().includes(pair)).length / (name.length + other.length);

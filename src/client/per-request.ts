@@ -32,38 +32,40 @@ export function perRequest(create: (isShared?: boolean) => Caller): Cluster {
     // A nested lock needs the client of the outer one, however old its request is.
     const holder = options?.within?.lease?.host.caller;
     if (holder !== undefined && own.has(holder)) return holder;
-    const known = requests.find(({ socket }) => unlessRefused(() => socket.readyState));
+    const known = requests.find(({ socket }) => undefinedIfThrows(() => socket.readyState));
     if (known !== undefined) return known.caller;
-    const socket = unlessRefused(() => new WebSocketPair()[0]);
+    const socket = undefinedIfThrows(() => new WebSocketPair()[0]);
     if (socket === undefined) return atModuleScope;
     const caller = create(isShared);
     own.add(caller);
     if (requests.unshift({ caller, socket }) > MAX_REQUESTS) requests.pop();
     return caller;
   };
-  // `follow` creates the client of the current request, if there is one. That must happen before `isShared` is set.
-  const cluster = follow(choose, clusterOver);
+  // This creates the client of the current request, if there is one. That must happen before `isShared` is set.
+  const cluster = proxyPerRequest(choose, clusterOver);
   isShared = true;
   return cluster as unknown as Cluster;
 }
 
 /** @returns an object whose methods call those of the object that `make` returns for the current request */
-function follow(choose: Choose, make: (caller: Caller) => unknown): Members {
+function proxyPerRequest(choose: Choose, make: (caller: Caller) => unknown): Members {
   const made = new WeakMap<Caller, unknown>();
   const of = (caller: Caller): Members => (made.get(caller) ?? made.set(caller, make(caller)).get(caller)) as Members;
   return new Proxy(of(choose()), {
     get(first, key) {
-      if (key === "ledger" && key in first) return follow(choose, (caller) => of(caller)[key]);
+      if (key === "ledger" && key in first) return proxyPerRequest(choose, (caller) => of(caller)[key]);
       if (typeof first[key] !== "function") return first[key];
       return (...args: unknown[]): unknown => {
         const call = (caller: Caller): unknown => of(caller)[key]?.(...args);
-        return HANDLES.includes(key) ? follow(choose, call) : call(choose(args.at(-1) as Parameters<Choose>[0]));
+        return HANDLES.includes(key)
+          ? proxyPerRequest(choose, call)
+          : call(choose(args.at(-1) as Parameters<Choose>[0]));
       };
     },
   });
 }
 
-function unlessRefused<Value>(read: () => Value): Value | undefined {
+function undefinedIfThrows<Value>(read: () => Value): Value | undefined {
   try {
     return read();
   } catch {

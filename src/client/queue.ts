@@ -2,7 +2,7 @@ import { countSettings, limits } from "./api/limits.ts";
 import type { Caller, RequestOptions } from "./caller.ts";
 import { MufakatError } from "./errors.ts";
 import type { Input, Output } from "./operations.ts";
-import { type Known, readIteratorOptions, readOptions, requestOptions, withOwnMembers } from "./options.ts";
+import { type OptionReaders, readIteratorOptions, readOptions, requestOptions, withOwnMembers } from "./options.ts";
 import type { Job } from "./queue/delivery.ts";
 import {
   type BatchMessage,
@@ -217,7 +217,7 @@ type WholeQueueOperation = "queues.workers" | "queues.stats" | "queues.pause" | 
 
 const publishOptions = { ...messageOptions, ...requestOptions };
 const batchMessage = { ...messageOptions, data: keepAsGiven };
-const scheduleOptions: Known<ScheduleOptions<unknown>> = {
+const scheduleOptions: OptionReaders<ScheduleOptions<unknown>> = {
   ...requestOptions,
   data: keepAsGiven,
   delayMs: messageOptions.delayMs,

@@ -3,7 +3,7 @@ import { limits } from "./api/limits.ts";
 import type { Clock } from "./clock.ts";
 import { abortError, connectionError, messageOf, MufakatError } from "./errors.ts";
 import { routes } from "./operations.ts";
-import { Slots } from "./slots.ts";
+import { NumberedItems } from "./numbered-items.ts";
 import type { Attempt, ClusterView, Link, Route, Transport } from "./transport.ts";
 
 const TICK_MS = 1_000;
@@ -34,7 +34,7 @@ export class RemoteNode {
   view: ClusterView | undefined;
   /** Why the last link could not be opened. */
   failure: MufakatError | undefined;
-  readonly pending = new Slots<Pending>();
+  readonly pending = new NumberedItems<Pending>();
   private link: Link | undefined;
   private opening: Promise<void> | undefined;
   private avoidUntilMs = Number.NEGATIVE_INFINITY;

@@ -4,7 +4,7 @@ import type { Clock } from "./clock.ts";
 import { connectionError, messageOf, MufakatError, type Refusal, refusalError } from "./errors.ts";
 import { tooLarge } from "./http-transport.ts";
 import { encoder, keepJson, printJson } from "./json.ts";
-import { Slots } from "./slots.ts";
+import { NumberedItems } from "./numbered-items.ts";
 import type { Attempt, ClusterView, Link, LinkEvents, Transport } from "./transport.ts";
 
 /** The part of the WebSocket interface that the client uses. The `ws` package fits it too. */
@@ -86,7 +86,7 @@ function abandon(socket: Socket): void {
 
 class SocketLink implements Link {
   /** By id. A withdrawn request keeps its id, as null, until its final reply has come. */
-  private attempts = new Slots<Attempt | null>();
+  private attempts = new NumberedItems<Attempt | null>();
   private readonly offered: ReadonlySet<string>;
   /** The requests of this turn, separated by commas. */
   private unsent = "";
@@ -130,7 +130,7 @@ class SocketLink implements Link {
   }
 
   close(willRetry: boolean): void {
-    this.attempts = new Slots();
+    this.attempts = new NumberedItems();
     this.unsent = "";
     const { socket } = this;
     if (willRetry) return abandon(socket);

@@ -14,7 +14,9 @@ import { type CacheHit, entryReply, readyReply, rememberReply, type Written, wri
 
 const PREFIX = "/cache/";
 const DATA = { member: "data" };
-const [SLASH, QUESTION_MARK, PERCENT] = [0x2f, 0x3f, 0x25];
+const SLASH = 0x2f;
+const QUESTION_MARK = 0x3f;
+const PERCENT = 0x25;
 /** A UTF-16 unit is at most three bytes of UTF-8, so a key of this length always fits the name limit. */
 const PLAIN_KEY_CHARACTERS = 170;
 /** A write with any of these headers goes through the router. */
@@ -54,7 +56,7 @@ export class CacheFastPath {
     const token = bearerToken(request);
     if (dispatcher.access?.admits(reads.operation, token, { key }) === false) return undefined;
     const reply = this.localHit(key);
-    if (reply === undefined) return dispatcher.dispatch(new Miss(reads, request, controls, cache, key));
+    if (reply === undefined) return dispatcher.dispatch(new MissedRead(reads, request, controls, cache, key));
     const durationMs = performance.now() - startMs;
     cache.localHits.observe(durationMs);
     dispatcher.countShortcut(reads, token !== undefined, hasTls(request), durationMs);
@@ -108,7 +110,7 @@ class Shortcut extends HttpExchange {
 }
 
 /** An authorized read of a key that this node has no copy of. */
-class Miss extends Shortcut {
+class MissedRead extends Shortcut {
   override read(): RawInput {
     return (this.validInput = { key: this.key });
   }

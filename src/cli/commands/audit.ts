@@ -40,13 +40,13 @@ const tailCommand = command({
   },
   async run(context) {
     const { lines = 10, follow } = context.flags;
-    const { folder } = await locate(context.flags, context.environment);
+    const { folder } = await locateAuditLog(context.flags, context.environment);
     if (!existsSync(folder))
       throw new CliError(
         "usage",
         `there is no audit log in ${folder}: check --data. Only a node with tokens keeps one.`,
       );
-    await reading(folder, async () => {
+    await explainReadErrors(folder, async () => {
       for (const tail = new AuditTail(folder, lines); ; await pause(FOLLOW_MS)) {
         for (const texts of tail.read()) {
           printExactly(context, texts.map(context.json ? lineJson : lineText).join(""));
@@ -114,14 +114,14 @@ const verifyCommand = command({
   exitCodes: "0 valid, 65 changed, incomplete or unsigned, 78 unusable genesis or CA file",
   flags: verifyFlags,
   async run(context) {
-    const { node, folder } = await locate(context.flags, context.environment);
+    const { node, folder } = await locateAuditLog(context.flags, context.environment);
     const trust = readTrust(context.flags, context.environment);
     const { ledger: file, earlierLedger, replaced } = context.flags;
     const ledger = await anchorsIn(context, "--ledger", file, trust, node);
     const earlier = await anchorsIn(context, "--earlier-ledger", earlierLedger, trust, node);
     const laterKeys = (ledger ?? earlier) && [ledger, earlier].flatMap((each) => each?.keys ?? []);
     const anchors = ledger && [...ledger.anchors, ...(replaced ? [] : ledger.retired)];
-    const report = await reading(folder, () => verifyAudit(folder, node, { ...trust, laterKeys }, anchors));
+    const report = await explainReadErrors(folder, () => verifyAudit(folder, node, { ...trust, laterKeys }, anchors));
     context.print(report, () => reportText(report, anchors !== undefined));
     if (!report.valid) throw new CliError("not_proven", `the audit log in ${folder} is not valid.`);
   },
@@ -147,7 +147,7 @@ async function anchorsIn(
 ): Promise<Anchored | undefined> {
   if (file === undefined) return undefined;
   if (genesis === undefined) throw new CliError("usage", `${flag} needs --genesis.`);
-  return reading(file, () => readAnchors(openInput(context, file, flag), genesis, node));
+  return explainReadErrors(file, () => readAnchors(openInput(context, file, flag), genesis, node));
 }
 
 function reportText({ valid, node, first, last, anchored, findings }: AuditReport, hasLedger: boolean): string {
@@ -164,17 +164,17 @@ function reportText({ valid, node, first, last, anchored, findings }: AuditRepor
 }
 
 /** The node's name never comes from the data directory, or another node's intact log would pass as its own. */
-async function locate(
+async function locateAuditLog(
   flags: FlagValues<typeof logFlags>,
   environment: Environment,
 ): Promise<{ node: string; folder: string }> {
   const node = flags.id ?? findVariable(environment, "MUFAKAT_ID")?.text ?? "node1";
   const data = flags.data ?? findVariable(environment, "MUFAKAT_DATA")?.text ?? `.mufakat/${node}`;
-  await reading(`--data ${data}`, () => readdirSync(data));
+  await explainReadErrors(`--data ${data}`, () => readdirSync(data));
   return { node, folder: join(data, AUDIT_FOLDER) };
 }
 
-async function reading<T>(what: string, read: () => T | Promise<T>): Promise<T> {
+async function explainReadErrors<T>(what: string, read: () => T | Promise<T>): Promise<T> {
   try {
     return await read();
   } catch (error) {

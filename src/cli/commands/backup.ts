@@ -65,17 +65,17 @@ export const backupCommand = clientCommand({
     try {
       using stream = confirm ? undefined : openOutputStream(context, file);
       refuseStream(context, file, stream);
-      const saved = await obtain(context, target, file, stream, bar.update);
+      const saved = await downloadOrVerify(context, target, file, stream, bar.update);
       bar.end();
       const named = keep === undefined ? file : nameBackup(file, saved.head);
-      const isRecorded = stream === undefined && !unconfirmed && (await record(context, saved));
+      const isRecorded = stream === undefined && !unconfirmed && (await recordBackup(context, saved));
       const deleted = keep === undefined ? [] : deleteOlderBackups(named, keep);
-      const text = statusText(context, named, deleted, saved, isRecorded);
+      const text = formatSavedBackup(context, named, deleted, saved, isRecorded);
       context.process[stream?.isStandard === true ? "stderr" : "stdout"].write(text);
       const warnings = context.json ? [] : saved.warnings;
       for (const warning of warnings) context.process.stderr.write(plain`mufakat: ${warning}.\n`);
     } catch (error) {
-      throw explained(error, file, confirm);
+      throw toBackupCliError(error, file, confirm);
     } finally {
       bar.end();
     }
@@ -93,7 +93,7 @@ function refuseStream({ flags: { keep } }: Context, file: string, stream: Output
   );
 }
 
-function obtain(
+function downloadOrVerify(
   context: Context,
   target: ClusterTarget,
   file: string,
@@ -112,7 +112,7 @@ function obtain(
 /**
  * Records the backup in the cluster. The file is usable without that, so a failure is an error only with `--confirm`.
  */
-async function record(context: Context, { head }: SavedBackup): Promise<boolean> {
+async function recordBackup(context: Context, { head }: SavedBackup): Promise<boolean> {
   try {
     await context.call("cluster.recordBackup", { cluster_id: head.clusterId, taken_at_ms: head.wallMs });
     return true;
@@ -164,7 +164,7 @@ function sendBackup(node: NodeTarget, stream: OutputStream, progress: Progress):
   return streamBackup(node, write, progress);
 }
 
-function statusText(
+function formatSavedBackup(
   context: Context,
   file: string,
   deleted: readonly string[],
@@ -183,7 +183,7 @@ function statusText(
   );
 }
 
-function explained(error: unknown, file: string, isStored: boolean): unknown {
+function toBackupCliError(error: unknown, file: string, isStored: boolean): unknown {
   if (error instanceof BackupError) {
     const source = file === STANDARD_STREAM ? "standard input" : file;
     if (error.code === "foreign_backup") return new CliError(error.code, `${source} ${error.message}: check --url.`);

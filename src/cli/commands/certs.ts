@@ -39,7 +39,7 @@ const issueCommand = command({
     const { dir = ".", names = "", days } = context.flags;
     const path = await issueCertificate(dir, node, { names: splitList(names), days });
     warnOfDays(context, days);
-    print(context, [path], `Copy ${path} only to ${node}, and name it with --tls.`);
+    printCertificates(context, [path], `Copy ${path} only to ${node}, and name it with --tls.`);
   },
 });
 
@@ -58,7 +58,7 @@ const renewCommand = command({
     const paths = await renewCertificates(dir, nodes, { names: splitList(names), days, ca });
     warnOfDays(context, days);
     const clients = ca ? ", and ca.pem to the clients" : "";
-    print(
+    printCertificates(
       context,
       paths,
       `Copy each node's file to it${clients}. "mufakat status" then shows the new dates, and any node that needs a restart.`,
@@ -76,7 +76,7 @@ const showCommand = command({
   exitCodes: "0 success, 1 a certificate is unusable, 78 a file cannot be read",
   args: [{ brief: "File or directory (default: the working directory)", placeholder: "PATH", atLeast: 0 }],
   run(context, ...paths) {
-    print(context, paths.length > 0 ? paths : ["."]);
+    printCertificates(context, paths.length > 0 ? paths : ["."]);
   },
 });
 
@@ -85,7 +85,7 @@ export const certsRoutes = buildRouteMap({
   docs: { brief: "Issue, show and renew TLS certificates" },
 });
 
-function print(context: CommandContext, paths: readonly string[], nextStep?: string): void {
+function printCertificates(context: CommandContext, paths: readonly string[], nextStep?: string): void {
   // Every node's file repeats the CA certificate.
   const certificates = paths
     .flatMap(describeCertificates)
@@ -93,7 +93,7 @@ function print(context: CommandContext, paths: readonly string[], nextStep?: str
   const rows = certificates.map(({ file, node, ca, expires_at: expiry, names }) =>
     [file, node ?? (ca ? "(CA)" : "-"), expiry.slice(0, 10), names.join(",")].map(printable),
   );
-  const notes = [...certificates.map(noteOf), nextStep].flatMap((note) =>
+  const notes = [...certificates.map(certificateWarning), nextStep].flatMap((note) =>
     note === undefined ? [] : `${printable(note)}\n`,
   );
   context.print(
@@ -103,7 +103,13 @@ function print(context: CommandContext, paths: readonly string[], nextStep?: str
   if (certificates.some(({ problem }) => problem !== null)) context.process.exitCode = exitCode.failure;
 }
 
-function noteOf({ problem, file, ca, valid_from: from, expires_at: to }: CertificateDescription): string | undefined {
+function certificateWarning({
+  problem,
+  file,
+  ca,
+  valid_from: from,
+  expires_at: to,
+}: CertificateDescription): string | undefined {
   const expiry = expiryOfPeriod(Date.parse(to), Date.parse(from));
   return problem ?? expiryWarning(`The ${ca ? "CA " : ""}certificate in ${file}`, ca, expiry, Date.now());
 }

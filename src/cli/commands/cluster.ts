@@ -142,7 +142,7 @@ const clusterRecoverCommand = clientCommand({
     const group = status.groups.find((each) => each.group === shard && each.group > 0);
     if (group === undefined)
       throw new CliError("usage", `there is no shard ${shard}: \`mufakat ring show\` lists them.`);
-    context.print({ shard, leader: group.leader, lost: group.lost ?? null }, surveyText(group));
+    context.print({ shard, leader: group.leader, lost: group.lost ?? null }, formatShardSurvey(group));
     context.process.exitCode = exitCode.failure;
   },
 });
@@ -152,7 +152,7 @@ function parseShard(text: string): number {
   throw new StartError(`"${text}" is not a shard number.`);
 }
 
-function surveyText({ group, leader, lost, voters = [] }: Group): string {
+function formatShardSurvey({ group, leader, lost, voters = [] }: Group): string {
   if (lost === undefined) {
     const state =
       leader === null ? plain`has no leader: start a majority of ${voters.join(", ")}` : plain`is led by ${leader}`;

@@ -25,7 +25,7 @@ export const healthcheckCommand = command({
     const environment = { ...context.environment, MUFAKAT_TOKEN: undefined, MUFAKAT_TOKEN_FILE: undefined };
     const { url, problem } = await (isLocal(context.flags, environment) && context.flags.ca === undefined
       ? checkLocal(environment)
-      : check(namedNode(context, environment)));
+      : checkHealth(namedNode(context, environment)));
     const text = problem === undefined ? `${url} is alive\n` : `${url} ${problem}\n`;
     context.print({ url, alive: problem === undefined, reason: problem ?? null }, text);
     context.process.exitCode = problem === undefined ? exitCode.ok : exitCode.failure;
@@ -56,11 +56,11 @@ interface Health {
  */
 async function checkLocal(environment: Environment): Promise<Health> {
   const [url = ""] = nodeUrls(undefined, environment);
-  const plain = await check({ url });
-  return plain.mayNeedTls === true ? check({ url: url.replace("http:", "https:") }, false) : plain;
+  const plain = await checkHealth({ url });
+  return plain.mayNeedTls === true ? checkHealth({ url: url.replace("http:", "https:") }, false) : plain;
 }
 
-async function check({ url, ca }: NodeTarget, rejectUnauthorized: boolean = true): Promise<Health> {
+async function checkHealth({ url, ca }: NodeTarget, rejectUnauthorized: boolean = true): Promise<Health> {
   try {
     const { status } = await httpRequest("GET", `${url}/healthz`, { timeoutMs: TIMEOUT_MS, ca, rejectUnauthorized });
     return { url, problem: status === 200 ? undefined : `is not healthy: it answered ${status}` };

@@ -53,8 +53,8 @@ export const initCommand = command({
     const sqsKey = join(directory, SQS_KEY_FILE);
     if (!existsSync(sqsKey)) writing(directory, () => writeSqsKey(sqsKey));
     warnOfDays(context, days);
-    const written = filesOf(directory, genesis);
-    context.print(written, textOf(written, programName(context.selfCommand)));
+    const written = listWrittenKeys(directory, genesis);
+    context.print(written, formatNextSteps(written, programName(context.selfCommand)));
   },
 });
 
@@ -73,7 +73,7 @@ interface WrittenKeys extends Readonly<Record<"ca" | "ca_key" | "access" | "sqs_
   readonly nodes: readonly { readonly node: string; readonly secrets: string; readonly tls: string | null }[];
 }
 
-function filesOf(directory: string, { clusterId, nodes }: LedgerGenesis): WrittenKeys {
+function listWrittenKeys(directory: string, { clusterId, nodes }: LedgerGenesis): WrittenKeys {
   const found = (name: string): string | null => (existsSync(join(directory, name)) ? join(directory, name) : null);
   return {
     cluster_id: clusterId,
@@ -87,7 +87,7 @@ function filesOf(directory: string, { clusterId, nodes }: LedgerGenesis): Writte
   };
 }
 
-function textOf({ genesis, nodes }: WrittenKeys, program: string): string {
+function formatNextSteps({ genesis, nodes }: WrittenKeys, program: string): string {
   const starts = nodes.map(
     ({ node, secrets }) =>
       `  ${program} serve --id ${node} --genesis ${shellWord(genesis)} --secrets ${shellWord(secrets)} …`,

@@ -100,7 +100,7 @@ const tailCommand = clientCommand({
   },
   async run(context) {
     const { from, follow } = context.flags;
-    for (let next = from ?? (await lastTen(context)); ;) {
+    for (let next = from ?? (await startOfLastTen(context)); ;) {
       const page = await pageFrom(context, next);
       printExactly(
         context,
@@ -126,7 +126,7 @@ async function pageFrom(context: ClientContext, from: number): Promise<Omit<Outp
   }
 }
 
-async function lastTen(context: ClientContext): Promise<number> {
+async function startOfLastTen(context: ClientContext): Promise<number> {
   const { sequence } = await context.call("ledger.status", {});
   return Math.max(1, sequence - 9);
 }
@@ -165,11 +165,15 @@ const ledgerStatusCommand = clientCommand({
     const set = context.json
       ? undefined
       : await context.call("ledger.validators", {}, { retryMs: 0 }).catch(() => undefined);
-    context.print(status, () => statusText(status, set?.changes?.at(-1)?.sequence, set?.validator_set));
+    context.print(status, () => formatLedgerStatus(status, set?.changes?.at(-1)?.sequence, set?.validator_set));
   },
 });
 
-function statusText(status: Output<"ledger.status">, since: number | undefined, set: number | undefined): string {
+function formatLedgerStatus(
+  status: Output<"ledger.status">,
+  since: number | undefined,
+  set: number | undefined,
+): string {
   const { validators, byzantine_nodes: liars, suspicions } = status;
   const doubts = Object.entries(suspicions).map(([node, reasons]) => {
     return `${node} (${Object.entries(reasons)
@@ -231,7 +235,7 @@ const verifyCommand = command({
     const verifier = new TextVerifier(readGenesis(genesis), true);
     try {
       const proven = await verifier.verify(input);
-      context.print(shown(proven), plain`${sentence(proven)}\n`);
+      context.print(verdictJson(proven), plain`${verdictText(proven)}\n`);
     } catch (error) {
       if (error instanceof NotProvenError) throw new CliError("not_proven", error.message);
       // Report system errors, such as EISDIR, as usage errors.
@@ -244,11 +248,11 @@ const verifyCommand = command({
   },
 });
 
-function sentence(proven: Proven): string {
+function verdictText(proven: Proven): string {
   switch (proven.type) {
     case "entry": {
       const { sequence, commit } = proven.proof;
-      return `valid: entry ${sequence}, submitted through ${proven.node}, signed by ${proven.signers.join(", ")} in view ${commit.view}${setText(proven)}`;
+      return `valid: entry ${sequence}, submitted through ${proven.node}, signed by ${proven.signers.join(", ")} in view ${commit.view}${validatorSetSuffix(proven)}`;
     }
     case "evidence":
       return proven.liars.length === 0
@@ -261,12 +265,12 @@ function sentence(proven: Proven): string {
   }
 }
 
-function setText({ proof: { changes = [], commit } }: Proven & { readonly type: "entry" }): string {
+function validatorSetSuffix({ proof: { changes = [], commit } }: Proven & { readonly type: "entry" }): string {
   const earlier = changes.filter((change) => change.commit.batch < commit.batch).length;
   return earlier === 0 ? "" : ` of validator set ${earlier + 1}`;
 }
 
-function shown(proven: Proven): object {
+function verdictJson(proven: Proven): object {
   if (proven.type !== "entry") return proven;
   const { type, node, signers, proof } = proven;
   return { type, sequence: proof.sequence, node, signers, view: proof.commit.view, time_ms: proof.timeMs };

@@ -74,7 +74,7 @@ function foundedText(
   return [
     `cluster   ${clusterName}, with a new id ${clusterId}: nodes of the old one are refused`,
     `tokens    generation ${generation}: new tokens start above ${tokenFloor}, which no old token exceeds`,
-    ...(unnoted === undefined ? [] : [unnotedText(unnoted)]),
+    ...(unnoted === undefined ? [] : [unsavedFloorWarning(unnoted)]),
     ...(adminToken === undefined
       ? []
       : ["access    all client tokens are void. This new admin token is not shown again:", `          ${adminToken}`]),
@@ -111,7 +111,7 @@ function ledgerJson(ledger: LedgerExtent | undefined): object {
   return { closed: true, batches: ledger?.batches ?? 0, proven_batches: ledger?.certified ?? 0 };
 }
 
-function unnotedText(code: string): string {
+function unsavedFloorWarning(code: string): string {
   return (
     `          the token floor could not be saved next to the old state (${code}): if you use that state again ` +
     "and doubt the clock, pass the largest token that your resources have seen as --tokens-above"
@@ -340,7 +340,8 @@ export const recoverCommand = command({
 
 function surveyWarnings({ shortage }: Survey): string[] {
   if (shortage === undefined) return [];
-  const [needed, free] = [Math.ceil(shortage.neededBytes / 2 ** 20), Math.floor(shortage.freeBytes / 2 ** 20)];
+  const needed = Math.ceil(shortage.neededBytes / 2 ** 20);
+  const free = Math.floor(shortage.freeBytes / 2 ** 20);
   return [
     `the recovery needs about ${needed} MiB beside the old files, and the disk has ${free} MiB: free some space first`,
   ];

@@ -24,7 +24,7 @@ import { plain } from "../support/streams/output.ts";
 const ANSWER_MS = 10_000;
 const REGION = "us-east-1";
 /** An SDK needs a key id and a secret even if the node ignores them. */
-const UNCHECKED = { access_key_id: "unused", secret_access_key: "unused" };
+const PLACEHOLDER_KEY_PAIR = { access_key_id: "unused", secret_access_key: "unused" };
 const Refusal = z.object({ error: z.object({ code: z.string(), message: z.string() }) });
 
 export const envCommand = clientCommand({
@@ -38,7 +38,7 @@ export const envCommand = clientCommand({
   async run(context) {
     const { session } = context.flags;
     const node = await chooseNode(context.target());
-    const pair = session || node.token === undefined ? UNCHECKED : await pairFrom(node);
+    const pair = session || node.token === undefined ? PLACEHOLDER_KEY_PAIR : await fetchKeyPair(node);
     const variables = {
       AWS_ENDPOINT_URL_SQS: node.url,
       AWS_REGION: REGION,
@@ -54,7 +54,7 @@ export const envCommand = clientCommand({
   },
 });
 
-async function pairFrom({ url, ...credentials }: NodeTarget): Promise<typeof UNCHECKED> {
+async function fetchKeyPair({ url, ...credentials }: NodeTarget): Promise<typeof PLACEHOLDER_KEY_PAIR> {
   const options = { ...credentials, timeoutMs: ANSWER_MS };
   const { status, body } = await httpRequest("GET", `${url}/sqs/credentials`, options).catch((error: unknown) => {
     throw new CliError("unreachable", `${url} did not answer: ${messageOf(error)}.`);

@@ -87,11 +87,11 @@ const lsCommand = clientCommand({
   async run(context) {
     const listed = await context.call("tokens.list", {});
     const head = ["id", "label", "role", "allow", "rate", "expires"];
-    context.print(listed, () => tableText(context, head, listed.tokens.map(rowOf)));
+    context.print(listed, () => tableText(context, head, listed.tokens.map(tokenRow)));
   },
 });
 
-function rowOf(token: Output<"tokens.list">["tokens"][number]): string[] {
+function tokenRow(token: Output<"tokens.list">["tokens"][number]): string[] {
   const { id, label, role, allow, rate, expires_at_ms: endMs, expired } = token;
   const end = endMs === null ? "never" : new Date(endMs).toISOString() + (expired ? " (expired)" : "");
   return [id, label, role, allow?.join(" ") ?? "everything", rate === null ? "" : `${rate}/s`, end];
@@ -164,7 +164,8 @@ const bootstrapCommand = command({
   args: [{ brief: "Output directory", placeholder: "DIR" }],
   run(context, directory) {
     checkWorkingDirectory(directory);
-    const [token, access] = [join(directory, TOKEN_FILE), join(directory, ACCESS_FILE)];
+    const token = join(directory, TOKEN_FILE);
+    const access = join(directory, ACCESS_FILE);
     const taken = [token, access].find((path) => existsSync(path));
     if (taken !== undefined) throw new StartError(`${taken} already exists: choose another directory.`);
     writing(directory, () => {

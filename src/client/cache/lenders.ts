@@ -57,11 +57,11 @@ export class Lenders {
       this.sources.set(node, (source = { node, lender: new Lender(), isPolling: false, readAtMs: 0 }));
     }
     source.readAtMs = monotonicMs;
-    if (!source.isPolling && monotonicMs >= source.lender.barredUntilMs) void this.keep(source);
+    if (!source.isPolling && monotonicMs >= source.lender.barredUntilMs) void this.keepPolling(source);
     return source.lender;
   }
 
-  private async keep(source: Source): Promise<void> {
+  private async keepPolling(source: Source): Promise<void> {
     const { clock } = this.caller;
     const { lender } = source;
     source.isPolling = true;

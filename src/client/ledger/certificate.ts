@@ -28,9 +28,14 @@ interface ValidatorSet {
 }
 
 /** The first byte of each kind of hash. */
-const [LEAF, NODE, BUNDLE, BATCH, OUTCOME] = [0, 1, 2, 3, 4];
+const LEAF = 0;
+const NODE = 1;
+const BUNDLE = 2;
+const BATCH = 3;
+const OUTCOME = 4;
 /** The types of signed statements. */
-const [COMMIT, EXECUTED] = [3, 4];
+const COMMIT = 3;
+const EXECUTED = 4;
 
 /** Also fails if the runtime lacks Ed25519, which must not look like a forged receipt. */
 export async function readGenesis(given: Genesis | FileContents): Promise<Genesis> {

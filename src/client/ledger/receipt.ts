@@ -120,7 +120,8 @@ function checkClaims(claims: object, certificate: Certificate, parse: Parse): vo
 
 /** Ignores the order of members, which a database may change. */
 function isSame(first: unknown, second: unknown): boolean {
-  const [a, b] = [plain(first), plain(second)];
+  const a = plain(first);
+  const b = plain(second);
   if (typeof a !== "object" || typeof b !== "object" || a === null || b === null) return a === b;
   const members = Object.entries(a);
   return (

@@ -4,7 +4,7 @@ import { type Caller, CLOSING_WAIT_MS } from "../caller.ts";
 import { randomId } from "../clock.ts";
 import { bindContext } from "../context.ts";
 import { abortError, closedError, inRange, MufakatError } from "../errors.ts";
-import { type Known, readOptions } from "../options.ts";
+import { type OptionReaders, readOptions } from "../options.ts";
 import { warn } from "../warnings.ts";
 import { refuseGenerator } from "../values.ts";
 import { type Claim, lockClaim, type LockRequest } from "./claims.ts";
@@ -114,7 +114,7 @@ export class Holds implements LeaseHost {
     acquire: (options: Options) => Promise<Hold>,
     handler: (hold: Hold) => Result,
     given: Options | undefined,
-    known: Known<Options>,
+    known: OptionReaders<Options>,
   ): Promise<Awaited<Result>> {
     refuseGenerator(handler, "The handler");
     if (typeof handler !== "function") {

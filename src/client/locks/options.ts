@@ -1,16 +1,16 @@
-import { type Known, requestOptions } from "../options.ts";
+import { type OptionReaders, requestOptions } from "../options.ts";
 import { readFlag, readLimit, readNumber, readText } from "../values.ts";
 import type { HandlerOptions, HoldOptions, LockOptions, PermitOptions } from "./types.ts";
 
-export const holdOptions: Known<HoldOptions> = {
+export const holdOptions: OptionReaders<HoldOptions> = {
   ...requestOptions,
   waitMs: readLimit,
   ttlMs: readNumber,
   // `Holds` validates `within` itself, because the value must be a lock of the same client.
   within: (value) => value,
 };
-const handlerOptions: Known<HandlerOptions> = { backgroundRelease: readFlag };
-export const lockOptions: Known<LockOptions> = { ...holdOptions, shared: readFlag, value: readText };
-export const permitOptions: Known<PermitOptions> = { ...holdOptions, permits: readNumber };
-export const withLockOptions: Known<LockOptions & HandlerOptions> = { ...lockOptions, ...handlerOptions };
-export const withPermitOptions: Known<PermitOptions & HandlerOptions> = { ...permitOptions, ...handlerOptions };
+const handlerOptions: OptionReaders<HandlerOptions> = { backgroundRelease: readFlag };
+export const lockOptions: OptionReaders<LockOptions> = { ...holdOptions, shared: readFlag, value: readText };
+export const permitOptions: OptionReaders<PermitOptions> = { ...holdOptions, permits: readNumber };
+export const withLockOptions: OptionReaders<LockOptions & HandlerOptions> = { ...lockOptions, ...handlerOptions };
+export const withPermitOptions: OptionReaders<PermitOptions & HandlerOptions> = { ...permitOptions, ...handlerOptions };

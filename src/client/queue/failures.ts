@@ -45,7 +45,7 @@ export class RetryLaterError extends Error {
 }
 
 /** What the worker reads from a thrown value. */
-interface Failure {
+interface HandlerFailure {
   reason: string;
   /** The value or one of its causes says that something was aborted or closed. */
   isAbort?: boolean;
@@ -60,12 +60,12 @@ type Thrown = Partial<AggregateError> & { readonly code?: string };
 const MAX_CAUSES = 8;
 
 /** @param signal if the handler threw this signal's reason, that counts as an abort, whatever the reason is */
-export function failureOf(thrown: unknown, signal: AbortSignal | undefined): Failure {
+export function toHandlerFailure(thrown: unknown, signal: AbortSignal | undefined): HandlerFailure {
   const causes = [thrown] as (Thrown | undefined)[];
-  const failure: Failure = { reason: "" };
+  const failure: HandlerFailure = { reason: "" };
   try {
     for (const cause of causes) {
-      const text = textOf(cause);
+      const text = describeThrown(cause);
       if (!failure.reason.includes(text)) failure.reason += `${failure.reason && ": "}${text}`;
       // ERR_CANCELED is the code of axios.
       failure.isAbort ||= cause?.name === "AbortError" || /^(aborted|closed|ERR_CANCELED)$/.test(cause?.code ?? "");
@@ -85,7 +85,7 @@ export function failureOf(thrown: unknown, signal: AbortSignal | undefined): Fai
 }
 
 /** Avoids `instanceof`, because an error from another realm, as under Jest, is not an instance of `Error`. */
-function textOf(value: Thrown | undefined): string {
+function describeThrown(value: Thrown | undefined): string {
   const text: unknown = value?.message || (value?.stack ? (value.code ?? value.name) : value);
   return typeof text === "object" ? JSON.stringify(text) : String(text as string);
 }

@@ -3,7 +3,7 @@ import { limits } from "../api/limits.ts";
 import type { Caller } from "../caller.ts";
 import { inRange, MufakatError } from "../errors.ts";
 import type { Input } from "../operations.ts";
-import type { Known } from "../options.ts";
+import type { OptionReaders } from "../options.ts";
 import { orWarning, readNumber, readText } from "../values.ts";
 
 export interface MessageOptions {
@@ -19,7 +19,7 @@ export interface MessageOptions {
   readonly expiresMs?: number | undefined;
 }
 
-export const messageOptions: Known<MessageOptions> = {
+export const messageOptions: OptionReaders<MessageOptions> = {
   delayMs: readNumber,
   // `Number(undefined)` is no reason to refuse a message.
   priority: (value, name) => (Number.isNaN(value) ? orWarning(readNumber) : readNumber)(value, name),

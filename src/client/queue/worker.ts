@@ -6,17 +6,17 @@ import { bindContext } from "../context.ts";
 import { asyncDispose } from "../dispose.ts";
 import { closedError, inRange, MufakatError } from "../errors.ts";
 import type { Input } from "../operations.ts";
-import { type Known, readOptions } from "../options.ts";
+import { type OptionReaders, readOptions } from "../options.ts";
 import { readListener, readNumber, readSignal, refuseGenerator } from "../values.ts";
 import { warnOnce } from "../warnings.ts";
 import { type Delivery, instant, type Job, tokensOf } from "./delivery.ts";
-import { failureOf } from "./failures.ts";
+import { toHandlerFailure } from "./failures.ts";
 import { HeldDeliveries } from "./held-deliveries.ts";
 import { seconds } from "./messages.ts";
 import { backOffMs, STOP_ATTEMPT_MS, Subscription } from "./subscription.ts";
 import type { StopOptions, Worker, WorkerHealth, WorkOptions } from "./worker-types.ts";
 
-const workOptions: Known<WorkOptions> = {
+const workOptions: OptionReaders<WorkOptions> = {
   concurrency: readNumber,
   prefetch: readNumber,
   visibilityMs: readNumber,
@@ -211,7 +211,7 @@ export class QueueWorker<Data> implements Worker {
     }
     delivery.state = "failed";
     const error = thrown?.error;
-    const { reason, isAbort, isFinal, delay } = failureOf(error, this.options.signal);
+    const { reason, isAbort, isFinal, delay } = toHandlerFailure(error, this.options.signal);
     const isStopped = isAbort === true && this.state !== "working";
     const isReported = loss !== undefined && error === loss;
     if (thrown !== undefined && !isStopped && !isReported) this.report(error, delivery.job);

@@ -42,7 +42,8 @@ export async function runBench(context: ClientContext<BenchFlags>, benchmark: Be
   const isSecure = (url: string): boolean => url.startsWith("https:");
   // Reuse connections, as an application's `fetch` does.
   const pooling = { keepAlive: true, maxFreeSockets: 2 * flags.outstanding };
-  const [agent, secureAgent] = [new Agent(pooling), new SecureAgent({ ...pooling, ca })];
+  const agent = new Agent(pooling);
+  const secureAgent = new SecureAgent({ ...pooling, ca });
   const cluster = connect(urls, {
     token,
     ca: urls.some(isSecure) ? ca : undefined,

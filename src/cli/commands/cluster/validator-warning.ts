@@ -5,7 +5,7 @@ import type { NodeTarget } from "../../../server/outgoing/node-client.ts";
 import { clusterClient } from "../../support/cluster/cluster-client.ts";
 import { plain } from "../../support/streams/output.ts";
 
-const BRIEFLY = { attemptMs: 4_000, retryMs: 0, timeoutMs: 8_000 };
+const SHORT_TIMEOUTS = { attemptMs: 4_000, retryMs: 0, timeoutMs: 8_000 };
 
 /**
  * Call it before the change, while the ledger's counts still include the node.
@@ -20,14 +20,14 @@ export async function validatorWarning(
   // Only validators know the ledger, so the client may have to ask other members.
   const client = clusterClient({ urls: [url], ...credentials });
   try {
-    const ledger = await client.call("ledger.status", {}, BRIEFLY);
+    const ledger = await client.call("ledger.status", {}, SHORT_TIMEOUTS);
     if (!ledger.validators.includes(node)) return "";
-    const { members } = await client.call("cluster.status", { consistency: "local" }, BRIEFLY);
+    const { members } = await client.call("cluster.status", { consistency: "local" }, SHORT_TIMEOUTS);
     const isConnected = members.some(({ node_id: id, connected }) => id === node && connected);
     // The cluster cannot tell which entries a validator holds while that validator is down or runs without its keys.
     const isAlone = ledger.node_id === node && ledger.reachable <= 1 && ledger.sequence > 0;
     const keep = isAlone ? " Keep its data directory, which may have the only copy of some entries." : "";
-    return plain`warning: ${node} is a validator of the ledger and will never sign again with its key. ${outlook(ledger, node, isConnected, change)}${keep}\n`;
+    return plain`warning: ${node} is a validator of the ledger and will never sign again with its key. ${describeToleranceAfter(ledger, node, isConnected, change)}${keep}\n`;
   } catch {
     // A warning that cannot be computed must not prevent the membership change.
     return "";
@@ -36,7 +36,7 @@ export async function validatorWarning(
   }
 }
 
-function outlook(
+function describeToleranceAfter(
   ledger: Output<"ledger.status">,
   node: string,
   isConnected: boolean,

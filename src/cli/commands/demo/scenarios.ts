@@ -43,7 +43,8 @@ export async function contendedLock(stage: Stage): Promise<void> {
 /** Two owners take two locks in opposite order. */
 export async function deadlock(stage: Stage): Promise<void> {
   stage.tell("Deadlock: ayu holds x and wants y; budi holds y and wants x.");
-  const [first, second] = [stage.at(0), stage.at(1)];
+  const first = stage.at(0);
+  const second = stage.at(1);
   await stage.succeed(first, "POST", "/lock/x?owner=ayu&ttl=60");
   await stage.succeed(second, "POST", "/lock/y?owner=budi&ttl=60");
   const waiting = stage.succeed<Grant>(first, "POST", "/lock/y?owner=ayu&ttl=60&timeout=10");

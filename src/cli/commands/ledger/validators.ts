@@ -16,7 +16,7 @@ import { Operator } from "./operator.ts";
 
 type Verb = "rotate" | "add" | "remove";
 
-interface Job {
+interface ValidatorChange {
   readonly verb: Verb;
   readonly node: string;
   readonly operator: Operator;
@@ -79,19 +79,19 @@ function changeCommand(verb: Verb, brief: string, details: string): Command<CliC
 }
 
 /** The new key replaces the old one only after the change, because the node signs with the old one until then. */
-async function rotate({ node, operator, files, sets, present }: Job): Promise<Outcome> {
+async function rotate({ node, operator, files, sets, present }: ValidatorChange): Promise<Outcome> {
   const { keys } = present;
   if (!keys.has(node)) throw notValidator(node, present);
   files.check();
   if (keys.get(node) === files.pending) return { ...unchanged(present), retired: files.install() };
-  if (isSpent(sets, files.pending)) files.retire(files.pendingPath);
+  if (wasKeyUsed(sets, files.pending)) files.retire(files.pendingPath);
   const next = new Map(keys).set(node, files.pending ?? files.create());
-  const sequence = await change(operator, present, next);
+  const sequence = await submitValidatorSet(operator, present, next);
   return { status: "changed", set: present.number + 1, sequence, keys: next, retired: files.install() };
 }
 
 /** Installs the key before the change, because a small validator set may need the new node's signature for a quorum. */
-async function add({ node, operator, files, sets, present }: Job): Promise<Outcome> {
+async function add({ node, operator, files, sets, present }: ValidatorChange): Promise<Outcome> {
   const { keys } = present;
   if (keys.has(node)) {
     const isAdded = sets.at(-2)?.keys.has(node) === false && keys.get(node) === files.present;
@@ -101,29 +101,29 @@ async function add({ node, operator, files, sets, present }: Job): Promise<Outco
   if (keys.size >= limits.maxValidators) {
     throw new CliError("limit", `a ledger has at most ${limits.maxValidators} validators: remove one first.`);
   }
-  if (isSpent(sets, files.pending)) files.retire(files.pendingPath);
-  const filed = isSpent(sets, files.present) ? undefined : files.present;
+  if (wasKeyUsed(sets, files.pending)) files.retire(files.pendingPath);
+  const filed = wasKeyUsed(sets, files.present) ? undefined : files.present;
   const key = filed ?? files.pending ?? files.create();
   const retired = filed === undefined ? files.install() : undefined;
   const next = new Map(keys).set(node, key);
-  const sequence = await change(operator, present, next, ` The key of ${node} waits in ${files.path}.`);
+  const sequence = await submitValidatorSet(operator, present, next, ` The key of ${node} waits in ${files.path}.`);
   return { status: "changed", set: present.number + 1, sequence, keys: next, retired };
 }
 
-async function remove({ node, operator, files, sets, present }: Job): Promise<Outcome> {
+async function remove({ node, operator, files, sets, present }: ValidatorChange): Promise<Outcome> {
   const next = new Map(present.keys);
   files.check();
   if (!next.delete(node)) {
     if (!sets.some(({ keys }) => keys.has(node))) throw notValidator(node, present);
     // Retire the key only if a known set has used it. It may belong to a newer set that a lagging node did not report.
-    return { ...unchanged(present), retired: isSpent(sets, files.present) ? files.retire() : undefined };
+    return { ...unchanged(present), retired: wasKeyUsed(sets, files.present) ? files.retire() : undefined };
   }
   if (next.size === 0) throw new CliError("last_voter", `${node} is the ledger's last validator: add another first.`);
-  const sequence = await change(operator, present, next);
+  const sequence = await submitValidatorSet(operator, present, next);
   return { status: "changed", set: present.number + 1, sequence, keys: next, retired: files.retire() };
 }
 
-async function change(operator: Operator, { number }: KnownSet, next: Keys, hint = ""): Promise<number> {
+async function submitValidatorSet(operator: Operator, { number }: KnownSet, next: Keys, hint = ""): Promise<number> {
   try {
     return await operator.change(number, next);
   } catch (error) {
@@ -136,7 +136,7 @@ async function change(operator: Operator, { number }: KnownSet, next: Keys, hint
   }
 }
 
-function isSpent(sets: readonly KnownSet[], key: string | undefined): boolean {
+function wasKeyUsed(sets: readonly KnownSet[], key: string | undefined): boolean {
   return sets.some(({ keys }) => keys.values().some((each) => each === key));
 }
 
@@ -148,7 +148,7 @@ function notValidator(node: string, { keys }: KnownSet): CliError {
   return new CliError("unknown_node", `${node} is not a validator: the ledger has ${[...keys.keys()].join(", ")}.`);
 }
 
-function report({ verb, node, files }: Job, { set, sequence, keys }: Outcome): string[] {
+function report({ verb, node, files }: ValidatorChange, { set, sequence, keys }: Outcome): string[] {
   const names = [...keys.keys()].join(", ");
   const steps = {
     rotate: `${node} has a new key in ${files.path}. Copy it over the node's --secrets file, unless it is that file. The node signs again within a second, without a restart.`,
@@ -158,7 +158,7 @@ function report({ verb, node, files }: Job, { set, sequence, keys }: Outcome): s
   return [`validator set ${set} since entry ${sequence}: ${names} (${toleranceText(keys)})`, steps[verb]];
 }
 
-function warnings({ verb, node }: Job, { retired }: Outcome): string[] {
+function warnings({ verb, node }: ValidatorChange, { retired }: Outcome): string[] {
   const where = retired === undefined ? "" : `, also ${retired}`;
   const destroy = `Destroy every copy of the retired key of ${node}${where}: a quorum of retired keys can forge receipts.`;
   return (verb === "add" && retired === undefined ? [OLD_VERIFIERS] : [OLD_VERIFIERS, destroy]).map(

@@ -20,12 +20,12 @@ export function notices(): string {
 /** Libraries with identical texts are grouped. */
 export function noticesOf(listed: readonly Library[]): string {
   const titleOf = ({ name, version, license }: Library): string => `${name} ${version} (${license})`;
-  return [...Map.groupBy(listed, textOf)]
+  return [...Map.groupBy(listed, readLicenseText)]
     .map(([text, group]) => `${group.map(titleOf).join("\n")}\n\n${text}`)
     .join(RULE);
 }
 
-function textOf({ path }: Library): string {
+function readLicenseText({ path }: Library): string {
   const files = readdirSync(join(root, path)).filter((name) => NOTICE_FILE.test(name));
   return files.map((name) => read(join(path, name))).join("\n") || "These packages ship no licence text.\n";
 }

@@ -18,7 +18,7 @@ export const purgeCommand = clientCommand({
   flags: { dead: switchFlag("Delete the dead letters instead") },
   async run(context, queue) {
     const { dead } = context.flags;
-    const result = await change(context, "queues.purge", { queue, part: dead ? "dead" : "live" });
+    const result = await sendQueueChange(context, "queues.purge", { queue, part: dead ? "dead" : "live" });
     context.print(result, plain`dropped ${result.purged} messages from ${queue}\n`);
   },
 });
@@ -28,7 +28,7 @@ export const deleteCommand = clientCommand({
   details: ["Messages in flight and dead letters are deleted too. A later publish starts a new queue."],
   args: [queueParameter],
   async run(context, queue) {
-    const result = await change(context, "queues.delete", { queue });
+    const result = await sendQueueChange(context, "queues.delete", { queue });
     context.print(result, plain`deleted ${queue} with ${result.purged} messages\n`);
   },
 });
@@ -38,7 +38,7 @@ export const dropCommand = clientCommand({
   details: ["A message in flight cannot be deleted."],
   args: [queueParameter, messageParameter],
   async run(context, queue, id) {
-    const result = await change(context, "queues.drop", { queue, id });
+    const result = await sendQueueChange(context, "queues.drop", { queue, id });
     context.print(result, plain`dropped message ${result.id} from ${queue}\n`);
   },
 });
@@ -55,10 +55,10 @@ export const redriveCommand = clientCommand({
     const { max } = context.flags;
     if (id !== undefined) {
       if (max !== undefined) throw new CliError("usage", "--max cannot be combined with a message id.");
-      const result = await change(context, "queues.redriveMessage", { queue, id });
+      const result = await sendQueueChange(context, "queues.redriveMessage", { queue, id });
       return context.print(result, plain`message ${id} of ${queue} is ready again\n`);
     }
-    const result = await change(context, "queues.redrive", { queue, max });
+    const result = await sendQueueChange(context, "queues.redrive", { queue, max });
     const { redriven, dead_letter_queue: from } = result;
     if (from === undefined) return context.print(result, plain`${redriven} dead letters of ${queue} are ready again\n`);
     const target = from === queue ? "their queues" : queue;
@@ -72,7 +72,7 @@ export const pauseCommand = clientCommand({
   details: ["Publishing and acking continue."],
   args: [queueParameter],
   async run(context, queue) {
-    const result = await change(context, "queues.pause", { queue });
+    const result = await sendQueueChange(context, "queues.pause", { queue });
     context.print(result, plain`${queue} is paused\n`);
   },
 });
@@ -81,7 +81,7 @@ export const resumeCommand = clientCommand({
   brief: "Resume delivery",
   args: [queueParameter],
   async run(context, queue) {
-    const result = await change(context, "queues.resume", { queue });
+    const result = await sendQueueChange(context, "queues.resume", { queue });
     context.print(result, plain`${queue} is resumed\n`);
   },
 });
@@ -132,7 +132,7 @@ async function readAllSettings(context: ClientContext, queue: string): Promise<O
 }
 
 /** Sends one change with an idempotency key, so that retries are safe. */
-function change<Name extends OperationName>(
+function sendQueueChange<Name extends OperationName>(
   context: ClientContext,
   name: Name,
   input: Input<Name> & { readonly queue: string },

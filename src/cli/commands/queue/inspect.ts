@@ -114,11 +114,11 @@ export const queueLsCommand = clientCommand({
     const { prefix } = context.flags;
     const pages = await allPages((after = "") => context.call("queues.list", { prefix, after, limit: PAGE }));
     const queues = pages.flatMap((page) => page.queues);
-    context.print({ queues }, () => queuesText(context, queues));
+    context.print({ queues }, () => formatQueueTable(context, queues));
   },
 });
 
-function queuesText(context: CliContext, queues: readonly Figures[]): string {
+function formatQueueTable(context: CliContext, queues: readonly Figures[]): string {
   if (queues.length === 0) return "no queue has messages\n";
   const head = ["queue", "ready", "delayed", "in flight", "dead", "oldest", "receivers", ""];
   const rows = queues.map((each) => [

@@ -150,7 +150,7 @@ export const ackCommand = clientCommand({
   details: ["Fails if any token is stale or unknown."],
   args: [tokenArguments],
   async run(context, ...tokens) {
-    await settle(context, "queues.ack", { ack_tokens: tokens });
+    await settleAndPrint(context, "queues.ack", { ack_tokens: tokens });
   },
 });
 
@@ -175,7 +175,7 @@ export const nackCommand = clientCommand({
     const { delay, reason, unstarted, deadLetter } = context.flags;
     // Nodes of earlier releases refuse `dead_letter` even if it is false, so it is sent only when set.
     const dead_letter = deadLetter || undefined;
-    await settle(context, "queues.nack", { ack_tokens: tokens, delay, reason, unstarted, dead_letter });
+    await settleAndPrint(context, "queues.nack", { ack_tokens: tokens, delay, reason, unstarted, dead_letter });
   },
 });
 
@@ -193,11 +193,11 @@ export const extendCommand = clientCommand({
   },
   async run(context, ...tokens) {
     const { visibility } = context.flags;
-    await settle(context, "queues.extend", { ack_tokens: tokens, visibility });
+    await settleAndPrint(context, "queues.extend", { ack_tokens: tokens, visibility });
   },
 });
 
-async function settle<Name extends "queues.ack" | "queues.nack" | "queues.extend">(
+async function settleAndPrint<Name extends "queues.ack" | "queues.nack" | "queues.extend">(
   context: ClientContext,
   name: Name,
   input: Input<Name>,

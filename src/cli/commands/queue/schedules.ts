@@ -53,12 +53,12 @@ export const scheduleLsCommand = clientCommand({
     context.print(listed, () =>
       listed.schedules.length === 0
         ? plain`${queue} has no schedule\n`
-        : tableText(context, head, listed.schedules.map(rowOf)),
+        : tableText(context, head, listed.schedules.map(scheduleRow)),
     );
   },
 });
 
-function rowOf({
+function scheduleRow({
   schedule,
   cron,
   zone,
@@ -66,7 +66,14 @@ function rowOf({
   next_at_ms: next,
   skipped,
 }: Output<"schedules.list">["schedules"][number]): string[] {
-  return [schedule, cron, zone, instant(fired), instant(next), ...(skipped === undefined ? [] : [String(skipped)])];
+  return [
+    schedule,
+    cron,
+    zone,
+    formatInstant(fired),
+    formatInstant(next),
+    ...(skipped === undefined ? [] : [String(skipped)]),
+  ];
 }
 
 export const scheduleRmCommand = clientCommand({
@@ -79,6 +86,6 @@ export const scheduleRmCommand = clientCommand({
   },
 });
 
-function instant(ms: number | null): string {
+function formatInstant(ms: number | null): string {
   return ms === null ? "" : new Date(ms).toISOString();
 }

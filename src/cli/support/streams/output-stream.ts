@@ -46,7 +46,8 @@ export function openOutputStream(context: CliContext, path: string): OutputStrea
 /** Whether the path is `-` or another name of standard output, such as /dev/stdout. */
 export function isStandardOutput(path: string): boolean {
   if (path === STANDARD_STREAM || path === "/dev/stdout") return true;
-  const [found, own] = [statOf(path), fstatSync(1)];
+  const found = statOf(path);
+  const own = fstatSync(1);
   // A device such as /dev/null does not count, because unrelated outputs can both point to it.
   return found?.dev === own.dev && found.ino === own.ino && !found.isCharacterDevice();
 }

@@ -1,5 +1,5 @@
 /** Numbers short-lived items, and reuses the numbers. A `Map` would shrink and grow again with every burst of requests. */
-export class Slots<Item> {
+export class NumberedItems<Item> {
   /** The items by slot number. Slot 0 stays empty, so that 0 can mean "no slot". */
   readonly items: (Item | undefined)[] = [undefined];
   private readonly free: number[] = [];
